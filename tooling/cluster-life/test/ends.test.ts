@@ -239,7 +239,7 @@ describeUnless(clusterObstacle())('clusterd as a process', () => {
     expect(await run.ended).toBe(69);
     expect(run.lines.at(-1)).toMatchObject({
       exitCode: 69,
-      msg: expect.stringMatching(/^cannot go on: the npm package netlink does not load/),
+      msg: expect.stringMatching(/^cannot go on: no addon for .*; the npm package netlink does not load/),
     });
   }, 120_000);
 
