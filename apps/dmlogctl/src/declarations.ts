@@ -1,4 +1,5 @@
 import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { decodeText } from '@dmlog/daemon';
 import { DECLARATION_SUFFIX, type Declaration, declaredName, parseDeclaration } from '@dmlog/mirrors';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 
@@ -15,7 +16,7 @@ export async function readDeclaration(directory: string, name: string): Promise<
 
 export async function textOf(directory: string, name: string): Promise<string> {
   const path = fileOf(directory, name);
-  return readFile(path, 'utf8').catch((cause: NodeJS.ErrnoException) => {
+  return readFile(path).then(decodeText, (cause: NodeJS.ErrnoException) => {
     if (cause.code !== 'ENOENT') throw cause;
     const message = `no mirror ${JSON.stringify(name)} is declared: there is no ${path}; dmlogctl mirror create … --save writes it`;
     throw new CommandFailure(ExitCode.NO_INPUT, message, { cause });

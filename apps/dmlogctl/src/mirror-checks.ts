@@ -132,3 +132,18 @@ export function requireNothingLost(devices: MirrorDevices): void {
   if (lost.length > 0)
     throw refusal(`${lost.join('; ')}. Look at it with lsblk -f; --force goes on all the same`);
 }
+
+/** A device that becomes a leg of the live mirror `name`, and is copied over. @throws CommandFailure where something stands on it. */
+export function requireEmpty(device: TypedDevice, name: string): void {
+  const { word, holders, content } = device;
+  if (holders.length > 0) throw refusal(`${word} is in use by ${holders.join(', ')}`);
+  if (content === 'unreadable') throw refusal(`${word} cannot be read: a leg has to work`);
+  if (content === 'forbidden')
+    throw new CommandFailure(ExitCode.NO_RIGHTS, `you may not read ${word}: run this as root`);
+  const names = [...new Set(signaturesOf(device).map(({ what }) => what))];
+  if (holdsLog(device)) names.push('a dirty log');
+  if (names.length > 0)
+    throw refusal(
+      `${word} holds ${names.join(' and ')}, and the data of ${name} would be copied over it. Look at it with lsblk -f; --force goes on all the same`,
+    );
+}

@@ -2,10 +2,12 @@ import { addCompletion, COLUMNS, type ColumnName, LOG_EVENTS, LOG_LEVELS, manPag
 import { RequestType } from '@dmlog/protocol';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
+import { adjust } from './commands/adjust.js';
 import { flush, settings, trace, watch } from './commands/daemon-commands.js';
 import { demo } from './commands/demo.js';
 import { doctor } from './commands/doctor.js';
 import { inspect, verify } from './commands/inspect.js';
+import { changeLegs, type LegChange } from './commands/leg.js';
 import { REGION_SIZE_DEFAULT, removeMirror } from './commands/mirror.js';
 import { attachMirror, handOverMirror } from './commands/mirror-log.js';
 import { recover } from './commands/recover.js';
@@ -201,6 +203,11 @@ export function commandLine(environment: Environment, done: (exitCode: number) =
   )
     .option('--lazy-clear-ms <n>', 'keep cleared regions dirty so long; 0 is off', wholeNumber)
     .option('--lazy-clear-regions-max <n>', 'regions of a log that may wait so', wholeNumber)
+    .option(
+      '--mark-ahead-bytes <n>',
+      'mark so much of a mirror ahead of sequential writes; 0 is off',
+      wholeNumber,
+    )
     .addOption(new Option('--log-level <level>', 'lines that the daemon writes').choices([...LOG_LEVELS]))
     .option('--json', 'print JSON');
   addMirrorCommands(program, add);
@@ -240,7 +247,7 @@ function addDeclaredCommands(
   ] as const;
   const force = [
     '--force',
-    'begin with the legs that are there, though none is known to have all data',
+    'begin though no leg is known to have all data; overwrite what is on new legs',
   ] as const;
   add(
     program,
@@ -257,6 +264,41 @@ function addDeclaredCommands(
   )
     .option(...all)
     .option(...dryRun);
+  add(
+    program,
+    'adjust [mirrors...]',
+    'bring mirrors to what their declarations say, while they are in use',
+    ([names], flags, to) => adjust(names, flags, to, environment),
+  )
+    .option(...all)
+    .option(...wait, number)
+    .option(...force)
+    .option(...dryRun);
+  const leg = program.command('leg').description('change the legs of a mirror while it is in use');
+  const change = (
+    name: string,
+    description: string,
+    changeOf: (words: readonly string[]) => LegChange,
+  ): void => {
+    add(leg, name, description, (args, flags, to) => {
+      const [mirror = '', ...words] = args as readonly string[];
+      return changeLegs(mirror, changeOf(words), flags, to, environment);
+    })
+      .option('--no-wait', 'end at once, and not when the new leg has all data')
+      .option('--timeout <seconds>', 'wait so long at most', number, 7 * 86_400)
+      .option('--force', 'overwrite what stands on the new leg')
+      .option(...dryRun);
+  };
+  change(
+    'replace <mirror> <old> <new>',
+    'copy a mirror to a new disk, which takes the place of an old one',
+    ([old, next]) => ({
+      old: old as string,
+      new: next as string,
+    }),
+  );
+  change('add <mirror> <new>', 'copy a mirror to one more disk', ([next]) => ({ new: next as string }));
+  change('remove <mirror> <old>', 'take a disk out of a mirror', ([old]) => ({ old: old as string }));
 }
 
 function addMirrorCommands(

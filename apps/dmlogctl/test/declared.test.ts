@@ -243,6 +243,96 @@ describe('up and down', () => {
   });
 });
 
+describe('the legs of a live mirror', () => {
+  beforeEach(async () => {
+    machine.declare(['a', 'b']);
+    await machine.run('up', 'm');
+    machine.record(['a', 'b']);
+    machine.calls.length = 0;
+  });
+
+  it('stay where nothing else is declared, also where one of them is away', async () => {
+    expect(await machine.run('adjust', 'm')).toMatchObject({ code: 0, out: 'm is as declared\n' });
+    machine.away.add('b');
+    expect(await machine.run('adjust', 'm')).toMatchObject({ code: 0, out: 'm is as declared\n' });
+    expect(machine.calls).toEqual([]);
+  });
+
+  it('are replaced, the new one copied whole, and the declaration says so', async () => {
+    const replaced = await machine.run('leg', 'replace', 'm', '/dev/a', '/dev/c', '--no-wait');
+    expect(replaced).toMatchObject({ code: 0, error: '' });
+    expect(machine.legs).toBe('b c');
+    expect(machine.tables.get('m')).toContain(' 1024 sync 2 ');
+    expect(machine.declared).toMatch(/^# mine\nlegs = \[\n {2}"\/dev\/c",\n {2}"\/dev\/b",\n\]\nlog/);
+    // Once more, as after a power cut.
+    expect(await machine.run('leg', 'replace', 'm', '/dev/a', '/dev/c', '--no-wait')).toMatchObject({
+      code: 0,
+    });
+    expect(machine.calls.filter((call) => call.startsWith('load'))).toHaveLength(1);
+  });
+
+  it('are added and removed, two of them at least staying', async () => {
+    expect(await machine.run('leg', 'remove', 'm', '/dev/b')).toMatchObject({
+      code: 64,
+      error: expect.stringContaining('leg replace'),
+    });
+    expect(await machine.run('leg', 'add', 'm', '/dev/d', '--no-wait')).toMatchObject({ code: 0 });
+    expect(machine.legs).toBe('a b d');
+    expect(await machine.run('leg', 'remove', 'm', '/dev/a')).toMatchObject({ code: 0 });
+    expect(machine.legs).toBe('b d');
+  });
+
+  it('are what was typed, also where the old disk is still there and the new one has no lasting name', async () => {
+    expect(await machine.run('leg', 'replace', 'm', '/dev/a', '/dev/sde', '--no-wait')).toMatchObject({
+      code: 0,
+    });
+    expect(machine.legs).toBe('b sde');
+  });
+
+  it('keep the one that the others are being copied from', async () => {
+    machine.inSync = 15;
+    machine.contents['log'] = NOTHING;
+    const refused = await machine.run('leg', 'replace', 'm', '/dev/a', '/dev/c', '--no-wait');
+    expect(refused).toMatchObject({ code: 75, error: expect.stringContaining('dmlogctl wait m') });
+    expect(await machine.run('leg', 'replace', 'm', '/dev/b', '/dev/c', '--no-wait')).toMatchObject({
+      code: 0,
+    });
+    expect(machine.legs).toBe('a c');
+  });
+
+  it('get a new disk copied whole that nothing tells from the old one', async () => {
+    machine.areNameless = true;
+    machine.record(['a', 'b']);
+    expect(await machine.run('leg', 'replace', 'm', '/dev/a', '/dev/c', '--no-wait')).toMatchObject({
+      code: 0,
+    });
+    expect(machine.tables.get('m')).toContain(' 1024 sync 2 8:16 0 8:32 0 ');
+  });
+
+  it('keep one that has all data', async () => {
+    machine.record(['a', 'b'], ['b']);
+    const refused = await machine.run('leg', 'replace', 'm', '/dev/a', '/dev/c', '--no-wait');
+    expect(refused).toMatchObject({
+      code: 75,
+      error: expect.stringContaining('no leg that m would keep has all data'),
+    });
+    expect(machine.calls).toEqual([]);
+    expect(machine.declared).toContain('/dev/a');
+  });
+
+  it('are no disk with something on it, unless forced', async () => {
+    machine.contents['c'] = { isLog: false, signatures: [{ what: 'an ext file system', id: '' }] };
+    const command = ['leg', 'replace', 'm', '/dev/b', '/dev/c', '--no-wait'];
+    expect(await machine.run(...command)).toMatchObject({
+      code: 64,
+      error: expect.stringContaining('ext file system'),
+    });
+    expect(machine.calls).toEqual([]);
+    expect(await machine.run(...command, '--force')).toMatchObject({ code: 0 });
+    expect(machine.legs).toBe('a c');
+  });
+});
+
 it('mirror create --save declares what it made', async () => {
   const create = [
     'mirror',
@@ -260,6 +350,7 @@ it('mirror create --save declares what it made', async () => {
   const made = await machine.run(...create);
   expect(made).toMatchObject({ code: 0, out: expect.stringContaining('m is declared in') });
   expect(machine.declared).toMatch(/log = "\/dev\/log"\nuuid = "U"\nsize = "32768s"\nregionSize = "512K"\n$/);
+  expect(await machine.run('adjust', 'm')).toMatchObject({ code: 0, out: 'm is as declared\n' });
   expect(await machine.run(...create)).toMatchObject({
     code: 64,
     error: expect.stringContaining('declared already'),
@@ -270,4 +361,29 @@ it('mirror create --save declares what it made', async () => {
     error: expect.stringContaining('all legs'),
   });
   expect(machine.tables.has('n')).toBe(false);
+});
+
+it('up --force does not copy a stale leg over a complete one', async () => {
+  machine.declare(['a', 'b']);
+  machine.record(['a', 'b'], ['a']);
+  expect(await machine.run('up', 'm', '--force')).toMatchObject({ code: 0 });
+  expect(machine.legs).toBe('b a');
+});
+
+it.each(['utf8', 'utf16le'] as const)(
+  'a declaration is read as Windows saves it, in %s',
+  async (encoding) => {
+    machine.declare(['a', 'b']);
+    const text = `\ufeff${machine.declared.replaceAll('\n', '\r\n')}`;
+    writeFileSync(join(machine.directory, 'm.toml'), text, encoding);
+    expect(await machine.run('up', 'm')).toMatchObject({ code: 0 });
+    expect(machine.legs).toBe('a b');
+  },
+);
+
+it('leg replace does not take one leg of three for a new disk', async () => {
+  machine.declare(['a', 'b', 'c']);
+  await machine.run('up', 'm');
+  expect(await machine.run('leg', 'replace', 'm', '/dev/a', '/dev/b')).toMatchObject({ code: 64 });
+  expect(machine.legs).toBe('a b c');
 });

@@ -1,5 +1,5 @@
 import { parse, TomlError } from 'smol-toml';
-import { z } from 'zod';
+import * as z from 'zod';
 import { DeclarationError } from './errors.js';
 
 /** How long a mirror waits for devices that are missing when it is started. */
@@ -65,7 +65,8 @@ export function parseDeclaration(text: string, source: string): Declaration {
   const name = declaredName(source);
   let value: unknown;
   try {
-    value = parse(text);
+    // Lines of an old Mac, and the hard spaces of a page that was copied from.
+    value = parse(text.replace(/\r\n?/g, '\n').replaceAll('\u00a0', ' '));
   } catch (cause) {
     const line = cause instanceof TomlError ? cause.line : null;
     const [what = ''] = (cause as Error).message.split('\n');
@@ -117,7 +118,7 @@ export function formatDeclaration({ name, ...keys }: Declaration): string {
     value === undefined ? [] : [`${key} = ${JSON.stringify(value)}`],
   );
   return [
-    `# /dev/mapper/${name}, which is made at each boot. After a change: dmlogctl down ${name} && dmlogctl up ${name}`,
+    `# /dev/mapper/${name}, which is made at each boot. After a change: dmlogctl adjust ${name}`,
     `legs = ${legsValue(legs)}`,
     ...lines,
     '',
@@ -126,3 +127,27 @@ export function formatDeclaration({ name, ...keys }: Declaration): string {
 
 const legsValue = (legs: readonly string[]): string =>
   `[\n${legs.map((leg) => `  ${JSON.stringify(leg)},\n`).join('')}]`;
+
+/** The same file with other legs: all that a person has written besides stays. */
+export function withDeclaredLegs(text: string, source: string, legs: readonly string[]): string {
+  const start = /^[ \t]*["']?legs["']?[ \t]*=[ \t]*\[/m.exec(text);
+  const from = start === null ? -1 : start.index + start[0].length - 1;
+  const end = from < 0 ? -1 : endOfArray(text, from);
+  const changed = end < 0 ? text : `${text.slice(0, from)}${legsValue(legs)}${text.slice(end)}`;
+  const next = parseDeclaration(changed, source).legs;
+  if (next.length === legs.length && next.every((leg, i) => leg === legs[i])) return changed;
+  throw new DeclarationError(
+    source,
+    lineOf(text, 'legs'),
+    `its legs could not be changed here: write legs = ${JSON.stringify(legs)}`,
+  );
+}
+
+/** Behind the array that begins at `from`. Brackets in strings and comments are none; −1: it does not end. */
+function endOfArray(text: string, from: number): number {
+  const token = /"(?:\\.|[^"\\\n])*"|'[^'\n]*'|#[^\n]*|\]/g;
+  token.lastIndex = from + 1;
+  for (let found = token.exec(text); found !== null; found = token.exec(text))
+    if (found[0] === ']') return token.lastIndex;
+  return -1;
+}

@@ -10,6 +10,7 @@ export {
   formatDeclaration,
   parseDeclaration,
   WAIT_SECONDS_DEFAULT,
+  withDeclaredLegs,
 } from './declaration.js';
 export { DeclarationError } from './errors.js';
 export { type ChosenLegs, chooseLegs, recordWithout } from './legs.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { formatDeclaration, parseDeclaration } from '../src/index.js';
+import { formatDeclaration, parseDeclaration, withDeclaredLegs } from '../src/index.js';
 
 const SOURCE = '/etc/dmlog/mirrors.d/data.toml';
 const LEGS = 'legs = ["/dev/disk/by-id/a", "/dev/disk/by-id/b"]\n';
@@ -51,5 +51,20 @@ describe('a declaration', () => {
 
   it.each(['my mirror.toml', '...toml', '.toml'])('in a file called %s names no mirror', (file) => {
     expect(() => parseDeclaration(LEGS, `/etc/dmlog/mirrors.d/${file}`)).toThrow(/named after the mirror/);
+  });
+});
+
+describe('other legs in a declaration', () => {
+  it('leave everything else as a person wrote it', () => {
+    const text =
+      '# mine\nlegs = [ # two ]\n  "/dev/a]", # left\n  \'/dev/b\'\n] # end\nlog = "/dev/c" # [fast]\n';
+    const changed = withDeclaredLegs(text, SOURCE, ['/dev/a]', '/dev/new']);
+    expect(changed).toBe('# mine\nlegs = [\n  "/dev/a]",\n  "/dev/new",\n] # end\nlog = "/dev/c" # [fast]\n');
+  });
+
+  it('are not guessed where they stand in another way', () => {
+    expect(() =>
+      withDeclaredLegs('"l\\u0065gs" = ["/dev/a", "/dev/b"]', SOURCE, ['/dev/a', '/dev/c']),
+    ).toThrow(/write legs = \["\/dev\/a","\/dev\/c"\]/);
   });
 });

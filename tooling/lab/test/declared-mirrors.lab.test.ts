@@ -1,13 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { disk, type Machine } from '../src/index.js';
+import { disk, legsEqual, type Machine } from '../src/index.js';
 import { programPath } from '../src/programs.js';
+import { startSingled } from '../src/singled.js';
 import { ensureUdev } from '../src/tools.js';
 import { useLab } from './support.js';
 import { SystemdMachine, UNITS } from './systemd-machine.js';
 
-/** Mirrors that are declared in /etc/dmlog/mirrors.d. */
+/** Mirrors that are declared in /etc/dmlog/mirrors.d, with whatever disks are there. */
 const lab = useLab();
 const DMLOGCTL = `${process.execPath} ${programPath('dmlogctl')}`;
 const WAIT = { timeout: 240_000, interval: 300 };
@@ -25,6 +26,47 @@ function plug(machine: Machine, name: string): string {
 
 const put = (machine: Machine, path: string, input: string | Buffer) =>
   machine.run(`mkdir -p $(dirname '${path}'); cat > '${path}'`, { input });
+
+it('begin without a missing leg, never on a stale one, take a leg back, and get another disk while mounted', async () => {
+  const disks = { a: disk('8M'), b: disk('8M'), c: disk('8M'), log: disk('64K') };
+  const machine = await lab().boot({ disks });
+  await startSingled(machine);
+  await put(machine, '/etc/dmlog/mirrors.d/m.toml', DECLARATION);
+  const ctl = (command: string, check = true) => machine.run(`${DMLOGCTL} ${command}`, { check });
+  const mount = (script: string) => machine.run(`mount /dev/mapper/m /mnt && ${script}`);
+  await machine.run(
+    `${['a', 'b', 'log'].map((name) => plug(machine, name)).join('\n')}\nmkfs.ext4 -q /dev/mapper/disk-a`,
+  );
+  await ctl('up m');
+  await mount('echo one >/mnt/one && umount /mnt');
+  await machine.waitInSync('m');
+  await ctl('down m');
+
+  // One leg is away, and what is written meanwhile is on the other one alone.
+  await machine.run('dmsetup remove disk-a');
+  expect((await ctl('up m')).stderr).toContain('m begins without /dev/mapper/disk-a');
+  await mount('cat /mnt/one && echo two >/mnt/two && umount /mnt');
+  await ctl('down m');
+  await machine.run(`dmsetup remove disk-b && ${plug(machine, 'a')}`);
+  expect(await ctl('up m', false)).toMatchObject({
+    code: 75,
+    stderr: expect.stringMatching(/disk-a lacks writes.*disk-b is missing/),
+  });
+
+  await machine.run(`${plug(machine, 'b')} && ${plug(machine, 'c')}`);
+  await ctl('up --all');
+  expect((await mount('cat /mnt/one /mnt/two')).stdout).toBe('one\ntwo\n');
+  await machine.waitInSync('m');
+  expect((await ctl('scrub m --rate max')).stdout).toBe('m: all legs are equal\n');
+
+  const replaced = await ctl('leg replace m /dev/mapper/disk-a /dev/mapper/disk-c');
+  expect(replaced.stdout).toMatch(/disk-c is a leg now, and is copied whole\n[\s\S]*in sync\n$/);
+  expect((await ctl('adjust m')).stdout).toBe('m is as declared\n');
+  await machine.run('echo three >/mnt/three && umount /mnt');
+  await ctl('down m');
+  await machine.halt();
+  expect(legsEqual(disks.b, disks.c)).toBe(true);
+}, 900_000);
 
 it('are there at a boot before fstab mounts them', async () => {
   const disks = { a: disk('8M'), b: disk('8M'), log: disk('64K') };

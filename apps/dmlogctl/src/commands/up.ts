@@ -108,7 +108,9 @@ export async function start(
   const until = performance.now() + seconds * 1000;
   const found = await whenThere(declaration, seconds, environment);
   for (const word of found.strangers)
-    error(`dmlogctl: ${word} is another disk than ${name} had, and is left alone\n`);
+    error(
+      `dmlogctl: ${word} is another disk than ${name} had, and is left alone; if it is to be a leg: dmlogctl adjust ${name}\n`,
+    );
   const legs = found.legs.filter((leg) => leg !== null);
   const away = declaration.legs.filter((_, i) => found.legs[i] === null);
   requireStart(declaration, found, flags, seconds);
@@ -122,9 +124,11 @@ export async function start(
   if (away.length > 0) await recordMissing(found, legs, environment);
   await createMirror(name, wanted, connect, environment);
   if (away.length === 0) return;
-  error(
-    `dmlogctl: ${name} begins without ${away.join(' and ')}: the daemon takes it back when it is there\n`,
-  );
+  const then =
+    found.record === null
+      ? `: when it is back, dmlogctl adjust ${name}`
+      : ', and takes it back when it is there';
+  error(`dmlogctl: ${name} begins without ${away.join(' and ')}${then}\n`);
 }
 
 function wantedMirror(
@@ -133,6 +137,9 @@ function wantedMirror(
   { dryRun, force }: DeclaredFlags,
 ): CreateFlags {
   const there = legs.flatMap((leg) => leg?.word ?? []);
+  // `sync` copies from the first declared leg. That may be a stale one, while a complete one is there.
+  const known = legs.flatMap((device) => device?.leg ?? []);
+  const hasSource = record !== null && orderLegs(record, known, currentBoot()).order !== null;
   // The length that the mirror had: a leg that is missing may be the smallest.
   const length = size ?? (record === null ? undefined : `${record.targetSectors}s`);
   return {
@@ -146,7 +153,7 @@ function wantedMirror(
     ...(clustered === undefined ? {} : { clustered }),
     ...(integratedFlush === undefined ? {} : { integratedFlush }),
     ...(dryRun === undefined ? {} : { dryRun }),
-    ...(force === true ? { sync: 'sync' } : {}),
+    ...(force === true && !hasSource ? { sync: 'sync' } : {}),
   };
 }
 

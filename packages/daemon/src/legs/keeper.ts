@@ -321,7 +321,7 @@ export class LegKeeper {
     if (!(await exchangeLegs(this.#run, found, uuid, plan.legs))) return RETRY_MS;
     this.#logger.error(
       { ...about, dead, afterMs: Math.round(performance.now() - care.suspectSince) },
-      `LEG ${dead} IS DEAD: ${found.name} goes on with ${namesOf(plan.legs)}${plan.legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead, load a table with a new disk behind the legs that are left`,
+      `LEG ${dead} IS DEAD: ${found.name} goes on with ${namesOf(plan.legs)}${plan.legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${found.name} <old> <new>`,
     );
     return null;
   }

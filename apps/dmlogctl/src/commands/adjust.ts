@@ -1,0 +1,248 @@
+import { currentBoot } from '@dmlog/daemon';
+import {
+  exchangeTable,
+  formatMirrorLine,
+  legsIn,
+  logDeviceOf,
+  parseLines,
+  parseMirrorLine,
+  parseMirrorStatus,
+  readDevice,
+  resumeCommand,
+  standInPath,
+  type TableLeg,
+  type TableLog,
+  withLegs,
+} from '@dmlog/device-mapper';
+import { type FoundLeg, type ImageRecord, orderLegs } from '@dmlog/log';
+import type { Declaration } from '@dmlog/mirrors';
+import type { Connection } from '../connection.js';
+import { readDeclaration } from '../declarations.js';
+import { type DeclaredDevices, findDeclared } from '../declared-legs.js';
+import type { Environment } from '../environment.js';
+import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { requireEmpty } from '../mirror-checks.js';
+import { commandLine, loadLine, shellWord } from '../shell-line.js';
+import { parseBytes } from '../sizes.js';
+import type { TypedDevice } from '../typed-device.js';
+import { nodeOf } from './live-mirrors.js';
+import { type DeclaredFlags, eachDeclared, isUp, start } from './up.js';
+
+const SECTOR_BYTES = 512;
+
+/** `adjust`: brings live mirrors to what their declarations say, and makes those that are not there. */
+export function adjust(
+  names: readonly string[],
+  flags: DeclaredFlags,
+  connect: () => Connection,
+  environment: Environment,
+): Promise<number> {
+  return eachDeclared(names, flags, environment, async (name, directory) => {
+    const declaration = await readDeclaration(directory, name);
+    if (!(await isUp(name, environment))) return start(declaration, flags, connect, environment);
+    const changes = await adjustLive(declaration, flags, environment);
+    environment.out(
+      changes.length === 0
+        ? `${name} is as declared\n`
+        : changes.map((text) => `${name}: ${text}\n`).join(''),
+    );
+  });
+}
+
+/**
+ * Exchanges the table of a live mirror for one with the declared legs and length. Returns what changed.
+ *
+ * @param typed names that a person has just given: they lead where they lead now.
+ */
+export async function adjustLive(
+  declaration: Declaration,
+  flags: Pick<DeclaredFlags, 'dryRun' | 'force'>,
+  environment: Environment,
+  typed: readonly string[] = [],
+): Promise<string[]> {
+  const { name } = declaration;
+  const { dmsetup, out } = environment;
+  const device = await readDevice(dmsetup, name);
+  const mirror = device.lines.length === 1 ? parseMirrorLine(device.lines[0] as string) : null;
+  if (mirror === null)
+    throw new CommandFailure(ExitCode.USAGE, `${name} has several segments, which no declaration has`);
+  const found = await findDeclared(declaration, environment);
+  requireSameLog(declaration, found, mirror.log);
+  const plan = planLegs(declaration, found, legsIn(device.lines[0] as string), typed);
+  const lengthSectors = lengthOf(declaration, Number(mirror.lengthSectors));
+  const changes = [
+    ...plan.added.map(({ word }) => `${word} is a leg now, and is copied whole`),
+    ...plan.returned.map(({ word }) => `${word} is a leg again, and gets what it lacks`),
+    ...plan.removed
+      .map(({ device: number }) => nodeOf(environment.sysfsRoot, number) ?? number)
+      .filter((leg) => leg !== standInPath(name))
+      .map((leg) => `${leg} is no leg any more`),
+    ...(lengthSectors === Number(mirror.lengthSectors)
+      ? []
+      : [`it has ${lengthSectors} sectors instead of ${mirror.lengthSectors}`]),
+  ];
+  if (changes.length === 0) return [];
+  if (mirror.log.type?.startsWith('clustered') === true) {
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} is clustered, and must have the same legs on all nodes at any time: take it down everywhere, change its declaration, and bring it up again; nothing was changed`,
+    );
+  }
+  if (plan.kept.length + plan.added.length + plan.returned.length < 2)
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} has one leg: bring the other one back, or replace it; nothing was changed`,
+    );
+  for (const leg of [...plan.added, ...plan.returned]) requireRoom(leg, name, lengthSectors);
+  if (flags.force !== true) for (const leg of plan.added) requireEmpty(leg, name);
+  // Whatever the log says of the others: a new leg has nothing.
+  const args = plan.added.length === 0 ? mirror.log.args : [...mirror.log.args, 'sync'];
+  const next = withLegs(
+    formatMirrorLine({ ...mirror, lengthSectors: String(lengthSectors), log: { ...mirror.log, args } }),
+    inOrder(name, plan, found.record, await sourcesOf(name, environment)),
+    true,
+  );
+  if (flags.dryRun === true) {
+    out(loadLine(device, [next]) + commandLine(resumeCommand(name)));
+    return [];
+  }
+  if (await exchangeTable(dmsetup, device, () => [next])) return changes;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(name)}): somebody is at work on it; nothing was changed`,
+  );
+}
+
+/**
+ * @throws CommandFailure where the log would be another one: no exchange of tables does that without a copy
+ *   of everything.
+ */
+function requireSameLog(
+  { name, log, uuid, regionSize }: Declaration,
+  found: DeclaredDevices,
+  live: TableLog,
+): void {
+  const device = logDeviceOf(live);
+  const liveRegion = Number(live.args[device === null ? 0 : 1]) * SECTOR_BYTES;
+  const changed = [
+    ...((log === undefined) !== (device === null) || (found.log !== null && found.log.number !== device)
+      ? ['log']
+      : []),
+    ...(uuid === undefined || uuid === live.uuid ? [] : ['uuid']),
+    ...(regionSize === undefined || parseBytes(regionSize, 'regionSize') === liveRegion
+      ? []
+      : ['regionSize']),
+  ];
+  if (changed.length === 0) return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name}: ${changed.join(' and ')} cannot change while the mirror is there. Nothing was changed; unmount it, then: dmlogctl down ${name} && dmlogctl up ${name}`,
+  );
+}
+
+function lengthOf({ name, size }: Declaration, liveSectors: number): number {
+  const wanted = size === undefined ? liveSectors : Math.floor(parseBytes(size, 'size') / SECTOR_BYTES);
+  if (wanted >= liveSectors) return wanted;
+  throw new CommandFailure(
+    ExitCode.USAGE,
+    `${name} has ${liveSectors} sectors, and ${wanted} are declared: what is behind them would be cut off; nothing was changed`,
+  );
+}
+
+function requireRoom({ word, sizeBytes }: TypedDevice, name: string, sectors: number): void {
+  if (sizeBytes >= sectors * SECTOR_BYTES) return;
+  throw new CommandFailure(
+    ExitCode.USAGE,
+    `${word} has ${sizeBytes} bytes, too few for ${name} with ${sectors * SECTOR_BYTES}; nothing was changed`,
+  );
+}
+
+interface LegsPlan {
+  readonly kept: readonly (TableLeg & { readonly found: TypedDevice })[];
+  readonly added: readonly TypedDevice[];
+  /** The log knows them, and what they lack. */
+  readonly returned: readonly TypedDevice[];
+  readonly removed: readonly TableLeg[];
+}
+
+/** A name that the kernel gives anew at each boot: the disk that the log knows counts, wherever it is. */
+const isKernelName = (word: string): boolean => /^\/dev\/(sd|hd|vd|xvd|nvme|mmcblk)[^/]*$/.test(word);
+
+function planLegs(
+  { name, legs: words }: Declaration,
+  found: DeclaredDevices,
+  live: readonly TableLeg[],
+  typed: readonly string[],
+): LegsPlan {
+  const declared = words.flatMap((word, i) => {
+    const [named, known] = [found.named[i], found.legs[i]];
+    return (isKernelName(word) && !typed.includes(word) ? (known ?? named) : (named ?? known)) ?? [];
+  });
+  const kept = live.flatMap((leg) => {
+    const its = declared.find(({ number }) => number === leg.device);
+    return its === undefined ? [] : { ...leg, found: its };
+  });
+  const others = declared.filter(({ number }) => !live.some(({ device }) => device === number));
+  const isKnown = ({ leg }: TypedDevice): boolean => leg !== undefined && knows(found.record, leg);
+  const returned = others.filter(isKnown);
+  const added = others.filter((device) => !returned.includes(device));
+  if (kept.length === 0) {
+    const now = live.map(({ device }) => device).join(', ');
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} has the legs ${now}, and none of them is declared: there would be nothing to copy from; nothing was changed`,
+    );
+  }
+  // A leg that is away keeps its place until another one is declared: the daemon takes it back.
+  const isWaiting = others.length === 0 && declared.length < words.length;
+  const removed = isWaiting ? [] : live.filter(({ device }) => !kept.some((leg) => leg.device === device));
+  return { kept, added, returned, removed };
+}
+
+/**
+ * Whether the log says what this very device lacks. One that nothing identifies is known by its number,
+ * for one boot; a new disk must never be taken for an old one, as it would not be copied whole.
+ */
+function knows(record: ImageRecord | null, { identity, deviceNumber, sequence }: FoundLeg): boolean {
+  if (record === null) return false;
+  if (identity !== null) return record.legs.includes(identity);
+  const isSame = (leg: FoundLeg): boolean =>
+    leg.identity === null && leg.deviceNumber === deviceNumber && leg.sequence === sequence;
+  return sequence !== null && record.boot === currentBoot() && record.devices.some(isSame);
+}
+
+/**
+ * The legs that may come first, by number: those that are alive, and while regions are copied the one that
+ * they are copied from.
+ */
+async function sourcesOf(name: string, { dmsetup }: Environment): Promise<readonly string[]> {
+  const [line = ''] = parseLines(await dmsetup(['status', '--noflush', name]));
+  const status = parseMirrorStatus(line);
+  if (status === null)
+    throw new CommandFailure(ExitCode.SYSTEM, `the kernel does not tell how the legs of ${name} are`);
+  const legs = status.inSync < status.regions ? status.legs.slice(0, 1) : status.legs;
+  return legs.flatMap(({ device, health }) => (health === 'A' ? device : []));
+}
+
+/** A leg that has all data comes first. @throws CommandFailure where none would be left. */
+function inOrder(
+  name: string,
+  { kept, added, returned }: LegsPlan,
+  record: ImageRecord | null,
+  sources: readonly string[],
+): TableLeg[] {
+  const able = kept.filter(({ device }) => sources.includes(device));
+  const known = able.flatMap(({ found }) => found.leg ?? []);
+  const { order } = orderLegs(known.length < able.length ? null : record, known, currentBoot());
+  const first = order === null ? undefined : able[order[0] ?? 0];
+  if (first === undefined) {
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `no leg that ${name} would keep has all data: wait until it is in sync (dmlogctl wait ${shellWord(name)}), then try again; nothing was changed`,
+    );
+  }
+  const rest = [...kept.filter((leg) => leg !== first), ...[...returned, ...added].map(placeOf)];
+  return [first, ...rest].map(({ device, offsetSectors }) => ({ device, offsetSectors }));
+}
+
+const placeOf = ({ number }: TypedDevice): TableLeg => ({ device: number, offsetSectors: 0 });

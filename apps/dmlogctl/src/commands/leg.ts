@@ -1,0 +1,131 @@
+import { legsIn, logDeviceOf, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
+import { type Declaration, withDeclaredLegs } from '@dmlog/mirrors';
+import type { Connection } from '../connection.js';
+import {
+  declaredNames,
+  fileOf,
+  MIRRORS_DIRECTORY,
+  readDeclaration,
+  textOf,
+  writeDeclaration,
+} from '../declarations.js';
+import type { Environment } from '../environment.js';
+import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { lastingName } from '../lasting-names.js';
+import { lookAtDevice, type TypedDevice } from '../typed-device.js';
+import { adjustLive } from './adjust.js';
+import type { DryRun } from './mirror.js';
+import { isUp } from './up.js';
+import { waitInSync } from './wait.js';
+
+export interface LegFlags extends DryRun {
+  readonly force?: boolean;
+  /** False: end while the new leg is being copied. */
+  readonly wait: boolean;
+  readonly timeout: number;
+}
+
+/** What becomes of the legs of a mirror: either may be absent. */
+export interface LegChange {
+  readonly old?: string;
+  readonly new?: string;
+}
+
+/** `leg replace|add|remove`: other legs for a mirror that is in use, and for its declaration. */
+export async function changeLegs(
+  name: string,
+  change: LegChange,
+  flags: LegFlags,
+  connection: () => Connection,
+  environment: Environment,
+): Promise<number> {
+  if (!(await isUp(name, environment)))
+    throw new CommandFailure(
+      ExitCode.NO_INPUT,
+      `there is no mirror ${name}: dmlogctl up ${name}, if it is declared`,
+    );
+  const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
+  const isDeclared = (await declaredNames(directory)).includes(name);
+  const before = isDeclared
+    ? await readDeclaration(directory, name)
+    : await liveDeclaration(name, environment);
+  const legs = await legsAfter(before, change, environment);
+  const changes = await adjustLive(
+    { ...before, legs },
+    flags,
+    environment,
+    legs.filter((leg) => !before.legs.includes(leg)),
+  );
+  if (flags.dryRun === true) return ExitCode.OK;
+  environment.out(changes.map((text) => `${name}: ${text}\n`).join(''));
+  if (isDeclared && legs.join('\n') !== before.legs.join('\n')) {
+    const text = withDeclaredLegs(await textOf(directory, name), fileOf(directory, name), legs);
+    await writeDeclaration(directory, name, text);
+  }
+  if (change.new === undefined || !flags.wait) return ExitCode.OK;
+  const { uuid = name } =
+    parseMirrorLine((await readDevice(environment.dmsetup, name)).lines[0] ?? '')?.log ?? {};
+  return waitInSync(connection(), [uuid], flags, environment);
+}
+
+/** A mirror that was made without a declaration, as one would say it. */
+async function liveDeclaration(name: string, { dmsetup }: Environment): Promise<Declaration> {
+  const { lines } = await readDevice(dmsetup, name);
+  const mirror = parseMirrorLine(lines[0] ?? '');
+  const log = mirror === null ? null : logDeviceOf(mirror.log);
+  return {
+    name,
+    legs: legsIn(lines[0] ?? '').map(({ device }) => device),
+    ...(log === null ? {} : { log }),
+  };
+}
+
+/** @throws CommandFailure where the old leg is none, or too few would be left. */
+async function legsAfter(
+  { name, legs }: Declaration,
+  change: LegChange,
+  environment: Environment,
+): Promise<string[]> {
+  const look = environment.lookAtDevice ?? lookAtDevice;
+  const orNull = (word: string): Promise<TypedDevice | null> => look(word).catch(() => null);
+  const devices = await Promise.all(legs.map(orNull));
+  const numbers = devices.map((device) => device?.number ?? null);
+  let added: string | null = null;
+  let placeOfNew = -1;
+  if (change.new !== undefined) {
+    const { number } = await look(change.new);
+    placeOfNew = numbers.indexOf(number);
+    const isTypedNumber = !change.new.startsWith('/');
+    added = isTypedNumber ? change.new : ((await lastingName(change.new, number)) ?? change.new);
+  }
+  // A mirror that is not declared has this in the place of a leg that died.
+  const standIn = devices.findIndex((device) => device?.leg?.isStandIn === true);
+  let at = -1;
+  if (change.old !== undefined) {
+    const number = (await orNull(change.old))?.number ?? null;
+    at = legs.findIndex((leg, i) => leg === change.old || (number !== null && numbers[i] === number));
+    // The same command once more, after a power cut: the new leg is there, and the old one is not.
+    if (at < 0 && placeOfNew >= 0 && standIn < 0) return [...legs];
+    if (at < 0) at = standIn;
+    if (at < 0) {
+      throw new CommandFailure(
+        ExitCode.USAGE,
+        `${change.old} is no leg of ${name}: its legs are ${legs.join(', ')}; nothing was changed`,
+      );
+    }
+    if (placeOfNew >= 0 && placeOfNew !== at)
+      throw new CommandFailure(
+        ExitCode.USAGE,
+        `${change.new} is a leg of ${name} already; nothing was changed`,
+      );
+  }
+  const next = legs.filter((_, i) => i !== at && i !== standIn);
+  // A new disk may have the name of the old one.
+  if (added !== null && (placeOfNew < 0 || placeOfNew === at))
+    next.splice(at < 0 ? next.length : at, 0, added);
+  if (next.length >= 2) return next;
+  throw new CommandFailure(
+    ExitCode.USAGE,
+    `${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>; a leg that died needs no command until then`,
+  );
+}
