@@ -4,8 +4,11 @@
  * The kernel's own disk log flushes the legs before it writes clears to the log device (dm-log.c, `disk_flush`); through `userspace` nobody
  * does. A leg that loses its write cache at a power cut would otherwise differ in a region that is already clean on the log.
  */
+
+import type { Dmsetup } from '@dmlog/device-mapper';
 import { closeDescriptor, O, openDescriptor, statDescriptor, syncDescriptor } from './descriptor.js';
 import { DeviceError, reason, systemCode } from './errors.js';
+import { hasFailedLeg, hidesFailures } from './leg-letters.js';
 import { type SurveyedLeg, surveyLegs } from './leg-survey.js';
 import type { MapperControl, MapperDevice } from './mapper-control.js';
 import {
@@ -66,18 +69,23 @@ export class LegFlusher {
   readonly #logDevice: string;
   readonly #roots: SystemRoots;
   readonly #control: Pick<MapperControl, 'device' | 'table'> | null;
+  readonly #dmsetup: Dmsetup | null;
+  /** Of the live table, when it was last seen. */
+  #hidesFailures = false;
   #legs: Leg[] | null = null;
   #generation = 0;
   #running: Promise<void> | null = null;
   #waiting: Promise<void> | null = null;
   #closed = false;
 
-  /** @param logDeviceNumber `major:minor` of the log device. @param control for {@link mirror}; null: nobody tells. */
+  /** @param logDeviceNumber `major:minor` of the log device. @param control and `dmsetup` for {@link mirror}; null: nobody tells. */
   constructor(
     logDeviceNumber: string,
     roots: SystemRoots = SYSTEM_ROOTS,
     control: Pick<MapperControl, 'device' | 'table'> | null = null,
+    dmsetup: Dmsetup | null = null,
   ) {
+    this.#dmsetup = dmsetup;
     this.#logDevice = logDeviceNumber;
     this.#roots = roots;
     this.#control = control;
@@ -86,16 +94,26 @@ export class LegFlusher {
   /**
    * What device-mapper says of the mirror; null where nobody can be asked, no mirror holds the log device, or it is being removed.
    *
+   * @param withLetters for a table that hides failures. Not before RESUME was answered: the kernel asks the log.
    * @throws DeviceError `ERR_LEG_FLUSH`: it cannot be asked now.
    */
-  async mirror(): Promise<MapperDevice | null> {
+  async mirror(withLetters = false): Promise<MapperDevice | null> {
     if (this.#control === null) return null;
     try {
       const [holder] = await mapperHoldersOf(this.#logDevice, this.#roots);
-      return holder === undefined ? null : await this.#control.device(holder);
+      if (holder === undefined) return null;
+      const run = this.#dmsetup;
+      this.#hidesFailures = run !== null && hidesFailures(await this.#control.table(holder));
+      // The letters first: the kernel raises the event before it sets them back.
+      const letters =
+        run !== null && withLetters && this.#hidesFailures
+          ? { hasFailedLeg: await hasFailedLeg(run, holder) }
+          : {};
+      return { ...(await this.#control.device(holder)), ...letters };
     } catch (cause) {
-      // The mirror is being removed, which is what a last flush of the legs is for: what was seen before has to do.
-      if (systemCode(cause) === 'ENXIO') return null;
+      // The mirror is being removed, which is what a last flush of the legs is for. Under `handle_errors` an
+      // fsync that had failed would still wait, and keep the mirror open.
+      if (systemCode(cause) === 'ENXIO' && !this.#hidesFailures) return null;
       throw new DeviceError(
         'ERR_LEG_FLUSH',
         this.#logDevice,

@@ -68,6 +68,8 @@ export interface MapperDevice {
   readonly name: string;
   /** One more for each event: a leg has failed, all is in sync for the first time, or again; the device got another name. */
   readonly events: number;
+  /** The letter of a leg says so. Absent: the letters were not looked at. */
+  readonly hasFailedLeg?: boolean;
 }
 
 /** /dev/mapper/control, open for as long as the process lives. */

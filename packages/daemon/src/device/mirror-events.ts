@@ -5,7 +5,7 @@ import type { MapperDevice } from './mapper-control.js';
  * Whether a leg has failed in the kernel's hands, told from the number of events of the mirror's device. Where an fsync through the mirror fails on a leg, that leg may have lost its cache, no request
  * tells the log, and the leg's letter in `dmsetup status` is back at `A` after the next write: what stays is the event (dm-raid1.c: fail_mirror, do_recovery).
  *
- * Without `handle_errors` the event comes with the next write only.
+ * Without `handle_errors` the event comes with the next write only. Until then the letter tells.
  *
  * Pure: what it knows are two words, for whoever keeps them. Zeros: nothing is known.
  *
@@ -30,13 +30,14 @@ export function judgeEvents(
   isInSync: boolean,
 ): { readonly words: EventWords; readonly hasFailed: boolean } {
   const [word, name] = seen;
-  if (name === 0) return { words: encode(device, !isInSync), hasFailed: false };
+  const { hasFailedLeg = false } = device;
+  if (name === 0) return { words: encode(device, !isInSync), hasFailed: hasFailedLeg };
   let unexplained = (device.events - (word & EVENTS)) & EVENTS;
   if (unexplained > 0 && name !== sumOf(device)) unexplained--;
   const wasDue = word >>> 31 === 1;
   const hasSynced = wasDue && isInSync && unexplained > 0;
   if (hasSynced) unexplained--;
-  return { words: encode(device, wasDue && !hasSynced), hasFailed: unexplained > 0 };
+  return { words: encode(device, wasDue && !hasSynced), hasFailed: hasFailedLeg || unexplained > 0 };
 }
 
 /** What a daemon says of a leg of which only an event tells. */

@@ -1,6 +1,7 @@
 import type { ImageStore, Legs } from '../logs/served.js';
 import { loadMappingBinding } from '../state/binding.js';
 import { alignedBuffer } from './aligned.js';
+import { DmsetupShell } from './dmsetup-shell.js';
 import { compareLegs } from './leg-survey.js';
 import { LegFlusher } from './legs.js';
 import { LogDevice } from './log-device.js';
@@ -27,6 +28,9 @@ export interface OpenStoreOptions {
  */
 let control: MapperControl | null | undefined;
 
+/** Asks for the letters of legs. Its shell starts with the first question, and ends with this process. */
+const letters = new DmsetupShell();
+
 function mapperControl(onBlind?: (error: unknown) => void): MapperControl | null {
   if (control !== undefined) return control;
   control = null;
@@ -46,7 +50,7 @@ export async function openStore(path: string, options: OpenStoreOptions): Promis
   const mapper = isFile ? null : mapperControl(options.onBlind);
   return {
     store: imageStore(device, isFile ? device.path : device.deviceNumber),
-    legs: isFile ? NO_LEGS : legs(new LegFlusher(device.deviceNumber, SYSTEM_ROOTS, mapper)),
+    legs: isFile ? NO_LEGS : legs(new LegFlusher(device.deviceNumber, SYSTEM_ROOTS, mapper, letters.run)),
     kernelName: isFile ? null : device.deviceNumber,
     held: device.held,
     sizeBytes: device.sizeBytes,
@@ -85,8 +89,8 @@ function legs(flusher: LegFlusher): Legs {
         (error: Error) => done(error),
       );
     },
-    mirror: (done) => {
-      flusher.mirror().then(
+    mirror: (done, withLetters) => {
+      flusher.mirror(withLetters).then(
         (mirror) => done(null, mirror),
         (error: Error) => done(error, null),
       );

@@ -179,7 +179,7 @@ export class DeviceIo {
       legs.flush((error) => {
         // A failure is told at once. After a good flush the mirror's events are compared: an fsync through the mirror may have met the failure before, and a leg reports it once.
         if (error !== null || legs.mirror === undefined) end(error);
-        else legs.mirror(end);
+        else legs.mirror(end, true);
       });
     });
   }
@@ -198,7 +198,7 @@ export class DeviceIo {
         if (this.#closed) return;
         if (error === null && mirror !== null && this.#init.table() === table) done(table.failureOf(mirror));
         if (this.#looksAgain) this.lookAtLegs(done);
-      });
+      }, true);
     });
   }
 

@@ -28,7 +28,7 @@ export interface ImageStore {
 export interface Legs {
   flush(done: (error: Error | null) => void): void;
   /** What device-mapper says of the mirror as a whole; null: nothing. Absent: it cannot be asked. */
-  mirror?(done: (error: Error | null, mirror: MapperDevice | null) => void): void;
+  mirror?(done: (error: Error | null, mirror: MapperDevice | null) => void, withLetters?: boolean): void;
   /**
    * The legs of the live table with this log, in their order. Null: not known. Absent: they cannot be looked
    * at.
