@@ -3,13 +3,13 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { type CorosyncNode, corosyncConf, startCorosync } from '../src/corosync.js';
+import { fioLoop, fioResult } from '../src/fio.js';
 import { guestProgram } from '../src/guest-program.js';
 import { disk, legsEqual, type Machine, Network } from '../src/index.js';
 import { runDirectory } from '../src/run-directory.js';
 import { type ClusterTools, ensureClusterTools } from '../src/tools.js';
 import { BLOCK_BYTES, Writer } from './block-writer.js';
 import { ended, SharedMirror, timed, WAIT } from './cluster-rig.js';
-import { fioLoop, fioResult } from './fio.js';
 import { useLab } from './support.js';
 import { corosyncUnit, SystemdMachine, sumOnLeg, UNITS } from './systemd-machine.js';
 
@@ -170,7 +170,7 @@ describe(`under a real systemd, with corosync, on ${NODES} of ${NODES} nodes`, (
     expect(mirror.dirtyOnImage()).toEqual([]);
 
     const next = await lab().boot({ disks });
-    expect(await sumOnLeg(next, '/dev/ubda')).toBe(sum);
+    expect(await sumOnLeg(next, next.device('leg0'))).toBe(sum);
     await next.halt();
   }, 1_200_000);
 });

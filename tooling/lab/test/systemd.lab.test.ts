@@ -49,7 +49,8 @@ describe('the units', () => {
     const files = readdirSync(directory)
       .filter((name) => /\.(service|slice)$/.test(name))
       .map((name) => join(directory, name));
-    const { status, stderr, stdout } = spawnSync('systemd-analyze', ['verify', ...files], {
+    // The manuals come with the Debian package: deb.lab.test.ts.
+    const { status, stderr, stdout } = spawnSync('systemd-analyze', ['verify', '--man=no', ...files], {
       encoding: 'utf8',
       timeout: 240_000,
     });
@@ -186,11 +187,17 @@ describe('under a real systemd', () => {
     expect(await shown('NFileDescriptorStore')).toBe('1');
 
     // All threads are flushers, V8's too; nothing is there that the kernel does not ask for.
-    const pid = (
-      await machine.run('cat /sys/fs/cgroup/dmlog.slice/singled.service/cgroup.procs')
-    ).stdout.trim();
-    expect(pid).toMatch(/^\d+$/);
-    const flags = (await machine.run(`cat /proc/${pid}/task/*/stat`)).stdout.trim().split('\n');
+    const { stdout: procs } = await machine.run(
+      'cat /sys/fs/cgroup/dmlog.slice/singled.service/cgroup.procs',
+    );
+    const pids = procs.trim().split('\n');
+    const pid = await shown('MainPID');
+    // The shells run dmsetup when a leg dies.
+    const { stdout: names } = await machine.run(`cat ${pids.map((one) => `/proc/${one}/comm`).join(' ')}`);
+    expect(names.trim().split('\n').sort()).toEqual(['sh', 'sh', 'singled']);
+    const flags = (await machine.run(`cat ${pids.map((one) => `/proc/${one}/task/*/stat`).join(' ')}`)).stdout
+      .trim()
+      .split('\n');
     expect(flags.length).toBeGreaterThan(5);
     const notFlushing = flags.filter(
       (line) => (Number(line.slice(line.lastIndexOf(')') + 2).split(' ')[6]) & PF_MEMALLOC_NOIO) === 0,
@@ -276,7 +283,7 @@ describe('under a real systemd', () => {
     expect(dirtyRegions(readImageState(disks.log))).toEqual([]);
 
     const next = await lab().boot({ disks });
-    expect(await sumOnLeg(next, '/dev/ubda')).toBe(sum);
+    expect(await sumOnLeg(next, next.device('leg0'))).toBe(sum);
     await next.halt();
   }, 1_200_000);
 });

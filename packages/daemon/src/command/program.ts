@@ -26,7 +26,8 @@ export function runProgram(program: Program): void {
     error: (text) => writeAll(2, text),
     display: standardDisplay(),
     configDirectory: CONFIG_DIR,
-    isErrorTerminal: process.stderr.isTTY === true,
+    // A service writes JSON, also to a console.
+    isErrorTerminal: process.stderr.isTTY === true && process.env['NOTIFY_SOCKET'] === undefined,
     prepare: becomeIoFlusher,
   }).then((exitCode) => {
     process.exitCode = exitCode;
