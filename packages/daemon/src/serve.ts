@@ -125,7 +125,10 @@ class Daemon implements RunningDaemon {
     });
     this.#receiveBufferAskedBytes = config.receiveBufferBytes;
     const observer = new RequestObserver();
-    const settings = new LiveSettings(config.lazyClear, logger);
+    const settings = new LiveSettings(
+      { ...config.lazyClear, markAheadBytes: config.markAheadBytes ?? 0 },
+      logger,
+    );
     this.#transport = observer.observe(
       openRequestTransport({
         config,
@@ -162,6 +165,7 @@ class Daemon implements RunningDaemon {
         ? null
         : openCluster(parts.cluster, {
             config,
+            lazyClear: () => settings.lazyClear,
             logger,
             allocateImage,
             state: this.#state,

@@ -92,6 +92,28 @@ describe.each(KINDS)('%s on two nodes', (kind, of, text) => {
     for (const kernel of [one, other]) await becomes(() => inSync(kernel, of), REGIONS);
   });
 
+  it('marks ahead what is in sync, by a setting of before the table, and gives it up at a suspend', async () => {
+    const nodes = new ClusterNodes([1, 2], { '/dev/log': new MemoryDevice(REGIONS) });
+    const [one, other] = [await nodes.start(1), await nodes.start(2)];
+    one.daemon.operable?.settings.change(
+      { lazyClearMs: 3_600_000, lazyClearRegionsMax: 100, markAheadBytes: 2 ** 30 },
+      [],
+    );
+    await resume(other, of, text);
+    await resume(one, of, text);
+    await recover(other, of, 16);
+    await becomes(() => inSync(one, of), 16);
+    const marks = async () => JSON.stringify(clusterOf(other, of).members[0]?.markedRuns);
+    for (const region of [0, 1, 2]) await write(one, of, region);
+    await becomes(marks, '[[0,15]]');
+    const { position } = clusterOf(one, of);
+    for (let region = 3; region < 16; region++) await write(one, of, region);
+    expect(clusterOf(one, of).position).toBe(position);
+    expect(await recover(other, of)).toEqual([16, 17, 18, 19]);
+    await expectOk(one, of, RequestType.POSTSUSPEND);
+    await becomes(marks, '[]');
+  });
+
   it("knows each other's marks, until they are cleared", async () => {
     const { device, one, other } = await two();
     await recover(one, of);

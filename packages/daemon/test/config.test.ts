@@ -14,6 +14,7 @@ const DEFAULTS = {
   runtimeDir: '/run/dmlog',
   controlSocket: '/run/dmlog/singled.sock',
   logLevel: 'info',
+  markAheadBytes: 256 << 20,
   receiveBufferBytes: 8 * 1024 * 1024,
   lazyClear: { milliseconds: 3000, regionsMax: 65536 },
   cluster: { reload: 'dmsetup' },

@@ -317,9 +317,15 @@ describe('settings', () => {
     expect(await controlRequest(socket, 'settings')).toEqual({
       lazyClearMs: 0,
       lazyClearRegionsMax: 1000,
+      markAheadBytes: 0,
       logLevel: 'debug',
     });
-    const changed = { lazyClearMs: 3_600_000, lazyClearRegionsMax: 1000, logLevel: 'warn' };
+    const changed = {
+      lazyClearMs: 3_600_000,
+      lazyClearRegionsMax: 1000,
+      markAheadBytes: 0,
+      logLevel: 'warn',
+    };
     expect(await controlRequest(socket, 'settings', { lazyClearMs: 3_600_000, logLevel: 'warn' })).toEqual(
       changed,
     );

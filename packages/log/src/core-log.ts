@@ -26,7 +26,7 @@ import { asksOfRegions, startsWork } from './request-kinds.js';
 /** Bitmaps of every log in its memory, by index; a log type's own follow. */
 export const CORE_SECTIONS = { inSync: 0, clean: 1, count: 2 } as const;
 
-/** What stands for the bitmaps of a log that was not resumed. */
+/** What stands for the bitmaps of a log that was not prepared. */
 const NOTHING = new RegionBitmap(0);
 
 /**
@@ -42,9 +42,9 @@ const NOTHING = new RegionBitmap(0);
 export class CoreLog implements DirtyLog {
   readonly parameters: LogParameters;
   readonly regionCount: number;
-  /** Bit set: all legs agree. Empty until RESUME. */
+  /** Bit set: all legs agree. Says nothing before RESUME. */
   protected inSync = NOTHING;
-  /** Bit set: no write is under way, and the medium may say so. Kernel bit order: it is the image's bitmap. Empty until RESUME. */
+  /** Bit set: no write is under way, and the medium may say so. Kernel bit order: it is the image's bitmap. Says nothing before RESUME. */
   protected clean = NOTHING;
   #state: LogState = 'constructed';
   /** The region handed out for recovery, −1 if none. */
@@ -178,7 +178,7 @@ export class CoreLog implements DirtyLog {
       regionSizeSectors: this.parameters.regionSizeSectors,
       regionCount: this.regionCount,
       inSyncCount: this.inSyncCount,
-      dirtyCount: this.regionCount - this.clean.count,
+      dirtyCount: this.regionCount - (this.#state === 'constructed' ? 0 : this.clean.count),
       recovering: this.#lease < 0 ? null : this.#lease,
       deviceStatus: null,
       needsTable: this.needsTable,
@@ -186,7 +186,7 @@ export class CoreLog implements DirtyLog {
   }
 
   countRegions(from: number, to: number): RegionCounts {
-    // Before RESUME there are no bitmaps; asked for after DTR, they may be gone.
+    // Before RESUME the bitmaps say nothing; asked for after DTR, they may be gone.
     if (this.#state === 'constructed' || this.#state === 'destroyed' || this.inSync === NOTHING)
       return { inSync: 0, clean: 0 };
     return { inSync: countWithin(this.inSync, from, to), clean: countWithin(this.clean, from, to) };
@@ -212,7 +212,14 @@ export class CoreLog implements DirtyLog {
     }
   }
 
-  /** Memory that grows with the region count is taken here, at the first RESUME: CTR costs the same for any number of regions. */
+  prepare(): void {
+    if (this.inSync !== NOTHING) return;
+    this.#allocate();
+    if (!this.#beginsInSync) return;
+    this.inSync.fill(true);
+    this.clean.fill(true);
+  }
+
   #allocate(): void {
     const sections = this.sections();
     const memory = this.#home?.(bodyBytes(sections)) ?? null;
@@ -291,10 +298,6 @@ export class CoreLog implements DirtyLog {
 
   /** RESUME of a constructed log. Ends in {@link becomeLive}. */
   protected onFirstResume(_view: FrameView, _port: number, effects: Effects): void {
-    if (this.#beginsInSync) {
-      this.inSync.fill(true);
-      this.clean.fill(true);
-    }
     this.becomeLive();
     effects.ack();
   }
@@ -513,7 +516,7 @@ export class CoreLog implements DirtyLog {
       this.becomeLive();
       return effects.ack();
     }
-    if (this.#state === 'constructed') this.#allocate();
+    this.prepare();
     this.onFirstResume(view, port, effects);
   }
 }

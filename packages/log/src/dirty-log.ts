@@ -60,6 +60,11 @@ export interface DirtyLog<E extends Effects = Effects> {
   readonly state: LogState;
   /** True while something waits for time to pass: call `tick` a few times a second. */
   readonly needsTick: boolean;
+  /**
+   * Does the work that grows with the region count and needs no device. Call it at CTR, while the mirror's I/O
+   * still flows. Otherwise the first RESUME does it, and I/O waits for that.
+   */
+  prepare?(): void;
   /** Serves a request of any type but CTR. `port` is kept for late replies only. */
   request(view: FrameView, port: number, effects: E): void;
   /** `nowMs` is a monotonic clock in milliseconds with any origin. */

@@ -9,6 +9,7 @@ import { believeOwn, changeLegs, describeImage, type ImageSubject, wholeLegs } f
 import { LAZY_CLEAR_DEFAULT, type LazyClearOptions, LazyClearTimer } from './lazy-clear-timer.js';
 import { LazyClears } from './lazy-clears.js';
 import type { KeptState, MemoryHome, Section } from './log-memory.js';
+import { MarkAhead } from './mark-ahead.js';
 import type { LogParameters } from './parameters.js';
 import { ShadowImage } from './shadow-image.js';
 
@@ -74,6 +75,7 @@ export class DiskLog extends CoreLog {
   readonly #deviceNumber: string;
   #lazy = new LazyClears(new RegionBitmap(0), new RegionBitmap(0));
   readonly #lazyTimer: LazyClearTimer;
+  readonly #ahead: MarkAhead;
   /**
    * Blocks that were given to the device, and whose write has not ended well: their content on the device is
    * unknown. In kept memory, as a restarted daemon must write them again before it answers a FLUSH. Empty
@@ -142,7 +144,9 @@ export class DiskLog extends CoreLog {
     this.runs = this.#shadow.runs;
     this.blockBytes = init.blockBytes;
     this.#deviceNumber = init.deviceNumber;
-    this.#lazyTimer = new LazyClearTimer(init.lazyClear ?? LAZY_CLEAR_DEFAULT);
+    const { lazyClear = LAZY_CLEAR_DEFAULT } = init;
+    this.#lazyTimer = new LazyClearTimer(lazyClear);
+    this.#ahead = new MarkAhead(init.parameters, lazyClear);
   }
 
   get runCount(): number {
@@ -268,7 +272,16 @@ export class DiskLog extends CoreLog {
 
   protected override onDirtied(region: number): void {
     this.#shadow.dirtied(region);
+    this.#ahead.missed(region);
   }
+
+  readonly #markAhead = (region: number): void => {
+    if (this.#staysDirty || this.state !== 'live' || !this.clean.get(region)) return;
+    // In this order: if the process dies in between, a clean region is held, and the next start mends that.
+    this.#lazy.addAhead(region);
+    this.clean.clear(region);
+    this.#shadow.dirtied(region);
+  };
 
   protected override onCleared(region: number, effects: Effects): void {
     if (this.#staysDirty) return;
@@ -288,6 +301,7 @@ export class DiskLog extends CoreLog {
     // The mirror is suspended, so that this FLUSH covers no marks. The image may belong to another log by
     // now.
     if (this.#imageGivenUp) return effects.ack();
+    this.#ahead.plan(this.#lazy, this.#markAhead);
     const shadow = this.#shadow;
     const covered = !shadow.hasMarks;
     if (covered && !(shadow.isWriting && shadow.writesMarks)) return effects.ack();
@@ -533,6 +547,7 @@ export class DiskLog extends CoreLog {
   /** Changes lazy clear from now on. */
   setLazyClear(options: LazyClearOptions): void {
     this.#lazyTimer.setOptions(options);
+    this.#ahead.setOptions(options);
   }
 
   override checkInvariants(): void {

@@ -86,6 +86,7 @@ export {
   SECTIONS_MAX,
   type Section,
 } from './log-memory.js';
+export { MarkAhead } from './mark-ahead.js';
 export {
   ConstructorError,
   type ConstructorOptions,

@@ -6,6 +6,8 @@ export interface LazyClearOptions {
   readonly milliseconds: number;
   /** Regions held dirty at most; past it the older ones are released early. */
   readonly regionsMax: number;
+  /** So many bytes of the mirror at most are marked ahead of sequential writes. Absent or 0: none. */
+  readonly markAheadBytes?: number;
 }
 
 export const LAZY_CLEAR_DEFAULT: LazyClearOptions = { milliseconds: 3000, regionsMax: 65_536 };

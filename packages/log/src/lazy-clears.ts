@@ -18,6 +18,8 @@ export class LazyClears {
   /** A flush of the legs is under way, on behalf of `old`. */
   releasing = false;
   #hits = 0;
+  /** Held regions that the kernel has not marked yet: see `MarkAhead`. */
+  readonly #ahead = new Set<number>();
 
   /** The two bitmaps need `searchOnes`. Regions that they hold count as young again. */
   constructor(young: RegionBitmap, old: RegionBitmap) {
@@ -43,6 +45,21 @@ export class LazyClears {
     return this.#old.count;
   }
 
+  /** Regions that are held and were never written. */
+  get aheadCount(): number {
+    return this.#ahead.size;
+  }
+
+  isAhead(region: number): boolean {
+    return this.#ahead.has(region);
+  }
+
+  /** Holds a region that the kernel is expected to mark soon. */
+  addAhead(region: number): void {
+    this.add(region);
+    this.#ahead.add(region);
+  }
+
   has(region: number): boolean {
     return this.#young.get(region) || this.#old.get(region);
   }
@@ -65,6 +82,7 @@ export class LazyClears {
 
   /** The region is not to be released. True if it was held. */
   remove(region: number): boolean {
+    if (this.#ahead.size > 0) this.#ahead.delete(region);
     const wasYoung = this.#young.count > 0 && this.#young.clear(region);
     const wasOld = this.#old.count > 0 && this.#old.clear(region);
     return wasYoung || wasOld;
@@ -95,6 +113,7 @@ export class LazyClears {
 
   /** An old region is no longer held. */
   release(region: number): void {
+    this.#ahead.delete(region);
     this.#old.clear(region);
   }
 

@@ -1,7 +1,7 @@
 /**
  * The state of a log in memory that outlives the process: what a restarted daemon needs to go on as if nothing had happened.
  *
- * Two pieces. *Control* is small and of a fixed size; *body* holds the bitmaps, one after the other, and exists from the first RESUME on.
+ * Two pieces. *Control* is small and of a fixed size; *body* holds the bitmaps, one after the other, and counts from the first RESUME on.
  *
  * | control at | size | what                                                                  |
  * |          0 |   32 | record, even generations                                              |
@@ -35,7 +35,7 @@ export interface LogMemory {
   readonly body: Uint8Array;
 }
 
-/** Gives a log its memory at the first RESUME: `control` as it was, `body` of so many bytes, all zero. Null where there is none to be had. */
+/** Gives a log its memory, by the first RESUME: `control` as it was, `body` of so many bytes, all zero. Null where there is none to be had. */
 export type MemoryHome = (bodyBytes: number) => LogMemory | null;
 
 /** One bitmap of a log. */

@@ -41,7 +41,7 @@ static const struct script script_open = {"open", 0, {{CTR, L_CTR, 0}, {GET_REGI
 static const struct script script_close = {"close", 0, {{PRESUSPEND, L_PRESUSPEND, 0}, {POSTSUSPEND, L_POSTSUSPEND, 0}, {DTR, L_DTR, 0}}};
 
 static const struct script scripts[] = {
-  /* An idle region's write (kernel-interface facts; dm-raid1.c do_writes, dm-region-hash.c). */
+  /* An idle region's write (dm-raid1.c do_writes, dm-region-hash.c). */
   {"write", 0, {
     {IN_SYNC, L_IN_SYNC, 0}, {IN_SYNC, L_IN_SYNC, 0}, {MARK_REGION, L_MARK, 1}, {FLUSH, L_FLUSH_MARKS, 0},
     {CLEAR_REGION, L_CLEAR, 1}, {FLUSH, L_FLUSH_CLEARS, 0}}},

@@ -14,8 +14,10 @@ export const TARGETS = {
   twoCoresP50: 0.35,
   /** A cycle of the daemon that keeps state to that of the daemon that cannot. */
   stateP50: 1.05,
-  /** Any request at 2^27 regions to the same at 2^16; RESUME excepted. */
+  /** A request to a resumed log at 2^27 regions to the same at 2^16. */
   sizeP50: 1.2,
+  /** The same from RESUME to POSTSUSPEND of a table that was just made: its memory is in no cache. */
+  newTableP50: 3,
   idleTicks: 0,
   rssOneMirrorBytes: 90 << 20,
   bitsPerRegion: 6,
@@ -48,8 +50,8 @@ export interface Row {
 }
 
 const MICROSECOND_NS = 1000;
-/** The one request that may work in proportion to the region count. */
-const SIZE_EXEMPT = new Set(['lifecycle: RESUME']);
+/** The table is not live during these, and they may work in proportion to the region count. */
+const SIZE_EXEMPT = new Set(['CTR', 'GET_REGION_SIZE', 'DTR'].map((row) => `lifecycle: ${row}`));
 
 /** What the latency targets are about: a table's life is not. */
 const LATENCY_WORKLOADS = ['types', 'write', 'resync'];
@@ -97,7 +99,7 @@ export function compareSizes(reports: RoundReports, regions: number): Map<string
     for (const row of rowNames(small)) {
       const p50 = (list: readonly RunReport[]) => list.map((report) => pick(report, row)?.p50);
       const ratio = ratioOfRounds(p50(large), p50(small));
-      // The cycle of a table's life contains RESUME.
+      // The cycle of a table's life contains CTR.
       if (ratio !== undefined && !(workload === 'lifecycle' && row === CYCLE_ROW))
         ratios.set(`${workload}: ${row}`, ratio);
     }
@@ -166,7 +168,11 @@ export function judgeSizes(reports: RoundReports): Verdict[] {
       ratios.filter((row) => !isLife(row)),
       limit,
     ),
-    worst(`2^27 regions, table's life: p50 <= ${limit} x at 2^16`, life, limit),
+    worst(
+      `2^27 regions, RESUME to POSTSUSPEND: p50 <= ${TARGETS.newTableP50} x at 2^16`,
+      life,
+      TARGETS.newTableP50,
+    ),
   ];
 }
 

@@ -231,6 +231,7 @@ export class DaemonProcess implements TimeOwner {
       logLevel: 'info',
       receiveBufferBytes: 1 << 20,
       lazyClear: ground.lazyClear,
+      markAheadBytes: ground.markAheadBytes,
       cluster: { reload: ground.reload },
       // The modelled kernel's tables name no legs.
       deadLegs: 'hold',

@@ -14,6 +14,7 @@ export interface Ground {
   readonly bootId: string;
   readonly runtimeDir: string;
   readonly lazyClear: { readonly milliseconds: number; readonly regionsMax: number };
+  readonly markAheadBytes: number;
   readonly reload: 'dmsetup' | 'off';
   readonly nowMs: () => number;
   readonly toKernel: (bytes: Uint8Array) => void;

@@ -15,8 +15,19 @@ export interface Found {
 
 /** Whether the seed's world runs the code that the bug is in. */
 function isPlayedOn({ on }: Mutation, seed: number): boolean {
-  const { clustered, kind, regionCount, plot, resizes, others, isGentle, disks, weights, reload } =
-    parametersOf(seed, null);
+  const {
+    clustered,
+    kind,
+    regionCount,
+    plot,
+    resizes,
+    others,
+    isGentle,
+    disks,
+    weights,
+    reload,
+    markAheadBytes,
+  } = parametersOf(seed, null);
   switch (on) {
     case 'cluster':
       return clustered;
@@ -40,6 +51,10 @@ function isPlayedOn({ on }: Mutation, seed: number): boolean {
       return !clustered && disks !== null && disks.exchangeRate > 0;
     case 'lost state':
       return !clustered && weights.killDaemon > 0 && weights.damageState > 0 && reload === 'dmsetup';
+    case 'marks ahead':
+      return !clustered && kind === 'disk' && markAheadBytes > 0;
+    case 'marks ahead in a cluster':
+      return clustered && markAheadBytes > 0;
     case undefined:
       return true;
     default:

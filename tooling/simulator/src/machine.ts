@@ -307,6 +307,7 @@ export class Machine {
       bootId: this.#bootId,
       runtimeDir: this.#runtimeDir,
       lazyClear: parameters.lazyClear,
+      markAheadBytes: parameters.markAheadBytes,
       reload: parameters.reload,
       nowMs: daemonNow,
       toKernel: (bytes) => {

@@ -25,6 +25,8 @@ export interface Mutation {
     | 'failed fsyncs'
     | 'exchanged legs'
     | 'lost state'
+    | 'marks ahead'
+    | 'marks ahead in a cluster'
     | PlotName;
 }
 

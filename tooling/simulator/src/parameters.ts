@@ -32,6 +32,8 @@ export interface VolumeParameters {
  */
 export interface Parameters extends VolumeParameters {
   readonly lazyClear: { readonly milliseconds: number; readonly regionsMax: number };
+  /** Above 0, most writes of a device go to the region after its last one. */
+  readonly markAheadBytes: number;
   readonly reload: 'dmsetup' | 'off';
   readonly chances: SimulationChances;
   readonly undeliveredMax: number;
@@ -102,6 +104,7 @@ const RESIZE_STREAM = -2;
 const OTHERS_STREAM = -3;
 const RUSH_STREAM = -4;
 const GENTLE_STREAM = -5;
+const AHEAD_STREAM = -7;
 const GENTLE_CHANCE = 0.06;
 /** A run with a rush goes on for so many times as long: what it brings about comes after the beginning. */
 const RUSH_STEPS = 2;
@@ -134,6 +137,11 @@ function gentle(random: Random, parameters: Parameters): Parameters {
     plot: null,
     resizes: [],
   };
+}
+
+/** In every sixth run. */
+function drawMarkAhead(seed: number): number {
+  return seed % 6 === 4 ? new Random(seed, AHEAD_STREAM).pick([4, 16, 512]) * REGION_SECTORS * 512 : 0;
 }
 
 function drawParameters(seed: number, steps: number | null): Parameters {
@@ -172,6 +180,7 @@ function drawParameters(seed: number, steps: number | null): Parameters {
       milliseconds: random.pick([0, 100, 1000, 3000]),
       regionsMax: random.pick([1, 8, 1000]),
     },
+    markAheadBytes: drawMarkAhead(seed),
     reload: random.chance(0.7) ? 'dmsetup' : 'off',
     chances: random.chance(0.4) ? TAME_NETWORK : WILD_NETWORK,
     undeliveredMax: random.pick([2, 8, 64]),

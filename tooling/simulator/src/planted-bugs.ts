@@ -291,4 +291,20 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     find: '    if (this.wantsReload) this.#onTableNeeded(this);\n',
     replace: '',
   },
+  {
+    name: 'release a region that was marked ahead while it is written (one machine)',
+    seed: 1,
+    file: 'packages/log/src/lazy-clears.ts',
+    on: 'marks ahead',
+    find: 'if (this.remove(region)) this.#hits++;',
+    replace: 'if (!this.isAhead(region) && this.remove(region)) this.#hits++;',
+  },
+  {
+    name: 'release a region that was marked ahead while it is written (cluster)',
+    seed: 1,
+    file: 'packages/log/src/lazy-clears.ts',
+    on: 'marks ahead in a cluster',
+    find: 'if (this.remove(region)) this.#hits++;',
+    replace: 'if (!this.isAhead(region) && this.remove(region)) this.#hits++;',
+  },
 ];

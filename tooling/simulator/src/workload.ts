@@ -30,6 +30,8 @@ export interface Rush {
 const RUSH_CHANCE = 0.5;
 /** Of a single read or write, that it is a write. */
 const WRITE_SHARE = 0.7;
+/** Of the writes, so many are sequential where the daemons mark ahead. */
+const SEQUENCE_SHARE = 0.9;
 /**
  * Regions in a rush, where the mirror has so many: more than the kernel puts into one request
  * (MAX_FLUSH_GROUP_COUNT, 32).
@@ -60,6 +62,8 @@ export function regionsOfRush(regionCount: number): number[] {
 /** Who writes and reads, and when. */
 export class Workload {
   readonly #world: World;
+  /** Where each device's sequential writer stands among the hot regions. */
+  readonly #places = new Map<Device, number>();
 
   constructor(world: World) {
     this.#world = world;
@@ -88,14 +92,26 @@ export class Workload {
     return devices.length > 1 ? random.pick(devices) : first;
   }
 
+  #nextOf(device: Device, regions: readonly number[]): number {
+    const place =
+      ((this.#places.get(device) ?? this.#world.random.below(regions.length)) + 1) % regions.length;
+    this.#places.set(device, place);
+    return regions[place] as number;
+  }
+
   /** Writes or reads, if that is possible. */
   #submit(device: Device, writeShare: number): void {
-    const { random } = this.#world;
+    const { random, parameters } = this.#world;
     const { kernel, volume, paused } = device;
     if (paused || kernel.suspended || kernel.live === null) return;
-    const region = random.pick(volume.parameters.hotRegions);
+    const { hotRegions } = volume.parameters;
+    const inSequence = parameters.markAheadBytes > 0 && random.chance(SEQUENCE_SHARE * writeShare);
+    const region = inSequence ? this.#nextOf(device, hotRegions) : random.pick(hotRegions);
     if (region >= Math.min(volume.regionsInUse, kernel.live.log.regionCount)) return;
-    if (random.chance(writeShare)) {
+    if (
+      inSequence ||
+      random.chance(parameters.markAheadBytes > 0 ? (1 - SEQUENCE_SHARE) * writeShare : writeShare)
+    ) {
       if (!volume.legs.busy.has(region)) device.submit(region, true);
     } else device.submit(region, false);
   }

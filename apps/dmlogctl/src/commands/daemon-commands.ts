@@ -35,11 +35,11 @@ export async function settings(
 ): Promise<number> {
   const { json, ...wanted } = change;
   const answer = await connection.request('settings', Object.keys(wanted).length === 0 ? undefined : wanted);
-  const { lazyClearMs, lazyClearRegionsMax, logLevel } = answer as Settings;
+  const { lazyClearMs, lazyClearRegionsMax, logLevel, markAheadBytes = 0 } = answer as Settings;
   out(
     json === true
       ? `${JSON.stringify(answer, null, 2)}\n`
-      : `lazy-clear-ms           ${lazyClearMs}\nlazy-clear-regions-max  ${lazyClearRegionsMax}\nlog-level               ${logLevel}\n`,
+      : `lazy-clear-ms           ${lazyClearMs}\nlazy-clear-regions-max  ${lazyClearRegionsMax}\nlog-level               ${logLevel}\nmark-ahead-bytes        ${markAheadBytes}\n`,
   );
   return ExitCode.OK;
 }

@@ -1,5 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
-import { type LazyClearOptions, LazyClears, LazyClearTimer } from '@dmlog/log';
+import { type LazyClearOptions, LazyClears, LazyClearTimer, type LogParameters, MarkAhead } from '@dmlog/log';
+import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 
 /** After a failed flush of the legs, the next attempt comes this much later. */
@@ -21,6 +22,7 @@ export class HeldMarks {
   readonly regions: RegionBitmap;
   readonly #lazy: LazyClears;
   readonly #timer: LazyClearTimer;
+  readonly #ahead: MarkAhead;
   #retryAtMs = 0;
   /** A flush of the legs is under way. */
   #flushing = false;
@@ -28,9 +30,10 @@ export class HeldMarks {
   #flushIsLast = false;
 
   /** `kept`: memory that outlives the process, with what an earlier one held. */
-  constructor(regionCount: number, options: LazyClearOptions, kept: KeptMarks | null = null) {
+  constructor(parameters: LogParameters, options: LazyClearOptions, kept: KeptMarks | null = null) {
     this.#timer = new LazyClearTimer(options);
-    const bitmap = () => new RegionBitmap(regionCount, { searchZeros: false });
+    this.#ahead = new MarkAhead(parameters, options);
+    const bitmap = () => new RegionBitmap(parameters.regionCount, { searchZeros: false });
     this.regions = kept?.held ?? bitmap();
     this.#lazy = new LazyClears(kept?.young ?? bitmap(), kept?.old ?? bitmap());
     // The process died between a release and its end: what is not held is not to be released.
@@ -42,6 +45,7 @@ export class HeldMarks {
   /** Changes lazy clear from now on. */
   setLazyClear(options: LazyClearOptions): void {
     this.#timer.setOptions(options);
+    this.#ahead.setOptions(options);
   }
 
   get lazyCount(): number {
@@ -57,6 +61,21 @@ export class HeldMarks {
   add(region: number): boolean {
     this.#lazy.takeBack(region);
     return this.regions.set(region);
+  }
+
+  /**
+   * `fresh` are new marks of the kernel. Where they go on with a run, this holds the regions that follow and
+   * are in sync, and appends them.
+   */
+  addAhead(fresh: number[], { inSync, stale }: ReplicatedState): void {
+    for (const region of fresh) this.#ahead.missed(region);
+    this.#ahead.plan(this.#lazy, (region) => {
+      if (this.regions.get(region) || !inSync.get(region) || stale.get(region)) return;
+      // In this order: the next process drops a lazy clear of a region that is not held.
+      this.#lazy.addAhead(region);
+      this.regions.set(region);
+      fresh.push(region);
+    });
   }
 
   /** The kernel may be writing the region, for all that is known, cleared or not. */

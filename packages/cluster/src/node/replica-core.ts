@@ -51,7 +51,7 @@ export class ReplicaCore {
     this.parameters = parameters;
     this.bootId = bootId;
     this.kept = kept;
-    this.marks = new HeldMarks(regionCount, lazyClear, kept);
+    this.marks = new HeldMarks(parameters, lazyClear, kept);
     this.image = parameters.kind === 'disk' ? new ImageWriter({ parameters, blockBytes, kept }) : null;
     this.legDoubt = new LegDoubt(regionCount, kept?.legsFailed === true);
     this.patience = new Patience(kept?.hadStopped === true);

@@ -209,13 +209,17 @@ export class Replica {
 
   /** The kernel is going to write these regions. FLUSH says when it may. */
   mark(regions: readonly number[]): void {
-    const { marks, commits, member } = this.#core;
+    const { marks, commits, member, state } = this.#core;
     const fresh = regions.filter((region) => marks.add(region));
     // A region that is held already may be missing on an image that cannot be written: recovered regions are
     // held without a MARK.
     const failed = member?.disk.failed ?? 0;
     if (failed > 0 && fresh.length < regions.length && commits.isEmpty) commits.awaitPosition(failed);
-    if (fresh.length > 0) commits.add(this.#core.submit(regionEntries(EntryType.MARK, fresh)), fresh);
+    if (fresh.length === 0) return;
+    // Not while tables are being reloaded: a mark might keep a region in doubt from its recovery.
+    if (state?.needReload.size === 0 && this.operational && this.mirror === 'live' && !this.#life.flushFailed)
+      marks.addAhead(fresh, state);
+    commits.add(this.#core.submit(regionEntries(EntryType.MARK, fresh)), fresh);
   }
 
   clear(regions: readonly number[], effects: ClusterEffects): void {

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { type JoinGroup, rehearse } from '@dmlog/cluster';
 import { type Dmsetup, dmsetup } from '@dmlog/device-mapper';
+import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { within } from '../base/within.js';
 import type { DaemonConfig } from '../config/schema.js';
@@ -36,6 +37,8 @@ export interface ClusterAccess {
 /** What clustered logs use of their daemon. */
 export interface ClusterDaemon {
   readonly config: DaemonConfig;
+  /** For a log that is made now. */
+  readonly lazyClear: () => LazyClearOptions;
   readonly logger: Logger;
   readonly allocateImage: (bytes: number) => Uint8Array;
   /** What outlives this process; null: nothing does. */
@@ -77,7 +80,7 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
   const logs = new ClusteredLogs({
     joinGroup: keepingLibraries(access.joinGroup),
     bootId: access.bootId ?? readFileSync(BOOT_ID, 'latin1').trim().replaceAll('-', ''),
-    lazyClear: config.lazyClear,
+    lazyClear: daemon.lazyClear,
     allocateImage,
     state,
     reply,

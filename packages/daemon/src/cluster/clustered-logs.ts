@@ -61,7 +61,7 @@ export class ClusteredLogs implements LogKind {
     if (typeof kept === 'string') return;
     const { bootId, lazyClear } = this.#parts;
     const deviceNumber = opened?.store.deviceNumber ?? null;
-    new Replica({ parameters, bootId, lazyClear, blockBytes, deviceNumber, kept }).keep();
+    new Replica({ parameters, bootId, lazyClear: lazyClear(), blockBytes, deviceNumber, kept }).keep();
   }
 
   /**

@@ -12,7 +12,8 @@ export interface ClusterParts {
   readonly joinGroup: JoinGroup;
   /** This boot's id, 32 hexadecimal digits. */
   readonly bootId: string;
-  readonly lazyClear: LazyClearOptions;
+  /** For a log that is made now. */
+  readonly lazyClear: () => LazyClearOptions;
   readonly allocateImage: (bytes: number) => Uint8Array;
   /** What outlives this process; null: nothing does. */
   readonly state: RuntimeState | null;

@@ -69,7 +69,14 @@ export class ReplicaHost {
     this.#parts = parts;
     this.#unanswered = new Unanswered(parts.again);
     this.seat = new GroupSeat({ ...parts, uuid: init.uuid, seats: init.seats });
-    this.replica = new Replica({ parameters, bootId, lazyClear, blockBytes, deviceNumber, kept });
+    this.replica = new Replica({
+      parameters,
+      bootId,
+      lazyClear: lazyClear(),
+      blockBytes,
+      deviceNumber,
+      kept,
+    });
     const { image } = this.replica;
     this.#image = image === null ? null : parts.allocateImage(image.imageBytes);
     this.#io = new DeviceIo({

@@ -59,6 +59,7 @@ interface RunFlags {
   pollMicroseconds?: number;
   transport?: string;
   lazyClearMs?: number;
+  markAheadBytes?: number;
   deadLegs?: string;
   unsafeAcceptUserRequests?: boolean;
 }
@@ -116,6 +117,11 @@ function commandLine({ name, description, version }: CommandEnvironment): Comman
     )
     .addOption(new Option('--transport <name>', 'how to talk to the kernel').choices([...TRANSPORT_CHOICES]))
     .option('--lazy-clear-ms <n>', 'keep cleared regions dirty so long; 0 is off', wholeNumber)
+    .option(
+      '--mark-ahead-bytes <n>',
+      'mark so much of a mirror ahead of sequential writes; 0 is off',
+      wholeNumber,
+    )
     .addOption(
       new Option(
         '--dead-legs <what>',

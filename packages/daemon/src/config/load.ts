@@ -14,6 +14,7 @@ import {
   type Flags,
   LAZY_CLEAR_MS_DEFAULT,
   LAZY_CLEAR_REGIONS_DEFAULT,
+  MARK_AHEAD_BYTES_DEFAULT,
   RUNTIME_DIR,
   STATE_DIR,
 } from './schema.js';
@@ -62,6 +63,7 @@ export function loadConfig(sources: ConfigSources = {}): DaemonConfig {
       milliseconds: flags.lazyClearMs ?? file.lazyClear?.milliseconds ?? LAZY_CLEAR_MS_DEFAULT,
       regionsMax: file.lazyClear?.regionsMax ?? LAZY_CLEAR_REGIONS_DEFAULT,
     },
+    markAheadBytes: flags.markAheadBytes ?? file.markAheadBytes ?? MARK_AHEAD_BYTES_DEFAULT,
     cluster: { reload: file.cluster?.reload ?? CLUSTER_RELOAD_DEFAULT },
     deadLegs: flags.deadLegs ?? file.deadLegs ?? DEAD_LEGS_DEFAULT,
     stateDir: file.stateDir ?? STATE_DIR,

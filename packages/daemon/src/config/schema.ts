@@ -1,5 +1,5 @@
 import { POLL_MICROSECONDS_MAX, RECEIVE_BUFFER_BYTES } from '@dmlog/connector';
-import { z } from 'zod';
+import * as z from 'zod';
 import { LOG_LEVELS, type LogLevel } from '../base/logging.js';
 import { parseHttpAddress } from '../http/address.js';
 
@@ -17,6 +17,8 @@ export interface DaemonConfig {
   /** Receive buffer to force, in bytes. Default {@link RECEIVE_BUFFER_BYTES}. */
   readonly receiveBufferBytes: number;
   readonly lazyClear: LazyClearConfig;
+  /** So many bytes of a mirror at most are marked ahead of sequential writes. Absent or 0: none. */
+  readonly markAheadBytes?: number;
   /** Of clusterd only. */
   readonly cluster: ClusterConfig;
   /** Directory for what has to outlive a power cut: which legs lack data, of mirrors with their log in memory. Absolute. Absent: `STATE_DIR`. */
@@ -61,6 +63,8 @@ export const STATE_DIR = '/var/lib/dmlog';
 /** The kernel sends its own clears-only flush after 3 s (dm-log-userspace-base.c, `queue_delayed_work(…, 3 * HZ)`): as long as that. */
 export const LAZY_CLEAR_MS_DEFAULT = 3000;
 export const LAZY_CLEAR_REGIONS_DEFAULT = 65_536;
+/** A crash costs so much more copying at most: about two seconds of a hard disk. */
+export const MARK_AHEAD_BYTES_DEFAULT = 256 * 2 ** 20;
 
 const absolutePath = z.string().regex(/^\/[^\0]*$/, 'must be an absolute path');
 
@@ -85,6 +89,12 @@ export const FileSchema = z.strictObject({
       regionsMax: z.number().int().min(1).max(16_777_216).optional(),
     })
     .optional(),
+  markAheadBytes: z
+    .number()
+    .int()
+    .min(0)
+    .max(2 ** 39)
+    .optional(),
   cluster: z.strictObject({ reload: z.enum(CLUSTER_RELOAD_CHOICES).optional() }).optional(),
   stateDir: absolutePath.optional(),
   deadLegs: z.enum(DEAD_LEGS_CHOICES).optional(),
@@ -102,6 +112,7 @@ export const FlagSchema = z.strictObject({
   deadLegs: FileSchema.shape.deadLegs,
   transport: FileSchema.shape.transport,
   lazyClearMs: z.number().int().min(0).max(3_600_000).optional(),
+  markAheadBytes: FileSchema.shape.markAheadBytes,
   unsafeAcceptUserRequests: z.boolean().optional(),
 });
 export type Flags = z.infer<typeof FlagSchema>;

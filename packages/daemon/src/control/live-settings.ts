@@ -1,13 +1,14 @@
 import { ClusteredLog } from '@dmlog/cluster';
 import { type DirtyLog, DiskLog, type LazyClearOptions } from '@dmlog/log';
-import { z } from 'zod';
+import * as z from 'zod';
 import { LOG_LEVELS, type Logger } from '../base/logging.js';
-import { FileSchema, type LazyClearConfig } from '../config/schema.js';
+import { FileSchema } from '../config/schema.js';
 
 /** What may be changed while the daemon runs, with the bounds of the configuration file. */
 export const SettingsChange = z.strictObject({
   lazyClearMs: FileSchema.shape.lazyClear.unwrap().shape.milliseconds,
   lazyClearRegionsMax: FileSchema.shape.lazyClear.unwrap().shape.regionsMax,
+  markAheadBytes: FileSchema.shape.markAheadBytes,
   logLevel: z.enum(LOG_LEVELS).optional(),
 });
 export type SettingsChange = z.infer<typeof SettingsChange>;
@@ -15,35 +16,43 @@ export type SettingsChange = z.infer<typeof SettingsChange>;
 export interface Settings {
   readonly lazyClearMs: number;
   readonly lazyClearRegionsMax: number;
+  /** Absent: an older daemon, which marks nothing ahead. */
+  readonly markAheadBytes?: number;
   readonly logLevel: string;
 }
 
 /** Settings of a daemon that runs. A change lasts until its end: its configuration is not written. */
 export class LiveSettings {
-  #lazyClear: LazyClearConfig;
+  #lazyClear: LazyClearOptions;
   readonly #logger: Logger;
 
-  constructor(lazyClear: LazyClearConfig, logger: Logger) {
+  constructor(lazyClear: LazyClearOptions, logger: Logger) {
     this.#lazyClear = lazyClear;
     this.#logger = logger;
   }
 
   /** For logs that are created from now on. */
-  get lazyClear(): LazyClearConfig {
+  get lazyClear(): LazyClearOptions {
     return this.#lazyClear;
   }
 
   read(): Settings {
-    const { milliseconds, regionsMax } = this.#lazyClear;
-    return { lazyClearMs: milliseconds, lazyClearRegionsMax: regionsMax, logLevel: this.#logger.level };
+    const { milliseconds, regionsMax, markAheadBytes = 0 } = this.#lazyClear;
+    return {
+      lazyClearMs: milliseconds,
+      lazyClearRegionsMax: regionsMax,
+      markAheadBytes,
+      logLevel: this.#logger.level,
+    };
   }
 
   /** Applies `change` to the daemon and to `logs`, all logs that it has. */
   change(change: SettingsChange, logs: Iterable<DirtyLog>): Settings {
-    const { milliseconds, regionsMax } = this.#lazyClear;
+    const { milliseconds, regionsMax, markAheadBytes = 0 } = this.#lazyClear;
     this.#lazyClear = {
       milliseconds: change.lazyClearMs ?? milliseconds,
       regionsMax: change.lazyClearRegionsMax ?? regionsMax,
+      markAheadBytes: change.markAheadBytes ?? markAheadBytes,
     };
     for (const log of logs) setLazyClear(log, this.#lazyClear);
     if (change.logLevel !== undefined) this.#logger.level = change.logLevel;

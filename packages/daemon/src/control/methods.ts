@@ -1,6 +1,6 @@
 import { type DirtyLog, DiskLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
-import { z } from 'zod';
+import * as z from 'zod';
 import type { Served } from '../logs/served.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';

@@ -6,7 +6,7 @@
  *
  * Some methods go on with events, see `ControlStream`.
  */
-import { z } from 'zod';
+import * as z from 'zod';
 import { ControlError } from './errors.js';
 
 /** Bytes of one request line at most, its newline not counted. Requests are commands: a few hundred bytes. */

@@ -52,7 +52,9 @@ export class LocalLogs implements LogKind {
   }
 
   make(init: LogInit): ServedLog {
-    return this.#serve(init, this.#log(init, init.file?.allocate ?? null));
+    const log = this.#log(init, init.file?.allocate ?? null);
+    log.prepare?.();
+    return this.#serve(init, log);
   }
 
   restore(init: FoundLogInit): ServedLog | string {

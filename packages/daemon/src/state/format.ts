@@ -15,7 +15,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { CONTROL_BYTES } from '@dmlog/log';
-import { z } from 'zod';
+import * as z from 'zod';
 
 export const STATE_VERSION = 1;
 /** Identity and control: a page, so that the body begins on one. */

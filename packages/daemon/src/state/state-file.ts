@@ -22,7 +22,7 @@ export class StateFile {
   }
 
   /**
-   * Memory for the log's first RESUME (a `MemoryHome`). If there is none to be had, this returns null and
+   * Memory for a new log (a `MemoryHome`). If there is none to be had, this returns null and
    * removes the file: a file that says less than the kernel was told is worse than no file. Bound, because
    * logs are handed this.
    */
