@@ -41,6 +41,9 @@ importers:
       '@dmlog/cluster':
         specifier: workspace:*
         version: link:../../packages/cluster
+      '@dmlog/connector':
+        specifier: workspace:*
+        version: link:../../packages/connector
       '@dmlog/daemon':
         specifier: workspace:*
         version: link:../../packages/daemon
@@ -97,6 +100,9 @@ importers:
 
   apps/singled:
     dependencies:
+      '@dmlog/connector':
+        specifier: workspace:*
+        version: link:../../packages/connector
       '@dmlog/daemon':
         specifier: workspace:*
         version: link:../../packages/daemon
@@ -335,12 +341,18 @@ importers:
 
   tooling/lab:
     dependencies:
+      '@dmlog/clusterd':
+        specifier: workspace:*
+        version: link:../../apps/clusterd
       '@dmlog/connector':
         specifier: workspace:*
         version: link:../../packages/connector
       '@dmlog/daemon':
         specifier: workspace:*
         version: link:../../packages/daemon
+      '@dmlog/dmlogctl':
+        specifier: workspace:*
+        version: link:../../apps/dmlogctl
       '@dmlog/log':
         specifier: workspace:*
         version: link:../../packages/log
@@ -393,6 +405,9 @@ importers:
       '@dmlog/clusterd':
         specifier: workspace:*
         version: link:../../apps/clusterd
+      '@dmlog/config':
+        specifier: workspace:*
+        version: link:../config
       '@dmlog/dmlogctl':
         specifier: workspace:*
         version: link:../../apps/dmlogctl

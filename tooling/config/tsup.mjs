@@ -1,6 +1,7 @@
 import { copyFileSync, renameSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'tsup';
+import { addonsInPackages, lateLibraries, licencesIn, PROGRAM_OPTIONS } from './program.mjs';
 
 /**
  * One build for every package: ESM, CommonJS and types, from the public entry points only.
@@ -32,3 +33,20 @@ export function packageBuild({ addon = false, ...options } = {}) {
     },
   });
 }
+
+/** A program in one file, as CommonJS: `sizeThreadPool` of @dmlog/daemon says why. */
+export function programBuild(options = {}) {
+  return defineConfig({
+    entry: ['src/cli.ts'],
+    format: ['cjs'],
+    target: 'node20',
+    noExternal: [/.*/],
+    removeNodeProtocol: false,
+    esbuildPlugins: [lateLibraries, addonsInPackages, licencesIn('cli.licenses.txt')],
+    esbuildOptions: (esbuild) => void Object.assign(esbuild, PROGRAM_OPTIONS),
+    ...options,
+  });
+}
+
+/** An app: its inside as a package, and its program. `clean` spares the program, as both builds run at once. */
+export const appBuild = () => [packageBuild({ clean: ['!cli.*'] }), programBuild()];

@@ -1,10 +1,8 @@
 /** The apps as programs of one file each. */
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { lateLibraries, licencesIn, PROGRAM_OPTIONS } from '@dmlog/config/program';
 import { build } from 'esbuild';
-
-/** What a licence's file is called. */
-const LICENCE = /^(licen[cs]e|copying|notice)(\.|$)/i;
 
 /**
  * Writes `dist/<app>.cjs` for every app, with all that it needs but the optional `netlink`, and the packages' addons to `prebuilds`.
@@ -14,7 +12,7 @@ const LICENCE = /^(licen[cs]e|copying|notice)(\.|$)/i;
  */
 export async function bundlePrograms(root, target) {
   for (const made of ['dist', 'prebuilds']) rmSync(join(target, made), { recursive: true, force: true });
-  const { metafile } = await build({
+  await build({
     absWorkingDir: root,
     entryPoints: readdirSync(join(root, 'apps')).map((app) => ({ in: `./apps/${app}/src/cli.ts`, out: app })),
     outdir: join(target, 'dist'),
@@ -23,41 +21,17 @@ export async function bundlePrograms(root, target) {
     platform: 'node',
     target: 'node20',
     format: 'cjs',
-    conditions: ['dmlog-source'],
+    ...PROGRAM_OPTIONS,
     external: ['netlink'],
-    minifySyntax: true,
-    minifyWhitespace: true,
     // Addons are looked for from there, and CommonJS has no such thing.
     define: { 'import.meta.url': 'IMPORT_META_URL' },
     banner: { js: "const IMPORT_META_URL = require('node:url').pathToFileURL(__filename).href;" },
-    metafile: true,
+    plugins: [lateLibraries, licencesIn('THIRD-PARTY-LICENSES')],
     logLevel: 'warning',
   });
-  writeFileSync(join(target, 'dist', 'THIRD-PARTY-LICENSES'), licencesOf(root, Object.keys(metafile.inputs)));
   for (const name of readdirSync(join(root, 'packages'))) {
     const addons = join(root, 'packages', name, 'prebuilds');
     const isAddon = (/** @type {string} */ path) => basename(path) !== 'manifest.json';
     if (existsSync(addons)) cpSync(addons, join(target, 'prebuilds'), { recursive: true, filter: isAddon });
   }
-}
-
-/**
- * The licences of all packages that these files are of.
- *
- * @param {string} root
- * @param {string[]} files
- */
-function licencesOf(root, files) {
-  const folders = files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []);
-  return [...new Set(folders)]
-    .sort()
-    .map((folder) => {
-      const { name, version, license } = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
-      const texts = readdirSync(join(root, folder)).filter((file) => LICENCE.test(file));
-      return [
-        `${name} ${version}, ${license}`,
-        ...texts.map((file) => readFileSync(join(root, folder, file), 'utf8').trim()),
-      ].join('\n\n');
-    })
-    .join(`\n\n${'-'.repeat(80)}\n\n`);
 }

@@ -1,4 +1,12 @@
-import { blockFacts, type Display, type Dmsetup, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/daemon';
+import { stat } from 'node:fs/promises';
+import {
+  blockFacts,
+  type Display,
+  type Dmsetup,
+  deviceNumberOf,
+  type NamedLeg,
+  SYSTEM_ROOTS,
+} from '@dmlog/daemon';
 import type { ImageRecord } from '@dmlog/log';
 import type { UnitProperties } from './commands/doctor-unit.js';
 import type { LegPlace, LegReader } from './leg-reader.js';
@@ -46,7 +54,6 @@ export interface Terminal {
 }
 
 export async function deviceBytes(path: string): Promise<number> {
-  const { stat } = await import('node:fs/promises');
   const { isBlockDevice, rdev } = await stat(path).then((found) => ({
     isBlockDevice: found.isBlockDevice(),
     rdev: found.rdev,
@@ -55,6 +62,5 @@ export async function deviceBytes(path: string): Promise<number> {
     const message = `${path} is not a block device: nothing was made; name one, or attach the file to a loop device (losetup)`;
     throw Object.assign(new Error(message), { code: 'ENOTBLK' });
   }
-  const { deviceNumberOf } = await import('@dmlog/daemon');
   return (await blockFacts(deviceNumberOf(rdev), SYSTEM_ROOTS)).sizeBytes;
 }

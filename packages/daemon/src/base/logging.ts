@@ -1,7 +1,13 @@
-import pino from 'pino';
+import {
+  destination as openDestination,
+  type Logger as PinoLogger,
+  pino,
+  stdSerializers,
+  stdTimeFunctions,
+} from 'pino';
 import { sentenceOf } from './log-sentence.js';
 
-export type Logger = pino.Logger;
+export type Logger = PinoLogger;
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -56,7 +62,7 @@ export interface Logging {
  * destroys the destination, because pino would otherwise write the rest synchronously at exit.
  */
 export function createLogger(options: LoggerOptions): Logging {
-  const destination = pino.destination({
+  const destination = openDestination({
     dest: options.fd ?? 2,
     sync: false,
     maxLength: LOG_BACKLOG_BYTES_MAX,
@@ -71,14 +77,14 @@ export function createLogger(options: LoggerOptions): Logging {
     {
       name: options.name,
       level: options.level ?? 'info',
-      timestamp: pino.stdTimeFunctions.isoTime,
+      timestamp: stdTimeFunctions.isoTime,
       formatters: {
         level: (label) => ({ level: label }),
         log: (fields) => withMirror(logger, fields),
       },
       // What has been described already stays as it is.
       serializers: {
-        err: (error: unknown) => (error instanceof Error ? pino.stdSerializers.err(error) : error),
+        err: (error: unknown) => (error instanceof Error ? stdSerializers.err(error) : error),
       },
     },
     options.isForPeople === true

@@ -8,7 +8,7 @@ import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RecordedLegs } from '@dmlog/log';
-import { z } from 'zod';
+import * as z from 'zod';
 import type { Logger } from '../base/logging.js';
 import { systemCode } from '../device/errors.js';
 

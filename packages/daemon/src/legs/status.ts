@@ -1,5 +1,5 @@
 import type { RecordedLegs } from '@dmlog/log';
-import { z } from 'zod';
+import * as z from 'zod';
 
 /** A leg as the log device knows it. */
 export const LegStatus = z.object({

@@ -15,7 +15,7 @@
  *
  * Whoever of the two dies at any step leaves a daemon that serves, or what a kill -9 leaves: the state of all logs, and a socket where a service manager keeps it.
  */
-import { z } from 'zod';
+import * as z from 'zod';
 
 /** In the environment of the next daemon: the number of the descriptor that it inherits. */
 export const SUCCESSOR_VARIABLE = 'DMLOG_SUCCESSOR';

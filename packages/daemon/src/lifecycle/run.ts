@@ -6,6 +6,7 @@ import { reason, systemCode } from '../device/errors.js';
 import { serveHttp } from '../http/index.js';
 import { daemonMetrics } from '../metrics/daemon-metrics.js';
 import { addMemoryMetrics, observePauses } from '../metrics/memory.js';
+import type { Metrics } from '../metrics/metrics.js';
 import { type BugSource, watchForBugs } from './bugs.js';
 import { LifecycleError } from './errors.js';
 import { described, ExitCode, exitCodeOf } from './exit-codes.js';
@@ -97,11 +98,10 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     const running = await options.serve(config, logger, startOf(predecessor, manager, logger));
     bugs.arm(running);
     if (predecessor !== null) await running.joined;
-    const metrics = daemonMetrics(() => running.status(), running.operable ?? null);
     const pauses = observePauses();
     cleanUps.push(() => pauses.close());
-    addMemoryMetrics(metrics, pauses);
-    Object.assign(methods, { status: () => running.status(), metrics: () => metrics.text() });
+    const metrics = metricsOnDemand(running, pauses);
+    Object.assign(methods, { status: () => running.status(), metrics });
     if (running.operable !== undefined) {
       Object.assign(
         methods,
@@ -112,7 +112,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     await orStop(running, () => listen(control, logger));
     options.onServing?.();
     await manager.ready(running.handOver?.descriptor ?? null);
-    const closeHttp = await serveHttp(running, () => metrics.text(), config.http, logger);
+    const closeHttp = await serveHttp(running, metrics, config.http, logger);
     cleanUps.push(closeHttp);
     const { transport } = running.status();
     logger.info({ controlSocket: config.controlSocket, transport }, 'serving dirty logs');
@@ -273,5 +273,20 @@ function stopSwitch({ logger, endNow, signals }: RunOptions): StopSwitch {
       armed = [running, manager];
       stop();
     },
+  };
+}
+
+/** The text of the metrics. They are set up at the first scrape: many daemons never see one. */
+function metricsOnDemand(
+  running: RunningDaemon,
+  pauses: ReturnType<typeof observePauses>,
+): () => Promise<string> {
+  let metrics: Metrics | null = null;
+  return () => {
+    if (metrics === null) {
+      metrics = daemonMetrics(() => running.status(), running.operable ?? null);
+      addMemoryMetrics(metrics, pauses);
+    }
+    return metrics.text();
   };
 }

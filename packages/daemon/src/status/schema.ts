@@ -3,7 +3,7 @@
  * may ask a daemon of another, so its answer is checked and not believed.
  */
 
-import { z } from 'zod';
+import * as z from 'zod';
 
 import { LegStatus } from '../legs/status.js';
 
