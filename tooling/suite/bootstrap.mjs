@@ -18,35 +18,42 @@ const node = (title, ...args) => run({ title, command: process.execPath, args, s
 
 const install = () => pnpm('install the workspace', 'install', '--frozen-lockfile');
 /**
- * Builds packages by tsup.
+ * Runs a command in each of these packages. None needs another one's build.
  *
  * @param {string} title
  * @param {string[]} packages as pnpm filters them
- * @param {string} what
+ * @param {string[]} command
  */
-const build = (title, packages, what) =>
-  pnpm(
-    title,
-    ...packages.flatMap((filter) => ['--filter', filter]),
-    ...['exec', 'tsup', what, '--no-clean', '--silent'],
-  );
+const inEach = (title, packages, ...command) =>
+  pnpm(title, ...packages.flatMap((filter) => ['--filter', filter]), '--no-sort', 'exec', ...command);
+/** Without types: they take most of a build's time, and only packed packages need them. @param {string[]} packages */
+const build = (packages) => inEach('build', packages, 'tsup', '--no-dts', '--no-clean', '--silent');
 const built = packagesWith('tsup.config.ts').map((folder) => `./${folder}`);
 const published = built.filter((filter) => /^\.\/(packages|apps)\//.test(filter));
-/** Types take most of a build's time, and only packed packages need them. */
-const JAVASCRIPT = '--no-dts';
-const DECLARATIONS = '--dts-only';
+const declarations = () =>
+  inEach('declarations', published, 'node', join(root, 'tooling/suite/declarations.mjs'));
+
+const options = process.argv.slice(3);
+
+async function setUp() {
+  await Promise.all([installSystemPackages(), install().then(() => build(built))]);
+}
+
+const benchKernel = () => node('mirrors on a real kernel', 'tooling/lab/dist/bench.js', ...options);
 
 const GOALS = {
   async start() {
     await install();
     // The lab and what it needs; @dmlog/config is not built.
-    await build('build', ['./tooling/lab...', '!@dmlog/config'], JAVASCRIPT);
+    await build(['./tooling/lab...', '!@dmlog/config']);
     await node('a mirror on our log, in a real kernel', 'tooling/lab/dist/demo.js');
   },
   async test() {
-    await Promise.all([installSystemPackages(), install()]);
+    const system = installSystemPackages();
+    await install();
     await Promise.all([
-      build('build', built, JAVASCRIPT),
+      system,
+      build(built),
       run({ title: 'lint', command: join(root, 'node_modules/.bin/biome'), args: ['check', '.'] }),
       run({ title: 'tidy', command: process.execPath, args: ['tooling/suite/tidy.mjs'] }),
       run({ title: 'types', command: process.execPath, args: ['tooling/suite/types.mjs'] }),
@@ -55,12 +62,37 @@ const GOALS = {
   },
   /** What `test` leaves out, after it. */
   async 'test:rest'() {
-    await build('declarations', published, DECLARATIONS);
+    await declarations();
     await node('slow tests and all scenarios', 'tooling/suite/dist/run.js', 'slow');
   },
   async 'test:all'() {
     await GOALS.test();
     await GOALS['test:rest']();
+  },
+  /** Faults in random order on machines with several processors, for ten minutes each, by a new seed. */
+  async 'test:storm'() {
+    process.env['DMLOG_STORM_MINUTES'] ??= '10';
+    await setUp();
+    await node(
+      'storms',
+      'node_modules/vitest/vitest.mjs',
+      'run',
+      '--retry=0',
+      '--maxWorkers=1',
+      '--reporter=verbose',
+      'storm',
+    );
+  },
+  /** With options only the part that they are for. */
+  async bench() {
+    await setUp();
+    await node('singled against a program in C', 'tooling/bench/dist/cli.js', ...options);
+    if (options.length === 0) await benchKernel();
+  },
+  'bench:kernel': () => setUp().then(benchKernel),
+  async 'bench:cluster'() {
+    await setUp();
+    await node('clusterd against a program in C', 'tooling/bench/dist/cluster-cli.js', ...options);
   },
   /** Packages that can be installed from a folder. */
   tarballs: () => packed('tarballs'),
@@ -73,9 +105,9 @@ const GOALS = {
 /** Builds all packages, and has this program of `tooling/packed` make something of them. @param {string} program */
 async function packed(program) {
   await install();
-  await build('build', [...published, './tooling/packed'], JAVASCRIPT);
-  await build('declarations', published, DECLARATIONS);
-  await node(program, `tooling/packed/dist/${program}-cli.js`, ...process.argv.slice(3));
+  await build([...published, './tooling/packed']);
+  await declarations();
+  await node(program, `tooling/packed/dist/${program}-cli.js`, ...options);
 }
 
 const goal = process.argv[2] ?? '';

@@ -14,6 +14,8 @@ const PROGRAMS = {
   ip: ['iproute2'],
   chromium: ['chromium'],
   'systemd-analyze': ['systemd'],
+  'qemu-system-x86_64': ['qemu-system-x86'],
+  xz: ['xz-utils'],
   'musl-gcc': ['musl-tools'],
 };
 

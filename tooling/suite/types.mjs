@@ -3,12 +3,9 @@
  * Checks the types of every package, or of those whose folders are named, with their tests. Two at a time.
  */
 import { spawn } from 'node:child_process';
-import { join } from 'node:path';
 import { root } from './steps.mjs';
-import { packagesWith } from './workspace.mjs';
+import { COMPILER, packagesWith } from './workspace.mjs';
 
-/** The native compiler, several times as fast as the one that makes the declarations. */
-const COMPILER = join(root, 'tooling/suite/node_modules/.bin/tsc');
 const AT_ONCE = 2;
 
 const given = process.argv.slice(2).map((folder) => folder.replace(/\/$/, ''));

@@ -27,3 +27,6 @@ export function* filesIn(folder, pattern = /./) {
     else if (entry.isFile() && pattern.test(entry.name)) yield path;
   }
 }
+
+/** The native compiler of TypeScript, several times as fast as the one that tsup uses. */
+export const COMPILER = join(root, 'tooling/suite/node_modules/.bin/tsc');

@@ -7,6 +7,7 @@
 #
 # The host sends lines, one verb each:
 #   run <id>              run <id>.cmd of the shared directory with <id>.in (if any), <id>.out and <id>.err as its streams
+#   ask <id>              send <id>.in to the unix socket that <id>.cmd names; its first line of answer goes to <id>.out
 #   init <id>             process 1 becomes <id>.cmd; the agent goes on beside it
 #   kill <signal> <pid>   a negative pid means the whole process group
 #   off                   flush and power off
@@ -16,8 +17,11 @@
 use strict;
 use warnings;
 
-# x86-64, as all of User-Mode Linux here.
-my %CALL = (rt_sigprocmask => 14, ioctl => 16, setsid => 112, pivot_root => 155, sync => 162, mount => 165, umount2 => 166, signalfd4 => 289, finit_module => 313);
+my %CALLS = (
+  amd64 => {rt_sigprocmask => 14, setsid => 112, pivot_root => 155, sync => 162, mount => 165, umount2 => 166, signalfd4 => 289, finit_module => 313},
+  arm64 => {rt_sigprocmask => 135, setsid => 157, pivot_root => 41, sync => 81, mount => 40, umount2 => 39, signalfd4 => 74, finit_module => 273},
+);
+my %CALL;
 my ($MS_SYNCHRONOUS, $MS_BIND, $MNT_DETACH) = (16, 4096, 2);
 my $SIGCHLD_ALONE = pack 'Q', 1 << (17 - 1);
 
@@ -71,9 +75,11 @@ sub loopback_up {
 }
 
 umask 022;
-must_mount('proc', '/proc', 'proc');
-my ($share) = slurp('/proc/cmdline') =~ /\bdmlog_share=(\S+)/;
+# The kernel passes on the words of its command line that it does not know.
+my $share = $ENV{dmlog_share};
 my %boot = map { split /=/, $_, 2 } split /\0/, slurp("$share/boot.env");
+%CALL = %{ $CALLS{ $boot{LAB_ARCHITECTURE} } };
+must_mount('proc', '/proc', 'proc');
 must_mount('sysfs', '/sys', 'sysfs');
 load($boot{LAB_BOOT_MODULES});
 
@@ -91,8 +97,17 @@ mount('devpts', 'dev/pts', 'devpts');
 must_mount('tmpfs', 'dev/shm', 'tmpfs', 0, 'mode=1777');
 # /tmp stays in the overlay, private as everything else: the repository itself may be a checkout below it.
 chmod 01777, 'run/tmp';
-# Without sync, what a guest wrote here would wait in its page cache and be lost when the machine is killed.
-must_mount('none', 'run/lab', 'hostfs', $MS_SYNCHRONOUS, $share);
+if (defined $boot{LAB_HOST}) {
+  # initrd.sh has mounted the host's directory of all machines there.
+  make('run/host');
+  must_mount($boot{LAB_HOST}, 'run/host', '', $MS_BIND);
+  must_mount($share, 'run/lab', '', $MS_BIND);
+  # Debian's kernel has its file systems as modules, and asks for them.
+  put('/proc/sys/kernel/modprobe', grep { -e } map { "$_/modprobe" } split /:/, $boot{LAB_PATH});
+} else {
+  # Without sync, what a guest wrote here would wait in its page cache and be lost when the machine is killed.
+  must_mount('none', 'run/lab', 'hostfs', $MS_SYNCHRONOUS, $share);
+}
 chomp(my $release = slurp('/proc/sys/kernel/osrelease'));
 make("lib/modules/$release");
 mount($boot{LAB_MODULE_TREE}, "lib/modules/$release", '', $MS_BIND);
@@ -108,7 +123,7 @@ open STDOUT, '>', '/dev/console';
 open STDERR, '>', '/dev/console';
 
 # Read and written, so that the line is never hung up between two commands.
-open my $line, '+<', '/dev/ttyS0' or fail("cannot open the serial line: $!");
+open my $line, '+<', $boot{LAB_LINE} or fail("cannot open the serial line: $!");
 # struct termios as after cfmakeraw(3): bytes as they come, one at a time.
 my $termios = "\0" x 64;
 ioctl $line, 0x5401, $termios or fail("cannot read the line's settings: $!");
@@ -137,6 +152,8 @@ sub become {
   open STDIN, '<', $input;
   open STDOUT, '>', $output;
   open STDERR, '>', $errors;
+  # Plain words for these programs need no shell, which would take as long to start as they do.
+  exec split ' ', $1 if slurp("/run/lab/$id.cmd") =~ m{\A((?:dmsetup|systemctl|cat|dd)(?: [\w/=.,:-]+)*)\n\z};
   exec '/bin/sh', "/run/lab/$id.cmd";
 }
 
@@ -153,6 +170,32 @@ sub run {
   say_line('pid', $id, $pid);
 }
 
+my %questions; # by id: the socket, and what it has answered so far
+
+# Without another process: scenarios ask daemons all the time.
+sub ask {
+  my ($id) = @_;
+  chomp(my $path = slurp("/run/lab/$id.cmd"));
+  my ($AF_UNIX, $NONBLOCKING_STREAM, $MSG_NOSIGNAL) = (1, 2049, 0x4000);
+  my $socket;
+  if (socket($socket, $AF_UNIX, $NONBLOCKING_STREAM, 0) && connect($socket, pack 'S Z108', $AF_UNIX, $path) && send($socket, slurp("/run/lab/$id.in"), $MSG_NOSIGNAL)) {
+    $questions{$id} = {socket => $socket, answer => ''};
+    return;
+  }
+  put("/run/lab/$id.err", "$path: $!");
+  say_line('exit', $id, 1);
+}
+
+sub hear {
+  my ($id) = @_;
+  my $question = $questions{$id};
+  my $count = sysread $question->{socket}, $question->{answer}, 65536, length $question->{answer};
+  return if $count && $question->{answer} !~ /\n$/;
+  put("/run/lab/$id.out", $question->{answer});
+  delete $questions{$id};
+  say_line('exit', $id, $count ? 0 : 1);
+}
+
 # Orphans that process 1 inherits are reaped, too.
 sub reap {
   sysread $ended, my $news, 128;
@@ -165,6 +208,7 @@ sub reap {
 sub obey {
   my ($verb, $first, $second) = split ' ', $_[0];
   if ($verb eq 'run') { run($first) }
+  elsif ($verb eq 'ask') { ask($first) }
   elsif ($verb eq 'kill') { kill $first, $second }
   elsif ($verb eq 'off') {
     call('sync');
@@ -188,9 +232,10 @@ say_line('ready');
 my $rest = '';
 for (;;) {
   my $wanted = '';
-  vec($wanted, fileno $_, 1) = 1 for $line, $ended;
+  vec($wanted, fileno $_, 1) = 1 for $line, $ended, map { $_->{socket} } values %questions;
   next if select($wanted, undef, undef, undef) < 0;
   reap() if vec $wanted, fileno $ended, 1;
+  hear($_) for grep { vec $wanted, fileno $questions{$_}{socket}, 1 } keys %questions;
   next if !vec $wanted, fileno $line, 1;
   sysread $line, $rest, 4096, length $rest;
   obey($1) while $rest =~ s/^(.*)\n//;

@@ -42,5 +42,6 @@ function dispatch(line: string, events: AgentEvents): void {
 
 /** A word that any POSIX shell reads back as `text`. */
 export function shellQuote(text: string): string {
+  if (/^[\w/.-]+$/.test(text)) return text;
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -12,7 +12,10 @@ import { ensureClusterTools } from './tools.js';
 /** Three machines under load are the most for two cores and the memory of a small runner. */
 export const MACHINES_MAX = 3;
 /** Boot options that all machines of a cluster share. */
-type Common = Pick<BootOptions, 'memoryMiB' | 'modules' | 'env' | 'kernelArguments' | 'bootTimeoutMs'>;
+type Common = Pick<
+  BootOptions,
+  'processors' | 'memoryMiB' | 'modules' | 'env' | 'kernelArguments' | 'bootTimeoutMs'
+>;
 const TOKEN_MS_DEFAULT = 1000;
 const RING_TIMEOUT_MS = 240_000;
 const RING_POLL_MS = 150;

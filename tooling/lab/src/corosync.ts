@@ -1,7 +1,9 @@
+import { relative } from 'node:path';
 import { shellQuote } from './channel.js';
 import { LabError } from './errors.js';
 import type { GuestProcess } from './guest-process.js';
 import type { Machine } from './machine.js';
+import { runDirectory } from './run-directory.js';
 
 /** A tool of corosync that waits for a stopped daemon waits for ever. */
 const TOOL_TIMEOUT_MS = 60_000;
@@ -93,7 +95,9 @@ export async function startCorosync(
 ): Promise<GuestProcess> {
   // Corosync's shared memory of an earlier process: a killed one leaves 3 MiB for each client.
   const script = `mkdir -p /etc/corosync /var/lib/corosync && cat >/etc/corosync/corosync.conf && rm -rf /dev/shm/qb-*
-    mountpoint -q /var/lib/corosync || mount -t hostfs -o ${shellQuote(stateDirectory)} none /var/lib/corosync`;
+    mountpoint -q /var/lib/corosync || if [ -d /run/host ]; then
+      mount --bind ${shellQuote(`/run/host/${relative(runDirectory().path, stateDirectory)}`)} /var/lib/corosync
+    else mount -t hostfs -o ${shellQuote(stateDirectory)} none /var/lib/corosync; fi`;
   await machine.run(script, { input: conf });
   const corosync = await machine.start('corosync -f');
   await corosync.waitFor('Completed service synchronization', START_TIMEOUT_MS);

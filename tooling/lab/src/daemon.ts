@@ -1,5 +1,4 @@
-import { MAP_CELLS_MAX, type RegionMap } from '@dmlog/daemon';
-import { GUEST_DIRECTORY } from './constants.js';
+import { MAP_CELLS_MAX, type RegionMap, type SettingsChange } from '@dmlog/daemon';
 import { LabError } from './errors.js';
 import type { GuestProcess } from './guest-process.js';
 import type { Machine } from './machine.js';
@@ -20,6 +19,8 @@ export interface Daemon<Status = unknown> {
    * 16,384 regions.
    */
   regions(uuid: string): Promise<RegionMap>;
+  /** As `dmlogctl settings`. */
+  set(change: SettingsChange): Promise<unknown>;
   /** Kills it with this signal (default SIGTERM) and waits for its end. */
   stop(signal?: 'SIGTERM' | 'SIGKILL'): Promise<void>;
   /** Log lines so far, one parsed object each; what is not JSON is left out. */
@@ -69,6 +70,7 @@ export async function startDaemon<Status>(
     process,
     status: async () => ask<Status>(machine, program.cli, 'status'),
     regions: (log) => ask(machine, program.cli, 'regions', { log, cells: MAP_CELLS_MAX }),
+    set: (change) => ask(machine, program.cli, 'settings', change),
     stop: async (signal = 'SIGTERM') => {
       process.kill(signal);
       await process.exited;
@@ -84,10 +86,8 @@ async function ask<Result>(
   params: unknown = null,
 ): Promise<Result> {
   const name = /([^/]+?)(?:\/dist\/cli)?\.cjs$/.exec(cli)?.[1];
-  const { stdout } = await machine.run(
-    `perl ${GUEST_DIRECTORY}/control.pl /run/dmlog/${name}.sock ${method} '${JSON.stringify(params)}'`,
-  );
-  const { result, error } = JSON.parse(stdout) as { result: Result; error?: unknown };
+  const answer = await machine.ask(`/run/dmlog/${name}.sock`, JSON.stringify({ id: 1, method, params }));
+  const { result, error } = JSON.parse(answer) as { result: Result; error?: unknown };
   if (result === undefined) throw new LabError('ERR_LAB_COMMAND', `${method}: ${JSON.stringify(error)}`);
   return result;
 }

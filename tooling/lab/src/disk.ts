@@ -7,7 +7,7 @@ const SECTOR_BYTES = 512;
 let diskCount = 0;
 
 /**
- * A host file that machines see as `/dev/ubda`…; it survives a power cut and can be booted again. What the
+ * A host file that machines see as a disk; it survives a power cut and can be booted again. What the
  * host reads while a machine runs lacks what that machine still has in its page cache.
  */
 export class Disk {
@@ -17,9 +17,12 @@ export class Disk {
    * O_DIRECT).
    */
   readonly shared: boolean;
+  /** Its logical block. {@link sectors} counts 512 bytes all the same, as device-mapper does. */
+  readonly sectorBytes: number;
   #path: string | undefined;
 
-  constructor(sizeBytes: number, shared: boolean) {
+  constructor(sizeBytes: number, shared: boolean, sectorBytes = SECTOR_BYTES) {
+    this.sectorBytes = sectorBytes;
     this.sizeBytes = sizeBytes;
     this.shared = shared;
   }
@@ -90,7 +93,7 @@ export class Disk {
 }
 
 /** A new disk: `disk('16M')`, `disk(4096)`. The size is a positive multiple of a sector (512 bytes). */
-export function disk(size: string | number, options: { shared?: boolean } = {}): Disk {
+export function disk(size: string | number, options: { shared?: boolean; sectorBytes?: number } = {}): Disk {
   const match = /^(\d+)([KMG]?)$/.exec(String(size));
   const bytes = match === null ? Number.NaN : Number(match[1]) * UNITS[match[2]!]!;
   if (!Number.isSafeInteger(bytes) || bytes === 0 || bytes % SECTOR_BYTES !== 0) {
@@ -99,7 +102,7 @@ export function disk(size: string | number, options: { shared?: boolean } = {}):
       `"${size}" is not a disk size: bytes, or a number with K, M or G, a multiple of 512`,
     );
   }
-  return new Disk(bytes, options.shared ?? false);
+  return new Disk(bytes, options.shared ?? false, options.sectorBytes);
 }
 
 /**

@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
+import { DOWNLOAD_TIMEOUT_MS } from './constants.js';
 import { LabError, lastLines } from './errors.js';
 
 export interface HostResult {
@@ -37,6 +38,26 @@ export function hostCommand(
       },
     );
   });
+}
+
+/**
+ * Runs a shell script that sets the lab up, and returns what it printed. `values` are in its environment.
+ * @throws LabError ERR_LAB_HOST at the first command that fails.
+ */
+export async function hostScript(
+  what: string,
+  script: string,
+  cwd: string,
+  values: Readonly<Record<string, string>> = {},
+): Promise<string> {
+  const env = { ...process.env, LC_ALL: 'C', ...values };
+  const { code, output } = await hostCommand('bash', ['-euo', 'pipefail', '-c', script], {
+    cwd,
+    env,
+    timeoutMs: DOWNLOAD_TIMEOUT_MS,
+  });
+  if (code !== 0) throw new LabError('ERR_LAB_HOST', `cannot ${what}:\n${lastLines(output, 12)}`);
+  return output;
 }
 
 /**

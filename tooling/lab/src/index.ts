@@ -25,9 +25,10 @@ export type { RingState } from './corosync.js';
 export { measureRounds, type RoundTimes } from './cpg-round.js';
 export { type Daemon, type DaemonOptions, type DaemonProgram, startDaemon } from './daemon.js';
 export { Disk, disk, legsEqual, regionsThatDiffer } from './disk.js';
+export type { DebianSystem, Needs } from './engine.js';
 export { LabError, type LabErrorCode } from './errors.js';
 export { GuestProcess } from './guest-process.js';
-export { ensureKernel, type UmlKernel } from './kernel.js';
+export { ensureKernel, type GuestKernel } from './kernel.js';
 export { type BootOptions, Lab, openLab } from './lab.js';
 export { Machine, type MachineEnd, type RunOptions, type RunResult } from './machine.js';
 export {

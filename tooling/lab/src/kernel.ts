@@ -14,16 +14,18 @@ export const MIRROR_MODULES = [
   'dm-log-userspace',
 ] as const;
 
-export interface UmlKernel {
-  /** `linux.uml`, an ordinary program. */
+export interface GuestKernel {
+  /** `linux.uml`, an ordinary program, or an image for QEMU. */
   readonly binary: string;
   /** The directory that holds `modules.dep` and `kernel/`. */
   readonly moduleTree: string;
+  /** Where the guest finds that directory. */
+  readonly guestTree: string;
   readonly version: string;
 }
 
 /** The cached kernel, downloaded and unpacked on first use. */
-export async function ensureKernel(): Promise<UmlKernel> {
+export async function ensureKernel(): Promise<GuestKernel> {
   if (process.platform !== 'linux' || process.arch !== 'x64') {
     throw new LabError(
       'ERR_LAB_HOST',
@@ -40,7 +42,8 @@ export async function ensureKernel(): Promise<UmlKernel> {
   if (version === undefined || !existsSync(binary)) {
     throw new LabError('ERR_LAB_HOST', `${root} is not an unpacked ${UML_PACKAGE}; remove it and run again`);
   }
-  return { binary, moduleTree: `${modules}/${version}`, version };
+  const moduleTree = `${modules}/${version}`;
+  return { binary, moduleTree, guestTree: moduleTree, version };
 }
 
 /** A file of a module, and its parameters. */
@@ -83,8 +86,12 @@ export function moduleLoadOrder(modulesDep: string, tree: string, wanted: readon
   return [...loads].map(([path, words]) => ({ path: `${tree}/${path}`, parameters: words }));
 }
 
-export function readModulesDep(kernel: UmlKernel): string {
-  return readFileSync(`${kernel.moduleTree}/modules.dep`, 'utf8');
+/** {@link moduleLoadOrder} for a kernel, without what is built into it. */
+export function moduleLoads({ moduleTree, guestTree }: GuestKernel, wanted: readonly string[]): ModuleLoad[] {
+  const read = (file: string): string => readFileSync(`${moduleTree}/${file}`, 'utf8');
+  const builtIn = new Set(read('modules.builtin').split('\n').map(moduleName));
+  const loadable = wanted.filter((text) => !builtIn.has(moduleName(text)));
+  return moduleLoadOrder(read('modules.dep'), guestTree, loadable);
 }
 
 /** `kernel/drivers/md/dm-mod.ko` and `dm-mod` and `dm_mod` are one module. */

@@ -1,27 +1,22 @@
 import { copyFileSync, mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import {
-  BOOT_TIMEOUT_MS,
-  COMMAND_LINE_BYTES_MAX,
-  DISKS_MAX,
-  GUEST_DIRECTORY,
-  HOST_DIRECTORY,
-  MEMORY_MIB_DEFAULT,
-  WHOLE_REGISTERS,
-} from './constants.js';
+import { BOOT_TIMEOUT_MS, DISKS_MAX, MEMORY_MIB_DEFAULT } from './constants.js';
 import type { Disk } from './disk.js';
+import type { Engine, Needs } from './engine.js';
 import { LabError } from './errors.js';
-import { findHostProgram, hostCommand, SYSTEM_PATH } from './host-command.js';
-import { ensureKernel, MIRROR_MODULES, moduleLoadOrder, readModulesDep, type UmlKernel } from './kernel.js';
+import { SYSTEM_PATH } from './host-command.js';
+import { MIRROR_MODULES, moduleLoads } from './kernel.js';
 import { Machine } from './machine.js';
+import { MachineProcess } from './machine-process.js';
 import { Network, type NetworkPlace } from './network.js';
 import { cacheDirectory } from './packages.js';
 import { compilePrograms } from './programs.js';
+import { openQemu } from './qemu.js';
 import { keepsFiles, leaveRunDirectory, runDirectory } from './run-directory.js';
 import { ensureGuestTools, type GuestTools } from './tools.js';
-import { UmlProcess } from './uml-process.js';
+import { fitsUml, openUml } from './uml.js';
 
-export interface BootOptions {
+export interface BootOptions extends Needs {
   /** The guest's host name, and part of its log's name. Letters, digits, `-`. Default `m<number>`. */
   readonly name?: string;
   /** Default 256. The host pays for what the guest touches: 110 to 150 MiB when idle. */
@@ -38,25 +33,13 @@ export interface BootOptions {
   readonly modules?: readonly string[];
   /** Environment of every command. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Where the machine is plugged in: then its interface `vec0` is up, with the place's address. */
+  /** Where the machine is plugged in: then its interface is up, with the place's address. */
   readonly network?: NetworkPlace;
   /** Directories for the front of the PATH of every command. */
   readonly path?: readonly string[];
   /** More words for the kernel's command line. */
   readonly kernelArguments?: readonly string[];
   readonly bootTimeoutMs?: number;
-}
-
-/** Everything that does not change from machine to machine. */
-interface LabParts {
-  readonly kernel: UmlKernel;
-  readonly tools: GuestTools;
-  readonly modulesDep: string;
-  /**
-   * A prefix that switches address randomisation off, where the host allows it: else the guest adds up to
-   * 1 GiB of "memory" to bridge the gap.
-   */
-  readonly launcher: readonly string[];
 }
 
 const openLabs = new Set<Lab>();
@@ -67,31 +50,25 @@ let machineCount = 0;
  * it with `close`.
  */
 export async function openLab(): Promise<Lab> {
-  const kernel = await ensureKernel();
-  const tools = await ensureGuestTools();
-  await compilePrograms();
-  const lab = new Lab({
-    kernel,
-    tools,
-    modulesDep: readModulesDep(kernel),
-    launcher: await plainAddresses(),
-  });
+  const [uml, tools] = await Promise.all([openUml(), ensureGuestTools(), compilePrograms()]);
+  const lab = new Lab(uml, tools);
   openLabs.add(lab);
   return lab;
 }
 
 export class Lab {
+  /** Of machines that need nothing special. */
   readonly kernelVersion: string;
   readonly tools: GuestTools;
-  readonly #parts: LabParts;
+  readonly #uml: Engine;
   readonly #machines: { machine: Machine; consolePath: string; disks: readonly Disk[] }[] = [];
   readonly #networks: Network[] = [];
   #failed = false;
 
-  constructor(parts: LabParts) {
-    this.#parts = parts;
-    this.kernelVersion = parts.kernel.version;
-    this.tools = parts.tools;
+  constructor(uml: Engine, tools: GuestTools) {
+    this.#uml = uml;
+    this.kernelVersion = uml.kernel.version;
+    this.tools = tools;
   }
 
   /**
@@ -107,26 +84,17 @@ export class Lab {
     const directory = `${runDirectory().path}/${name}-${serial}`;
     const share = `${directory}/share`;
     mkdirSync(share, { recursive: true });
-    writeFileSync(`${share}/boot.env`, bootEnvironment(this.#parts, name, options));
-    copyFileSync(`${HOST_DIRECTORY}/${WHOLE_REGISTERS}`, `${directory}/${WHOLE_REGISTERS}`);
-    const more = [...(options.network === undefined ? [] : [options.network.kernelArgument])];
-    more.push(...(options.kernelArguments ?? []));
-    const words = commandLine({ memoryMiB, directory, share, disks, more });
-    const [file, ...args] = [...this.#parts.launcher, this.#parts.kernel.binary, ...words];
+    const all = Object.values(disks);
+    const engine = fitsUml(options, all) ? this.#uml : await openQemu(options, this.tools);
+    writeFileSync(`${share}/boot.env`, bootEnvironment(engine, this.tools, name, options));
+    const { network, kernelArguments = [] } = options;
+    const command = engine.command({ memoryMiB, directory, share, disks: all, network, kernelArguments });
     const consolePath = `${directory}/console.log`;
-    // UML maps its memory from a file in TMPDIR, which must allow execution.
-    const environment = {
-      PATH: SYSTEM_PATH.join(':'),
-      TMPDIR: directory,
-      HOME: directory,
-      // Relative to the directory that it starts in: a space in a path would end the name.
-      LD_PRELOAD: `./${WHOLE_REGISTERS}`,
-    };
-    const uml = new UmlProcess({ file: file!, args, environment, directory, consolePath });
-    const machine = new Machine({ name, uml, share, disks });
-    this.#machines.push({ machine, consolePath, disks: Object.values(disks) });
+    const process = new MachineProcess({ ...command, directory, consolePath });
+    const machine = new Machine({ name, process, share, disks, engine });
+    this.#machines.push({ machine, consolePath, disks: all });
     await machine.booted(options.bootTimeoutMs ?? BOOT_TIMEOUT_MS);
-    if (options.network !== undefined) await machine.run(interfaceUp(options.network));
+    if (network !== undefined) await machine.run(interfaceUp(engine.networkInterface, network));
     return machine;
   }
 
@@ -223,21 +191,26 @@ function keepCopies(logs: readonly { of: string; path: string }[]): string[] {
 }
 
 /** arp_notify: the machine speaks first, which tells the switch where it is. */
-function interfaceUp({ address }: NetworkPlace): string {
-  return `ip addr add ${address}/24 dev vec0 && echo 1 >/proc/sys/net/ipv4/conf/vec0/arp_notify && ip link set vec0 up`;
+function interfaceUp(name: string, { address }: NetworkPlace): string {
+  return `ip addr add ${address}/24 dev ${name} && echo 1 >/proc/sys/net/ipv4/conf/${name}/arp_notify && ip link set ${name} up`;
 }
 
 /** What guest/init.pl reads. */
-function bootEnvironment(parts: LabParts, name: string, options: BootOptions): string {
-  const { kernel, tools, modulesDep } = parts;
+function bootEnvironment(
+  { kernel, bootValues }: Engine,
+  tools: GuestTools,
+  name: string,
+  options: BootOptions,
+): string {
   const loads = (wanted: readonly string[]) =>
-    moduleLoadOrder(modulesDep, kernel.moduleTree, wanted)
+    moduleLoads(kernel, wanted)
       .map(({ path, parameters }) => `${path} ${parameters}`.trim())
       .join('\n');
   const nodeDirectory = dirname(process.execPath);
   const values = {
+    ...bootValues,
     LAB_NAME: name,
-    LAB_MODULE_TREE: kernel.moduleTree,
+    LAB_MODULE_TREE: kernel.guestTree,
     LAB_BOOT_MODULES: loads(['overlay']),
     LAB_MODULES: loads([...MIRROR_MODULES, ...(options.modules ?? [])]),
     LAB_PATH: [...new Set([...(options.path ?? []), ...tools.path, nodeDirectory, ...SYSTEM_PATH])].join(':'),
@@ -245,55 +218,4 @@ function bootEnvironment(parts: LabParts, name: string, options: BootOptions): s
   return Object.entries({ ...values, ...options.env })
     .map(([key, value]) => `${key}=${value}\0`)
     .join('');
-}
-
-interface CommandLineParts {
-  readonly memoryMiB: number;
-  readonly directory: string;
-  readonly share: string;
-  readonly disks: Readonly<Record<string, Disk>>;
-  readonly more: readonly string[];
-}
-
-function commandLine({ memoryMiB, directory, share, disks, more }: CommandLineParts): string[] {
-  const ubds = Object.values(disks).map((disk, index) => {
-    // d: never take the file's content for a copy-on-write header; c: shared between machines, no lock.
-    const flags = disk.shared ? 'cd' : 'd';
-    return `ubd${String.fromCharCode(97 + index)}${flags}=${disk.path}`;
-  });
-  const words = [
-    `mem=${memoryMiB}M`,
-    'rootfstype=hostfs',
-    'rootflags=/',
-    'rw',
-    // The boot script mounts it in the overlay; before that, /dev is the host's, where its files may be.
-    'devtmpfs.mount=0',
-    'init=/usr/bin/perl',
-    'con=null',
-    'con0=null,fd:1',
-    'ssl=null',
-    'ssl0=fd:3',
-    `uml_dir=${directory}`,
-    'umid=uml',
-    `dmlog_share=${share}`,
-    ...ubds,
-    ...more,
-    '--',
-    `${GUEST_DIRECTORY}/init.pl`,
-  ];
-  const bytes = words.join(' ').length;
-  if (bytes >= COMMAND_LINE_BYTES_MAX) {
-    throw new LabError(
-      'ERR_LAB_USAGE',
-      `the kernel's command line would be ${bytes} bytes, of ${COMMAND_LINE_BYTES_MAX}: use a shorter TMPDIR`,
-    );
-  }
-  return words;
-}
-
-async function plainAddresses(): Promise<string[]> {
-  const setarch = findHostProgram('setarch');
-  if (setarch === undefined) return [];
-  const probe = await hostCommand(setarch, ['x86_64', '-R', 'true']);
-  return probe.code === 0 ? [setarch, 'x86_64', '-R'] : [];
 }

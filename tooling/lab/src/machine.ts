@@ -2,13 +2,14 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { AgentLine, shellQuote } from './channel.js';
 import { COMMAND_TIMEOUT_MS, HALT_TIMEOUT_MS, OUTPUT_TAIL_LINES, STATUS_POLL_MS } from './constants.js';
 import type { Disk } from './disk.js';
+import type { Engine } from './engine.js';
 import { LabError, type LabErrorCode, lastLines } from './errors.js';
 import { GrowingFile, GuestProcess } from './guest-process.js';
+import type { MachineEnd, MachineProcess } from './machine-process.js';
 import { type MirrorStatus, parseMirrorStatus } from './mirror.js';
 import { keepsFiles } from './run-directory.js';
-import type { MachineEnd, UmlProcess } from './uml-process.js';
 
-export type { MachineEnd } from './uml-process.js';
+export type { MachineEnd } from './machine-process.js';
 
 export interface RunOptions {
   /** Then everything the command has started is killed and the run fails. Default 4 minutes. */
@@ -28,7 +29,8 @@ export interface RunResult {
 
 export interface MachineInit {
   readonly name: string;
-  readonly uml: UmlProcess;
+  readonly process: MachineProcess;
+  readonly engine: Engine;
   /** The host's side of the directory that is /run/lab in the guest. */
   readonly share: string;
   readonly disks: Readonly<Record<string, Disk>>;
@@ -64,12 +66,12 @@ export class Machine {
     this.#ready = new Promise((resolve) => {
       markReady = resolve;
     });
-    this.#line = new AgentLine(init.uml.line, {
+    this.#line = new AgentLine(init.process.line, {
       ready: () => markReady(),
       pid: (id, pid) => this.#onPid(id, pid),
       exit: (id, status) => this.#pending.get(id)?.onExit(status),
     });
-    this.ended = init.uml.ended.then((end) => {
+    this.ended = init.process.ended.then((end) => {
       this.#onEnd(end);
       return end;
     });
@@ -90,13 +92,17 @@ export class Machine {
     throw this.#failure('ERR_LAB_BOOT', `machine ${this.name} ${what}`);
   }
 
+  get kernelVersion(): string {
+    return this.#init.engine.kernel.version;
+  }
+
   get running(): boolean {
-    return !this.#init.uml.over;
+    return !this.#init.process.over;
   }
 
   /**
-   * The device node of a disk, by its key in `disks` or by the disk itself: `/dev/ubda`, `/dev/ubdb`, … in
-   * the order of the keys.
+   * The device node of a disk, by its key in `disks` or by the disk itself: `/dev/ubda` or `/dev/vda` for
+   * the first key, and so on.
    */
   device(which: string | Disk): string {
     const entries = Object.entries(this.#init.disks);
@@ -108,7 +114,7 @@ export class Machine {
         `machine ${this.name} has no disk ${name}: ${entries.map(([key]) => key).join(', ')}`,
       );
     }
-    return `/dev/ubd${String.fromCharCode(97 + index)}`;
+    return `${this.#init.engine.diskPrefix}${String.fromCharCode(97 + index)}`;
   }
 
   /**
@@ -116,9 +122,18 @@ export class Machine {
    * @throws LabError ERR_LAB_COMMAND for a status other than 0 (unless `check` is false), ERR_LAB_TIMEOUT,
    *   ERR_LAB_LOST.
    */
-  async run(script: string, options: RunOptions = {}): Promise<RunResult> {
+  run(script: string, options: RunOptions = {}): Promise<RunResult> {
+    return this.#complete('run', script, options);
+  }
+
+  /** Sends a line to a unix socket in the machine, and returns the line that answers it. @throws as {@link run}. */
+  async ask(socket: string, line: string): Promise<string> {
+    return (await this.#complete('ask', socket, { input: `${line}\n` })).stdout;
+  }
+
+  async #complete(verb: 'run' | 'ask', script: string, options: RunOptions): Promise<RunResult> {
     const timeoutMs = options.timeoutMs ?? COMMAND_TIMEOUT_MS;
-    const { id, base, exited } = this.#launch(script, script, options);
+    const { id, base, exited } = this.#launch(script, script, options, verb);
     const code = await withTimeout(exited, timeoutMs);
     const stdout = readIfThere(`${base}.out`);
     const stderr = readIfThere(`${base}.err`);
@@ -160,7 +175,7 @@ export class Machine {
       exited,
       file: new GrowingFile(`${base}.out`),
       sendKill: (signal, target) => this.#line.send(`kill ${signal} ${target}`),
-      consoleTail: () => this.#init.uml.consoleTail(),
+      consoleTail: () => this.#init.process.consoleTail(),
     });
   }
 
@@ -176,18 +191,18 @@ export class Machine {
 
   /** Every process of the machine is gone at once; disks keep what had been written to them. */
   async powerCut(): Promise<void> {
-    await this.#init.uml.kill();
+    await this.#init.process.kill();
     await this.ended;
   }
 
   /** The machine hangs: nothing in it runs, nothing is lost. */
   pause(): void {
-    this.#init.uml.signal('SIGSTOP');
+    this.#init.process.signal('SIGSTOP');
   }
 
   /** The machine goes on; to it, the clock jumps. */
   resume(): void {
-    this.#init.uml.signal('SIGCONT');
+    this.#init.process.signal('SIGCONT');
   }
 
   /**
@@ -217,7 +232,7 @@ export class Machine {
 
   /** Everything the kernel and the boot script have said so far. */
   console(): string {
-    return this.#init.uml.console();
+    return this.#init.process.console();
   }
 
   /** Where the host finds what each program of `start` has said. */
@@ -281,7 +296,7 @@ export class Machine {
     command: string,
     script: string,
     options: Pick<RunOptions, 'env' | 'input'>,
-    verb: 'run' | 'init' = 'run',
+    verb: 'run' | 'ask' | 'init' = 'run',
   ) {
     if (!this.running)
       throw new LabError('ERR_LAB_LOST', `machine ${this.name} is not running: cannot run \`${command}\``);
@@ -329,7 +344,7 @@ export class Machine {
   }
 
   #failure(code: LabErrorCode, what: string): LabError {
-    return new LabError(code, `${what}\n${this.#init.uml.consoleTail()}`);
+    return new LabError(code, `${what}\n${this.#init.process.consoleTail()}`);
   }
 }
 

@@ -4,7 +4,6 @@ import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { LabError } from './errors.js';
 import type { LinkShape, SwitchStats } from './switch.js';
-import { kernelArgument } from './switch-port.js';
 import type { SwitchAnswer, SwitchCommand, SwitchWorkerData } from './switch-worker.js';
 
 const WORKER = fileURLToPath(new URL('../dist/switch-worker.js', import.meta.url));
@@ -14,9 +13,12 @@ const NODE_MAX = 254;
 /** A machine's place at a switch: for `BootOptions.network`. It stays the same over power cuts and boots. */
 export interface NetworkPlace {
   readonly node: number;
-  /** Inside: `vec0` has this address, prefix /24. */
+  /** Inside: its interface has this address, prefix /24. */
   readonly address: string;
-  readonly kernelArgument: string;
+  readonly mac: string;
+  /** The switch's end of the cable, on the loopback interface. */
+  readonly switchPort: number;
+  readonly cookie: bigint;
 }
 
 /**
@@ -66,7 +68,9 @@ export class Network {
     const place = {
       node,
       address: Network.addressOf(node),
-      kernelArgument: kernelArgument(udpPort!, this.#cookie, mac),
+      mac,
+      switchPort: udpPort!,
+      cookie: this.#cookie,
     };
     this.#places.set(node, place);
     return place;

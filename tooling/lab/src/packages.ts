@@ -45,7 +45,7 @@ export async function cached(name: string, fill: (directory: string) => Promise<
  * `apt-get download` of packages into `directory`. No root is needed; package lists are refreshed when empty
  * and we may.
  */
-async function download(packages: readonly string[], directory: string): Promise<void> {
+export async function download(packages: readonly string[], directory: string): Promise<void> {
   const attempt = () =>
     hostCommand('apt-get', ['-q', 'download', ...packages], {
       cwd: directory,

@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { PACKAGE_DIRECTORY } from './constants.js';
 
 const COMPILED = ['singled', 'clusterd', 'dmlogctl'] as const;
 type Program = (typeof COMPILED)[number] | 'faulty-singled';
@@ -10,12 +11,15 @@ type Program = (typeof COMPILED)[number] | 'faulty-singled';
 export const programPath = (name: Program): string =>
   fileURLToPath(new URL(`../dist/programs/${name}.cjs`, import.meta.url));
 
+/** The program as users get it, without compiled code. */
+export const appPath = (name: Program): string => `${PACKAGE_DIRECTORY}/../../apps/${name}/dist/cli.cjs`;
+
 /** Once for each build, guests are spared from compiling the programs: see program-start.ts. */
 export async function compilePrograms(): Promise<void> {
   const changedAt = (path: string) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const isStale = (name: Program) => {
     const base = programPath(name).replace(/\.cjs$/, '');
-    return changedAt(`${base}.cache`) <= changedAt(`${base}.main.cjs`);
+    return changedAt(`${base}.cache`) <= changedAt(appPath(name));
   };
   const run = (name: Program) =>
     promisify(execFile)(process.execPath, [programPath(name), '--version'], {

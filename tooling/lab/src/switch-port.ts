@@ -49,6 +49,12 @@ export function kernelArgument(switchPort: number, cookie: bigint, mac: string):
   return `vec0:${words.join(',')}`;
 }
 
+/** The same end, as options of QEMU's `-netdev`. */
+export function qemuCable(switchPort: number, cookie: bigint): string {
+  const ends = `src=${LOOPBACK},srcport=0,dst=${LOOPBACK},dstport=${switchPort}`;
+  return `l2tpv3,udp=on,${ends},rxsession=${SESSION},txsession=${SESSION},cookie64=on,rxcookie=${cookie},txcookie=${cookie}`;
+}
+
 export class SwitchPort {
   /** Where the machine must send to. */
   readonly udpPort: number;

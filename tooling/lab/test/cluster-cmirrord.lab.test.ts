@@ -1,23 +1,13 @@
 import { describeUnless } from '@dmlog/config/describe-unless';
 import { beforeAll, expect, it } from 'vitest';
 import { type Clusterd, startClusterd } from '../src/clusterd.js';
-import {
-  bootCluster,
-  type Cluster,
-  disk,
-  type GuestProcess,
-  type Machine,
-  regionsThatDiffer,
-} from '../src/index.js';
+import { CMIRRORD, startCmirrord } from '../src/cmirrord.js';
+import { bootCluster, type Cluster, disk, type Machine, regionsThatDiffer } from '../src/index.js';
 import { programPath } from '../src/programs.js';
 import { SharedMirror } from './cluster-rig.js';
 import { useLab } from './support.js';
 
-/**
- * The move from the reference daemon and back. Debian has no package of it, so its program has to be named:
- * `DMLOG_CMIRRORD=/path/to/cmirrord`, built from lvm2 (docs/migration.md says how).
- */
-const CMIRRORD = process.env['DMLOG_CMIRRORD'];
+/** The move from the reference daemon and back. */
 const DMLOGCTL = programPath('dmlogctl');
 const REGION_SECTORS = 32;
 const REGIONS = 256;
@@ -35,7 +25,7 @@ describeUnless(obstacle, { optional: true })('a mirror on two machines', () => {
   const mirror = new SharedMirror({ name: 'm', disks, regionSectors: REGION_SECTORS, regions: REGIONS });
   let cluster: Cluster;
   let machines: Machine[];
-  let references: GuestProcess[] = [];
+  let references: { stop(): Promise<void> }[] = [];
   let daemons: Clusterd[] = [];
 
   beforeAll(async () => {
@@ -49,19 +39,10 @@ describeUnless(obstacle, { optional: true })('a mirror on two machines', () => {
   const onEach = <T>(act: (machine: Machine) => Promise<T>): Promise<T[]> => Promise.all(machines.map(act));
 
   async function startReference(): Promise<void> {
-    references = await onEach((machine) => machine.start(`${CMIRRORD} -f`));
-    // It says that it serves to the system's log only: seen by its socket in the connector's group.
-    await onEach((machine) =>
-      machine.run(
-        'for i in $(seq 300); do grep -q "^[0-9a-f]* 11 " /proc/net/netlink && exit; sleep 0.1; done; exit 1',
-      ),
-    );
+    references = await onEach(startCmirrord);
   }
 
-  async function stopReference(): Promise<void> {
-    for (const one of references) one.kill('SIGTERM');
-    await Promise.all(references.map(({ exited }) => exited));
-  }
+  const stopReference = () => Promise.all(references.map((one) => one.stop()));
 
   /** Live on both, one after the other as the reference wants it, and all in sync. */
   async function create(): Promise<void> {

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import type { Clusterd } from '../src/clusterd.js';
+import { fioLoop, fioResult } from '../src/fio.js';
 import { bootCluster, type Cluster, type GuestProcess, legsEqual } from '../src/index.js';
 import { type Installed, installReleased } from '../src/released.js';
 import { interleaved, type Writer } from './block-writer.js';
 import { diskAndCore, ended, KERNEL_COMPLAINTS, Rig, type SharedMirror, WAIT } from './cluster-rig.js';
-import { fioLoop, fioResult } from './fio.js';
 import { between, seededRandom } from './seeded.js';
 import { Succession } from './succession.js';
 import { useLab } from './support.js';

@@ -35,9 +35,9 @@ describe('mirror create', () => {
       'a file system on the log device',
       'a b',
       'other',
-      /ubdd holds an ext file system: the log would overwrite/,
+      /(ub|v)dd holds an ext file system: the log would overwrite/,
     ],
-    ['a file system on the second leg', 'a other', 'log', /ubdd holds an ext file system, and not that/],
+    ['a file system on the second leg', 'a other', 'log', /(ub|v)dd holds an ext file system, and not that/],
     ['a leg as the log', 'a b', 'a', /same device/],
     ['a leg twice, by a link', 'a /dev/again', 'log', /same device/],
   ])('refuses %s, and writes nothing', async (_, legs, log, message) => {
@@ -71,7 +71,7 @@ describe('mirror create', () => {
     // The legs exchanged, or one of another mirror.
     expect(await create('other b', 'log')).toMatchObject({
       code: 64,
-      stderr: expect.stringContaining('ubdb'),
+      stderr: expect.stringMatching(/(ub|v)db/),
     });
   });
 

@@ -1,9 +1,9 @@
 import { beforeAll, expect, it } from 'vitest';
 import { guestProgram } from '../src/guest-program.js';
-import { type Disk, disk, legsEqual, type Machine, parseMirrorStatus } from '../src/index.js';
+import { disk, legsEqual } from '../src/index.js';
 import { programPath } from '../src/programs.js';
-import { type Daemon, startSingled } from '../src/singled.js';
 import { BLOCK_BYTES, interleaved, lostWrites, Writer } from './block-writer.js';
+import { type Disks, type Leg, Rig } from './legs-rig.js';
 import { between, seededRandom } from './seeded.js';
 import { useLab } from './support.js';
 
@@ -12,93 +12,11 @@ const lab = useLab();
 const DMLOGCTL = programPath('dmlogctl');
 const LEG = '8M';
 const BLOCKS = (8 << 20) / BLOCK_BYTES;
-const SLOW = { timeout: 240_000, interval: 300 };
 
 let program: string;
 beforeAll(async () => {
   program = await guestProgram('block-writer');
 });
-
-type Leg = 'a' | 'b' | 'c';
-type Disks = Record<Leg | 'log', Disk>;
-
-/** A machine whose legs are devices with a uuid, as volumes are: they can be made to fail, and are known again after a boot. */
-class Rig {
-  readonly machine: Machine;
-  readonly singled: Daemon;
-  readonly sectors: number;
-
-  private constructor(machine: Machine, singled: Daemon, sectors: number) {
-    this.machine = machine;
-    this.singled = singled;
-    this.sectors = sectors;
-  }
-
-  static async boot(disks: Disks, legs: readonly Leg[]): Promise<Rig> {
-    const machine = await lab().boot({ disks });
-    const rig = new Rig(
-      machine,
-      await startSingled(machine, { args: ['--log-level', 'info'] }),
-      disks.a.sectors,
-    );
-    for (const leg of legs)
-      await machine.run(`dmsetup create ${leg} --uuid LEG-${leg} --table "${rig.#good(leg)}"`);
-    return rig;
-  }
-
-  #good(leg: Leg): string {
-    return `0 ${this.sectors} linear ${this.machine.device(leg)} 0`;
-  }
-
-  table(...legs: string[]): string {
-    const places = legs.map((leg) => `/dev/mapper/${leg} 0`).join(' ');
-    return `0 ${this.sectors} mirror userspace 4 LVM-m disk ${this.machine.device('log')} 1024 ${legs.length} ${places} 1 handle_errors`;
-  }
-
-  async #exchange(leg: Leg, table: string): Promise<void> {
-    await this.machine.run(
-      `dmsetup load ${leg} --table "${table}" && dmsetup suspend --noflush --nolockfs ${leg} && dmsetup resume ${leg}`,
-    );
-  }
-
-  kill = (leg: Leg) => this.#exchange(leg, `0 ${this.sectors} error`);
-  heal = (leg: Leg) => this.#exchange(leg, this.#good(leg));
-
-  /** The mirror's legs by name, in the table's order, and whether all is in sync; `-`: there is no mirror. */
-  async look(): Promise<string> {
-    const { stdout } = await this.machine.run(
-      'dmsetup info -c --noheadings --separator " " -o major,minor,name; dmsetup status --noflush m',
-      { check: false },
-    );
-    const lines = stdout.trim().split('\n');
-    const names = new Map(
-      lines.map((line) => {
-        const [major, minor, name] = line.split(' ');
-        return [`${major}:${minor}`, name];
-      }),
-    );
-    const status = lines.at(-1) ?? '';
-    if (!status.includes(' mirror ')) return '-';
-    const { devices, legHealth, inSyncCount, regionCount } = parseMirrorStatus(status);
-    const isWhole = inSyncCount === regionCount && /^A+$/.test(legHealth);
-    return `${devices.map((device) => names.get(device)).join(' ')}${isWhole ? ' in sync' : ''}`;
-  }
-
-  /** Waits until the mirror stands so. */
-  async becomes(legs: string | RegExp): Promise<void> {
-    await expect.poll(() => this.look(), SLOW).toMatch(legs);
-  }
-
-  /** Whether the log device knows of no leg that lacks data. */
-  async isWhole(): Promise<boolean> {
-    const [log] = (await this.singled.status()).logs;
-    return log?.legs?.every(({ state }) => state === 'complete') === true;
-  }
-
-  errors(): string[] {
-    return this.singled.lines().flatMap(({ level, msg }) => (level === 'error' ? [String(msg)] : []));
-  }
-}
 
 /** Writes all over the mirror until it is ended, with numbers above those of all writers before, and returns when it is at work. */
 async function startWriter({ machine }: Rig, writers: Writer[]): Promise<Writer> {
@@ -117,7 +35,7 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
   const writers: Writer[] = [];
   const write = (rig: Rig) => startWriter(rig, writers);
 
-  const rig = await Rig.boot(disks, ['a', 'b']);
+  const rig = await Rig.boot(lab(), disks, ['a', 'b']);
   await rig.machine.run(`dmsetup create m --table "${rig.table('a', 'b')}"`);
   await rig.becomes('a b in sync');
   const writer = await write(rig);
@@ -139,7 +57,7 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
 
   // The disks have other names, and the stale one is there first.
   const { a, b, c, log } = disks;
-  const next = await Rig.boot({ b, c, log, a }, ['b', 'c']);
+  const next = await Rig.boot(lab(), { b, c, log, a }, ['b', 'c']);
   const { machine } = next;
   const refused = await machine.run(
     `node ${DMLOGCTL} mirror create m --leg /dev/mapper/b /dev/mapper/c --log ${machine.device('log')} --uuid LVM-m`,
@@ -199,7 +117,7 @@ it(`no acknowledged write is lost in ${ROUNDS} boots with dying legs and a power
   const begin = async (): Promise<Rig> => {
     // Disks get other names, and the table is made by hand in any order.
     const { a, b, c, log } = disks;
-    const rig = await Rig.boot(isChosen() ? { a, b, c, log } : { b, log, a, c }, ['a', 'b']);
+    const rig = await Rig.boot(lab(), isChosen() ? { a, b, c, log } : { b, log, a, c }, ['a', 'b']);
     await rig.machine.run(`dmsetup create m --table "${rig.table(...legs)}"`, { check: false });
     await rig.becomes(/^[ab] /);
     return rig;

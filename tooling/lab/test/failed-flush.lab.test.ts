@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { type Disk, disk, legsEqual, type Machine, mirrorTable } from '../src/index.js';
 import { type Daemon, startSingled } from '../src/singled.js';
@@ -11,7 +10,7 @@ import { useLab } from './support.js';
 const lab = useLab();
 const SECTORS = 32_768;
 const REGION = 1024;
-const POLL = { timeout: 240_000, interval: 300 };
+const POLL = { timeout: 60_000, interval: 300 };
 
 const good = (below: string) => `0 ${SECTORS} linear ${below} 0`;
 /** Takes writes and drops them: a cache that is lost. */
@@ -40,19 +39,20 @@ const disks = Object.fromEntries(
 
 it('an fsync that fails on a leg leaves the region dirty until another table has copied it, with handle_errors and without', async () => {
   const machine = await lab().boot({ disks, modules: ['dm-flakey'] });
-  // Long enough for all that follows: without handle_errors a flush of the daemon between the failure and the next write would not see it.
   const singled = await startSingled(machine, {
-    args: ['--log-level', 'info', '--dead-legs', 'hold', '--lazy-clear-ms', '12000'],
+    args: ['--log-level', 'info', '--dead-legs', 'hold', '--lazy-clear-ms', '200'],
   });
-  await Promise.all(MIRRORS.map((mirror) => play(machine, singled, mirror)));
+  const [held, plain] = MIRRORS;
+  await play(machine, singled, held, 'writes');
+  for (const then of ['writes', 'rests', 'is removed'] as const) await play(machine, singled, plain, then);
   await machine.halt();
-  for (const { name } of MIRRORS) expect(legsEqual(disks[`${name}0`], disks[`${name}1`])).toBe(true);
 });
 
 async function play(
   machine: Machine,
   singled: Daemon,
   { name, features }: (typeof MIRRORS)[number],
+  then: 'writes' | 'rests' | 'is removed',
 ): Promise<void> {
   const below = machine.device(`${name}1`);
   const leg = `${name}-leg`;
@@ -88,23 +88,30 @@ async function play(
   await expect.poll(seen, POLL).toEqual({ needsTable: null, dirtyCount: 0, flushed: true });
   await machine.run(`dmsetup rename ${name}-x ${name}`);
 
+  // No flush of the daemon's own may meet the failure.
+  await singled.set({ lazyClearMs: 3_600_000 });
   await exchange(machine, leg, forgetful(below));
   await machine.run(`dd if=/dev/urandom of=/dev/mapper/${name} bs=4096 count=1 seek=384 oflag=direct`);
   await exchange(machine, leg, failing(below));
   const fsync = await machine.start(`sync /dev/mapper/${name}`);
-  await sleep(500);
+  await expect.poll(async () => (await machine.dmStatus(name)).legHealth, POLL).toBe('AD');
   await exchange(machine, leg, good(below));
-  // Without handle_errors the kernel tells of the failure when it writes again.
-  const write = await machine.start(
-    `dd if=/dev/zero of=/dev/mapper/${name} bs=4096 count=1 seek=0 oflag=direct`,
-  );
-  await write.exited;
-
-  await expect.poll(seen, POLL).toMatchObject({ needsTable: 'lost-writes', dirtyCount: 2 });
-  expect((await machine.dmStatus(name)).legHealth).toBe('AA');
-
-  await exchange(machine, name, table([]));
-  await fsync.exited;
+  if (then === 'is removed') {
+    await fsync.exited;
+    await machine.dmRemove(name);
+    await machine.dmCreate(name, table([]));
+  } else {
+    if (then === 'writes')
+      await machine.run(`dd if=/dev/zero of=/dev/mapper/${name} bs=4096 count=1 oflag=direct`);
+    await singled.set({ lazyClearMs: 200 });
+    await expect
+      .poll(seen, POLL)
+      .toMatchObject({ needsTable: 'lost-writes', dirtyCount: then === 'writes' ? 2 : 1 });
+    expect((await machine.dmStatus(name)).legHealth).toBe(then === 'writes' ? 'AA' : 'AD');
+    await exchange(machine, name, table([]));
+    await fsync.exited;
+  }
   await machine.waitInSync(name);
-  await machine.dmRemove(name);
+  await machine.run(`dmsetup remove --retry ${name} ${leg}`);
+  expect(legsEqual(disks[`${name}0`], disks[`${name}1`]), `${name} ${then}`).toBe(true);
 }

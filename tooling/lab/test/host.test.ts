@@ -7,8 +7,8 @@ import { shellQuote } from '../src/channel.js';
 import { HOST_DIRECTORY, WHOLE_REGISTERS } from '../src/constants.js';
 import { disk, mirrorTable, parseMirrorStatus, regionsThatDiffer } from '../src/index.js';
 import { moduleLoadOrder } from '../src/kernel.js';
+import { howEnded } from '../src/machine-process.js';
 import { processesOfSession } from '../src/run-directory.js';
-import { howEnded } from '../src/uml-process.js';
 
 it('composes a userspace log table, with the count that the kernel expects', () => {
   const log = {

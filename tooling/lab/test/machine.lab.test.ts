@@ -36,7 +36,7 @@ describe('a machine', () => {
     console.log(
       `boot ${bootMs.toFixed(0)} ms, command ${commandMs.toFixed(0)} ms, node ${nodeMs.toFixed(0)} ms`,
     );
-    expect((await m.run('uname -r')).stdout.trim()).toBe(lab().kernelVersion);
+    expect((await m.run('uname -r')).stdout.trim()).toBe(m.kernelVersion);
     expect((await m.run('dmsetup targets')).stdout).toMatch(/^mirror /m);
     expect((await m.run('cat /proc/modules')).stdout).toMatch(/^dm_log_userspace /m);
   });
@@ -164,9 +164,9 @@ describe('what can go wrong', () => {
     expect(kept.read(3 * 512, 14).toString()).toBe('before the cut');
     kept.write(0, Buffer.from('from the host'));
     const second = await lab().boot({ disks: { other: disk('1M'), kept } });
-    expect(second.device(kept)).toBe('/dev/ubdb');
-    expect((await second.run(`head -c 13 /dev/ubdb`)).stdout).toBe('from the host');
-    expect((await second.run(`dd if=/dev/ubdb bs=512 skip=3 count=1 | head -c 14`)).stdout).toBe(
+    expect(second.device(kept)).toMatch(/^\/dev\/(ub|v)db$/);
+    expect((await second.run(`head -c 13 ${second.device(kept)}`)).stdout).toBe('from the host');
+    expect((await second.run(`dd if=${second.device(kept)} bs=512 skip=3 count=1 | head -c 14`)).stdout).toBe(
       'before the cut',
     );
     await expect(lab().boot({ disks: { kept } })).rejects.toMatchObject({ code: 'ERR_LAB_USAGE' });

@@ -1,28 +1,18 @@
-import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { dirname } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { disk, type Machine } from '../src/index.js';
+import { programPath } from '../src/programs.js';
+import { commandsOf } from './pages.js';
 import { useLab } from './support.js';
 
-/** What a new user pastes: the commands of READMEs and walkthroughs, word by word, but for `npm install`. */
+/** What a new user pastes: the commands of READMEs and walkthroughs, word by word, but for `npm install`. deb.lab.test.ts pastes README.md. */
 const lab = useLab();
-
-const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url));
-
-/** The `sh` blocks of a page, or of one chapter of it, one after the other. */
-function commandsOf(page: string, chapter?: string): string {
-  const text = readFileSync(`${REPOSITORY}${page}`, 'utf8');
-  const from = chapter === undefined ? 0 : text.indexOf(`\n## ${chapter}\n`) + 1;
-  const to = chapter === undefined ? -1 : text.indexOf('\n## ', from);
-  const blocks = text.slice(from, to < 0 ? undefined : to).matchAll(/^```(?:sh)?\n(.*?)^```$/gms);
-  return [...blocks].map(([, commands]) => (commands as string).replace(/^npm install.*\n/gm, '')).join('');
-}
 
 /** As a user has them after `npm install --global`; and the devices that the pages name. */
 const PREPARE = `
 mkdir -p /run/tmp/bin && cd /run/tmp
 for program in singled dmlogctl; do
-  printf '#!/bin/sh\\nexec node ${REPOSITORY}apps/%s/dist/cli.cjs "$@"\\n' $program > bin/$program
+  printf '#!/bin/sh\\nexec node ${dirname(programPath('singled'))}/%s.cjs "$@"\\n' $program > bin/$program
   chmod +x bin/$program
 done
 export PATH=/run/tmp/bin:$PATH
@@ -34,15 +24,10 @@ async function paste(machine: Machine, commands: string): Promise<string> {
 }
 
 describe('the commands of', () => {
-  it('README.md, the README of singled and the dmsetup walkthrough do what they say', async () => {
+  it('the README of singled and the dmsetup walkthrough do what they say', async () => {
     const disks = { a: disk('16M'), b: disk('16M'), log: disk('1M') };
     const machine = await lab().boot({ disks, memoryMiB: 512, modules: ['loop'] });
     for (const name of ['a', 'b', 'log']) await machine.run(`ln -s ${machine.device(name)} /dev/${name}`);
-
-    const quick = commandsOf('README.md', 'Try it');
-    expect(quick).toContain('dmlogctl mirror create m');
-    const [, status] = (await paste(machine, `${quick}\nwait`)).split('all regions are in sync\n');
-    expect(status).toMatch(/ m +disk +live +32 MiB +512 KiB +100 % /);
 
     const usage = commandsOf('apps/singled/README.md', 'Usage').replace(/^singled( --config.*)?\n/gm, '');
     expect(usage).toContain('dmsetup create m --table');

@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { fioLoop, fioResult } from '../src/fio.js';
 import { type Disk, disk, legsEqual, type Machine, mirrorTable, regionsThatDiffer } from '../src/index.js';
 import { programPath } from '../src/programs.js';
 import { type Daemon, startSingled } from '../src/singled.js';
-import { fioLoop, fioResult } from './fio.js';
 import { between, seededRandom } from './seeded.js';
 import { decodeDiskLog, useLab } from './support.js';
 

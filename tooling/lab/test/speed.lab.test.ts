@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
+import { type FioJob, fio } from '../src/fio.js';
 import { type Machine, mirrorTable } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
-import { type FioJob, fio } from './fio.js';
 import { useLab } from './support.js';
 
 /**
@@ -112,7 +112,7 @@ function median(values: readonly number[]): number {
 const MEMORY_MIB = 3072;
 const HOT = { size: 4096 };
 
-it('on a slow log device, a hot region costs no log writes, and random regions no more than with the kernel', async () => {
+it('on a slow log device, a hot region costs no log writes, a sequence few, and random regions no more than with the kernel', async () => {
   const machine = await lab().boot({ memoryMiB: MEMORY_MIB, modules: [RAM_DISKS, 'dm-delay'] });
   // Clears are written three times as often as by default: within the rounds.
   const singled = await startSingled(machine, { args: ['--lazy-clear-ms', '1000', '--log-level', 'info'] });
@@ -121,6 +121,13 @@ it('on a slow log device, a hot region costs no log writes, and random regions n
   await createRivals(machine);
 
   const hot = await duel(machine, 'log device of 5 ms, one region', HOT, 1);
+  const sequence = await duel(
+    machine,
+    'log device of 5 ms, regions in sequence',
+    { pattern: 'write', size: 4096 * 200, seconds: undefined },
+    1,
+  );
+  expect(sequence.ours.logWrites).toBeLessThan(1 / 16);
   const random = await duel(machine, 'log device of 5 ms, random regions', {});
   const deep = await duel(machine, 'log device of 5 ms, random regions, 8 writes at once', { depth: 8 });
   expect(hot.ours.logWrites).toBeLessThan(hot.kernels.logWrites / 10);

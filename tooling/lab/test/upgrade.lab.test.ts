@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { fioCommand } from '../src/fio.js';
 import { disk, legsEqual, type Machine, mirrorTable } from '../src/index.js';
 import { installReleased } from '../src/released.js';
 import { type DaemonStatus, startSingled } from '../src/singled.js';
-import { fioCommand } from './fio.js';
 import { between, seededRandom } from './seeded.js';
 import { Succession } from './succession.js';
 import { useLab } from './support.js';

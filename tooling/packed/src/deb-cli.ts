@@ -1,5 +1,5 @@
 /**
- * Builds the Debian package of all programs into the folder that is named, or this one: `npm run deb [folder]`.
+ * Builds the Debian package of all programs into the folder that is named, or this one: `npm run deb [folder [x64|arm64]]`.
  * Needs built packages, npm and dpkg-deb.
  */
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -20,7 +20,11 @@ try {
     ...Object.fromEntries(packages.map((one) => [one.name, tarballOf(packing, readManifest(one.directory))])),
     ...optionalPackages(),
   });
-  const built = await buildDeb({ nodeModules: join(project, 'node_modules'), directory });
+  const built = await buildDeb({
+    nodeModules: join(project, 'node_modules'),
+    directory,
+    arch: process.argv[3] ?? process.arch,
+  });
   mkdirSync(target, { recursive: true });
   copyFileSync(built, join(target, basename(built)));
   process.stdout.write(`${join(target, basename(built))}\n`);

@@ -12,12 +12,7 @@ import { StoryReporter } from './story-reporter.js';
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** Projects whose tests run real clusters: one at a time, as corosync notices a busy machine. */
-const CLUSTERS = ['corosync-cpg-napi', '@dmlog/corosync-lab', '@dmlog/cluster-life'];
-/**
- * The project with clusters of machines: three of them are the most for two cores, and what tries hard to
- * break them runs beside nothing else.
- */
-const MACHINES = 'clusters';
+const CLUSTERS = ['corosync-cpg-napi', '@dmlog/corosync-lab', '@dmlog/cluster-life', 'clusters'];
 
 const [chosen] = process.argv.slice(2);
 if (chosen !== 'quick' && chosen !== 'slow') {
@@ -26,6 +21,8 @@ if (chosen !== 'quick' && chosen !== 'slow') {
 }
 // Read by tooling/config/vitest.mjs, in the configuration of each package.
 process.env['DMLOG_TESTS'] = chosen;
+// Each of a thousand starts of node would read these, and quick tests fetch nothing with it.
+if (chosen === 'quick') delete process.env['NODE_EXTRA_CA_CERTS'];
 
 /** A run with so many files at a time. */
 interface Lane {
@@ -33,29 +30,15 @@ interface Lane {
   readonly maxWorkers: number;
 }
 
-const others = [...packageNames(), 'scenarios'].filter((name) => ![...CLUSTERS, MACHINES].includes(name));
-/** Lanes of one step go side by side. */
-const STEPS: Readonly<Record<typeof chosen, readonly (readonly Lane[])[]>> = {
-  quick: [
-    [
-      { project: [...CLUSTERS, MACHINES], maxWorkers: 1 },
-      { project: others, maxWorkers: 2 },
-    ],
-  ],
-  slow: [
-    [
-      { project: CLUSTERS, maxWorkers: 1 },
-      { project: others, maxWorkers: 2 },
-    ],
-    [{ project: [MACHINES], maxWorkers: 1 }],
-  ],
-};
+const others = [...packageNames(), 'scenarios'].filter((name) => !CLUSTERS.includes(name));
+const LANES: readonly Lane[] = [
+  { project: CLUSTERS, maxWorkers: 1 },
+  // Scenarios wait for the kernel's timers a third of their time.
+  { project: others, maxWorkers: chosen === 'quick' ? 2 : 3 },
+];
 
 const story = new Story();
-for (const lanes of STEPS[chosen]) {
-  await Promise.all(lanes.map(run));
-  if (process.exitCode !== undefined && process.exitCode !== 0) break;
-}
+await Promise.all(LANES.map(run));
 story.end();
 
 async function run({ project, maxWorkers }: Lane): Promise<void> {

@@ -15,7 +15,7 @@ export interface MachineEnd {
   readonly signal: NodeJS.Signals | null;
 }
 
-export interface UmlProcessInit {
+export interface MachineProcessInit {
   readonly file: string;
   readonly args: readonly string[];
   readonly environment: NodeJS.ProcessEnv;
@@ -27,7 +27,7 @@ export interface UmlProcessInit {
  * The processes of one guest: a session of its own, whose leader is the kernel and whose other members are
  * its helpers.
  */
-export class UmlProcess {
+export class MachineProcess {
   readonly ended: Promise<MachineEnd>;
   /** The agent's serial line: descriptor 3 of the guest's kernel, both directions. */
   readonly line: Duplex;
@@ -37,7 +37,7 @@ export class UmlProcess {
   #cut = false;
   #over = false;
 
-  constructor(init: UmlProcessInit) {
+  constructor(init: MachineProcessInit) {
     writeFileSync(init.consolePath, '');
     this.#child = spawn(init.file, [...init.args], {
       cwd: init.directory,
@@ -110,7 +110,8 @@ export function howEnded(
   code: number | null,
   signal: NodeJS.Signals | null,
 ): Exclude<MachineEnd['how'], 'killed'> {
-  if (code === 0) return 'halted';
+  // QEMU ends with status 0 after a panic, too.
+  if (code === 0 && !console.includes('Kernel panic')) return 'halted';
   // UML aborts after a panic: SIGABRT, signal 6. Rarely it does so after an orderly end as well, while it
   // takes its own processes down.
   if (signal === 'SIGABRT') return /reboot: Power down\s*$/.test(console) ? 'halted' : 'panic';

@@ -1,4 +1,4 @@
-import type { Machine } from '../src/index.js';
+import type { Machine } from './machine.js';
 
 /** What fio does to one device. */
 export interface FioJob {
@@ -10,7 +10,7 @@ export interface FioJob {
   readonly offset?: number;
   readonly size: number;
   /** Runs for so many seconds, or until `ioBytes` were moved. */
-  readonly seconds?: number;
+  readonly seconds?: number | undefined;
   readonly ioBytes?: number;
   /** Requests under way at once. Default 1. */
   readonly depth?: number;
@@ -24,6 +24,7 @@ export interface FioResult {
   readonly error: number;
   readonly writes: number;
   readonly writesPerSecond: number;
+  readonly readsPerSecond: number;
 }
 
 /** Direct I/O in blocks of 4 KiB, as one command line. */
@@ -43,12 +44,17 @@ export function fioCommand(job: FioJob): string {
 /** Reads what fio printed; it may say a line before its JSON. */
 export function fioResult(output: string): FioResult {
   const parsed = JSON.parse(output.slice(output.indexOf('{'), output.lastIndexOf('}') + 1)) as {
-    jobs: { error: number; write: { total_ios: number; runtime: number } }[];
+    jobs: { error: number; read: { iops: number }; write: { total_ios: number; runtime: number } }[];
   };
   const [job] = parsed.jobs;
   if (job === undefined) throw new Error(`fio reports no job: ${output}`);
   const { total_ios: writes, runtime } = job.write;
-  return { error: job.error, writes, writesPerSecond: runtime === 0 ? 0 : (writes * 1000) / runtime };
+  return {
+    error: job.error,
+    writes,
+    writesPerSecond: runtime === 0 ? 0 : (writes * 1000) / runtime,
+    readsPerSecond: job.read.iops,
+  };
 }
 
 /** Runs a job to its end. */

@@ -1,0 +1,145 @@
+/**
+ * `bench.js [machine|cluster]`: what mirrors cost on Debian's kernel with two processors, by who keeps their
+ * log. `DMLOG_CMIRRORD` adds the reference daemon.
+ */
+import { formatTable } from '@dmlog/daemon';
+import { bootCluster } from '../cluster.js';
+import { startClusterd } from '../clusterd.js';
+import { CMIRRORD, startCmirrord } from '../cmirrord.js';
+import { disk } from '../disk.js';
+import { type Lab, openLab } from '../lab.js';
+import type { Machine } from '../machine.js';
+import { appPath } from '../programs.js';
+import { startSingled } from '../singled.js';
+import { JOBS, LEG_BYTES, type LogChoice, rateOf, resyncRate, slowLog, tableOf } from './workloads.js';
+
+/** The first rounds warm the daemon and the emulator up; the median counts. */
+const ROUNDS = 3;
+const PARTS = 16;
+const QUIET = ['--log-level', 'info'];
+
+interface Subject {
+  readonly name: string;
+  readonly logs: readonly LogChoice[];
+  readonly start?: (machine: Machine) => Promise<{ stop(): Promise<void> }>;
+}
+
+const CLUSTERED = [{ type: 'clustered-disk' }, { type: 'clustered-core' }];
+const SUBJECTS: readonly Subject[] = [
+  { name: 'kernel', logs: ['disk', 'core'].map((type) => ({ type, inKernel: true })) },
+  {
+    name: 'singled',
+    logs: [{ type: 'disk' }, { type: 'core' }],
+    start: (m) => startSingled(m, { args: QUIET }),
+  },
+  { name: 'clusterd', logs: CLUSTERED, start: (m) => startClusterd(m, { args: QUIET }) },
+  ...(CMIRRORD === undefined ? [] : [{ name: 'cmirrord', logs: CLUSTERED, start: startCmirrord }]),
+];
+
+function boot(lab: Lab, machines: number) {
+  const disks = {
+    a: disk(LEG_BYTES, { shared: true }),
+    b: disk(LEG_BYTES, { shared: true }),
+    log: disk('1M', { shared: true }),
+  };
+  return bootCluster(lab, {
+    machines,
+    disks,
+    processors: 2,
+    memoryMiB: 512,
+    modules: ['dm-delay'],
+    tokenMs: 10_000,
+  });
+}
+
+async function medianOf(measure: (round: number) => Promise<number>): Promise<number> {
+  const values: number[] = [];
+  for (let round = 0; round < ROUNDS; round++) values.push(await measure(round));
+  return values.sort((a, b) => a - b)[ROUNDS >> 1] as number;
+}
+
+/** Rates, and their ratios to the first row. */
+function print(title: string, columns: readonly string[], rows: ReadonlyMap<string, number[]>): void {
+  const [first = []] = rows.values();
+  const cell = (rate: number, i: number): string =>
+    `${rate.toFixed(0)} (${(rate / (first[i] as number)).toFixed(1)} x)`;
+  const lines = [...rows].map(([name, rates]) => [name, ...rates.map(cell)]);
+  console.log(`\n${title}\n${formatTable([['', ...columns], ...lines]).join('\n')}`);
+}
+
+async function oneMachine(lab: Lab): Promise<void> {
+  const cluster = await boot(lab, 1);
+  const { machine } = cluster.node(1);
+  await slowLog(machine);
+  const jobs = Object.keys(JOBS) as (keyof typeof JOBS)[];
+  const rows = new Map<string, number[]>();
+  for (const { name, logs, start } of SUBJECTS) {
+    const daemon = await start?.(machine);
+    for (const log of logs) {
+      const rates: number[] = [];
+      await machine.dmCreate('m', tableOf(machine, log));
+      for (const [i, job] of jobs.entries())
+        rates.push(await medianOf((round) => rateOf(machine, job, i * ROUNDS + round, PARTS)));
+      await machine.dmRemove('m');
+      rows.set(`${name} ${log.type}`, [...rates, await resyncRate(machine, log)]);
+    }
+    await daemon?.stop();
+  }
+  print('One machine, log device behind 5 ms: a second', [...jobs, 'regions resynced'], rows);
+  if (CMIRRORD === undefined) console.log('cmirrord is not measured: DMLOG_CMIRRORD names none');
+  await commands(machine);
+  await cluster.powerCut();
+}
+
+async function commands(machine: Machine): Promise<void> {
+  await startSingled(machine, { args: QUIET });
+  const ctl = `node ${appPath('dmlogctl')}`;
+  const legs = `${machine.device('a')} ${machine.device('b')}`;
+  const lines = {
+    'node -e 0': 'node -e 0',
+    'dmlogctl status': `${ctl} status`,
+    'dmlogctl mirror create': `${ctl} mirror create m --leg ${legs} --sync nosync --force`,
+    'dmsetup create': `dmsetup create m --table '${tableOf(machine, { type: 'core' })}'`,
+  };
+  const rows = new Map<string, number[]>();
+  for (const [name, line] of Object.entries(lines)) {
+    const time = async (): Promise<number> => {
+      const from = performance.now();
+      await machine.run(line);
+      const ms = performance.now() - from;
+      if (name.endsWith('create')) await machine.dmRemove('m');
+      return ms;
+    };
+    rows.set(name, [await medianOf(time)]);
+  }
+  print('Commands', ['milliseconds'], rows);
+}
+
+async function threeMachines(lab: Lab): Promise<void> {
+  const cluster = await boot(lab, 3);
+  const onEach = <T>(act: (machine: Machine, index: number) => Promise<T>): Promise<T[]> =>
+    Promise.all(cluster.nodes.map(({ machine }, index) => act(machine, index)));
+  await onEach(slowLog);
+  const job = 'first writes in sequence';
+  const rows = new Map<string, number[]>();
+  for (const more of [['--mark-ahead-bytes', '0'], []]) {
+    const daemons = await onEach((machine) => startClusterd(machine, { args: [...QUIET, ...more] }));
+    await onEach((machine) => machine.dmCreate('m', tableOf(machine, { type: 'clustered-disk' })));
+    const rate = await medianOf(async (round) => {
+      const rates = await onEach((machine, i) => rateOf(machine, job, i * ROUNDS + round, PARTS, 8));
+      return rates.reduce((sum, one) => sum + one) / rates.length;
+    });
+    rows.set(['clusterd', ...more].join(' '), [rate]);
+    await onEach((machine) => machine.dmRemove('m'));
+    await Promise.all(daemons.map((daemon) => daemon.stop()));
+  }
+  print('Three machines that all write, log device behind 5 ms: a second and machine', [job], rows);
+}
+
+const lab = await openLab();
+try {
+  if (process.argv[2] !== 'cluster') await oneMachine(lab);
+  if (process.argv[2] !== 'machine') await threeMachines(lab);
+} finally {
+  await lab.close();
+}

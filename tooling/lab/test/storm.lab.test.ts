@@ -1,0 +1,20 @@
+import { it } from 'vitest';
+import { FAULTS, STORM_MS, STORM_SEED, type StormInit, storm } from './storm.js';
+import { useLab } from './support.js';
+
+/** What differs between the machines of users, each once. */
+const lab = useLab();
+
+const MACHINES: readonly [string, StormInit][] = [
+  ['four processors, legs with large sectors', { processors: 4, large: ['a', 'b'], faults: FAULTS }],
+  [
+    'the real-time kernel, a log device with large sectors',
+    { processors: 2, realTime: true, large: ['log'], faults: FAULTS },
+  ],
+];
+
+it.each(MACHINES)(
+  `a mirror stays whole in a storm of faults: %s (DMLOG_STORM_SEED=${STORM_SEED})`,
+  (_, init) => storm(lab(), init),
+  STORM_MS + 600_000,
+);
