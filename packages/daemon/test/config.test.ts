@@ -182,6 +182,7 @@ describe('the example file', () => {
         'stateDir',
         'lazyClear',
         'logLevel',
+        'markAheadBytes',
         'receiveBufferBytes',
         'runtimeDir',
         'transport',

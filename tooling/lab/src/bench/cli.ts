@@ -45,7 +45,8 @@ function boot(lab: Lab, machines: number) {
   return bootCluster(lab, {
     machines,
     disks,
-    processors: 2,
+    // Six emulated processors would measure the host's two.
+    processors: machines === 1 ? 2 : 1,
     memoryMiB: 512,
     modules: ['dm-delay'],
     tokenMs: 10_000,

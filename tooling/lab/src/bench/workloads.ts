@@ -63,6 +63,8 @@ export async function rateOf(
 /** Regions a second of a new mirror's first copy, by the machine's clock. The kernel's first event says that all is in sync. */
 export async function resyncRate(machine: Machine, log: LogChoice): Promise<number> {
   const { stdout } = await machine.run(`set -e
+    # cmirrord believes an old log in spite of sync.
+    dd if=/dev/zero of=/dev/mapper/log bs=4k count=1 oflag=direct status=none
     dmsetup create m --notable && dmsetup load m --table '${tableOf(machine, log, true)}'
     read from _ </proc/uptime
     dmsetup resume m && dmsetup wait --noflush m 0
