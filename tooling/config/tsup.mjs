@@ -42,7 +42,8 @@ export function programBuild(options = {}) {
     target: 'node20',
     noExternal: [/.*/],
     removeNodeProtocol: false,
-    esbuildPlugins: [lateLibraries, addonsInPackages, licencesIn('cli.licenses.txt')],
+    // With "license" in that name, pnpm would not pack our own.
+    esbuildPlugins: [lateLibraries, addonsInPackages, licencesIn('cli.notices.txt')],
     esbuildOptions: (esbuild) => void Object.assign(esbuild, PROGRAM_OPTIONS),
     ...options,
   });

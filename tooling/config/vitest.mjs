@@ -37,6 +37,8 @@ export function packageTests(test = {}) {
     test: {
       include: ALL,
       passWithNoTests: false,
+      // Sources are translated once, not once a run.
+      experimental: { fsModuleCache: true },
       testTimeout: 60_000,
       expect: { poll: { timeout: 20_000 } },
       ...CHOICES[process.env['DMLOG_TESTS']],

@@ -7,7 +7,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root, run } from './steps.mjs';
 import { installSystemPackages } from './system-packages.mjs';
-import { packagesWith } from './workspace.mjs';
 
 const { packageManager } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
@@ -18,25 +17,27 @@ const node = (title, ...args) => run({ title, command: process.execPath, args, s
 
 const install = () => pnpm('install the workspace', 'install', '--frozen-lockfile');
 /**
- * Runs a command in each of these packages. None needs another one's build.
+ * Builds what has changed, without types: they take most of a build's time, and only packed packages need them.
  *
- * @param {string} title
- * @param {string[]} packages as pnpm filters them
- * @param {string[]} command
+ * @param {string[]} filters as turbo takes them; none: all packages
  */
-const inEach = (title, packages, ...command) =>
-  pnpm(title, ...packages.flatMap((filter) => ['--filter', filter]), '--no-sort', 'exec', ...command);
-/** Without types: they take most of a build's time, and only packed packages need them. @param {string[]} packages */
-const build = (packages) => inEach('build', packages, 'tsup', '--no-dts', '--no-clean', '--silent');
-const built = packagesWith('tsup.config.ts').map((folder) => `./${folder}`);
-const published = built.filter((filter) => /^\.\/(packages|apps)\//.test(filter));
+const build = (...filters) =>
+  pnpm('build', 'exec', 'turbo', 'run', 'build', '--concurrency=3', ...filters, '--', '--no-dts');
 const declarations = () =>
-  inEach('declarations', published, 'node', join(root, 'tooling/suite/declarations.mjs'));
+  pnpm(
+    'declarations',
+    '--filter=./packages/*',
+    '--filter=./apps/*',
+    '--no-sort',
+    'exec',
+    'node',
+    join(root, 'tooling/suite/declarations.mjs'),
+  );
 
 const options = process.argv.slice(3);
 
 async function setUp() {
-  await Promise.all([installSystemPackages(), install().then(() => build(built))]);
+  await Promise.all([installSystemPackages(), install().then(() => build())]);
 }
 
 const benchKernel = () => node('mirrors on a real kernel', 'tooling/lab/dist/bench.js', ...options);
@@ -44,8 +45,7 @@ const benchKernel = () => node('mirrors on a real kernel', 'tooling/lab/dist/ben
 const GOALS = {
   async start() {
     await install();
-    // The lab and what it needs; @dmlog/config is not built.
-    await build(['./tooling/lab...', '!@dmlog/config']);
+    await build('--filter=@dmlog/lab...');
     await node('a mirror on our log, in a real kernel', 'tooling/lab/dist/demo.js');
   },
   async test() {
@@ -53,7 +53,7 @@ const GOALS = {
     await install();
     await Promise.all([
       system,
-      build(built),
+      build(),
       run({ title: 'lint', command: join(root, 'node_modules/.bin/biome'), args: ['check', '.'] }),
       run({ title: 'tidy', command: process.execPath, args: ['tooling/suite/tidy.mjs'] }),
       run({ title: 'types', command: process.execPath, args: ['tooling/suite/types.mjs'] }),
@@ -105,7 +105,7 @@ const GOALS = {
 /** Builds all packages, and has this program of `tooling/packed` make something of them. @param {string} program */
 async function packed(program) {
   await install();
-  await build([...published, './tooling/packed']);
+  await build();
   await declarations();
   await node(program, `tooling/packed/dist/${program}-cli.js`, ...options);
 }

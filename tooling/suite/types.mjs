@@ -15,7 +15,8 @@ let failed = false;
 /** Checks one package after the other until none is left. */
 async function work() {
   for (let folder = waiting.shift(); folder !== undefined; folder = waiting.shift()) {
-    const child = spawn(COMPILER, ['--pretty', '-p', folder], { cwd: root, stdio: 'inherit' });
+    const remembered = ['--incremental', '--tsBuildInfoFile', `.cache/types/${folder}.json`];
+    const child = spawn(COMPILER, ['--pretty', ...remembered, '-p', folder], { cwd: root, stdio: 'inherit' });
     const status = await new Promise((resolve, reject) => child.once('error', reject).once('exit', resolve));
     if (status === 0) continue;
     failed = true;

@@ -1,5 +1,13 @@
 import { mkdirSync } from 'node:fs';
-import { type CorosyncNode, corosyncConf, type RingState, ringState, startCorosync } from './corosync.js';
+import { setTimeout as sleep } from 'node:timers/promises';
+import {
+  type CorosyncNode,
+  corosyncConf,
+  loggedMembers,
+  type RingState,
+  ringState,
+  startCorosync,
+} from './corosync.js';
 import type { Disk } from './disk.js';
 import { LabError, lastLines } from './errors.js';
 import type { GuestProcess } from './guest-process.js';
@@ -19,6 +27,7 @@ type Common = Pick<
 const TOKEN_MS_DEFAULT = 1000;
 const RING_TIMEOUT_MS = 240_000;
 const RING_POLL_MS = 150;
+const RING_LOOK_MS = 5000;
 let clusterCount = 0;
 
 export interface ClusterOptions extends Common {
@@ -238,6 +247,11 @@ export class Cluster {
     const nodes = wanted.map((id) => this.node(id));
     const deadline = Date.now() + timeoutMs;
     for (;;) {
+      // Each look costs a guest half a second, and the logs tell when it is worth it.
+      const isLogged = () =>
+        nodes.every(({ corosync }) => loggedMembers(corosync.output()) === wanted.join(' '));
+      const lookAt = Math.min(deadline, Date.now() + RING_LOOK_MS);
+      while (!isLogged() && Date.now() < lookAt) await sleep(RING_POLL_MS);
       const rings = await Promise.all(nodes.map((node) => node.ring()));
       const first = rings[0];
       const fits = (ring: RingState | undefined) =>
@@ -247,7 +261,7 @@ export class Cluster {
         String(ring.members) === String(wanted);
       if (first !== undefined && rings.every(fits)) return first;
       if (Date.now() > deadline) throw ringTimeout(nodes, rings, expected.quorate, timeoutMs);
-      await new Promise((resolve) => setTimeout(resolve, RING_POLL_MS));
+      await sleep(RING_POLL_MS);
     }
   }
 }

@@ -84,6 +84,11 @@ export function parseRingState(text: string): RingState | undefined {
   return { ringId, quorate: quorate === 'Yes', members };
 }
 
+/** The nodes of the last ring that corosync has logged: `1 2`. */
+export function loggedMembers(output: string): string | undefined {
+  return [...output.matchAll(/\] Members\[\d+\]: ([\d ]+)/g)].at(-1)?.[1];
+}
+
 /**
  * Starts corosync in a machine, with its state kept in `stateDirectory` of the host, and returns when it
  * serves clients.

@@ -59,7 +59,12 @@ const userspace = (type: string, ...args: (string | number)[]): MirrorLog => ({
   args,
 });
 const table = (log: MirrorLog) =>
-  mirrorTable({ lengthSectors: SECTORS, log, legs: [machine.device('leg0'), machine.device('leg1')] });
+  mirrorTable({
+    lengthSectors: SECTORS,
+    log,
+    legs: [machine.device('leg0'), machine.device('leg1')],
+    features: ['handle_errors'],
+  });
 
 const severe = () => singled.lines().filter(({ level }) => level === 'error' || level === 'fatal');
 

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startDaemon } from '../src/daemon.js';
 import { type DebianSystem, disk, type Machine, mirrorTable, regionsThatDiffer } from '../src/index.js';
 import type { DaemonStatus } from '../src/singled.js';
-import { commandsOf } from './pages.js';
+import { followReadme } from './pages.js';
 import { useLab } from './support.js';
 
 const lab = useLab();
@@ -42,7 +42,7 @@ async function build(arch: string): Promise<string> {
 }
 
 /** On a Debian that has nothing of this machine: its own kernel, Node and tools. */
-async function followReadme(architecture: DebianSystem['architecture'], file: string): Promise<void> {
+async function onDebian13(architecture: DebianSystem['architecture'], file: string): Promise<void> {
   const machine = await lab().boot({
     system: { suite: 'trixie', architecture },
     processors: 2,
@@ -52,23 +52,18 @@ async function followReadme(architecture: DebianSystem['architecture'], file: st
     'cat >/tmp/dmlog.deb && dpkg --install /tmp/dmlog.deb >&2 && cat /etc/debian_version && dpkg --print-architecture';
   const system = await machine.run(install, { input: readFileSync(file) });
   expect(system.stdout).toMatch(new RegExp(`^13\\..*\\n${architecture}\\n$`));
-  const input = `${commandsOf('README.md', 'Try it')}\nwait`;
-  const { stdout } = await machine.run('bash -e -s', { input, timeoutMs: 400_000 });
-  const [, afterFaults, atTheEnd] = stdout.split('all regions are in sync\n');
-  expect(afterFaults).toMatch(/ m +disk +live +32 MiB +512 KiB +100 % .*missing.*is copied whole/s);
-  expect(atTheEnd).toBe('the legs are equal\n');
-  expect(await machine.dmesg()).not.toMatch(/I\/O error.* dm-|EXT4-fs error/);
-  expect((await machine.run('dmsetup ls; losetup -a')).stdout.trim()).toBe('No devices found');
+  await followReadme(machine);
   await machine.halt();
 }
 
 describe('the Debian package', () => {
-  it('does what README.md says, on a plain Debian 13', () => followReadme('amd64', deb));
-
-  it('does the same on arm64', async ({ skip }) => {
-    skip(process.env['DMLOG_FOREIGN'] === undefined, 'DMLOG_FOREIGN=1 runs it in an emulator');
-    await followReadme('arm64', await build('arm64'));
-  });
+  it.for(['amd64', 'arm64'] as const)(
+    'does what README.md says, on a plain Debian 13 for %s',
+    async (architecture, { skip }) => {
+      skip(process.env['DMLOG_FOREIGN'] === undefined, 'DMLOG_FOREIGN=1 runs it in an emulator');
+      await onDebian13(architecture, architecture === 'amd64' ? deb : await build(architecture));
+    },
+  );
 
   it('is installed in a machine, serves a mirror there, and is removed', async () => {
     const disks = { leg0: disk('4M'), leg1: disk('4M'), log: disk('64K') };

@@ -11,7 +11,7 @@ import { SystemdMachine, UNITS } from './systemd-machine.js';
 /** Mirrors that are declared in /etc/dmlog/mirrors.d, with whatever disks are there. */
 const lab = useLab();
 const DMLOGCTL = `${process.execPath} ${programPath('dmlogctl')}`;
-const WAIT = { timeout: 240_000, interval: 300 };
+const WAIT = { timeout: 240_000, interval: 1500 };
 const DECLARATION = `legs = ["/dev/mapper/disk-a", "/dev/mapper/disk-b"]
 log = "/dev/mapper/disk-log"
 uuid = "declared"

@@ -191,6 +191,8 @@ describe('through a life of tables that grow and shrink, with sync and with nosy
         lengthSectors: step.regions * REGION_SECTORS,
         log: logOf(LIVES[life](index), args),
         legs: ['/dev/mapper/leg0', '/dev/mapper/leg1'],
+        // Without it, what was written just before a removal stays dirty: failed-flush.lab.test.ts.
+        features: ['handle_errors'],
       });
       await machine.dmCreate('m', table);
       await machine.waitInSync('m');

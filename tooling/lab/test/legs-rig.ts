@@ -2,7 +2,7 @@ import { expect } from 'vitest';
 import { type Disk, type Lab, type Machine, type Needs, parseMirrorStatus } from '../src/index.js';
 import { type Daemon, startSingled } from '../src/singled.js';
 
-const SLOW = { timeout: 120_000, interval: 300 };
+const SLOW = { timeout: 120_000, interval: 700 };
 
 export type Leg = 'a' | 'b' | 'c';
 export type Disks = Record<Leg | 'log', Disk>;

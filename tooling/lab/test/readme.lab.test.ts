@@ -2,10 +2,10 @@ import { dirname } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { disk, type Machine } from '../src/index.js';
 import { programPath } from '../src/programs.js';
-import { commandsOf } from './pages.js';
+import { commandsOf, followReadme } from './pages.js';
 import { useLab } from './support.js';
 
-/** What a new user pastes: the commands of READMEs and walkthroughs, word by word, but for `npm install`. deb.lab.test.ts pastes README.md. */
+/** What a new user pastes: the commands of READMEs and walkthroughs, word by word, but for `npm install`. */
 const lab = useLab();
 
 /** As a user has them after `npm install --global`; and the devices that the pages name. */
@@ -24,7 +24,7 @@ async function paste(machine: Machine, commands: string): Promise<string> {
 }
 
 describe('the commands of', () => {
-  it('the README of singled and the dmsetup walkthrough do what they say', async () => {
+  it('README.md, the README of singled and the dmsetup walkthrough do what they say', async () => {
     const disks = { a: disk('16M'), b: disk('16M'), log: disk('1M') };
     const machine = await lab().boot({ disks, memoryMiB: 512, modules: ['loop'] });
     for (const name of ['a', 'b', 'log']) await machine.run(`ln -s ${machine.device(name)} /dev/${name}`);
@@ -42,6 +42,7 @@ describe('the commands of', () => {
     expect(await paste(machine, `${walk}\nwait`)).toContain('0 131072 mirror 2 7:0 7:1 ');
     expect(await machine.dmesg()).not.toMatch(/I\/O error/);
     expect((await machine.run('dmsetup ls; losetup -a')).stdout.trim()).toBe('No devices found');
+    await followReadme(machine, PREPARE);
     await machine.halt();
   });
 });

@@ -87,6 +87,7 @@ export class RecordedMachine {
         lengthSectors: LENGTH_SECTORS,
         log: logOn('/dev/mapper/lw-log'),
         legs: ['/dev/mapper/lw-leg0', '/dev/mapper/lw-leg1'],
+        features: ['handle_errors'],
       }),
     );
     await machine.waitInSync('m');

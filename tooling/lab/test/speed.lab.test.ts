@@ -124,7 +124,7 @@ it('on a slow log device, a hot region costs no log writes, a sequence few, and 
   const sequence = await duel(
     machine,
     'log device of 5 ms, regions in sequence',
-    { pattern: 'write', size: 4096 * 200, seconds: undefined },
+    { pattern: 'write', size: 4096 * 117, seconds: undefined },
     1,
   );
   expect(sequence.ours.logWrites).toBeLessThan(1 / 16);

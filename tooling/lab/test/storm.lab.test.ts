@@ -13,8 +13,11 @@ const MACHINES: readonly [string, StormInit][] = [
   ],
 ];
 
-it.each(MACHINES)(
+it.for(MACHINES)(
   `a mirror stays whole in a storm of faults: %s (DMLOG_STORM_SEED=${STORM_SEED})`,
-  (_, init) => storm(lab(), init),
-  STORM_MS + 600_000,
+  { timeout: STORM_MS + 600_000 },
+  async ([, init], { skip }) => {
+    skip(init.realTime === true && STORM_MS === 0, 'it fetches another kernel: npm run test:storm runs it');
+    await storm(lab(), init);
+  },
 );

@@ -13,8 +13,8 @@ export const DAEMONS = ['singled', 'clusterd'] as const;
 const DIRECTORY = '/run/systemd/system';
 /** A stop of the daemon, and whatever else takes its time at a shutdown, on a busy machine. */
 export const SHUTDOWN_MS_MAX = 150_000;
-/** systemd starts a daemon again, or for the first time, on a busy machine. */
-const WAIT = { timeout: 240_000, interval: 200 };
+/** systemd starts a daemon on a busy machine. Each look takes the guest's processor from that for a while. */
+const WAIT = { timeout: 240_000, interval: 1500 };
 
 /** Debian's own corosync.service, of a package that is installed or was unpacked. */
 export async function corosyncUnit(): Promise<string> {

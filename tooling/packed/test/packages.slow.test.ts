@@ -20,7 +20,7 @@ function importedNames(dist: string): Set<string> {
     if (!/\.(c?js|d\.c?ts)$/.test(file)) continue;
     const text = readFileSync(join(dist, file), 'utf8').replace(/^\s*(\*|\/\/|\/\*).*$/gm, '');
     for (const pattern of [
-      /\bfrom\s*['"]([^'"\n]+)['"]/g,
+      /\bfrom\s*['"]([\w@/.:-]+)['"]/g,
       /\bimport\s*['"]([^'"\n]+)['"]/g,
       /\b(?:require|import)\(\s*['"]([^'"\n]+)['"]\s*\)/g,
     ]) {

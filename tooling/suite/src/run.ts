@@ -30,15 +30,22 @@ interface Lane {
   readonly maxWorkers: number;
 }
 
-const others = [...packageNames(), 'scenarios'].filter((name) => !CLUSTERS.includes(name));
-const LANES: readonly Lane[] = [
-  { project: CLUSTERS, maxWorkers: 1 },
-  // Scenarios wait for the kernel's timers a third of their time.
-  { project: others, maxWorkers: chosen === 'quick' ? 2 : 3 },
-];
+const packages = packageNames().filter((name) => !CLUSTERS.includes(name));
+/** The scenarios go where they leave both lanes about as long. */
+const LANES: Readonly<Record<typeof chosen, readonly Lane[]>> = {
+  quick: [
+    { project: [...CLUSTERS, 'scenarios'], maxWorkers: 1 },
+    { project: packages, maxWorkers: 2 },
+  ],
+  slow: [
+    { project: CLUSTERS, maxWorkers: 1 },
+    // Scenarios wait for the kernel's timers a third of their time.
+    { project: [...packages, 'scenarios'], maxWorkers: 3 },
+  ],
+};
 
 const story = new Story();
-await Promise.all(LANES.map(run));
+await Promise.all(LANES[chosen].map(run));
 story.end();
 
 async function run({ project, maxWorkers }: Lane): Promise<void> {
