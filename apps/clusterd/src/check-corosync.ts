@@ -1,12 +1,15 @@
-/** ECONNREFUSED, asm-generic/errno.h: what the kernel's user reads when a clustered log cannot be made for lack of a cluster. */
+/**
+ * ECONNREFUSED (asm-generic/errno.h). The daemon answers CTR of a clustered log with it if there is no
+ * cluster.
+ */
 const ECONNREFUSED = 111;
 
 /** A group that is never joined: to open it shows whether corosync runs and lets this process in. */
 const NO_GROUP = 'dmlog';
 
 /**
- * Rejects with an error that has a positive `errno` and says what to do where corosync cannot be reached, or, with `needsQuorum`, where this node has no quorum.
- * The binding is loaded here, at the first need.
+ * Rejects if corosync cannot be reached or, with `needsQuorum`, if this node has no quorum. The error has a
+ * positive `errno` and says what to do. The first call loads the binding.
  */
 export async function checkCorosync(needsQuorum = false): Promise<void> {
   try {

@@ -1,6 +1,6 @@
 /**
- * clusterd: serves device-mapper userspace dirty logs of a cluster on shared storage. The program is `dist/cli.cjs`; this is its inside, for those who start it
- * with a `serve` of their own.
+ * clusterd: serves device-mapper userspace dirty logs of a cluster on shared storage. The program is
+ * `dist/cli.cjs`. This entry is for programs that start the daemon with a `serve` of their own.
  *
  * @example
  * ```ts

@@ -10,7 +10,10 @@ import { checkCorosync } from '../src/index.js';
 const app = path.resolve(import.meta.dirname, '..');
 let directory: string;
 
-/** The program as it is shipped, in one file: sources of the workspace are bundled, so that no build of theirs is needed. */
+/**
+ * The program as it is shipped, in one file: sources of the workspace are bundled, so that no build of theirs
+ * is needed.
+ */
 beforeAll(async () => {
   directory = fs.mkdtempSync(path.join(os.tmpdir(), 'clusterd-cli-'));
   await build({

@@ -5,9 +5,10 @@ import type { MirrorDevices } from './mirror-checks.js';
 import type { TypedDevice } from './typed-device.js';
 
 /**
- * The legs with one first that has all data: the kernel copies from the first one, and the mirror may have gone on without a leg that is back now.
+ * Orders the legs so that the first has all data. The kernel copies from the first leg, and a leg that was
+ * away may be stale.
  *
- * @throws CommandFailure where none of them has, or nothing tells.
+ * @throws CommandFailure if no leg is known to have all data.
  */
 export function completeLegFirst({ legs, log }: MirrorDevices): readonly TypedDevice[] {
   const record = typeof log?.content === 'object' ? (log.content.record ?? null) : null;

@@ -16,7 +16,10 @@ export interface ConnectionFlags {
 /** The daemons, of which one at most runs on a host. */
 const PROGRAMS = ['singled', 'clusterd'] as const;
 
-/** Where the daemon's own configuration file has it. A file that cannot be used is the daemon's to complain of. */
+/**
+ * The control socket that the daemon's configuration file names. Errors in the file are left for the daemon
+ * to report.
+ */
 function configuredSocket(program: string, directory: string): string {
   try {
     return loadConfig({ program, directory }).controlSocket;
@@ -72,9 +75,10 @@ export class Connection {
 const ATTEMPT_MS = 100;
 
 /**
- * A daemon that answers, waited for so long at most: one that begins has no socket yet, and which daemon it will be is seen by that.
+ * Waits a bounded time for a daemon to answer. A starting daemon has no socket yet, and only the socket shows
+ * which daemon runs.
  *
- * @throws ControlError, the last one, where none does.
+ * @throws ControlError of the last attempt, if no daemon answers.
  */
 export async function answering(
   connect: () => Connection,

@@ -3,7 +3,10 @@ import { ExitCode as DaemonExitCode, exitCodeOf } from '@dmlog/daemon';
 /** Exit codes, after sysexits.h where it has one. Stable. */
 export const ExitCode = {
   OK: 0,
-  /** What was looked at is not as it should be: `verify`, `repair` without `--write`, `inspect --difference`, `scrub`, `doctor`, `replay`. */
+  /**
+   * A check found a problem: `verify`, `repair` without `--write`, `inspect --difference`, `scrub`, `doctor`,
+   * `replay`.
+   */
   FOUND: 1,
   USAGE: 64,
   /** The file or device is no log image, no trace, no declaration. EX_DATAERR. */

@@ -24,9 +24,11 @@ export interface Image {
 }
 
 /**
- * Reads the image on a block device (past the page cache, so that what a live log has written is seen) or in a file.
+ * Reads the image from a file or a block device. A device is read past the page cache, so that the writes of
+ * a live log are visible.
  *
- * @throws CommandFailure `DATA` where there is no image that can be read; DeviceError; errors of the file system.
+ * @throws CommandFailure `DATA` where there is no image that can be read; DeviceError; errors of the file
+ *   system.
  */
 export async function readImage(path: string): Promise<Image> {
   const source = await openSource(path, { writable: false });

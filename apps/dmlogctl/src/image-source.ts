@@ -7,7 +7,10 @@ import { CommandFailure, ExitCode } from './exit-codes.js';
 /** The smallest unit that a disk loses. */
 const SECTOR_BYTES = 512;
 
-/** A block device or a file with an image on it. Positions and lengths of writes are multiples of {@link blockBytes}. */
+/**
+ * A block device or a file with an image on it. Positions and lengths of writes are multiples of
+ * {@link blockBytes}.
+ */
 export interface ImageSource {
   readonly sizeBytes: number;
   readonly blockBytes: number;

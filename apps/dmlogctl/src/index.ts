@@ -1,5 +1,6 @@
 /**
- * dmlogctl: looks after device-mapper userspace dirty logs. The program is `dist/cli.cjs`; this is its inside.
+ * dmlogctl: looks after device-mapper userspace dirty logs. The program is `dist/cli.cjs`. This entry runs it
+ * from other programs.
  *
  * @example
  * ```ts

@@ -11,7 +11,11 @@ const UUID_BYTES_MAX = 128;
 const refusal = (message: string): CommandFailure =>
   new CommandFailure(ExitCode.USAGE, `${message}; nothing was made`);
 
-/** A word of a table: the kernel splits tables at spaces, and takes a backslash for itself. @throws CommandFailure */
+/**
+ * Checks a word for a table. The kernel splits tables at spaces and treats a backslash as an escape.
+ *
+ * @throws CommandFailure
+ */
 export function requireWord(word: string, what: string): void {
   if (word === '') throw refusal(`${what} is empty: is a variable of your script not set?`);
   if (/[\s\\\0]/.test(word))
@@ -32,7 +36,10 @@ export function requireName(name: string): void {
   if (name.includes('/')) throw refusal(`${JSON.stringify(name)}: give a name, not a path`);
 }
 
-/** @throws CommandFailure where the kernel could not send the log's arguments to a daemon that was started again, and all I/O would wait. */
+/**
+ * @throws CommandFailure if the log's arguments are too long for a reconnect. All I/O would then hang after a
+ *   restart of the daemon.
+ */
 export function requireShortArguments(line: Pick<MirrorLine, 'lengthSectors' | 'log'>): void {
   if (line.log.kind !== 'userspace') return;
   const text = logArguments(line);
@@ -75,8 +82,8 @@ const signaturesOf = (device: TypedDevice | null | undefined): readonly Signatur
 const holdsLog = (device: TypedDevice | null | undefined): boolean => contentOf(device).isLog;
 
 /**
- * Whether something that stands on the first leg stands on this one, too: legs of a mirror that was there before. A leg that fails is taken for one: its mirror has to come up without it, and
- * nothing can be copied from it.
+ * Whether this leg shares a signature with the first leg, as the legs of an earlier mirror do. A failing leg
+ * counts as a copy: the mirror has to come up without it, and nothing can be copied from it.
  */
 function isCopyOf(first: TypedDevice | undefined, leg: TypedDevice): boolean {
   if (first?.content === 'unreadable' || leg.content === 'unreadable') return true;
@@ -84,18 +91,28 @@ function isCopyOf(first: TypedDevice | undefined, leg: TypedDevice): boolean {
   return signaturesOf(leg).some(({ what, id }) => own.has(`${what} ${id}`));
 }
 
-/** The first further leg that is no copy of the first one. Null where there is none, or where nothing stands on them that would tell. */
+/**
+ * Finds a leg that is no copy of the first leg. Null if there is none, or if the legs have no signatures to
+ * compare.
+ */
 function legThatDiffers({ legs: [first, ...others] }: MirrorDevices): TypedDevice | null {
   const isForeign = (leg: TypedDevice): boolean =>
     signaturesOf(first).length + signaturesOf(leg).length > 0 && !isCopyOf(first, leg);
   return others.find(isForeign) ?? null;
 }
 
-/** A leg that is no copy of the first one, though the log on the log device may call them equal: it was written for other legs. */
+/**
+ * Finds a leg that is no copy of the first leg, although the image may call them equal. Such an image was
+ * written for other legs.
+ */
 export const legThatLogMistakes = (devices: MirrorDevices): TypedDevice | null =>
   holdsLog(devices.log) ? legThatDiffers(devices) : null;
 
-/** What `nosync` claims. @throws CommandFailure where a leg is seen to be no copy, and would never become one. */
+/**
+ * Checks the claim of `nosync`.
+ *
+ * @throws CommandFailure if a leg is visibly no copy. The kernel would never copy it.
+ */
 export function requireCopies(devices: MirrorDevices): void {
   const leg = legThatDiffers(devices);
   if (leg === null) return;
@@ -133,7 +150,11 @@ export function requireNothingLost(devices: MirrorDevices): void {
     throw refusal(`${lost.join('; ')}. Look at it with lsblk -f; --force goes on all the same`);
 }
 
-/** A device that becomes a leg of the live mirror `name`, and is copied over. @throws CommandFailure where something stands on it. */
+/**
+ * Checks a new leg of the live mirror `name`. The kernel will overwrite it.
+ *
+ * @throws CommandFailure if the device has a signature.
+ */
 export function requireEmpty(device: TypedDevice, name: string): void {
   const { word, holders, content } = device;
   if (holders.length > 0) throw refusal(`${word} is in use by ${holders.join(', ')}`);

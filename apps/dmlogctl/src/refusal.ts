@@ -1,6 +1,9 @@
 import type { Connection } from './connection.js';
 
-/** One entry of `refusals` in the daemon's status: a log that it did not make. Older daemons have no such field. */
+/**
+ * One entry of `refusals` in the daemon's status: a log that it did not make. Older daemons have no such
+ * field.
+ */
 interface Refusal {
   readonly time: string;
   readonly uuid: string;
@@ -13,8 +16,8 @@ function isRefusal(entry: unknown): entry is Refusal {
 }
 
 /**
- * Why the daemon refused a log with one of these uuids since `sinceMs` (of the system's clock), or that there is no daemon. Null where it does not say.
- * Never rejects: it explains another failure.
+ * Says why the daemon refused a log with one of these uuids since `sinceMs` (wall clock), or that no daemon
+ * runs. Null if the daemon gives no reason. Never rejects, because it only explains another failure.
  */
 export async function refusalOf(
   connection: Connection,

@@ -40,7 +40,10 @@ const DIRTY: Colour = [217, 138, 0];
 const DIFFERS: Colour = [74, 13, 18];
 const EMPTY: Colour = [243, 244, 245];
 
-/** A picture of one pixel per cell, `columns` wide, enlarged `scale` times: light blue clean, orange dirty, dark red where images differ. */
+/**
+ * A picture of one pixel per cell, `columns` wide, enlarged `scale` times: light blue clean, orange dirty,
+ * dark red where images differ.
+ */
 export function pngPicture(cells: readonly PictureCell[], columns: number, scale: number): Uint8Array {
   const rows = Math.max(1, Math.ceil(cells.length / columns));
   const png = new PNG({ width: columns * scale, height: rows * scale });

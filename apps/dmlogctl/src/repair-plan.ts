@@ -35,7 +35,7 @@ export interface Judgement {
 /**
  * Judges the header of an image on a device with these sizes. `head` is null where it cannot be read.
  *
- * @throws CommandFailure where there is nothing to repair, or where it must be said how many regions the mirror has.
+ * @throws CommandFailure if there is nothing to repair, or if the operator has to give the region count.
  */
 export function judge(
   path: string,
@@ -104,7 +104,10 @@ export interface Repair {
   /** Clean regions, as a daemon would take the image before and after. After is never more. */
   readonly cleanBefore: RegionBitmap;
   readonly cleanAfter: RegionBitmap;
-  /** What has to be written: parts of `bytes` in whole blocks, none larger than {@link WRITE_BYTES_MAX}, in the order of the device. */
+  /**
+   * The parts of `bytes` to write, by ascending offset. Each is whole blocks, and at most
+   * {@link WRITE_BYTES_MAX} long.
+   */
   readonly changes: readonly { readonly offset: number; readonly length: number }[];
 }
 
@@ -112,9 +115,10 @@ export interface Repair {
 export const WRITE_BYTES_MAX = 1 << 20;
 
 /**
- * What `image` (whole blocks; zeros where a block cannot be read) has to become. Bits are only ever taken away: what was dirty stays so.
+ * Plans the repaired image. `image` is whole blocks, with zeros for unreadable blocks. Bits are only cleared,
+ * so dirty regions stay dirty.
  *
- * @param unreadable blocks that cannot be read, by their first bytes: they are written again.
+ * @param unreadable offsets of unreadable blocks. They are written again.
  */
 export function planRepair(
   image: Uint8Array,

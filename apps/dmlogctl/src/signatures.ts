@@ -1,8 +1,9 @@
 import { IMAGE_MAGIC, type ImageRecord, readHeader, readImageRecord } from '@dmlog/log';
 
 /**
- * What stands on a block device, by its magic numbers. A table of our own, as blkid is missing from the PATH of many, and a wrong "nothing" costs a file system. Positions and
- * magic numbers: the formats' own headers, as in the prober of util-linux (libblkid/src/superblocks).
+ * Recognizes the content of a block device by magic numbers. blkid is not used: it is often missing from
+ * PATH, and a wrong "empty" costs a file system. Offsets and magic numbers come from the formats' headers, as
+ * in util-linux (libblkid/src/superblocks).
  */
 
 /** The beginning and the end of a device: all that is looked at. */
@@ -82,7 +83,10 @@ const FROM_START: readonly Row[] = [
 
 /** What its signatures say of a device. */
 export interface Content {
-  /** A dirty log of the kernel's format, ours or the kernel's own. What was there before may still show behind its header, and counts for nothing. */
+  /**
+   * A dirty log in the kernel's format, written by dmlog or by the kernel. Older signatures may remain behind
+   * its header, and are ignored.
+   */
   readonly isLog: boolean;
   /** What the log says of its mirror; absent: nothing. */
   readonly record?: ImageRecord;
@@ -126,7 +130,10 @@ function latin1(bytes: Uint8Array, at: number, length: number): string {
   return at < 0 ? '' : Buffer.from(bytes.subarray(at, at + length)).toString('latin1');
 }
 
-/** A boot sector ends like a partition table; only that has entries that could be some: a flag of 0 or 128, one of them with a type and a length. */
+/**
+ * A boot sector ends with the same magic as a partition table. Only a partition table has plausible entries:
+ * each flag is 0 or 128, and one entry has a type and a length.
+ */
 function dosPartitions(head: Uint8Array): Signature[] {
   if (latin1(head, 510, 2) !== '\x55\xaa') return [];
   const entries = [446, 462, 478, 494].map((at) => head.subarray(at, at + 16));

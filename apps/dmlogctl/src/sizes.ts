@@ -2,11 +2,15 @@ import { CommandFailure, ExitCode } from './exit-codes.js';
 
 const UNIT_SHIFTS: Readonly<Record<string, number>> = { k: 10, m: 20, g: 30, t: 40, p: 50 };
 const SECTOR_BYTES = 512;
-/** A number without a unit may be meant in sectors, as tables have it, or in bytes. From here on only bytes make sense for a region. */
+/**
+ * A number without a unit may mean sectors, as in tables, or bytes. From this value up, only bytes make sense
+ * for a region.
+ */
 const BARE_BYTES_MIN = 64 * 1024;
 
 /**
- * `512K`, `1.5G`, `2.00m`, `64 MiB`: in binary units, as lsblk and lvs print them; `1024s`: sectors of 512 bytes; `524288`: bytes.
+ * `512K`, `1.5G`, `2.00m`, `64 MiB`: in binary units, as lsblk and lvs print them; `1024s`: sectors of
+ * 512 bytes; `524288`: bytes.
  *
  * @throws CommandFailure where it is no size, or a small number without a unit.
  */

@@ -50,7 +50,9 @@ export function* keysOf(input: string): Iterable<string> {
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[2J';
 const LEAVE = '\x1b[?25h\x1b[?1049l';
 
-/** Draws frames on the terminal's second screen. Only lines that changed are written, in one write: nothing flickers. */
+/**
+ * Draws frames on the terminal's alternate screen. Writes only changed lines, in one write, to avoid flicker.
+ */
 export class Screen {
   readonly #out: (text: string) => void;
   #shown: string[] = [];

@@ -22,10 +22,16 @@ export interface TypedDevice {
   readonly content: Content | 'forbidden' | 'unreadable';
 }
 
-/** Device-mapper, md and partitions stand on each other at most so often; sysfs changes under us, so this is bounded. */
+/**
+ * The deepest stack of device-mapper, md and partitions that is followed. sysfs may change during the walk.
+ */
 const LAYERS_MAX = 16;
 
-/** Looks at a block device. @throws CommandFailure where there is none, or it is in use by something that is not device-mapper. */
+/**
+ * Examines a block device.
+ *
+ * @throws CommandFailure if it does not exist, or has a user other than device-mapper.
+ */
 export async function lookAtDevice(word: string): Promise<TypedDevice> {
   const number = await numberOf(word);
   const directory = await realpath(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${number}`).catch((cause) => {

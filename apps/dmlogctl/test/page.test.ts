@@ -7,7 +7,10 @@ import { Browser, browserObstacle, picture } from './helpers/browser.js';
 import { TestDaemon } from './helpers/daemon.js';
 import { CLUSTER } from './helpers/status.js';
 
-/** The status page of a daemon, in a browser. Set DMLOG_PAGE_PICTURES to a directory to keep what it looked like. */
+/**
+ * The status page of a daemon, in a browser. Set DMLOG_PAGE_PICTURES to a directory to keep what it looked
+ * like.
+ */
 const REGIONS = 2 ** 26;
 
 describeUnless(browserObstacle())('the status page', () => {
@@ -157,7 +160,8 @@ describeUnless(browserObstacle())('the status page', () => {
 
   it('shows how long requests take now, not since the start of the daemon', async () => {
     const { page, errors } = await open();
-    // A daemon that has answered a million flushes at once, and since a moment answers them after half a second.
+    // A daemon that has answered a million flushes at once, and since a moment answers them after half a
+    // second.
     let slow = 0;
     await page.route('**/api/requests', (route) => {
       const totals = { type: 'FLUSH', requests: 1e6 + slow, errors: 0, timed: 1e6 + slow, timedSeconds: 1 };

@@ -5,7 +5,8 @@ import { describe, expect, it } from 'vitest';
 import { contentOf, type DeviceEnds } from '../src/signatures.js';
 
 /**
- * First 72 KiB and last 128 KiB of devices as the formats' own tools make them (mkfs, mkswap, sfdisk, pvcreate, mdadm, cryptsetup; keys are zeros), one a line, compressed.
+ * First 72 KiB and last 128 KiB of devices as the formats' own tools make them (mkfs, mkswap, sfdisk,
+ * pvcreate, mdadm, cryptsetup; keys are zeros), one a line, compressed.
  */
 const devices = new Map(
   fs

@@ -1,6 +1,6 @@
 /**
- * singled: serves device-mapper userspace dirty logs on one machine. The program is `dist/cli.cjs`; this is its inside, for those who start it with a
- * `serve` of their own.
+ * singled: serves device-mapper userspace dirty logs on one machine. The program is `dist/cli.cjs`. This
+ * entry is for programs that start the daemon with a `serve` of their own.
  *
  * @example
  * ```ts

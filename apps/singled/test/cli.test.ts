@@ -10,7 +10,10 @@ import manifest from '../package.json';
 const app = path.resolve(import.meta.dirname, '..');
 let directory: string;
 
-/** The program as it is shipped, in one file: sources of the workspace are bundled, so that no build of theirs is needed. */
+/**
+ * The program as it is shipped, in one file: sources of the workspace are bundled, so that no build of theirs
+ * is needed.
+ */
 beforeAll(async () => {
   directory = fs.mkdtempSync(path.join(os.tmpdir(), 'singled-cli-'));
   await build({
@@ -66,7 +69,8 @@ describe('the built program', () => {
   });
 
   it('has its large thread pool', () => {
-    // Loaded as `node cli.cjs` loads it, then the pool is started: its threads are counted in /proc. The same of an ES module finds 4.
+    // Loaded as `node cli.cjs` loads it, then the pool is started: its threads are counted in /proc. The same
+    // of an ES module finds 4.
     const count =
       "const fs = require('node:fs'); const before = fs.readdirSync('/proc/self/task').length;" +
       "process.argv[2] = '--version'; process.exit = () => {};" +

@@ -1,5 +1,6 @@
 /**
- * What the dmlog daemons share: log devices and legs, control socket, configuration, logging, metrics, start and end.
+ * What the dmlog daemons share: log devices and legs, control socket, configuration, logging, metrics, start
+ * and end.
  *
  * @example
  * ```ts

@@ -56,7 +56,10 @@ export interface ServeParts {
   readonly cluster?: ClusterAccess;
   /** Exchanges tables of local logs. Default: the program. */
   readonly dmsetup?: Dmsetup;
-  /** Log types besides `core` and `disk`, by their name in the table line. They live in memory and take the arguments of `core`. */
+  /**
+   * Log types besides `core` and `disk`, by their name in the table line. They live in memory and take the
+   * arguments of `core`.
+   */
   readonly logTypes?: LogTypes;
   /** The mirror's device-mapper name by its log's uuid and log device, or null. */
   readonly findName?: (uuid: string, logDeviceNumber: string | null) => Promise<string | null>;
@@ -112,7 +115,7 @@ class Daemon implements RunningDaemon {
   readonly #startedAt = performance.now();
   readonly #ticker = new Ticker((nowMs) => this.#tick(nowMs));
   readonly #owed: OwedRequests;
-  /** For how long nobody read requests when this daemon took the place of another. Null: it did not. */
+  /** How long requests went unread during the hand-over to this daemon. Null: there was none. */
   #gapMs: number | null = null;
   #end: (exitCode: number) => void = () => {};
   #stopping: Promise<void> | null = null;
@@ -259,7 +262,7 @@ class Daemon implements RunningDaemon {
         port: transport.port,
         receiveBufferBytes: transport.receiveBufferBytes,
         ...(this.#gapMs === null ? {} : { gapMs: this.#gapMs }),
-        // Of the gap, if this one has succeeded another: the part after that one was done.
+        // After a hand-over: the part of the gap after the old daemon was done.
         foundInMs: Math.round(foundAt - mineSince),
       },
       'answering the kernel',
@@ -267,8 +270,7 @@ class Daemon implements RunningDaemon {
   }
 
   /**
-   * Takes the place of another daemon, if there is one. All preparations are done before that one is asked to
-   * stop.
+   * Takes over from the old daemon, if there is one. Prepares everything before asking it to stop.
    *
    * `owedAround`: the last daemon may not have answered requests around this number; null: it has answered
    * all. `pausedAtMs`: when it stopped reading; null: it did not say.

@@ -1,6 +1,7 @@
 /**
- * What a local user without rights tries against a daemon: node attacker.mjs '{"port": …, "pid": …, "directory": …, "socket": …, "lock": …}'. Loads its
- * tools as root, becomes nobody, tries, prints one outcome per attempt: an errno name, or `done`.
+ * What a local user without rights tries against a daemon: node attacker.mjs '{"port": …, "pid": …,
+ * "directory": …, "socket": …, "lock": …}'. Loads its tools as root, becomes nobody, tries, prints one
+ * outcome per attempt: an errno name, or `done`.
  */
 import { readdirSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

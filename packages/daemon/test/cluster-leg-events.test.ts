@@ -5,7 +5,10 @@ import { clusterOf, replyTo } from './cluster-nodes.js';
 import { becomes, expectOk, KINDS, Machines, REGIONS, value, write } from './clustered-machines.js';
 import type { Kernel, TestLog } from './kernel.js';
 
-/** Fsyncs of a clustered mirror's kernel that fail on a leg: no request tells of them, an event of device-mapper does. */
+/**
+ * Fsyncs of a clustered mirror's kernel that fail on a leg: no request tells of them, an event of
+ * device-mapper does.
+ */
 
 const [, OF, TEXT] = KINDS[1];
 const NEXT: TestLog = { ...OF, luid: { ...OF.luid, low: OF.luid.low + 100 } };

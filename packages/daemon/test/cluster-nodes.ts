@@ -8,7 +8,10 @@ import { Kernel, type MemoryDevice, type TestLog } from './kernel.js';
 /** Turns of the event loop that anything may take; ticks come every 100 ms. */
 const WAIT_MS_MAX = 20_000;
 
-/** Daemons of several nodes in one process, over a simulated group. The network goes on by itself, a little in each turn of the event loop. */
+/**
+ * Daemons of several nodes in one process, over a simulated group. The network goes on by itself, a little in
+ * each turn of the event loop.
+ */
 export class ClusterNodes {
   readonly network: SimulatedNetwork;
   readonly kernels = new Map<number, Kernel>();
@@ -37,7 +40,10 @@ export class ClusterNodes {
     });
   }
 
-  /** The node's daemon hangs: it hears nothing of its groups until {@link letGo}. Its kernel's requests it still answers. */
+  /**
+   * The node's daemon hangs: it hears nothing of its groups until {@link letGo}. Its kernel's requests it
+   * still answers.
+   */
   hang(nodeId: number): void {
     this.#hung.set(nodeId, []);
   }

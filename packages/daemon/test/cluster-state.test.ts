@@ -17,7 +17,10 @@ import {
 } from './clustered-machines.js';
 import { errnoOf, type Kernel, type TestLog } from './kernel.js';
 
-/** Clustered logs whose state in the runtime directory is not to be believed: of each there is a file for its table, and one for what its tables share. */
+/**
+ * Clustered logs whose state in the runtime directory is not to be believed: of each there is a file for its
+ * table, and one for what its tables share.
+ */
 
 const REGIONS_ALL = Array.from({ length: REGIONS }, (_, region) => region);
 
@@ -110,7 +113,8 @@ describe.each(KINDS)('%s', (kind, of, text) => {
       expect(again.daemon.status().logs).toEqual([]);
       expect(machines.files(1)).toEqual([]);
       await reconnect(again, of, text);
-      // Of a disk log the image says what is in sync; what the kernel may be writing nobody knows, so all of it counts as being written.
+      // Of a disk log the image says what is in sync; what the kernel may be writing nobody knows, so all of
+      // it counts as being written.
       expect(await value(again, of, R.GET_SYNC_COUNT)).toBe(kind === 'clustered-core' ? 0 : REGIONS - 1);
       expect(await value(again, of, R.IN_SYNC, 4)).toBe(0);
       expect(dirty(again, of)).toBe(REGIONS);

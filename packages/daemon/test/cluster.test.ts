@@ -268,7 +268,8 @@ describe.each(KINDS)('%s on two nodes', (kind, of, text) => {
   });
 
   it('takes over from a node that died, and resyncs what it wrote after a reload', async () => {
-    // With a third one the cluster goes on at once; where nobody could, the one that is left would have to wait for the other's daemon, which may know more.
+    // With a third one the cluster goes on at once; where nobody could, the one that is left would have to
+    // wait for the other's daemon, which may know more.
     const { device, nodes, one, other } = await two([1, 2, 3]);
     await recover(one, of);
     for (let region = 0; region < REGIONS; region++)
@@ -379,11 +380,13 @@ describe.each(KINDS)('%s on two nodes', (kind, of, text) => {
     // Its kernel takes the mirror for resumed: it is to do nothing, and not to wait 15 s for being told so.
     expect(values(await ask(one, grown, RequestType.GET_RESYNC_WORK))).toEqual([0, 0]);
     expect(await inSync(one, grown)).toBe(0);
-    // What udev reads comes from the first leg, and a write waits without keeping the kernel from anything else: so the mirror can be removed.
+    // What udev reads comes from the first leg, and a write waits without keeping the kernel from anything
+    // else: so the mirror can be removed.
     expect(await number(one, grown, RequestType.IN_SYNC, 3)).toBe(0);
     expect(values(await ask(one, grown, RequestType.IS_REMOTE_RECOVERING, 3))).toEqual([1, 0]);
     await expectOk(one, grown, RequestType.FLUSH);
-    // The suspended table's log is out of the group: its kernel's last flush, which may come late (integrated_flush), and its status do not wait for that.
+    // The suspended table's log is out of the group: its kernel's last flush, which may come late
+    // (integrated_flush), and its status do not wait for that.
     await expectOk(one, of, RequestType.FLUSH);
     expect(await inSync(one, of)).toBe(0);
     await expectOk(other, of, RequestType.PRESUSPEND);
@@ -414,7 +417,8 @@ describe.each(KINDS)('%s on two nodes', (kind, of, text) => {
     expect(await number(one, of, RequestType.IN_SYNC, 3)).toBe(1);
     await write(one, of, 8);
     await becomes(() => isClean(other, of, 8), 0);
-    // It was never counted as owed: now nothing is, and the daemon that takes this one's place need not ask for anything.
+    // It was never counted as owed: now nothing is, and the daemon that takes this one's place need not ask
+    // for anything.
     expect(await one.daemon.handOver?.pause()).toMatchObject({ owed: false });
     one.daemon.handOver?.resume();
   });
@@ -422,7 +426,9 @@ describe.each(KINDS)('%s on two nodes', (kind, of, text) => {
 
 const TABLE = `0 ${REGIONS * SIZE} mirror userspace 3 ${CORE.uuid} clustered-core ${SIZE} 2 8:0 0 8:16 0`;
 
-/** dmsetup and the kernel behind it, for one mirror: a resume exchanges the tables, as device-mapper does it. */
+/**
+ * dmsetup and the kernel behind it, for one mirror: a resume exchanges the tables, as device-mapper does it.
+ */
 function deviceMapper(attributes: () => string, exchange: () => Promise<void>) {
   const calls: string[] = [];
   const run = async (args: readonly string[], input?: string): Promise<string> => {
@@ -563,7 +569,8 @@ describe('a daemon for clusters', () => {
     expect(await construct(kernel, DISK, DISK_TEXT)).toBe(0);
     expect(errnoOf(await ask(kernel, DISK, RequestType.RESUME))).toBe(5);
     expect(await recover(kernel, DISK)).toHaveLength(REGIONS);
-    // Recovered, and so marked in the state: no mark is ordered for the write, but the image must have the region dirty.
+    // Recovered, and so marked in the state: no mark is ordered for the write, but the image must have the
+    // region dirty.
     await expectOk(kernel, DISK, RequestType.MARK_REGION, 3);
     expect(errnoOf(await ask(kernel, DISK, RequestType.FLUSH))).toBe(5);
     expect(device.isClean(3)).toBe(true);

@@ -70,7 +70,10 @@ export class Machines {
     return kernel;
   }
 
-  /** A daemon in the place of the one that serves. `meanwhile` comes between the pause of that one and its end. */
+  /**
+   * A daemon in the place of the one that serves. `meanwhile` comes between the pause of that one and its
+   * end.
+   */
   succeed(id: number, meanwhile: (before: Kernel) => Promise<void> = async () => {}): Promise<Kernel> {
     const before = this.kernel(id);
     const { handOver } = before.daemon;

@@ -187,7 +187,8 @@ describe('the example file', () => {
         'transport',
       ].sort(),
     );
-    // The one key without a fixed default is shown as a comment, and holds when the comment sign is taken away.
+    // The one key without a fixed default is shown as a comment, and holds when the comment sign is taken
+    // away.
     expect(
       parseConfig(text.replace('# pollMicroseconds', 'pollMicroseconds'), 'example').pollMicroseconds,
     ).toBe(50);

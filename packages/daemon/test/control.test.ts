@@ -157,7 +157,8 @@ describe('invalid control input', () => {
 describe('the path of the control socket', () => {
   it('may hold the socket of a dead daemon, which is replaced', async () => {
     const socket = path.join(scratchDirectory(), 'c.sock');
-    // A socket that is bound but whose process ended leaves its file: made here by renaming it away from libuv's unlink.
+    // A socket that is bound but whose process ended leaves its file: made here by renaming it away from
+    // libuv's unlink.
     const dead = net.createServer().listen(`${socket}.x`);
     await new Promise((resolve) => dead.once('listening', resolve));
     fs.renameSync(`${socket}.x`, socket);

@@ -5,8 +5,9 @@ import { describe, expect, it } from 'vitest';
 import { errnoOf, Kernel, MemoryDevice } from './kernel.js';
 
 /**
- * A real kernel's requests, from recordings, answered by the whole daemon. What the kernel would have to accept is compared with what it accepted from the
- * recording's daemon: the error, the size of the answer, and the answer itself where only one is right.
+ * A real kernel's requests, from recordings, answered by the whole daemon. What the kernel would have to
+ * accept is compared with what it accepted from the recording's daemon: the error, the size of the answer,
+ * and the answer itself where only one is right.
  */
 const DETERMINED = new Set<number>([
   R.GET_REGION_SIZE,

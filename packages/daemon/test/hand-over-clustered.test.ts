@@ -14,7 +14,10 @@ import {
 } from './clustered-machines.js';
 import { u64s } from './kernel.js';
 
-/** Daemons of clustered logs that give their place to another process, and what is left when one of the two dies meanwhile. */
+/**
+ * Daemons of clustered logs that give their place to another process, and what is left when one of the two
+ * dies meanwhile.
+ */
 
 const CLUSTERS = [[[1]], [[1, 2]], [[1, 2, 3]]] as const;
 

@@ -191,7 +191,8 @@ describe('a daemon that is started again', () => {
     await first.resume(A, `${DISK} nosync`);
     await first.construct(next, DISK);
     const second = await host.start(onDevice(device));
-    // Nothing tells yet that the new table is in use; its first write does, and the kernel resumes the log once more.
+    // Nothing tells yet that the new table is in use; its first write does, and the kernel resumes the log
+    // once more.
     expect(errnoOf(await second.ask(next, R.RESUME))).toBe(0);
     expect(errnoOf(await second.ask(next, R.MARK_REGION, 7))).toBe(3);
     expect(errnoOf(await second.construct(next, DISK, true))).toBe(0);

@@ -85,7 +85,8 @@ describeAsRoot('other daemons', () => {
   it('is not kept from starting by a set-uid program that a user runs under that name', async () => {
     const file = path.join(scratchDirectory(), 'cmirrord');
     fs.symlinkSync('/usr/bin/perl', file);
-    // PF_NETLINK, SOCK_DGRAM, NETLINK_CONNECTOR; struct sockaddr_nl with group 7. Then its real user is somebody else, as where su asks for a password.
+    // PF_NETLINK, SOCK_DGRAM, NETLINK_CONNECTOR; struct sockaddr_nl with group 7. Then its real user is
+    // somebody else, as where su asks for a password.
     const script =
       'socket(S, 16, 2, 11) or die; bind(S, pack("SSLL", 16, 0, $$, 1 << 6)) or die; $< = 65534; $| = 1; print "open"; sleep 1e6';
     const child = spawn(file, ['-e', script], { stdio: ['ignore', 'pipe', 'inherit'] });

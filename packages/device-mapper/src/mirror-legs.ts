@@ -18,8 +18,9 @@ export function legsIn(line: string): TableLeg[] {
 }
 
 /**
- * The line of a mirror with these legs instead of its own. Of legs that all work it holds writes that one of them fails (`handle_errors`); with one that only stands in for a missing leg it must not: every
- * write would wait.
+ * The mirror's line with these legs instead of its own. If all legs are real, the line has `handle_errors`,
+ * so the kernel holds writes that a leg fails. With a stand-in for a missing leg it must not: every write
+ * would wait.
  */
 export function withLegs(line: string, legs: readonly TableLeg[], holdsWrites: boolean): string {
   const mirror = parseMirrorLine(line);
@@ -43,7 +44,9 @@ export const standInCommand = (mirror: string, sectors: number): readonly string
 ];
 
 /**
- * Makes a device that fails all I/O, for the place of a missing leg: the kernel wants two legs. Returns its number, as the kernel lists it in the table. One that is there from before is used again. Call {@link dropStandIn} when a table has it.
+ * Makes a device that fails all I/O, to stand in for a missing leg: the kernel wants two legs. Reuses an
+ * existing stand-in. Returns its number as the kernel lists it in tables. Call {@link dropStandIn} once a
+ * table uses it.
  */
 export async function makeStandIn(run: Dmsetup, mirror: string, sectors: number): Promise<string> {
   try {

@@ -26,7 +26,7 @@ export interface Reload {
   /** Uuids of all its userspace logs. Each log was made again. */
   readonly uuids: readonly string[];
   /**
-   * `at-work`: the device is suspended or has another table loaded. Somebody else works on it, or a command
+   * `at-work`: the device is suspended or has another table loaded. Another process works on it, or a command
    * broke off. `failed`: `error` says why.
    */
   readonly outcome: 'reloaded' | 'at-work' | 'failed';
@@ -76,7 +76,7 @@ export async function reloadMirrors(
  * is one step of the kernel, so the device is never left suspended, whatever happens to this process.
  *
  * If the same table waits in the device already, it is loaded again: a process that did this died before its
- * second step. False if somebody else works on the device: nothing was done then.
+ * second step. False if another process works on the device: nothing was done then.
  */
 export async function exchangeTable(
   run: Dmsetup,

@@ -4,7 +4,7 @@ import { DeclarationError } from './errors.js';
 
 /** How long a mirror waits for devices that are missing when it is started. */
 export const WAIT_SECONDS_DEFAULT = 30;
-/** A day: who waits longer, waits for ever. */
+/** One day. A longer wait is as bad as an endless wait. */
 const WAIT_SECONDS_MAX = 86_400;
 /** MAX_NR_MIRRORS of drivers/md/dm-raid1.c. */
 const LEGS_MAX = 9;

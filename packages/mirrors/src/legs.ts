@@ -20,7 +20,7 @@ export function chooseLegs<Leg extends FoundLeg>(
   declared: readonly (Leg | null)[],
   others: readonly Leg[],
 ): ChosenLegs<Leg> {
-  // Where one leg has nothing that identifies it, a device that is not known may be that one.
+  // If a recorded leg has no identity, an unknown device may be that leg.
   const known = record?.legs ?? [];
   if (known.length === 0 || known.includes(null)) return { legs: declared, strangers: [] };
   const isStranger = (leg: Leg): boolean => leg.identity !== null && !known.includes(leg.identity);

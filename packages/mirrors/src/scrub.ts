@@ -57,8 +57,7 @@ export interface ScrubReport {
   /** Regions that the log itself calls out of sync: they were not judged. */
   readonly outOfSync: RegionBitmap;
   /**
-   * Regions whose legs never held the same when they were looked at, while they were written without a pause:
-   * nobody can tell.
+   * Regions that differed at every look, but were being written all the time. The scrub cannot judge them.
    */
   readonly undecided: RegionBitmap;
   /** All was compared. */

@@ -69,7 +69,9 @@ export interface TraceFlags {
   readonly count?: number;
 }
 
-/** `trace`: requests and replies as they pass, in words, or into a file that golden tests and `replay` read. */
+/**
+ * `trace`: prints requests and replies as they pass, or writes them to a file for golden tests and `replay`.
+ */
 export async function trace(
   connection: Connection,
   log: string | undefined,

@@ -4,7 +4,10 @@ import type { ProcessFinding } from './doctor-process.js';
 import { lookAtMirrors } from './live-mirrors.js';
 import { linkOf, read } from './system-files.js';
 
-/** Legs with a volatile cache are flushed by the daemon before clears: that is right, and costs a flush. Nothing where no leg can be looked at. */
+/**
+ * Reports legs with a volatile cache. The daemon flushes them before it writes clears, which is safe but
+ * costs a flush. Reports nothing if no leg can be examined.
+ */
 export async function cacheFindings(environment: Environment): Promise<ProcessFinding[]> {
   const { dmsetup, sysfsRoot } = environment;
   const mirrors = await lookAtMirrors(dmsetup, environment).catch(() => []);

@@ -9,7 +9,7 @@ const NEEDED = { CAP_NET_ADMIN: 12, CAP_SYS_ADMIN: 21 } as const;
 const WANTED = { CAP_IPC_LOCK: 14, CAP_SYS_RESOURCE: 24 } as const;
 const OOM_SCORE_SPARED = -1000;
 
-/** Looks at the process of a daemon that answers: its rights, its memory, its unit, and corosync beside it. */
+/** Checks the process of a running daemon: its rights, its memory, its unit, and corosync beside it. */
 export function processFindings(
   procRoot: string,
   { pid, program }: { pid: DaemonStatus['pid']; program: string },
@@ -70,7 +70,7 @@ function memory(status: string, oomScore: string): ProcessFinding[] {
   return found;
 }
 
-/** The kernel's mark of free memory must not jump while everybody waits for the daemon (docs/operations.md, Memory). */
+/** The kernel's free-memory watermark must not jump while writeback waits for the daemon (docs/memory.md). */
 function reclaim(boost: string): ProcessFinding[] {
   if (boost === '' || boost.trim() === '0') return [];
   return [

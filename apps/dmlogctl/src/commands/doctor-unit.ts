@@ -1,7 +1,10 @@
 import { execFile } from 'node:child_process';
 import type { ProcessFinding } from './doctor-process.js';
 
-/** What systemd knows of a unit (`systemctl show`, one `Name=value` per line); empty where it does not run, or does not know the unit. */
+/**
+ * The output of `systemctl show` for a unit, one `Name=value` per line. Empty if systemd does not run or does
+ * not know the unit.
+ */
 export type UnitProperties = (unit: string) => Promise<string>;
 
 /** Read by {@link unitOrderFindings}. */
@@ -37,8 +40,9 @@ const MOUNTS = {
 } as const;
 
 /**
- * Whether systemd starts the daemon before what needs it, and keeps it until nothing does, from what it says of the unit ({@link UnitProperties}). The units of this
- * project do; drop-ins, copies and distributions change units. Nothing is found where systemd does not know the unit.
+ * Checks that systemd starts the daemon before its users and stops it after them ({@link UnitProperties}).
+ * The shipped units do that, but drop-ins, copies and distributions change units. Reports nothing if systemd
+ * does not know the unit.
  */
 export function unitOrderFindings(program: string, shown: string): ProcessFinding[] {
   const unit = new Map<string, string>();

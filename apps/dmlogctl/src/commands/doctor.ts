@@ -228,7 +228,7 @@ function cluster(_environment: Environment, status: DaemonStatus | null): Findin
   });
 }
 
-/** Whoever goes down last in a cluster has no quorum, and then waits for its own last writes. */
+/** The last node of a cluster to shut down has no quorum, so its last writes hang. */
 function watchdog({ sysfsRoot }: Environment, status: DaemonStatus | null): Finding[] {
   if (status?.logs.every((log) => log.cluster === undefined) !== false) return [];
   if (names(`${sysfsRoot}/class/watchdog`).length > 0) return [ok('a watchdog ends a shutdown that hangs')];
@@ -249,7 +249,10 @@ function kernelNameOf(sysfsRoot: string, device: string): string | null {
   return null;
 }
 
-/** Whether the device named `mirror` is below `device`; bounded, as sysfs has no circles but changes under us. */
+/**
+ * Whether the device named `mirror` is below `device`. The depth is bounded: sysfs has no cycles, but it may
+ * change during the walk.
+ */
 function standsOn(sysfsRoot: string, device: string, mirror: string, depth = 0): boolean {
   if (depth > 16) return false;
   if (read(`${sysfsRoot}/block/${device}/dm/name`) === mirror) return true;

@@ -50,7 +50,10 @@ export interface VerifyFlags {
   readonly json?: boolean;
 }
 
-/** Checks the image at `path`: whatever is wrong with it is said, and makes the exit code 1. What is no image at all fails earlier. */
+/**
+ * Checks the image at `path`. Every defect is printed and makes the exit code 1. A file that is no image
+ * fails before the checks.
+ */
 export async function verify(path: string, flags: VerifyFlags, { out }: Environment): Promise<number> {
   const image = await readImage(path);
   const findings = problemsOf(image, flags);
@@ -91,7 +94,9 @@ function problemsOf({ path, header, clean, strayBits }: Image, flags: VerifyFlag
   return problems;
 }
 
-/** Regions that one image calls clean and the other does not; those that only one has count as different. */
+/**
+ * Regions that are clean in exactly one image. A region beyond the end of either image counts as different.
+ */
 function differenceOf(image: Image, other: Image): RegionBitmap {
   const differing = new RegionBitmap(Math.max(image.clean.regionCount, other.clean.regionCount));
   const a = image.clean.bytes;

@@ -76,8 +76,9 @@ interface Move {
 }
 
 /**
- * Other logs for the mirrors of a live device; all else of it stays. A disk log's image is the same for both, so the tables are exchanged in one step of the kernel. What a log
- * in memory knows is lost: the device is suspended, and only where everything is in sync the new log begins so.
+ * Gives the mirrors of a live device other logs, and keeps the rest of the table. Kernel and daemon share the
+ * image format of a disk log, so the kernel exchanges those tables in one step. A core log's state is lost.
+ * The device is therefore suspended, and the new log starts in sync only if the old log was fully in sync.
  */
 async function moveLogs(
   name: string,

@@ -172,7 +172,10 @@ async function lookAt(flags: CreateFlags, { lookAtDevice, error }: Environment):
   return { ...places, ...(mistaken === undefined ? {} : { mistaken }) };
 }
 
-/** The kernel splits tables at spaces and takes a backslash for itself: such a path is named by its number. A relative one would mean another file to the daemon. */
+/**
+ * The kernel splits tables at spaces and treats a backslash as an escape. A path with either is replaced by
+ * the device number. So is a relative path, which the daemon would resolve differently.
+ */
 function placeOf({ word, number, sizeBytes }: TypedDevice): Place {
   return { word: /[\s\\]/.test(word) || !/^(\/|\d+:\d+$)/.test(word) ? number : word, sizeBytes };
 }
@@ -213,8 +216,9 @@ function logOf(name: string, flags: CreateFlags, regionSectors: number, device: 
 }
 
 /**
- * The same on all nodes, by the mirror's name alone: the nodes find each other by the uuid, and two that differ would write the same disks without knowing of each other. Of a
- * different size or region size the group then says so.
+ * Derives the uuid from the mirror's name alone, so it is the same on all nodes. Nodes find each other by the
+ * uuid. With two uuids they would write the same disks unaware of each other. The group itself reports a
+ * mismatch of size or region size.
  */
 function clusteredUuid(name: string): string {
   const hex = createHash('sha256')
@@ -254,7 +258,7 @@ export function noMirror(name: string, lines: readonly string[]): CommandFailure
   return new CommandFailure(ExitCode.NO_INPUT, `${name} is no mirror: its table is ${table}`);
 }
 
-/** Logs that a command makes, and who may refuse them. */
+/** The logs that a command makes, and the daemon that may refuse them. */
 export interface NewLogs {
   readonly connection: () => Connection;
   readonly uuids: readonly string[];
@@ -270,7 +274,7 @@ async function change({ dmsetup }: Environment, args: readonly string[], logs?: 
   }
 }
 
-/** A failure of dmsetup with its reason, as far as somebody knows it. */
+/** Adds the reason to a failure of dmsetup, if the reason can be found. */
 export async function explained(cause: Error, sinceMs: number, logs?: NewLogs): Promise<CommandFailure> {
   return new CommandFailure(ExitCode.SYSTEM, await explanation(cause.message, sinceMs, logs), { cause });
 }

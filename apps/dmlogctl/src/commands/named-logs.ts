@@ -3,7 +3,8 @@ import { type Dmsetup, devicesOf, mangledName, uuidsOf } from '@dmlog/device-map
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 
 /**
- * Logs by what a person typed: uuid, luid, or name of the mirror. The daemon knows few names of logs in memory, so dmsetup is asked where it knows none.
+ * Finds logs by what the operator typed: uuid, luid, or mirror name. The daemon often lacks the name of a
+ * core log's mirror; dmsetup is asked then.
  *
  * @throws CommandFailure where one of the words names no log.
  */

@@ -12,7 +12,10 @@ const POLL_MS = 500;
 /** The legs' letters cost processes, and a copy may take hours. */
 const LOOKS_PER_LEG_LOOK = 10;
 
-/** `recover`: refreshes the mirrors with a failed leg, or with regions that no kernel asks for any more, and waits until all is in sync. */
+/**
+ * `recover`: reloads mirrors that have a failed leg, or out-of-sync regions that no kernel will recover. Then
+ * waits until all regions are in sync.
+ */
 export async function recover(
   connection: Connection,
   names: readonly string[],
@@ -38,7 +41,7 @@ export async function recover(
   }
   if (flags.dryRun === true) return ExitCode.OK;
   const until = performance.now() + flags.timeout * 1000;
-  // Writes that were held meet the legs again at once; a leg that fails them again has its letter by the next look.
+  // The kernel retries held writes at once. A leg that fails them again has its letter by the next poll.
   if (broken.length > 0) await pause(POLL_MS, signal);
   let again: readonly MirrorView[] = [];
   for (let look = 0; ; look++) {
@@ -103,7 +106,10 @@ function inDoubt({ cluster }: LogStatus): number {
   return cluster === undefined ? 0 : cluster.staleCount + cluster.givenUpCount;
 }
 
-/** A kernel asks for work only from RESUME until all was in sync, so what falls out of sync later waits for a reload; so do regions in doubt. */
+/**
+ * The kernel asks for resync work only from RESUME until all regions are in sync. Regions that fall out of
+ * sync later need a reload. So do regions in doubt.
+ */
 function needsReload(log: LogStatus): boolean {
   return inDoubt(log) > 0 || (isResyncing(log) && log.recovering === null);
 }

@@ -19,7 +19,7 @@ export interface RefreshFlags extends DryRun {
   readonly all?: boolean;
 }
 
-/** `refresh`: the tables of these logs, by name or uuid, are loaded again and exchanged for the live ones, while mounted. */
+/** `refresh`: reloads the tables of these logs, given by name or uuid. The mirrors may stay mounted. */
 export async function refresh(
   connection: Connection,
   names: readonly string[],

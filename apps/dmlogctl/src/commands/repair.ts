@@ -28,8 +28,9 @@ export interface RepairFlags {
 }
 
 /**
- * Shows what would make the image at `path` one that a daemon takes, and with `--write` does it. Never makes a region clean: what cannot be believed becomes dirty,
- * and is copied from the first leg. The bytes that were there are kept in a file.
+ * Shows the changes that a daemon needs to accept the image at `path`. `--write` makes them, and saves the
+ * old bytes in a file. No region ever becomes clean: doubtful regions become dirty, and the kernel copies
+ * them from the first leg.
  */
 export async function repair(path: string, flags: RepairFlags, environment: Environment): Promise<number> {
   const wishes: RepairWishes = {

@@ -32,7 +32,10 @@ function readTrace(file: string): Trace {
   }
 }
 
-/** `replay`: a fresh daemon, log device in memory, is asked what the recorded kernel asked; its answers are compared with the recorded ones. */
+/**
+ * `replay`: sends the recorded requests to a fresh daemon whose log device is in memory. Compares its answers
+ * with the recorded answers.
+ */
 export async function replay(
   file: string,
   { verbose }: { verbose?: boolean },
@@ -167,7 +170,10 @@ const isAck = (bytes: Uint8Array): boolean => (word(bytes, 32) & 0xffff) === 0;
 const sequenceOf = (bytes: Uint8Array): number => word(bytes, 184);
 const seqOfReply = (bytes: Uint8Array): number => (isAck(bytes) ? word(bytes, 24) : sequenceOf(bytes));
 
-/** In words, as it is printed. How far a recovery has come is no answer but a hint, which clustered logs do not give. */
+/**
+ * An answer as it is printed. The progress of recovery is left out: it is only a hint, and clustered logs do
+ * not give it.
+ */
 function meaningOf(type: number, bytes: Uint8Array, isClustered: boolean): string {
   const reply = decodeReply(bytes);
   const isHinted = isClustered && type === RequestType.IS_REMOTE_RECOVERING && reply.kind === 'full';

@@ -41,8 +41,8 @@ export async function legNamed(
 }
 
 /**
- * Has the kernel copy these regions from one leg to all others, while the mirror is in use. It copies from
- * the first leg of the table, so that one comes first before any region is made dirty.
+ * Has the kernel copy these regions from one leg to all others, while the mirror is in use. The kernel copies
+ * from the first leg of the table. So the source leg is put first before any region is made dirty.
  */
 export async function copyFrom(
   leg: string,

@@ -40,7 +40,7 @@ export async function status(
     ({ raw, status: now } = await connection.status());
     progress = progressOf(first.status, now, (performance.now() - firstAt) / 1000);
   }
-  // The daemon's answer counts without the kernel's, too: null, and a table without the column, is "not known".
+  // The daemon's status is shown even if dmsetup fails. Null, or a missing column, then means "not known".
   const mirrors =
     now.logs.length === 0 ? [] : await lookAtMirrors(environment.dmsetup, environment).catch(() => null);
   out(

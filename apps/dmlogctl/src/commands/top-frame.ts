@@ -59,7 +59,8 @@ export function mapCells({ columns, rows }: Size): number {
 const mapWidth = (columns: number): number => Math.max(8, columns - 2);
 
 /**
- * What is on the screen: no line longer than the terminal is wide, and no more lines than it has. Of many logs those around the chosen one are shown, so that requests and map stay in sight.
+ * The lines of the screen, cut to the terminal's width and height. Of many logs only the neighbours of the
+ * selected log are shown, so that requests and map stay visible.
  */
 export function frame(program: string, { now, before, earlier }: Looks, view: View, size: Size): string[] {
   const { columns, rows, colours = true } = size;

@@ -8,7 +8,10 @@ import { pause } from './status.js';
 import { byName } from './status-rows.js';
 import { frame, type Look, mapCells, type View } from './top-frame.js';
 
-/** Looks back to the one since which latencies are shown: a stall is seen for as long, and still there are requests enough to tell a median. */
+/**
+ * Latencies cover this many past looks. A stall stays visible that long, and there are enough requests for a
+ * median.
+ */
 export const LATENCY_LOOKS = 10;
 
 /** The legs' letters cost processes: they are asked for at each of so many looks. */
@@ -30,7 +33,7 @@ export async function top(
   let hurry = new AbortController();
   // Before the screen is taken: an error is printed as that of any command.
   let now = await look(connection, view, environment, terminal, null, true);
-  /** The latest last; rates are those since that one. */
+  /** Oldest first. Rates are measured from the last entry. */
   const past = [now];
   const screen = new Screen(out);
   const colours = environment.display?.colours ?? true;

@@ -14,7 +14,7 @@ export interface TracedFrame {
   readonly hex: string;
 }
 
-/** Decodes frames; knows the requests that wait for their replies, so that a reply can be told by its request. */
+/** Decodes frames. Remembers unanswered requests, because a reply can only be decoded with its request. */
 export class TracePrinter {
   readonly #open = new Map<number, { request: Request; us: number }>();
 
@@ -43,7 +43,10 @@ export class TracePrinter {
   }
 }
 
-/** What an answer to a request of this type means: `ok 5`, `errno 22`. An acknowledgement means the same as an empty reply. */
+/**
+ * What an answer to a request of this type means: `ok 5`, `errno 22`. An acknowledgement means the same as an
+ * empty reply.
+ */
 export function answerText(type: number, reply: Reply): string {
   const errno = reply.kind === 'ack' ? reply.errno : -reply.error;
   const result = errno === 0 ? 'ok' : `errno ${errno}`;

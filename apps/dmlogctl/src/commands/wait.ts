@@ -68,7 +68,10 @@ function stateOf(log: LogStatus): string {
   return `${nameOf(log)}: ${formatInSync(log)} in sync${text === 'copying' ? '' : `, ${text}`}`;
 }
 
-/** A kernel asks for work from RESUME until all was in sync: what fell out of sync later waits for a reload. */
+/**
+ * The kernel asks for resync work only from RESUME until all regions are in sync. Regions that fall out of
+ * sync later need a reload.
+ */
 function idleAdvice(waiting: readonly LogStatus[]): string {
   const idle = waiting.find((log) => log.state === 'live' && log.recovering === null);
   return idle === undefined ? '' : `; where nothing is copied: dmlogctl recover ${shellWord(nameOf(idle))}`;

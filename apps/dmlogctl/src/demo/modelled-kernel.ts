@@ -6,7 +6,10 @@ const REGIONS_PER_REQUEST = 41;
 const FRAME_BYTES = 1024;
 const ULOG_VERSION = 3;
 
-/** Asks a daemon in this process what a kernel would ask. It has no disks: what it writes and copies is nothing but the requests. */
+/**
+ * Sends a daemon in this process the requests that a kernel would send. There are no disks: writes and copies
+ * exist only as requests.
+ */
 export class ModelledKernel {
   readonly #answers = new Map<number, (reply: Reply) => void>();
   readonly #frame = new Uint8Array(FRAME_BYTES);

@@ -13,8 +13,8 @@ const KNOWN_FIELDS = new Set([
 ]);
 
 /**
- * A line of the log as a person reads it: `12:30:01 singled: m: warning: what happened (detail 3)`. Objects are left out, they are for programs. What ends the daemon is the sentence
- * alone.
+ * Formats a log line for the operator: `12:30:01 singled: m: warning: what happened (detail 3)`. Fields that
+ * are objects are for programs, and are left out. A fatal line is the sentence alone.
  */
 export function sentenceOf(line: string): string {
   const fields = JSON.parse(line) as Record<string, unknown>;

@@ -12,13 +12,19 @@ export type Logger = PinoLogger;
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
-/** Bytes of log lines that may wait for a reader who does not read; what comes after is dropped and counted. Some ten thousand lines. */
+/**
+ * Bytes of log lines that may wait for a stalled reader: some ten thousand lines. Further lines are dropped
+ * and counted.
+ */
 export const LOG_BACKLOG_BYTES_MAX = 4 << 20;
 
-/** Who knows the mirrors' names, for loggers that were told of somebody. */
+/** For each logger given to {@link nameMirrors}: the function that finds a mirror's name. */
 const namers = new WeakMap<Logger, (uuid: string) => string | null>();
 
-/** Lines of `logger` that name a log by its uuid have the device-mapper name of its mirror besides (`mirror`), where `nameOf` knows it. */
+/**
+ * Adds the field `mirror` to lines of `logger` that have a uuid. It is the device-mapper name, if `nameOf`
+ * knows it.
+ */
 export function nameMirrors(logger: Logger, nameOf: (uuid: string) => string | null): void {
   namers.set(logger, nameOf);
 }
@@ -44,7 +50,7 @@ export interface LoggerOptions {
 /** A logger and the end of its pipe. */
 export interface Logging {
   readonly logger: Logger;
-  /** Lines dropped because nobody read them in time. */
+  /** Lines dropped because the reader was too slow. */
   droppedLines(): number;
   /** Writes out what waits, for at most `timeoutMs`, and lets go of the descriptor. Later lines are lost. */
   close(timeoutMs: number): Promise<void>;
@@ -55,10 +61,11 @@ export interface Logging {
 /**
  * A pino logger: JSON lines on standard error, where systemd or a shell takes them.
  *
- * Asynchronous on purpose. The reader of standard error may be journald, and its journal may be on the very mirror that waits for this
- * daemon's answer: a synchronous write would then wait for itself, for ever, and every mirror of the machine with it. So lines go out by a
- * thread of the pool; if they back up, memory stays bounded ({@link LOG_BACKLOG_BYTES_MAX}) and lines are dropped, which is the lesser evil.
- * The price: lines of the last moment are lost when the process is killed. `close` bounds the wait at an orderly end, and then
+ * Asynchronous on purpose. The reader of standard error may be journald, and its journal may be on the very
+ * mirror that waits for this daemon's answer. A synchronous write would then wait for itself, for ever, and
+ * every mirror of the machine with it. So lines go out by a thread of the pool. If they back up, memory stays
+ * bounded ({@link LOG_BACKLOG_BYTES_MAX}) and lines are dropped, which is the lesser evil. The price: lines
+ * of the last moment are lost when the process is killed. `close` bounds the wait at an orderly end, and then
  * destroys the destination, because pino would otherwise write the rest synchronously at exit.
  */
 export function createLogger(options: LoggerOptions): Logging {
@@ -104,7 +111,8 @@ export function createLogger(options: LoggerOptions): Logging {
         };
         const timer = setTimeout(finish, timeoutMs);
         destination.once('close', finish);
-        // Not `flush`: its callback comes at once, before the lines are out, where no minimum is buffered. `end` writes all, then closes.
+        // Not `flush`: without a minimum buffer length it calls back before the lines are out. `end` writes
+        // all lines, then closes.
         destination.end();
       }),
   };

@@ -2,8 +2,8 @@
 const BOUNDS_SECONDS = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 15] as const;
 
 /**
- * How late timers ran, which is how long a request may have waited for the event loop. Told by timers that run anyway: a monitor of Node's would wake an idle
- * daemon a hundred times a second.
+ * How late timers ran, which is how long a request may have waited for the event loop. Measured on timers
+ * that run anyway. Node's own monitor would wake an idle daemon a hundred times a second.
  */
 export class LoopDelays {
   readonly boundsSeconds: readonly number[] = BOUNDS_SECONDS;

@@ -1,6 +1,6 @@
 import { LoopDelays } from './loop-delay.js';
 
-/** How often logs that wait for time to pass are told of it, in milliseconds. The timer runs only while one does. */
+/** Milliseconds between ticks. The timer runs only while a log needs ticks. */
 export const TICK_MS = 100;
 
 /** Calls `tick` every {@link TICK_MS} for as long as it says that it is needed again. */
@@ -32,7 +32,7 @@ export class Ticker {
     this.#timer = null;
   }
 
-  /** No tick until {@link resume}, whoever wants one. */
+  /** No tick until {@link resume}, even if a log asks for one. */
   pause(): void {
     this.#paused = true;
     this.stop();

@@ -63,7 +63,7 @@ export interface ClusterService {
    * short. Waits for a second at most, and never rejects.
    */
   prepare(uuids: readonly string[]): Promise<void>;
-  /** All groups are being joined. Connections that nobody took are closed. */
+  /** All groups are being joined. Closes the connections that no log took. */
   joining(): void;
   /** No reload begins any more. The logs are closed one by one. */
   close(): void;

@@ -11,7 +11,10 @@ export interface GroupSeatInit {
   readonly logger: Logger;
 }
 
-/** The seat of one replica in the group of its log. Replicas of one log take turns, because a process is in a group once. */
+/**
+ * The seat of one replica in the group of its log. Replicas of one log take turns, because a process can be
+ * in a group only once.
+ */
 export class GroupSeat {
   readonly name: string;
   readonly #init: GroupSeatInit;
@@ -40,7 +43,7 @@ export class GroupSeat {
     return [...this.#departures].filter(([, reason]) => reason !== LeaveReason.LEAVE).map(([node]) => node);
   }
 
-  /** Joins the group when the replica before this one is out of it. */
+  /** Joins the group after the previous replica has left it. */
   join(events: MembershipEvents): void {
     const { uuid, joinGroup, logger } = this.#init;
     this.#departures.clear();

@@ -26,7 +26,9 @@ export class JoinTimes {
     this.#sinceMs = null;
   }
 
-  /** After every request and message. Returns the milliseconds of the join that has ended with it, or null. */
+  /**
+   * Call after every request and message. Returns the milliseconds of a join that has just ended, or null.
+   */
   look(member: Member | null): number | null {
     const joinMs = member?.phase === 'active' ? this.#noteJoined() : null;
     this.#lookAtSnapshot(member);

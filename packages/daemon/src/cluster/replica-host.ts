@@ -113,8 +113,8 @@ export class ReplicaHost {
   }
 
   /**
-   * Tells whether another replica of this log exists, with another geometry or device. It may take this one's
-   * place when the mirror is suspended.
+   * Tells whether another replica of this log exists, with another geometry or device. The other replica may
+   * take the seat when the mirror is suspended.
    */
   noteSuccessor(there: boolean): void {
     this.#hasSuccessor = there;
@@ -143,8 +143,8 @@ export class ReplicaHost {
   }
 
   /**
-   * Whether this node's table should be reloaded: the group waits for that, or nobody knows what the kernel
-   * has marked.
+   * Whether this node's table should be reloaded: the group waits for that, or the daemon does not know what
+   * the kernel has marked.
    */
   get wantsReload(): boolean {
     const { member, state, mirror, operational } = this.replica;
@@ -274,7 +274,7 @@ export class ReplicaHost {
 
   #perform(effects: ClusterEffects): void {
     const { late, pairs } = effects;
-    // Before anybody hears of it.
+    // Keep the state before any reply or message reveals it.
     if (!this.#closed) this.replica.keep();
     const counters = this.#current?.counters;
     if (counters !== undefined) counters.lateReplies += late.count + pairs.length;

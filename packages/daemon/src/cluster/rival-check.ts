@@ -4,11 +4,15 @@ import type { ImageStore } from '../logs/served.js';
 const LOOK_MS = 2000;
 /** Read at a time: a whole block of any disk, as direct I/O wants it. */
 const READ_BYTES_MAX = 4096;
-/** The header, and the record of the mirror: another group writes another record, as that names the boot of its node. */
+/**
+ * Covers the header and the mirror's record. Another group writes a different record, because the record
+ * names the boot of its node.
+ */
 const HEADER_BYTES = 512;
 
 /**
- * Notices that another group writes the same log device, which happens when the tables of two nodes have different uuids. Each group would then overwrite the marks of the other one.
+ * Detects a second group that writes the same log device. That happens if the tables of two nodes have
+ * different uuids. The groups would overwrite each other's marks.
  */
 export class RivalCheck {
   readonly #read: Uint8Array;
@@ -21,7 +25,10 @@ export class RivalCheck {
     this.#read = allocate(Math.min(READ_BYTES_MAX, imageBytes));
   }
 
-  /** `written`: the image, if the device has its header as this node wrote it; null while that is being written, or if another node is the writer. Calls `onFound` once. */
+  /**
+   * `written` returns the image once this node has written its header to the device. It returns null during
+   * that write, or if another node is the writer. `onFound` is called once.
+   */
   tick(nowMs: number, store: ImageStore, written: () => Uint8Array | null, onFound: () => void): void {
     if (store.readAgain === undefined || this.#isLooking || this.#hasFound || nowMs < this.#lookAtMs) return;
     const before = written()?.slice(0, HEADER_BYTES);

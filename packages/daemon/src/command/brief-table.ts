@@ -20,7 +20,10 @@ export function briefTable(rows: readonly StatusRow[], display: Display): string
   return fittingTable(rows, columnsOf(FIRST), columnsOf(others), display);
 }
 
-/** `first` are always shown, the very first one narrowed where it must be; then come those of `others` for which there is room. */
+/**
+ * The columns of `first` are always shown; the leftmost is narrowed if necessary. Columns of `others` follow
+ * as far as they fit.
+ */
 export function fittingTable<Row>(
   rows: readonly Row[],
   first: readonly Column<Row>[],

@@ -13,9 +13,12 @@ export interface Progress {
 /** What a line of a status table is made from. */
 export interface StatusRow {
   readonly log: LogStatus;
-  /** Null while nothing is copied, or where nobody looked twice. */
+  /** Null while nothing is copied, or if the status was read only once. */
   readonly progress: Progress | null;
-  /** The mirrors that have the log, as the kernel tells: name, and a letter for each leg. Empty where it was not asked. */
+  /**
+   * The mirrors that use the log: name, and the kernel's letter for each leg. Empty if the kernel was not
+   * asked.
+   */
   readonly mirrors: readonly { readonly name: string; readonly letters: string }[];
 }
 

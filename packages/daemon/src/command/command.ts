@@ -18,7 +18,7 @@ import { formatStatus } from './status-text.js';
 
 /** How long log lines may take to leave at the end of the process. */
 const LOG_CLOSE_MS = 2000;
-/** The same where somebody does not want to wait. */
+/** The same bound when the operator asks for an immediate end. */
 const LAST_LINE_MS = 200;
 
 /** A program and what it touches; tests give their own. */
@@ -31,7 +31,10 @@ export interface CommandEnvironment extends Program {
   readonly configDirectory?: string;
   /** Standard error is read by a person: lines are sentences, not JSON. */
   readonly isErrorTerminal?: boolean;
-  /** Called before a daemon starts; returns what it could not do for a process in the I/O path. May begin the process anew. Default: nothing is tried. */
+  /**
+   * Prepares the process for the I/O path before the daemon starts, and returns what failed. May re-execute
+   * the process. Default: no preparation.
+   */
   readonly prepare?: () => string | null;
 }
 
@@ -65,8 +68,8 @@ interface RunFlags {
 }
 
 /**
- * Runs the command line `args` (without node and script) and resolves with the exit code. Never rejects. Without a subcommand it serves, in the
- * foreground, until it is stopped.
+ * Runs the command line `args` (without node and script) and resolves with the exit code. Never rejects.
+ * Without a subcommand it serves, in the foreground, until it is stopped.
  */
 export async function runCommand(args: readonly string[], environment: CommandEnvironment): Promise<number> {
   let exitCode: number = ExitCode.OK;
@@ -184,7 +187,10 @@ async function run(flags: RunFlags, environment: CommandEnvironment): Promise<nu
   return exitCode;
 }
 
-/** By this name others find it (ps, `rivalOf`). process.title would write over argv[0], by which a shutdown spares the process. */
+/**
+ * Sets the name that ps and `rivalOf` see. process.title would overwrite argv[0], which tells a shutdown to
+ * spare the process.
+ */
 function nameProcess(name: string): void {
   try {
     writeFileSync('/proc/self/comm', name);

@@ -3,7 +3,7 @@ import { knowsRegions, type LogStatus } from '../status/schema.js';
 
 /** How a mirror is, in a word or two for a person. */
 export interface Condition {
-  /** `bad`: somebody has to look. `busy`: it will be good by itself, or a person has asked for it. */
+  /** `bad`: the operator has to act. `busy`: the state passes by itself, or the operator asked for it. */
   readonly level: 'good' | 'busy' | 'bad';
   readonly text: string;
 }
@@ -15,7 +15,8 @@ const busy = (text: string): Condition => ({ level: 'busy', text });
 /**
  * The worst of what is known about a mirror.
  *
- * @param legs the kernel's letter for each leg (`AD`); empty where the kernel was not asked. What the log itself has seen counts then.
+ * @param legs the kernel's letter for each leg (`AD`). Empty if the kernel was not asked; the log's own count
+ *   of failures is used then.
  */
 export function conditionOf(log: LogStatus, legs = ''): Condition {
   return failureOf(log, legs) ?? delayOf(log) ?? GOOD;

@@ -12,7 +12,7 @@ export function standardDisplay({
   env,
 }: Pick<NodeJS.Process, 'stdout' | 'env'> = process): Display | null {
   if (stdout.isTTY !== true) return null;
-  // A serial console says 0: nobody has told it.
+  // A serial console reports 0 until its size is set.
   const columns = stdout.columns > 0 ? stdout.columns : COLUMNS_DEFAULT;
   const isPlain = env['TERM'] === 'dumb' || (env['NO_COLOR'] ?? '') !== '';
   return { columns, colours: !isPlain };

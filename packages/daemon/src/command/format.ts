@@ -15,7 +15,8 @@ export function formatBytes(bytes: number): string {
 }
 
 /**
- * Percentage in sync, rounded *down* to two decimals: 100 % is shown only where every region is in sync. `-` where it is not known.
+ * Percentage in sync, rounded *down* to two decimals: 100 % is shown only where every region is in sync. `-`
+ * where it is not known.
  */
 export function formatInSync(
   log: Pick<LogStatus, 'inSyncCount' | 'regionCount'> & Partial<Pick<LogStatus, 'cluster'>>,
@@ -32,7 +33,9 @@ export function formatDirty(
   return knowsRegions(log) ? String(log.dirtyCount) : NONE;
 }
 
-/** `0-3, 7, …`: the first runs of `count` regions, first and last region of each; empty where there are none. */
+/**
+ * `0-3, 7, …`: the first runs of `count` regions, first and last region of each; empty where there are none.
+ */
 export function formatRuns(runs: readonly (readonly [from: number, to: number])[], count: number): string {
   const told = runs.reduce((sum, [from, to]) => sum + to - from + 1, 0);
   const shown = runs.map(([from, to]) => (from === to ? `${from}` : `${from}-${to}`));
@@ -78,7 +81,7 @@ export function formatUptime(seconds: number): string {
     .join(' ');
 }
 
-/** A uuid comes from a table that anybody with rights wrote: no escape sequence may reach the terminal. */
+/** A table may have any text as its uuid. No escape sequence in it may reach the terminal. */
 export function printable(text: string): string {
   return text.replace(/[^\x20-\x7e…]/g, '?');
 }

@@ -17,7 +17,10 @@ export interface Program {
   readonly serve: Serve;
 }
 
-/** The whole of a daemon's program: runs the process' command line, then ends the process. To be called first, see {@link sizeThreadPool}. */
+/**
+ * A daemon's main function: runs the command line, then ends the process. Call it before anything else; see
+ * {@link sizeThreadPool}.
+ */
 export function runProgram(program: Program): void {
   sizeThreadPool();
   runCommand(process.argv.slice(2), {

@@ -22,8 +22,8 @@ const IN_A_PIPE: readonly Column[] = [
 ];
 
 /**
- * What `status` prints of a daemon called `program`: a head line, a table of logs, and a paragraph for each clustered log. Ends in a newline. On a terminal the table is as wide as
- * that, in a pipe it has all columns.
+ * The output of `status` for the daemon `program`: a head line, a table of logs, and a paragraph for each
+ * clustered log. Ends in a newline. On a terminal the table fits the width. In a pipe it has all columns.
  */
 export function formatStatus(program: string, status: DaemonStatus, display: Display | null = null): string {
   const { transport } = status;

@@ -4,8 +4,9 @@ import { writeSync } from 'node:fs';
 const READER_GONE = 141;
 
 /**
- * Writes all of `text` to standard output (1) or error (2). Synchronous: a reader that is slow slows this down instead of filling memory, and nothing is lost at the
- * end. A reader that has gone (`| head`) ends the process without a word, as it ends any filter. For commands, not for a daemon that serves.
+ * Writes all of `text` to standard output (1) or error (2). The write is synchronous, so a slow reader cannot
+ * fill memory, and nothing is lost at exit. If the reader has gone (`| head`), the process ends silently,
+ * like any filter. For commands only, never for a serving daemon.
  */
 export function writeAll(fd: 1 | 2, text: string | Uint8Array): void {
   const bytes = typeof text === 'string' ? Buffer.from(text) : text;

@@ -24,7 +24,7 @@ const COMMAND_LINE = 'the command line';
 /** A configuration is a page; a larger file is the wrong file. */
 const CONFIG_BYTES_MAX = 1 << 20;
 
-/** Where a daemon finds its configuration file, `singled.toml` or `clusterd.toml`, when it is told of no other. */
+/** The default directory of `singled.toml` and `clusterd.toml`. */
 export const CONFIG_DIR = '/etc/dmlog';
 
 export interface ConfigSources {
@@ -39,9 +39,10 @@ export interface ConfigSources {
 }
 
 /**
- * The complete configuration from defaults, file and flags, each winning over the one before.
+ * Merges the configuration. Flags override the file, and the file overrides the defaults.
  *
- * @throws ConfigError that names the source and the key. Unknown keys are refused: a misspelt one would be silently ignored.
+ * @throws ConfigError that names the source and the key. Unknown keys are refused: a misspelt one would be
+ *   silently ignored.
  */
 export function loadConfig(sources: ConfigSources = {}): DaemonConfig {
   const path = sources.file ?? defaultFile(sources);
@@ -77,7 +78,10 @@ function defaultFile({ directory, program = 'singled' }: ConfigSources): string 
   return directory !== undefined && existsSync(path) ? path : null;
 }
 
-/** Whoever moves the runtime directory by flag moves the socket too: the file's socket belongs to the file's directory. */
+/**
+ * A flag that moves the runtime directory moves the socket, too. The socket in the file belongs to the
+ * directory in the file.
+ */
 function controlSocketOf(file: FileConfig, flags: Flags, beside: string): string {
   return flags.runtimeDir === undefined ? (file.controlSocket ?? beside) : beside;
 }

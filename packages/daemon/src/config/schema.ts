@@ -10,9 +10,15 @@ export interface DaemonConfig {
   /** Path of the control socket. Absolute. */
   readonly controlSocket: string;
   readonly logLevel: LogLevel;
-  /** Where the status page and the metrics are served: `127.0.0.1:9644`, or the path of a unix socket. Absent: nowhere. */
+  /**
+   * Where the status page and the metrics are served: `127.0.0.1:9644`, or the path of a unix socket. Absent:
+   * nowhere.
+   */
   readonly http?: string;
-  /** How long to look for the next request after one was served, in microseconds; 0 is off. Absent: the transport decides by the CPUs. */
+  /**
+   * Microseconds to poll for the next request after a reply; 0 is off. Absent: the transport decides by the
+   * number of CPUs.
+   */
   readonly pollMicroseconds?: number;
   /** Receive buffer to force, in bytes. Default {@link RECEIVE_BUFFER_BYTES}. */
   readonly receiveBufferBytes: number;
@@ -21,13 +27,19 @@ export interface DaemonConfig {
   readonly markAheadBytes?: number;
   /** Of clusterd only. */
   readonly cluster: ClusterConfig;
-  /** Directory for what has to outlive a power cut: which legs lack data, of mirrors with their log in memory. Absolute. Absent: `STATE_DIR`. */
+  /**
+   * Absolute path of the directory that outlives a power cut. It records the stale legs of mirrors with a
+   * core log. Absent: `STATE_DIR`.
+   */
   readonly stateDir?: string;
   /** What becomes of a mirror of this machine when a leg dies. Absent: `DEAD_LEGS_DEFAULT`. */
   readonly deadLegs?: DeadLegs;
   /** `auto` takes the batch transport where its native part loads, else the `netlink` package. */
   readonly transport: TransportChoice;
-  /** Serve requests of user processes too: tests. Any local user with a netlink socket could then rewrite every log. */
+  /**
+   * Serve requests of user processes too. For tests only. Any local user with a netlink socket could then
+   * rewrite every log.
+   */
   readonly unsafeAcceptUserRequests: boolean;
 }
 
@@ -40,8 +52,8 @@ export interface LazyClearConfig {
 
 export interface ClusterConfig {
   /**
-   * Whether this node's mirrors are suspended and resumed where the group waits for it: after a node died, its regions are not resynced before. `off`: an operator
-   * does that.
+   * Whether the daemon reloads this node's tables when the group waits for that. A dead node's regions are
+   * not resynced before the reload. `off`: the operator reloads.
    */
   readonly reload: ClusterReload;
 }
@@ -50,7 +62,10 @@ export const CLUSTER_RELOAD_CHOICES = ['dmsetup', 'off'] as const;
 export type ClusterReload = (typeof CLUSTER_RELOAD_CHOICES)[number];
 export const CLUSTER_RELOAD_DEFAULT: ClusterReload = 'dmsetup';
 
-/** `leave`: it goes on without the leg, which is taken back when it works again. `hold`: writes wait until a person exchanges the table. */
+/**
+ * `leave`: the mirror goes on without the leg, and the daemon takes the leg back when it works again. `hold`:
+ * writes wait until the operator reloads the table.
+ */
 export const DEAD_LEGS_CHOICES = ['leave', 'hold'] as const;
 export type DeadLegs = (typeof DEAD_LEGS_CHOICES)[number];
 export const DEAD_LEGS_DEFAULT: DeadLegs = 'leave';
@@ -60,7 +75,10 @@ export type TransportChoice = (typeof TRANSPORT_CHOICES)[number];
 
 export const RUNTIME_DIR = '/run/dmlog';
 export const STATE_DIR = '/var/lib/dmlog';
-/** The kernel sends its own clears-only flush after 3 s (dm-log-userspace-base.c, `queue_delayed_work(…, 3 * HZ)`): as long as that. */
+/**
+ * Matches the 3 s after which the kernel flushes its own clears (dm-log-userspace-base.c,
+ * `queue_delayed_work(…, 3 * HZ)`).
+ */
 export const LAZY_CLEAR_MS_DEFAULT = 3000;
 export const LAZY_CLEAR_REGIONS_DEFAULT = 65_536;
 /** A crash costs so much more copying at most: about two seconds of a hard disk. */

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 
 /**
- * The text of a file, however an editor has saved it: UTF-8 or UTF-16, with or without a byte-order mark, or a code page of Windows. Without the mark.
+ * Reads a text file in UTF-8, UTF-16 or a Windows code page. A byte-order mark is optional, and is removed.
  */
 export function readTextFile(path: string): string {
   try {
@@ -22,7 +22,7 @@ export function decodeText(bytes: Uint8Array): string {
   }
 }
 
-/** UTF-16 by its byte-order mark, or by the zero byte that the first character has where the text begins in ASCII. */
+/** Detects UTF-16 by its byte-order mark, or by the zero byte of a first character in ASCII. */
 function wideEncodingOf([first, second, third, fourth]: Uint8Array): 'utf-16le' | 'utf-16be' | null {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0 && fourth === 0)) return 'utf-16le';
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0 && third === 0)) return 'utf-16be';

@@ -11,7 +11,8 @@ export const CONTROL_TIMEOUT_MS = 5000;
 /**
  * Asks the daemon behind the control socket at `path` and resolves with the method's result.
  *
- * @throws ControlError `ERR_CONTROL_NOT_RUNNING`, `_FORBIDDEN`, `_TIMEOUT`, `_PROTOCOL`, or the code that the daemon answered.
+ * @throws ControlError `ERR_CONTROL_NOT_RUNNING`, `_FORBIDDEN`, `_TIMEOUT`, `_PROTOCOL`, or the code that the
+ *   daemon answered.
  */
 export async function controlRequest(
   path: string,
@@ -36,7 +37,8 @@ export interface ControlStreamListener {
 }
 
 /**
- * Asks for a method that streams, and hands over its events until `signal` says so. Resolves then; rejects where the daemon refuses or goes away.
+ * Calls a streaming method and passes its events on. Resolves when `signal` aborts. Rejects if the daemon
+ * refuses or goes away.
  *
  * @throws ControlError as {@link controlRequest}; `ERR_CONTROL_NOT_RUNNING` also where the daemon ends.
  */

@@ -1,6 +1,6 @@
 import { missingOf, sinceWhen } from '../legs/status.js';
 import type { ClusterStatus, DaemonStatus, LogStatus } from '../status/schema.js';
-/** How often the logs are compared with what they were. Only while somebody watches. */
+/** How often the status is compared with the previous status, while a client watches. */
 export const WATCH_MS = 250;
 
 export const LOG_EVENTS = [
@@ -49,8 +49,8 @@ export interface LogEvent {
 type Change = Pick<LogEvent, 'event' | 'message' | 'nodeId' | 'regions'>;
 
 /**
- * Finds events by comparing one status with the one before: nothing of it runs while requests are served, and every kind of log has them. What comes and goes
- * between two looks is not seen.
+ * Finds events by comparing each status with the previous status. This adds no work to requests, and covers
+ * every log type. A change that is undone between two looks is missed.
  */
 export class EventWatch {
   readonly #status: () => DaemonStatus;
@@ -63,7 +63,10 @@ export class EventWatch {
     this.#emit = emit;
   }
 
-  /** Looks now and every {@link WATCH_MS}; returns what ends it. The first look tells of the logs that are there (`present`). */
+  /**
+   * Looks now and every {@link WATCH_MS}. The first look reports the existing logs (`present`). Returns a
+   * function that stops the watch.
+   */
   start(): () => void {
     this.look();
     const timer = setInterval(() => this.look(), WATCH_MS);
@@ -95,8 +98,8 @@ export class EventWatch {
 }
 
 /**
- * While a node hears nobody, or a round of hellos goes on, it knows of no members and no regions: that is not the end of those, and no leg has failed. What it knew
- * last is compared then with what it knows next.
+ * A node knows no members and no regions while it is cut off, or during a round of hellos. That does not mean
+ * that members left or that a leg failed. So its last known state is kept for the next comparison.
  */
 export function withKnownState(now: LogStatus, before: LogStatus | undefined): LogStatus {
   if (now.cluster === undefined || now.cluster.phase === 'active' || before?.cluster === undefined)
@@ -147,7 +150,7 @@ function* syncChanges(before: LogStatus, now: LogStatus): Iterable<Change> {
   }
 }
 
-/** What a log found at its first RESUME: `before` is null where nobody looked at it yet. */
+/** What a log found at its first RESUME. `before` is null if the watch has not seen the log yet. */
 function* foundChanges(before: LogStatus | null, now: LogStatus): Iterable<Change> {
   const regions = now.regionCount - now.inSyncCount;
   const name = now.dmName ?? now.uuid;
@@ -170,7 +173,7 @@ function* foundChanges(before: LogStatus | null, now: LogStatus): Iterable<Chang
   };
 }
 
-/** A leg goes and comes with a table, and so with a log that nobody has seen before. */
+/** A leg leaves or returns with a new table, so the change shows in a log that is new to the watch. */
 function* legChanges(before: LogStatus | null, now: LogStatus): Iterable<Change> {
   const missing = missingOf(now);
   if (missing.length > 0 && (before === null || missingOf(before).length === 0)) {
@@ -192,7 +195,10 @@ function* legChanges(before: LogStatus | null, now: LogStatus): Iterable<Change>
 
 const deviceFailed = ({ deviceStatus }: LogStatus): boolean => deviceStatus === 'D' || deviceStatus === 'F';
 
-/** Why the kernel keeps writes to this mirror waiting, or null. What it holds for a failed device it holds until the table is exchanged, whatever becomes of the device. */
+/**
+ * Why the kernel holds writes to this mirror, or null. After a device failure the kernel holds them until a
+ * reload, even if the device recovers.
+ */
 function whyWritesWait(log: LogStatus): string | null {
   const name = log.dmName ?? log.uuid;
   if (log.legFailures > 0 && missingOf(log).length === 0)

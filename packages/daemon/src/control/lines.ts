@@ -13,7 +13,10 @@ export class LineCutter {
     this.#kept = this.#kept.length === 0 ? chunk : Buffer.concat([this.#kept, chunk]);
   }
 
-  /** The next whole line without its newline; null where more bytes are needed; TOO_LONG where the line exceeds the bound. */
+  /**
+   * The next whole line without its newline; null where more bytes are needed; TOO_LONG where the line
+   * exceeds the bound.
+   */
   next(): string | null | typeof TOO_LONG {
     const end = this.#kept.indexOf(0x0a);
     if (end > this.#bytesMax || (end < 0 && this.#kept.length > this.#bytesMax)) return TOO_LONG;

@@ -69,7 +69,9 @@ export function operatorMethods(daemon: Operable, status: () => DaemonStatus): R
   };
 }
 
-/** @throws ControlError `ERR_CONTROL_UNKNOWN_LOG`, or `ERR_CONTROL_BAD_REQUEST` for a range outside the log. */
+/**
+ * @throws ControlError `ERR_CONTROL_UNKNOWN_LOG`, or `ERR_CONTROL_BAD_REQUEST` for a range outside the log.
+ */
 export async function regionsOf(
   daemon: Operable,
   ref: string,
@@ -100,7 +102,8 @@ function changeSettings(daemon: Operable, params: unknown): unknown {
 }
 
 /**
- * Gives up what lazy clear holds, and waits until the image says so: afterwards only what is being written, or is out of sync, is dirty. For all logs, or one.
+ * Releases the regions that lazy clear holds, in one log or in all, and waits for the image. Afterwards only
+ * regions that are being written or are out of sync are dirty.
  */
 async function flush(daemon: Operable, { log, timeoutMs }: z.infer<typeof FlushParams>): Promise<unknown> {
   const chosen =

@@ -6,7 +6,7 @@ import type { DispatchCounters } from '../requests/dispatcher.js';
 import type { RequestObserver } from '../requests/request-observer.js';
 import type { LiveSettings } from './live-settings.js';
 
-/** What a running daemon lends to those who operate it. */
+/** The parts of a running daemon that control socket, page and metrics use. */
 export interface Operable {
   readonly logs: LogRegistry<Served>;
   readonly counters: DispatchCounters;

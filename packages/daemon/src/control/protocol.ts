@@ -1,5 +1,6 @@
 /**
- * The control protocol: JSON lines over a unix socket. One request is one line, one response is one line, in the same order.
+ * The control protocol: JSON lines over a unix socket. One request is one line, one response is one line, in
+ * the same order.
  *
  *     {"id": 1, "method": "status", "params": {}}
  *     {"id": 1, "result": {…}}          or          {"id": 1, "error": {"code": "ERR_…", "message": "…"}}
@@ -13,7 +14,7 @@ import { ControlError } from './errors.js';
 export const LINE_BYTES_MAX = 64 * 1024;
 /** Bytes of one response that a client accepts: the status of some ten thousand logs. */
 export const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
-/** Connections served at once. Each is an operator or a monitor; the bound is for those that forget to close. */
+/** Connections served at once. The bound guards against clients that never close. */
 export const CLIENTS_MAX = 32;
 /** A connection that asks nothing for so long is closed. */
 export const CLIENT_IDLE_MS = 60_000;

@@ -24,8 +24,9 @@ export interface RegionMapRange {
 }
 
 /**
- * The map of a log's regions `from..to-1` in at most `cells` cells. Counts in turns, so that requests are served meanwhile: 2^32 regions take about a second, and the
- * map of a log that is being written is of no single moment.
+ * The map of a log's regions `from..to-1` in at most `cells` cells. Counts in turns, so that requests are
+ * served meanwhile: 2^32 regions take about a second, and the map of a log that is being written is of no
+ * single moment.
  *
  * @param find the log, asked for at each turn, as it may be gone by then; null ends it.
  */

@@ -9,7 +9,8 @@ import { CLIENT_IDLE_MS, CLIENTS_MAX, ControlRequest, checkSocketPath, LINE_BYTE
 import { ControlStream, STREAM_BACKLOG_BYTES_MAX } from './stream.js';
 
 /**
- * Serves one method. What it returns is the result, or a {@link ControlStream} of events; what it throws becomes an error answer with its `code`.
+ * Serves one method. Returns the result, or a {@link ControlStream} of events. A thrown error becomes an
+ * error answer with its `code`.
  */
 export type ControlMethod = (params: unknown) => unknown;
 
@@ -24,17 +25,20 @@ export interface ControlServerOptions {
   readonly idleMs?: number;
 }
 
-/** rw------- on a socket: only its owner may connect (unix(7), "Pathname socket ownership and permissions"). */
+/**
+ * rw------- on a socket: only its owner may connect (unix(7), "Pathname socket ownership and permissions").
+ */
 const SOCKET_MODE = 0o600;
-/** How long a socket file is asked whether somebody is behind it. A live daemon's kernel accepts at once. */
+/** How long to probe a socket file for a listener. The kernel accepts at once for a live daemon. */
 const PROBE_MS = 2000;
 /** How long a dismissed client has to read why. */
 const DISMISS_MS = 1000;
 
 /**
- * The daemon's control socket. Whatever a client sends is answered or ends its connection; nothing that comes in ends the daemon.
+ * The daemon's control socket. Any input is answered or closes the connection. No input ends the daemon.
  *
- * A client is served one line at a time, in order, and is not read from meanwhile: what waits is in the kernel's bounded buffer.
+ * A client is served one line at a time, in order, and is not read from meanwhile. Further lines wait in the
+ * kernel's bounded buffer.
  */
 export class ControlServer {
   readonly #options: ControlServerOptions;
@@ -47,8 +51,8 @@ export class ControlServer {
   }
 
   /**
-   * Finds out whether `listen` could work, and removes a dead daemon's socket. For the start of a daemon, whose socket comes into being only when it
-   * can answer: what would stop it then is better known before it serves.
+   * Checks that `listen` can work, and removes a dead daemon's socket. A daemon creates its socket only once
+   * it can answer. This check finds obstacles before the daemon begins to serve.
    */
   async check(): Promise<void> {
     this.checkPath();
@@ -67,9 +71,10 @@ export class ControlServer {
   }
 
   /**
-   * Creates the socket and serves. A socket file that nobody listens on (its daemon died) is replaced.
+   * Creates the socket and serves. Replaces the socket file of a dead daemon.
    *
-   * @throws ControlError `ERR_CONTROL_IN_USE` where a live daemon listens there, `ERR_CONTROL_SOCKET` where it cannot be created.
+   * @throws ControlError `ERR_CONTROL_IN_USE` where a live daemon listens there, `ERR_CONTROL_SOCKET` where
+   *   it cannot be created.
    */
   async listen(): Promise<void> {
     const { path } = this.#options;
@@ -170,7 +175,7 @@ export class ControlServer {
       if (result instanceof ControlStream) return new StreamAnswer(request.id, result);
       return `${JSON.stringify({ id: request.id, result })}\n`;
     } catch (error) {
-      // What the one who asks is told of, and can mend, is no news for the daemon's log.
+      // The client is told of its own mistakes, so they need no attention in the daemon's log.
       const level = systemCode(error).startsWith('ERR_CONTROL_') ? 'debug' : 'warn';
       logger[level]({ err: error, method: request.method }, 'control request failed');
       return errorLine(request.id, error);
@@ -244,7 +249,9 @@ function drained(socket: net.Socket): Promise<void> {
   });
 }
 
-/** Binds and listens with the mode in place from the first moment: bind(2) creates the file under the umask. */
+/**
+ * Binds and listens with the mode in place from the first moment: bind(2) creates the file under the umask.
+ */
 export function bindPrivately(server: net.Server, path: string): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause) => reject(socketFailure(path, cause)));
@@ -260,7 +267,8 @@ export function bindPrivately(server: net.Server, path: string): Promise<void> {
           ),
         );
     });
-    // `listen` on a path binds before it returns, so no other file of this process is created under this umask.
+    // `listen` on a path binds before it returns, so no other file of this process is created under this
+    // umask.
     const before = process.umask(0o777 & ~SOCKET_MODE);
     try {
       server.listen(path);
@@ -270,7 +278,11 @@ export function bindPrivately(server: net.Server, path: string): Promise<void> {
   });
 }
 
-/** Removes a dead daemon's socket. @throws ControlError where a live one listens, or what stands there is no socket. */
+/**
+ * Removes a dead daemon's socket.
+ *
+ * @throws ControlError if a live daemon listens there, or the file is no socket.
+ */
 export async function removeStale(path: string): Promise<void> {
   const found = fs.lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined) return;
@@ -296,7 +308,10 @@ function refuseOther(path: string, found: fs.Stats | undefined): void {
   );
 }
 
-/** Only a refused connection proves that nobody listens. Anything else counts as life: removing a live daemon's socket is worse. */
+/**
+ * Only a refused connection proves that no daemon listens. Any other result counts as alive, because removing
+ * a live daemon's socket is the worse mistake.
+ */
 function isAlive(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = net.connect(path);

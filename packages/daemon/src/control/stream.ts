@@ -6,7 +6,7 @@ export const STREAM_BACKLOG_BYTES_MAX = 4 << 20;
  *
  *     {"id": 1, "result": null}              the stream has begun
  *     {"id": 1, "event": {…}}                as often as something happens
- *     {"id": 1, "dropped": 17}               so many events were left out here, because the client did not read
+ *     {"id": 1, "dropped": 17}               events left out here, because the client did not read
  *
  * It goes on until the client closes the connection. Nothing else can be asked on it.
  */

@@ -1,6 +1,6 @@
 /**
- * Plain file descriptors as promises. Not FileHandle: the hot path needs `fs.write` with a callback on the number itself, and a
- * FileHandle that is garbage collected closes the descriptor behind our back.
+ * Promises over plain file descriptors. FileHandle does not fit: the hot path calls `fs.write` with the
+ * number and a callback, and garbage collection of a FileHandle closes its descriptor.
  */
 import fs from 'node:fs';
 import { promisify } from 'node:util';

@@ -15,8 +15,9 @@ interface Answer {
 }
 
 /**
- * Runs `dmsetup` one after the other from a shell that is there before it is needed. To start a process from here takes long, as this one is large, and holds its thread up until the program was
- * read from a disk, which may be the very mirror that waits for this daemon. The shell is small, and whatever it waits for, nobody else does.
+ * Runs `dmsetup` commands in turn, from a shell that was started in advance. The daemon is large, so its
+ * forks are slow. A spawn also blocks its thread until the program was read from disk, and that disk may be a
+ * mirror that waits for the daemon. The shell is small, and its waits do not block the daemon.
  */
 export class DmsetupShell {
   /** Ends an answer on both outputs: nothing that dmsetup prints. */

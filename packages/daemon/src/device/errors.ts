@@ -1,8 +1,12 @@
 /**
- * Failures of log devices and legs. Match on `code`: two copies of the package may be loaded, and messages may change.
+ * Failures of log devices and legs. Match on `code`: two copies of the package may be loaded, and messages
+ * may change.
  */
 
-/** Every way a log device or a leg can fail, with the Linux error number (positive, asm-generic/errno*.h) that goes to the kernel. */
+/**
+ * Every way a log device or a leg can fail, with the Linux error number (positive, asm-generic/errno*.h) that
+ * goes to the kernel.
+ */
 export const DEVICE_ERRNO = {
   /** ENOENT: no such file, no such device number, or a device without a medium. */
   ERR_LOG_DEVICE_MISSING: 2,
@@ -20,13 +24,16 @@ export const DEVICE_ERRNO = {
   ERR_LOG_DEVICE_TOO_SMALL: 22,
   /** EROFS */
   ERR_LOG_DEVICE_READ_ONLY: 30,
-  /** ENODEV: no mirror holds this log device, so nobody knows what its legs are. Hold the clears back. */
+  /** ENODEV: no mirror holds this log device, so the legs are unknown. Hold the clears back. */
   ERR_LEGS_UNKNOWN: 19,
-  /** EIO: a leg could not be asked to flush its cache: it cannot be opened, or memory is short. Nothing is lost by that. Hold the clears back. */
+  /**
+   * EIO: a leg could not be asked to flush its cache: it cannot be opened, or memory is short. Nothing is
+   * lost by that. Hold the clears back.
+   */
   ERR_LEG_FLUSH: 5,
   /**
-   * EIO: a leg failed its flush: it may have lost what was written before. The next flush that succeeds says nothing of that: nothing that is
-   * dirty may be called clean before another table has copied it.
+   * EIO: a leg failed its flush, and may have lost earlier writes. A later good flush says nothing about
+   * them. No dirty region may become clean before another table has copied it.
    */
   ERR_LEG_LOST_WRITES: 5,
 } as const;
@@ -50,7 +57,10 @@ export class DeviceError extends Error {
   }
 }
 
-/** Whether a flush of the legs that ended in `error` may mean lost writes. What is not known to be harmless may. */
+/**
+ * Whether a leg flush that ended in `error` may have lost writes. True unless the error is known to be
+ * harmless.
+ */
 export function mayHaveLostWrites(error: unknown): boolean {
   const code = systemCode(error);
   return code !== 'ERR_LEGS_UNKNOWN' && code !== 'ERR_LEG_FLUSH';
@@ -62,7 +72,7 @@ export function systemCode(error: unknown): string {
   return '';
 }
 
-/** One line about any thrown value. Where a call of the system failed: what the system says, and the path that it was about. */
+/** One line about any thrown value. For a failed system call: the system's message and the path. */
 export function reason(error: unknown): string {
   const path = (error as { path?: unknown } | null)?.path;
   const plain = plainReason(error);

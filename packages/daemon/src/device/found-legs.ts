@@ -1,4 +1,6 @@
-/** Block devices as the record on a log device names them: so that a leg is found again, whatever it is called by then. */
+/**
+ * Describes block devices as the record on a log device does, so that a leg is found again under a new name.
+ */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { STAND_IN_UUID } from '@dmlog/device-mapper';
@@ -14,7 +16,10 @@ export interface NamedLeg extends FoundLeg {
   readonly isStandIn: boolean;
 }
 
-/** What `orderLegs` of @dmlog/log has to know of a device. `deviceNumber`: `major:minor`. Rejects where there is none. */
+/**
+ * What `orderLegs` of @dmlog/log has to know of a device. `deviceNumber`: `major:minor`. Rejects where there
+ * is none.
+ */
 export async function findLeg(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<NamedLeg> {
   const identity = await identityOf(deviceNumber, roots);
   return {

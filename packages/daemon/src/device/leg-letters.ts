@@ -6,7 +6,10 @@ import {
   parseMirrorStatus,
 } from '@dmlog/device-mapper';
 
-/** Without `handle_errors` a failed fsync raises no event before the next write: only the leg's letter tells. */
+/**
+ * Without `handle_errors` a failed fsync raises no event before the next write. Only the leg's letter shows
+ * the failure.
+ */
 export function hidesFailures(table: readonly string[]): boolean {
   return table.map(parseMirrorLine).some((line) => line !== null && acknowledgesWithout(line));
 }

@@ -17,13 +17,15 @@ export interface SurveyedLeg extends Partial<NamedLeg> {
 }
 
 /**
- * `differ`: they hold other data, or one of them nothing. `first-empty`: the first leg holds nothing, another one does. `unknown`: they could not be read.
+ * `differ`: the legs hold different data, or one is empty. `first-empty`: the first leg is empty, and another
+ * is not. `unknown`: the legs could not be read.
  *
- * Zeros on one leg where another has data are no difference as long as both have data elsewhere: what was discarded (fstrim) reads as each disk likes.
+ * Zeros on one leg where another has data are no difference as long as both have data elsewhere. Discarded
+ * blocks (fstrim) read differently from disk to disk.
  */
 export type LegComparison = 'equal' | 'differ' | 'first-empty' | 'unknown';
 
-/** A mirror waits for the end of the comparison: after so long no further place is read, if there were a few. */
+/** The mirror waits for the comparison. It stops after this time, provided that a few places were read. */
 export const COMPARE_MS = 100;
 const PLACES_MIN = 4;
 /** A leg that does not answer is waited for so long. */
@@ -60,7 +62,10 @@ export interface Places {
   readonly isHeadDirty: boolean;
 }
 
-/** Reads the legs past the page cache, in as many places as {@link COMPARE_MS} allows. Never rejects. What is still being read then ends unheard. */
+/**
+ * Reads the legs past the page cache, in as many places as {@link COMPARE_MS} allows. Never rejects. Reads
+ * that end later are ignored.
+ */
 export async function compareLegs(
   legs: readonly Pick<SurveyedLeg, 'deviceNumber' | 'offsetSectors'>[],
   places: Places,

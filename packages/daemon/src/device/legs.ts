@@ -1,8 +1,9 @@
 /**
  * The legs of a mirror, found from its log device, and the flush of their volatile caches.
  *
- * The kernel's own disk log flushes the legs before it writes clears to the log device (dm-log.c, `disk_flush`); through `userspace` nobody
- * does. A leg that loses its write cache at a power cut would otherwise differ in a region that is already clean on the log.
+ * The kernel's own disk log flushes the legs before it writes clears to the log device (dm-log.c,
+ * `disk_flush`). With a `userspace` log the kernel does not, so the daemon must. A leg that loses its write
+ * cache at a power cut would otherwise differ in a region that is already clean on the log.
  */
 
 import type { Dmsetup } from '@dmlog/device-mapper';
@@ -20,16 +21,21 @@ import {
   siblingsOf,
 } from './sysfs.js';
 
-/** A mirror has at most 9 legs (MAX_NR_MIRRORS + 1, dm-raid1.c), and a reload shows two tables; the rest is room for a log shared by mistake. */
+/**
+ * A mirror has at most 9 legs (MAX_NR_MIRRORS + 1, dm-raid1.c), and a reload shows two tables; the rest is
+ * room for a log shared by mistake.
+ */
 export const LEGS_MAX = 64;
 
 /**
  * Device numbers of the legs of every mirror that holds the log device `deviceNumber`.
  *
- * From sysfs: the log device's holders are the mirrors, the mirrors' slaves are their legs and their logs. While two tables exist the slaves of
- * both are listed: a superset, which costs a needless flush and nothing else.
+ * From sysfs: the log device's holders are the mirrors, the mirrors' slaves are their legs and their logs.
+ * While two tables exist the slaves of both are listed: a superset, which costs a needless flush and nothing
+ * else.
  *
- * @throws DeviceError `ERR_LEGS_UNKNOWN` where no device-mapper device holds the log, or one without other devices does.
+ * @throws DeviceError `ERR_LEGS_UNKNOWN` where no device-mapper device holds the log, or one without other
+ *   devices does.
  */
 export async function legsOf(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<string[]> {
   let legs: string[] = [];
@@ -78,7 +84,10 @@ export class LegFlusher {
   #waiting: Promise<void> | null = null;
   #closed = false;
 
-  /** @param logDeviceNumber `major:minor` of the log device. @param control and `dmsetup` for {@link mirror}; null: nobody tells. */
+  /**
+   * @param logDeviceNumber `major:minor` of the log device. @param control and `dmsetup` for {@link mirror};
+   *   null: device-mapper is not asked.
+   */
   constructor(
     logDeviceNumber: string,
     roots: SystemRoots = SYSTEM_ROOTS,
@@ -92,9 +101,11 @@ export class LegFlusher {
   }
 
   /**
-   * What device-mapper says of the mirror; null where nobody can be asked, no mirror holds the log device, or it is being removed.
+   * What device-mapper says of the mirror. Null if there is no access to device-mapper, if no mirror holds
+   * the log device, or if the mirror is being removed.
    *
-   * @param withLetters for a table that hides failures. Not before RESUME was answered: the kernel asks the log.
+   * @param withLetters for a table that hides failures. Not before RESUME was answered: the kernel asks the
+   *   log.
    * @throws DeviceError `ERR_LEG_FLUSH`: it cannot be asked now.
    */
   async mirror(withLetters = false): Promise<MapperDevice | null> {
@@ -123,7 +134,7 @@ export class LegFlusher {
     }
   }
 
-  /** The legs of the live table whose log has this uuid; null where nobody tells. */
+  /** The legs of the live table whose log has this uuid. Null if they cannot be determined. */
   async survey(uuid: string): Promise<SurveyedLeg[] | null> {
     const control = this.#control;
     const [holder] = control === null ? [] : await mapperHoldersOf(this.#logDevice, this.#roots);
@@ -131,11 +142,13 @@ export class LegFlusher {
   }
 
   /**
-   * Resolves when every write that had completed on any leg *before this call* is on stable media. A call during a flush starts a new one after
-   * it, because the running one may have passed a leg already; all calls that wait share it.
+   * Resolves when every write that had completed on any leg *before this call* is on stable media. A call
+   * during a flush starts a new one after it, because the running one may have passed a leg already. All
+   * waiting calls share the new flush.
    *
-   * @throws DeviceError `ERR_LEGS_UNKNOWN` or `ERR_LEG_FLUSH`: hold the clears back and try again later, the legs are then discovered anew. `ERR_LEG_LOST_WRITES`: a leg
-   * may have lost what was written to it, and no later flush makes that good. See `mayHaveLostWrites`.
+   * @throws DeviceError `ERR_LEGS_UNKNOWN` or `ERR_LEG_FLUSH`: hold the clears back and try again later, the
+   *   legs are then discovered anew. `ERR_LEG_LOST_WRITES`: a leg may have lost what was written to it, and
+   *   no later flush makes that good. See `mayHaveLostWrites`.
    */
   flush(): Promise<void> {
     if (this.#closed) return Promise.reject(this.#closedError());
@@ -150,8 +163,8 @@ export class LegFlusher {
   }
 
   /**
-   * The mirror's table changed (RESUME, DTR): the next flush discovers the legs anew. Descriptors are closed at once, or after the flush under way:
-   * an open descriptor would keep a leg that was taken out of the mirror from being removed.
+   * The mirror's table changed (RESUME, DTR): the next flush discovers the legs anew. Descriptors are closed
+   * at once, or after the flush under way. An open descriptor would block the removal of a former leg.
    */
   invalidate(): void {
     this.#generation++;
@@ -159,7 +172,8 @@ export class LegFlusher {
   }
 
   /**
-   * Waits for a flush under way, then closes all descriptors. Safe to call twice. A suspended leg can make it wait long: no reply may wait for it.
+   * Waits for a flush under way, then closes all descriptors. Safe to call twice. A suspended leg can delay
+   * this for long, so no reply may depend on it.
    */
   async close(): Promise<void> {
     this.#closed = true;
@@ -227,7 +241,10 @@ export class LegFlusher {
   }
 }
 
-/** Read access is enough: fsync of a block device (block/fops.c, `blkdev_fsync`) does not ask how it was opened. */
+/**
+ * Read access is enough: fsync of a block device (block/fops.c, `blkdev_fsync`) does not ask how it was
+ * opened.
+ */
 async function openLeg(deviceNumber: string, logDevice: string, roots: SystemRoots): Promise<Leg> {
   let cause: unknown;
   for (const path of await nodePathsOf(deviceNumber, roots)) {

@@ -24,7 +24,10 @@ export interface LogDeviceOptions {
   readonly roots?: SystemRoots;
 }
 
-/** Direct alignment that a regular file may ask for: 512 on most disks, 4096 where the disk below has such sectors. */
+/**
+ * Direct alignment that a regular file may ask for: 512 on most disks, 4096 where the disk below has such
+ * sectors.
+ */
 const FILE_BLOCK_BYTES: readonly number[] = [512, 4096];
 
 interface Facts extends BlockFacts {
@@ -32,12 +35,15 @@ interface Facts extends BlockFacts {
 }
 
 /**
- * A dirty log's device, read and written past the page cache (O_DIRECT) and through the device's own cache (O_DSYNC).
+ * A dirty log's device, read and written past the page cache (O_DIRECT) and through the device's own cache
+ * (O_DSYNC).
  *
- * Never through the page cache: its writeback may have to wait for memory that only a write to the very mirror can free, and a write
- * into the cache is no promise at all. The descriptor is opened once, at CTR; nothing is opened by path after RESUME.
+ * Never through the page cache: its writeback may have to wait for memory that only a write to the very
+ * mirror can free, and a write into the cache is no promise at all. The descriptor is opened once, at CTR;
+ * nothing is opened by path after RESUME.
  *
- * The device is *not* held exclusively: the kernel's mirror does that (it opens the device that the CTR reply names), and it would be refused.
+ * The device is *not* held exclusively: the kernel's mirror does that (it opens the device that the CTR reply
+ * names), and it would be refused.
  */
 export class LogDevice {
   /** The path that was opened. */
@@ -45,11 +51,17 @@ export class LogDevice {
   /** `major:minor`; `0:0` for a regular file, which has none. */
   readonly deviceNumber: string;
   readonly sizeBytes: number;
-  /** Positions, lengths and memory of a transfer are multiples of this. Pages ({@link alignedBuffer}) always are. */
+  /**
+   * Positions, lengths and memory of a transfer are multiples of this. Pages ({@link alignedBuffer}) always
+   * are.
+   */
   readonly logicalBlockBytes: number;
   readonly physicalBlockBytes: number;
   readonly writable: boolean;
-  /** Whether device-mapper held it when it was opened, as it does for every log of an existing mirror. Null for a file: nobody can tell. */
+  /**
+   * Whether device-mapper held the device when it was opened, as it does for the log of any existing mirror.
+   * Null for a regular file.
+   */
   readonly held: boolean | null;
   readonly #fd: number;
   readonly #idle: WriteJob[] = [];
@@ -102,7 +114,8 @@ export class LogDevice {
   }
 
   /**
-   * Fills `target[targetOffset, targetOffset + length)` from byte `position`. All three are multiples of {@link logicalBlockBytes}.
+   * Fills `target[targetOffset, targetOffset + length)` from byte `position`. All three are multiples of
+   * {@link logicalBlockBytes}.
    *
    * @throws DeviceError `ERR_LOG_DEVICE_READ`, also where the device ends too early.
    */
@@ -136,7 +149,8 @@ export class LogDevice {
   }
 
   /**
-   * Writes `source[offset, offset + length)` at byte `position`; on stable media when it resolves. Multiples of {@link logicalBlockBytes}.
+   * Writes `source[offset, offset + length)` at byte `position`; on stable media when it resolves. Multiples
+   * of {@link logicalBlockBytes}.
    *
    * @throws DeviceError `ERR_LOG_DEVICE_WRITE`: nothing is known of the blocks then.
    */
@@ -149,17 +163,18 @@ export class LogDevice {
   }
 
   /**
-   * The flush path, without promises: writes `count` runs, pairs `offset, length` in `runs`, from the same offsets of `source`, which is the
-   * image of the device from byte 0. `callback` is called exactly once; before this returns only where there was nothing to start (`count` is 0,
-   * the device is closed or not writable). `source` and `runs` are borrowed until then. Never throws.
+   * The flush path, without promises. Writes `count` runs, given as pairs `offset, length` in `runs`.
+   * `source` is the image of the device from byte 0. `callback` is called exactly once, and `source` and
+   * `runs` are borrowed until then. The call is synchronous only if there is nothing to start: `count` is
+   * 0, or the device is closed or read-only. Never throws.
    */
   writeRuns(source: Uint8Array, runs: Runs, count: number, callback: WriteCallback): void {
     this.#start(source, 0, runs, count, callback);
   }
 
   /**
-   * Waits for what is under way, then closes. Safe to call twice. The wait matters: a descriptor's number is used again at once, and a write still
-   * queued in the thread pool would go to whatever was opened next.
+   * Waits for pending I/O, then closes. Safe to call twice. The kernel reuses a descriptor number at once, so
+   * a write still queued in the thread pool would hit the next file opened.
    */
   close(): Promise<void> {
     this.#closing ??= this.#settled().then(() => closeDescriptor(this.#fd));
@@ -206,7 +221,8 @@ export class LogDevice {
 }
 
 /**
- * Refuses a log device that is too small. `need` begins the clause that ends in the bytes needed: "the log needs".
+ * Refuses a log device that is too small. `need` begins the clause that ends in the bytes needed: "the log
+ * needs".
  *
  * @throws DeviceError `ERR_LOG_DEVICE_TOO_SMALL` where `sizeBytes` is less than `bytes`.
  */
@@ -232,7 +248,10 @@ async function nodeOf(deviceNumber: string, roots: SystemRoots): Promise<string>
   );
 }
 
-/** True for a block device, false for an accepted regular file. Asked before the open: opening a FIFO would wait for ever. */
+/**
+ * True for a block device, false for an accepted regular file. Asked before the open: opening a FIFO would
+ * wait for ever.
+ */
 async function checkKind(node: string, allowRegularFile: boolean): Promise<boolean> {
   let found: Awaited<ReturnType<typeof stat>>;
   try {
@@ -250,10 +269,12 @@ async function checkKind(node: string, allowRegularFile: boolean): Promise<boole
 }
 
 /**
- * Refuses a device that something other than device-mapper uses: a mounted file system, swap, md, or a disk of which a partition is in use.
+ * Refuses a device that something other than device-mapper uses: a mounted file system, swap, md, or a disk
+ * of which a partition is in use.
  *
- * O_EXCL without O_CREAT asks the block layer for an exclusive claim (open(2)); it is given back at once. A claim by device-mapper is
- * welcome: while a table is exchanged, or a daemon restarted, the mirror already holds its log. Returns whether device-mapper holds it.
+ * O_EXCL without O_CREAT asks the block layer for an exclusive claim (open(2)); it is given back at once. A
+ * claim by device-mapper is welcome: while a table is exchanged, or a daemon restarted, the mirror already
+ * holds its log. Returns whether device-mapper holds it.
  */
 async function refuseForeignUse(node: string, roots: SystemRoots): Promise<boolean> {
   try {

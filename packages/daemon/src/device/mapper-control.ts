@@ -1,10 +1,14 @@
 /**
- * Asks device-mapper about a device, without starting a process: a fork in the I/O path may wait for memory that only this mirror can free.
+ * Asks device-mapper about a device, without starting a process: a fork in the I/O path may wait for memory
+ * that only this mirror can free.
  *
- * Asked is only what the kernel answers by itself. The status of a mirror (`dmsetup status`) is not: the kernel asks the mirror's log for it, which is this very process. Were that to
- * die meanwhile, its thread would stay in the kernel until there is another daemon, which cannot start while this one has not ended.
+ * The daemon asks only what the kernel can answer alone. That excludes the status of a mirror
+ * (`dmsetup status`), for which the kernel asks the daemon. If the daemon died during that call, its thread
+ * would stay in the kernel until a new daemon answers. But no new daemon can start before the old process has
+ * ended.
  *
- * `struct dm_ioctl` and `struct dm_target_spec`, include/uapi/linux/dm-ioctl.h; host byte order, which is little endian wherever Node runs this.
+ * `struct dm_ioctl` and `struct dm_target_spec`, include/uapi/linux/dm-ioctl.h; host byte order, which is
+ * little endian wherever Node runs this.
  *
  * | dm_ioctl at | size | field        | note                                                          |
  * |           0 |   12 | version      | 4.0.0: all kernels of major version 4 accept it               |
@@ -66,7 +70,7 @@ export interface IoctlBinding {
 /** A device-mapper device as a whole. */
 export interface MapperDevice {
   readonly name: string;
-  /** One more for each event: a leg has failed, all is in sync for the first time, or again; the device got another name. */
+  /** Counts events: a leg failed, the mirror came into sync (first or again), or the device was renamed. */
   readonly events: number;
   /** The letter of a leg says so. Absent: the letters were not looked at. */
   readonly hasFailedLeg?: boolean;

@@ -2,12 +2,14 @@ import { crc32 } from 'node:zlib';
 import type { MapperDevice } from './mapper-control.js';
 
 /**
- * Whether a leg has failed in the kernel's hands, told from the number of events of the mirror's device. Where an fsync through the mirror fails on a leg, that leg may have lost its cache, no request
- * tells the log, and the leg's letter in `dmsetup status` is back at `A` after the next write: what stays is the event (dm-raid1.c: fail_mirror, do_recovery).
+ * Detects a leg failure that only the kernel saw, from the event count of the mirror's device. A leg that
+ * fails an fsync through the mirror may have lost its cache. No request tells the log. The leg's letter in
+ * `dmsetup status` returns to `A` after the next write. Only the event remains (dm-raid1.c: fail_mirror,
+ * do_recovery).
  *
  * Without `handle_errors` the event comes with the next write only. Until then the letter tells.
  *
- * Pure: what it knows are two words, for whoever keeps them. Zeros: nothing is known.
+ * Pure: the state is two words, which the caller keeps. Zeros: nothing is known.
  *
  * | word 0, bits 0…30 | events that were seen |
  * | word 0, bit 31    | the event that all is in sync is still to come, once in a table's life |

@@ -16,7 +16,7 @@ import { nodePathsOf, SECTOR_BYTES, SYSTEM_ROOTS, type SystemRoots } from './sys
 /** A page: direct I/O accepts it on every disk. */
 const PROBE_BYTES = 4096;
 
-/** The leg's device as it is called now, `major:minor`, or null. `boot`: in which the recorded number holds. */
+/** The leg's current `major:minor`, or null. `boot` is the boot in which the recorded number is valid. */
 export async function findMissing(
   leg: RecordedLeg,
   boot: string | null,
@@ -35,7 +35,8 @@ export async function findMissing(
 }
 
 /**
- * Whether the device reads and writes, and nobody uses it: its first page is read and written back as it is. What stands there is stale, and will be copied over.
+ * Whether the device is unused, and reads and writes. The test reads its first page and writes it back
+ * unchanged. That data is stale, and the kernel will copy over it.
  */
 export async function isUsable(
   deviceNumber: string,

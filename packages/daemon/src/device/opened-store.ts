@@ -7,7 +7,9 @@ import type { ImageStore, Legs } from '../logs/served.js';
 export interface OpenedStore {
   readonly store: ImageStore;
   readonly legs: Legs;
-  /** What CTR returns for the kernel to open and hold, or null where the kernel could not (a file, in tests). */
+  /**
+   * What CTR returns for the kernel to open and hold, or null where the kernel could not (a file, in tests).
+   */
   readonly kernelName: string | null;
   /** Whether a mirror holds the device in the kernel; null where that cannot be told. */
   readonly held: boolean | null;

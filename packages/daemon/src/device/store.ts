@@ -76,7 +76,7 @@ function imageStore(device: LogDevice, deviceNumber: string): ImageStore {
     readImage: read,
     readAgain: read,
     writeRuns: (image, runs, count, done) => device.writeRuns(image, runs, count, done),
-    // What is under way ends first; nobody waits for it.
+    // Pending I/O ends first. The caller does not wait for it.
     close: () => void device.close().catch(() => undefined),
   };
 }

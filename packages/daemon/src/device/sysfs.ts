@@ -1,6 +1,6 @@
 /**
- * What sysfs says of block devices. Sources: Documentation/ABI/stable/sysfs-block, block/holder.c (`holders` and `slaves`),
- * drivers/base/core.c (`uevent`).
+ * What sysfs says of block devices. Sources: Documentation/ABI/stable/sysfs-block, block/holder.c (`holders`
+ * and `slaves`), drivers/base/core.c (`uevent`).
  */
 import { readdir, readFile, realpath } from 'node:fs/promises';
 import { basename } from 'node:path';
@@ -25,8 +25,9 @@ export function isDeviceNumber(text: string): boolean {
 }
 
 /**
- * `major:minor` of a `st_rdev`. Layout: glibc `makedev`, sysdeps/unix/sysv/linux/makedev.h: major bits 0-11 in bits 8-19, minor
- * bits 0-7 in bits 0-7, minor bits 8-19 in bits 20-31; Linux has no larger ones (MINORBITS 20, include/linux/kdev_t.h).
+ * `major:minor` of a `st_rdev`. Layout: glibc `makedev`, sysdeps/unix/sysv/linux/makedev.h: major bits 0-11
+ * in bits 8-19, minor bits 0-7 in bits 0-7, minor bits 8-19 in bits 20-31; Linux has no larger ones
+ * (MINORBITS 20, include/linux/kdev_t.h).
  */
 export function deviceNumberOf(rdev: number): string {
   const major = (rdev >>> 8) & 0xfff;
@@ -41,7 +42,10 @@ export interface BlockFacts {
   readonly readOnly: boolean;
 }
 
-/** Size, block sizes and write protection of a whole disk, a partition (its disk's queue) or a device-mapper device. */
+/**
+ * Size, block sizes and write protection of a whole disk, a partition (its disk's queue) or a device-mapper
+ * device.
+ */
 export async function blockFacts(
   deviceNumber: string,
   roots: SystemRoots = SYSTEM_ROOTS,
@@ -60,13 +64,19 @@ export async function blockFacts(
   };
 }
 
-/** Names of what holds the device, for example `dm-3` or `md0`. Empty for a mounted device: a file system is no holder here. */
+/**
+ * Names of what holds the device, for example `dm-3` or `md0`. Empty for a mounted device: a file system is
+ * no holder here.
+ */
 export async function holdersOf(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<string[]> {
   const directory = await blockDirectory(deviceNumber, roots);
   return (await readNames(`${directory}/holders`)).sort();
 }
 
-/** Device-mapper names of the mirrors (or others) that hold the device, where they have one: `dm/name` of the holders. */
+/**
+ * Device-mapper names of the mirrors (or others) that hold the device, where they have one: `dm/name` of the
+ * holders.
+ */
 export async function holderNamesOf(
   deviceNumber: string,
   roots: SystemRoots = SYSTEM_ROOTS,
@@ -81,8 +91,9 @@ export async function holderNamesOf(
 }
 
 /**
- * What tells the device from all others, wherever it is plugged in: the uuid of a device-mapper device, the worldwide name of a disk. Null: nothing does, as for loop devices, ram disks and
- * most disks of virtual machines. A serial number alone may be that of the slot: a new disk in the old place would have it, too.
+ * A lasting identity of the device: the uuid of a device-mapper device, or the worldwide name of a disk. Null
+ * for loop devices, ram disks and most virtual disks. A serial number alone is not enough: it may belong to
+ * the slot, and a new disk would inherit it.
  */
 export async function identityOf(
   deviceNumber: string,
@@ -101,7 +112,10 @@ export async function identityOf(
   return null;
 }
 
-/** What people call the device, and which of the disks it is that have had its number since the boot (null: a kernel before 5.15). */
+/**
+ * The device's usual name, and its sequence number, which tells apart disks that had the same device number
+ * in this boot. The sequence number is null before Linux 5.15.
+ */
 export async function diskFactsOf(
   deviceNumber: string,
   roots: SystemRoots = SYSTEM_ROOTS,
@@ -128,8 +142,8 @@ export async function mapperHoldersOf(
 }
 
 /**
- * Device-mapper name of the mirror whose log has this uuid: a holder of the log device, or, without one, the device whose own uuid it is (LVM
- * names the log after the volume). Null where neither is found.
+ * Device-mapper name of the mirror whose log has this uuid, or null. The mirror is a holder of the log
+ * device. Without one, it is the device with the same uuid, because LVM names the log after the volume.
  */
 export async function mirrorName(
   uuid: string,
@@ -163,8 +177,9 @@ export async function siblingsOf(deviceNumber: string, roots: SystemRoots = SYST
 }
 
 /**
- * Paths at which the device's node may be, the likeliest first: devtmpfs names it as the kernel does (`DEVNAME` of `uevent`), udev
- * adds `block/<major>:<minor>`. A caller opens one and compares the number: a name may have moved on.
+ * Paths at which the device's node may be, the likeliest first: devtmpfs names it as the kernel does
+ * (`DEVNAME` of `uevent`), udev adds `block/<major>:<minor>`. A caller opens one and compares the number: the
+ * name may belong to another device by now.
  */
 export async function nodePathsOf(
   deviceNumber: string,
@@ -177,7 +192,9 @@ export async function nodePathsOf(
   return name === undefined ? [byNumber] : [`${roots.devRoot}/${name}`, byNumber];
 }
 
-/** The device's real directory: `..` of a partition must be its disk, not the directory of the symbolic link. */
+/**
+ * The device's real directory: `..` of a partition must be its disk, not the directory of the symbolic link.
+ */
 async function blockDirectory(deviceNumber: string, roots: SystemRoots): Promise<string> {
   const link = `${roots.sysfsRoot}/dev/block/${deviceNumber}`;
   try {

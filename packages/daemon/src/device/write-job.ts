@@ -1,7 +1,10 @@
 import fs from 'node:fs';
 import { DeviceError, reason } from './errors.js';
 
-/** Told once when all runs are on stable media, or with the first failure, after which nothing is known of the blocks. */
+/**
+ * Called once: when all runs are on stable media, or with the first failure. After a failure the content of
+ * the blocks is unknown.
+ */
 export type WriteCallback = (error: DeviceError | null) => void;
 
 /** Runs of bytes as pairs `offset, length`. */
@@ -13,7 +16,7 @@ const ignore: WriteCallback = () => {};
 /** Runs of one job under way at once, each in a thread of the pool. Most flushes have one run. */
 export const RUNS_AT_ONCE_MAX = 16;
 
-/** One run on its way to the device. Made once per place in a job and used again: a flush allocates nothing here. */
+/** One run on its way to the device. A job reuses its lanes, so a flush allocates nothing here. */
 class Lane {
   position = 0;
   left = 0;
@@ -25,11 +28,12 @@ class Lane {
 }
 
 /**
- * The writes of one flush to a log device. Made once and used again and again: a flush allocates nothing here (Node's own request
- * object for each write remains).
+ * The writes of one flush to a log device. The job is reused, so a flush allocates only Node's request object
+ * for each write.
  *
- * Runs are written at once, not one after the other: a device that is told to write through (O_DSYNC) answers after its whole latency, and
- * marks far apart in a large image would add theirs up (measured on a device of 20 ms: 8 writers, half the writes).
+ * Runs are written in parallel. With O_DSYNC each write takes the device's full latency. Written in turn,
+ * distant marks of a large image would add up those latencies (measured on a device of 20 ms: 8 writers, half
+ * the writes).
  */
 export class WriteJob {
   readonly #path: string;
@@ -54,8 +58,9 @@ export class WriteJob {
   }
 
   /**
-   * Writes `count` runs, in no order; a run's bytes stand in `source` at its device position plus `sourceShift`. `source` and `runs` are borrowed
-   * until the callback: bytes that change meanwhile may or may not be written.
+   * Writes `count` runs, in no order; a run's bytes stand in `source` at its device position plus
+   * `sourceShift`. `source` and `runs` are borrowed until the callback: bytes that change meanwhile may or
+   * may not be written.
    */
   start(
     fd: number,
@@ -97,7 +102,8 @@ export class WriteJob {
     try {
       fs.write(this.#fd, this.#source, position + this.#sourceShift, left, position, lane.onWritten);
     } catch (error) {
-      // Node checks ranges before it calls the system. Our own were checked, so this is a bug, but it must not stop the daemon.
+      // Node throws for a bad range. The ranges were checked, so this is a bug, but it must not stop the
+      // daemon.
       this.#fail(lane, error);
     }
   }
@@ -111,7 +117,8 @@ export class WriteJob {
       this.#begin(lane);
       return;
     }
-    // A short write may end within a block, but a direct write cannot begin there: that block is written again.
+    // A short write may end within a block, but a direct write cannot begin there: that block is written
+    // again.
     const whole = written - (written % this.#blockBytes);
     if (whole === 0) {
       this.#fail(lane, new Error(`the device took ${written} of ${lane.left} bytes`));
@@ -122,7 +129,10 @@ export class WriteJob {
     this.#write(lane);
   };
 
-  /** The first failure is the job's. No further run begins, and those under way end first: their memory is borrowed until then. */
+  /**
+   * The job reports its first failure. No further run begins. Pending runs end first, because they still use
+   * the borrowed memory.
+   */
   #fail(lane: Lane, cause: unknown): void {
     this.#failed ??= new DeviceError(
       'ERR_LOG_DEVICE_WRITE',

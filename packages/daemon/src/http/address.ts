@@ -4,8 +4,8 @@ export type HttpAddress =
   | { readonly kind: 'unix'; readonly path: string };
 
 /**
- * `127.0.0.1:9644`, `[::1]:9644`, `localhost:9644`, or the absolute path of a unix socket. Nothing but loopback: there are no passwords and no TLS here, that is for a proxy
- * to add.
+ * `127.0.0.1:9644`, `[::1]:9644`, `localhost:9644`, or the absolute path of a unix socket. Only loopback is
+ * accepted, because the server has no passwords and no TLS. A proxy can add them.
  */
 export function parseHttpAddress(text: string): HttpAddress | null {
   if (text.startsWith('/')) return { kind: 'unix', path: text };
@@ -15,7 +15,10 @@ export function parseHttpAddress(text: string): HttpAddress | null {
   return { kind: 'tcp', host: host === '[::1]' ? '::1' : host, port };
 }
 
-/** Whether a request that names this host was meant for us: a page from elsewhere whose name was made to point here was not (DNS rebinding). */
+/**
+ * Whether the Host header names this server. Guards against DNS rebinding, where a foreign page points its
+ * own name here.
+ */
 export function isOwnHost(host: string | undefined): boolean {
   return host !== undefined && /^(127\.\d+\.\d+\.\d+|\[::1\]|localhost)(:\d+)?$/i.test(host);
 }

@@ -4,8 +4,9 @@ import { parseHttpAddress } from './address.js';
 import { HttpServer } from './server.js';
 
 /**
- * Serves the status page and `metrics` (Prometheus text) of a daemon at `address`, or nowhere where it is absent. Returns what ends it. Never rejects: a port that
- * cannot be had is said and tried again, for mirrors matter more than their page.
+ * Serves the status page and `metrics` (Prometheus text) at `address`, if there is one. Returns a function
+ * that stops the server. Never rejects, because mirrors matter more than the page: a failure to listen is
+ * logged and retried.
  */
 export async function serveHttp(
   daemon: RunningDaemon,

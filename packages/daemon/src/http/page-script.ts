@@ -1,5 +1,6 @@
 /**
- * The script of the status page, as browsers run it. It polls what the daemon says and draws it; whatever comes from the daemon becomes text, never markup.
+ * The browser script of the status page. It polls the daemon and draws the answers. Data from the daemon
+ * becomes text, never markup.
  */
 export const PAGE_SCRIPT = `'use strict';
 const POLL_MS = 1000, EVENTS_MAX = 200, CELL_PX = 9, LATENCY_LOOKS = 10;
@@ -34,7 +35,9 @@ const percent = (log) => !known(log) ? '–' : log.inSyncCount >= log.regionCoun
 /** Told by shape as well as by colour. */
 const SIGNS = { good: '✓', busy: '↻', bad: '✗' };
 
-/** Fills a table; cells that keep their text are not touched, so that nothing flickers and a selection stays. */
+/**
+ * Fills a table; cells that keep their text are not touched, so that nothing flickers and a selection stays.
+ */
 function fill(table, columns, rows, decorate) {
   const head = table.tHead, body = table.tBodies[0];
   if (head.rows.length === 0 || head.rows[0].cells.length !== columns.length) {
@@ -162,7 +165,10 @@ function draw() {
   drawMap(log);
 }
 
-/** A cell: states differ in lightness and in shape, too. Dirty fills from below and is striped, out of sync is solid, what is being copied has a hole. */
+/**
+ * A cell: states differ in lightness and in shape, too. Dirty fills from below and is striped, out of sync is
+ * solid, what is being copied has a hole.
+ */
 function drawCell(paint, colour, { x, y, wide, tall }, { dirty, stale, isWork }) {
   const box = (name, share) => { paint.fillStyle = colour(name); paint.fillRect(x, y + tall * (1 - share), wide, tall * share); };
   const line = (x1, y1, x2, y2) => { paint.beginPath(); paint.moveTo(x + x1 * wide, y + y1 * tall); paint.lineTo(x + x2 * wide, y + y2 * tall); paint.stroke(); };

@@ -1,4 +1,6 @@
-/** The status page: one document, its style and its script (page-script.ts), each served as a file of its own. */
+/**
+ * The status page: one document, its style and its script (page-script.ts), each served as a file of its own.
+ */
 export const PAGE_HTML = `<!doctype html>
 <html lang="en">
 <head>

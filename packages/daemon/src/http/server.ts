@@ -20,7 +20,7 @@ import { PAGE_SCRIPT } from './page-script.js';
 export const HTTP_CONNECTIONS_MAX = 32;
 /** Pages that are told of events at once. */
 export const EVENT_CLIENTS_MAX = 16;
-/** A port that is taken (the daemon before this one may still hold it) is tried again this much later. */
+/** The delay before a busy port is tried again. The previous daemon may still hold it. */
 export const LISTEN_RETRY_MS = 1000;
 
 export interface HttpOptions {
@@ -119,7 +119,8 @@ export class HttpServer {
   }
 
   /**
-   * Begins to listen, and tries again while that cannot be: mirrors are served meanwhile, which matters more. Resolves after the first attempt, with whether it worked.
+   * Starts to listen, and retries in the background while the daemon serves mirrors. Resolves with the result
+   * of the first attempt.
    */
   async open(): Promise<boolean> {
     const { address, logger } = this.#options;
@@ -208,7 +209,7 @@ export class HttpServer {
     response.setHeader('Content-Type', 'text/event-stream');
     response.flushHeaders();
     const watch = new EventWatch(this.#options.status, (event) => {
-      // Who does not read is cut off: the page comes back by itself.
+      // A client that does not read is cut off. The page reconnects by itself.
       if (response.writableLength > STREAM_BACKLOG_BYTES_MAX) response.destroy();
       else response.write(`data: ${JSON.stringify(event)}\n\n`);
     });

@@ -1,11 +1,15 @@
 /**
- * When to look for a missing leg, and when to take it back. A leg that fails again and again costs a copy each time, and a moment in which writes wait: it is waited for longer each time, and after
- * {@link COMEBACKS_MAX} failures in a day it is left to a person. Pure.
+ * Decides when to look for a missing leg, and when to take it back. Each failure of a leg costs a copy and a
+ * short stall of writes. So the daemon waits longer after each failure. After {@link COMEBACKS_MAX} failures
+ * in a day it leaves the leg to the operator. Pure.
  */
 
 /** A leg that is missing is looked for so often. */
 export const LOOK_MS = 5000;
-/** After its second failure a leg has to be there for so long before it is taken back; four times as long after the next. */
+/**
+ * After its second failure a leg must be present this long before the daemon takes it back. The next failure
+ * makes that four times as long.
+ */
 export const STEADY_MS = 60_000;
 export const COMEBACKS_MAX = 4;
 /** Failures before that are forgotten. */
@@ -25,7 +29,10 @@ export function legFailed({ failedAt }: Comebacks, nowMs: number): Comebacks {
   return { failedAt: [...recent, nowMs].slice(-COMEBACKS_MAX), thereSince: null };
 }
 
-/** After a look at the leg. `take`: it is to be taken back now. `given-up`: it failed too often, and is there. */
+/**
+ * Decides after a look at the leg. `take`: take it back now. `given-up`: the leg is present, but failed too
+ * often.
+ */
 export function legSeen(
   before: Comebacks,
   isThere: boolean,

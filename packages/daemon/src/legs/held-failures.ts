@@ -4,8 +4,8 @@ import type { LateReply } from '../logs/served.js';
 export const HELD_MS_MAX = 5000;
 
 /**
- * Answers to SET_REGION_SYNC 0 that wait. Without `handle_errors` the kernel acknowledges a write that a leg failed as soon as it has this answer: before that, the log device has to say which leg
- * lacks the write.
+ * Holds back answers to SET_REGION_SYNC 0. Without `handle_errors` the kernel acknowledges a write that a leg
+ * failed as soon as it has this answer. The log device must first record which leg lacks the write.
  */
 export class HeldFailures {
   readonly #reply: LateReply;

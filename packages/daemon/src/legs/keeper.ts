@@ -27,7 +27,7 @@ export interface KeptMirror {
   readonly memory?: MemoryLegs | null;
   /** Resolves when that is on stable media; false where it cannot be. */
   record(legs: RecordedLegs): Promise<boolean>;
-  /** Which leg lacks the writes that have failed so far is on stable media, or cannot be: the kernel may go on. */
+  /** The record of the failed legs is on stable media, or cannot be written. The kernel may go on. */
   failuresNoted(): void;
 }
 
@@ -67,13 +67,17 @@ interface Care {
 }
 
 /**
- * Keeps mirrors going when a leg dies, and takes it back when it works again, by exchanging tables. What has to be done is decided by `plan.ts` and `comebacks.ts`; here it is done. Runs beside the
- * answers to the kernel, which never wait for it.
+ * Exchanges tables to keep a mirror going when a leg dies, and to take the leg back when it works again.
+ * `plan.ts` and `comebacks.ts` decide; this class acts. It runs beside the answers to the kernel, and does
+ * not block them.
  */
 export class LegKeeper {
   readonly #shells: readonly DmsetupShell[];
   readonly #run: Dmsetup;
-  /** While a mirror is being resumed: `ask` for questions, `act` for what waits for the answer to RESUME. Neither waits for the other, nor for {@link #run}. */
+  /**
+   * Used while a mirror is being resumed. `ask` runs queries; `act` runs commands that block until RESUME is
+   * answered. Neither waits for the other, nor for {@link #run}.
+   */
   readonly #beside: { readonly ask: Dmsetup; readonly act: Dmsetup };
   readonly #logger: Logger;
   readonly #search: LegSearch;
@@ -95,7 +99,7 @@ export class LegKeeper {
     this.#search = search;
   }
 
-  /** A leg of the mirror may have failed. Cheap. `otherwise` is called where none has, as far as the kernel tells. */
+  /** A leg of the mirror may have failed. Cheap. Calls `otherwise` if the kernel shows no failed leg. */
   suspect(mirror: KeptMirror, otherwise: (() => void) | null = null): void {
     // Of the last leg there is nothing to leave.
     if (this.#isClosed || mirror.recorded === null || mirror.recorded.inTable < 2) return otherwise?.();
@@ -126,7 +130,8 @@ export class LegKeeper {
   }
 
   /**
-   * Finds out which legs a mirror has whose log is in memory, and whether it may begin with them. Resolves when RESUME may be answered; never rejects.
+   * Finds out the legs of a mirror with a core log, and whether the mirror may begin with them. Resolves when
+   * RESUME may be answered; never rejects.
    */
   async learn(mirror: KeptMirror): Promise<void> {
     const { memory, uuid } = mirror;
@@ -182,7 +187,8 @@ export class LegKeeper {
   }
 
   /**
-   * The mirror is being resumed, and its first leg lacks acknowledged data. Resolves when RESUME may be answered; never rejects.
+   * The mirror is being resumed, and its first leg lacks acknowledged data. Resolves when RESUME may be
+   * answered; never rejects.
    *
    * @param rightFirst the leg that has to be the first, 0-based; null: none of them can be.
    */
@@ -310,7 +316,7 @@ export class LegKeeper {
       care.isStuck = true;
       return null;
     }
-    // Whoever starts this mirror next must know, before anything is acknowledged that the dead leg has not got.
+    // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
     if (!(await mirror.record(plan.record))) return RETRY_MS;
     mirror.failuresNoted();
     for (const leg of plan.dead)

@@ -1,7 +1,9 @@
 /**
- * Which legs lack data, of mirrors with their log in memory: a file for each, in a directory that a power cut leaves as it is. There is one only while a leg is stale.
+ * Records the stale legs of mirrors with a core log. Each mirror has a file in a directory that outlives a
+ * power cut. The file exists only while a leg is stale.
  *
- * `<SHA-256 of the log's uuid>.json`: `{ "version": 1, "uuid": …, "devices": […], "inTable": …, "boot": … }`, as in the record on a log device (`RecordedLegs` of @dmlog/log).
+ * `<SHA-256 of the log's uuid>.json`: `{ "version": 1, "uuid": …, "devices": […], "inTable": …, "boot": …
+ * }`, as in the record on a log device (`RecordedLegs` of @dmlog/log).
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';

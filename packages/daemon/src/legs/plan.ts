@@ -1,4 +1,6 @@
-/** What is to be done about the legs of a mirror. Pure: it is told what the kernel and the log say, and answers what the next table and the next record have to be. */
+/**
+ * Plans the next table and the next record of a mirror's legs, from what the kernel and the log say. Pure.
+ */
 import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 
@@ -26,7 +28,8 @@ export type LossPlan =
  * What to do when a leg may have failed.
  *
  * @param recorded what the log device says of the legs.
- * @param isInSync all regions are. While they are not, a leg whose reads fail has the kernel hold writes, too (dm-raid1.c, do_writes).
+ * @param isInSync all regions are in sync. Otherwise the kernel also holds writes after a failed read
+ *   (dm-raid1.c, do_writes).
  * @param now seconds since 1970.
  */
 export function planLoss(

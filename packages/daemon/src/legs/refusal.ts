@@ -14,7 +14,10 @@ const POLL_MS = 20;
 
 /** What became of a mirror whose first leg is stale. */
 export interface RefusedStart {
-  /** `removed`: before anybody could open it. `in-use`: somebody has it open, as another table was put under it. */
+  /**
+   * `removed`: the mirror went before any process could open it. `in-use`: it is open already, because the
+   * table came by a reload.
+   */
   readonly kind: 'removed' | 'in-use';
   readonly name: string;
   /** Makes it anew, or gives it another table, with the right leg first. */
@@ -22,8 +25,9 @@ export interface RefusedStart {
 }
 
 /**
- * Stops a mirror that is being resumed, before RESUME is answered: as long as it waits for that, the kernel lets a device be removed that nobody has open, and from then on nobody can open it. So no
- * stale data is ever read. Null: no device has this log.
+ * Stops a mirror before its RESUME is answered. While RESUME waits, the kernel allows the removal of a device
+ * that is not open, and refuses to open it from then on. So no stale data is ever read. Null: no device has
+ * this log.
  *
  * @param ask for questions; must not wait for what `act` does, as that waits for RESUME.
  */

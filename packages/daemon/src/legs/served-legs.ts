@@ -18,7 +18,7 @@ export interface ServedLegsInit {
   readonly step: (change: (effects: Effects) => boolean) => boolean;
 }
 
-/** What a served log does for its mirror's legs: stands between the log, the kernel's requests and the {@link LegKeeper}. */
+/** The leg handling of a served log. Connects the log, the kernel's requests and the {@link LegKeeper}. */
 export class ServedLegs implements KeptMirror {
   readonly uuid: string;
   readonly memory: MemoryLegs | null;
@@ -78,7 +78,7 @@ export class ServedLegs implements KeptMirror {
     this.#held.answer();
   }
 
-  /** A region could not be written, or copied, to all legs. True if somebody sees to that. */
+  /** A region could not be written, or copied, to all legs. True if the keeper handles the failure. */
   failed(): boolean {
     const { keeper } = this.#init;
     if (keeper === null || this.recorded === null) return false;

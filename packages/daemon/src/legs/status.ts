@@ -7,7 +7,10 @@ export const LegStatus = z.object({
   name: z.string(),
   /** `major:minor` when the table was made. */
   deviceNumber: z.string().nullable(),
-  /** `complete`: it has all data. `copying`: it is in the table and gets what it lacks. `missing`: the mirror goes on without it. */
+  /**
+   * `complete`: it has all data. `copying`: it is in the table and gets what it lacks. `missing`: the mirror
+   * goes on without it.
+   */
   state: z.enum(['complete', 'copying', 'missing']),
   /** Since when it lacks data, ISO 8601; null: it does not. */
   staleSince: z.string().nullable(),

@@ -36,7 +36,7 @@ export async function lookAtLegs(
   return legs.map(({ device }, i) => ({ deviceNumber: device, health: letters[i]?.health ?? 'A' }));
 }
 
-/** Gives the mirror a table with these legs. False where somebody else is at work on it. */
+/** Gives the mirror a table with these legs. False if another process is changing the device. */
 export async function exchangeLegs(
   run: Dmsetup,
   device: LiveDevice,

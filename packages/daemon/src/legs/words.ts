@@ -1,6 +1,9 @@
 import type { LegOrder } from '@dmlog/log';
 
-/** Why a table of these devices, in their order, must not be used: its first leg may lack acknowledged writes. `order`: what the log says of them. */
+/**
+ * Explains why a table with these devices in this order is refused: its first leg may lack acknowledged
+ * writes. `order` is the log's verdict on them.
+ */
 export function staleReason(
   devices: readonly { readonly name: string; readonly deviceNumber: string | null }[],
   { order, standings, missing }: LegOrder,

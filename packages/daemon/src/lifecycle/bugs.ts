@@ -2,10 +2,10 @@ import type { Logger } from '../base/logging.js';
 import { ExitCode } from './exit-codes.js';
 import type { RunningDaemon } from './running-daemon.js';
 
-/** How long an orderly end may take after an exception that nobody caught. */
+/** How long an orderly end may take after an uncaught exception. */
 const END_MS_MAX = 1000;
 
-/** What is needed of `process`; tests give an emitter. Rejections that nobody handles come as exceptions, too. */
+/** The needed part of `process`; tests pass an emitter. Unhandled rejections arrive as exceptions, too. */
 export interface BugSource {
   on(event: 'uncaughtException', listener: (error: unknown) => void): unknown;
   off(event: 'uncaughtException', listener: (error: unknown) => void): unknown;
@@ -20,10 +20,9 @@ export interface BugWatch {
 }
 
 /**
- * Ends the daemon after an exception that nobody caught, with its own exit code and a last line. It answers
- * nothing after that, because its answers may be wrong; the next process can check the state in the runtime
- * directory. Without this, Node would print a stack and end with status 1, and nobody would know which
- * mirrors wait.
+ * Ends the daemon after an uncaught exception, with a distinct exit code and a last log line. The daemon
+ * stops answering, because its answers may be wrong. The next daemon can check the runtime state. Node alone
+ * would print a stack and exit with 1, and the operator would not learn which mirrors wait.
  */
 export function watchForBugs(
   source: BugSource | null,

@@ -12,9 +12,10 @@ const END_POLL_MS = 10;
 /**
  * Ends the process with `code`, also where a device stalls. Returns, and ends the process within `graceMs`.
  *
- * `process.exit` runs libuv's clean-up, which *joins* the threads of the pool: with one of them waiting for a stalled device the process would
- * neither serve nor end (measured on Node 20). Then only a signal ends it: SIGTERM where the end was orderly, so that a service manager
- * counts it as one, else SIGKILL. Even so the kernel keeps a thread in uninterruptible sleep until its device answers.
+ * `process.exit` runs libuv's clean-up, which *joins* the threads of the pool. With one of them waiting for a
+ * stalled device the process would neither serve nor end (measured on Node 20). Then only a signal ends it:
+ * SIGTERM where the end was orderly, so that a service manager counts it as one, else SIGKILL. Even so the
+ * kernel keeps a thread in uninterruptible sleep until its device answers.
  */
 export function endProcess(code: number, graceMs: number = END_GRACE_MS): void {
   if (!poolIsBusy()) process.exit(code);

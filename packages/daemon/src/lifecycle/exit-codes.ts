@@ -1,6 +1,9 @@
 import { systemCode } from '../device/errors.js';
 
-/** Exit codes of the daemons, after sysexits.h where it has one. A code per reason: a service manager can tell "repair" from "retry". */
+/**
+ * Exit codes of the daemons, after sysexits.h where it has one. A code per reason: a service manager can tell
+ * "repair" from "retry".
+ */
 export const ExitCode = {
   /** Ended as asked, or `status` was printed. */
   OK: 0,
@@ -8,7 +11,10 @@ export const ExitCode = {
   USAGE: 64,
   /** The configuration file is wrong or unreadable. EX_DATAERR. */
   CONFIG: 65,
-  /** The kernel cannot be reached: no connector, no transport that loads; for `status`: no daemon answers. EX_UNAVAILABLE. */
+  /**
+   * The kernel cannot be reached: no connector, no transport that loads; for `status`: no daemon answers.
+   * EX_UNAVAILABLE.
+   */
   UNAVAILABLE: 69,
   /** A bug: please report the log. EX_SOFTWARE. */
   INTERNAL: 70,
@@ -17,8 +23,8 @@ export const ExitCode = {
   /** Another log daemon runs on this host. EX_TEMPFAIL. */
   ALREADY_RUNNING: 75,
   /**
-   * The old daemon serves on, so this one cannot take its place. Or the next daemon died with the place in
-   * its hands. EX_PROTOCOL.
+   * The old daemon goes on serving, so the new daemon cannot take over. Or the new daemon died after it took
+   * over. EX_PROTOCOL.
    */
   HANDOVER: 76,
   /** Rights are missing: root, or CAP_NET_ADMIN and CAP_SYS_ADMIN. EX_NOPERM. */

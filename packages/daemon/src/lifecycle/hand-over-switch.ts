@@ -5,7 +5,7 @@ import type { ServiceManager } from './service-manager.js';
 import { HAND_OVER_SIGNAL, type SignalSource } from './signals.js';
 import { giveWayToSuccessor } from './successor.js';
 
-/** What a daemon gives away, and whom it tells. */
+/** What a daemon hands over, and the parties that it notifies. */
 export interface HandedOver {
   readonly daemon: RunningDaemon;
   readonly manager: ServiceManager;

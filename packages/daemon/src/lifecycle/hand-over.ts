@@ -1,6 +1,7 @@
 /**
- * How one daemon gives its place to the next while requests wait in the open socket. The daemon that serves starts the next one (SIGHUP, `systemctl reload`), which
- * inherits the socket as a descriptor and a channel to talk:
+ * How one daemon gives its place to the next while requests wait in the open socket. The daemon that serves
+ * starts the next one (SIGHUP, `systemctl reload`), which inherits the socket as a descriptor and a channel
+ * to talk:
  *
  * | from | step       | what holds when it is said                                                                   |
  * |------|------------|----------------------------------------------------------------------------------------------|
@@ -11,9 +12,11 @@
  * | old  | `released` | logs and socket are the new one's: it finds the logs and reads                                  |
  * | new  | (the end of the channel) | it answers, and has joined its groups: the old one lets go of control socket and lock, and ends |
  *
- * Requests wait from `yours` until the new one reads: what can be done before or after is not done then.
+ * Requests wait from `yours` until the new daemon reads. All work that can be done earlier or later stays out
+ * of that gap.
  *
- * Whoever of the two dies at any step leaves a daemon that serves, or what a kill -9 leaves: the state of all logs, and a socket where a service manager keeps it.
+ * Either daemon may die at any step. Then the other daemon serves, or the same remains as after kill -9: the
+ * state of all logs, and a socket where a service manager keeps it.
  */
 import * as z from 'zod';
 
@@ -69,7 +72,10 @@ export class HandOverTalk {
     channel.on('disconnect', this.#onEnd);
   }
 
-  /** The next step of the other side; null when the channel has ended, or `milliseconds` have passed. Ask again only after it has come. */
+  /**
+   * The other daemon's next step. Null if the channel has ended, or after `milliseconds`. Do not call again
+   * before the step has come.
+   */
   next(milliseconds?: number): Promise<HandOverMessage | null> {
     const heard = this.#heard.shift();
     if (heard !== undefined) return Promise.resolve(heard);

@@ -19,7 +19,7 @@ export interface HandingOverInit {
   readonly owed: OwedRequests;
   readonly ticker: Ticker;
   readonly haste: Haste | undefined;
-  /** The daemon ends by itself: its place is nobody's to take. */
+  /** The daemon is stopping, so it hands nothing over. */
   readonly isStopping: () => boolean;
   /** Resolves when this process is out of all groups. */
   readonly leaveGroups: () => Promise<void>;

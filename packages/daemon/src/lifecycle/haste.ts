@@ -1,8 +1,9 @@
 import os from 'node:os';
 
 /**
- * Lets the thread that serves go before all others of the machine while requests wait for it and nobody reads them: during a hand-over. On a busy machine that is most of what they wait for. Not
- * always: a daemon that searches for the next request would take the time from those who make them.
+ * Raises the priority of the serving thread during a hand-over, while no daemon reads requests. On a busy
+ * machine most of that gap is spent waiting for a processor. The priority is temporary: a daemon that polls
+ * for requests would take processor time from the writers.
  *
  * Needs CAP_SYS_NICE or LimitNICE=; without them everything takes a little longer.
  */

@@ -20,7 +20,10 @@ export interface InstanceLock {
 
 export interface InstanceLockOptions {
   readonly name?: string;
-  /** Where the lock file is, whatever the runtime directory of a daemon: one that only root may write. Default {@link RUNTIME_DIR}. */
+  /**
+   * The directory of the lock file, independent of the runtime directory. Only root may write it. Default
+   * {@link RUNTIME_DIR}.
+   */
   readonly directory?: string;
   /** Null: the addon does not load. Default: the addon's. */
   readonly lockFile?: ProcessBinding['lockFile'] | null;
@@ -29,11 +32,13 @@ export interface InstanceLockOptions {
 /**
  * Takes the host's one lock for log daemons, or fails at once.
  *
- * It is the kernel's lock on a file (flock), not the file: it ends with the process, however that ends, and the file stays. The file is in a
- * directory that only root may enter, so that nobody else can take it. One for each network namespace, as the connector belongs to one.
+ * It is the kernel's lock on a file (flock), not the file: it ends with the process, however that ends, and
+ * the file stays. The file is in a directory that only root may enter, so that no other user can take the
+ * lock. There is one lock for each network namespace, as the connector belongs to one.
  *
- * Node cannot lock files. Where the addon of @dmlog/connector does not load, a unix socket bound to an *abstract* name takes its place: that any local user can
- * do, too, and so keep a daemon from starting.
+ * Node cannot lock files. Where the addon of @dmlog/connector does not load, a unix socket bound to an
+ * *abstract* name takes its place. Any local user can bind that name, too, and so keep a daemon from
+ * starting.
  *
  * @throws LifecycleError `ERR_ALREADY_RUNNING`, `ERR_RUNTIME_DIR`.
  */
@@ -79,10 +84,10 @@ function networkNamespace(): string {
 }
 
 function bindAbstract(name: string): Promise<InstanceLock> {
-  // Padded to full length: Node releases differ in whether they bind the name alone or the whole of sun_path, and all must mean one lock.
+  // Some Node releases bind the name alone, others all of sun_path. Padding makes it the same lock for both.
   const address = `\0${name.padEnd(ABSTRACT_NAME_BYTES, '.')}`;
   return new Promise((resolve, reject) => {
-    // Nobody has anything to say here: whoever connects is turned away.
+    // The socket is only a lock, so every connection is closed.
     const server = net.createServer((socket) => socket.destroy());
     server.on('error', (cause) => {
       const held = systemCode(cause) === 'EADDRINUSE';

@@ -22,12 +22,13 @@ function processBinding(): ProcessBinding | null {
 }
 
 /**
- * Tells the kernel that this process is what writeback waits for (PR_SET_IO_FLUSHER): its allocations then never wait for dirty pages, which may be the mirror's own, and
- * it is throttled by what it writes itself and by nothing else.
+ * Tells the kernel that writeback depends on this process (PR_SET_IO_FLUSHER). Its allocations then never
+ * wait for dirty pages, which may be the mirror's own. Only its own writes throttle it.
  *
- * The setting is a thread's, inherited by the threads that it makes. Those of V8 are there before any code of ours, and the garbage collector waits for them. So under a
- * service manager the process executes itself once more, which all its threads then inherit; otherwise, at a prompt and in tests, half a second of start is worth more.
- * It then collects garbage without other threads, too: see {@link collectsAlone}.
+ * The setting is per thread, and new threads inherit it. V8's threads start before the daemon's code, and the
+ * garbage collector waits for them. So under a service manager the process executes itself again, and all its
+ * threads inherit the setting. At a prompt and in tests it saves that half second. The re-executed process
+ * collects garbage without other threads, too: see {@link collectsAlone}.
  *
  * To be called before the thread pool is first used. Returns what could not be done; null where all is well.
  */
@@ -61,7 +62,10 @@ interface FileMapping {
   readonly end: number;
 }
 
-/** Lines of /proc/self/maps: `start-end perms offset dev inode path`. Devices are left out, and what is not mapped from a file. */
+/**
+ * Lines of /proc/self/maps: `start-end perms offset dev inode path`. Devices and anonymous mappings are left
+ * out.
+ */
 export function fileMappings(maps: string): FileMapping[] {
   return maps.split('\n').flatMap((line) => {
     const parts = /^([0-9a-f]+)-([0-9a-f]+) \S+ \S+ \S+ \d+ +(\/\S.*)$/.exec(line);
@@ -71,10 +75,12 @@ export function fileMappings(maps: string): FileMapping[] {
 }
 
 /**
- * Keeps in memory what a reclaim would take first: pages of files, that is the text of node, of its libraries and of the addons, and the state of logs. What is there
- * stays, and what is touched later stays from then on (MLOCK_ONFAULT): a page of text that was dropped would have to be read from a disk which may wait for this
- * daemon. The heap is not locked: V8 aborts where it cannot give pages back (found with mlockall). It goes only to swap, which the unit forbids (MemorySwapMax=0).
- * Returns the bytes that are covered.
+ * Locks the pages that reclaim would take first: the text of node, its libraries and the addons, and the
+ * state of logs. A dropped page of text would have to be read from a disk that may wait for the daemon.
+ * Resident pages are locked now, others when they are touched (MLOCK_ONFAULT). Returns the bytes covered.
+ *
+ * The heap is not locked, because V8 aborts if it cannot give pages back (seen with mlockall). The heap can
+ * only go to swap, which the unit forbids (MemorySwapMax=0).
  */
 export function lockFilePages(binding: ProcessBinding | null = processBinding()): number | string {
   if (binding === null) return 'the addon of @dmlog/connector does not load';
@@ -97,16 +103,17 @@ function nodeKnows(option: string): boolean {
 }
 
 /**
- * Whether this thread collects garbage without the help of others. V8 asks those over and over whether they are done: a thread of real-time priority would do that while they wait
- * for memory, and leave no processor to the mirror that memory waits for.
+ * Whether this thread collects garbage without helper threads. V8 spins until its helpers are done. A
+ * real-time thread would spin while they wait for memory. That leaves no processor for the mirror, whose
+ * writes would free the memory.
  */
 export function collectsAlone(): boolean {
   return process.execArgv.includes(COLLECT_ALONE);
 }
 
 /**
- * With less memory than that available, in KiB, the threads of a daemon need real-time priority (`Transport.guardMemory`). What a machine of that size can use up between two
- * looks.
+ * Below this much available memory, in KiB, the daemon's threads need real-time priority
+ * (`Transport.guardMemory`). A machine of this size can use up that amount between two checks.
  */
 export function scarceBelowKib(totalBytes = totalmem()): number {
   return Math.max(SCARCE_KIB_MIN, Math.round((totalBytes / 1024) * SCARCE_SHARE));
@@ -119,7 +126,10 @@ export function scarcityProblem(errno: number): string | null {
   return 'it has neither CAP_SYS_NICE nor LimitRTPRIO=, or the kernel refuses it to services where one has CPUWeight= or CPUQuota= (CONFIG_RT_GROUP_SCHED)';
 }
 
-/** Everything that a process can do for itself once it is loaded. What fails is said, and the daemon serves all the same. */
+/**
+ * Applies the protections that a loaded process can give itself. Failures are logged, and the daemon serves
+ * anyway.
+ */
 export function settleInIoPath(logger: Logger, flusherProblem: string | null): void {
   const problems: string[] = flusherProblem === null ? [] : [flusherProblem];
   try {
@@ -149,9 +159,11 @@ export function settleInIoPath(logger: Logger, flusherProblem: string | null): v
 }
 
 /**
- * By how much, in 1/10,000 of the high mark, the kernel raises the mark below which allocations wait for reclaim when it had to take a block of memory of another
- * kind (mm/page_alloc.c, boost_watermark; Documentation/admin-guide/sysctl/vm.rst). Raised above twice what is free it stops everybody until kswapd has freed
- * memory, and kswapd waits for the mirror whose dirty pages it writes. '0' too where the kernel has no such thing.
+ * The kernel's watermark boost, in 1/10,000 of the high watermark; '0' also if the kernel lacks the feature.
+ * The kernel raises the watermark by it after taking a page block of another type (mm/page_alloc.c,
+ * boost_watermark; Documentation/admin-guide/sysctl/vm.rst). A watermark above twice the free memory stalls
+ * all allocations until kswapd has freed memory. kswapd in turn waits for the mirror whose dirty pages it
+ * writes.
  */
 function watermarkBoost(): string {
   try {

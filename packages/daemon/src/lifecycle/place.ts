@@ -48,8 +48,8 @@ export class Place {
   }
 
   /**
-   * The process ends. Where a device has not answered yet the lock stays, and ends with the last thread of the process: the next daemon would write what this one's write, which is still
-   * under way, overwrites later.
+   * Called as the process ends. If device I/O is still pending, the lock stays until the last thread has
+   * ended. Otherwise a late write of this daemon could overwrite a write of the next daemon.
    */
   async leave(): Promise<void> {
     if (poolIsBusy()) await this.#control.close();

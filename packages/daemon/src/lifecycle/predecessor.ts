@@ -2,7 +2,7 @@ import { LifecycleError } from './errors.js';
 import { type HandOverChannel, HandOverTalk, PLACE_VARIABLE, SUCCESSOR_VARIABLE } from './hand-over.js';
 import type { PreviousDaemon } from './running-daemon.js';
 
-/** The daemon that has started this one to take its place. */
+/** The old daemon, which started this process as its successor. */
 export interface Predecessor {
   /** The connector socket. */
   readonly descriptor: number;
@@ -19,8 +19,8 @@ export interface Predecessor {
 }
 
 /**
- * The daemon that started this process to take its place, or null. Only the first call tells: processes that
- * this one starts are no successors.
+ * The daemon that started this process as its successor, or null. Only the first call finds it, so that child
+ * processes do not take themselves for successors.
  */
 export function inheritedPredecessor(
   channel: HandOverChannel = process as HandOverChannel,

@@ -14,12 +14,14 @@ export interface PreflightRoots {
 const SYSTEM: PreflightRoots = { procRoot: '/proc', sysfsRoot: '/sys' };
 
 /**
- * Looks whether the kernel will listen to this process, before anything is opened. Without these checks a daemon without rights looks
- * healthy: it may join the group and receive, but the kernel drops its replies without a word (drivers/md/dm-log-userspace-transfer.c, `cn_ulog_callback`).
+ * Looks whether the kernel will listen to this process, before anything is opened. Without these checks a
+ * daemon without rights looks healthy: it may join the group and receive, but the kernel drops its replies
+ * without a word (drivers/md/dm-log-userspace-transfer.c, `cn_ulog_callback`).
  *
  * Returns warnings: things that may be put right while the daemon runs.
  *
- * @throws LifecycleError `ERR_NO_RIGHTS` naming the capabilities that are missing; `ERR_ALREADY_RUNNING` where the reference daemon serves, or one of ours that this one shares no lock with.
+ * @throws LifecycleError `ERR_NO_RIGHTS` naming the capabilities that are missing; `ERR_ALREADY_RUNNING`
+ *   where the reference daemon serves, or a dmlog daemon that uses another lock.
  */
 export function preflight(roots: PreflightRoots = SYSTEM): string[] {
   const missing = missingCapabilities(roots);

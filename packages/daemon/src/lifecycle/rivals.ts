@@ -3,27 +3,33 @@ import { join } from 'node:path';
 import { connectorListeners } from '@dmlog/connector';
 import type { Logger } from '../base/logging.js';
 
-/** The reference daemon's programs: cmirrord of lvm2, clogd before it. They take no lock that we could take, and look for nobody. */
+/**
+ * The reference daemon's programs: cmirrord of lvm2, and clogd before it. They take no lock that dmlog could
+ * share, and do not check for other daemons.
+ */
 const REFERENCE_DAEMONS: readonly string[] = ['cmirrord', 'clogd'];
-/** Ours, by the names that they give themselves. They take a lock, but in a container perhaps not the same one. */
+/** The process names of dmlog's daemons. They take a lock, but a container may have a separate lock file. */
 const OWN_DAEMONS: readonly string[] = ['singled', 'clusterd'];
-/** How often a running daemon looks whether somebody else has begun to answer. */
+/** How often a running daemon checks for a second daemon. */
 export const RIVAL_LOOK_MS = 15_000;
 
-/** A process, not this one, that hears what the kernel asks. */
+/** Another process that receives the kernel's requests. */
 export interface Listener {
   readonly pid: number;
   /** /proc/<pid>/comm. */
   readonly program: string;
-  /** Whose process it is, whatever it may do: a set-uid program that somebody runs is not root's. */
+  /**
+   * The real user id, whatever the privileges: a set-uid program that a user runs does not count as root's.
+   */
   readonly uid: number;
   /** Of its socket. */
   readonly inode: string;
 }
 
 /**
- * The other processes that listen on the connector group of dm-log-userspace: by their sockets, which they all must have, not by pid files, which need not be.
- * A socket that this process has open, too, is no other's (a hand-over). Empty where /proc does not tell.
+ * The other processes that listen on the connector group of dm-log-userspace. They are found by their
+ * sockets, because pid files are optional. A socket shared with this process (a hand-over) does not count.
+ * Empty if /proc does not tell.
  */
 export function otherListeners(procRoot = '/proc'): Listener[] {
   const portOf = new Map<string, number>();
@@ -35,7 +41,7 @@ export function otherListeners(procRoot = '/proc'): Listener[] {
   }
   for (const inode of socketsOf(join(procRoot, 'self'))) portOf.delete(inode);
   if (portOf.size === 0) return [];
-  // The first process may keep a daemon's socket for the next one (sd_pid_notify_with_fds(3)): it is asked last.
+  // Process 1 may store a socket for the next daemon (sd_pid_notify_with_fds(3)), so it is checked last.
   const pids = processes(procRoot).sort((a, b) => Number(a === 1) - Number(b === 1));
   const found = pids.flatMap((pid) => {
     const inode = socketsOf(join(procRoot, String(pid))).find((socket) => portOf.has(socket));
@@ -43,7 +49,8 @@ export function otherListeners(procRoot = '/proc'): Listener[] {
     portOf.delete(inode);
     return listener(procRoot, pid, inode);
   });
-  // Without CAP_SYS_PTRACE the descriptors of stronger processes are hidden. The port is the process id of whoever did not choose another one.
+  // Without CAP_SYS_PTRACE the descriptors of more privileged processes are hidden. But a socket's port is
+  // its owner's pid by default.
   const guessed = [...portOf].flatMap(([inode, port]) => listener(procRoot, port, inode));
   return [...found, ...guessed];
 }
@@ -60,7 +67,7 @@ function listener(procRoot: string, pid: number, inode: string): Listener[] {
   }
 }
 
-/** The one among them that answers the kernel, too; only root's processes can. Null: none that is known for it. */
+/** The listener that is known to answer the kernel, too, or null. Only root's processes can answer. */
 export function rivalOf(listeners: readonly Listener[]): Listener | null {
   const known = [...REFERENCE_DAEMONS, ...OWN_DAEMONS];
   return listeners.find(({ program, uid }) => uid === 0 && known.includes(program)) ?? null;
@@ -70,7 +77,10 @@ export function describeListener({ program, pid }: Listener): string {
   return `${program} (process ${pid})`;
 }
 
-/** Says loudly when another daemon is started beside this one, which nothing prevents: the reference daemon, or one in a container. Returns a function that ends it. */
+/**
+ * Logs loudly when a second daemon starts. No lock stops the reference daemon, or a daemon in a container.
+ * Returns a function that stops the watch.
+ */
 export function watchForRivals(logger: Logger, look: () => readonly Listener[] = otherListeners): () => void {
   let known: number | null = null;
   const timer = setInterval(() => {

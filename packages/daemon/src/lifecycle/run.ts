@@ -40,7 +40,7 @@ export interface RunOptions {
   /** Default `process`. */
   readonly signals?: SignalSource;
   /**
-   * The source of exceptions that nobody caught: `process`. Default: none, for programs that listen
+   * The source of uncaught exceptions: `process`. Default: none, for programs that listen
    * themselves.
    */
   readonly bugs?: BugSource;
@@ -48,7 +48,7 @@ export interface RunOptions {
   readonly preflight?: () => string[];
   /** Default: the host's one lock. Tests take one of their own. */
   readonly lock?: InstanceLockOptions;
-  /** The daemon whose place this one takes. Default: the one that started this process for it, if any. */
+  /** The daemon to take over from. Default: the daemon that started this process as its successor, if any. */
   readonly predecessor?: Predecessor | null;
   /**
    * Called when requests are answered and the control socket is there. For work that takes a moment and can
@@ -121,7 +121,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     handingOver.arm({ daemon: running, manager, place, runtimeDir: config.runtimeDir });
     const exitCode = bugs.exitCode(await running.closed);
     await handingOver.settled();
-    // Whoever comes next must not go on with a socket that is dead.
+    // The next daemon must not inherit a dead socket.
     if (exitCode === ExitCode.UNAVAILABLE) await manager.forgetDescriptor();
     return exitCode;
   } catch (error) {
@@ -236,7 +236,10 @@ interface StopSwitch {
   dispose(): void;
 }
 
-/** Listens from the very start: a signal during the start must not kill a daemon that has just begun to answer. */
+/**
+ * Listens from the very start: a signal during the start must not kill a daemon that has just begun to
+ * answer.
+ */
 function stopSwitch({ logger, endNow, signals }: RunOptions): StopSwitch {
   let asked: string | null = null;
   let armed: readonly [RunningDaemon, ServiceManager] | null = null;

@@ -41,8 +41,8 @@ export interface DaemonHandOver {
   /** For good: resolves when another process may serve the logs. After `pause` only. */
   letGo(): Promise<void>;
   /**
-   * Does the rest after {@link letGo}: closes devices and socket, and ends. Nobody waits for it. `abandoned`:
-   * the next daemon died, so the exit code must have a service manager start another.
+   * Does the rest after {@link letGo}: closes devices and socket, and ends. The next daemon does not wait for
+   * this. `abandoned`: the next daemon died, so the exit code must have a service manager start another.
    */
   release(abandoned?: boolean): Promise<void>;
 }
@@ -78,7 +78,8 @@ export interface ServeStart {
 }
 
 /**
- * Starts to answer the kernel. Resolves only once requests can be answered; rejects with an error that has a `code` where that
- * cannot be. Does not open the control socket, handle signals or lock anything: `runDaemon` does.
+ * Starts to answer the kernel. Resolves only once requests can be answered; rejects with an error that has a
+ * `code` where that cannot be. Does not open the control socket, handle signals or lock anything: `runDaemon`
+ * does.
  */
 export type Serve = (config: DaemonConfig, logger: Logger, start?: ServeStart) => Promise<RunningDaemon>;

@@ -14,8 +14,9 @@ export interface RuntimeDir {
 }
 
 /**
- * Creates the runtime directory with mode 0700, or accepts one that stands there: a real directory of this user that nobody else may write.
- * Its mode is not changed: `--runtime-dir /tmp` must end in an error and not in a locked /tmp.
+ * Creates the runtime directory with mode 0700. An existing one must be a real directory that this user owns
+ * and no other user may write. Its mode is never changed: `--runtime-dir /tmp` must end in an error, not in a
+ * locked /tmp.
  *
  * @throws LifecycleError `ERR_RUNTIME_DIR`.
  */
@@ -38,7 +39,10 @@ export async function ensureRuntimeDir(path: string): Promise<RuntimeDir> {
   }
 }
 
-/** With all above it. Not `recursive` of mkdir: that tries for ever where the parent exists and has no room for directories, as in /proc. */
+/**
+ * Creates the parents, too. mkdir's `recursive` is not used: it loops for ever if the parent exists but takes
+ * no directories, as in /proc.
+ */
 async function makeDirectory(path: string): Promise<void> {
   const make = () => mkdir(path, { mode: 0o700 });
   try {

@@ -11,11 +11,11 @@ const NOTIFY_TRIES_MAX = 50;
 const NOTIFY_AGAIN_MS = 20;
 
 /**
- * What a daemon tells the service manager that started it: sd_notify(3). Where there is none (no NOTIFY_SOCKET) nothing is said, and where the manager
- * does not listen the daemon serves all the same.
+ * Notifies the service manager that started the daemon: sd_notify(3). Does nothing without NOTIFY_SOCKET. The
+ * daemon serves even if the manager does not listen.
  */
 export class ServiceManager {
-  /** The connector socket that the process before this one left with the manager; null where there is none. */
+  /** The connector socket that the previous daemon stored with the manager, or null. */
   readonly storedDescriptor: number | null;
   readonly #address: string | null;
   readonly #watchdogMs: number | null;
@@ -23,7 +23,10 @@ export class ServiceManager {
   readonly #logger: Logger;
   #watchdog: NodeJS.Timeout | null = null;
 
-  /** `notify` null: the addon does not load. Takes its words out of `environment`: they are not for what this process starts. */
+  /**
+   * `notify` is null if the addon does not load. Removes the manager's variables from `environment`, so that
+   * child processes do not inherit them.
+   */
   constructor(
     notify: ProcessBinding['notify'] | null,
     logger: Logger,
@@ -50,16 +53,19 @@ export class ServiceManager {
     return this.#address !== null;
   }
 
-  /** Requests are answered from now on. Also gives the manager the socket to keep (again is once), and starts to feed its watchdog. */
+  /**
+   * Reports that the daemon answers requests. Also stores the socket with the manager, which ignores a
+   * duplicate, and starts to feed the watchdog.
+   */
   async ready(descriptor: number | null): Promise<void> {
     if (descriptor !== null) {
       // Without FDPOLL=0 it would drop a socket whose buffer overflowed once: to epoll that is an error.
       await this.#tell(`FDSTORE=1\nFDNAME=${STORED_NAME}\nFDPOLL=0`, descriptor);
     }
-    // The watchdog's time runs on when another process becomes the main one: what the last one said may be nearly as old as it is long.
+    // The watchdog's timer runs on when the main process changes. It may be about to expire.
     await this.#tell(`READY=1\nMAINPID=${process.pid}\nWATCHDOG=1\nSTATUS=answering the kernel`);
     if (this.#watchdogMs === null || this.#watchdog !== null) return;
-    // From the event loop: it is this that must not hang. Half the time, as sd_watchdog_enabled(3) recommends.
+    // Fed from the event loop, which is what must not hang. sd_watchdog_enabled(3) recommends half the time.
     this.#watchdog = setInterval(() => void this.#tell('WATCHDOG=1'), this.#watchdogMs / 2);
     this.#watchdog.unref();
   }
@@ -69,7 +75,7 @@ export class ServiceManager {
     return this.#tell(`FDSTOREREMOVE=1\nFDNAME=${STORED_NAME}`);
   }
 
-  /** Another process is the service from now on: its end counts, not this one's. */
+  /** Makes `pid` the service's main process. The manager then ignores the exit of the old daemon. */
   handedTo(pid: number): Promise<void> {
     this.#stopWatchdog();
     return this.#tell(`MAINPID=${pid}`);

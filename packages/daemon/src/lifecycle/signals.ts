@@ -12,8 +12,8 @@ export interface SignalSource {
 }
 
 /**
- * Calls `first` at the first SIGTERM or SIGINT: an orderly stop. Any later one calls `again` with exit code 128 + its number: the operator does
- * not want to wait. Returns a function that stops listening.
+ * Calls `first` at the first SIGTERM or SIGINT: an orderly stop. Any later one calls `again` with exit code
+ * 128 + its number: the operator does not want to wait. Returns a function that stops listening.
  */
 export function onStopSignals(
   first: (signal: StopSignal) => void,

@@ -4,7 +4,7 @@ import { monotonicMs } from '../base/monotonic.js';
 import { HandOverTalk, PLACE_VARIABLE, SUCCESSOR_DESCRIPTOR, SUCCESSOR_VARIABLE } from './hand-over.js';
 import type { DaemonHandOver } from './running-daemon.js';
 
-/** How long the next daemon may take to get ready. This one serves meanwhile. */
+/** How long the next daemon may take to get ready. The old daemon serves meanwhile. */
 export const SUCCESSOR_START_MS_MAX = 60_000;
 /** How long it may take to say that it goes on. Requests wait meanwhile. */
 export const SUCCESSOR_TAKES_MS_MAX = 150;
@@ -26,8 +26,8 @@ export interface SuccessorOptions {
   readonly runtimeDir: string;
   readonly logger: Logger;
   /**
-   * Frees control socket and lock, while the next daemon serves. Null instead of its pid: it has died, and
-   * nobody serves.
+   * Frees control socket and lock, while the next daemon serves. `pid` is null if the next daemon has died,
+   * so that no daemon serves.
    */
   readonly release: (pid: number | null) => Promise<void>;
   /** Default: `startSuccessor`. */
@@ -41,7 +41,7 @@ export interface SuccessorOptions {
 }
 
 /**
- * Starts the next daemon and gives it this one's place. Resolves with true when that is done. Resolves with
+ * Starts the next daemon and hands over to it. Resolves with true when that is done. Resolves with
  * false, after a log line with the reason, if this daemon goes on to serve. Never rejects.
  */
 export async function giveWayToSuccessor(options: SuccessorOptions): Promise<boolean> {
@@ -75,7 +75,7 @@ export async function giveWayToSuccessor(options: SuccessorOptions): Promise<boo
   child.kill('SIGKILL');
   await ended;
   talk.end();
-  // Only now is it certain that nobody else answers.
+  // Only now is it certain that no other daemon answers.
   options.handOver.resume();
   logger.error(
     { successor: child.pid, exitCode: child.exitCode, problem },
@@ -134,7 +134,7 @@ async function offerUntilTaken(
       handOver.resume();
       await new Promise((resolve) => setTimeout(resolve, OFFER_AGAIN_MS));
     }
-    // Whoever stops this one waits for its end.
+    // The sender of the stop signal waits for this process to end.
     if (signal?.aborted === true) return 'this daemon is stopped';
     const paused = await handOver.pause();
     if (paused === null) continue;

@@ -61,14 +61,17 @@ export class LogConstructor implements Constructor {
     );
   }
 
-  /** The name of the log device, for the kernel's first CTR only: a reconnecting one has no room for it and would try for ever. */
+  /**
+   * The reply names the log device only at the kernel's first CTR. A reconnect has no room for the name, and
+   * would retry for ever.
+   */
   async #answer(view: FrameView, found: Served | null): Promise<string | null> {
     const name: LogName = { uuid: view.uuidText(), luidLow: view.luidLow, luidHigh: view.luidHigh };
     const reconnecting = view.nulTerminated;
     const { making, restorer, logs, logger } = this.#init;
     let known = found;
     if (known === null) {
-      // The log may be one that the process before this one left, and whose device was not there, or not yet, when this one started.
+      // The previous daemon may have left this log, with a device that was missing when this daemon started.
       if (reconnecting) await restorer.restoreNamed(name);
       else await restorer.settled(name);
       known = logs.get(name);
@@ -106,9 +109,10 @@ export class LogConstructor implements Constructor {
     const { making, logs, logger, cluster } = this.#init;
     const parameters = making.parse(text);
     if (!reconnected) refuseLongText(text);
-    // Better `dmsetup create` fails than a mirror that waits for a group which cannot be had. A log that is in use is helped later.
+    // A failed `dmsetup create` is better than a mirror that waits for an unreachable group. A log that is
+    // already in use joins later.
     if (parameters.clustered && !reconnected) await cluster?.check(name.uuid);
-    // A first CTR of a name that is known: the kernel repeats it, or the luid was used again after a DTR that got lost.
+    // A first CTR of a known name: the kernel repeats it, or has reused the luid after a lost DTR.
     if (found !== null) {
       found.discard();
       logs.remove(name);
@@ -131,7 +135,7 @@ export class LogConstructor implements Constructor {
     return opened;
   }
 
-  /** The file of a new log, or null: then nobody will find the log again. */
+  /** The state file of a new log. Null: the next daemon will not find the log. */
   #keep(
     { name, opened, blockBytes, reconnected }: Omit<LogInit, 'file'>,
     constructorText: string,

@@ -6,7 +6,10 @@ import type { MapperDevice } from '../device/mapper-control.js';
 import { checkImage } from './image-check.js';
 import { type ImageStore, type Legs, type ServedCounters, WRITTEN_AGAIN } from './served.js';
 
-/** `missed`: the legs could not be asked, and nothing is lost by that. `lost`: a leg may have lost what was written to it. */
+/**
+ * `missed`: the legs could not be asked, and nothing is lost by that. `lost`: a leg may have lost what was
+ * written to it.
+ */
 export type LegsOutcome = 'flushed' | 'missed' | 'lost';
 
 /** A table of a log, with the devices that were opened for it. */
@@ -49,14 +52,18 @@ export interface DeviceIoInit {
   readonly cannotWrite: string;
   /** What follows where a leg may have lost writes, and what to do. */
   readonly afterLoss: () => string;
-  /** Told when a leg may have lost writes, with what says so in the log if nobody takes care of the leg. Default: it is said at once. */
+  /**
+   * Called when a leg may have lost writes. Call `say` to log the loss if no keeper handles the leg. Default:
+   * it is logged at once.
+   */
   readonly onLoss?: (say: () => void) => void;
   readonly logger: Logger;
 }
 
 /**
- * All I/O on the devices of one log: counts it, says once where a device begins to fail, and tells the log how it ended. Between {@link pause} and {@link resume}
- * no I/O begins and no flush ends, as a write would follow: what was due happens at `resume`.
+ * Does all device I/O of one log. Counts it, logs the first failure of a device, and gives each result to the
+ * log. Between {@link pause} and {@link resume} no I/O begins. No flush is reported either, because a write
+ * would follow. `resume` catches up on both.
  */
 export class DeviceIo {
   readonly #init: DeviceIoInit;
@@ -106,7 +113,9 @@ export class DeviceIo {
     this.#closed = true;
   }
 
-  /** Writes what `find` names when the write begins. `done` gets an errno, or 0 when all is on stable media. */
+  /**
+   * Writes what `find` names when the write begins. `done` gets an errno, or 0 when all is on stable media.
+   */
   write(find: () => ImageRuns | null, done: (errno: number) => void): void {
     this.#whenServing(() => {
       this.#writes++;
@@ -126,7 +135,10 @@ export class DeviceIo {
     });
   }
 
-  /** Reads the image, and finds out whose it is. `done` gets an errno or 0, and null as the subject where nobody tells. */
+  /**
+   * Reads the image, and finds out which legs it describes. `done` gets an errno or 0, and the subject, which
+   * is null if the legs are unknown.
+   */
   read(
     image: Uint8Array,
     { cannotRead, onMirror, subjectOf, onSubject }: ImageRead,
@@ -161,7 +173,10 @@ export class DeviceIo {
     });
   }
 
-  /** Flushes the legs (rule: legs before clears), and finds out whether one of them has failed before (rule: a failed flush is not forgotten). */
+  /**
+   * Flushes the legs (rule: legs before clears), and finds out whether one of them has failed before (rule: a
+   * failed flush is not forgotten).
+   */
   flushLegs(done: (outcome: LegsOutcome) => void): void {
     this.#whenServing(() => {
       this.#flushes++;
@@ -174,17 +189,21 @@ export class DeviceIo {
       };
       if (table !== null) table.counters.legFlushes++;
       const legs = table?.legs ?? null;
-      // A core log names no device from which the legs could be found, and promises nothing after a crash of all nodes.
+      // A core log has no device from which to find the legs. It promises nothing after a crash of all nodes.
       if (legs === null) return void setImmediate(() => end(null));
       legs.flush((error) => {
-        // A failure is told at once. After a good flush the mirror's events are compared: an fsync through the mirror may have met the failure before, and a leg reports it once.
+        // A failure is reported at once. After a good flush the mirror's event count is compared. A leg
+        // reports a failure only once, and an fsync through the mirror may have met it first.
         if (error !== null || legs.mirror === undefined) end(error);
         else legs.mirror(end, true);
       });
     });
   }
 
-  /** Looks whether a leg has failed in the kernel's hands, without a flush. `done` gets an error that says so, or null; it is not called where nobody tells. */
+  /**
+   * Checks, without a flush, whether the kernel has seen a leg fail. `done` gets the failure, or null. It is
+   * not called if device-mapper does not tell.
+   */
   lookAtLegs(done: (failure: Error | null) => void): void {
     this.#whenServing(() => {
       const table = this.#init.table();

@@ -19,8 +19,9 @@ const PLACES = 32;
 const SEARCH_BYTES = 4096;
 
 /**
- * Finds out whether an image that was read is of the legs that the mirror has now: by what identifies them, and where nothing does, by what they hold where the log calls them equal. Null where nobody
- * tells which legs there are. Rejects where they cannot be looked at.
+ * Checks that an image describes the mirror's present legs. Legs are matched by identity. Legs without one
+ * are compared in regions that the log calls equal. Null if the legs are unknown. Rejects if they cannot be
+ * examined.
  */
 export async function checkImage(
   image: Uint8Array,
@@ -47,7 +48,7 @@ export async function checkImage(
     now: Math.floor(Date.now() / 1000),
     doubt: null,
   };
-  // Whoever says how the log begins overrules the image.
+  // `sync` or `nosync` in the table overrules the image.
   const verdict =
     parameters.syncMode === 'default'
       ? judgeRecord(image, parameters, subject.legs)

@@ -31,8 +31,9 @@ export interface LogKind {
   /** Makes a log as an earlier daemon left it, or says why its state cannot be used. */
   restore(init: FoundLogInit): Served | string;
   /**
-   * Does what {@link restore} does, on a copy of the state, and forgets it. Code that runs for the first time takes twenty times as long, and requests would wait for it. State of more
-   * than `bytesMax` is left alone. May throw: another process changes the state meanwhile.
+   * Runs {@link restore} on a copy of the state, and discards the result. Code takes twenty times as long on
+   * its first run, and requests would wait for it. Skips state larger than `bytesMax`. May throw, because the
+   * old daemon still changes the state.
    */
   rehearse(init: FoundLogInit, bytesMax: number): void;
 }

@@ -16,8 +16,8 @@ import type { LateReply } from './served.js';
 import { ServedLog } from './served-log.js';
 
 /**
- * Makes a log of a further type: one that lives in memory and takes the arguments of `core`. `reconnected` and `home` are those of `CoreLog`: a log that
- * does not use its home is not found again after a restart of the daemon.
+ * Makes a log of an added type, which lives in memory and takes the arguments of `core`. `reconnected` and
+ * `home` are as for `CoreLog`. A log that ignores `home` is lost when the daemon restarts.
  */
 export type MakeLog = (parameters: LogParameters, reconnected: boolean, home: MemoryHome | null) => DirtyLog;
 export type LogTypes = ReadonlyMap<string, MakeLog>;
@@ -36,7 +36,7 @@ export interface LocalLogsInit {
   readonly again: (seq: number, port: number) => void;
   /** Told of logs that only another table helps. */
   readonly onTableNeeded: (served: ServedLog) => void;
-  /** Exchanges tables when a leg dies; null: nobody does. */
+  /** Exchanges tables when a leg dies. Null: that is left to the operator. */
   readonly keeper: LegKeeper | null;
   /** Where it is noted which legs lack data, of logs in memory; null: nowhere. */
   readonly legsDirectory: LegsDirectory | null;

@@ -15,7 +15,10 @@ export interface LogMakingInit {
   /** Null: clustered logs are refused. */
   readonly clustered: LogKind | null;
   readonly logTypes: LogTypes;
-  /** Opens a log device by path or `major:minor`; rejects with an error that has a positive `errno` and says what to do. */
+  /**
+   * Opens a log device by path or `major:minor`; rejects with an error that has a positive `errno` and says
+   * what to do.
+   */
   readonly openStore: (device: string) => Promise<OpenedStore>;
   readonly allocateImage: (bytes: number) => Uint8Array;
   /** The mirror's device-mapper name by its log's uuid and log device, or null. */
@@ -23,7 +26,7 @@ export interface LogMakingInit {
   readonly logger: Logger;
 }
 
-/** The steps that CTR and a restart of the daemon have in common: from the arguments of a table to all that its log is made of. */
+/** The steps that CTR and a daemon restart share: they turn a table's arguments into the parts of its log. */
 export class LogMaking {
   readonly #init: LogMakingInit;
   /** Fulfilled by {@link begun}. */

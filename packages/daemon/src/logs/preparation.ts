@@ -9,7 +9,7 @@ import type { LogMaking } from './making.js';
 const REHEARSALS_MAX = 4;
 const REHEARSAL_BYTES_MAX = 16 << 20;
 
-/** What a daemon can do for the logs of another one while that one still serves them. Nothing is changed by it. */
+/** The work that a new daemon can do while the old daemon still serves the logs. It changes nothing. */
 export class Preparation {
   readonly #making: LogMaking;
   readonly #logger: Logger;
@@ -21,7 +21,9 @@ export class Preparation {
     this.#logger = logger;
   }
 
-  /** Opens the devices of these logs. One that cannot be opened now is tried again when its log is restored. */
+  /**
+   * Opens the devices of these logs. One that cannot be opened now is tried again when its log is restored.
+   */
   async open(files: readonly StateFile[]): Promise<void> {
     await atOnce(files, (file) => this.#openOne(file).catch(() => undefined));
   }
@@ -39,7 +41,7 @@ export class Preparation {
     return opened;
   }
 
-  /** Closes the devices that nobody took. */
+  /** Closes the devices that no log took. */
   close(): void {
     for (const opened of this.#opened.values()) closeStore(opened);
     this.#opened.clear();
@@ -49,7 +51,8 @@ export class Preparation {
     const parameters = this.#making.parse(identity.constructorText);
     if (parameters.device === null) return;
     const opened = await this.#making.openUnshared({ ...parameters, device: identity.device }, true);
-    // A device that no mirror holds tells of a log that is being made or was given up: its state is to be looked at when it is certain.
+    // If no mirror holds the device, its log is being made or was given up. Look at it later, once its state
+    // is certain.
     if (opened.held !== false) this.#opened.set(JSON.stringify(identity), opened);
     else closeStore(opened);
   }
@@ -62,7 +65,7 @@ export class Preparation {
       const parts = this.#making.partsOf(identity, parameters, opened, identity.reconnected);
       this.#making.kindOf(parameters).rehearse({ ...parts, file }, REHEARSAL_BYTES_MAX);
     } catch (error) {
-      // The copy was made while the file was written. A log that is really damaged is found out when it is restored.
+      // The file changed while it was copied. Real damage shows when the log is restored.
       this.#logger.debug({ uuid: identity.uuid, err: error }, 'a rehearsal failed');
     }
   }

@@ -27,9 +27,9 @@ export interface Reloadable {
  * Reloads tables of this node's mirrors, in the background. There are two reasons:
  *
  * - A node died. Its regions are copied only when all nodes have reloaded their tables (rule: in sync stays
- * in sync).
- * - The daemon restarted without its state. Nobody knows what the kernel has marked, so a crash would have
- * every region copied.
+ *   in sync).
+ * - The daemon restarted without its state. It does not know what the kernel has marked, so a crash would
+ *   have every region copied.
  *
  * One table is reloaded at a time, because each reload makes the kernel send requests to this very process.
  * The nodes of a log take turns, lowest id first.

@@ -23,13 +23,16 @@ export interface LogRestorerInit {
   readonly logger: Logger;
 }
 
-/** Finds the logs again that the daemon before this one served, each exactly as it was (rule: a restart forgets nothing). */
+/**
+ * Finds the logs again that the previous daemon served, each exactly as it was (rule: a restart forgets
+ * nothing).
+ */
 export class LogRestorer {
   readonly #init: LogRestorerInit;
   readonly #preparation: Preparation;
   /** Logs that are being found again, by name. */
   readonly #underWay = new Map<string, Promise<void>>();
-  /** Uuids of logs that the daemon before this one left and that are not served, or not yet, by name. */
+  /** Uuids, by log name, of the previous daemon's logs that are not served, or not yet. */
   readonly #unserved = new Map<string, string>();
 
   constructor(init: LogRestorerInit) {
@@ -38,8 +41,8 @@ export class LogRestorer {
   }
 
   /**
-   * Does most of the work of {@link restoreAll} and of joining groups while another daemon still serves the logs. Rejects with a {@link LifecycleError}
-   * `ERR_HANDOVER` if this daemon could not find them.
+   * Does most of the work of {@link restoreAll} and of joining groups while another daemon still serves the
+   * logs. Rejects with a {@link LifecycleError} `ERR_HANDOVER` if this daemon could not find them.
    */
   async prepare(): Promise<void> {
     const files = this.#peek();
@@ -51,7 +54,10 @@ export class LogRestorer {
     this.#preparation.rehearse(files);
   }
 
-  /** Resolves when all logs were tried, and never rejects. A log that is not found is unknown when the kernel asks next, and its reconnect tries once more. */
+  /**
+   * Resolves when all logs were tried, and never rejects. A log that was not found is unknown at the kernel's
+   * next request. The reconnect then tries once more.
+   */
   async restoreAll(): Promise<void> {
     const files = this.#found();
     for (const { identity } of files) this.#unserved.set(keyOf(identity), identity.uuid);
@@ -73,7 +79,10 @@ export class LogRestorer {
     await this.#underWay.get(keyOf(name));
   }
 
-  /** Uuids of logs whose mirrors wait for this daemon although it does not serve them: a device is missing, or the daemon started a moment ago. */
+  /**
+   * Uuids of logs whose mirrors wait for this daemon although it does not serve them: a device is missing, or
+   * the daemon started a moment ago.
+   */
   get unserved(): string[] {
     return [...this.#unserved.values()];
   }

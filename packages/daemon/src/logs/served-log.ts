@@ -20,14 +20,15 @@ import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { NameLookup } from './name-lookup.js';
 import { type ImageStore, type LateReply, type Legs, newServedCounters, type Served } from './served.js';
 
-/** What keeps a log's state for the process after this one. */
+/** Keeps a log's state for the next daemon. */
 export interface KeptLog {
   /** The log is gone: there is nothing to find again. */
   discard(): void;
 }
 
 /**
- * One log with what it stands on. Performs the log's effects and reports their ends to it; everything else is the log's own business.
+ * One log with its devices. Performs the log's effects and reports their results to it. The log makes all
+ * decisions.
  */
 export class ServedLog implements Served, IoTable {
   readonly name: LogName;
@@ -62,9 +63,9 @@ export class ServedLog implements Served, IoTable {
     logger: Logger;
     /** Looks the mirror's name up; asked at each RESUME. */
     findName?: () => Promise<string | null>;
-    /** Told at each RESUME, and when a restored log can be asked, where only another table helps the mirror. */
+    /** Called if the mirror needs another table: at each RESUME, and when a restored log becomes ready. */
     onTableNeeded?: (served: ServedLog) => void;
-    /** Exchanges the table when a leg dies. Null: nobody does. */
+    /** Exchanges the table when a leg dies. Null: that is left to the operator. */
     keeper?: LegKeeper | null;
     /** Of a log in memory: where it is noted which legs lack data. */
     memoryLegs?: MemoryLegs | null;

@@ -4,17 +4,20 @@ import type { LegComparison, Places, SurveyedLeg } from '../device/leg-survey.js
 import type { MapperDevice } from '../device/mapper-control.js';
 
 /**
- * What a disk log needs of its device. `LogDevice` is the real one; tests and other log types bring their own.
- * Callbacks are called exactly once, never before the method has returned.
+ * What a disk log needs of its device. `LogDevice` is the real one; tests and other log types bring their
+ * own. Callbacks are called exactly once, never before the method has returned.
  */
 export interface ImageStore {
   /** `major:minor`, for STATUS_INFO and messages; a file's path in tests. */
   readonly deviceNumber: string;
   /** Reads the first `image.byteLength` bytes of the device. */
   readImage(image: Uint8Array, done: (error: Error | null) => void): void;
-  /** The same, while the log is in use: to see whether it is as it was written. Absent: it is not looked at. */
+  /** The same while the log is in use, to check that the device has what was written. Absent: no check. */
   readAgain?(head: Uint8Array, done: (error: Error | null) => void): void;
-  /** Writes `count` (offset, length) pairs of `image` to the same offsets of the device; on stable media when `done(null)` is called. */
+  /**
+   * Writes `count` (offset, length) pairs of `image` to the same offsets of the device; on stable media when
+   * `done(null)` is called.
+   */
   writeRuns(
     image: Uint8Array,
     runs: readonly number[],
@@ -83,7 +86,7 @@ export interface Served {
   readonly device: string | null;
   /** Device-mapper name of the mirror, once it was found; for people only. */
   readonly dmName: string | null;
-  /** Whoever writes the image: logs with the same one never write it against each other. */
+  /** Identifies the writer of the image. Logs that share a writer never overwrite each other. */
   readonly imageKeeper: object;
   /** Whether a write to the log device is under way. Absent where the log does not know. */
   readonly writing?: boolean;
@@ -93,13 +96,19 @@ export interface Served {
   readonly owes?: boolean;
   /** Serves a request. `effects` holds the reply; all I/O that it asks for has begun when this returns. */
   request(view: FrameView, port: number, effects: Effects): void;
-  /** Reads what only the log device knows, after the log was restored. Absent: it is read later. Never rejects. */
+  /**
+   * Reads what only the log device knows, after the log was restored. Absent: it is read later. Never
+   * rejects.
+   */
   restoreImage?(): Promise<void>;
   /** The kernel has repeated its CTR, and says RESUME next: that table may be in use or not. */
   reconnects?(): void;
   /** What its log device says of the legs. Absent or null: nothing. */
   readonly recordedLegs?: RecordedLegs | null;
-  /** A region could not be written, or copied, to all legs. True if the daemon sees to that by itself. Absent: it does not. */
+  /**
+   * A region could not be written, or copied, to all legs. True if the daemon handles the failure. Absent: it
+   * does not.
+   */
   legFailed?(): boolean;
   tick(nowMs: number): void;
   /**

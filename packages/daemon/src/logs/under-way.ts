@@ -4,8 +4,8 @@ import { poolIsBusy } from '../lifecycle/end.js';
 import type { Served } from './served.js';
 
 /**
- * How long a hand-over and a stop wait for a flush of legs to end. A leg tells of lost writes once, to the process that asked: the next daemon would take
- * them for written. A leg that does not answer for so long is given up.
+ * How long a hand-over or a stop waits for a leg flush before giving up. A leg reports lost writes only once,
+ * to the process that asked. The next daemon would take them for written.
  */
 const LEGS_MS_MAX = 3000;
 

@@ -22,7 +22,7 @@ const LOG_LABELS = ['uuid', 'luid', 'name', 'type'] as const;
  */
 export function daemonMetrics(status: () => DaemonStatus, operable: Operable | null = null): Metrics {
   const metrics = new Metrics();
-  // One snapshot serves all metrics of a scrape: the first one to be collected takes it, and it is dropped when the scrape has ended.
+  // All metrics of a scrape share one snapshot. The first metric takes it; the end of the scrape drops it.
   let snapshot: DaemonStatus | null = null;
   const take = (): DaemonStatus => {
     if (snapshot === null) {

@@ -11,10 +11,12 @@ export type ReadValue = () => number;
 export type ReadSamples = () => readonly Sample[];
 
 /**
- * Prometheus metrics, kept off the hot path: the daemon counts in plain numbers, and they are read only when somebody asks.
+ * Prometheus metrics, kept off the hot path: the daemon counts in plain numbers, and they are read only at a
+ * scrape.
  *
- * prom-client's default metrics are left out: they start an event loop monitor and a garbage collection observer, which wake the
- * process for nothing while it serves requests in microseconds. What they would tell is in daemon-metrics.ts and memory.ts.
+ * prom-client's default metrics are left out: they start an event loop monitor and a garbage collection
+ * observer, which wake the process for nothing while it serves requests in microseconds. What they would tell
+ * is in daemon-metrics.ts and memory.ts.
  */
 export class Metrics {
   readonly #registry = new Registry();
@@ -27,7 +29,7 @@ export class Metrics {
       help,
       registers: [this.#registry],
       collect() {
-        // The registry's counter is a copy of ours: set it by reset and add, as a prom-client counter knows no "set".
+        // The registry's counter copies the daemon's. prom-client counters have no "set", so reset and add.
         this.reset();
         this.inc(read());
       },
@@ -46,7 +48,9 @@ export class Metrics {
     });
   }
 
-  /** A gauge with labels. Labels that are gone at the next scrape (a destroyed log) are gone from the text. */
+  /**
+   * A gauge with labels. Labels that are gone at the next scrape (a destroyed log) are gone from the text.
+   */
   labelledGauge(name: string, help: string, labelNames: readonly string[], read: ReadSamples): void {
     new Gauge({
       name,
@@ -75,8 +79,8 @@ export class Metrics {
   }
 
   /**
-   * A histogram that was counted elsewhere, in arrays: prom-client's own has to be told of each observation. `read` gives for each set of labels the counts of the buckets
-   * (the last one has no bound) and the sum of what was observed.
+   * A histogram that the daemon counts in arrays, because prom-client's needs a call per observation. For
+   * each set of labels, `read` returns the bucket counts and the sum. The last bucket has no bound.
    */
   histogram(
     name: string,

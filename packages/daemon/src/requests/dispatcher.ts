@@ -89,7 +89,7 @@ export class Dispatcher {
     this.handle = (offset, length, port) => this.#handle(offset, length, port);
   }
 
-  /** Who answers CTR. Set before the first frame. */
+  /** Sets the handler of CTR. Call before the first frame. */
   constructWith(constructs: Constructor): void {
     this.#answersCtr = constructs;
   }
@@ -217,7 +217,8 @@ export class Dispatcher {
         'malformed frame refused: no log is touched by it',
       );
     }
-    // An error to IN_SYNC would be taken for "not in sync" (rule: silence, not a wrong answer); what cannot be answered is left unanswered.
+    // The kernel takes an error to IN_SYNC for "not in sync" (rule: silence, not a wrong answer). A request
+    // that cannot be answered gets no reply.
     if (!view.answerable || view.type === RequestType.IN_SYNC) return NO_REPLY;
     return view.replyError(-Errno.EINVAL);
   }

@@ -1,2 +1,2 @@
-/** Netlink port of the kernel itself. Users who send requests have others. */
+/** Netlink port of the kernel. Requests of user processes come from other ports. */
 export const KERNEL_PORT = 0;

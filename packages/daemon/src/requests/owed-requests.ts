@@ -10,7 +10,7 @@ export class OwedRequests {
   readonly #lastSeq: Uint32Array;
   readonly #kept: OwedAnswers | null;
 
-  /** `lastSeq[0]`: number of the request that the kernel sent last. `kept`: for the process after this one. */
+  /** `lastSeq[0]`: number of the request that the kernel sent last. `kept`: for the next daemon. */
   constructor(lastSeq: Uint32Array, kept: OwedAnswers | null) {
     this.#lastSeq = lastSeq;
     this.#kept = kept;

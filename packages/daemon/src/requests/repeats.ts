@@ -1,8 +1,11 @@
 import { u32 } from './frame-fields.js';
 
-/** The kernel repeats after 15 s (DM_ULOG_RETRY_TIMEOUT, drivers/md/dm-log-userspace-transfer.c); a little less, as its clock began earlier. */
+/**
+ * The kernel repeats after 15 s (DM_ULOG_RETRY_TIMEOUT, drivers/md/dm-log-userspace-transfer.c). This bound
+ * is a little lower, because the kernel's timer started earlier.
+ */
 const REPEAT_MS_MIN = 14_000;
-/** What comes later than this is another request: nobody repeats so late. */
+/** A request that comes later is a new request: the kernel never repeats so late. */
 const REPEAT_MS_MAX = 20_000;
 
 /** Requests that are remembered; of more, some are forgotten. A power of two. */

@@ -40,9 +40,9 @@ interface Tap extends TapOptions {
 }
 
 /**
- * Stands between transport and dispatcher: times answers, and copies frames for operators who trace. While
- * nobody traces, a request costs one decrement and two comparisons, and one in {@link TIMED_EVERY} two looks
- * at the clock.
+ * Sits between transport and dispatcher. Times answers, and copies frames for `dmlogctl trace`. Without a
+ * trace a request costs one decrement and two comparisons. One request in {@link TIMED_EVERY} also reads the
+ * clock twice.
  */
 export class RequestObserver {
   readonly latencies = new LatencyHistograms();

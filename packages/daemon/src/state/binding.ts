@@ -7,8 +7,8 @@ import type { IoctlBinding } from '../device/mapper-control.js';
 /** Memory that outlives the process: see native/dmlog_mapping.c. */
 export interface MappingBinding {
   /**
-   * The first `bytes` bytes of an open file as memory that is shared with it; a shorter file is made so long, its space taken. Throws an Error
-   * whose `code` is an errno name: ENOSPC where the file system is full.
+   * Maps the first `bytes` bytes of an open file as shared memory. A shorter file is extended, and its space
+   * is allocated. Throws an Error whose `code` is an errno name: ENOSPC if the file system is full.
    */
   map(fd: number, bytes: number): ArrayBuffer;
   /** Gives the memory of {@link map} back; every view of it has length 0 then. Twice is once. */
@@ -18,9 +18,11 @@ export interface MappingBinding {
 const ADDON = 'dmlog_mapping.node';
 
 /**
- * Loads the addon: the shipped binary of this architecture, which serves glibc and musl, else a build of one's own (`node native/build.mjs`).
+ * Loads the addon: the shipped binary of this architecture, which serves glibc and musl, else a local build
+ * (`node native/build.mjs`).
  *
- * @param root directory that holds `prebuilds` and `build`. Default: this package's own (dist/ stands directly below it, this file two below).
+ * @param root directory that holds `prebuilds` and `build`. Default: this package's own (dist/ stands
+ *   directly below it, this file two below).
  * @throws Error that says what was tried.
  */
 export function loadMappingBinding(root?: string): MappingBinding & IoctlBinding {

@@ -10,8 +10,9 @@
  * |   3072 | 1024 | control  |        | the log's records and seals, @dmlog/log log-memory.ts                         |
  * |   4096 |    … | body     |        | the log's bitmaps; absent until the first RESUME                              |
  *
- * The identity is written once, before the file gets its name, and never changed. Control and body are changed in place, through shared memory:
- * whole or refused by their own means. Host byte order: the file does not leave the machine, nor its boot.
+ * The identity is written once, before the file gets its name, and never changed. Control and body are
+ * changed in place, through shared memory, and have their own integrity checks. The byte order is the host's,
+ * because the file is valid for one boot of one machine.
  */
 import { crc32 } from 'node:zlib';
 import { CONTROL_BYTES } from '@dmlog/log';
@@ -54,7 +55,10 @@ export type DecodedIdentity =
       readonly otherVersion?: number;
     };
 
-/** The first {@link IDENTITY_AREA_BYTES} bytes of the file. Throws RangeError for an identity that has no room. */
+/**
+ * The first {@link IDENTITY_AREA_BYTES} bytes of the file. Throws RangeError for an identity that has no
+ * room.
+ */
 export function encodeIdentity(identity: LogIdentity): Uint8Array {
   const text = Buffer.from(JSON.stringify(identity), 'utf8');
   if (AT.identity + text.byteLength > IDENTITY_AREA_BYTES) {

@@ -5,7 +5,7 @@ const PLACES = 8;
  * Numbers of requests that are owed an answer, in memory that outlives the process. The next daemon asks the
  * kernel to repeat them, however old they are; otherwise the kernel waits for 15 s (DM_ULOG_RETRY).
  *
- * A hash table without chains. If it is full, the newest number wins; {@link askAgain} reaches that one in
+ * A hash table without chains. If it is full, the newest number wins; {@link askAgain} reaches that number in
  * any case.
  */
 export class OwedAnswers {

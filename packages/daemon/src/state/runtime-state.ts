@@ -52,7 +52,7 @@ export interface RuntimeStateOptions {
 export class RuntimeState {
   /** `[0]`: the last request of the kernel that was seen. Shared memory; written at each request. */
   readonly lastSeq: Uint32Array;
-  /** The last request that the process before this one saw; null where there is none. */
+  /** The number of the last request that the previous daemon saw, or null. */
   readonly foundSeq: number | null;
   /** Of requests of the kernel. */
   readonly owed: OwedAnswers;
@@ -216,7 +216,7 @@ function digestOf(text: string): string {
   return createHash('sha256').update(text, 'latin1').digest('hex').slice(0, 16);
 }
 
-/** The part of a file that holds its identity; fewer bytes where the file has fewer. Null where there is none. */
+/** Reads the part of a file that holds its identity, or less of a shorter file. Null if there is no file. */
 function readHead(path: string): Uint8Array | null {
   let fd: number;
   try {
@@ -234,7 +234,7 @@ function readHead(path: string): Uint8Array | null {
   }
 }
 
-/** What it means for whoever reads the line: the log begins anew when the kernel reconnects. */
+/** Tells the operator the consequence: the log begins anew when the kernel reconnects. */
 export function stateNotUsed(problem: string): string {
   return `the state of a log is not used: ${problem}; if its mirror is live, the kernel reconnects by itself, a core log then copies everything, and a disk log is dirty as a whole until its mirror is suspended and resumed`;
 }

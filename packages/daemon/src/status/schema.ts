@@ -1,6 +1,6 @@
 /**
- * What a daemon tells of itself, and what runs one. The schema is the contract of the control method `status`: the command line of one version
- * may ask a daemon of another, so its answer is checked and not believed.
+ * The status of a daemon. The schema is the contract of the control method `status`. Client and daemon may
+ * differ in version, so the client validates the answer.
  */
 
 import * as z from 'zod';
@@ -26,7 +26,10 @@ export const ClusterStatus = z.object({
   refusal: z.string().nullable(),
   /** Ordered messages applied since the log was founded. */
   position: Count,
-  /** 16 hexadecimal digits over that history: members with equal positions and digests hold equal states. Null without a state. */
+  /**
+   * 16 hexadecimal digits over that history: members with equal positions and digests hold equal states. Null
+   * without a state.
+   */
   digest: z.string().nullable(),
   /** The node that keeps the disk image and brings joiners the state. */
   writer: Count.nullable(),
@@ -58,9 +61,15 @@ export const ClusterStatus = z.object({
   keepsImage: z.boolean(),
   /** Messages that the group has not taken yet. */
   waitingMessages: Count,
-  /** From asking to be let into the group to taking part, the state's transfer included; of the last time. Null before. */
+  /**
+   * Duration of the last join, from the request to taking part, with the transfer of state. Null before the
+   * first join.
+   */
   joinSeconds: z.number().min(0).nullable().default(null),
-  /** From the announcement of the state's snapshot to this node's taking it over; of the last one. Null before: who founds a group needs none. */
+  /**
+   * Duration of the last snapshot transfer, from its announcement until this node adopted it. Null if there
+   * was none: the founder of a group needs none.
+   */
   snapshotSeconds: z.number().min(0).nullable().default(null),
   /** Nodes that went from the group without leaving it: dead, or not to be heard. Since this node joined. */
   vanished: z.array(Count).default([]),
@@ -95,14 +104,23 @@ export const LogStatus = z.object({
   /** As in STATUS_INFO: A alive, D log device failed, F its flush failed; null without a log device. */
   deviceStatus: z.enum(['A', 'D', 'F']).nullable(),
   /**
-   * Why the mirror needs another table, which copies what is in doubt; null, or absent (older daemons): it does not. `lost-writes`: a leg failed a flush and may have lost what was
-   * written before. `first-leg`: the first leg may be without the data, so nothing is copied: another one has to be named first. `reconnected`: the state of the log is gone; the daemon
-   * exchanges the table by itself.
+   * Why the mirror needs another table, which copies the regions in doubt. Null, or absent in older daemons:
+   * it needs none.
+   *
+   * - `lost-writes`: a leg failed a flush and may have lost earlier writes.
+   * - `first-leg`: the first leg may lack the data, so nothing is copied. Another leg has to come first.
+   * - `reconnected`: the log's state is gone. The daemon exchanges the table by itself.
    */
   needsTable: z.string().nullable().optional(),
-  /** Why nothing that the log device said was believed when the table was resumed, so that everything is copied; null, or absent: it was believed. */
+  /**
+   * Why the daemon distrusted the image at RESUME, so that everything is copied. Null or absent: it trusted
+   * the image.
+   */
   notBelieved: z.string().nullable().optional(),
-  /** What the log device says of the legs; absent: nothing. What a missing one lacks is among the dirty regions. */
+  /**
+   * The legs as the log device records them, if it does. The dirty regions include all that a missing leg
+   * lacks.
+   */
   legs: z.array(LegStatus).optional(),
   /** Regions that the kernel has cleared and lazy clear keeps dirty. */
   lazyCount: Count,
@@ -121,14 +139,17 @@ export const LogStatus = z.object({
 });
 export type LogStatus = z.infer<typeof LogStatus>;
 
-/** Whether a log's regions are known: a node that does not take part in a clustered log (no quorum, not caught up) has no state of it, and counts none. */
+/**
+ * Whether a log's region counts are valid. A node that does not take part in a clustered log (no quorum, not
+ * caught up) has no state, and counts zero.
+ */
 export function knowsRegions({ cluster }: Partial<Pick<LogStatus, 'cluster'>>): boolean {
   return cluster === undefined || cluster.digest !== null;
 }
 
 /**
- * `name`, the transport's totals (TransportStats of @dmlog/connector), `receiveBufferAskedBytes` and `receiveBufferGrantedBytes` of its socket, and whatever else a transport
- * has to tell.
+ * `name`, the transport's totals (TransportStats of @dmlog/connector), `receiveBufferAskedBytes` and
+ * `receiveBufferGrantedBytes` of its socket, and whatever else a transport has to tell.
  */
 export const TransportStatus = z
   .object({ name: z.string() })
@@ -152,7 +173,7 @@ export const DaemonStatus = z.object({
   version: z.string(),
   pid: z.number().int().min(1),
   uptimeSeconds: z.number().min(0),
-  /** Milliseconds in which nobody read requests while this daemon took the place of another one. Absent: it did not. */
+  /** Milliseconds in which requests went unread during the hand-over to this daemon. Absent: no hand-over. */
   handOverGapMs: z.number().optional(),
   transport: TransportStatus,
   logs: z.array(LogStatus),

@@ -4,7 +4,10 @@ import os from 'node:os';
 import path from 'node:path';
 import { onTestFinished } from 'vitest';
 
-/** A directory that is gone after the test. In the system's temporary directory, whose path is short enough for sockets. */
+/**
+ * A directory that is gone after the test. In the system's temporary directory, whose path is short enough
+ * for sockets.
+ */
 export function scratchDirectory(): string {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'dmlog-'));
   onTestFinished(() => fs.rmSync(directory, { recursive: true, force: true }));

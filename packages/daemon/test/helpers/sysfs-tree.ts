@@ -3,7 +3,10 @@ import path from 'node:path';
 import type { SystemRoots } from '../../src/device/sysfs.js';
 import { scratchDirectory } from './scratch.js';
 
-/** A sysfs as the kernel lays it out: `dev/block/M:m` are links into `devices`, holders and slaves are links between them. */
+/**
+ * A sysfs as the kernel lays it out: `dev/block/M:m` are links into `devices`, holders and slaves are links
+ * between them.
+ */
 export class SysfsTree implements SystemRoots {
   readonly sysfsRoot: string;
   readonly devRoot: string;
