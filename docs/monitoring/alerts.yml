@@ -15,22 +15,22 @@ groups:
         expr: dmlog_log_healthy == 0
         labels: { severity: critical }
         annotations:
-          summary: "The log device of {{ $labels.name }} ({{ $labels.uuid }}) failed: writes to the mirror are held"
+          summary: "The log device of {{ $labels.name }} ({{ $labels.uuid }}) failed: with handle_errors, writes to the mirror are held"
           description: "Repair the log device, then on the node: dmlogctl refresh {{ $labels.name }}"
           runbook: docs/operations.md#dmloglogdevicefailed
       - alert: DmlogLegFailed
         expr: dmlog_log_leg_failures_total > 0
         labels: { severity: critical }
         annotations:
-          summary: "A leg of {{ $labels.name }} ({{ $labels.uuid }}) failed: writes that met the failure are held"
-          description: "dmlogctl status on the node names the leg. Repair the device, its path or its cable, then: dmlogctl recover {{ $labels.name }}"
+          summary: "A leg of {{ $labels.name }} ({{ $labels.uuid }}) failed: with handle_errors, writes that met the failure are held"
+          description: "dmlogctl status on the node names the leg. Repair the device, its path or its cable, then: dmlogctl recover {{ $labels.name }}. If the disk is dead and the mirror is not clustered: dmlogctl leg replace {{ $labels.name }} OLD NEW"
           runbook: docs/operations.md#dmloglegfailed
       - alert: DmlogLegMissing
         expr: dmlog_log_missing_legs > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.name }} ({{ $labels.uuid }}) goes on without a leg"
-          description: "dmlogctl doctor on the node names the leg. Repair the device, its path or its cable: it is taken back by itself. A dead disk has to be replaced."
+          description: "dmlogctl doctor on the node names the leg. Repair the device, its path or its cable: it is taken back by itself. If the disk is dead: dmlogctl leg replace {{ $labels.name }} OLD NEW"
           runbook: docs/operations.md#dmloglegmissing
       - alert: DmlogOutOfSync
         expr: dmlog_log_missing_legs == 0 and dmlog_log_in_sync_regions < dmlog_log_regions and delta(dmlog_log_in_sync_regions[10m]) <= 0
@@ -51,7 +51,7 @@ groups:
         expr: increase(dmlog_transport_overruns_total[5m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} lost requests of the kernel: each is a stall of 2 s"
+          summary: "{{ $labels.instance }} lost requests of the kernel: each is a stall of 2 s, or a failed change of a table"
           description: "Raise receiveBufferBytes in /etc/dmlog/singled.toml (or clusterd.toml), then: systemctl reload singled. dmlogctl doctor says what the kernel granted."
           runbook: docs/operations.md#dmlogrequestslost
       - alert: DmlogDelayed

@@ -28,6 +28,14 @@ describe('the page of dmlogctl', () => {
     expect(titlesIn(columns)).toEqual(shown.map(({ title }) => title));
   });
 
+  it('has every word for the health of a mirror', () => {
+    const source = read('../../../packages/daemon/src/command/condition.ts');
+    const words = [...source.matchAll(/\b(?:bad|busy)\('([a-z ]+)'\)/g)].map(([, word]) => `\`${word}\``);
+    const named = firstCells(section(page, 'Columns of status')).join(' ');
+    expect(words.length).toBeGreaterThan(5);
+    expect(words.filter((word) => !named.includes(word))).toEqual([]);
+  });
+
   it('has every event, and no other', () => {
     const named = firstCells(section(page, 'Events of watch')).flatMap((cell) =>
       [...cell.matchAll(/`([a-z-]+)`/g)].map(([, name]) => name as string),

@@ -73,6 +73,18 @@ describe('dashboard, alerts and page of the metrics', () => {
       expect(alert).toMatch(/ description: ".*\b(dmlogctl|systemctl|corosync-quorumtool|iostat)\b/);
   });
 
+  it.each(['DmlogLegFailed', 'DmlogLegMissing'])('%s says how to replace a dead disk', (name) => {
+    const alerts = read('monitoring/alerts.yml').split('- alert: ');
+    expect(alerts.find((alert) => alert.startsWith(name))).toContain(
+      'dmlogctl leg replace {{ $labels.name }}',
+    );
+  });
+
+  it('no alert says that writes are held without naming handle_errors', () => {
+    const lines = read('monitoring/alerts.yml').split('\n');
+    expect(lines.filter((line) => line.includes('are held') && !line.includes('handle_errors'))).toEqual([]);
+  });
+
   it('each alert names a section that there is', () => {
     // What the alert is called is what the section is called.
     const alerts = [

@@ -2,6 +2,7 @@ import { knowsRegions, type LogStatus, missingOf, sinceWhen } from '@dmlog/daemo
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { missingAdvice } from './leg-advice.js';
 import { failedLegs, legTrouble, lookAtMirrors, type MirrorView } from './live-mirrors.js';
 import type { DryRun } from './mirror.js';
 import { namedLogs, nameOf, requireQuorum } from './named-logs.js';
@@ -83,7 +84,7 @@ function requireLegs(logs: readonly LogStatus[]): void {
   );
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${what.join('; ')}. The daemon takes the leg back as soon as it reads and writes, and copies what it missed; a dead one has to be replaced: load a table with a new disk behind the legs that are left`,
+    `${what.join('; ')}; ${missingAdvice(logs.length === 1 ? first.dmName : null)}`,
   );
 }
 

@@ -14,6 +14,7 @@ import {
   printable,
   wrap,
 } from '@dmlog/daemon';
+import { missingTroubles, replaceAdvice } from './leg-advice.js';
 import { legTrouble, type MirrorView } from './live-mirrors.js';
 import { rowsOf, type Seen } from './status-rows.js';
 
@@ -68,7 +69,7 @@ export function formatStatusTable(
     columns.map(({ title }) => title),
     ...rowsOf({ status, progress, mirrors }).map((row) => columns.map(({ cell }) => printable(cell(row)))),
   ]);
-  return text([head, ...table, ...troublesOf(mirrors).flat()]);
+  return text([head, ...table, ...troublesOf({ status, mirrors }).flat()]);
 }
 
 /** For a person: as wide as the terminal, what matters first, what is wrong in red. */
@@ -101,17 +102,29 @@ const text = (lines: readonly string[]): string => `${lines.join('\n')}\n`;
 const headOf = (program: string, { version, pid, uptimeSeconds, transport }: DaemonStatus): string =>
   `${program} ${version}, pid ${pid}, up ${formatUptime(uptimeSeconds)}, transport ${transport.name}`;
 
-/** Of each mirror with a failed leg: what is wrong, and what to do. */
-function troublesOf(mirrors: readonly MirrorView[]): (readonly [what: string, advice: string])[] {
-  return mirrors.flatMap((mirror) => {
+type TroubleLines = readonly [what: string, ...steps: string[]];
+
+const troubleLines = (what: string, ...steps: string[]): TroubleLines => [
+  printable(what),
+  ...steps.map((step) => `  → ${printable(step)}`),
+];
+
+/** Of each mirror with a missing or failed leg: what is wrong, and what to do. */
+function troublesOf({ status: { logs }, mirrors }: Pick<Seen, 'status' | 'mirrors'>): TroubleLines[] {
+  const missing = missingTroubles(logs, mirrors).map((trouble) => troubleLines(trouble.what, trouble.advice));
+  const failed = mirrors.flatMap((mirror) => {
     const trouble = legTrouble(mirror);
-    return trouble === null ? [] : [[printable(trouble.what), `  → ${trouble.advice}`] as const];
+    return trouble === null ? [] : [troubleLines(trouble.what, trouble.advice, replaceAdvice(mirror, logs))];
   });
+  return [...missing, ...failed];
 }
 
 function advice(seen: Seen, { columns }: Display): string[] {
-  const troubles = troublesOf(seen.mirrors);
-  const lines = troubles.flatMap(([what, then]) => [...wrap(what, columns), ...wrap(then, columns, '    ')]);
+  const troubles = troublesOf(seen);
+  const lines = troubles.flatMap(([what, ...steps]) => [
+    ...wrap(what, columns),
+    ...steps.flatMap((step) => wrap(step, columns, '    ')),
+  ]);
   const bad = rowsOf(seen).filter((row) => conditionOfRow(row).level === 'bad');
   return bad.length > troubles.length ? [...lines, '  → dmlogctl doctor says what to do'] : lines;
 }

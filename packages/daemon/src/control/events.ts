@@ -180,7 +180,7 @@ function* legChanges(before: LogStatus | null, now: LogStatus): Iterable<Change>
     yield {
       event: 'leg-missing',
       regions: now.dirtyCount,
-      message: `the mirror goes on without ${missing.map(sinceWhen).join(' and ')}. The leg is taken back when it works again, and gets the dirty regions; or replace it`,
+      message: `the mirror goes on without ${missing.map(sinceWhen).join(' and ')}. The leg is taken back when it works again, and gets the dirty regions; if the disk is dead: dmlogctl leg replace ${now.dmName ?? '<mirror>'} <old> <new>`,
     };
   }
   const back = (now.legs ?? []).filter(({ state }) => state === 'copying');
