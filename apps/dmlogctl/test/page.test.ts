@@ -117,6 +117,14 @@ describeUnless(browserObstacle())('the status page', () => {
     await page.close();
   });
 
+  it('shows errors and the slowest answers at 400 pixels, without scrolling', async () => {
+    const { page } = await open();
+    await page.setViewportSize({ width: 400, height: 800 });
+    const box = await page.locator('#requests th').last().boundingBox();
+    expect((box?.x ?? 400) + (box?.width ?? 1)).toBeLessThanOrEqual(400);
+    await page.close();
+  });
+
   it('zooms and moves by buttons, and says how to make a mirror where there is none', async () => {
     const { daemon, page, errors } = await open();
     await page.click('#logs tbody tr:has-text("u-2")');
@@ -183,6 +191,9 @@ describeUnless(browserObstacle())('the status page', () => {
     await page.waitForFunction(() =>
       document.getElementById('daemon')?.textContent?.includes('does not answer'),
     );
+    // The last look stays on the page, and must not pass for the present.
+    expect(await page.title()).toBe(`✗ no answer · ${os.hostname()} · dmlog`);
+    expect(await page.isVisible('.silent #daemon')).toBe(true);
     await page.close();
   });
 });

@@ -85,7 +85,7 @@ const left = (log) => {
 const LOG_COLUMNS = [
   ['Name', (log) => log.dmName ?? log.uuid], ['Health', ({ condition }) => SIGNS[condition.level] + ' ' + condition.text, false, ({ condition }) => condition.level],
   ['In sync', percent, true], ['Copying', (log) => shown(resync(log), (n) => bytes(Math.round(n)) + '/s'), true], ['Left', left, true],
-  ['Size', (log) => bytes(log.targetSectors * 512), true], ['Dirty', (log) => known(log) ? count(log.dirtyCount) : '–', true],
+  ['Size', (log) => bytes(log.targetSectors * 512), true], ['Not clean', (log) => known(log) ? count(log.dirtyCount) : '–', true],
   ['Requests/s', (log) => shown(rate(log, (each) => each.requests), (n) => n.toFixed(0)), true],
   ['Type', (log) => log.type], ['State', (log) => log.state], ['Log device', (log) => log.logDevice ?? '–'], ['UUID', (log) => log.uuid],
 ];
@@ -146,6 +146,7 @@ function draw() {
   const bad = logs.filter(({ condition }) => condition.level === 'bad').length;
   document.title = (bad > 0 ? '✗ ' + bad + ' · ' : '') + host + ' · dmlog';
   element('host').textContent = host;
+  document.body.classList.remove('silent');
   element('none').hidden = logs.length > 0;
   element('regions').hidden = logs.length === 0;
   element('daemon').textContent = 'dmlog ' + version + ', pid ' + pid + ', up ' + duration(uptimeSeconds) + ', transport ' + transport.name +
@@ -280,6 +281,8 @@ async function poll() {
   if (polling) { again = true; return; }
   polling = look().then(draw, (error) => {
     element('daemon').textContent = 'the daemon does not answer: ' + error.message;
+    document.title = '✗ no answer · ' + (now ? now.status.host + ' · ' : '') + 'dmlog';
+    document.body.classList.add('silent');
     view.regions = null;
   });
   await polling;
@@ -292,7 +295,7 @@ matchMedia('(prefers-color-scheme: dark)').addEventListener('change', poll);
 new EventSource('api/events').onmessage = ({ data }) => {
   const event = JSON.parse(data), item = document.createElement('li'), name = document.createElement('b');
   name.textContent = event.event;
-  item.append(event.time.slice(11, 19) + ' ', name, ' ' + (event.name ?? event.uuid) + ': ' + event.message);
+  item.append(event.time.slice(11, 19) + ' UTC ', name, ' ' + (event.name ?? event.uuid) + ': ' + event.message);
   element('events').prepend(item);
   while (element('events').children.length > EVENTS_MAX) element('events').lastChild.remove();
 };

@@ -85,4 +85,12 @@ button { min-width: 2.4rem; min-height: 2.2rem; margin-right: .3rem; border: 1px
 kbd { border: 1px solid var(--line); border-radius: 3px; padding: 0 .3em; font: inherit; }
 #events { margin: 0; padding-left: 2.2rem; max-height: 16rem; overflow-y: auto; }
 #events b { font-weight: 600; }
+.number + :not(.number) { padding-left: .9rem; }
+.silent #daemon { color: var(--bad); font-weight: 600; }
+.silent main { filter: grayscale(1); opacity: .6; }
+@media (max-width: 34rem) {
+  #requests { font-size: .8rem; }
+  #requests th { white-space: normal; vertical-align: bottom; }
+  #requests tr > :nth-child(3), #requests tr > :nth-child(5) { display: none; }
+}
 `;
