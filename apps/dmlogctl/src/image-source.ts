@@ -42,6 +42,13 @@ export async function openSource(path: string, { writable }: { writable: boolean
     await promisify(close)(fd);
     return onDevice(await LogDevice.open(path, { writable }));
   }
+  if (found.isDirectory()) {
+    await promisify(close)(fd);
+    throw new CommandFailure(
+      ExitCode.SYSTEM,
+      `${path} is a directory: name a log device, or a file with its image`,
+    );
+  }
   return onFile(path, fd, found.size);
 }
 

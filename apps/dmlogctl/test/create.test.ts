@@ -255,6 +255,13 @@ describe('a refusal by the daemon', () => {
     expect(await failed(more)).toMatch(/; the kernel's log \(dmesg\) and the daemon's say why\n$/);
   });
 
+  it('is not the reason where the name is taken', async () => {
+    const args = ['mirror', 'create', 'm', '--leg', '/dev/a', '/dev/b', '--size', '16M'];
+    const dmsetup = () => Promise.reject(new Error('create ioctl on m failed: Device or resource busy'));
+    const { error } = await run(['--runtime-dir', scratch(), ...args], { dmsetup });
+    expect(error).toContain('there is a device of this name already');
+  });
+
   it('cannot be where there is no daemon, which is said', async () => {
     const args = ['--control-socket', '/nonexistent/s', 'mirror', 'create', 'm', '--leg', '/dev/a', '/dev/b'];
     const { error } = await run([...args, '--size', '16M'], { dmsetup: fakeDmsetup({}).dmsetup });

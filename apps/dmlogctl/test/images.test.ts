@@ -101,6 +101,14 @@ describe('verify', () => {
     expect(error).toMatch(message);
   });
 
+  it.each(['verify', 'inspect', 'repair'])('%s names a directory that it was given', async (command) => {
+    const directory = scratch();
+    expect(await run([command, directory])).toMatchObject({
+      code: 71,
+      error: expect.stringContaining(`${directory} is a directory`),
+    });
+  });
+
   it('tells a missing file and an empty one apart', async () => {
     expect(await run(['verify', '/nonexistent/image'])).toMatchObject({ code: 66 });
     const empty = path.join(scratch(), 'empty');
