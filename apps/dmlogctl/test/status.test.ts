@@ -74,6 +74,13 @@ describe('status on a terminal', () => {
     expect(none).toContain('dmlogctl mirror create');
   });
 
+  it('has no rate of copying in the first frame of top', () => {
+    const look = { ...SEEN, requests: { boundsSeconds: [1], types: [] }, regions: null, atMs: 0 };
+    const looks = { now: look, before: look, earlier: look };
+    const lines = frame('singled', looks, { selected: 0, paused: false }, { ...PLAIN, rows: 30 });
+    expect(lines.find((line) => line.startsWith('data '))).toMatch(/18\.75 % +- +-$/);
+  });
+
   it('is as wide as the terminal in top, too', () => {
     const look = { ...SEEN, requests: { boundsSeconds: [1], types: [] }, regions: null, atMs: 0 };
     const looks = { now: look, before: look, earlier: look };

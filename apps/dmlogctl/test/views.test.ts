@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { formatStatusTable } from '../src/commands/status-table.js';
-import { frame, type Look } from '../src/commands/top-frame.js';
+import { frame } from '../src/commands/top-frame.js';
+import type { Look } from '../src/commands/top-look.js';
 import { CLUSTER, daemonStatus, logStatus } from './helpers/status.js';
 
 const look = (parts: Partial<Look> = {}): Look => ({

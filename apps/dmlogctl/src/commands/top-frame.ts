@@ -1,25 +1,7 @@
-import {
-  cut,
-  type DaemonStatus,
-  formatTable,
-  formatUptime,
-  type LogRegions,
-  type RequestTotals,
-} from '@dmlog/daemon';
+import { cut, formatTable, formatUptime, type LogRegions, type RequestTotals } from '@dmlog/daemon';
 import { cellCharacter } from '../region-picture.js';
-import type { MirrorView } from './live-mirrors.js';
 import { logTable } from './top-logs.js';
-
-/** One look at a daemon. */
-export interface Look {
-  readonly status: DaemonStatus;
-  /** As the kernel sees them; empty where it does not answer. */
-  readonly mirrors: readonly MirrorView[];
-  readonly requests: { readonly boundsSeconds: readonly number[]; readonly types: readonly RequestTotals[] };
-  /** Of the selected log; null where there is none. */
-  readonly regions: LogRegions | null;
-  readonly atMs: number;
-}
+import type { Look } from './top-look.js';
 
 /** Looks that {@link frame} compares. */
 export interface Looks {

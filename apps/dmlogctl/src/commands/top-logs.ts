@@ -5,11 +5,12 @@ import {
   fittingTable,
   formatBytes,
   type LogStatus,
+  type Progress,
   type StatusRow,
 } from '@dmlog/daemon';
 import { progressOf } from './status.js';
 import { keyOf, rowsOf } from './status-rows.js';
-import type { Look } from './top-frame.js';
+import type { Look } from './top-look.js';
 
 /** A log now and one look before. */
 interface LiveRow extends StatusRow {
@@ -44,7 +45,9 @@ const OF_CLUSTERS: readonly Column<LiveRow>[] = [COLUMNS['recovered-by'], COLUMN
 export function logTable(before: Look, now: Look, seconds: number, display: Display): string[] {
   if (now.status.logs.length === 0) return ['no logs'];
   const old = new Map(before.status.logs.map((log) => [keyOf(log), log]));
-  const progress = progressOf(before.status, now.status, seconds);
+  // One look gives no rate, and "0 B/s" would mean a stalled copy.
+  const progress =
+    before === now ? new Map<string, Progress>() : progressOf(before.status, now.status, seconds);
   const rows = rowsOf({ ...now, progress }).map((row) => ({
     ...row,
     was: old.get(keyOf(row.log)) ?? row.log,

@@ -6,7 +6,8 @@ import { Screen } from '../terminal.js';
 import { lookAtMirrors } from './live-mirrors.js';
 import { pause } from './status.js';
 import { byName } from './status-rows.js';
-import { frame, type Look, mapCells, type View } from './top-frame.js';
+import { frame, mapCells, type View } from './top-frame.js';
+import type { Look } from './top-look.js';
 
 /**
  * Latencies cover this many past looks. A stall stays visible that long, and there are enough requests for a
