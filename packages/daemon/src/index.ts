@@ -44,7 +44,7 @@ export {
   type Progress,
   type StatusRow,
 } from './command/columns.js';
-export { type CommandEnvironment, runCommand } from './command/command.js';
+export { type CommandEnvironment, type Program, runCommand } from './command/command.js';
 export { addCompletion } from './command/completion.js';
 export { type Condition, conditionOf } from './command/condition.js';
 export { type Display, standardDisplay } from './command/display.js';
@@ -60,11 +60,12 @@ export {
   printable,
 } from './command/format.js';
 export { type ManualParts, manPage } from './command/man.js';
-export { type Program, runProgram } from './command/program.js';
+export { runProgram } from './command/program.js';
 export { formatStatus } from './command/status-text.js';
 export { sizeThreadPool, THREAD_POOL_THREADS } from './command/thread-pool.js';
 export { writeAll } from './command/write-all.js';
 export { ConfigError } from './config/errors.js';
+export { type HttpAddress, parseHttpAddress } from './config/http-address.js';
 export { CONFIG_DIR, type ConfigSources, flagName, loadConfig, parseConfig } from './config/load.js';
 export {
   CLUSTER_RELOAD_CHOICES,
@@ -121,7 +122,6 @@ export {
   type SystemRoots,
 } from './device/sysfs.js';
 export type { Runs, WriteCallback } from './device/write-job.js';
-export { type HttpAddress, parseHttpAddress } from './http/address.js';
 export { serveHttp } from './http/index.js';
 
 export { type HttpOptions, HttpServer } from './http/server.js';
@@ -156,6 +156,7 @@ export type {
   ServeStart,
 } from './lifecycle/running-daemon.js';
 export { ensureRuntimeDir, type RuntimeDir } from './lifecycle/runtime-dir.js';
+export type { ServeParts } from './lifecycle/serve-parts.js';
 export { openServiceManager, ServiceManager, STORED_NAME } from './lifecycle/service-manager.js';
 export {
   HAND_OVER_SIGNAL,
@@ -171,7 +172,7 @@ export type { KeptLog } from './logs/served-log.js';
 export { daemonMetrics } from './metrics/daemon-metrics.js';
 export { Metrics, type ReadSamples, type ReadValue, type Sample } from './metrics/metrics.js';
 export type { RequestTotals } from './requests/request-totals.js';
-export { openRuntimeState, RESTORE_MS_MAX, type ServeParts, serve } from './serve.js';
+export { openRuntimeState, RESTORE_MS_MAX, serve } from './serve.js';
 export { loadMappingBinding, type MappingBinding } from './state/binding.js';
 export {
   type DecodedIdentity,

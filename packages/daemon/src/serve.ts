@@ -1,19 +1,16 @@
-import type { Transport, TransportOptions } from '@dmlog/connector';
-import type { Dmsetup } from '@dmlog/device-mapper';
-import type { LogRegistry } from '@dmlog/log';
+import type { Transport } from '@dmlog/connector';
 import { Errno } from '@dmlog/protocol';
 import manifest from '../package.json' with { type: 'json' };
 import { type Logger, nameMirrors } from './base/logging.js';
 import { monotonicMs } from './base/monotonic.js';
 import { Ticker } from './base/ticker.js';
 import { within } from './base/within.js';
-import { type ClusterAccess, type ClusterService, openCluster } from './cluster/access.js';
+import { type ClusterService, openCluster } from './cluster/access.js';
 import { type DaemonConfig, STATE_DIR } from './config/schema.js';
 import { LiveSettings } from './control/live-settings.js';
 import type { Operable } from './control/operable.js';
 import { dmsetupOnThread } from './device/dmsetup-thread.js';
 import { reason } from './device/errors.js';
-import type { OpenedStore } from './device/opened-store.js';
 import { allocateImage, openStore } from './device/store.js';
 import { mirrorName } from './device/sysfs.js';
 import { type LegKeeper, openLegKeeper } from './legs/keeper.js';
@@ -21,13 +18,13 @@ import { LegsDirectory } from './legs/memory-legs.js';
 import { ExitCode } from './lifecycle/exit-codes.js';
 import { HandingOver } from './lifecycle/handing-over.js';
 import type { DaemonHandOver, RunningDaemon, ServeStart } from './lifecycle/running-daemon.js';
+import type { ServeParts } from './lifecycle/serve-parts.js';
 import { openRequestTransport } from './lifecycle/transport.js';
 import { LogConstructor } from './logs/construct.js';
 import { LocalLogs, type LogTypes } from './logs/local-logs.js';
 import { LocalReloads } from './logs/local-reloads.js';
 import { LogMaking } from './logs/making.js';
 import { LogRestorer } from './logs/restore.js';
-import type { Served } from './logs/served.js';
 import { legsAnswer } from './logs/under-way.js';
 import { askAgain } from './requests/ask-again.js';
 import { Dispatcher } from './requests/dispatcher.js';
@@ -45,27 +42,6 @@ export const RESTORE_MS_MAX = 1500;
 
 /** How long a daemon in another's place does nothing else than to join groups. */
 export const JOINED_MS_MAX = 1000;
-
-/** What tests and tools may exchange: faults are injected here, never in the daemon itself. */
-export interface ServeParts {
-  readonly openTransport?: (options: TransportOptions) => Transport;
-  readonly openStore?: (device: string) => Promise<OpenedStore>;
-  /** Opens what outlives the process. Null: nothing does, as where the default cannot be had. */
-  readonly openState?: (config: DaemonConfig, logger: Logger) => RuntimeState | null;
-  /** How the groups of clustered logs are reached. Absent: clustered logs are refused. */
-  readonly cluster?: ClusterAccess;
-  /** Exchanges tables of local logs. Default: the program. */
-  readonly dmsetup?: Dmsetup;
-  /**
-   * Log types besides `core` and `disk`, by their name in the table line. They live in memory and take the
-   * arguments of `core`.
-   */
-  readonly logTypes?: LogTypes;
-  /** The mirror's device-mapper name by its log's uuid and log device, or null. */
-  readonly findName?: (uuid: string, logDeviceNumber: string | null) => Promise<string | null>;
-  /** Handed the logs once, before there is any: to look at, not to change. */
-  readonly inspect?: (logs: LogRegistry<Served>) => void;
-}
 
 /** Starts to answer the kernel; see `Serve`. */
 export async function serve(

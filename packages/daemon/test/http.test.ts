@@ -6,7 +6,7 @@ import path from 'node:path';
 import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { parseHttpAddress } from '../src/http/address.js';
+import { parseHttpAddress } from '../src/config/http-address.js';
 import { HttpServer } from '../src/http/server.js';
 import { daemonMetrics, loadConfig, type Operable } from '../src/index.js';
 import { TIMED_EVERY } from '../src/requests/request-observer.js';

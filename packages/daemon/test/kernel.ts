@@ -7,7 +7,8 @@ import type { LegComparison, SurveyedLeg } from '../src/device/leg-survey.js';
 import type { MapperDevice } from '../src/device/mapper-control.js';
 import type { OpenedStore } from '../src/device/opened-store.js';
 import type { RunningDaemon, ServeStart } from '../src/lifecycle/running-daemon.js';
-import { type ServeParts, serve } from '../src/serve.js';
+import type { ServeParts } from '../src/lifecycle/serve-parts.js';
+import { serve } from '../src/serve.js';
 
 const CONFIG: DaemonConfig = {
   runtimeDir: '/nonexistent',

@@ -6,7 +6,8 @@
  * ```ts
  * import { dmsetup, reloadMirrors } from '@dmlog/device-mapper';
  *
- * for (const { name, outcome, error } of await reloadMirrors(dmsetup, 'LVM-x')) console.log(name, outcome, error?.message ?? '');
+ * for (const { name, outcome, error } of await reloadMirrors(dmsetup, 'LVM-x'))
+ *   console.log(name, outcome, error?.message ?? '');
  * ```
  *
  * @packageDocumentation

@@ -5,7 +5,7 @@ import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { shellWord } from '../shell-line.js';
 import { lookAtDevice } from '../typed-device.js';
-import type { ScrubbedMirror } from './scrub.js';
+import type { ScrubbedMirror } from './scrubbed-mirror.js';
 import { pause } from './status.js';
 
 const POLL_MS = 500;

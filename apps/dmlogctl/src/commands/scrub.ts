@@ -5,11 +5,12 @@ import { type RegionState, type ScrubReport, scrub } from '@dmlog/mirrors';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
-import { type LegPlace, type LegReader, openLeg } from '../leg-reader.js';
+import { type LegReader, openLeg } from '../leg-reader.js';
 import { RUNS_SHOWN, runsOf, runsText } from '../runs.js';
 import { shellWord } from '../shell-line.js';
 import { parseBytes } from '../sizes.js';
 import { copyFrom, legNamed } from './scrub-repair.js';
+import type { ScrubbedMirror } from './scrubbed-mirror.js';
 import { pause } from './status.js';
 
 const SECTOR_BYTES = 512;
@@ -23,17 +24,6 @@ export interface ScrubFlags {
   /** A leg whose data the others get where they differ. */
   readonly repair?: string;
   readonly json?: boolean;
-}
-
-/** A mirror with a log of the daemon, as it is scrubbed. */
-export interface ScrubbedMirror {
-  readonly name: string;
-  readonly uuid: string;
-  readonly lengthSectors: number;
-  readonly regionSectors: number;
-  readonly legs: readonly LegPlace[];
-  /** In the daemon's words: `disk`, `clustered-core`. */
-  readonly logType: string;
 }
 
 /** `scrub`: compares the legs of a mirror while it is in use. */

@@ -2,9 +2,9 @@ import type { ClusteredLog, JoinGroup } from '@dmlog/cluster';
 import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import type { IoTable } from '../logs/device-io.js';
+import type { Reloadable } from '../logs/reloader.js';
 import type { LateReply } from '../logs/served.js';
 import type { RuntimeState } from '../state/runtime-state.js';
-import type { ReplicaHost } from './replica-host.js';
 
 /** What all replicas of a daemon stand on. */
 export interface ClusterParts {
@@ -25,8 +25,8 @@ export interface ClusterParts {
   readonly onTickNeeded: () => void;
   /** Called when a log that was joining takes part in its group, or does not want to any more. */
   readonly onJoinEnded: () => void;
-  /** Called after each step that ends with {@link ReplicaHost.wantsReload}; often. */
-  readonly onReloadNeeded: (host: ReplicaHost) => void;
+  /** Called after each step that ends with {@link Reloadable.wantsReload}; often. */
+  readonly onReloadNeeded: (host: Reloadable) => void;
   readonly logger: Logger;
 }
 

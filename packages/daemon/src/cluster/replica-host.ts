@@ -8,11 +8,12 @@ import {
 } from '@dmlog/cluster';
 import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
 import type { FrameView } from '@dmlog/protocol';
-import { DeviceIo, type ImageRead } from '../logs/device-io.js';
+import { DeviceIo } from '../logs/device-io.js';
 import { Unanswered } from '../requests/unanswered.js';
 import { GroupSeat } from './group-seat.js';
 import { JoinTimes } from './join-times.js';
 import type { ClusterParts, HostedLog } from './parts.js';
+import { ReplicaIo } from './replica-io.js';
 import { RivalCheck } from './rival-check.js';
 
 /** Nonces are u32; 0 is left out. */
@@ -34,15 +35,12 @@ export class ReplicaHost {
   readonly times = new JoinTimes();
   readonly #logs = new Set<HostedLog>();
   readonly #effects = new ClusterEffects();
-  /**
-   * Memory for the image. It is allocated here, because nothing large may be allocated while mirrors wait.
-   */
-  readonly #image: Uint8Array | null;
   readonly #rivals: RivalCheck | null;
   #current: HostedLog | null = null;
   #sendingSoon = false;
   readonly #unanswered: Unanswered;
   readonly #io: DeviceIo;
+  readonly #replicaIo: ReplicaIo;
   #hasSuccessor = false;
   #marksUnknown = false;
   #closed = false;
@@ -78,7 +76,6 @@ export class ReplicaHost {
       kept,
     });
     const { image } = this.replica;
-    this.#image = image === null ? null : parts.allocateImage(image.imageBytes);
     this.#io = new DeviceIo({
       uuid: init.uuid,
       device: deviceNumber,
@@ -89,6 +86,15 @@ export class ReplicaHost {
       afterLoss: () =>
         `What was written since the last good flush stays dirty until this node's table was exchanged, and is copied then. Repair the leg, then: dmlogctl refresh ${init.uuid}`,
       logger: parts.logger,
+    });
+    this.#replicaIo = new ReplicaIo({
+      replica: this.replica,
+      io: this.#io,
+      allocateImage: parts.allocateImage,
+      table: () => this.#current,
+      step: (run) => this.#step(run),
+      cannotRead:
+        'log device cannot be read: what only it knows of is taken to be out of sync, and is copied; repair the device, then reload the tables',
     });
     this.#rivals = image === null ? null : new RivalCheck(parts.allocateImage, image.imageBytes);
   }
@@ -285,10 +291,10 @@ export class ReplicaHost {
     if (effects.warning !== null) this.#warn(effects.warning);
     if (effects.leave) this.#leave();
     if (effects.join) this.#join();
-    if (effects.write) this.#write();
-    if (effects.readImage) this.#readImage();
-    if (effects.flushLegs) this.#flushLegs();
-    if (effects.lookAtLegs) this.#lookAtLegs();
+    if (effects.write) this.#replicaIo.write();
+    if (effects.readImage) this.#replicaIo.readImage();
+    if (effects.flushLegs) this.#replicaIo.flushLegs();
+    if (effects.lookAtLegs) this.#replicaIo.lookAtLegs();
     this.#look();
   }
 
@@ -373,45 +379,5 @@ export class ReplicaHost {
     this.times.end();
     this.seat.leave();
     this.#parts.onJoinEnded();
-  }
-
-  // I/O
-
-  #write(): void {
-    this.#io.write(
-      () => this.replica.image?.keeper ?? null,
-      (errno) => this.#step((effects) => this.replica.written(errno, effects)),
-    );
-  }
-
-  #readImage(): void {
-    const image = this.#image as Uint8Array;
-    const read: ImageRead = {
-      cannotRead:
-        'log device cannot be read: what only it knows of is taken to be out of sync, and is copied; repair the device, then reload the tables',
-      subjectOf: () => (this.replica.wantsSubject ? (this.#current?.log.parameters ?? null) : null),
-    };
-    this.#io.read(image, read, (errno, subject) =>
-      this.#step((effects) => this.replica.imageRead(image, errno, effects, subject)),
-    );
-  }
-
-  #flushLegs(): void {
-    this.#io.flushLegs((outcome) =>
-      this.#step((effects) => this.replica.legsFlushed(outcome === 'flushed', effects, outcome === 'lost')),
-    );
-  }
-
-  /**
-   * Looks for a failed fsync of this node's kernel. Other nodes had good flushes and call clean what they
-   * wrote.
-   */
-  #lookAtLegs(): void {
-    const table = this.#current;
-    this.#io.lookAtLegs((failure) => {
-      if (this.#current !== table) return;
-      if (failure !== null && !this.replica.mayHaveLostWrites) this.#io.sayLost(failure);
-      this.#step((effects) => this.replica.legsSeen(failure !== null, effects));
-    });
   }
 }

@@ -9,17 +9,27 @@ import { endProcess } from '../lifecycle/end.js';
 import { EXIT_CODE_TEXTS, ExitCode, exitCodeOf } from '../lifecycle/exit-codes.js';
 import { settleInIoPath } from '../lifecycle/io-path.js';
 import { runDaemon } from '../lifecycle/run.js';
+import type { Serve } from '../lifecycle/running-daemon.js';
 import { DaemonStatus } from '../status/schema.js';
 import { addCompletion } from './completion.js';
 import type { Display } from './display.js';
 import { manPage } from './man.js';
-import type { Program } from './program.js';
 import { formatStatus } from './status-text.js';
 
 /** How long log lines may take to leave at the end of the process. */
 const LOG_CLOSE_MS = 2000;
 /** The same bound when the operator asks for an immediate end. */
 const LAST_LINE_MS = 200;
+
+/** What tells one daemon's program from the other's. */
+export interface Program {
+  /** As it is called: `singled`. Names the control socket and the log lines, too. */
+  readonly name: string;
+  readonly description: string;
+  readonly version: string;
+  /** Starts to answer the kernel. */
+  readonly serve: Serve;
+}
 
 /** A program and what it touches; tests give their own. */
 export interface CommandEnvironment extends Program {

@@ -1,21 +1,10 @@
 import { CONFIG_DIR } from '../config/load.js';
 import { endProcess } from '../lifecycle/end.js';
 import { becomeIoFlusher } from '../lifecycle/io-path.js';
-import type { Serve } from '../lifecycle/running-daemon.js';
-import { runCommand } from './command.js';
+import { type Program, runCommand } from './command.js';
 import { standardDisplay } from './display.js';
 import { sizeThreadPool } from './thread-pool.js';
 import { writeAll } from './write-all.js';
-
-/** What tells one daemon's program from the other's. */
-export interface Program {
-  /** As it is called: `singled`. Names the control socket and the log lines, too. */
-  readonly name: string;
-  readonly description: string;
-  readonly version: string;
-  /** Starts to answer the kernel. */
-  readonly serve: Serve;
-}
 
 /**
  * A daemon's main function: runs the command line, then ends the process. Call it before anything else; see

@@ -1,7 +1,7 @@
 import { POLL_MICROSECONDS_MAX, RECEIVE_BUFFER_BYTES } from '@dmlog/connector';
 import * as z from 'zod';
 import { LOG_LEVELS, type LogLevel } from '../base/logging.js';
-import { parseHttpAddress } from '../http/address.js';
+import { parseHttpAddress } from './http-address.js';
 
 /** Everything a daemon can be told. Made by `loadConfig`; complete and checked. */
 export interface DaemonConfig {

@@ -1,8 +1,8 @@
-import { ClusteredLog } from '@dmlog/cluster';
-import { type DirtyLog, DiskLog, type LazyClearOptions } from '@dmlog/log';
+import type { DirtyLog, LazyClearOptions } from '@dmlog/log';
 import * as z from 'zod';
 import { LOG_LEVELS, type Logger } from '../base/logging.js';
 import { FileSchema } from '../config/schema.js';
+import { setLazyClear } from '../logs/lazy-clear.js';
 
 /** What may be changed while the daemon runs, with the bounds of the configuration file. */
 export const SettingsChange = z.strictObject({
@@ -58,22 +58,4 @@ export class LiveSettings {
     if (change.logLevel !== undefined) this.#logger.level = change.logLevel;
     return this.read();
   }
-}
-
-/** Changes lazy clear of a log; one that has none stays as it is. */
-export function setLazyClear(log: DirtyLog, options: LazyClearOptions): void {
-  if (log instanceof DiskLog) log.setLazyClear(options);
-  else if (log instanceof ClusteredLog) log.replica.setLazyClear(options);
-}
-
-/** Regions that the kernel has cleared and lazy clear keeps dirty. */
-export function lazyCountOf(log: DirtyLog): number {
-  if (log instanceof DiskLog) return log.lazyCount;
-  return log instanceof ClusteredLog ? log.replica.lazyCount : 0;
-}
-
-/** Marks of regions that lazy clear kept dirty. */
-export function lazyHitsOf(log: DirtyLog): number {
-  if (log instanceof DiskLog) return log.lazyHits;
-  return log instanceof ClusteredLog ? log.replica.lazyHits : 0;
 }

@@ -1,13 +1,14 @@
 import { type DirtyLog, DiskLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import * as z from 'zod';
+import { lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
 import type { Served } from '../logs/served.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
 import type { DaemonStatus } from '../status/schema.js';
 import { ControlError } from './errors.js';
 import { EventWatch } from './events.js';
-import { lazyCountOf, SettingsChange, setLazyClear } from './live-settings.js';
+import { SettingsChange } from './live-settings.js';
 import { luidOf } from './luid.js';
 import type { Operable } from './operable.js';
 import { MAP_CELLS_MAX, type RegionMap, regionMap } from './region-map.js';

@@ -1,6 +1,6 @@
 import type { Logger } from '../base/logging.js';
+import { parseHttpAddress } from '../config/http-address.js';
 import type { RunningDaemon } from '../lifecycle/running-daemon.js';
-import { parseHttpAddress } from './address.js';
 import { HttpServer } from './server.js';
 
 /**

@@ -2,6 +2,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { hostname } from 'node:os';
 import type { Logger } from '../base/logging.js';
 import { conditionOf } from '../command/condition.js';
+import { type HttpAddress, isOwnHost } from '../config/http-address.js';
 import { EventWatch } from '../control/events.js';
 import { regionsOf } from '../control/methods.js';
 import type { Operable } from '../control/operable.js';
@@ -12,7 +13,6 @@ import { reason, systemCode } from '../device/errors.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
 import type { DaemonStatus } from '../status/schema.js';
-import { type HttpAddress, isOwnHost } from './address.js';
 import { PAGE_CSS, PAGE_HTML } from './page.js';
 import { PAGE_SCRIPT } from './page-script.js';
 

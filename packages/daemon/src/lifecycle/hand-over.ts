@@ -3,14 +3,18 @@
  * starts the next one (SIGHUP, `systemctl reload`), which inherits the socket as a descriptor and a channel
  * to talk:
  *
- * | from | step       | what holds when it is said                                                                   |
- * |------|------------|----------------------------------------------------------------------------------------------|
- * | new  | `ready`    | code is loaded, configuration read, the socket adopted but not read, log devices open, corosync connected |
- * | old  | `yours`    | it reads nothing more, its writes to log devices have ended and none begins; `owed`: answers are missing |
- * | old  | `refused`  | a device is too slow for that: it serves on, the new one ends                                  |
- * | new  | `taken`    | it is alive and goes on, with the number of the offer; too late, the old one serves and offers again |
- * | old  | `released` | logs and socket are the new one's: it finds the logs and reads                                  |
- * | new  | (the end of the channel) | it answers, and has joined its groups: the old one lets go of control socket and lock, and ends |
+ * | from | step       | what holds when it is said                                                    |
+ * |------|------------|-------------------------------------------------------------------------------|
+ * | new  | `ready`    | Code and configuration are loaded, log devices open, corosync connected.      |
+ * |      |            | The socket is adopted, but not read.                                          |
+ * | old  | `yours`    | The old daemon reads no more. Its log writes have ended, and none begins.     |
+ * |      |            | `owed`: answers are missing.                                                  |
+ * | old  | `refused`  | A device is too slow for that. The old daemon serves on; the new daemon ends. |
+ * | new  | `taken`    | The new daemon is alive, and accepts the offer by its number.                 |
+ * |      |            | If that comes too late, the old daemon serves and offers again.               |
+ * | old  | `released` | The new daemon owns logs and socket. It finds the logs and reads.             |
+ * | new  | (closes    | The new daemon answers, and has joined its groups.                            |
+ * |      | channel)   | The old daemon frees control socket and lock, and ends.                       |
  *
  * Requests wait from `yours` until the new daemon reads. All work that can be done earlier or later stays out
  * of that gap.

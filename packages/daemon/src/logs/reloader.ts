@@ -1,7 +1,6 @@
-import { Presence } from '@dmlog/cluster';
+import { Presence, type Replica } from '@dmlog/cluster';
 import { completeLegsFirst, type Dmsetup, reloadMirrors } from '@dmlog/device-mapper';
 import type { Logger } from '../base/logging.js';
-import type { ReplicaHost } from '../cluster/replica-host.js';
 import { reason } from '../device/errors.js';
 
 /**
@@ -20,7 +19,7 @@ const AGAIN = `regions in doubt stay dirty until it is, and it is tried again in
 export interface Reloadable {
   readonly uuid: string;
   readonly wantsReload: boolean;
-  readonly replica?: ReplicaHost['replica'];
+  readonly replica?: Replica;
 }
 
 /**

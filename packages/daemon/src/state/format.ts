@@ -1,14 +1,14 @@
 /**
  * The runtime state of one log as a file. Pure: bytes to values and back.
  *
- * | offset | size | field    | type   | note                                                                          |
- * |      0 |    8 | magic    | char[] | "DMLOGST" and a NUL                                                           |
- * |      8 |    4 | version  | u32    | {@link STATE_VERSION}; says how identity, control and body are to be read     |
- * |     12 |    4 | length   | u32    | bytes of the identity                                                         |
- * |     16 |    4 | crc      | u32    | CRC-32 of bytes 0…15 and of the identity                                      |
- * |     20 |    … | identity | JSON   | {@link LogIdentity} in UTF-8; zeros follow up to 3071                         |
- * |   3072 | 1024 | control  |        | the log's records and seals, @dmlog/log log-memory.ts                         |
- * |   4096 |    … | body     |        | the log's bitmaps; absent until the first RESUME                              |
+ * | offset | size | field    | type   | note                                                        |
+ * |      0 |    8 | magic    | char[] | "DMLOGST" and a NUL                                         |
+ * |      8 |    4 | version  | u32    | {@link STATE_VERSION}, of identity, control and body        |
+ * |     12 |    4 | length   | u32    | bytes of the identity                                       |
+ * |     16 |    4 | crc      | u32    | CRC-32 of bytes 0…15 and of the identity                    |
+ * |     20 |    … | identity | JSON   | {@link LogIdentity} in UTF-8; zeros follow up to 3071       |
+ * |   3072 | 1024 | control  |        | the log's records and seals, @dmlog/log log-memory.ts       |
+ * |   4096 |    … | body     |        | the log's bitmaps; absent until the first RESUME            |
  *
  * The identity is written once, before the file gets its name, and never changed. Control and body are
  * changed in place, through shared memory, and have their own integrity checks. The byte order is the host's,

@@ -1,6 +1,6 @@
 import { ServedClusteredLog } from '../cluster/served-clustered-log.js';
-import { lazyCountOf, lazyHitsOf } from '../control/live-settings.js';
 import { legStatuses } from '../legs/status.js';
+import { lazyCountOf, lazyHitsOf } from '../logs/lazy-clear.js';
 import type { Served } from '../logs/served.js';
 import { clusterStatusOf } from './cluster-status.js';
 import type { LogStatus } from './schema.js';
