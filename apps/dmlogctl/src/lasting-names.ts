@@ -8,8 +8,8 @@ import { deviceNumberOf } from '@dmlog/daemon';
 const FOLDERS = ['disk/by-id', 'disk/by-partuuid', 'mapper'];
 
 /**
- * A name of the device that leads to it after the next boot, too: what was typed, where it is one, else one
- * of udev's. Null: nothing names it for good.
+ * A name of the device that survives a reboot: the typed name if it does, else one of udev's. Null if there
+ * is none.
  */
 export async function lastingName(word: string, number: string, devRoot = '/dev'): Promise<string | null> {
   const path = word.startsWith(`${devRoot}/`) ? word : '';

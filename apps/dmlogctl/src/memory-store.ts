@@ -1,6 +1,6 @@
 import type { OpenedStore } from '@dmlog/daemon';
 
-/** A log device in memory, for a kernel that is none. What is written stands in `media`. */
+/** A log device in memory, for a modelled kernel. Writes go to `media`. */
 export function memoryStore(device: string, media: Uint8Array): OpenedStore {
   const number = /^\d+:\d+$/.test(device) ? device : '1:4';
   const later = (done: (error: Error | null) => void) => setImmediate(() => done(null));

@@ -4,7 +4,7 @@ import { PNG } from 'pngjs';
 export interface PictureCell {
   readonly regions: number;
   readonly dirty: number;
-  /** Of the dirty ones, those out of sync; 0 where that is not known, as of an image. */
+  /** How many of the dirty regions are out of sync. 0 if that is unknown, as for an image. */
   readonly outOfSync: number;
   readonly differing: number;
 }

@@ -111,7 +111,7 @@ export interface Repair {
   readonly changes: readonly { readonly offset: number; readonly length: number }[];
 }
 
-/** Of one write. */
+/** The size limit of one write. */
 export const WRITE_BYTES_MAX = 1 << 20;
 
 /**

@@ -15,8 +15,7 @@ export interface LiveDevice {
   /** All its lines, the mirrors' logs with the devices in use and as old ones ({@link asOldLog}). */
   readonly lines: readonly string[];
   /**
-   * The same, log devices called as they were when the table was made: what tools load that keep what was
-   * typed.
+   * The lines with log devices named as when the table was made. Tools that keep the typed names load these.
    */
   readonly typedLines: readonly string[];
   readonly readOnly: boolean;

@@ -65,7 +65,7 @@ export async function dropStandIn(run: Dmsetup, mirror: string): Promise<void> {
   await run(['remove', '--deferred', standInOf(mirror)]);
 }
 
-/** Of the device that stands in for the missing leg of a mirror. */
+/** The path of the device that stands in for the missing leg of a mirror. */
 export const standInPath = (mirror: string): string => `/dev/mapper/${standInOf(mirror)}`;
 
 const standInOf = (mirror: string): string => `${mirror}-missing`;

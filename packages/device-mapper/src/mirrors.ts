@@ -11,7 +11,7 @@ import type { Dmsetup } from './run.js';
 
 /** One mirror of a live table. */
 export interface LiveMirror {
-  /** Of its device, as dmsetup prints it. */
+  /** The name of its device, as dmsetup prints it. */
   readonly name: string;
   readonly line: MirrorLine;
   /** What the kernel says of it; null where its table went between the two questions. */

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 
-/** A suspend waits for all I/O of the device; past this something is wrong that a person has to look at. */
+/** A suspend waits for all I/O of the device. A longer wait is a fault that needs the operator. */
 const DMSETUP_MS_MAX = 60_000;
 
 /**

@@ -51,7 +51,7 @@ const EXAMPLES = {
 
 /** A mirror as a file of `/etc/dmlog/mirrors.d` declares it. Sizes are as they were typed. */
 export interface Declaration extends z.infer<typeof Keys> {
-  /** Of the device: the file's name. */
+  /** The device's name, taken from the file's name. */
   readonly name: string;
 }
 
@@ -128,7 +128,7 @@ export function formatDeclaration({ name, ...keys }: Declaration): string {
 const legsValue = (legs: readonly string[]): string =>
   `[\n${legs.map((leg) => `  ${JSON.stringify(leg)},\n`).join('')}]`;
 
-/** The same file with other legs: all that a person has written besides stays. */
+/** The same file with other legs. Everything else that the operator wrote stays. */
 export function withDeclaredLegs(text: string, source: string, legs: readonly string[]): string {
   const start = /^[ \t]*["']?legs["']?[ \t]*=[ \t]*\[/m.exec(text);
   const from = start === null ? -1 : start.index + start[0].length - 1;

@@ -9,8 +9,8 @@ export interface ChosenLegs<Leg extends FoundLeg> {
 }
 
 /**
- * Finds each leg, also where its name leads to another disk by now, or to none. What identifies the legs
- * stands on the log device.
+ * Finds each leg, also where its name leads to another disk by now, or to none. The log device records the
+ * legs' identities.
  *
  * @param declared what the declared names lead to; null: nothing.
  * @param others all other devices of the machine.

@@ -26,7 +26,7 @@ export interface ScrubInit {
   readonly regionSectors: number;
   /** At least two. */
   readonly legs: number;
-  /** Of each leg; null: as fast as it goes. */
+  /** The read rate per leg. Null: no limit. */
   readonly bytesPerSecond: number | null;
   /** Only these regions. Default: all. */
   readonly regions?: RegionBitmap;
@@ -52,7 +52,7 @@ export interface ScrubIo {
 export interface ScrubReport {
   /** Regions whose legs differ though the log calls them equal, or where a leg cannot be read. */
   readonly different: RegionBitmap;
-  /** Of these legs something could not be read. */
+  /** The legs on which a read failed. */
   readonly unreadable: readonly number[];
   /** Regions that the log itself calls out of sync: they were not judged. */
   readonly outOfSync: RegionBitmap;

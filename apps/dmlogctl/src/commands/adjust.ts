@@ -52,7 +52,7 @@ export function adjust(
 /**
  * Exchanges the table of a live mirror for one with the declared legs and length. Returns what changed.
  *
- * @param typed names that a person has just given: they lead where they lead now.
+ * @param typed names that the operator has just typed. They mean the devices that they lead to now.
  */
 export async function adjustLive(
   declaration: Declaration,

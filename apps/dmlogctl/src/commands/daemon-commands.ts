@@ -65,7 +65,7 @@ export interface TraceFlags {
   readonly type?: readonly string[];
   /** A file in the trace format. */
   readonly write?: string;
-  /** Ends after so many requests. */
+  /** Ends after this many requests. */
   readonly count?: number;
 }
 

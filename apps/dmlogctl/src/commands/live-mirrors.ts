@@ -23,7 +23,7 @@ export interface LegView {
 
 /** A mirror of this machine whose log a daemon keeps. */
 export interface MirrorView {
-  /** Of the device, as dmsetup prints it. */
+  /** The device's name, as dmsetup prints it. */
   readonly name: string;
   readonly uuid: string;
   readonly legs: readonly LegView[];

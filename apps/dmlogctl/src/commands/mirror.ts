@@ -49,7 +49,7 @@ export interface CreateFlags extends DryRun {
   readonly clustered?: boolean;
   readonly integratedFlush?: boolean;
   readonly handleErrors: boolean;
-  /** Overwrite what stands on the devices. */
+  /** Overwrite existing data on the devices. */
   readonly force?: boolean;
 }
 
@@ -80,7 +80,7 @@ export async function createMirror(
       `the mirror has ${lengthSectors * SECTOR_BYTES} bytes, less than a region (${flags.regionSize})`,
     );
   }
-  // The nodes of a cluster have to give the same arguments, and the other one may be copying already.
+  // The nodes of a cluster have to give the same arguments, and another node may be copying already.
   const mistaken = flags.sync === undefined && flags.clustered !== true ? devices.mistaken : undefined;
   const sync = mistaken === undefined ? flags.sync : 'sync';
   const log = logOf(name, { ...flags, ...(sync === undefined ? {} : { sync }) }, regionSectors, devices.log);

@@ -11,7 +11,7 @@ export interface Seen {
   readonly nodeOf?: (device: string) => string | null;
 }
 
-/** As a person looks for them: the daemon has its logs in no order. */
+/** Sorts the logs by name. The daemon lists them in no order. */
 export function byName(status: DaemonStatus): DaemonStatus {
   const nameOf = (log: LogStatus): string => log.dmName ?? log.uuid;
   const logs = [...status.logs].sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }));
@@ -32,5 +32,5 @@ export function rowsOf({ status, progress, mirrors, nodeOf }: Seen): StatusRow[]
 /** `AD`: the kernel's letter for each leg. */
 export const lettersOf = (legs: MirrorView['legs']): string => legs.map(({ health }) => health).join('');
 
-/** Of one table: a uuid may have two, the live one and the next. */
+/** Identifies one table. A uuid may have two: the live table and the next. */
 export const keyOf = ({ uuid, luid }: { uuid: string; luid: string }): string => `${uuid} ${luid}`;

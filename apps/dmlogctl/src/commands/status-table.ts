@@ -32,7 +32,7 @@ export const STATUS_COLUMNS: readonly Column[] = [
   COLUMNS.rate,
   COLUMNS.left,
   COLUMNS['log-device'],
-  // Of the log device alone.
+  // The health of the log device alone.
   { title: 'HEALTH', cell: COLUMNS['log-health'].cell },
 ];
 /** Added where a log is clustered. */
@@ -109,7 +109,7 @@ const troubleLines = (what: string, ...steps: string[]): TroubleLines => [
   ...steps.map((step) => `  → ${printable(step)}`),
 ];
 
-/** Of each mirror with a missing or failed leg: what is wrong, and what to do. */
+/** For each mirror with a missing or failed leg: what is wrong, and what to do. */
 function troublesOf({ status: { logs }, mirrors }: Pick<Seen, 'status' | 'mirrors'>): TroubleLines[] {
   const missing = missingTroubles(logs, mirrors).map((trouble) => troubleLines(trouble.what, trouble.advice));
   const failed = mirrors.flatMap((mirror) => {

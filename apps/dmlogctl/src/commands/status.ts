@@ -77,7 +77,7 @@ export function isResyncing(log: LogStatus): boolean {
   return log.state === 'live' && knowsRegions(log) && log.inSyncCount < log.regionCount;
 }
 
-/** Of the logs that are being resynced. */
+/** The progress of each log that is being resynced. */
 export function progressOf(before: DaemonStatus, now: DaemonStatus, seconds: number): Map<string, Progress> {
   const old = new Map(before.logs.map((log) => [keyOf(log), log]));
   return new Map(

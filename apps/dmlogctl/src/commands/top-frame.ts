@@ -6,7 +6,7 @@ import type { Look } from './top-look.js';
 /** Looks that {@link frame} compares. */
 export interface Looks {
   readonly now: Look;
-  /** The one before: it tells rates. */
+  /** The previous look, from which rates are measured. */
   readonly before: Look;
   /** An older one: it tells how long requests took since. */
   readonly earlier: Look;

@@ -15,7 +15,7 @@ import type { Look } from './top-look.js';
  */
 export const LATENCY_LOOKS = 10;
 
-/** The legs' letters cost processes: they are asked for at each of so many looks. */
+/** Reading the legs' letters starts processes, so it is done once in this many looks. */
 const LOOKS_PER_LEG_LOOK = 5;
 
 /** `top`: a live view, until `q` or an interrupt. `notes` are lines at its head. */

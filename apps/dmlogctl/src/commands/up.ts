@@ -25,7 +25,7 @@ export interface DeclaredFlags extends DryRun {
   readonly all?: boolean;
   /** Seconds that devices which are missing get; default: as declared. */
   readonly wait?: number;
-  /** Begin with the legs that are there, though nothing tells whether they have all data. */
+  /** Begin with the legs that are there, even if they may be stale. */
   readonly force?: boolean;
 }
 

@@ -16,7 +16,7 @@ import { imageBytes } from '@dmlog/log';
 import { memoryStore } from '../memory-store.js';
 import { ModelledKernel, ModelledMirror } from './modelled-kernel.js';
 
-/** Of numbers that Linux leaves to experiments. */
+/** A major number that Linux leaves to experiments. */
 const LOG_DEVICES_MAJOR = 254;
 /** Regions of 512 KiB. */
 const REGION_SECTORS = 1024;

@@ -1,4 +1,4 @@
-/** What each line has, and a person at a terminal has no use for. */
+/** Fields of every line, which the operator at a terminal does not need. */
 const KNOWN_FIELDS = new Set([
   'level',
   'time',

@@ -1,4 +1,4 @@
-/** Upper bounds in seconds. Timers count in milliseconds: what is below 2 is none. */
+/** Upper bounds in seconds. Timers count in milliseconds, so less than 2 ms is no delay. */
 const BOUNDS_SECONDS = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 15] as const;
 
 /**
@@ -10,7 +10,7 @@ export class LoopDelays {
   readonly #buckets = new Array<number>(BOUNDS_SECONDS.length + 1).fill(0);
   #seconds = 0;
 
-  /** Of each bucket by itself; the last one has no bound. */
+  /** The count of each bucket, not cumulative. The last bucket has no bound. */
   get buckets(): readonly number[] {
     return this.#buckets;
   }

@@ -4,9 +4,9 @@ type Member = NonNullable<Replica['member']>;
 
 /** How long a node takes to be let into a group, and to take over the state there. */
 export class JoinTimes {
-  /** Of the last join, the transfer of the state included. */
+  /** Duration of the last join, the transfer of the state included. */
   joinSeconds: number | null = null;
-  /** Of the last snapshot, from its announcement on. */
+  /** Duration of the last snapshot, from its announcement on. */
   snapshotSeconds: number | null = null;
   /** When the group was asked to let this node in. Null while it takes part, or is not to. */
   #sinceMs: number | null = null;

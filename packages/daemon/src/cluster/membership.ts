@@ -89,7 +89,7 @@ export class Membership {
       deliver: (sender, bytes) => {
         if (this.#ended) return;
         if (this.#early === null) return this.#events.deliver(sender, bytes);
-        // Views end with the event; what is kept is copied.
+        // The view is valid only during the event, so keep a copy.
         const kept = bytes.slice();
         this.#early.push(() => this.#events.deliver(sender, kept));
       },

@@ -6,7 +6,7 @@ import type { Reloadable } from '../logs/reloader.js';
 import type { LateReply } from '../logs/served.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 
-/** What all replicas of a daemon stand on. */
+/** The services that all replicas of a daemon share. */
 export interface ClusterParts {
   /** Joins a group of corosync, or a simulated one. */
   readonly joinGroup: JoinGroup;

@@ -46,7 +46,7 @@ export class ReplicaHost {
   #closed = false;
   #lastTickMs = -1;
   #lastWarning: string | null = null;
-  /** Of the present membership. */
+  /** Counted since the last join. */
   #refusedMessages = 0;
 
   constructor(init: {

@@ -3,7 +3,7 @@ import type { Condition } from './condition.js';
 import type { Display } from './display.js';
 import { printable } from './format.js';
 
-/** What a person looks for first; then what else there is room for. */
+/** The most important columns. Others follow if there is room. */
 const FIRST: readonly ColumnName[] = ['name', 'health', 'in-sync', 'progress'];
 const THEN: readonly ColumnName[] = ['legs', 'live', 'dirty', 'size', 'type', 'log-device', 'uuid'];
 const GAP = 2;

@@ -15,7 +15,7 @@ export function writeAll(fd: 1 | 2, text: string | Uint8Array): void {
       at += writeSync(fd, bytes, at);
     } catch (error) {
       const { code } = error as { code?: string };
-      // The other end of a pipe that does not block us: it reads when it can.
+      // The pipe is non-blocking and full: wait for its reader.
       if (code === 'EAGAIN') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
       else if (code === 'EPIPE') process.exit(READER_GONE);
       else throw error;

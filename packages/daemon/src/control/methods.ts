@@ -15,7 +15,7 @@ import { MAP_CELLS_MAX, type RegionMap, regionMap } from './region-map.js';
 import type { ControlMethod } from './server.js';
 import { ControlStream } from './stream.js';
 
-/** A flush waits so long for the legs and the log device, unless it is told otherwise. */
+/** How long a flush waits for the legs and the log device by default. */
 export const FLUSH_MS_DEFAULT = 10_000;
 const FLUSH_POLL_MS = 50;
 

@@ -16,7 +16,7 @@ export const LINE_BYTES_MAX = 64 * 1024;
 export const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
 /** Connections served at once. The bound guards against clients that never close. */
 export const CLIENTS_MAX = 32;
-/** A connection that asks nothing for so long is closed. */
+/** The daemon closes a connection that is idle for this long. */
 export const CLIENT_IDLE_MS = 60_000;
 /** sun_path holds 108 bytes with its NUL, include/uapi/linux/un.h. Node cuts a longer path without a word. */
 export const SOCKET_PATH_BYTES_MAX = 107;

@@ -59,7 +59,7 @@ export class ControlServer {
     await removeStale(this.#options.path);
   }
 
-  /** The same where another daemon may listen at that path as yet. */
+  /** Checks only the path, because another daemon may still listen there. */
   checkPath(): void {
     const { path } = this.#options;
     refuseOther(path, fs.lstatSync(path, { throwIfNoEntry: false }));

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { Readable, Writable } from 'node:stream';
 import type { Dmsetup } from '@dmlog/device-mapper';
 
-/** A suspend waits for all I/O of the device; past this something is wrong that a person has to look at. */
+/** A suspend waits for all I/O of the device. A longer wait is a fault that needs the operator. */
 const DMSETUP_MS_MAX = 60_000;
 
 type Shell = ChildProcessByStdio<Writable, Readable, Readable>;

@@ -1,7 +1,7 @@
 import { Worker } from 'node:worker_threads';
 import type { Dmsetup } from '@dmlog/device-mapper';
 
-/** A suspend waits for all I/O of the device; past this something is wrong that a person has to look at. */
+/** A suspend waits for all I/O of the device. A longer wait is a fault that needs the operator. */
 const DMSETUP_MS_MAX = 60_000;
 
 /**

@@ -87,7 +87,7 @@ export function plainReason(error: unknown): string {
   return error.message.slice(error.code.length + 2).replace(/, [a-z]+( '.*)?$/s, '');
 }
 
-/** Of a call that node made: `code`, `syscall`, and the code once more in the message. */
+/** Node's errors of system calls have `code`, `syscall`, and the code again in the message. */
 function isSystemError(error: unknown): error is Error & { code: string } {
   return error instanceof Error && 'syscall' in error && error.message.startsWith(`${systemCode(error)}: `);
 }

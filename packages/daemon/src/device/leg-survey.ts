@@ -28,7 +28,7 @@ export type LegComparison = 'equal' | 'differ' | 'first-empty' | 'unknown';
 /** The mirror waits for the comparison. It stops after this time, provided that a few places were read. */
 export const COMPARE_MS = 100;
 const PLACES_MIN = 4;
-/** A leg that does not answer is waited for so long. */
+/** How long the comparison waits for a leg that does not answer. */
 export const COMPARE_MS_MAX = 1000;
 /** As much is read at each place: a page, which direct I/O accepts on every disk. */
 export const PLACE_BYTES = 4096;

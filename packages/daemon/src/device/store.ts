@@ -18,7 +18,7 @@ const BLOCK_BYTES_MAX = 4096;
 export interface OpenStoreOptions {
   /** Accept a file as the log device: benches and tests, where no kernel will open it. It has no legs. */
   readonly allowRegularFile: boolean;
-  /** Device-mapper cannot be asked about mirrors, for this reason. Told once in a process. */
+  /** Device-mapper cannot be asked about mirrors, for this reason. Called once per process. */
   readonly onBlind?: (error: unknown) => void;
 }
 

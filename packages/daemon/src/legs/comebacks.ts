@@ -4,7 +4,7 @@
  * in a day it leaves the leg to the operator. Pure.
  */
 
-/** A leg that is missing is looked for so often. */
+/** How often the daemon looks for a missing leg. */
 export const LOOK_MS = 5000;
 /**
  * After its second failure a leg must be present this long before the daemon takes it back. The next failure

@@ -23,7 +23,7 @@ export interface KeptMirror {
   readonly isInSync: boolean;
   /** What the log says of the legs; null: nothing. */
   readonly recorded: RecordedLegs | null;
-  /** Of a log in memory. */
+  /** The record of the legs, if the log is a core log. */
   readonly memory?: MemoryLegs | null;
   /** Resolves when that is on stable media; false where it cannot be. */
   record(legs: RecordedLegs): Promise<boolean>;
@@ -101,7 +101,7 @@ export class LegKeeper {
 
   /** A leg of the mirror may have failed. Cheap. Calls `otherwise` if the kernel shows no failed leg. */
   suspect(mirror: KeptMirror, otherwise: (() => void) | null = null): void {
-    // Of the last leg there is nothing to leave.
+    // A mirror cannot go on without its last leg.
     if (this.#isClosed || mirror.recorded === null || mirror.recorded.inTable < 2) return otherwise?.();
     const care = this.#careOf(mirror);
     care.otherwise = otherwise ?? care.otherwise;
@@ -122,7 +122,7 @@ export class LegKeeper {
     if (known !== undefined) {
       known.mirror = mirror;
       known.isStuck = false;
-      // Of the table before.
+      // The suspicion concerned the previous table.
       known.isSuspect = false;
       known.otherwise = null;
     }

@@ -118,9 +118,9 @@ async function writeSafely(path: string, text: string): Promise<void> {
   }
 }
 
-/** Of one mirror. */
+/** The record of the legs of one mirror with a core log. */
 export class MemoryLegs {
-  /** Of the live table; null: it was not looked at yet. */
+  /** The legs of the live table. Null until the daemon has read them. */
   legs: RecordedLegs | null = null;
   /** What was noted of the table before. */
   readonly before: RecordedLegs | null;

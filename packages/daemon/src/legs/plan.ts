@@ -40,7 +40,7 @@ export function planLoss(
 ): LossPlan {
   const isDead = ({ health }: SeenLeg): boolean => health !== 'A' && !(health === 'R' && isInSync);
   const known = seen.map((leg) => recorded.devices.find((entry) => entry.deviceNumber === leg.deviceNumber));
-  // A table that the record does not describe is not ours to judge.
+  // The daemon leaves a table alone that the record does not describe.
   if (known.length === 0 || known.some((entry) => entry === undefined)) return { kind: 'none' };
   const entries = known as RecordedLeg[];
   const dead = entries.filter((_, i) => isDead(seen[i] as SeenLeg));

@@ -8,7 +8,7 @@ import type { MemoryLegs } from './memory-legs.js';
 export interface ServedLegsInit {
   readonly uuid: string;
   readonly log: DirtyLog;
-  /** Of a log in memory: where it is noted which legs lack data. Null: nowhere. */
+  /** Where a core log's stale legs are recorded. Null: nowhere. */
   readonly memory: MemoryLegs | null;
   readonly keeper: LegKeeper | null;
   readonly reply: LateReply;
@@ -28,7 +28,7 @@ export class ServedLegs implements KeptMirror {
   /** The kernel acknowledges a write that a leg failed, with no other table. */
   #acknowledgesFailed = false;
   #learning: Promise<void> | null = null;
-  /** Told when the image says of the legs what it was to say. */
+  /** Called when the write of the legs' record has ended. */
   #onRecorded: ((isRecorded: boolean) => void) | null = null;
 
   constructor(init: ServedLegsInit) {

@@ -59,7 +59,7 @@ export interface HandOverChannel {
   disconnect?(): void;
 }
 
-/** The conversation as a sequence of steps. What comes before it is asked for waits. */
+/** The conversation as a sequence of steps. Steps that arrive early are queued. */
 export class HandOverTalk {
   readonly #channel: HandOverChannel;
   readonly #heard: (HandOverMessage | null)[] = [];

@@ -22,7 +22,7 @@ export interface Listener {
    * The real user id, whatever the privileges: a set-uid program that a user runs does not count as root's.
    */
   readonly uid: number;
-  /** Of its socket. */
+  /** The inode of its socket. */
   readonly inode: string;
 }
 

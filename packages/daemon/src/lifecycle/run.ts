@@ -86,7 +86,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     if (predecessor === null) {
       await place.checkControl();
     } else {
-      // What would stop it later must stop it now, while the other one serves.
+      // The new daemon must meet any obstacle now, while the old daemon still serves.
       refuseOtherState(predecessor, config);
       place.checkControlPath();
     }

@@ -2,11 +2,11 @@ import { constants } from 'node:os';
 import { loadBinding, type ProcessBinding } from '@dmlog/connector';
 import type { Logger } from '../base/logging.js';
 
-/** Of the connector socket in the service manager's descriptor store. */
+/** The name of the connector socket in the service manager's descriptor store. */
 export const STORED_NAME = 'connector';
 /** The first descriptor that a service manager passes: SD_LISTEN_FDS_START, sd_listen_fds(3). */
 const LISTEN_FDS_START = 3;
-/** A queue that is full is tried again so often; the manager reads it in between. */
+/** Attempts to send to a full queue. The manager reads it in between. */
 const NOTIFY_TRIES_MAX = 50;
 const NOTIFY_AGAIN_MS = 20;
 
@@ -118,7 +118,7 @@ export function openServiceManager(logger: Logger): ServiceManager {
   return new ServiceManager(notify, logger);
 }
 
-/** sd_listen_fds_with_names(3), for the one name that we know. */
+/** sd_listen_fds_with_names(3), for the one name that the daemon uses. */
 function storedDescriptor(environment: NodeJS.ProcessEnv, pid: number): number | null {
   const { LISTEN_PID, LISTEN_FDS, LISTEN_FDNAMES } = environment;
   for (const name of ['LISTEN_PID', 'LISTEN_FDS', 'LISTEN_FDNAMES']) delete environment[name];

@@ -8,7 +8,7 @@ import type { DaemonHandOver } from './running-daemon.js';
 export const SUCCESSOR_START_MS_MAX = 60_000;
 /** How long it may take to say that it goes on. Requests wait meanwhile. */
 export const SUCCESSOR_TAKES_MS_MAX = 150;
-/** How long this daemon puts its own end off until the next one answers: both would need the processor. */
+/** How long the old daemon delays its end until the new daemon answers. Both would need the processor. */
 export const SUCCESSOR_SERVES_MS_MAX = 2000;
 /** After the end of its channel, the next daemon may still seem alive for so long, although it has died. */
 const DEATH_MS_MAX = 100;

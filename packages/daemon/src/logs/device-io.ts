@@ -32,11 +32,11 @@ export interface ImageRuns {
 export interface ImageRead {
   /** The line that says what follows where the log device cannot be read. */
   readonly cannotRead: string;
-  /** Told of the mirror before the image is read. */
+  /** Called with the mirror before the image is read. */
   readonly onMirror?: (mirror: MapperDevice) => void;
   /** The log whose image it has to be; null: that is not to be found out. */
   readonly subjectOf?: () => LogParameters | null;
-  /** Told whose image it is before the log is. The log waits for it. Never rejects. */
+  /** Called with the image's subject before the log gets it. The log waits for the call. Never rejects. */
   readonly onSubject?: (subject: ImageSubject) => Promise<void>;
 }
 

@@ -10,7 +10,7 @@ export const ImageVerdict = {
    * more, and must leave the image alone.
    */
   ANOTHERS: 1,
-  /** Not yet ours: a write of the other log is under way. The kernel is to ask again. */
+  /** The image is not free yet: a write of the other log is under way. The kernel is to ask again. */
   LATER: 2,
 } as const;
 export type ImageVerdict = (typeof ImageVerdict)[keyof typeof ImageVerdict];

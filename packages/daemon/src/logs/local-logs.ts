@@ -22,7 +22,7 @@ import { ServedLog } from './served-log.js';
 export type MakeLog = (parameters: LogParameters, reconnected: boolean, home: MemoryHome | null) => DirtyLog;
 export type LogTypes = ReadonlyMap<string, MakeLog>;
 
-/** A log is rehearsed so often: enough to have the code compiled. */
+/** Rehearsals per log: enough to have the code compiled. */
 const REHEARSAL_TIMES = 2;
 
 export interface LocalLogsInit {
@@ -34,7 +34,7 @@ export interface LocalLogsInit {
   readonly reply: LateReply;
   /** Asks for the repetition of a request that was left unanswered. */
   readonly again: (seq: number, port: number) => void;
-  /** Told of logs that only another table helps. */
+  /** Called for a log whose mirror needs another table. */
   readonly onTableNeeded: (served: ServedLog) => void;
   /** Exchanges tables when a leg dies. Null: that is left to the operator. */
   readonly keeper: LegKeeper | null;

@@ -4,7 +4,7 @@ import type { Logger } from '../base/logging.js';
 import { reason } from '../device/errors.js';
 
 /**
- * A reload waits so long, because several logs may need one after the same event, or several nodes may die
+ * A reload waits this long, because several logs may need one after the same event, or several nodes may die
  * together.
  */
 export const RELOAD_DELAY_MS = 1000;

@@ -18,7 +18,7 @@ export interface LogRestorerInit {
   /** What outlives this process. Null: nothing does, and no log is found. */
   readonly state: RuntimeState | null;
   readonly cluster: Pick<ClusterService, 'logs' | 'prepare'> | null;
-  /** Told of each log that was found again: it may want ticks. */
+  /** Called for each log that was found again: it may want ticks. */
   readonly onRestored: () => void;
   readonly logger: Logger;
 }

@@ -67,7 +67,7 @@ export class ServedLog implements Served, IoTable {
     onTableNeeded?: (served: ServedLog) => void;
     /** Exchanges the table when a leg dies. Null: that is left to the operator. */
     keeper?: LegKeeper | null;
-    /** Of a log in memory: where it is noted which legs lack data. */
+    /** Where a core log's stale legs are recorded. */
     memoryLegs?: MemoryLegs | null;
   }) {
     this.name = init.name;
@@ -123,7 +123,7 @@ export class ServedLog implements Served, IoTable {
     return this.store?.deviceNumber ?? null;
   }
 
-  /** A read counts: what it brings about is a write. */
+  /** A read counts, because a write may follow it. */
   get writing(): boolean {
     return this.#io.isWriting || this.#io.isReading;
   }
@@ -321,7 +321,7 @@ export class ServedLog implements Served, IoTable {
     const refused = disk.imageRead(errno, this.#effects, subject);
     if (refused !== null) this.#logger.error(about, refused);
     else if (errno === 0) {
-      // Of a wrong first leg the keeper has told.
+      // The keeper has already reported a wrong first leg.
       if (this.#keeper === null || subject?.doubt?.rightFirst === undefined) this.#sayNotBelieved(disk);
       this.#logger.info(
         { ...about, inSync: disk.inSyncCount, regions: disk.regionCount },

@@ -90,7 +90,7 @@ function processMetrics(metrics: Metrics): void {
     'Memory of images and bitmaps outside of the heap.',
     () => process.memoryUsage().external,
   );
-  // Kept by libuv anyway: no timer of ours.
+  // libuv keeps these anyway, so the daemon needs no timer.
   metrics.labelledCounter(
     'dmlog_event_loop_seconds_total',
     'Time that the event loop was active, and idle (waiting for events).',

@@ -103,7 +103,7 @@ export const CLUSTER_GAUGES: readonly ClusterMetric[] = [
   ],
 ];
 
-/** Of the replicated state, which a node has while it takes part. */
+/** Gauges of the replicated state, which a node has while it takes part. */
 export const CLUSTER_STATE_GAUGES: readonly ClusterMetric[] = [
   [
     'dmlog_cluster_position',

@@ -2,7 +2,7 @@ import { ACK_BYTES, Errno, encodeAckInto } from '@dmlog/protocol';
 import { KERNEL_PORT } from './kernel-port.js';
 
 /**
- * So many requests before the last one seen may be owed an answer. Older ones are listed in `OwedAnswers`.
+ * This many requests before the last one seen may be owed an answer. Older ones are listed in `OwedAnswers`.
  */
 export const SEQS_BEFORE = 1024;
 

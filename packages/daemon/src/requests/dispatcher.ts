@@ -224,7 +224,7 @@ export class Dispatcher {
   }
 
   #construct(offset: number, length: number, port: number, found: Served | null): number {
-    // A copy with room for the reply: the slot is ours only until we return.
+    // A copy with room for the reply: the slot is valid only until the handler returns.
     const frame = new Uint8Array(SLOT_BYTES);
     frame.set(this.#arena.subarray(offset, offset + Math.min(length, SLOT_BYTES)));
     (this.#answersCtr as Constructor).construct(frame, port, found);

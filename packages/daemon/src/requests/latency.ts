@@ -27,7 +27,7 @@ export class LatencyHistograms {
     this.#sumsMs[type] = (this.#sumsMs[type] as number) + ms;
   }
 
-  /** Of one type, each bucket by itself. */
+  /** The bucket counts of one request type, not cumulative. */
   counts(type: number): number[] {
     return [...this.#counts.subarray(type * LATENCY_BUCKETS, (type + 1) * LATENCY_BUCKETS)];
   }

@@ -7,7 +7,7 @@ export interface RequestTotals {
   readonly type: string;
   readonly requests: number;
   readonly errors: number;
-  /** Of the answers that were timed: all late ones, and a sample of the others. */
+  /** The number of answers that were timed: all late ones, and a sample of the others. */
   readonly timed: number;
   readonly timedSeconds: number;
   /** Timed answers by upper bound, see `boundsSeconds`; the last one has no bound. Not cumulative. */

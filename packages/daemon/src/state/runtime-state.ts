@@ -54,7 +54,7 @@ export class RuntimeState {
   readonly lastSeq: Uint32Array;
   /** The number of the last request that the previous daemon saw, or null. */
   readonly foundSeq: number | null;
-  /** Of requests of the kernel. */
+  /** The kernel's requests that still lack an answer. */
   readonly owed: OwedAnswers;
   readonly #directory: string;
   readonly #bootId: string;
@@ -198,7 +198,7 @@ export class RuntimeState {
     }
   }
 
-  /** Of the name: a uuid has up to 128 characters of any kind. */
+  /** The name is hashed, because a uuid has up to 128 characters of any kind. */
   #pathOf({ uuid, luidLow, luidHigh }: LogName): string {
     const hex = (word: number) => word.toString(16).padStart(8, '0');
     return join(this.#directory, `${hex(luidHigh)}${hex(luidLow)}-${digestOf(uuid)}${SUFFIX}`);
