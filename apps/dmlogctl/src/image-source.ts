@@ -7,7 +7,10 @@ import { CommandFailure, ExitCode } from './exit-codes.js';
 /** The smallest unit that a disk loses. */
 const SECTOR_BYTES = 512;
 
-/** A block device or a file with an image on it. Positions and lengths of writes are multiples of {@link blockBytes}. */
+/**
+ * A block device or a file with an image on it. Positions and lengths of writes are multiples of
+ * {@link blockBytes}.
+ */
 export interface ImageSource {
   readonly sizeBytes: number;
   readonly blockBytes: number;
@@ -38,6 +41,13 @@ export async function openSource(path: string, { writable }: { writable: boolean
   if (found.isBlockDevice()) {
     await promisify(close)(fd);
     return onDevice(await LogDevice.open(path, { writable }));
+  }
+  if (found.isDirectory()) {
+    await promisify(close)(fd);
+    throw new CommandFailure(
+      ExitCode.SYSTEM,
+      `${path} is a directory: name a log device, or a file with its image`,
+    );
   }
   return onFile(path, fd, found.size);
 }

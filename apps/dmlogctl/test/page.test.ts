@@ -7,7 +7,10 @@ import { Browser, browserObstacle, picture } from './helpers/browser.js';
 import { TestDaemon } from './helpers/daemon.js';
 import { CLUSTER } from './helpers/status.js';
 
-/** The status page of a daemon, in a browser. Set DMLOG_PAGE_PICTURES to a directory to keep what it looked like. */
+/**
+ * The status page of a daemon, in a browser. Set DMLOG_PAGE_PICTURES to a directory to keep what it looked
+ * like.
+ */
 const REGIONS = 2 ** 26;
 
 describeUnless(browserObstacle())('the status page', () => {
@@ -114,6 +117,14 @@ describeUnless(browserObstacle())('the status page', () => {
     await page.close();
   });
 
+  it('shows errors and the slowest answers at 400 pixels, without scrolling', async () => {
+    const { page } = await open();
+    await page.setViewportSize({ width: 400, height: 800 });
+    const box = await page.locator('#requests th').last().boundingBox();
+    expect((box?.x ?? 400) + (box?.width ?? 1)).toBeLessThanOrEqual(400);
+    await page.close();
+  });
+
   it('zooms and moves by buttons, and says how to make a mirror where there is none', async () => {
     const { daemon, page, errors } = await open();
     await page.click('#logs tbody tr:has-text("u-2")');
@@ -157,7 +168,8 @@ describeUnless(browserObstacle())('the status page', () => {
 
   it('shows how long requests take now, not since the start of the daemon', async () => {
     const { page, errors } = await open();
-    // A daemon that has answered a million flushes at once, and since a moment answers them after half a second.
+    // A daemon that has answered a million flushes at once, and since a moment answers them after half a
+    // second.
     let slow = 0;
     await page.route('**/api/requests', (route) => {
       const totals = { type: 'FLUSH', requests: 1e6 + slow, errors: 0, timed: 1e6 + slow, timedSeconds: 1 };
@@ -179,6 +191,9 @@ describeUnless(browserObstacle())('the status page', () => {
     await page.waitForFunction(() =>
       document.getElementById('daemon')?.textContent?.includes('does not answer'),
     );
+    // The last look stays on the page, and must not pass for the present.
+    expect(await page.title()).toBe(`✗ no answer · ${os.hostname()} · dmlog`);
+    expect(await page.isVisible('.silent #daemon')).toBe(true);
     await page.close();
   });
 });

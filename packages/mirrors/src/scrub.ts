@@ -26,7 +26,7 @@ export interface ScrubInit {
   readonly regionSectors: number;
   /** At least two. */
   readonly legs: number;
-  /** Of each leg; null: as fast as it goes. */
+  /** The read rate per leg. Null: no limit. */
   readonly bytesPerSecond: number | null;
   /** Only these regions. Default: all. */
   readonly regions?: RegionBitmap;
@@ -52,13 +52,12 @@ export interface ScrubIo {
 export interface ScrubReport {
   /** Regions whose legs differ though the log calls them equal, or where a leg cannot be read. */
   readonly different: RegionBitmap;
-  /** Of these legs something could not be read. */
+  /** The legs on which a read failed. */
   readonly unreadable: readonly number[];
   /** Regions that the log itself calls out of sync: they were not judged. */
   readonly outOfSync: RegionBitmap;
   /**
-   * Regions whose legs never held the same when they were looked at, while they were written without a pause:
-   * nobody can tell.
+   * Regions that differed at every look, but were being written all the time. The scrub cannot judge them.
    */
   readonly undecided: RegionBitmap;
   /** All was compared. */

@@ -65,11 +65,13 @@ export interface TraceFlags {
   readonly type?: readonly string[];
   /** A file in the trace format. */
   readonly write?: string;
-  /** Ends after so many requests. */
+  /** Ends after this many requests. */
   readonly count?: number;
 }
 
-/** `trace`: requests and replies as they pass, in words, or into a file that golden tests and `replay` read. */
+/**
+ * `trace`: prints requests and replies as they pass, or writes them to a file for golden tests and `replay`.
+ */
 export async function trace(
   connection: Connection,
   log: string | undefined,

@@ -49,7 +49,7 @@ export interface CreateFlags extends DryRun {
   readonly clustered?: boolean;
   readonly integratedFlush?: boolean;
   readonly handleErrors: boolean;
-  /** Overwrite what stands on the devices. */
+  /** Overwrite existing data on the devices. */
   readonly force?: boolean;
 }
 
@@ -80,7 +80,7 @@ export async function createMirror(
       `the mirror has ${lengthSectors * SECTOR_BYTES} bytes, less than a region (${flags.regionSize})`,
     );
   }
-  // The nodes of a cluster have to give the same arguments, and the other one may be copying already.
+  // The nodes of a cluster have to give the same arguments, and another node may be copying already.
   const mistaken = flags.sync === undefined && flags.clustered !== true ? devices.mistaken : undefined;
   const sync = mistaken === undefined ? flags.sync : 'sync';
   const log = logOf(name, { ...flags, ...(sync === undefined ? {} : { sync }) }, regionSectors, devices.log);
@@ -172,7 +172,10 @@ async function lookAt(flags: CreateFlags, { lookAtDevice, error }: Environment):
   return { ...places, ...(mistaken === undefined ? {} : { mistaken }) };
 }
 
-/** The kernel splits tables at spaces and takes a backslash for itself: such a path is named by its number. A relative one would mean another file to the daemon. */
+/**
+ * The kernel splits tables at spaces and treats a backslash as an escape. A path with either is replaced by
+ * the device number. So is a relative path, which the daemon would resolve differently.
+ */
 function placeOf({ word, number, sizeBytes }: TypedDevice): Place {
   return { word: /[\s\\]/.test(word) || !/^(\/|\d+:\d+$)/.test(word) ? number : word, sizeBytes };
 }
@@ -213,8 +216,9 @@ function logOf(name: string, flags: CreateFlags, regionSectors: number, device: 
 }
 
 /**
- * The same on all nodes, by the mirror's name alone: the nodes find each other by the uuid, and two that differ would write the same disks without knowing of each other. Of a
- * different size or region size the group then says so.
+ * Derives the uuid from the mirror's name alone, so it is the same on all nodes. Nodes find each other by the
+ * uuid. With two uuids they would write the same disks unaware of each other. The group itself reports a
+ * mismatch of size or region size.
  */
 function clusteredUuid(name: string): string {
   const hex = createHash('sha256')
@@ -254,7 +258,7 @@ export function noMirror(name: string, lines: readonly string[]): CommandFailure
   return new CommandFailure(ExitCode.NO_INPUT, `${name} is no mirror: its table is ${table}`);
 }
 
-/** Logs that a command makes, and who may refuse them. */
+/** The logs that a command makes, and the daemon that may refuse them. */
 export interface NewLogs {
   readonly connection: () => Connection;
   readonly uuids: readonly string[];
@@ -270,7 +274,7 @@ async function change({ dmsetup }: Environment, args: readonly string[], logs?: 
   }
 }
 
-/** A failure of dmsetup with its reason, as far as somebody knows it. */
+/** Adds the reason to a failure of dmsetup, if the reason can be found. */
 export async function explained(cause: Error, sinceMs: number, logs?: NewLogs): Promise<CommandFailure> {
   return new CommandFailure(ExitCode.SYSTEM, await explanation(cause.message, sinceMs, logs), { cause });
 }

@@ -2,6 +2,7 @@ import { knowsRegions, type LogStatus, missingOf, sinceWhen } from '@dmlog/daemo
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { missingAdvice } from './leg-advice.js';
 import { failedLegs, legTrouble, lookAtMirrors, type MirrorView } from './live-mirrors.js';
 import type { DryRun } from './mirror.js';
 import { namedLogs, nameOf, requireQuorum } from './named-logs.js';
@@ -12,7 +13,10 @@ const POLL_MS = 500;
 /** The legs' letters cost processes, and a copy may take hours. */
 const LOOKS_PER_LEG_LOOK = 10;
 
-/** `recover`: refreshes the mirrors with a failed leg, or with regions that no kernel asks for any more, and waits until all is in sync. */
+/**
+ * `recover`: reloads mirrors that have a failed leg, or out-of-sync regions that no kernel will recover. Then
+ * waits until all regions are in sync.
+ */
 export async function recover(
   connection: Connection,
   names: readonly string[],
@@ -38,7 +42,7 @@ export async function recover(
   }
   if (flags.dryRun === true) return ExitCode.OK;
   const until = performance.now() + flags.timeout * 1000;
-  // Writes that were held meet the legs again at once; a leg that fails them again has its letter by the next look.
+  // The kernel retries held writes at once. A leg that fails them again has its letter by the next poll.
   if (broken.length > 0) await pause(POLL_MS, signal);
   let again: readonly MirrorView[] = [];
   for (let look = 0; ; look++) {
@@ -80,7 +84,7 @@ function requireLegs(logs: readonly LogStatus[]): void {
   );
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${what.join('; ')}. The daemon takes the leg back as soon as it reads and writes, and copies what it missed; a dead one has to be replaced: load a table with a new disk behind the legs that are left`,
+    `${what.join('; ')}; ${missingAdvice(logs.length === 1 ? first.dmName : null)}`,
   );
 }
 
@@ -103,7 +107,10 @@ function inDoubt({ cluster }: LogStatus): number {
   return cluster === undefined ? 0 : cluster.staleCount + cluster.givenUpCount;
 }
 
-/** A kernel asks for work only from RESUME until all was in sync, so what falls out of sync later waits for a reload; so do regions in doubt. */
+/**
+ * The kernel asks for resync work only from RESUME until all regions are in sync. Regions that fall out of
+ * sync later need a reload. So do regions in doubt.
+ */
 function needsReload(log: LogStatus): boolean {
   return inDoubt(log) > 0 || (isResyncing(log) && log.recovering === null);
 }

@@ -5,7 +5,7 @@ import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { shellWord } from '../shell-line.js';
 import { lookAtDevice } from '../typed-device.js';
-import type { ScrubbedMirror } from './scrub.js';
+import type { ScrubbedMirror } from './scrubbed-mirror.js';
 import { pause } from './status.js';
 
 const POLL_MS = 500;
@@ -41,8 +41,8 @@ export async function legNamed(
 }
 
 /**
- * Has the kernel copy these regions from one leg to all others, while the mirror is in use. It copies from
- * the first leg of the table, so that one comes first before any region is made dirty.
+ * Has the kernel copy these regions from one leg to all others, while the mirror is in use. The kernel copies
+ * from the first leg of the table. So the source leg is put first before any region is made dirty.
  */
 export async function copyFrom(
   leg: string,

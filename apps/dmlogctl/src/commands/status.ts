@@ -40,7 +40,7 @@ export async function status(
     ({ raw, status: now } = await connection.status());
     progress = progressOf(first.status, now, (performance.now() - firstAt) / 1000);
   }
-  // The daemon's answer counts without the kernel's, too: null, and a table without the column, is "not known".
+  // The daemon's status is shown even if dmsetup fails. Null, or a missing column, then means "not known".
   const mirrors =
     now.logs.length === 0 ? [] : await lookAtMirrors(environment.dmsetup, environment).catch(() => null);
   out(
@@ -77,7 +77,7 @@ export function isResyncing(log: LogStatus): boolean {
   return log.state === 'live' && knowsRegions(log) && log.inSyncCount < log.regionCount;
 }
 
-/** Of the logs that are being resynced. */
+/** The progress of each log that is being resynced. */
 export function progressOf(before: DaemonStatus, now: DaemonStatus, seconds: number): Map<string, Progress> {
   const old = new Map(before.logs.map((log) => [keyOf(log), log]));
   return new Map(

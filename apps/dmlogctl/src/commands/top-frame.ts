@@ -1,30 +1,12 @@
-import {
-  cut,
-  type DaemonStatus,
-  formatTable,
-  formatUptime,
-  type LogRegions,
-  type RequestTotals,
-} from '@dmlog/daemon';
+import { cut, formatTable, formatUptime, type LogRegions, type RequestTotals } from '@dmlog/daemon';
 import { cellCharacter } from '../region-picture.js';
-import type { MirrorView } from './live-mirrors.js';
 import { logTable } from './top-logs.js';
-
-/** One look at a daemon. */
-export interface Look {
-  readonly status: DaemonStatus;
-  /** As the kernel sees them; empty where it does not answer. */
-  readonly mirrors: readonly MirrorView[];
-  readonly requests: { readonly boundsSeconds: readonly number[]; readonly types: readonly RequestTotals[] };
-  /** Of the selected log; null where there is none. */
-  readonly regions: LogRegions | null;
-  readonly atMs: number;
-}
+import type { Look } from './top-look.js';
 
 /** Looks that {@link frame} compares. */
 export interface Looks {
   readonly now: Look;
-  /** The one before: it tells rates. */
+  /** The previous look, from which rates are measured. */
   readonly before: Look;
   /** An older one: it tells how long requests took since. */
   readonly earlier: Look;
@@ -59,7 +41,8 @@ export function mapCells({ columns, rows }: Size): number {
 const mapWidth = (columns: number): number => Math.max(8, columns - 2);
 
 /**
- * What is on the screen: no line longer than the terminal is wide, and no more lines than it has. Of many logs those around the chosen one are shown, so that requests and map stay in sight.
+ * The lines of the screen, cut to the terminal's width and height. Of many logs only the neighbours of the
+ * selected log are shown, so that requests and map stay visible.
  */
 export function frame(program: string, { now, before, earlier }: Looks, view: View, size: Size): string[] {
   const { columns, rows, colours = true } = size;

@@ -6,12 +6,16 @@ import { Screen } from '../terminal.js';
 import { lookAtMirrors } from './live-mirrors.js';
 import { pause } from './status.js';
 import { byName } from './status-rows.js';
-import { frame, type Look, mapCells, type View } from './top-frame.js';
+import { frame, mapCells, type View } from './top-frame.js';
+import type { Look } from './top-look.js';
 
-/** Looks back to the one since which latencies are shown: a stall is seen for as long, and still there are requests enough to tell a median. */
+/**
+ * Latencies cover this many past looks. A stall stays visible that long, and there are enough requests for a
+ * median.
+ */
 export const LATENCY_LOOKS = 10;
 
-/** The legs' letters cost processes: they are asked for at each of so many looks. */
+/** Reading the legs' letters starts processes, so it is done once in this many looks. */
 const LOOKS_PER_LEG_LOOK = 5;
 
 /** `top`: a live view, until `q` or an interrupt. `notes` are lines at its head. */
@@ -30,7 +34,7 @@ export async function top(
   let hurry = new AbortController();
   // Before the screen is taken: an error is printed as that of any command.
   let now = await look(connection, view, environment, terminal, null, true);
-  /** The latest last; rates are those since that one. */
+  /** Oldest first. Rates are measured from the last entry. */
   const past = [now];
   const screen = new Screen(out);
   const colours = environment.display?.colours ?? true;

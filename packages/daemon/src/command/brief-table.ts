@@ -3,7 +3,7 @@ import type { Condition } from './condition.js';
 import type { Display } from './display.js';
 import { printable } from './format.js';
 
-/** What a person looks for first; then what else there is room for. */
+/** The most important columns. Others follow if there is room. */
 const FIRST: readonly ColumnName[] = ['name', 'health', 'in-sync', 'progress'];
 const THEN: readonly ColumnName[] = ['legs', 'live', 'dirty', 'size', 'type', 'log-device', 'uuid'];
 const GAP = 2;
@@ -20,7 +20,10 @@ export function briefTable(rows: readonly StatusRow[], display: Display): string
   return fittingTable(rows, columnsOf(FIRST), columnsOf(others), display);
 }
 
-/** `first` are always shown, the very first one narrowed where it must be; then come those of `others` for which there is room. */
+/**
+ * The columns of `first` are always shown; the leftmost is narrowed if necessary. Columns of `others` follow
+ * as far as they fit.
+ */
 export function fittingTable<Row>(
   rows: readonly Row[],
   first: readonly Column<Row>[],

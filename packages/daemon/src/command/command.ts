@@ -9,17 +9,27 @@ import { endProcess } from '../lifecycle/end.js';
 import { EXIT_CODE_TEXTS, ExitCode, exitCodeOf } from '../lifecycle/exit-codes.js';
 import { settleInIoPath } from '../lifecycle/io-path.js';
 import { runDaemon } from '../lifecycle/run.js';
+import type { Serve } from '../lifecycle/running-daemon.js';
 import { DaemonStatus } from '../status/schema.js';
 import { addCompletion } from './completion.js';
 import type { Display } from './display.js';
 import { manPage } from './man.js';
-import type { Program } from './program.js';
 import { formatStatus } from './status-text.js';
 
 /** How long log lines may take to leave at the end of the process. */
 const LOG_CLOSE_MS = 2000;
-/** The same where somebody does not want to wait. */
+/** The same bound when the operator asks for an immediate end. */
 const LAST_LINE_MS = 200;
+
+/** What tells one daemon's program from the other's. */
+export interface Program {
+  /** As it is called: `singled`. Names the control socket and the log lines, too. */
+  readonly name: string;
+  readonly description: string;
+  readonly version: string;
+  /** Starts to answer the kernel. */
+  readonly serve: Serve;
+}
 
 /** A program and what it touches; tests give their own. */
 export interface CommandEnvironment extends Program {
@@ -31,7 +41,10 @@ export interface CommandEnvironment extends Program {
   readonly configDirectory?: string;
   /** Standard error is read by a person: lines are sentences, not JSON. */
   readonly isErrorTerminal?: boolean;
-  /** Called before a daemon starts; returns what it could not do for a process in the I/O path. May begin the process anew. Default: nothing is tried. */
+  /**
+   * Prepares the process for the I/O path before the daemon starts, and returns what failed. May re-execute
+   * the process. Default: no preparation.
+   */
   readonly prepare?: () => string | null;
 }
 
@@ -65,8 +78,8 @@ interface RunFlags {
 }
 
 /**
- * Runs the command line `args` (without node and script) and resolves with the exit code. Never rejects. Without a subcommand it serves, in the
- * foreground, until it is stopped.
+ * Runs the command line `args` (without node and script) and resolves with the exit code. Never rejects.
+ * Without a subcommand it serves, in the foreground, until it is stopped.
  */
 export async function runCommand(args: readonly string[], environment: CommandEnvironment): Promise<number> {
   let exitCode: number = ExitCode.OK;
@@ -184,7 +197,10 @@ async function run(flags: RunFlags, environment: CommandEnvironment): Promise<nu
   return exitCode;
 }
 
-/** By this name others find it (ps, `rivalOf`). process.title would write over argv[0], by which a shutdown spares the process. */
+/**
+ * Sets the name that ps and `rivalOf` see. process.title would overwrite argv[0], which tells a shutdown to
+ * spare the process.
+ */
 function nameProcess(name: string): void {
   try {
     writeFileSync('/proc/self/comm', name);

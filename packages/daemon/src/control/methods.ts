@@ -1,20 +1,21 @@
 import { type DirtyLog, DiskLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import * as z from 'zod';
+import { lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
 import type { Served } from '../logs/served.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
 import type { DaemonStatus } from '../status/schema.js';
 import { ControlError } from './errors.js';
 import { EventWatch } from './events.js';
-import { lazyCountOf, SettingsChange, setLazyClear } from './live-settings.js';
+import { SettingsChange } from './live-settings.js';
 import { luidOf } from './luid.js';
 import type { Operable } from './operable.js';
 import { MAP_CELLS_MAX, type RegionMap, regionMap } from './region-map.js';
 import type { ControlMethod } from './server.js';
 import { ControlStream } from './stream.js';
 
-/** A flush waits so long for the legs and the log device, unless it is told otherwise. */
+/** How long a flush waits for the legs and the log device by default. */
 export const FLUSH_MS_DEFAULT = 10_000;
 const FLUSH_POLL_MS = 50;
 
@@ -69,7 +70,9 @@ export function operatorMethods(daemon: Operable, status: () => DaemonStatus): R
   };
 }
 
-/** @throws ControlError `ERR_CONTROL_UNKNOWN_LOG`, or `ERR_CONTROL_BAD_REQUEST` for a range outside the log. */
+/**
+ * @throws ControlError `ERR_CONTROL_UNKNOWN_LOG`, or `ERR_CONTROL_BAD_REQUEST` for a range outside the log.
+ */
 export async function regionsOf(
   daemon: Operable,
   ref: string,
@@ -100,7 +103,8 @@ function changeSettings(daemon: Operable, params: unknown): unknown {
 }
 
 /**
- * Gives up what lazy clear holds, and waits until the image says so: afterwards only what is being written, or is out of sync, is dirty. For all logs, or one.
+ * Releases the regions that lazy clear holds, in one log or in all, and waits for the image. Afterwards only
+ * regions that are being written or are out of sync are dirty.
  */
 async function flush(daemon: Operable, { log, timeoutMs }: z.infer<typeof FlushParams>): Promise<unknown> {
   const chosen =

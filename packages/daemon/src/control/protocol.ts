@@ -1,5 +1,6 @@
 /**
- * The control protocol: JSON lines over a unix socket. One request is one line, one response is one line, in the same order.
+ * The control protocol: JSON lines over a unix socket. One request is one line, one response is one line, in
+ * the same order.
  *
  *     {"id": 1, "method": "status", "params": {}}
  *     {"id": 1, "result": {…}}          or          {"id": 1, "error": {"code": "ERR_…", "message": "…"}}
@@ -13,9 +14,9 @@ import { ControlError } from './errors.js';
 export const LINE_BYTES_MAX = 64 * 1024;
 /** Bytes of one response that a client accepts: the status of some ten thousand logs. */
 export const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
-/** Connections served at once. Each is an operator or a monitor; the bound is for those that forget to close. */
+/** Connections served at once. The bound guards against clients that never close. */
 export const CLIENTS_MAX = 32;
-/** A connection that asks nothing for so long is closed. */
+/** The daemon closes a connection that is idle for this long. */
 export const CLIENT_IDLE_MS = 60_000;
 /** sun_path holds 108 bytes with its NUL, include/uapi/linux/un.h. Node cuts a longer path without a word. */
 export const SOCKET_PATH_BYTES_MAX = 107;

@@ -18,7 +18,7 @@ const BLOCK_BYTES_MAX = 4096;
 export interface OpenStoreOptions {
   /** Accept a file as the log device: benches and tests, where no kernel will open it. It has no legs. */
   readonly allowRegularFile: boolean;
-  /** Device-mapper cannot be asked about mirrors, for this reason. Told once in a process. */
+  /** Device-mapper cannot be asked about mirrors, for this reason. Called once per process. */
   readonly onBlind?: (error: unknown) => void;
 }
 
@@ -76,7 +76,7 @@ function imageStore(device: LogDevice, deviceNumber: string): ImageStore {
     readImage: read,
     readAgain: read,
     writeRuns: (image, runs, count, done) => device.writeRuns(image, runs, count, done),
-    // What is under way ends first; nobody waits for it.
+    // Pending I/O ends first. The caller does not wait for it.
     close: () => void device.close().catch(() => undefined),
   };
 }

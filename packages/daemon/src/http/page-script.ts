@@ -1,5 +1,6 @@
 /**
- * The script of the status page, as browsers run it. It polls what the daemon says and draws it; whatever comes from the daemon becomes text, never markup.
+ * The browser script of the status page. It polls the daemon and draws the answers. Data from the daemon
+ * becomes text, never markup.
  */
 export const PAGE_SCRIPT = `'use strict';
 const POLL_MS = 1000, EVENTS_MAX = 200, CELL_PX = 9, LATENCY_LOOKS = 10;
@@ -34,7 +35,9 @@ const percent = (log) => !known(log) ? '–' : log.inSyncCount >= log.regionCoun
 /** Told by shape as well as by colour. */
 const SIGNS = { good: '✓', busy: '↻', bad: '✗' };
 
-/** Fills a table; cells that keep their text are not touched, so that nothing flickers and a selection stays. */
+/**
+ * Fills a table; cells that keep their text are not touched, so that nothing flickers and a selection stays.
+ */
 function fill(table, columns, rows, decorate) {
   const head = table.tHead, body = table.tBodies[0];
   if (head.rows.length === 0 || head.rows[0].cells.length !== columns.length) {
@@ -82,7 +85,7 @@ const left = (log) => {
 const LOG_COLUMNS = [
   ['Name', (log) => log.dmName ?? log.uuid], ['Health', ({ condition }) => SIGNS[condition.level] + ' ' + condition.text, false, ({ condition }) => condition.level],
   ['In sync', percent, true], ['Copying', (log) => shown(resync(log), (n) => bytes(Math.round(n)) + '/s'), true], ['Left', left, true],
-  ['Size', (log) => bytes(log.targetSectors * 512), true], ['Dirty', (log) => known(log) ? count(log.dirtyCount) : '–', true],
+  ['Size', (log) => bytes(log.targetSectors * 512), true], ['Not clean', (log) => known(log) ? count(log.dirtyCount) : '–', true],
   ['Requests/s', (log) => shown(rate(log, (each) => each.requests), (n) => n.toFixed(0)), true],
   ['Type', (log) => log.type], ['State', (log) => log.state], ['Log device', (log) => log.logDevice ?? '–'], ['UUID', (log) => log.uuid],
 ];
@@ -143,6 +146,7 @@ function draw() {
   const bad = logs.filter(({ condition }) => condition.level === 'bad').length;
   document.title = (bad > 0 ? '✗ ' + bad + ' · ' : '') + host + ' · dmlog';
   element('host').textContent = host;
+  document.body.classList.remove('silent');
   element('none').hidden = logs.length > 0;
   element('regions').hidden = logs.length === 0;
   element('daemon').textContent = 'dmlog ' + version + ', pid ' + pid + ', up ' + duration(uptimeSeconds) + ', transport ' + transport.name +
@@ -162,7 +166,10 @@ function draw() {
   drawMap(log);
 }
 
-/** A cell: states differ in lightness and in shape, too. Dirty fills from below and is striped, out of sync is solid, what is being copied has a hole. */
+/**
+ * A cell: states differ in lightness and in shape, too. Dirty fills from below and is striped, out of sync is
+ * solid, what is being copied has a hole.
+ */
 function drawCell(paint, colour, { x, y, wide, tall }, { dirty, stale, isWork }) {
   const box = (name, share) => { paint.fillStyle = colour(name); paint.fillRect(x, y + tall * (1 - share), wide, tall * share); };
   const line = (x1, y1, x2, y2) => { paint.beginPath(); paint.moveTo(x + x1 * wide, y + y1 * tall); paint.lineTo(x + x2 * wide, y + y2 * tall); paint.stroke(); };
@@ -274,6 +281,8 @@ async function poll() {
   if (polling) { again = true; return; }
   polling = look().then(draw, (error) => {
     element('daemon').textContent = 'the daemon does not answer: ' + error.message;
+    document.title = '✗ no answer · ' + (now ? now.status.host + ' · ' : '') + 'dmlog';
+    document.body.classList.add('silent');
     view.regions = null;
   });
   await polling;
@@ -286,7 +295,7 @@ matchMedia('(prefers-color-scheme: dark)').addEventListener('change', poll);
 new EventSource('api/events').onmessage = ({ data }) => {
   const event = JSON.parse(data), item = document.createElement('li'), name = document.createElement('b');
   name.textContent = event.event;
-  item.append(event.time.slice(11, 19) + ' ', name, ' ' + (event.name ?? event.uuid) + ': ' + event.message);
+  item.append(event.time.slice(11, 19) + ' UTC ', name, ' ' + (event.name ?? event.uuid) + ': ' + event.message);
   element('events').prepend(item);
   while (element('events').children.length > EVENTS_MAX) element('events').lastChild.remove();
 };

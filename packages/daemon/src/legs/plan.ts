@@ -1,4 +1,6 @@
-/** What is to be done about the legs of a mirror. Pure: it is told what the kernel and the log say, and answers what the next table and the next record have to be. */
+/**
+ * Plans the next table and the next record of a mirror's legs, from what the kernel and the log say. Pure.
+ */
 import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 
@@ -26,7 +28,8 @@ export type LossPlan =
  * What to do when a leg may have failed.
  *
  * @param recorded what the log device says of the legs.
- * @param isInSync all regions are. While they are not, a leg whose reads fail has the kernel hold writes, too (dm-raid1.c, do_writes).
+ * @param isInSync all regions are in sync. Otherwise the kernel also holds writes after a failed read
+ *   (dm-raid1.c, do_writes).
  * @param now seconds since 1970.
  */
 export function planLoss(
@@ -37,7 +40,7 @@ export function planLoss(
 ): LossPlan {
   const isDead = ({ health }: SeenLeg): boolean => health !== 'A' && !(health === 'R' && isInSync);
   const known = seen.map((leg) => recorded.devices.find((entry) => entry.deviceNumber === leg.deviceNumber));
-  // A table that the record does not describe is not ours to judge.
+  // The daemon leaves a table alone that the record does not describe.
   if (known.length === 0 || known.some((entry) => entry === undefined)) return { kind: 'none' };
   const entries = known as RecordedLeg[];
   const dead = entries.filter((_, i) => isDead(seen[i] as SeenLeg));

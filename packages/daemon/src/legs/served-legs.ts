@@ -8,7 +8,7 @@ import type { MemoryLegs } from './memory-legs.js';
 export interface ServedLegsInit {
   readonly uuid: string;
   readonly log: DirtyLog;
-  /** Of a log in memory: where it is noted which legs lack data. Null: nowhere. */
+  /** Where a core log's stale legs are recorded. Null: nowhere. */
   readonly memory: MemoryLegs | null;
   readonly keeper: LegKeeper | null;
   readonly reply: LateReply;
@@ -18,7 +18,7 @@ export interface ServedLegsInit {
   readonly step: (change: (effects: Effects) => boolean) => boolean;
 }
 
-/** What a served log does for its mirror's legs: stands between the log, the kernel's requests and the {@link LegKeeper}. */
+/** The leg handling of a served log. Connects the log, the kernel's requests and the {@link LegKeeper}. */
 export class ServedLegs implements KeptMirror {
   readonly uuid: string;
   readonly memory: MemoryLegs | null;
@@ -28,7 +28,7 @@ export class ServedLegs implements KeptMirror {
   /** The kernel acknowledges a write that a leg failed, with no other table. */
   #acknowledgesFailed = false;
   #learning: Promise<void> | null = null;
-  /** Told when the image says of the legs what it was to say. */
+  /** Called when the write of the legs' record has ended. */
   #onRecorded: ((isRecorded: boolean) => void) | null = null;
 
   constructor(init: ServedLegsInit) {
@@ -78,7 +78,7 @@ export class ServedLegs implements KeptMirror {
     this.#held.answer();
   }
 
-  /** A region could not be written, or copied, to all legs. True if somebody sees to that. */
+  /** A region could not be written, or copied, to all legs. True if the keeper handles the failure. */
   failed(): boolean {
     const { keeper } = this.#init;
     if (keeper === null || this.recorded === null) return false;

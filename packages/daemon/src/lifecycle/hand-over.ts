@@ -1,19 +1,26 @@
 /**
- * How one daemon gives its place to the next while requests wait in the open socket. The daemon that serves starts the next one (SIGHUP, `systemctl reload`), which
- * inherits the socket as a descriptor and a channel to talk:
+ * How one daemon gives its place to the next while requests wait in the open socket. The daemon that serves
+ * starts the next one (SIGHUP, `systemctl reload`), which inherits the socket as a descriptor and a channel
+ * to talk:
  *
- * | from | step       | what holds when it is said                                                                   |
- * |------|------------|----------------------------------------------------------------------------------------------|
- * | new  | `ready`    | code is loaded, configuration read, the socket adopted but not read, log devices open, corosync connected |
- * | old  | `yours`    | it reads nothing more, its writes to log devices have ended and none begins; `owed`: answers are missing |
- * | old  | `refused`  | a device is too slow for that: it serves on, the new one ends                                  |
- * | new  | `taken`    | it is alive and goes on, with the number of the offer; too late, the old one serves and offers again |
- * | old  | `released` | logs and socket are the new one's: it finds the logs and reads                                  |
- * | new  | (the end of the channel) | it answers, and has joined its groups: the old one lets go of control socket and lock, and ends |
+ * | from | step       | what holds when it is said                                                    |
+ * |------|------------|-------------------------------------------------------------------------------|
+ * | new  | `ready`    | Code and configuration are loaded, log devices open, corosync connected.      |
+ * |      |            | The socket is adopted, but not read.                                          |
+ * | old  | `yours`    | The old daemon reads no more. Its log writes have ended, and none begins.     |
+ * |      |            | `owed`: answers are missing.                                                  |
+ * | old  | `refused`  | A device is too slow for that. The old daemon serves on; the new daemon ends. |
+ * | new  | `taken`    | The new daemon is alive, and accepts the offer by its number.                 |
+ * |      |            | If that comes too late, the old daemon serves and offers again.               |
+ * | old  | `released` | The new daemon owns logs and socket. It finds the logs and reads.             |
+ * | new  | (closes    | The new daemon answers, and has joined its groups.                            |
+ * |      | channel)   | The old daemon frees control socket and lock, and ends.                       |
  *
- * Requests wait from `yours` until the new one reads: what can be done before or after is not done then.
+ * Requests wait from `yours` until the new daemon reads. All work that can be done earlier or later stays out
+ * of that gap.
  *
- * Whoever of the two dies at any step leaves a daemon that serves, or what a kill -9 leaves: the state of all logs, and a socket where a service manager keeps it.
+ * Either daemon may die at any step. Then the other daemon serves, or the same remains as after kill -9: the
+ * state of all logs, and a socket where a service manager keeps it.
  */
 import * as z from 'zod';
 
@@ -52,7 +59,7 @@ export interface HandOverChannel {
   disconnect?(): void;
 }
 
-/** The conversation as a sequence of steps. What comes before it is asked for waits. */
+/** The conversation as a sequence of steps. Steps that arrive early are queued. */
 export class HandOverTalk {
   readonly #channel: HandOverChannel;
   readonly #heard: (HandOverMessage | null)[] = [];
@@ -69,7 +76,10 @@ export class HandOverTalk {
     channel.on('disconnect', this.#onEnd);
   }
 
-  /** The next step of the other side; null when the channel has ended, or `milliseconds` have passed. Ask again only after it has come. */
+  /**
+   * The other daemon's next step. Null if the channel has ended, or after `milliseconds`. Do not call again
+   * before the step has come.
+   */
   next(milliseconds?: number): Promise<HandOverMessage | null> {
     const heard = this.#heard.shift();
     if (heard !== undefined) return Promise.resolve(heard);

@@ -16,13 +16,13 @@ import type { LateReply } from './served.js';
 import { ServedLog } from './served-log.js';
 
 /**
- * Makes a log of a further type: one that lives in memory and takes the arguments of `core`. `reconnected` and `home` are those of `CoreLog`: a log that
- * does not use its home is not found again after a restart of the daemon.
+ * Makes a log of an added type, which lives in memory and takes the arguments of `core`. `reconnected` and
+ * `home` are as for `CoreLog`. A log that ignores `home` is lost when the daemon restarts.
  */
 export type MakeLog = (parameters: LogParameters, reconnected: boolean, home: MemoryHome | null) => DirtyLog;
 export type LogTypes = ReadonlyMap<string, MakeLog>;
 
-/** A log is rehearsed so often: enough to have the code compiled. */
+/** Rehearsals per log: enough to have the code compiled. */
 const REHEARSAL_TIMES = 2;
 
 export interface LocalLogsInit {
@@ -34,9 +34,9 @@ export interface LocalLogsInit {
   readonly reply: LateReply;
   /** Asks for the repetition of a request that was left unanswered. */
   readonly again: (seq: number, port: number) => void;
-  /** Told of logs that only another table helps. */
+  /** Called for a log whose mirror needs another table. */
   readonly onTableNeeded: (served: ServedLog) => void;
-  /** Exchanges tables when a leg dies; null: nobody does. */
+  /** Exchanges tables when a leg dies. Null: that is left to the operator. */
   readonly keeper: LegKeeper | null;
   /** Where it is noted which legs lack data, of logs in memory; null: nowhere. */
   readonly legsDirectory: LegsDirectory | null;

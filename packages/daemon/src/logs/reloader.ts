@@ -1,11 +1,10 @@
-import { Presence } from '@dmlog/cluster';
+import { Presence, type Replica } from '@dmlog/cluster';
 import { completeLegsFirst, type Dmsetup, reloadMirrors } from '@dmlog/device-mapper';
 import type { Logger } from '../base/logging.js';
-import type { ReplicaHost } from '../cluster/replica-host.js';
 import { reason } from '../device/errors.js';
 
 /**
- * A reload waits so long, because several logs may need one after the same event, or several nodes may die
+ * A reload waits this long, because several logs may need one after the same event, or several nodes may die
  * together.
  */
 export const RELOAD_DELAY_MS = 1000;
@@ -20,16 +19,16 @@ const AGAIN = `regions in doubt stay dirty until it is, and it is tried again in
 export interface Reloadable {
   readonly uuid: string;
   readonly wantsReload: boolean;
-  readonly replica?: ReplicaHost['replica'];
+  readonly replica?: Replica;
 }
 
 /**
  * Reloads tables of this node's mirrors, in the background. There are two reasons:
  *
  * - A node died. Its regions are copied only when all nodes have reloaded their tables (rule: in sync stays
- * in sync).
- * - The daemon restarted without its state. Nobody knows what the kernel has marked, so a crash would have
- * every region copied.
+ *   in sync).
+ * - The daemon restarted without its state. It does not know what the kernel has marked, so a crash would
+ *   have every region copied.
  *
  * One table is reloaded at a time, because each reload makes the kernel send requests to this very process.
  * The nodes of a log take turns, lowest id first.

@@ -20,14 +20,15 @@ import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { NameLookup } from './name-lookup.js';
 import { type ImageStore, type LateReply, type Legs, newServedCounters, type Served } from './served.js';
 
-/** What keeps a log's state for the process after this one. */
+/** Keeps a log's state for the next daemon. */
 export interface KeptLog {
   /** The log is gone: there is nothing to find again. */
   discard(): void;
 }
 
 /**
- * One log with what it stands on. Performs the log's effects and reports their ends to it; everything else is the log's own business.
+ * One log with its devices. Performs the log's effects and reports their results to it. The log makes all
+ * decisions.
  */
 export class ServedLog implements Served, IoTable {
   readonly name: LogName;
@@ -62,11 +63,11 @@ export class ServedLog implements Served, IoTable {
     logger: Logger;
     /** Looks the mirror's name up; asked at each RESUME. */
     findName?: () => Promise<string | null>;
-    /** Told at each RESUME, and when a restored log can be asked, where only another table helps the mirror. */
+    /** Called if the mirror needs another table: at each RESUME, and when a restored log becomes ready. */
     onTableNeeded?: (served: ServedLog) => void;
-    /** Exchanges the table when a leg dies. Null: nobody does. */
+    /** Exchanges the table when a leg dies. Null: that is left to the operator. */
     keeper?: LegKeeper | null;
-    /** Of a log in memory: where it is noted which legs lack data. */
+    /** Where a core log's stale legs are recorded. */
     memoryLegs?: MemoryLegs | null;
   }) {
     this.name = init.name;
@@ -122,7 +123,7 @@ export class ServedLog implements Served, IoTable {
     return this.store?.deviceNumber ?? null;
   }
 
-  /** A read counts: what it brings about is a write. */
+  /** A read counts, because a write may follow it. */
   get writing(): boolean {
     return this.#io.isWriting || this.#io.isReading;
   }
@@ -320,7 +321,7 @@ export class ServedLog implements Served, IoTable {
     const refused = disk.imageRead(errno, this.#effects, subject);
     if (refused !== null) this.#logger.error(about, refused);
     else if (errno === 0) {
-      // Of a wrong first leg the keeper has told.
+      // The keeper has already reported a wrong first leg.
       if (this.#keeper === null || subject?.doubt?.rightFirst === undefined) this.#sayNotBelieved(disk);
       this.#logger.info(
         { ...about, inSync: disk.inSyncCount, regions: disk.regionCount },

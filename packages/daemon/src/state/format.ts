@@ -1,17 +1,18 @@
 /**
  * The runtime state of one log as a file. Pure: bytes to values and back.
  *
- * | offset | size | field    | type   | note                                                                          |
- * |      0 |    8 | magic    | char[] | "DMLOGST" and a NUL                                                           |
- * |      8 |    4 | version  | u32    | {@link STATE_VERSION}; says how identity, control and body are to be read     |
- * |     12 |    4 | length   | u32    | bytes of the identity                                                         |
- * |     16 |    4 | crc      | u32    | CRC-32 of bytes 0…15 and of the identity                                      |
- * |     20 |    … | identity | JSON   | {@link LogIdentity} in UTF-8; zeros follow up to 3071                         |
- * |   3072 | 1024 | control  |        | the log's records and seals, @dmlog/log log-memory.ts                         |
- * |   4096 |    … | body     |        | the log's bitmaps; absent until the first RESUME                              |
+ * | offset | size | field    | type   | note                                                        |
+ * |      0 |    8 | magic    | char[] | "DMLOGST" and a NUL                                         |
+ * |      8 |    4 | version  | u32    | {@link STATE_VERSION}, of identity, control and body        |
+ * |     12 |    4 | length   | u32    | bytes of the identity                                       |
+ * |     16 |    4 | crc      | u32    | CRC-32 of bytes 0…15 and of the identity                    |
+ * |     20 |    … | identity | JSON   | {@link LogIdentity} in UTF-8; zeros follow up to 3071       |
+ * |   3072 | 1024 | control  |        | the log's records and seals, @dmlog/log log-memory.ts       |
+ * |   4096 |    … | body     |        | the log's bitmaps; absent until the first RESUME            |
  *
- * The identity is written once, before the file gets its name, and never changed. Control and body are changed in place, through shared memory:
- * whole or refused by their own means. Host byte order: the file does not leave the machine, nor its boot.
+ * The identity is written once, before the file gets its name, and never changed. Control and body are
+ * changed in place, through shared memory, and have their own integrity checks. The byte order is the host's,
+ * because the file is valid for one boot of one machine.
  */
 import { crc32 } from 'node:zlib';
 import { CONTROL_BYTES } from '@dmlog/log';
@@ -54,7 +55,10 @@ export type DecodedIdentity =
       readonly otherVersion?: number;
     };
 
-/** The first {@link IDENTITY_AREA_BYTES} bytes of the file. Throws RangeError for an identity that has no room. */
+/**
+ * The first {@link IDENTITY_AREA_BYTES} bytes of the file. Throws RangeError for an identity that has no
+ * room.
+ */
 export function encodeIdentity(identity: LogIdentity): Uint8Array {
   const text = Buffer.from(JSON.stringify(identity), 'utf8');
   if (AT.identity + text.byteLength > IDENTITY_AREA_BYTES) {
