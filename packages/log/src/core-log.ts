@@ -1,5 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { Errno, type FrameView, REGIONS_PER_REQUEST_MAX, RequestType } from '@dmlog/protocol';
+import { checkBitmaps } from './core-invariants.js';
 import {
   countWithin,
   type DirtyLog,
@@ -9,22 +10,12 @@ import {
   type RegionCounts,
 } from './dirty-log.js';
 import { type Effects, ReplyKind } from './effects.js';
-import { keepValues, NOTES, NOTES_AT, readKeptValues } from './kept-record.js';
-import {
-  bodyBytes,
-  heapBitmap,
-  KeptState,
-  keepOnly,
-  type LogMemory,
-  type MemoryHome,
-  readRecord,
-  type Section,
-} from './log-memory.js';
+import { type KeptState, keepOnly, type LogMemory, type MemoryHome, type Section } from './log-memory.js';
 import type { LogParameters } from './parameters.js';
-import { asksOfRegions, startsWork } from './request-kinds.js';
-
-/** Bitmaps of every log in its memory, by index; a log type's own follow. */
-export const CORE_SECTIONS = { inSync: 0, clean: 1, count: 2 } as const;
+import { answerInSync, answerIsClean, answerIsRemoteRecovering, readRegions } from './region-requests.js';
+import { missedResume, mustWaitForResume } from './request-kinds.js';
+import { ResyncWork } from './resync-work.js';
+import { CORE_SECTIONS, StateKeeper } from './state-keeper.js';
 
 /** What stands for the bitmaps of a log that was not prepared. */
 const NOTHING = new RegionBitmap(0);
@@ -47,20 +38,14 @@ export class CoreLog implements DirtyLog {
   /** Bit set: no write is under way, and the medium may say so. Kernel bit order: it is the image's bitmap. Says nothing before RESUME. */
   protected clean = NOTHING;
   #state: LogState = 'constructed';
-  /** The region handed out for recovery, −1 if none. */
-  #lease = -1;
-  /** Where the search for work goes on: a region that could not be recovered is not offered again before RESUME. */
-  #searchFrom = 0;
+  readonly #work: ResyncWork;
+  readonly #keeper: StateKeeper;
   /** The kernel used this log before, with a daemon whose state is gone. */
   protected readonly reconnected: boolean;
   /** Everything is in sync from RESUME on. */
   readonly #beginsInSync: boolean;
   /** Regions of the request being served. */
   readonly #regions = new Float64Array(REGIONS_PER_REQUEST_MAX);
-  readonly #home: MemoryHome | null;
-  readonly #notes = new Uint32Array(NOTES);
-  /** The state that a later process finds; null while there is none, or for a log without a home. */
-  #kept: KeptState | null = null;
 
   /**
    * @param reconnected the kernel already uses this log and its state is gone: nothing is believed to be in sync, whatever
@@ -69,7 +54,8 @@ export class CoreLog implements DirtyLog {
    */
   constructor(parameters: LogParameters, reconnected = false, home: MemoryHome | null = null) {
     this.parameters = parameters;
-    this.#home = home;
+    this.#keeper = new StateKeeper(home);
+    this.#work = new ResyncWork(parameters.regionCount);
     this.reconnected = reconnected;
     this.regionCount = parameters.regionCount;
     this.#beginsInSync = parameters.kind === 'core' && parameters.syncMode === 'nosync' && !reconnected;
@@ -85,13 +71,11 @@ export class CoreLog implements DirtyLog {
 
   /** Two numbers of the daemon, kept with the log's state from the first RESUME on. Zeros at first. */
   get notes(): readonly [number, number] {
-    return [this.#notes[0] as number, this.#notes[1] as number];
+    return this.#keeper.notes;
   }
 
   note(notes: readonly [number, number]): void {
-    if (notes.every((value, i) => value === this.#notes[i])) return;
-    this.#notes.set(notes);
-    this.commit();
+    if (this.#keeper.note(notes)) this.commit();
   }
 
   get inSyncCount(): number {
@@ -114,14 +98,14 @@ export class CoreLog implements DirtyLog {
   }
 
   request(view: FrameView, port: number, effects: Effects): void {
-    if (this.#missedResume(view)) {
+    if (missedResume(this.#state, view)) {
       effects.reply = ReplyKind.UNKNOWN;
       return;
     }
-    if (this.#state === 'resuming' && this.#mustWaitForResume(view.type)) return;
+    if (this.#state === 'resuming' && mustWaitForResume(view.type, this.reconnected)) return;
     switch (view.type) {
       case RequestType.IN_SYNC:
-        return this.#inSync(view, effects);
+        return answerInSync(this.inSync, view, effects);
       case RequestType.MARK_REGION:
         return this.#mark(view, effects);
       case RequestType.CLEAR_REGION:
@@ -129,7 +113,7 @@ export class CoreLog implements DirtyLog {
       case RequestType.FLUSH:
         return this.#flush(view, port, effects);
       case RequestType.IS_REMOTE_RECOVERING:
-        return this.#isRemoteRecovering(view, effects);
+        return answerIsRemoteRecovering(this.inSync, view, effects);
       case RequestType.GET_SYNC_COUNT:
         return effects.value(this.inSyncCount);
       case RequestType.GET_RESYNC_WORK:
@@ -137,7 +121,7 @@ export class CoreLog implements DirtyLog {
       case RequestType.SET_REGION_SYNC:
         return this.#setRegionSync(view, effects);
       case RequestType.IS_CLEAN:
-        return this.#isClean(view, effects);
+        return answerIsClean(this.clean, view, effects);
       default:
         return this.#lifecycle(view, port, effects);
     }
@@ -150,23 +134,11 @@ export class CoreLog implements DirtyLog {
    * that was not resumed yet stays constructed. Returns null, or why the state cannot be believed: the log must then be thrown away.
    */
   restore(memory: LogMemory): string | null {
-    const record = readRecord(memory.control);
-    if (record === null) return 'its record is damaged';
-    const found = readKeptValues(record.subarray(1));
-    const state = found?.state ?? 'destroyed';
-    if (state === 'constructed' || state === 'resuming') return null;
-    if (found === null || (state !== 'live' && state !== 'suspended')) return 'its record makes no sense';
-    const sections = this.sections();
-    if (memory.body.byteLength !== bodyBytes(sections)) return 'it was cut, or belongs to another geometry';
-    const kept = new KeptState(memory, sections);
-    if (!kept.isWhole(CORE_SECTIONS.inSync)) return 'the record of what is in sync is damaged';
-    this.#kept = kept;
-    this.#state = state;
-    this.#searchFrom = Math.min(found.searchFrom, this.regionCount);
-    this.#notes.set(kept.values.subarray(NOTES_AT, NOTES_AT + NOTES));
-    this.adoptKept(kept, found.flags);
-    this.#lease =
-      found.lease >= 0 && found.lease < this.regionCount && !this.inSync.get(found.lease) ? found.lease : -1;
+    const found = this.#keeper.find(memory, this.sections());
+    if (found === null || typeof found === 'string') return found;
+    this.#state = found.state;
+    this.adoptKept(found.kept, found.flags);
+    this.#work.restore(found, this.inSync);
     this.commit();
     return null;
   }
@@ -179,7 +151,7 @@ export class CoreLog implements DirtyLog {
       regionCount: this.regionCount,
       inSyncCount: this.inSyncCount,
       dirtyCount: this.regionCount - (this.#state === 'constructed' ? 0 : this.clean.count),
-      recovering: this.#lease < 0 ? null : this.#lease,
+      recovering: this.#work.lease < 0 ? null : this.#work.lease,
       deviceStatus: null,
       needsTable: this.needsTable,
     };
@@ -193,53 +165,20 @@ export class CoreLog implements DirtyLog {
   }
 
   checkInvariants(): void {
-    if (this.#state === 'constructed') return;
-    // Eight regions at a time; which one it is is looked for where one is wrong.
-    for (let from = 0; from < this.regionCount; from += 8) {
-      const at = from >>> 3;
-      const wrong = (this.clean.bytes[at] as number) & ~(this.inSync.bytes[at] as number);
-      if (wrong === 0) continue;
-      const region = from + (31 - Math.clz32(wrong & -wrong));
-      throw new Error(`invariant 1: region ${region} is clean but not in sync`);
-    }
-    const inSync = setBits(this.inSync);
-    const clean = setBits(this.clean);
-    if (inSync !== this.inSync.count) {
-      throw new Error(`invariant 3: ${inSync} regions are in sync, the count says ${this.inSync.count}`);
-    }
-    if (clean !== this.clean.count) {
-      throw new Error(`invariant 3: ${clean} regions are clean, the count says ${this.clean.count}`);
-    }
+    if (this.#state !== 'constructed') checkBitmaps(this.inSync, this.clean);
   }
 
   prepare(): void {
     if (this.inSync !== NOTHING) return;
-    this.#allocate();
+    this.takeBitmaps(this.#keeper.allocate(this.sections()));
     if (!this.#beginsInSync) return;
     this.inSync.fill(true);
     this.clean.fill(true);
   }
 
-  #allocate(): void {
-    const sections = this.sections();
-    const memory = this.#home?.(bodyBytes(sections)) ?? null;
-    if (memory === null) {
-      this.takeBitmaps((index) => heapBitmap(sections[index] as Section));
-      return;
-    }
-    const kept = new KeptState(memory, sections);
-    kept.sealAfresh();
-    this.takeBitmaps((index) => kept.bitmap(index));
-    this.#kept = kept;
-  }
-
   /** Makes what the fields say the state that a later process finds. Before any reply that rests on it leaves; bitmaps need no commit. */
   protected commit(): void {
-    const kept = this.#kept;
-    if (kept === null) return;
-    keepValues(kept.values, this.keptState, this.keptFlags, this.#lease, this.#searchFrom);
-    kept.values.set(this.#notes, NOTES_AT);
-    kept.commit();
+    this.#keeper.commit(this.keptState, this.keptFlags, this.#work);
   }
 
   // What a log type keeps for the process after this one, besides lease and search.
@@ -330,40 +269,14 @@ export class CoreLog implements DirtyLog {
 
   protected becomeLive(): void {
     this.#state = 'live';
-    this.#searchFrom = 0;
+    this.#work.searchFrom = 0;
     this.commit();
   }
 
   protected becomeSuspended(): void {
     this.#state = 'suspended';
-    this.#lease = -1;
+    this.#work.lease = -1;
     this.commit();
-  }
-
-  /**
-   * The kernel takes the log for a live one and it is not: RESUME failed once and is not repeated (a daemon's end, for one). "Unknown" makes the kernel
-   * resume the log and ask again. Before the first RESUME nothing is known of any region. A suspended log still gets the CLEAR and FLUSH of
-   * the last writes after POSTSUSPEND (dm-raid1.c: the worker is not waited for), but no new work and no new write.
-   */
-  #missedResume(view: FrameView): boolean {
-    switch (this.#state) {
-      case 'destroyed':
-        return true;
-      case 'constructed':
-        return asksOfRegions(view.type);
-      case 'suspended':
-        return startsWork(view);
-      default:
-        return false;
-    }
-  }
-
-  /**
-   * A kernel that reconnects does not wait for the end of its RESUME, and knows more of the log than this process. One that begins with it asks for
-   * the count alone (kmirrord, woken by the table's construction: dm-raid1.c, do_recovery): what is known to be in sync is a true answer.
-   */
-  #mustWaitForResume(type: number): boolean {
-    return asksOfRegions(type) || (type === RequestType.GET_SYNC_COUNT && this.reconnected);
   }
 
   #mark(view: FrameView, effects: Effects): void {
@@ -371,22 +284,9 @@ export class CoreLog implements DirtyLog {
     else effects.fail(Errno.EINVAL);
   }
 
-  /** Reads the payload's regions into `#regions`; false if one of them is out of range. Nothing is changed before all were looked at. */
-  #readRegions(view: FrameView): boolean {
-    const count = view.regionCount;
-    const regions = this.#regions;
-    const limit = this.regionCount;
-    for (let i = 0; i < count; i++) {
-      const region = view.region(i);
-      if (!(region < limit)) return false;
-      regions[i] = region;
-    }
-    return true;
-  }
-
   /** Marks every region that the payload names, and none if one of them is out of range. */
   #markAll(view: FrameView): boolean {
-    if (!this.#readRegions(view)) return false;
+    if (!readRegions(view, this.regionCount, this.#regions)) return false;
     const count = view.regionCount;
     const regions = this.#regions;
     const clean = this.clean;
@@ -399,7 +299,7 @@ export class CoreLog implements DirtyLog {
   }
 
   #clear(view: FrameView, effects: Effects): void {
-    if (!this.#readRegions(view)) return effects.fail(Errno.EINVAL);
+    if (!readRegions(view, this.regionCount, this.#regions)) return effects.fail(Errno.EINVAL);
     const count = view.regionCount;
     const regions = this.#regions;
     const { clean, inSync } = this;
@@ -416,46 +316,21 @@ export class CoreLog implements DirtyLog {
     this.onFlush(view, port, effects);
   }
 
-  #inSync(view: FrameView, effects: Effects): void {
-    const region = view.region(0);
-    // Out of range: silence (rule: silence, not a wrong answer).
-    if (!(region < this.regionCount)) return;
-    effects.value(this.inSync.get(region) ? 1 : 0);
-  }
-
-  #isClean(view: FrameView, effects: Effects): void {
-    const region = view.region(0);
-    if (region < this.regionCount) effects.value(this.clean.get(region) ? 1 : 0);
-    else effects.fail(Errno.EINVAL);
-  }
-
-  /**
-   * No other machine recovers a region of this log. The hint tells the kernel below which region never to ask again; with work left it must
-   * stay below the region count, or the kernel stops to ask for work (`in_sync_hint` of dm-log-userspace-base.c). One less is the best hint that is true:
-   * it limits writes of the last region only.
-   */
-  #isRemoteRecovering(view: FrameView, effects: Effects): void {
-    if (!(view.region(0) < this.regionCount)) return effects.fail(Errno.EINVAL);
-    const done = this.inSync.count === this.regionCount;
-    effects.pair(0, done ? this.regionCount : this.regionCount - 1);
-  }
-
   #getResyncWork(effects: Effects): void {
-    if (this.#lease < 0 && this.#state === 'live' && this.#searchFrom < this.regionCount && this.offersWork) {
-      this.#lease = this.inSync.nextZero(this.#searchFrom);
-      this.#searchFrom = this.#lease < 0 ? this.regionCount : this.#lease + 1;
+    if (this.#work.maySearch && this.#state === 'live' && this.offersWork) {
+      this.#work.leaseNext(this.inSync);
       this.commit();
     }
     // A repeated question gets the same region: the kernel recovers one at a time, so it lost the first answer.
-    if (this.#lease < 0) effects.pair(0, 0);
-    else effects.pair(1, this.#lease);
+    if (this.#work.lease < 0) effects.pair(0, 0);
+    else effects.pair(1, this.#work.lease);
   }
 
   #setRegionSync(view: FrameView, effects: Effects): void {
     const region = view.region(0);
     if (!(region < this.regionCount)) return effects.fail(Errno.EINVAL);
-    const wasLeased = region === this.#lease;
-    if (wasLeased) this.#lease = -1;
+    const wasLeased = region === this.#work.lease;
+    if (wasLeased) this.#work.lease = -1;
     if (view.inSync()) {
       this.inSync.set(region);
       if (this.inSync.count === this.regionCount) this.onAllInSync(effects);
@@ -477,7 +352,7 @@ export class CoreLog implements DirtyLog {
         return this.#resume(view, port, effects);
       case RequestType.PRESUSPEND:
         // The kernel has stopped recovery; what was handed out will not come back.
-        this.#lease = -1;
+        this.#work.lease = -1;
         this.commit();
         return effects.ack();
       case RequestType.POSTSUSPEND:
@@ -501,7 +376,7 @@ export class CoreLog implements DirtyLog {
   }
 
   #postsuspend(view: FrameView, port: number, effects: Effects): void {
-    this.#lease = -1;
+    this.#work.lease = -1;
     if (this.#state === 'suspended') return this.onSuspendedAgain(view, port, effects);
     if (this.#state !== 'live') return effects.ack();
     this.#state = 'suspended';
@@ -519,10 +394,4 @@ export class CoreLog implements DirtyLog {
     this.prepare();
     this.onFirstResume(view, port, effects);
   }
-}
-
-/** Counted anew: the range leaves the last region out, or the bitmap would say what it has counted. */
-function setBits(bitmap: RegionBitmap): number {
-  const last = bitmap.regionCount - 1;
-  return last < 0 ? 0 : bitmap.countRange(0, last) + (bitmap.get(last) ? 1 : 0);
 }

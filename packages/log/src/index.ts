@@ -18,7 +18,7 @@
  * @packageDocumentation
  */
 
-export { CORE_SECTIONS, CoreLog } from './core-log.js';
+export { CoreLog } from './core-log.js';
 export {
   countWithin,
   type DirtyLog,
@@ -26,7 +26,10 @@ export {
   type LogSummary,
   type NeedsTable,
 } from './dirty-log.js';
-export { DiskLog, type DiskLogInit, RETRY_MS, SUSPEND_FLUSH_MS_MAX } from './disk-log.js';
+export { RETRY_MS } from './disk/disk-core.js';
+export { SUSPEND_FLUSH_MS_MAX } from './disk/drain.js';
+export type { DiskLogInit } from './disk/init.js';
+export { DiskLog } from './disk-log.js';
 export { Effects, LateReplies, ReplyKind, WAITING_MAX } from './effects.js';
 export {
   adoptBits,
@@ -100,3 +103,4 @@ export { LOGS_MAX, type LogName, LogRegistry } from './registry.js';
 export { asksOfRegions, startsWork } from './request-kinds.js';
 export { change as digestChange, isWhole, SealedBitmap } from './sealed-bitmap.js';
 export { CLEAR_BLOCKS_PER_WRITE_MAX, CLEAR_RUNS_PER_WRITE_MAX, ShadowImage } from './shadow-image.js';
+export { CORE_SECTIONS } from './state-keeper.js';

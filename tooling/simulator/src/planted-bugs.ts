@@ -1,8 +1,6 @@
 import type { Mutation } from './mutate.js';
 
 const STATE = 'packages/cluster/src/agreed/state.ts';
-const CORE_LOG = 'packages/log/src/core-log.ts';
-const DISK_LOG = 'packages/log/src/disk-log.ts';
 
 /**
  * Bugs that a simulation has to find: each is one line of our own code, made wrong. Nothing in the tree is
@@ -36,7 +34,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'answer FLUSH before media (one machine)',
     seed: 11,
-    file: DISK_LOG,
+    file: 'packages/log/src/disk/image-writes.ts',
     on: 'one machine',
     find: 'if (covered && !(shadow.isWriting && shadow.writesMarks)) return effects.ack();',
     replace: 'if (covered || shadow.isWriting) return effects.ack();',
@@ -76,18 +74,18 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'a repeated question gets more work',
     seed: 115,
-    file: CORE_LOG,
+    file: 'packages/log/src/resync-work.ts',
     on: 'one machine',
-    find: "if (this.#lease < 0 && this.#state === 'live' &&",
-    replace: "if (this.#state === 'live' &&",
+    find: 'return this.lease < 0 && this.searchFrom',
+    replace: 'return this.searchFrom',
   },
   {
     name: 'hint too high (one machine)',
     seed: 13,
-    file: CORE_LOG,
+    file: 'packages/log/src/region-requests.ts',
     on: 'one machine',
-    find: 'effects.pair(0, done ? this.regionCount : this.regionCount - 1);',
-    replace: 'effects.pair(0, done || true ? this.regionCount : this.regionCount - 1);',
+    find: 'effects.pair(0, done ? inSync.regionCount : inSync.regionCount - 1);',
+    replace: 'effects.pair(0, done || true ? inSync.regionCount : inSync.regionCount - 1);',
   },
   {
     name: 'hint too high (cluster)',
@@ -165,10 +163,10 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'answer IN_SYNC for a region that nobody recovered',
     seed: 5,
-    file: CORE_LOG,
+    file: 'packages/log/src/region-requests.ts',
     on: 'one machine',
-    find: 'effects.value(this.inSync.get(region) ? 1 : 0);',
-    replace: 'effects.value(this.inSync.get(region) || this.clean.get(region) ? 1 : 1);',
+    find: 'effects.value(inSync.get(region) ? 1 : 0);',
+    replace: 'effects.value(inSync.get(region) ? 1 : 1);',
   },
   {
     name: 'new regions of a grown mirror count as in sync',
@@ -230,26 +228,26 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'forget that a leg failed a flush',
     seed: 31,
-    file: DISK_LOG,
+    file: 'packages/log/src/disk/disk-core.ts',
     on: 'failed flushes',
-    find: '      this.#writesLost = true;\n',
+    find: '    this.doubts.writesLost = true;\n',
     replace: '',
   },
   {
     name: 'forget that a leg failed a flush when the daemon dies',
     seed: 187,
-    file: DISK_LOG,
+    file: 'packages/log/src/disk/doubts.ts',
     on: 'failed flushes',
-    find: 'this.#writesLost = (flags & KEPT_WRITES_LOST) !== 0;',
+    find: 'this.writesLost = (flags & KEPT_WRITES_LOST) !== 0;',
     replace: '',
   },
   {
     name: 'forget that a leg failed a flush when the table is suspended',
     seed: 1229,
-    file: DISK_LOG,
+    file: 'packages/log/src/disk/drain.ts',
     on: 'failed flushes',
-    find: '    this.#draining = true;\n',
-    replace: '    this.#draining = true;\n    this.#writesLost = false;\n',
+    find: '    core.draining = true;\n',
+    replace: '    core.draining = true;\n    core.doubts.writesLost = false;\n',
   },
   {
     name: 'forget in a group that a leg failed a flush',

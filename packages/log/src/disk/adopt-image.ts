@@ -1,0 +1,42 @@
+import { adoptBits } from '../image.js';
+import { readImageRecord } from '../image-record.js';
+import { believeOwn, describeImage, type ImageSubject } from '../image-subject.js';
+import type { DiskCore } from './disk-core.js';
+
+/** Null when the image in memory was taken over, else why it must be left alone. */
+export function adoptImage(
+  core: DiskCore,
+  reconnected: boolean,
+  subject: ImageSubject | null,
+): string | null {
+  const { image } = core.shadow;
+  const { parameters } = core.log;
+  const mode = reconnected ? 'default' : parameters.syncMode;
+  const refusal = adoptBits(image, core.log.regionCount, mode, core.clean);
+  if (refusal !== null) return refusal;
+  if (mode === 'default' && !reconnected)
+    core.doubts.notBelieved = believeOwn(image, parameters, subject, core.clean);
+  core.inSync.copyFrom(core.clean);
+  if (reconnected) {
+    core.doubts.marksUnknown = true;
+    core.clean.fill(false);
+  }
+  // The kernel's log, and older daemons, do not say how an image began.
+  const isOld = mode === 'default' && core.inSync.count > 0;
+  const isBelieved = mode === 'default' && core.doubts.notBelieved === null;
+  const isWhole = core.isAllInSync;
+  const isNewRecord =
+    !reconnected && describeImage(image, parameters, subject, { isOld, isBelieved, isWhole });
+  const record = readImageRecord(image);
+  core.doubts.legMissing = record !== null && record.devices.length > record.inTable;
+  core.doubts.oneLeg = record?.inTable === 1;
+  core.shadow.adopt(core.clean, isNewRecord);
+  return null;
+}
+
+/** What is on the device is unknown: everything is out of sync, and every block has to be written. */
+export function adoptUnreadable(core: DiskCore): void {
+  core.shadow.distrust();
+  core.clean.fill(false);
+  core.inSync.fill(false);
+}

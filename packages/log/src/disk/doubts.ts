@@ -1,0 +1,71 @@
+/** Flags of the kept record. Append only. */
+const KEPT_MARKS_UNKNOWN = 1;
+const KEPT_REFUSED = 2;
+const KEPT_FLUSH_FAILED = 4;
+const KEPT_WRITES_LOST = 8;
+const KEPT_WITHHELD = 16;
+const KEPT_LEG_MISSING = 32;
+const KEPT_ONE_LEG = 64;
+
+/** The reasons for which a disk log distrusts its marks, its log device or its legs. */
+export class Doubts {
+  /**
+   * The kernel goes on with a log whose daemon died. It may have marked regions that this daemon does not
+   * know, and will not mark them again. So every region is dirty on the device, in sync or not, until the
+   * kernel clears it, or POSTSUSPEND says that no write is under way.
+   */
+  marksUnknown = false;
+  deviceStatus: 'A' | 'D' | 'F' = 'A';
+  /** The image is of a kind that must not be overwritten: nothing is ever written. */
+  refused = false;
+  /**
+   * A FLUSH was answered with an error. The kernel then holds its writes or lets them through, for as long as
+   * its table lives, and does not report legs that fail (dm-raid1.c, do_failures). What it clears from then
+   * on stays dirty.
+   */
+  flushFailed = false;
+  /**
+   * A leg failed a flush, and may have lost earlier writes. A later flush that succeeds does not tell (rule:
+   * a failed flush is not forgotten). What is dirty stays so until another table has copied it, as in the
+   * kernel's own log (`flush_failed`, dm-log.c).
+   */
+  writesLost = false;
+  /** The first leg may be the one without the data: nothing is copied from it. */
+  withheld = false;
+  notBelieved: string | null = null;
+  /** The mirror goes on without a leg that is to come back: what is dirty is what that one lacks, so nothing becomes clean before another table. */
+  legMissing = false;
+  /** There is no leg to copy to. */
+  oneLeg = false;
+
+  /** The flags as the kept record has them. */
+  get keptFlags(): number {
+    return (
+      (this.marksUnknown ? KEPT_MARKS_UNKNOWN : 0) |
+      (this.refused ? KEPT_REFUSED : 0) |
+      (this.flushFailed ? KEPT_FLUSH_FAILED : 0) |
+      (this.writesLost ? KEPT_WRITES_LOST : 0) |
+      (this.withheld ? KEPT_WITHHELD : 0) |
+      (this.legMissing ? KEPT_LEG_MISSING : 0) |
+      (this.oneLeg ? KEPT_ONE_LEG : 0)
+    );
+  }
+
+  /** Takes over the flags of an earlier process. `lostMarks`: a bitmap of clean or held regions was damaged. */
+  restore(flags: number, lostMarks: boolean): void {
+    // Otherwise a region that is neither clean nor known to be held would count as marked for ever.
+    this.marksUnknown = lostMarks || (flags & KEPT_MARKS_UNKNOWN) !== 0;
+    this.refused = (flags & KEPT_REFUSED) !== 0;
+    this.flushFailed = (flags & KEPT_FLUSH_FAILED) !== 0;
+    this.writesLost = (flags & KEPT_WRITES_LOST) !== 0;
+    this.withheld = (flags & KEPT_WITHHELD) !== 0;
+    this.legMissing = (flags & KEPT_LEG_MISSING) !== 0;
+    this.oneLeg = (flags & KEPT_ONE_LEG) !== 0;
+    if (this.refused) this.deviceStatus = 'D';
+  }
+
+  /** Nothing becomes clean any more before the next table. */
+  get staysDirty(): boolean {
+    return this.flushFailed || this.writesLost || this.legMissing;
+  }
+}

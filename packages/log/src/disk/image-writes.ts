@@ -1,0 +1,107 @@
+import { RegionBitmap } from '@dmlog/bitmap';
+import { Errno, type FrameView } from '@dmlog/protocol';
+import { type Effects, ReplyKind, Waiters } from '../effects.js';
+import type { DiskCore } from './disk-core.js';
+import type { LegRecord } from './leg-record.js';
+
+/** The writes to the log device, one at a time, and the requests that wait for them (rule: flush means durable). */
+export class ImageWrites {
+  /**
+   * Blocks that were given to the device, and whose write has not ended well: their content on the device is
+   * unknown. In kept memory, as a restarted daemon must write them again before it answers a FLUSH. Empty
+   * before RESUME.
+   */
+  unsure = new RegionBitmap(0);
+  readonly #waitCurrent = new Waiters();
+  readonly #waitNext = new Waiters();
+  readonly #core: DiskCore;
+  readonly #legRecord: LegRecord;
+
+  constructor(core: DiskCore, legRecord: LegRecord) {
+    this.#core = core;
+    this.#legRecord = legRecord;
+  }
+
+  /** Answers a FLUSH now, or when the write that covers all marks so far has ended. */
+  flush(view: FrameView, port: number, effects: Effects): void {
+    const shadow = this.#core.shadow;
+    const covered = !shadow.hasMarks;
+    if (covered && !(shadow.isWriting && shadow.writesMarks)) return effects.ack();
+    const waiters = covered ? this.#waitCurrent : this.#waitNext;
+    if (!waiters.add(view.seq, port)) return;
+    effects.reply = ReplyKind.LATER;
+    this.beginMarks(effects);
+  }
+
+  /** Takes the waiters over, and answers them when all that must be written is on stable media. */
+  writeFor(waiters: Waiters, effects: Effects): void {
+    this.#waitNext.take(waiters);
+    this.beginMarks(effects);
+  }
+
+  /** See `DiskLog.imageRestored`. */
+  restore(errno: number, effects: Effects): void {
+    const core = this.#core;
+    if (errno !== 0) {
+      core.shadow.distrust();
+      core.doubts.deviceStatus = 'D';
+    } else {
+      core.shadow.adopt(core.clean);
+    }
+    for (let block = this.unsure.nextOne(0); block >= 0; block = this.unsure.nextOne(block + 1)) {
+      core.shadow.mustWrite(block);
+    }
+    this.beginMarks(effects);
+  }
+
+  /** The write has ended: answers its waiters. True if other waiters or the header need the next write at once. */
+  ended(errno: number, effects: Effects): boolean {
+    const core = this.#core;
+    const shadow = core.shadow;
+    const headerNext = errno === 0 && shadow.isHeaderLast && !shadow.isInWrite(0);
+    if (errno === 0) {
+      // After a failure block 0 is written again.
+      if (shadow.isInWrite(0)) this.#legRecord.written();
+      for (let block = shadow.nextInWrite(0); block >= 0; block = shadow.nextInWrite(block + 1))
+        this.unsure.clear(block);
+    } else {
+      core.doubts.deviceStatus = 'D';
+      if (this.#waitCurrent.count + this.#waitNext.count > 0) core.doubts.flushFailed = true;
+      core.commit();
+      core.retryLater();
+    }
+    shadow.written(errno === 0);
+    this.#waitCurrent.answer(errno, effects.late);
+    // Flushes that waited for the header fail, too.
+    if (shadow.isHeaderLast) this.#waitNext.answer(errno, effects.late);
+    return this.#waitNext.count > 0 || headerNext;
+  }
+
+  failWaiters(effects: Effects): void {
+    this.#waitCurrent.answer(Errno.EIO, effects.late);
+    this.#waitNext.answer(Errno.EIO, effects.late);
+  }
+
+  /** Begins a write of all that must be written, unless one is under way: then its end begins it. */
+  beginMarks(effects: Effects): void {
+    const core = this.#core;
+    if (core.doubts.refused || core.imageGivenUp || !core.shadow.beginMarks(core.clean)) return;
+    if (core.shadow.writesAllMarks) this.#waitCurrent.take(this.#waitNext);
+    this.#submit(effects);
+  }
+
+  /** Begins a write of clears when nothing more urgent is there. */
+  beginClears(effects: Effects): void {
+    const core = this.#core;
+    if (core.doubts.refused || core.imageGivenUp || (!core.draining && core.nowMs < core.retryAtMs)) return;
+    if (core.shadow.beginClears(core.clean)) this.#submit(effects);
+  }
+
+  #submit(effects: Effects): void {
+    const shadow = this.#core.shadow;
+    for (let block = shadow.nextInWrite(0); block >= 0; block = shadow.nextInWrite(block + 1))
+      this.unsure.set(block);
+    if (shadow.isInWrite(0)) this.#legRecord.stage();
+    effects.write = true;
+  }
+}

@@ -1,0 +1,61 @@
+import { type RecordedLegs, readImageRecord } from '../image-record.js';
+import { changeLegs, wholeLegs } from '../image-subject.js';
+import type { DiskCore } from './disk-core.js';
+
+/** The record of legs in block 0 of the image, and its way to the log device (rule: a stale leg is on record first). */
+export class LegRecord {
+  /** What the image is to say of the legs, from its next write on; null: what it says. */
+  #newLegs: RecordedLegs | null = null;
+  #writingLegs = false;
+  readonly #core: DiskCore;
+
+  constructor(core: DiskCore) {
+    this.#core = core;
+  }
+
+  /** What the image says of the legs, or is about to say; null: nothing. */
+  get legs(): RecordedLegs | null {
+    return (
+      this.#newLegs ??
+      (this.#core.log.state === 'constructed' ? null : readImageRecord(this.#core.shadow.image))
+    );
+  }
+
+  /** The last change is on stable media. */
+  get isWritten(): boolean {
+    return this.#newLegs === null && !this.#writingLegs;
+  }
+
+  /** The next write must carry this record. */
+  change(legs: RecordedLegs): void {
+    this.#newLegs = legs;
+    this.#core.shadow.headerChanged(true);
+  }
+
+  /** Block 0 is about to be written: puts a changed record into it. */
+  stage(): void {
+    if (this.#newLegs === null) return;
+    changeLegs(this.#core.shadow.image, this.#core.log.parameters, this.#newLegs);
+    this.#newLegs = null;
+    this.#writingLegs = true;
+  }
+
+  /** Block 0 is on stable media. */
+  written(): void {
+    this.#writingLegs = false;
+  }
+
+  get hasStaleLegs(): boolean {
+    return (
+      !this.#core.doubts.staysDirty &&
+      this.legs?.devices.some(({ staleSince }) => staleSince !== null) === true
+    );
+  }
+
+  /** All legs have all data, on stable media: none is stale any more. */
+  endCopy(): void {
+    if (!this.hasStaleLegs || !this.#core.isAllInSync) return;
+    this.#newLegs = wholeLegs(this.legs as RecordedLegs);
+    this.#core.shadow.headerChanged(false);
+  }
+}

@@ -1,0 +1,32 @@
+import type { RegionBitmap } from '@dmlog/bitmap';
+import type { KeptValues } from './kept-record.js';
+
+/** The regions that a local log gives its kernel to recover: one at a time, in ascending order. */
+export class ResyncWork {
+  /** The region handed out for recovery, −1 if none. */
+  lease = -1;
+  /** Where the search for work goes on: a region that could not be recovered is not offered again before RESUME. */
+  searchFrom = 0;
+  readonly #regionCount: number;
+
+  constructor(regionCount: number) {
+    this.#regionCount = regionCount;
+  }
+
+  /** No region is handed out, and the search has not reached the end. */
+  get maySearch(): boolean {
+    return this.lease < 0 && this.searchFrom < this.#regionCount;
+  }
+
+  /** Hands out the next region that is not in sync, if there is one. */
+  leaseNext(inSync: RegionBitmap): void {
+    this.lease = inSync.nextZero(this.searchFrom);
+    this.searchFrom = this.lease < 0 ? this.#regionCount : this.lease + 1;
+  }
+
+  /** Goes on where an earlier process ended. A lease whose region is in sync has ended. */
+  restore({ lease, searchFrom }: KeptValues, inSync: RegionBitmap): void {
+    this.searchFrom = Math.min(searchFrom, this.#regionCount);
+    this.lease = lease >= 0 && lease < this.#regionCount && !inSync.get(lease) ? lease : -1;
+  }
+}

@@ -1,0 +1,78 @@
+import type { RegionBitmap } from '@dmlog/bitmap';
+import type { LogState } from './dirty-log.js';
+import type { KeptValues } from './kept-record.js';
+import { keepValues, NOTES, NOTES_AT, readKeptValues } from './kept-record.js';
+import {
+  bodyBytes,
+  heapBitmap,
+  KeptState,
+  type LogMemory,
+  type MemoryHome,
+  readRecord,
+  type Section,
+} from './log-memory.js';
+import type { ResyncWork } from './resync-work.js';
+
+/** Bitmaps of every log in its memory, by index; a log type's own follow. */
+export const CORE_SECTIONS = { inSync: 0, clean: 1, count: 2 } as const;
+
+interface FoundState extends KeptValues {
+  readonly kept: KeptState;
+}
+
+/** Keeps a local log's bitmaps and record for the next process, and finds what an earlier process kept. */
+export class StateKeeper {
+  readonly #notes = new Uint32Array(NOTES);
+  /** The state that a later process finds; null while there is none, or for a log without a home. */
+  #kept: KeptState | null = null;
+  readonly #home: MemoryHome | null;
+
+  constructor(home: MemoryHome | null) {
+    this.#home = home;
+  }
+
+  /** Makes room for empty bitmaps: in kept memory if there is any, else on the heap. Returns them by index. */
+  allocate(sections: readonly Section[]): (index: number) => RegionBitmap {
+    const memory = this.#home?.(bodyBytes(sections)) ?? null;
+    if (memory === null) return (index) => heapBitmap(sections[index] as Section);
+    const kept = new KeptState(memory, sections);
+    kept.sealAfresh();
+    this.#kept = kept;
+    return (index) => kept.bitmap(index);
+  }
+
+  /** Takes `memory` over. Returns what it holds, or why it cannot be believed; null if the log was not resumed yet. */
+  find(memory: LogMemory, sections: readonly Section[]): FoundState | string | null {
+    const record = readRecord(memory.control);
+    if (record === null) return 'its record is damaged';
+    const found = readKeptValues(record.subarray(1));
+    const state = found?.state ?? 'destroyed';
+    if (state === 'constructed' || state === 'resuming') return null;
+    if (found === null || (state !== 'live' && state !== 'suspended')) return 'its record makes no sense';
+    if (memory.body.byteLength !== bodyBytes(sections)) return 'it was cut, or belongs to another geometry';
+    const kept = new KeptState(memory, sections);
+    if (!kept.isWhole(CORE_SECTIONS.inSync)) return 'the record of what is in sync is damaged';
+    this.#kept = kept;
+    this.#notes.set(kept.values.subarray(NOTES_AT, NOTES_AT + NOTES));
+    return { ...found, kept };
+  }
+
+  commit(state: LogState, flags: number, work: ResyncWork): void {
+    const kept = this.#kept;
+    if (kept === null) return;
+    keepValues(kept.values, state, flags, work.lease, work.searchFrom);
+    kept.values.set(this.#notes, NOTES_AT);
+    kept.commit();
+  }
+
+  /** True if the notes have changed. The next commit keeps them. */
+  note(notes: readonly [number, number]): boolean {
+    if (notes.every((value, i) => value === this.#notes[i])) return false;
+    this.#notes.set(notes);
+    return true;
+  }
+
+  get notes(): readonly [number, number] {
+    return [this.#notes[0] as number, this.#notes[1] as number];
+  }
+}
