@@ -1,5 +1,6 @@
 import type { Mutation } from './mutate.js';
 
+const REGIONS = 'packages/cluster/src/agreed/region-state.ts';
 const STATE = 'packages/cluster/src/agreed/state.ts';
 
 /**
@@ -18,7 +19,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'a mark after another node marked the region counts for that node only',
     seed: 1,
-    file: STATE,
+    file: REGIONS,
     on: 'cluster',
     find: '    if (!node.marks.set(region)) return;',
     replace: '    if (this.isMarked(region) || !node.marks.set(region)) return;',
@@ -50,7 +51,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: "clear on the first node's CLEAR",
     seed: 1,
-    file: STATE,
+    file: REGIONS,
     on: 'cluster',
     find: '!this.inSync.get(region) || this.isMarked(region)) return;',
     replace: '!this.inSync.get(region)) return;',
@@ -60,8 +61,8 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 14,
     file: STATE,
     on: 'cluster',
-    find: '    this.release(node);\n    this.#orphan(node);\n    this.nodes.delete(nodeId);',
-    replace: '    this.#orphan(node);\n    this.nodes.delete(nodeId);',
+    find: '    this.release(node);\n    this.orphan(node);\n    this.nodes.delete(nodeId);',
+    replace: '    this.orphan(node);\n    this.nodes.delete(nodeId);',
   },
   {
     name: 'do not hold back a write to a region that another node recovers',
@@ -90,7 +91,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'hint too high (cluster)',
     seed: 1,
-    file: STATE,
+    file: REGIONS,
     on: 'cluster',
     find: 'return Math.min(...firsts.map((region) => (region < 0 ? this.regionCount : region)));',
     replace: 'return Math.max(...firsts.map((region) => (region < 0 ? this.regionCount : region)));',
@@ -100,13 +101,13 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 153,
     file: STATE,
     on: 'late writer',
-    find: '    if (node.returning) this.#distrust(region);',
+    find: '    if (node.returning) this.distrust(region);',
     replace: '',
   },
   {
     name: 'go on with an old state as if nobody had gone on without it',
     seed: 80,
-    file: 'packages/cluster/src/membership/member.ts',
+    file: 'packages/cluster/src/membership/agreement.ts',
     on: 'memory lost',
     find: '    if (doubtful) state.doubtAll();',
     replace: '',
@@ -149,8 +150,8 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 235,
     file: 'packages/cluster/src/membership/member.ts',
     on: 'cluster',
-    find: "return this.#phase === 'active' && this.#ring.isQuorate;",
-    replace: "return this.#phase === 'active';",
+    find: "return this.#core.phase === 'active' && this.#core.ring.isQuorate;",
+    replace: "return this.#core.phase === 'active';",
   },
   {
     name: 'clears reach the log device before the legs were flushed',
@@ -182,8 +183,8 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 20,
     file: 'packages/cluster/src/node/clustered-log.ts',
     on: 'another length',
-    find: "    if (regions.length === 0 && (this.#state === 'suspended' || this.#isShutOut)) return effects.ack();\n",
-    replace: '',
+    find: "if (regions.length === 0 && (this.#table.state === 'suspended' || this.#isShutOut))",
+    replace: 'if (false)',
   },
   {
     name: 'the state of two logs in one file',
@@ -252,7 +253,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'forget in a group that a leg failed a flush',
     seed: 6,
-    file: 'packages/cluster/src/node/replica.ts',
+    file: 'packages/cluster/src/node/io-ends.ts',
     on: 'failed flushes in a cluster',
     find: '    if (mayHaveLost) this.#life.losesWrites();\n',
     replace: '',

@@ -1,19 +1,12 @@
 import { RegionBitmap } from '@dmlog/bitmap';
-import {
-  adoptBits,
-  BITMAP_OFFSET,
-  type ImageSubject,
-  imageBytes,
-  type LogParameters,
-  REGION_SIZE_SECTORS_MIN,
-  type SyncMode,
-} from '@dmlog/log';
+import { adoptBits, BITMAP_OFFSET, type ImageSubject, imageBytes } from '@dmlog/log';
 import { type Entry, EntryType, runEntries } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Member } from '../membership/member.js';
 import { ImageKeeper } from './image-keeper.js';
 import { MirrorRecord } from './mirror-record.js';
-import { type KeptClears, UnwrittenClears } from './unwritten-clears.js';
+import { UnwrittenClears } from './unwritten-clears.js';
+import { type ImageWriterInit, type PlainImageInit, parametersOf } from './writer-init.js';
 
 /** After a failed read or write, the next attempt comes this much later. */
 const RETRY_MS = 1000;
@@ -24,32 +17,6 @@ const RETRY_MS = 1000;
  */
 export const LATE_WRITE_MS = 2000;
 export const LATE_WRITE_MS_MAX = 64_000;
-
-export interface ImageWriterInit {
-  readonly parameters: LogParameters;
-  /** Unit of writes, in bytes. */
-  readonly blockBytes: number;
-  /** Memory that outlives the process for what the image may lack, with what an earlier one left. */
-  readonly kept?: KeptClears | null;
-}
-
-/** The same by the number of regions, for an image that is believed whatever mirror it is of. */
-export interface PlainImageInit extends Omit<ImageWriterInit, 'parameters'> {
-  readonly regionCount: number;
-  readonly syncMode: SyncMode;
-}
-
-const parametersOf = ({ regionCount, syncMode }: PlainImageInit): LogParameters => ({
-  typeName: 'clustered-disk',
-  kind: 'disk',
-  clustered: true,
-  device: null,
-  targetSectors: regionCount * REGION_SIZE_SECTORS_MIN,
-  regionSizeSectors: REGION_SIZE_SECTORS_MIN,
-  regionCount,
-  syncMode,
-  argumentText: '',
-});
 
 /** What follows from an image that was read. */
 export interface ImageNews {
@@ -98,6 +65,7 @@ export class ImageWriter {
   #failed = 0;
   /** A write of any keeper. It goes on when the state is replaced. */
   #writeUnderWay = false;
+
   constructor(given: ImageWriterInit | PlainImageInit) {
     const init = 'parameters' in given ? given : { ...given, parameters: parametersOf(given) };
     this.#init = init;

@@ -1,5 +1,4 @@
 import { bitmapBytes } from '@dmlog/bitmap';
-import { digestChange } from '@dmlog/log';
 import { bootIdWords, type Entry } from '../agreed/entries.js';
 import type { NodeState } from '../agreed/node-state.js';
 import type { ReplicatedState } from '../agreed/state.js';
@@ -7,6 +6,7 @@ import type { TrackedBitmap } from '../agreed/tracked-bitmap.js';
 import type { RingId } from '../group/contract.js';
 import type { History } from '../membership/history.js';
 import { type Joiner, NO_JOINERS } from '../membership/joiners.js';
+import { CopyJournal } from './copy-journal.js';
 import { CopyReader } from './copy-reader.js';
 import { countIn, MessageTail, TAIL_WORDS } from './message-tail.js';
 import {
@@ -20,14 +20,11 @@ import {
   HEAD_WORDS,
   JOINER_WORDS,
   JOINERS_MAX,
-  JOURNAL_PAIRS,
   JOURNAL_WORDS,
   NODE,
   NODE_WORDS,
   STATE_BITMAPS,
 } from './state-copy-layout.js';
-
-const U32 = 2 ** 32;
 
 /** What {@link StateCopy.drop} leaves in the place of "valid". */
 const DROPPED = 2;
@@ -53,7 +50,7 @@ const DROPPED = 2;
  */
 export class StateCopy {
   readonly #control: Uint32Array;
-  readonly #journal: Uint32Array;
+  readonly #journal: CopyJournal;
   readonly #tail: MessageTail;
   readonly #data: Uint32Array;
   readonly #bitmapWords: number;
@@ -69,10 +66,6 @@ export class StateCopy {
   #position = -1;
   #joiners: readonly Joiner[] = NO_JOINERS;
   #agreedRing: RingId | null = null;
-  #pairs = 0;
-  /** Too much for the journal: words are changed in place. */
-  #direct = false;
-  #digest = 0;
   /** Of the tail that follows what was saved last. */
   #turn = 0;
 
@@ -94,17 +87,22 @@ export class StateCopy {
     this.#touched = new Array(STATE_BITMAPS + this.#places.length).fill(false);
     this.#bitmapWords = bitmapBytes(regionCount) / 4;
     this.#control = words(0, CONTROL_WORDS);
-    this.#journal = words(CONTROL_WORDS, JOURNAL_WORDS);
     this.#firstJoiner = HEAD_WORDS + this.#touched.length * this.#bitmapWords;
     const firstData = CONTROL_WORDS + JOURNAL_WORDS + TAIL_WORDS;
     this.#tail = new MessageTail(words(CONTROL_WORDS + JOURNAL_WORDS, TAIL_WORDS));
     this.#data = words(firstData, this.#firstJoiner + JOINERS_MAX * JOINER_WORDS);
+    this.#journal = new CopyJournal(
+      this.#control,
+      words(CONTROL_WORDS, JOURNAL_WORDS),
+      this.#data,
+      (target, index, value) => this.store(target, index, value),
+    );
   }
 
   /** What an earlier process left; null where there is nothing, or nothing to be believed. */
   load(): History | null {
     this.#touched.fill(true);
-    if (this.#control[CONTROL.valid] !== 1 || !this.#carryOutAgain()) return null;
+    if (this.#control[CONTROL.valid] !== 1 || !this.#journal.carryOutAgain()) return null;
     const reader = new CopyReader(this.#data, this.#regionCount);
     if (!reader.isWhole()) return null;
     try {
@@ -154,19 +152,15 @@ export class StateCopy {
       return;
     if (state.nodes.size > this.#places.length || joiners.length > JOINERS_MAX) return this.drop();
     const isOther = state !== this.#state || this.#control[CONTROL.valid] !== 1;
-    this.#pairs = 0;
-    this.#direct = false;
-    this.#digest = this.#data[AT.digest] as number;
+    this.#journal.begin();
     this.#turn = this.#nextTurn();
     const places = this.#place(state);
     if (this.#control[CONTROL.valid] !== 1 || !this.#collect(state, agreedRing, places, joiners, isOther)) {
-      this.#direct = true;
-      this.store(this.#control, CONTROL.valid, 0);
+      this.#journal.beginDirect();
       this.#collect(state, agreedRing, places, joiners, isOther);
-      this.store(this.#data, AT.digest, this.#digest);
-      this.store(this.#control, CONTROL.valid, 1);
+      this.#journal.endDirect();
     } else {
-      this.#commit();
+      this.#journal.commit();
     }
     this.#tail.restart();
     if (places !== this.#places) this.#settle(places);
@@ -235,20 +229,20 @@ export class StateCopy {
     joiners: readonly Joiner[],
     isOther: boolean,
   ): boolean {
-    this.#put64(AT.position, state.position);
-    this.#put(AT.hash, state.hash.high);
-    this.#put(AT.hash + 1, state.hash.low);
-    this.#put(AT.agreedRing, agreedRing.nodeId);
-    this.#put64(AT.agreedRing + 1, agreedRing.seq);
-    this.#put64(AT.searchFrom, state.searchFrom);
-    this.#put(AT.writer, state.writer);
-    this.#put(AT.epoch, state.epoch);
-    this.#put(AT.turn, this.#turn);
+    this.#journal.put64(AT.position, state.position);
+    this.#journal.put(AT.hash, state.hash.high);
+    this.#journal.put(AT.hash + 1, state.hash.low);
+    this.#journal.put(AT.agreedRing, agreedRing.nodeId);
+    this.#journal.put64(AT.agreedRing + 1, agreedRing.seq);
+    this.#journal.put64(AT.searchFrom, state.searchFrom);
+    this.#journal.put(AT.writer, state.writer);
+    this.#journal.put(AT.epoch, state.epoch);
+    this.#journal.put(AT.turn, this.#turn);
     const { lineage } = state;
     for (let i = 0; i < lineage.length; i++) {
       const { epoch, end } = lineage[i] as (typeof lineage)[0];
-      this.#put(FIRST_EPOCH + i * EPOCH_WORDS, epoch);
-      this.#put64(FIRST_EPOCH + i * EPOCH_WORDS + 1, end);
+      this.#journal.put(FIRST_EPOCH + i * EPOCH_WORDS, epoch);
+      this.#journal.put64(FIRST_EPOCH + i * EPOCH_WORDS + 1, end);
     }
     this.#putCounted(0, state.inSync, isOther);
     this.#putCounted(1, state.stale, isOther);
@@ -263,38 +257,39 @@ export class StateCopy {
       if (node !== null) this.#putBitmap(STATE_BITMAPS + place, node.marks, isNew);
       else if (isNew) this.#putZeros(STATE_BITMAPS + place);
     }
-    return this.#direct || this.#pairs <= JOURNAL_PAIRS;
+    return this.#journal.hasRoom;
   }
 
   #putJoiners(joiners: readonly Joiner[]): void {
     for (let i = 0; i < JOINERS_MAX; i++) {
-      this.#put(this.#firstJoiner + i * JOINER_WORDS, joiners[i]?.nodeId ?? 0);
-      this.#put(this.#firstJoiner + i * JOINER_WORDS + 1, joiners[i]?.nonce ?? 0);
+      this.#journal.put(this.#firstJoiner + i * JOINER_WORDS, joiners[i]?.nodeId ?? 0);
+      this.#journal.put(this.#firstJoiner + i * JOINER_WORDS + 1, joiners[i]?.nonce ?? 0);
     }
   }
 
   /** A bitmap of the state itself, and how many regions it has. */
   #putCounted(index: number, bitmap: TrackedBitmap, whole: boolean): void {
-    this.#put(AT.inSync + index, bitmap.count);
+    this.#journal.put(AT.inSync + index, bitmap.count);
     this.#putBitmap(index, bitmap, whole);
   }
 
   #putNode(place: number, node: NodeState | null, state: ReplicatedState, isNew: boolean): void {
     const at = FIRST_NODE + place * NODE_WORDS;
-    this.#put(at + NODE.id, node?.nodeId ?? 0);
+    this.#journal.put(at + NODE.id, node?.nodeId ?? 0);
     if (node === null) return;
     // A text, which takes longer to read than all else here. Another boot is another object.
     if (isNew) {
-      for (const [i, word] of bootIdWords(node.bootId).entries()) this.#put(at + NODE.bootId + i, word);
+      for (const [i, word] of bootIdWords(node.bootId).entries())
+        this.#journal.put(at + NODE.bootId + i, word);
     }
-    this.#put(
+    this.#journal.put(
       at + NODE.flags,
       node.presence |
         (Number(node.returning) << 8) |
         (Number(node.stranger) << 9) |
         (Number(state.needReload.has(node.nodeId)) << 16),
     );
-    this.#put(at + NODE.marks, node.marks.count);
+    this.#journal.put(at + NODE.marks, node.marks.count);
     this.#putLeases(at, node.leases);
   }
 
@@ -308,11 +303,11 @@ export class StateCopy {
         length++;
         i++;
       }
-      this.#put(at + NODE.firstRun + 2 * runs, first);
-      this.#put(at + NODE.firstRun + 2 * runs + 1, length);
+      this.#journal.put(at + NODE.firstRun + 2 * runs, first);
+      this.#journal.put(at + NODE.firstRun + 2 * runs + 1, length);
       runs++;
     }
-    this.#put(at + NODE.runs, runs);
+    this.#journal.put(at + NODE.runs, runs);
   }
 
   #putBitmap(index: number, bitmap: TrackedBitmap, whole: boolean): void {
@@ -323,10 +318,11 @@ export class StateCopy {
     if (changed >= 0) {
       for (let i = 0; i < changed; i++) {
         const w = bitmap.changedWord(i);
-        this.#put(base + w, words32[w] as number);
+        this.#journal.put(base + w, words32[w] as number);
       }
     } else {
-      for (let w = 0; w < words32.length && this.#hasRoom; w++) this.#put(base + w, words32[w] as number);
+      for (let w = 0; w < words32.length && this.#journal.hasRoom; w++)
+        this.#journal.put(base + w, words32[w] as number);
     }
     this.#touched[index] = true;
   }
@@ -334,75 +330,6 @@ export class StateCopy {
   #putZeros(index: number): void {
     if (!this.#touched[index]) return;
     const base = HEAD_WORDS + index * this.#bitmapWords;
-    for (let w = 0; w < this.#bitmapWords && this.#hasRoom; w++) this.#put(base + w, 0);
-  }
-
-  get #hasRoom(): boolean {
-    return this.#direct || this.#pairs <= JOURNAL_PAIRS;
-  }
-
-  #put64(index: number, value: number): void {
-    this.#put(index, value >>> 0);
-    this.#put(index + 1, Math.floor(value / U32));
-  }
-
-  #put(index: number, value: number): void {
-    const before = this.#data[index] as number;
-    const now = value >>> 0;
-    if (before === now) return;
-    if (this.#direct) {
-      this.#digest ^= digestChange(index, before, now);
-      this.store(this.#data, index, now);
-      return;
-    }
-    // One place is left for the digest.
-    if (this.#pairs < JOURNAL_PAIRS - 1) {
-      this.store(this.#journal, 2 * this.#pairs, index);
-      this.store(this.#journal, 2 * this.#pairs + 1, now);
-      this.#pairs++;
-    } else {
-      this.#pairs = JOURNAL_PAIRS + 1;
-    }
-  }
-
-  #commit(): void {
-    const journal = this.#journal;
-    let digest = this.#digest;
-    for (let i = 0; i < this.#pairs; i++) {
-      const index = journal[2 * i] as number;
-      digest ^= digestChange(index, this.#data[index] as number, journal[2 * i + 1] as number);
-    }
-    this.store(journal, 2 * this.#pairs, AT.digest);
-    this.store(journal, 2 * this.#pairs + 1, digest);
-    const pairs = this.#pairs + 1;
-    this.store(this.#control, CONTROL.check, this.#check(pairs));
-    this.store(this.#control, CONTROL.pairs, pairs);
-    this.#carryOut(pairs);
-  }
-
-  #carryOut(pairs: number): void {
-    for (let i = 0; i < pairs; i++)
-      this.store(this.#data, this.#journal[2 * i] as number, this.#journal[2 * i + 1] as number);
-    this.store(this.#control, CONTROL.pairs, 0);
-  }
-
-  #check(pairs: number): number {
-    let check = 0x444d4c47;
-    for (let i = 0; i < 2 * pairs; i++) {
-      check = Math.imul(check ^ (this.#journal[i] as number), 0x9e3779b1);
-      check ^= check >>> 15;
-    }
-    return check >>> 0;
-  }
-
-  // Reading
-
-  #carryOutAgain(): boolean {
-    const pairs = this.#control[CONTROL.pairs] as number;
-    if (pairs === 0) return true;
-    if (pairs > JOURNAL_PAIRS || this.#check(pairs) !== this.#control[CONTROL.check]) return false;
-    for (let i = 0; i < pairs; i++) if (!((this.#journal[2 * i] as number) < this.#data.length)) return false;
-    this.#carryOut(pairs);
-    return true;
+    for (let w = 0; w < this.#bitmapWords && this.#journal.hasRoom; w++) this.#journal.put(base + w, 0);
   }
 }

@@ -3,25 +3,17 @@ import {
   countWithin,
   type DirtyLog,
   type Effects,
-  KeptState,
-  keepValues,
   type LogMemory,
   type LogParameters,
   type LogState,
   type LogSummary,
-  NOTES,
-  NOTES_AT,
   ReplyKind,
-  readKeptValues,
-  readRecord,
   startsWork,
 } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Replica } from './replica.js';
-
-/** What is kept of a table besides its state. */
-const Flag = { RECONNECTED: 1, WRITES_ONE_LEG: 2, EXCHANGED: 4, TOLD_ALL: 8 } as const;
+import { TableRecord } from './table-record.js';
 
 /**
  * A clustered log as one table of one node sees it: answers its kernel's requests from this node's {@link
@@ -32,41 +24,28 @@ const Flag = { RECONNECTED: 1, WRITES_ONE_LEG: 2, EXCHANGED: 4, TOLD_ALL: 8 } as
 export class ClusteredLog implements DirtyLog<ClusterEffects> {
   readonly parameters: LogParameters;
   readonly replica: Replica;
-  #state: LogState = 'constructed';
-  #reconnected: boolean;
-  /**
-   * The kernel may write some region on one leg, for as long as this table lives. A suspend does not end
-   * that.
-   */
-  #writesOneLeg: boolean;
-  /** Another table has taken the mirror over. */
-  #exchanged = false;
+  readonly #table: TableRecord;
   /** A table that was not live was asked what the kernel only asks of one in use. */
   #isUsed = false;
   #reconnects = false;
-  #toldAll = false;
-  readonly #notes = new Uint32Array(NOTES);
-  #kept: KeptState | null = null;
 
   /** @param memory outlives the process; the table's state is kept there. Null: nowhere. */
   constructor(replica: Replica, reconnected: boolean, memory: LogMemory | null = null) {
     this.parameters = replica.parameters;
     this.replica = replica;
-    this.#reconnected = reconnected;
-    this.#writesOneLeg = reconnected;
-    if (memory !== null) this.#kept = new KeptState(memory, []);
+    this.#table = new TableRecord(reconnected, memory);
   }
 
   /**
    * The kernel used this log when no daemon knew it, and was not suspended since. So its marks are unknown.
    */
   get marksUnknown(): boolean {
-    return this.#reconnected;
+    return this.#table.reconnected;
   }
 
   get state(): LogState {
-    if (this.#state === 'live' && this.replica.mirror === 'resuming') return 'resuming';
-    return this.#state;
+    if (this.#table.state === 'live' && this.replica.mirror === 'resuming') return 'resuming';
+    return this.#table.state;
   }
 
   /**
@@ -77,8 +56,10 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
    */
   get ignoresResume(): boolean {
     if (this.#isUsed) return false;
-    if (this.#reconnects && this.#state === 'suspended') return true;
-    return (this.#exchanged || this.#state === 'constructed') && !this.#owns && this.replica.isInUse;
+    if (this.#reconnects && this.#table.state === 'suspended') return true;
+    return (
+      (this.#table.exchanged || this.#table.state === 'constructed') && !this.#owns && this.replica.isInUse
+    );
   }
 
   /** The kernel has repeated its CTR. A RESUME follows. */
@@ -91,7 +72,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
    * the table is live by that time.
    */
   get toldAll(): boolean {
-    return this.#toldAll;
+    return this.#table.toldAll;
   }
 
   /**
@@ -99,13 +80,11 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
    * the state.
    */
   get notes(): readonly [number, number] {
-    return [this.#notes[0] as number, this.#notes[1] as number];
+    return this.#table.notes;
   }
 
   note(notes: readonly [number, number]): void {
-    if (this.#state === 'destroyed' || notes.every((value, i) => value === this.#notes[i])) return;
-    this.#notes.set(notes);
-    this.#keep();
+    this.#table.note(notes);
   }
 
   /**
@@ -113,9 +92,9 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
    * That is so after an fsync that failed on a leg (dm-region-hash.c: flush_failure).
    */
   noteOneLegSomewhere(): void {
-    if (this.#writesOneLeg || this.#state === 'destroyed') return;
-    this.#writesOneLeg = true;
-    this.#keep();
+    if (this.#table.writesOneLeg || this.#table.state === 'destroyed') return;
+    this.#table.writesOneLeg = true;
+    this.#table.keep();
   }
 
   get needsTick(): boolean {
@@ -167,20 +146,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
    * before.
    */
   restore(memory: LogMemory): string | null {
-    const record = readRecord(memory.control);
-    const found = record === null ? null : readKeptValues(record.subarray(1));
-    if (found === null) return 'the record of its state is damaged';
-    this.#kept = new KeptState(memory, []);
-    // If the table is live and the replica is not, the table was being resumed, and its kernel repeats
-    // RESUME. If the table is suspended and the replica is live, the kernel repeats POSTSUSPEND.
-    this.#exchanged = (found.flags & Flag.EXCHANGED) !== 0;
-    const goesOn = !this.#exchanged && this.replica.goOnFor(this, found.state);
-    if (found.state === 'suspended' || goesOn) this.#state = found.state;
-    if (goesOn) this.#reconnected = (found.flags & Flag.RECONNECTED) !== 0;
-    this.#writesOneLeg = (found.flags & Flag.WRITES_ONE_LEG) !== 0;
-    this.#toldAll = (found.flags & Flag.TOLD_ALL) !== 0;
-    this.#notes.set(this.#kept.values.subarray(NOTES_AT, NOTES_AT + NOTES));
-    return null;
+    return this.#table.restore(memory, (state) => this.replica.goOnFor(this, state));
   }
 
   summary(): LogSummary {
@@ -216,16 +182,16 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
 
   /** The group refused this table's RESUME, and its kernel goes on. It may read, but its writes must wait. */
   get #isShutOut(): boolean {
-    return this.replica.refusedFromStart && this.#state === 'live' && this.#owns;
+    return this.replica.refusedFromStart && this.#table.state === 'live' && this.#owns;
   }
 
   #missedResume(view: FrameView): boolean {
-    if (this.#state === 'destroyed') return true;
+    if (this.#table.state === 'destroyed') return true;
     // The last CLEAR and FLUSH of a suspended mirror come after POSTSUSPEND; new work does not.
     const missed =
-      this.#state === 'constructed'
+      this.#table.state === 'constructed'
         ? asksOfRegions(view.type)
-        : this.#state === 'suspended' && (startsWork(view) || view.type === RequestType.IN_SYNC);
+        : this.#table.state === 'suspended' && (startsWork(view) || view.type === RequestType.IN_SYNC);
     this.#isUsed ||= missed;
     return missed;
   }
@@ -254,7 +220,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     const regions = this.#regions(view);
     if (regions === null) return effects.fail(Errno.EINVAL);
     effects.ack();
-    if (this.#state === 'live' && this.#owns) this.replica.clear(regions, effects);
+    if (this.#table.state === 'live' && this.#owns) this.replica.clear(regions, effects);
   }
 
   #flush(view: FrameView, port: number, effects: ClusterEffects): void {
@@ -262,7 +228,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     if (regions === null) return effects.fail(Errno.EINVAL);
     // After POSTSUSPEND no write waits for this FLUSH. The replica may have left the group already, to make
     // room for a table of another length, and would never answer.
-    if (regions.length === 0 && (this.#state === 'suspended' || this.#isShutOut)) return effects.ack();
+    if (regions.length === 0 && (this.#table.state === 'suspended' || this.#isShutOut)) return effects.ack();
     if (regions.length > 0) this.replica.mark(regions);
     this.replica.flush(view.seq, port, effects);
   }
@@ -302,15 +268,15 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     if (this.state === 'resuming') return effects.value(0);
     // A log that was refused, or is suspended and out of the group, answers 0, so that the kernel does not
     // wait 15 s.
-    if (this.#state !== 'live' || replica.state !== null || replica.refusal !== null)
+    if (this.#table.state !== 'live' || replica.state !== null || replica.refusal !== null)
       this.#tellCount(effects);
   }
 
   #tellCount(effects: Effects): void {
     const count = this.replica.tellCount();
-    if (!this.#toldAll && count === this.parameters.regionCount) {
-      this.#toldAll = true;
-      this.#keep();
+    if (!this.#table.toldAll && count === this.parameters.regionCount) {
+      this.#table.toldAll = true;
+      this.#table.keep();
     }
     effects.value(count);
   }
@@ -348,14 +314,14 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
         if (this.#owns) this.replica.stopRecovery(effects);
         return effects.ack();
       case RequestType.POSTSUSPEND:
-        if (this.#state !== 'live' && this.#state !== 'suspended') return effects.ack();
-        this.#reconnected = false;
-        this.#become('suspended');
-        if (this.#owns) this.replica.suspend(view.seq, port, this.#writesOneLeg, effects);
+        if (this.#table.state !== 'live' && this.#table.state !== 'suspended') return effects.ack();
+        this.#table.reconnected = false;
+        this.#table.become('suspended');
+        if (this.#owns) this.replica.suspend(view.seq, port, this.#table.writesOneLeg, effects);
         else effects.ack();
         return;
       case RequestType.DTR:
-        this.#become('destroyed');
+        this.#table.become('destroyed');
         this.replica.forgetOwner(this);
         effects.destroyed = true;
         return effects.ack();
@@ -374,37 +340,20 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
 
   /** Another table has the mirror, and this daemon has not seen the end of this one. */
   exchanged(): void {
-    this.#exchanged = true;
+    this.#table.exchanged = true;
     this.#isUsed = false;
-    this.#become(this.#state === 'live' ? 'suspended' : this.#state);
-  }
-
-  #become(state: LogState): void {
-    this.#state = state;
-    this.#keep();
-  }
-
-  #keep(): void {
-    if (this.#kept === null) return;
-    const flags =
-      (this.#reconnected ? Flag.RECONNECTED : 0) |
-      (this.#writesOneLeg ? Flag.WRITES_ONE_LEG : 0) |
-      (this.#exchanged ? Flag.EXCHANGED : 0) |
-      (this.#toldAll ? Flag.TOLD_ALL : 0);
-    keepValues(this.#kept.values, this.#state, flags, -1, 0);
-    this.#kept.values.set(this.#notes, NOTES_AT);
-    this.#kept.commit();
+    this.#table.become(this.#table.state === 'live' ? 'suspended' : this.#table.state);
   }
 
   #resume(view: FrameView, port: number, effects: ClusterEffects): void {
-    const isLive = this.#state === 'live' && this.#owns && this.replica.mirror === 'live';
+    const isLive = this.#table.state === 'live' && this.#owns && this.replica.mirror === 'live';
     const isIgnored = this.ignoresResume;
     this.#reconnects = false;
     if (isLive || isIgnored) return effects.ack();
-    this.#exchanged = false;
+    this.#table.exchanged = false;
     this.#isUsed = false;
-    this.#become('live');
-    const how = { reconnected: this.#reconnected, writesOneLeg: this.#writesOneLeg };
+    this.#table.become('live');
+    const how = { reconnected: this.#table.reconnected, writesOneLeg: this.#table.writesOneLeg };
     this.replica.resume(this, view.seq, port, how, effects);
   }
 

@@ -7,23 +7,12 @@ import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { MirrorState } from '../kept/mirror-state.js';
 import type { Member } from '../membership/member.js';
+import type { MirrorTable, ResumedTable } from './mirror-table.js';
 import type { ReplicaCore } from './replica-core.js';
 import { answerAll, type Waiter } from './waiters.js';
 
 /** POSTSUSPEND waits this long for the legs' flush, then goes on with the regions dirty: below the kernel's 15 s (DM_ULOG_RETRY). */
 const SUSPEND_FLUSH_MS_MAX = 5000;
-
-/** The log of one of the mirror's tables. */
-export interface MirrorTable {
-  /** Another table has the mirror from now on. */
-  exchanged(): void;
-}
-
-/** How a table is resumed, see `Replica.resume`. */
-export interface ResumedTable {
-  readonly reconnected: boolean;
-  readonly writesOneLeg: boolean;
-}
 
 /** This node's mirror from RESUME to POSTSUSPEND, and what the group is told of it. */
 export class MirrorLife {

@@ -1,6 +1,7 @@
 import type { LazyClearOptions, LogParameters } from '@dmlog/log';
 import { type Entry, EntryType, regionEntries } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
+import { checkState } from '../agreed/state-invariants.js';
 import { ImageWriter } from '../image/image-writer.js';
 import type { KeptReplica } from '../kept/kept-replica.js';
 import type { Member } from '../membership/member.js';
@@ -62,6 +63,11 @@ export class ReplicaCore {
   /** The common state, while this node takes part. */
   get state(): ReplicatedState | null {
     return this.member?.phase === 'active' ? this.member.state : null;
+  }
+
+  /** Changes can be put in order and answered. */
+  get operational(): boolean {
+    return this.member?.operational === true;
   }
 
   get nodeId(): number {
@@ -126,5 +132,17 @@ export class ReplicaCore {
     if (state === null || !this.recovery.hasNews) return;
     const news = this.recovery.announcement(state, this.nodeId, now);
     if (news.length > 0) this.submit(news);
+  }
+
+  checkInvariants(): void {
+    const { state, marks, commits } = this;
+    if (state !== null) checkState(state);
+    const held = marks.regions;
+    for (let r = held.nextOne(0); r >= 0; r = held.nextOne(r + 1)) {
+      if (state?.clean.get(r) === true && commits.isEmpty) {
+        throw new Error(`region ${r} is marked by this node's kernel and clean for the group`);
+      }
+    }
+    marks.check();
   }
 }

@@ -1,15 +1,15 @@
 import type { ImageSubject, LazyClearOptions, LogParameters, LogState } from '@dmlog/log';
-import { Errno } from '@dmlog/protocol';
-import { EntryType, entry, regionEntries } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
-import { checkState } from '../agreed/state-invariants.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { GroupMember, JoinedMember, LeftMember, RingId } from '../group/contract.js';
 import type { ImageWriter } from '../image/image-writer.js';
 import type { MirrorState } from '../kept/mirror-state.js';
 import type { Member } from '../membership/member.js';
 import type { Geometry } from '../membership/messages.js';
-import { MirrorLife, type MirrorTable, type ResumedTable } from './mirror-life.js';
+import { IoEnds } from './io-ends.js';
+import { KernelRequests } from './kernel-requests.js';
+import { MirrorLife } from './mirror-life.js';
+import type { MirrorTable, ResumedTable } from './mirror-table.js';
 import { Participation } from './participation.js';
 import type { Recovery } from './recovery.js';
 import { ReplicaCore, type ReplicaInit } from './replica-core.js';
@@ -20,7 +20,7 @@ import { ReplicaCore, type ReplicaInit } from './replica-core.js';
  * messages in {@link takeOutbox}.
  *
  * A replica lives as long as this node has any table of the log. Two tables take turns (`ClusteredLog`).
- * `MirrorLife` follows the mirror, `Participation` the group, `KernelBeliefs` what the kernel was told; they
+ * `MirrorLife` follows the mirror, `Participation` the group, `KernelBeliefs` what the kernel was told. `KernelRequests` and `IoEnds` act on them. All
  * share `ReplicaCore`.
  */
 export class Replica {
@@ -33,22 +33,22 @@ export class Replica {
   readonly #core: ReplicaCore;
   readonly #life: MirrorLife;
   readonly #group: Participation;
+  readonly #requests: KernelRequests;
+  readonly #io: IoEnds;
 
   constructor(init: ReplicaInit) {
     const { parameters } = init;
     this.parameters = parameters;
     this.deviceNumber = init.deviceNumber;
-    this.geometry = {
-      kind: parameters.kind,
-      regionCount: parameters.regionCount,
-      regionSizeSectors: parameters.regionSizeSectors,
-      targetSectors: parameters.targetSectors,
-    };
+    const { kind, regionCount, regionSizeSectors, targetSectors } = parameters;
+    this.geometry = { kind, regionCount, regionSizeSectors, targetSectors };
     this.#core = new ReplicaCore(init);
     this.recovery = this.#core.recovery;
     this.image = this.#core.image;
     this.#life = new MirrorLife(this.#core);
     this.#group = new Participation(this.#core, this.#life, this.geometry);
+    this.#requests = new KernelRequests(this.#core, this.#life, this.#group);
+    this.#io = new IoEnds(this.#core, this.#life, this.#group);
   }
 
   /**
@@ -79,7 +79,7 @@ export class Replica {
 
   /** Changes can be put in order and answered. */
   get operational(): boolean {
-    return this.#core.member?.operational === true;
+    return this.#core.operational;
   }
 
   get lazyCount(): number {
@@ -209,47 +209,16 @@ export class Replica {
 
   /** The kernel is going to write these regions. FLUSH says when it may. */
   mark(regions: readonly number[]): void {
-    const { marks, commits, member, state } = this.#core;
-    const fresh = regions.filter((region) => marks.add(region));
-    // A region that is held already may be missing on an image that cannot be written: recovered regions are
-    // held without a MARK.
-    const failed = member?.disk.failed ?? 0;
-    if (failed > 0 && fresh.length < regions.length && commits.isEmpty) commits.awaitPosition(failed);
-    if (fresh.length === 0) return;
-    // Not while tables are being reloaded: a mark might keep a region in doubt from its recovery.
-    if (state?.needReload.size === 0 && this.operational && this.mirror === 'live' && !this.#life.flushFailed)
-      marks.addAhead(fresh, state);
-    commits.add(this.#core.submit(regionEntries(EntryType.MARK, fresh)), fresh);
+    this.#requests.mark(regions);
   }
 
   clear(regions: readonly number[], effects: ClusterEffects): void {
-    if (this.#life.flushFailed) return;
-    const { marks, state, nowMs } = this.#core;
-    // Also for a region that is not in sync: it may have been when the kernel asked.
-    for (const region of regions) marks.clear(region);
-    if (state !== null) marks.hurry(nowMs, effects);
+    this.#requests.clear(regions, effects);
   }
 
   /** FLUSH, and MARK without quorum: answered when all marks so far are safe. */
   flush(seq: number, port: number, effects: ClusterEffects): void {
-    if (this.image?.refused === true) {
-      this.#life.flushFailed = true;
-      return effects.fail(Errno.EIO);
-    }
-    this.#group.settle(effects);
-    const { commits } = this.#core;
-    // Regions that are dirty in the state need no message. But the image has them only once it was written.
-    if (this.image !== null && commits.isEmpty && this.operational && this.#imageIsUnknown)
-      commits.awaitPosition(1);
-    if (!commits.isEmpty) {
-      if (commits.wait(seq, port)) effects.later();
-    } else if (this.operational) effects.ack();
-    else this.#group.stall(seq, port, effects);
-  }
-
-  /** No writer has confirmed yet that the image belongs to this history. */
-  get #imageIsUnknown(): boolean {
-    return this.#core.member?.disk.marks === 0;
+    this.#requests.flush(seq, port, effects);
   }
 
   /**
@@ -317,32 +286,15 @@ export class Replica {
   }
 
   askForWork(seq: number, port: number, effects: ClusterEffects): void {
-    const { state, patience, nodeId, nowMs } = this.#core;
-    // This kernel has nothing to recover here. Without an answer an operator could not remove the mirror for
-    // 15 s.
-    if (this.refusal !== null) return effects.pair(0, 0);
-    if (state === null || !this.operational || this.mirror !== 'live') return;
-    patience.asksForWork(nowMs);
-    this.recovery.ask(state, nodeId, seq, port, effects, (entries) => this.#core.submit(entries));
+    this.#requests.askForWork(seq, port, effects);
   }
 
   setRegionSync(region: number, inSync: boolean, seq: number, port: number, effects: ClusterEffects): void {
-    const { state, marks, patience, nodeId, nowMs } = this.#core;
-    if (state === null) return;
-    if (!inSync) return this.#group.legFailed(region, seq, port, effects);
-    patience.recovers(nowMs);
-    if (this.recovery.done(state, nodeId, region)) marks.add(region);
-    // Another node may wait for the end of this recovery, if the region was given up meanwhile.
-    this.#core.announce(state.givenUp.get(region));
-    effects.ack();
+    this.#requests.setRegionSync(region, inSync, seq, port, effects);
   }
 
   stopRecovery(effects: ClusterEffects): void {
-    const { state, patience, nodeId } = this.#core;
-    patience.stopsRecovery();
-    if (!this.recovery.stop(state, nodeId, effects)) return;
-    this.#core.announce(true);
-    this.recovery.releases(this.#core.submit([entry(EntryType.RELEASE)]));
+    this.#requests.stopRecovery(effects);
   }
 
   // Events of the group
@@ -397,29 +349,11 @@ export class Replica {
     effects: ClusterEffects,
     subject: ImageSubject | null = null,
   ): void {
-    const writer = this.image as ImageWriter;
-    if (this.member === null) writer.readInVain();
-    this.#group.during(effects, (member) => {
-      const { found, refusal, entries, problem } = writer.imageRead(image, errno, member, subject);
-      effects.warning = problem ?? null;
-      if (refusal !== undefined) member.refuseToFound(refusal);
-      else if (found !== undefined) {
-        // Another state may have gone on while the image was read.
-        if (member.phase !== 'founding') writer.forget();
-        member.found(found);
-      } else if (entries !== undefined) {
-        writer.adoptAfter(this.#core.submit(entries));
-      }
-    });
+    this.#io.imageRead(image, errno, effects, subject);
   }
 
   written(errno: number, effects: ClusterEffects): void {
-    if (this.member === null) this.image?.writtenInVain();
-    this.#group.during(effects, (member) => {
-      const image = this.image as ImageWriter;
-      if (!image.written(errno, member, effects) && member.writer !== member.self.nodeId)
-        this.#core.submit([entry(EntryType.WROTE_LATE)]);
-    });
+    this.#io.written(errno, effects);
   }
 
   /**
@@ -427,21 +361,7 @@ export class Replica {
    * could not be asked.
    */
   legsFlushed(flushed: boolean, effects: ClusterEffects, mayHaveLost = !flushed): void {
-    const { marks, nowMs, legDoubt } = this.#core;
-    if (mayHaveLost) this.#life.losesWrites();
-    if (this.member === null) marks.flushedInVain();
-    this.#group.during(effects, () => {
-      this.#core.adoptDoubt();
-      if (this.#life.takesFlush(flushed, effects)) return;
-      // Without a state, this node's next messages come behind those with which it joins. An UNMARK among
-      // them might take back a newer mark.
-      if (this.state === null) return marks.flushedInVain();
-      const regions = marks.flushed(flushed, nowMs);
-      if (regions.length > 0) this.#core.unmark(regions, []);
-      if (!flushed) return;
-      legDoubt.flushed();
-      marks.hurry(nowMs, effects);
-    });
+    this.#io.legsFlushed(flushed, effects, mayHaveLost);
   }
 
   /**
@@ -449,11 +369,7 @@ export class Replica {
    * have lost what any node wrote.
    */
   legsSeen(hasFailed: boolean, effects: ClusterEffects): void {
-    const { legDoubt, marks } = this.#core;
-    if (hasFailed) this.#life.losesWrites();
-    // With marks, this node flushes the legs itself, and a failure of that may not have been heard yet.
-    else if (marks.regions.count === 0) legDoubt.flushed();
-    this.#group.during(effects, () => this.#core.adoptDoubt());
+    this.#io.legsSeen(hasFailed, effects);
   }
 
   tick(nowMs: number, effects: ClusterEffects): void {
@@ -473,14 +389,6 @@ export class Replica {
   }
 
   checkInvariants(): void {
-    const { state, marks, commits } = this.#core;
-    if (state !== null) checkState(state);
-    const held = marks.regions;
-    for (let r = held.nextOne(0); r >= 0; r = held.nextOne(r + 1)) {
-      if (state?.clean.get(r) === true && commits.isEmpty) {
-        throw new Error(`region ${r} is marked by this node's kernel and clean for the group`);
-      }
-    }
-    marks.check();
+    this.#core.checkInvariants();
   }
 }

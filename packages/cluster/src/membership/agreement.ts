@@ -1,0 +1,196 @@
+import type { RegionBitmap } from '@dmlog/bitmap';
+import { applyEntries } from '../agreed/apply.js';
+import { encodeEntries, packEntries } from '../agreed/entries.js';
+import { Presence } from '../agreed/node-state.js';
+import { ReplicatedState } from '../agreed/state.js';
+import type { GroupMember } from '../group/contract.js';
+import type { Changes } from './changes.js';
+import { type Decision, enterRing, geometryProblem } from './decide.js';
+import type { MemberCore } from './member-core.js';
+import { decodeHello, encodeHello, type Hello, type Message, MessageKind } from './messages.js';
+
+/** Says and hears hellos, and acts on the decision: a member founds the log, continues its state or gives it up (rule: a ring begins with hellos). */
+export class Agreement {
+  /** What {@link found} was given. It is used once the members agree that this one founds the log. */
+  #foundation: { readonly inSync: RegionBitmap | null } | null = null;
+  readonly #core: MemberCore;
+  readonly #changes: Changes;
+
+  constructor(core: MemberCore, changes: Changes) {
+    this.#core = core;
+    this.#changes = changes;
+  }
+
+  /** Another ring begins: what {@link found} was given is void. */
+  forgetFoundation(): void {
+    this.#foundation = null;
+  }
+
+  introduce(): void {
+    this.#core.introductions.beginAnew();
+    // These messages belong to a history that began without this member.
+    this.#changes.dropEarly();
+    this.#sayHello();
+  }
+
+  stopWaiting(): void {
+    const introductions = this.#core.introductions;
+    if (!introductions.waits || introductions.isImpatient || introductions.othersTakePart) return;
+    introductions.isImpatient = true;
+    this.#sayHello();
+  }
+
+  found(inSync: RegionBitmap | null): void {
+    if (this.#core.phase !== 'founding') return;
+    this.#foundation = { inSync };
+    this.decide();
+  }
+
+  #sayHello(): void {
+    const core = this.#core;
+    const offered = core.phase === 'introducing' && core.state !== null ? core.history : null;
+    const hello = core.introductions.hello(
+      offered,
+      core.agreedRing.seq,
+      offered === null ? [] : this.#others(),
+      core.past.former !== null,
+    );
+    core.emit(MessageKind.HELLO, encodeHello(hello));
+  }
+
+  /** Participants besides `nodeId`. */
+  #others(nodeId: number = this.#core.self.nodeId): number[] {
+    const others: number[] = [];
+    for (const node of this.#core.state?.nodes.values() ?? []) {
+      if (node.nodeId !== nodeId && node.presence !== Presence.ABSENT) others.push(node.nodeId);
+    }
+    return others;
+  }
+
+  hear(sender: GroupMember, message: Message): void {
+    const core = this.#core;
+    const { nodeId } = sender;
+    const hello = decodeHello(message.payload);
+    if (hello === null) {
+      core.counters.malformed++;
+      return;
+    }
+    core.introductions.hear(sender, message.nonce, hello);
+    if (nodeId !== core.self.nodeId) this.#noteWaiting(nodeId, message.nonce, hello);
+    this.decide();
+  }
+
+  /** Another member needs a state. Joiners note that, too: one of them may be the next donor. */
+  #noteWaiting(nodeId: number, nonce: number, hello: Hello): void {
+    const core = this.#core;
+    if (core.phase !== 'active' && core.phase !== 'joining') return;
+    const problem = geometryProblem(hello.geometry, core.init.geometry);
+    if (problem !== null) {
+      if (core.isDonor()) core.transfers.refuse(nodeId, nonce, problem);
+      return;
+    }
+    const waiting = { nodeId, nonce, bootId: hello.bootId };
+    core.transfers.waiting.set(nodeId, waiting);
+    if (core.isDonor()) core.transfers.begin(waiting);
+  }
+
+  decide(): void {
+    const core = this.#core;
+    if (!this.#isUndecided || !core.ring.isQuorate) return;
+    const decision = core.introductions.decide(core.phase === 'introducing' && core.state !== null);
+    if (decision === null) return;
+    const problem = geometryProblem(core.init.geometry, decision.geometry);
+    if (problem !== null) return core.refuse(problem);
+    if (decision.kind === 'found') {
+      if (decision.founder !== core.self.nodeId) {
+        core.become('joining');
+        this.#foundation = null;
+      } else if (this.#foundation !== null) {
+        this.#begin(this.#foundation.inSync);
+      } else if (core.phase !== 'founding') {
+        core.become('founding');
+        core.listener.found();
+      }
+      return;
+    }
+    if (core.phase !== 'introducing') return;
+    if (decision.chosen.has(core.self.nodeId)) this.#continue(decision);
+    else this.#giveUpHistory();
+  }
+
+  /** No state is known that this member has or will get. */
+  get #isUndecided(): boolean {
+    const core = this.#core;
+    if (core.phase === 'introducing' || core.phase === 'founding') return true;
+    return core.phase === 'joining' && core.state === null && !core.transfers.isExpecting;
+  }
+
+  /** Makes the first state. Only the founder does so: all others get a snapshot. */
+  #begin(inSync: RegionBitmap | null): void {
+    const core = this.#core;
+    const state = new ReplicatedState(core.init.geometry.regionCount);
+    if (inSync !== null) state.begin(inSync);
+    state.begins([core.init.nonce]);
+    state.position = 1;
+    // This member had given up its history for other members, which then left. Its kernel still believes what
+    // it did, and nobody else knows.
+    for (const pack of packEntries(core.past.entries))
+      applyEntries(state, core.self, pack, encodeEntries(pack));
+    core.state = state;
+    core.joiners.clear();
+    this.#foundation = null;
+    core.agreedRing = core.ring.id;
+    core.become('active');
+    this.#expect(new Set([core.self.nodeId]));
+    state.ready(state.meet(core.self.nodeId, core.init.bootId), core.self.pid);
+    core.activated({ replaced: true, founded: true, resumed: false, overtaken: false, pendingClears: null });
+    const presence = core.listener.presence(state);
+    if (presence.length > 0) core.listener.told(core.submit(presence));
+    core.offerSnapshots();
+  }
+
+  /** This member's state is the one that goes on. */
+  #continue({ chosen, doubtful, overtaken }: Decision & { kind: 'continue' }): void {
+    const core = this.#core;
+    const state = core.state as ReplicatedState;
+    for (const nodeId of chosen) if (nodeId !== core.self.nodeId) core.evidence.state(nodeId, state.position);
+    enterRing(state, core.ring.id, core.ring.nodes, core.introductions.heard, chosen);
+    if (doubtful) state.doubtAll();
+    const resumed = core.past.former !== null || doubtful;
+    if (overtaken) core.evidence.newHistory();
+    core.agreedRing = core.ring.id;
+    core.joiners.clear();
+    core.introductions.gone.clear();
+    core.become('active');
+    this.#expect(chosen);
+    core.activated({ replaced: false, founded: false, resumed, overtaken, pendingClears: null });
+    this.#changes.applyEarly();
+    core.offerSnapshots();
+  }
+
+  /**
+   * Another history goes on. The group gets this member's marks and doubts, then this member takes a
+   * snapshot.
+   */
+  #giveUpHistory(): void {
+    const core = this.#core;
+    core.become('joining');
+    if (core.state === null) return;
+    const entries = core.past.giveUp(core.state, core.ring.id);
+    core.state = null;
+    core.evidence.newHistory();
+    if (entries === null) return;
+    core.counters.contributions++;
+    for (const pack of packEntries(entries)) core.emit(MessageKind.ENTRIES, encodeEntries(pack));
+  }
+
+  /** Members that said hello, and whose state does not go on, wait for a snapshot. */
+  #expect(chosen: ReadonlySet<number>): void {
+    const core = this.#core;
+    core.transfers.waiting.clear();
+    for (const [nodeId, { hello, nonce }] of core.introductions.heard) {
+      if (chosen.has(nodeId) || geometryProblem(hello.geometry, core.init.geometry) !== null) continue;
+      core.transfers.waiting.set(nodeId, { nodeId, nonce, bootId: hello.bootId });
+    }
+  }
+}

@@ -1,0 +1,128 @@
+import type { Entry } from '../agreed/entries.js';
+import type { ReplicatedState } from '../agreed/state.js';
+import type { GroupMember, RingId } from '../group/contract.js';
+import { Evidence } from './evidence.js';
+import type { History } from './history.js';
+import { Introductions } from './introductions.js';
+import { Joiners } from './joiners.js';
+import type { Activation, MemberInit, MemberListener, MemberPhase } from './member-types.js';
+import { newMemberCounters } from './member-types.js';
+import type { MessageKind } from './messages.js';
+import { Outgoing } from './outgoing.js';
+import { Past } from './past.js';
+import type { PendingClears } from './pending-clears.js';
+import { step } from './phases.js';
+import { NO_RING, RingView } from './ring-view.js';
+import { Transfers } from './transfers.js';
+
+/** What the parts of a `Member` share: its phase, its state, its view of the ring and its way to send. */
+export class MemberCore {
+  readonly init: MemberInit;
+  readonly listener: MemberListener;
+  readonly transfers: Transfers;
+  phase: MemberPhase = 'introducing';
+  state: ReplicatedState | null = null;
+  agreedRing: RingId = NO_RING;
+  readonly joiners = new Joiners();
+  readonly ring = new RingView();
+  readonly introductions: Introductions;
+  readonly past: Past;
+  readonly outgoing: Outgoing;
+  readonly evidence = new Evidence();
+  owesPosition = false;
+  /**
+   * Clears that the image may lack. Noted between the arrival of a disk log's snapshot and this member's
+   * READY.
+   */
+  pendingClears: PendingClears | null = null;
+  readonly counters = newMemberCounters();
+  readonly self: GroupMember;
+
+  constructor(init: MemberInit) {
+    this.self = init.self;
+    this.init = init;
+    this.listener = init.listener;
+    this.introductions = new Introductions(this.ring, init.bootId, init.geometry);
+    this.past = new Past(init.former ?? null, (state) => init.listener.bringAlong(state));
+    this.recall();
+    this.outgoing = new Outgoing(init.self, init.nonce, this.counters);
+    this.transfers = new Transfers(init.self.nodeId, init.nonce, (kind, payload) => this.emit(kind, payload));
+  }
+
+  get history(): History | null {
+    const agreedRing = this.agreedRing;
+    const own = this.phase === 'active' || this.phase === 'introducing';
+    return own && this.state !== null
+      ? { state: this.state, agreedRing, joiners: this.joiners.all }
+      : this.past.former;
+  }
+
+  get writer(): number {
+    return this.state?.writer ?? 0;
+  }
+
+  /** This member's state is the group's: it takes part, or its READY is on its way. */
+  get takesChanges(): boolean {
+    return this.phase === 'active' || (this.phase === 'joining' && this.state !== null);
+  }
+
+  become(phase: MemberPhase): void {
+    this.phase = step(this.phase, phase);
+  }
+
+  /** Goes back to the state of an earlier life, while no other one is known. */
+  recall(): void {
+    const { former } = this.past;
+    if (former === null) return;
+    this.state = former.state;
+    this.agreedRing = former.agreedRing;
+    this.joiners.all = former.joiners;
+  }
+
+  activated(how: Activation): void {
+    this.past.end();
+    this.pendingClears = null;
+    this.ring.agreed();
+    this.introductions.end();
+    this.listener.activated(how);
+    this.outgoing.sendUnsettled(this.ring.id, this.#position);
+    this.owesPosition = true;
+  }
+
+  refuse(reason: string): void {
+    this.become('out');
+    this.state = null;
+    this.outgoing.take();
+    this.listener.refused(reason);
+  }
+
+  /** The writer sends joiners their snapshots. */
+  isDonor(): boolean {
+    return this.phase === 'active' && this.writer === this.self.nodeId;
+  }
+
+  offerSnapshots(): void {
+    if (!this.isDonor()) return;
+    for (const waiting of this.transfers.waiting.values()) this.transfers.begin(waiting);
+  }
+
+  /** See `Member.submit`. */
+  submit(entries: readonly Entry[]): number {
+    const messages = this.outgoing.number(entries);
+    if (this.phase === 'active') for (const bytes of messages) this.#send(bytes);
+    return this.outgoing.lastNumber;
+  }
+
+  emit(kind: MessageKind, payload: Uint8Array): void {
+    this.#send(this.outgoing.message(kind, payload));
+  }
+
+  #send(bytes: Uint8Array): void {
+    this.outgoing.send(bytes, this.ring.id, this.#position);
+  }
+
+  /** What this member confirms with each message as applied. */
+  get #position(): number {
+    return this.phase === 'active' ? (this.state?.position ?? 0) : 0;
+  }
+}
