@@ -6,7 +6,9 @@ export class ClusterEffects extends Effects {
   join = false;
   /** Leave the group. No more events of it are wanted. */
   leave = false;
-  /** Look whether a leg has failed in the kernel's hands, without a flush of the legs, then call `legsSeen`. */
+  /**
+   * Look whether a leg has failed in the kernel's hands, without a flush of the legs, then call `legsSeen`.
+   */
   lookAtLegs = false;
   /** Late replies with two numbers (GET_RESYNC_WORK). */
   readonly pairs: {

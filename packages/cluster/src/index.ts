@@ -1,8 +1,9 @@
 /**
  * A dirty log replicated over an ordered group of nodes (docs/cluster-protocol.md).
  *
- * `ReplicatedState` is what all members agree on, `Member` keeps it equal over every change of the group, `Replica` is one node's share in it, and
- * `ClusteredLog` answers a kernel from that. All are pure state machines; groups are in `group/`: the contract, a simulation, and corosync.
+ * `ReplicatedState` is what all members agree on, `Member` keeps it equal over every change of the group,
+ * `Replica` is one node's share in it, and `ClusteredLog` answers a kernel from that. All are pure state
+ * machines; groups are in `group/`: the contract, a simulation, and corosync.
  *
  * @packageDocumentation
  */

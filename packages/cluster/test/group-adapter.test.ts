@@ -5,7 +5,10 @@ import { Recorder } from './group-recorder.js';
 
 const { handlers } = new Recorder(() => {});
 
-/** An addon whose corosync opens, and has no quorum provider: the control block stays zero. Signals: 0 a job's result, 3 closed; 1 is CS_OK. */
+/**
+ * An addon whose corosync opens, and has no quorum provider: the control block stays zero. Signals: 0 a job's
+ * result, 3 closed; 1 is CS_OK.
+ */
 function withoutProvider(): CpgBinding {
   let signal: (kind: number, job: number, csError: number, text: string) => void = () => {};
   return {
@@ -23,7 +26,10 @@ function withoutProvider(): CpgBinding {
   };
 }
 
-/** An addon whose corosync opens and lets nobody into a group: what is asked of it, in order. `QUORUM_TYPE` is word 2 of the control block; 14 is CS_ERR_EXIST. */
+/**
+ * An addon whose corosync opens and lets nobody into a group: what is asked of it, in order. `QUORUM_TYPE` is
+ * word 2 of the control block; 14 is CS_ERR_EXIST.
+ */
 function withoutRoom(asked: string[]): CpgBinding {
   const signals = new Map<object, (kind: number, job: number, csError: number, text: string) => void>();
   const names = new Map<object, string>();

@@ -21,7 +21,10 @@ export function describeOrderedGroup(name: string, cluster: () => Promise<TestCl
   describe(`${name}: compliance`, () => {
     let groups = 0;
 
-    /** Runs a test with members 1, 2, 3 (or those on `nodes`) of a fresh group, all joined; checks what everybody saw at the end. */
+    /**
+     * Runs a test with members 1, 2, 3 (or those on `nodes`) of a fresh group, all joined; checks what
+     * everybody saw at the end.
+     */
     function story(
       title: string,
       nodes: number[],
@@ -53,7 +56,10 @@ export function describeOrderedGroup(name: string, cluster: () => Promise<TestCl
       });
     }
 
-    /** Has `member` do something when `text` is delivered. It is another process: it has heard that when a message that it sends after it is there. */
+    /**
+     * Has `member` do something when `text` is delivered. It is another process: it has heard that when a
+     * message that it sends after it is there.
+     */
     const told = async (test: TestCluster, member: Participant, text: string, does: Reaction) => {
       member.do({ op: 'upon', text, does });
       const heard = `${member.self} waits for ${text}`;

@@ -18,7 +18,10 @@ import type { RecordedEvent } from './group-recorder.js';
 
 type Child = LineClient<ChildMethods, RecordedEvent>;
 
-/** Long enough that a busy host does not make rings break by itself; a dead node is noticed after 2.2 times this. */
+/**
+ * Long enough that a busy host does not make rings break by itself; a dead node is noticed after 2.2 times
+ * this.
+ */
 const TOKEN_MS = 2000;
 const UNTIL_MS = 60_000;
 const START_MS = 180_000;

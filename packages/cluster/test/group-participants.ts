@@ -17,7 +17,10 @@ export interface Participant {
 export interface TestCluster {
   /** Rejects when the group refuses; the error's message is the group's. */
   join(nodeId: number, group: string): Promise<Participant>;
-  /** Goes on until `condition` holds; fails with `what` when that takes too long, or when nothing happens any more. */
+  /**
+   * Goes on until `condition` holds; fails with `what` when that takes too long, or when nothing happens any
+   * more.
+   */
   until(what: string, condition: () => boolean): Promise<void>;
   partition(parts: number[][]): Promise<void>;
   heal(): Promise<void>;

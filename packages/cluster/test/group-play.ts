@@ -139,8 +139,9 @@ function live(network: SimulatedNetwork, nodeId: number, index: number, log: str
 }
 
 /**
- * Pairs that went from one ring to a later one, neither seeing the other leave on the way, and delivered different messages until then.
- * A member that joined in the first of these rings has the end of what was delivered there.
+ * Pairs that went from one ring to a later one, neither seeing the other leave on the way, and delivered
+ * different messages until then. A member that joined in the first of these rings has the end of what was
+ * delivered there.
  */
 export function differences(lives: readonly Life[], which: 'messages' | 'stamped'): string[] {
   const found: string[] = [];

@@ -1,13 +1,18 @@
 import type { GroupHandlers, JoinedMember, LeftMember, OrderedGroup } from '../src/group/contract.js';
 
-/** What a member saw, as plain data: it may come from another process. Members are `node.pid`, rings `node.seq`. */
+/**
+ * What a member saw, as plain data: it may come from another process. Members are `node.pid`, rings
+ * `node.seq`.
+ */
 export type RecordedEvent =
   | { kind: 'message'; from: string; text: string; bytes: number; intact: boolean }
   | { kind: 'confchg'; members: string[]; left: [string, number][]; joined: [string, number][] }
   | { kind: 'ring'; ring: string; nodes: number[]; quorate: boolean }
   | { kind: 'drain' }
   | { kind: 'died'; error: string }
-  /** What became of a command. `refused`: a send returned false. `left`: the promise of `leave` is fulfilled. */
+  /**
+   * What became of a command. `refused`: a send returned false. `left`: the promise of `leave` is fulfilled.
+   */
   | { kind: 'refused' }
   | { kind: 'left' }
   | { kind: 'thrown'; name: string };

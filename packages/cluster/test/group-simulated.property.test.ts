@@ -4,7 +4,10 @@ import { differences, numbers, type Play, play } from './group-play.js';
 
 const SEEDS = Array.from({ length: 150 }, (_, index) => index + 1);
 
-/** One order: what two members both delivered, in whatever rings, they delivered in the same sequence; that of each sender as it was sent. */
+/**
+ * One order: what two members both delivered, in whatever rings, they delivered in the same sequence; that of
+ * each sender as it was sent.
+ */
 function checkOrder({ lives }: Play): void {
   const seen = lives.map((life) => life.segments.flatMap((segment) => segment.messages));
   const sets = seen.map((messages) => new Set(messages));

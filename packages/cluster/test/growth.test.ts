@@ -9,7 +9,10 @@ import { freshMemory, LoneDaemon, REGIONS } from './lone-daemon.js';
 /** Cycles of writes, and of a region's recovery. */
 const WARM_UP = 2000;
 const CYCLES = 8000;
-/** A cycle is more than three messages: one reference that were kept of each would take more. What compilers and caches still take up takes less. */
+/**
+ * A cycle is more than three messages: one reference that were kept of each would take more. What compilers
+ * and caches still take up takes less.
+ */
 const BYTES_PER_CYCLE = 16;
 
 function collector(): () => void {

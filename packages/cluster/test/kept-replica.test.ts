@@ -36,7 +36,10 @@ class Machine {
     this.log = new ClusteredLog(this.daemon.replica, false, this.table);
   }
 
-  /** The answer; null: there is none. Asked again as by a kernel that is told to, as long as there is no true answer. */
+  /**
+   * The answer; null: there is none. Asked again as by a kernel that is told to, as long as there is no true
+   * answer.
+   */
   ask([type, ...words]: Ask): number | null {
     for (let again = 0; again < 20; again++) {
       const answer = this.daemon.send(this.log, type, ...words);
@@ -251,7 +254,8 @@ describe('what such a daemon leaves', () => {
           continue;
         }
         const more = (a: readonly number[], b: readonly number[]) => a.some((region) => !b.includes(region));
-        // What the group knows, and what the kernel may be writing: always all of it. What was cleared is given up later or never; what was recovered is recovered once more.
+        // What the group knows, and what the kernel may be writing: always all of it. What was cleared is
+        // given up later or never; what was recovered is recovered once more.
         if (found.state !== known.state || String(found.held) !== String(known.held)) wrong.push([part, at]);
         if (more(found.lazy, known.lazy) || more(found.recovered, known.recovered)) wrong.push([part, at]);
         if (found.handedOut !== known.handedOut) wrong.push([part, at]);

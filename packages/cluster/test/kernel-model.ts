@@ -77,8 +77,9 @@ interface Landing {
 }
 
 /**
- * One kernel's mirror target as dm-raid1.c, dm-region-hash.c and dm-log-userspace-base.c of Linux 6.1 have it: a worker that asks one question at a time, a region hash,
- * one recovery at a time, and data that reaches the legs in its own time.
+ * One kernel's mirror target as dm-raid1.c, dm-region-hash.c and dm-log-userspace-base.c of Linux 6.1 have
+ * it: a worker that asks one question at a time, a region hash, one recovery at a time, and data that reaches
+ * the legs in its own time.
  */
 export class KernelModel {
   readonly name: string;

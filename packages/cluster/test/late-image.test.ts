@@ -8,7 +8,10 @@ import { NO_POSITIONS } from '../src/membership/messages.js';
 import { ClusteredLog } from '../src/node/clustered-log.js';
 import { LoneDaemon } from './lone-daemon.js';
 
-/** A daemon that keeps the image of a disk log on which nothing is clean; a write of somebody else has made it say that everything is. */
+/**
+ * A daemon that keeps the image of a disk log on which nothing is clean; a write of somebody else has made it
+ * say that everything is.
+ */
 function overwritten() {
   const daemon = new LoneDaemon('disk');
   const log = new ClusteredLog(daemon.replica, false);

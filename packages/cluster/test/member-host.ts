@@ -20,7 +20,10 @@ export const GEOMETRY: Geometry = {
   targetSectors: REGIONS * 8,
 };
 
-/** A kernel and its daemon on one node, as far as a member is concerned: marks regions, waits for the commit, writes, unmarks. */
+/**
+ * A kernel and its daemon on one node, as far as a member is concerned: marks regions, waits for the commit,
+ * writes, unmarks.
+ */
 export class MemberHost {
   readonly nodeId: number;
   readonly bootId: string;
@@ -165,7 +168,10 @@ export class MemberHost {
       this.#queue.shift();
   }
 
-  /** An operator has the table loaded anew: no write is under way, and the kernel asks about every region again. */
+  /**
+   * An operator has the table loaded anew: no write is under way, and the kernel asks about every region
+   * again.
+   */
   reload(): void {
     const done: number[] = [];
     for (let r = this.held.nextOne(0); r >= 0; r = this.held.nextOne(r + 1)) done.push(r);

@@ -35,7 +35,8 @@ export function play(seed: number, chances = WILD_NETWORK): void {
       if (host.member.phase !== 'active') continue;
       checkState(host.state);
       const { nodeId, seq } = host.member.agreedRing;
-      // A ring that breaks can leave its parts with different last messages; hellos set that right. Without such tails positions alone identify a state.
+      // A ring that breaks can leave its parts with different last messages; hellos set that right. Without
+      // such tails positions alone identify a state.
       const tail = chances === TAME_NETWORK ? '' : ` ${host.state.hash.high} ${host.state.hash.low}`;
       const key = `${nodeId}.${seq} ${host.state.position}${tail}`;
       const other = seen.get(key);
@@ -60,7 +61,10 @@ export function play(seed: number, chances = WILD_NETWORK): void {
       host.unmark([...host.writing].slice(0, 2));
     },
   ];
-  /** Without it only an older history would be left, and a core log has no image that says more (docs/cluster-protocol.md, "Known limits"). */
+  /**
+   * Without it only an older history would be left, and a core log has no image that says more
+   * (docs/cluster-protocol.md, "Known limits").
+   */
   const isLastToKnow = (host: MemberHost) => {
     const up = all().filter(({ member }) => member.operational);
     return up.length < 2 || !up.includes(host);

@@ -183,7 +183,10 @@ class Node {
   /** Of this boot, what outlives a daemon. */
   #memory: LogMemory | null = null;
   tableMemory: LogMemory = { control: freshControl(), body: new Uint8Array(0) };
-  /** An fsync of the live table's kernel met a leg that lost its cache: the daemon sees that when it has flushed the legs. */
+  /**
+   * An fsync of the live table's kernel met a leg that lost its cache: the daemon sees that when it has
+   * flushed the legs.
+   */
   kernelMetFailure = false;
   #presuspended = false;
   /** The request that the daemon has not answered: what, under which seq. */

@@ -51,7 +51,10 @@ it('who comes back while the others leave goes on without them, though he has he
 });
 
 describe('a donor whose daemon dies before it hears that the joiner has its snapshot', () => {
-  /** Node 1 has founded the log, and has just sent its snapshot to node 2, which took part or not when node 1's daemon died. */
+  /**
+   * Node 1 has founded the log, and has just sent its snapshot to node 2, which took part or not when node
+   * 1's daemon died.
+   */
   function donorGone({ joinerGoesOn }: { joinerGoesOn: boolean }) {
     const { network, world, one, two } = twoNodes();
     one.join();
@@ -162,7 +165,8 @@ it('who has given its history up for one that then leaves founds the log with wh
   // A FLUSH waits for that message.
   expect(one.toldIn).toBeGreaterThan(0);
   const { state } = one;
-  // Nothing is in sync there, and its kernel may take everything for that: nobody may recover anything before its table was reloaded.
+  // Nothing is in sync there, and its kernel may take everything for that: nobody may recover anything before
+  // its table was reloaded.
   expect([state.inSync.count, state.work.count, state.givenUp.count]).toEqual([0, 0, GEOMETRY.regionCount]);
   expect([...state.needReload]).toEqual([1]);
   expect(state.nodes.get(1)?.marks.get(5)).toBe(true);

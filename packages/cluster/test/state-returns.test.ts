@@ -23,7 +23,10 @@ function stateOfTwo() {
   return { state, nodes, third: state.meet(3, BOOTS[2], true) };
 }
 
-/** Region 5 was given up; the first node was reloaded since, the second, whose kernel writes it on one leg, is suspended. */
+/**
+ * Region 5 was given up; the first node was reloaded since, the second, whose kernel writes it on one leg, is
+ * suspended.
+ */
 function oneLegSuspended() {
   const { state, nodes } = stateOfTwo();
   const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];

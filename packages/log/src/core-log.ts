@@ -15,13 +15,14 @@ import type { LogParameters } from './parameters.js';
 import { answerInSync, answerIsClean, answerIsRemoteRecovering, readRegions } from './region-requests.js';
 import { missedResume, mustWaitForResume } from './request-kinds.js';
 import { ResyncWork } from './resync-work.js';
-import { CORE_SECTIONS, StateKeeper } from './state-keeper.js';
+import { CORE_SECTIONS, coreSections, StateKeeper } from './state-keeper.js';
 
 /** What stands for the bitmaps of a log that was not prepared. */
 const NOTHING = new RegionBitmap(0);
 
 /**
- * The log that lives in memory: the kernel's `core` log (drivers/md/dm-log.c), corrected where docs/rules.md asks for more.
+ * The log that lives in memory: the kernel's `core` log (drivers/md/dm-log.c), corrected where docs/rules.md
+ * asks for more.
  *
  * Invariants:
  * 1. `clean` is a subset of `inSync`: what is not in sync is never clean.
@@ -35,7 +36,10 @@ export class CoreLog implements DirtyLog {
   readonly regionCount: number;
   /** Bit set: all legs agree. Says nothing before RESUME. */
   protected inSync = NOTHING;
-  /** Bit set: no write is under way, and the medium may say so. Kernel bit order: it is the image's bitmap. Says nothing before RESUME. */
+  /**
+   * Bit set: no write is under way, and the image may say so. This is the image's bitmap, in the kernel's bit
+   * order. Says nothing before RESUME.
+   */
   protected clean = NOTHING;
   #state: LogState = 'constructed';
   readonly #work: ResyncWork;
@@ -48,9 +52,9 @@ export class CoreLog implements DirtyLog {
   readonly #regions = new Float64Array(REGIONS_PER_REQUEST_MAX);
 
   /**
-   * @param reconnected the kernel already uses this log and its state is gone: nothing is believed to be in sync, whatever
-   *   the arguments say (rule: what is lost is not in sync).
-   * @param home where the log's state is kept for the process that comes after this one. Null: nowhere.
+   * @param reconnected the kernel already uses this log and its state is gone: nothing is believed to be in
+   *   sync, whatever the arguments say (rule: what is lost is not in sync).
+   * @param home where the log's state is kept for the next process. Null: nowhere.
    */
   constructor(parameters: LogParameters, reconnected = false, home: MemoryHome | null = null) {
     this.parameters = parameters;
@@ -130,8 +134,9 @@ export class CoreLog implements DirtyLog {
   tick(_nowMs: number, _effects: Effects): void {}
 
   /**
-   * Takes over what a process that died left of this very log, before any request. Safe to be cut short by the next death, at any instruction. A log
-   * that was not resumed yet stays constructed. Returns null, or why the state cannot be believed: the log must then be thrown away.
+   * Takes over this log's state from a dead process. Call it before any request. The daemon may die again at
+   * any instruction of it. A log that was not resumed yet stays constructed. Returns null, or why the state
+   * cannot be believed: the caller must then discard the log.
    */
   restore(memory: LogMemory): string | null {
     const found = this.#keeper.find(memory, this.sections());
@@ -176,20 +181,16 @@ export class CoreLog implements DirtyLog {
     this.clean.fill(true);
   }
 
-  /** Makes what the fields say the state that a later process finds. Before any reply that rests on it leaves; bitmaps need no commit. */
+  /** Keeps the fields for the next process. Call it before a reply rests on them. Bitmaps need no commit. */
   protected commit(): void {
     this.#keeper.commit(this.keptState, this.keptFlags, this.#work);
   }
 
-  // What a log type keeps for the process after this one, besides lease and search.
+  // What a log type keeps for the next process, besides lease and search.
 
   /** The bitmaps of {@link takeBitmaps}, in its order. */
   protected sections(): Section[] {
-    const bits = this.regionCount;
-    return [
-      { bits, searchZeros: true, searchOnes: false },
-      { bits, searchZeros: false, searchOnes: false },
-    ];
+    return coreSections(this.regionCount);
   }
 
   protected takeBitmaps(take: (index: number) => RegionBitmap): void {
@@ -198,8 +199,9 @@ export class CoreLog implements DirtyLog {
   }
 
   /**
-   * Takes the bitmaps over and makes them consistent: the process may have died between two bits that belong together. Every bit is changed on its
-   * own, so that the next death may come at any time. A damaged bitmap begins empty: nothing is clean then, which is always safe.
+   * Takes the bitmaps over and makes them consistent: the process may have died between two bits that belong
+   * together. Every bit is changed on its own, so that the next death may come at any time. A damaged bitmap
+   * begins empty: nothing is clean then, which is always safe.
    */
   protected adoptKept(kept: KeptState, _flags: number): void {
     this.takeBitmaps((index) => kept.bitmap(index, !kept.isWhole(index)));
@@ -305,7 +307,8 @@ export class CoreLog implements DirtyLog {
     const { clean, inSync } = this;
     for (let i = 0; i < count; i++) {
       const region = regions[i] as number;
-      // The kernel's core log would call a region clean that is not in sync; its recovery alone may do so here.
+      // Unlike the kernel's core log, this log never cleans a region that is not in sync: it must be
+      // recovered.
       if (!clean.get(region) && inSync.get(region)) this.onCleared(region, effects);
     }
     effects.ack();
@@ -321,9 +324,7 @@ export class CoreLog implements DirtyLog {
       this.#work.leaseNext(this.inSync);
       this.commit();
     }
-    // A repeated question gets the same region: the kernel recovers one at a time, so it lost the first answer.
-    if (this.#work.lease < 0) effects.pair(0, 0);
-    else effects.pair(1, this.#work.lease);
+    this.#work.answer(effects);
   }
 
   #setRegionSync(view: FrameView, effects: Effects): void {
@@ -385,7 +386,8 @@ export class CoreLog implements DirtyLog {
   }
 
   #resume(view: FrameView, port: number, effects: Effects): void {
-    // RESUME of a live log is a repetition, or follows a reconnect: the kernel goes on in the middle of its work, and so does the log.
+    // RESUME of a live log is a repetition, or follows a reconnect. The kernel goes on in the middle of its
+    // work, and so does the log.
     if (this.#state === 'live') return effects.ack();
     if (this.#state === 'suspended') {
       this.becomeLive();

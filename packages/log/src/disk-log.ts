@@ -82,7 +82,7 @@ export class DiskLog extends CoreLog {
     return core.lazy.count > 0 || core.shadow.hasClears || core.draining;
   }
 
-  /** All regions are dirty on the medium because a dead daemon's marks are not known; ends at the next suspend. */
+  /** All regions are dirty on the log device until the next suspend: a dead daemon's marks are unknown. */
   get marksUnknown(): boolean {
     return this.#core.doubts.marksUnknown;
   }
@@ -92,13 +92,17 @@ export class DiskLog extends CoreLog {
     return this.#core.lazy.count;
   }
 
-  /** Marks that cost no write because lazy clear held their regions; since this log's first RESUME in this process. */
+  /**
+   * Marks that cost no write because lazy clear held their regions. Counted since this log's first RESUME in
+   * this process.
+   */
   get lazyHits(): number {
     return this.#core.lazy.hits;
   }
 
   /**
-   * A FLUSH was answered with an error: the kernel has raised an event for it (dm-log-userspace-base.c), and calls nothing clean that it can no more mark.
+   * A FLUSH was answered with an error. The kernel has raised an event for it (dm-log-userspace-base.c). It
+   * calls nothing clean that it can no longer mark.
    */
   get hasFailedFlush(): boolean {
     return this.#core.doubts.flushFailed;
@@ -195,7 +199,10 @@ export class DiskLog extends CoreLog {
     this.#release.hold(region, effects);
   }
 
-  /** A leg that was stale has all data now, perhaps in its cache: should the others die, the mirror could go on with it. */
+  /**
+   * A stale leg has all data now, perhaps only in its cache. If the other legs die, the mirror could go on
+   * with that leg.
+   */
   protected override onAllInSync(effects: Effects): void {
     this.#release.flushStaleLegs(effects);
   }
@@ -211,7 +218,8 @@ export class DiskLog extends CoreLog {
 
   protected override onFirstResume(view: FrameView, port: number, effects: Effects): void {
     if (this.reconnected) {
-      // The kernel takes a failure of this for the answer to the question that it is about to repeat (userspace_do_request): it has none, and the question waits instead.
+      // RESUME is answered at once. The kernel would take its failure for the answer to the question that it
+      // is about to repeat (userspace_do_request). That question waits instead.
       effects.ack();
     } else {
       if (!this.#waitResume.add(view.seq, port)) return;
@@ -244,11 +252,11 @@ export class DiskLog extends CoreLog {
   // Ends of I/O
 
   /**
-   * The image was read into `image`, or could not be read (`errno` > 0). Follows `disk_resume` of dm-log.c, with one difference: after a read
-   * error nothing is in sync, under `nosync` too. Returns null, or why the image was refused: then nothing is in sync, nothing is ever
-   * written, and every FLUSH fails.
+   * The image was read into `image`, or could not be read (`errno` > 0). Follows `disk_resume` of dm-log.c,
+   * with one difference: after a read error nothing is in sync, under `nosync` too. Returns null, or why the
+   * image was refused: then nothing is in sync, nothing is ever written, and every FLUSH fails.
    *
-   * @param subject null: nobody tells which legs there are.
+   * @param subject null: the legs are unknown.
    */
   imageRead(errno: number, effects: Effects, subject: ImageSubject | null = null): string | null {
     const core = this.#core;
@@ -277,7 +285,9 @@ export class DiskLog extends CoreLog {
     return null;
   }
 
-  /** After {@link restore}: whether the image has to be read into `image` and {@link imageRestored} called, before any request. */
+  /**
+   * After {@link restore}: the daemon must read `image` and call {@link imageRestored} before any request.
+   */
   get needsImage(): boolean {
     return (this.state === 'live' || this.state === 'suspended') && !this.#core.doubts.refused;
   }
@@ -293,8 +303,8 @@ export class DiskLog extends CoreLog {
 
   /**
    * Another log of this uuid was resumed, so that this table is suspended even if no POSTSUSPEND was heard.
-   * The image belongs to the other log. False while a write is under way: nobody may read the image before it
-   * has ended.
+   * The image belongs to the other log. False while a write is under way: no log may read the image before
+   * that write has ended.
    */
   giveUpImage(effects: Effects): boolean {
     if (this.#core.shadow.isWriting) return false;
@@ -314,7 +324,7 @@ export class DiskLog extends CoreLog {
     this.#waitResume.answer(errno, effects.late);
   }
 
-  /** The write of `runs` has ended: on stable media (`errno` 0), or failed, and then nothing is known of its blocks. */
+  /** The write of `runs` has ended. `errno` 0: it is on stable media. Else its blocks' content is unknown. */
   written(errno: number, effects: Effects): void {
     if (errno !== 0) this.#drain.writeFailed = true;
     const isNextDue = this.#writes.ended(errno, effects);
@@ -334,8 +344,8 @@ export class DiskLog extends CoreLog {
   }
 
   /**
-   * The flush of the legs has ended. `flushed` false: a leg failed it, and may have lost what was written to it before. Nothing that is dirty becomes clean then, before another table has
-   * copied it.
+   * The flush of the legs has ended. `flushed` false: a leg failed it, and may have lost earlier writes. Then
+   * no dirty region becomes clean before another table has copied it.
    */
   legsFlushed(flushed: boolean, effects: Effects): void {
     if (flushed && !this.#core.doubts.writesLost) this.#release.cleanOld();

@@ -1,12 +1,17 @@
 /**
- * What a log wants done, as data. One object is made per log user and reused for every step: nothing is allocated per request.
+ * What a log wants done, as data. One object is made per log user and reused for every step: nothing is
+ * allocated per request.
  *
- * The order in which effects are performed does not matter: whatever must wait for an I/O is not replied before the log was told of its end.
+ * The daemon may perform effects in any order. A request that waits for I/O is answered only after the log
+ * was told that the I/O has ended.
  */
 
 /** How the request that was just stepped is to be answered. */
 export const ReplyKind = {
-  /** Not at all: a wrong answer would corrupt, silence makes the kernel ask again (rule: silence, not a wrong answer). */
+  /**
+   * No reply. A wrong answer would corrupt data. Silence makes the kernel ask again (rule: silence, not a
+   * wrong answer).
+   */
   SILENT: 0,
   /** Success, nothing returned. */
   ACK: 1,
@@ -25,7 +30,10 @@ export const ReplyKind = {
 } as const;
 export type ReplyKind = (typeof ReplyKind)[keyof typeof ReplyKind];
 
-/** Requests that wait in one log at most. A kernel has a handful; past this they are dropped and the kernel repeats them. */
+/**
+ * Limit on waiting requests per log. A kernel has a handful. The log drops further requests, and the kernel
+ * repeats them.
+ */
 export const WAITING_MAX = 4096;
 
 /** Requests whose answer is decided now although they were asked earlier: (seq, port, errno) each. */
@@ -56,9 +64,14 @@ export class Effects {
   readonly late = new LateReplies();
   /** Read the whole image from the log device into `log.image`, then call `imageRead`. */
   readImage = false;
-  /** Write the runs of `log.runs` from `log.image` to stable media, then call `written`. Never asked for while a write is under way. */
+  /**
+   * Write the runs of `log.runs` from `log.image` to stable media, then call `written`. Never asked for while
+   * a write is under way.
+   */
   write = false;
-  /** Flush the volatile caches of all legs, then call `legsFlushed`. Never asked for while one is under way. */
+  /**
+   * Flush the volatile caches of all legs, then call `legsFlushed`. Never asked for while one is under way.
+   */
   flushLegs = false;
   /** The kernel destroyed the log: forget it, close what it held. */
   destroyed = false;

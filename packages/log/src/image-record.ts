@@ -1,6 +1,8 @@
 /**
- * What an image is of: the mirror's geometry and its legs, and which of them lack data. In bytes of sector 0 that the kernel's format leaves unused and its own log keeps as it finds them (drivers/md/dm-log.c).
- * All of it lies in one sector, so a power cut leaves the old record or the new one.
+ * The record says which mirror an image belongs to: the mirror's geometry and its legs, and which of them
+ * lack data. It lies in bytes of sector 0 that the kernel's format leaves unused. The kernel's own log
+ * preserves them (drivers/md/dm-log.c). All of it lies in one sector, so a power cut leaves the old record or
+ * the new one.
  *
  * | offset | size | field         | type   | note                                                                          |
  * |     16 |    4 | magic         | u32    | 0x474C4D44, "DMLG"                                                            |
@@ -10,9 +12,9 @@
  * |     27 |    1 | legs          | u8     | how many are described, at most {@link RECORD_LEGS_MAX}                       |
  * |     28 |    4 | region size   | u32    | in sectors                                                                    |
  * |     32 |    8 | length        | u64    | of the target, in sectors                                                     |
- * |     40 |    8 | region count  | u64    | that of the header; another one there: a log without such a record has changed the length since |
- * |     48 |    8 | boot          | bytes  | of which boot the device numbers are; zeros: nobody knows                     |
- * |     56 |    1 | in the table  | u8     | so many of the legs, the first ones, are in the mirror's table; it goes on without the others |
+ * |     40 |    8 | region count  | u64    | as in the header, unless a log without records has changed the length since   |
+ * |     48 |    8 | boot          | bytes  | the boot in which the device numbers hold; zeros: unknown                     |
+ * |     56 |    1 | in the table  | u8     | how many legs, from the first, are in the table; the others are missing       |
  * |     57 |    1 | –             |        | zero                                                                          |
  * |     58 |    2 | new           | u16    | bit n: leg n is stale because it is new, and copied whole                     |
  * |     60 |    4 | –             |        | zeros                                                                         |
@@ -22,24 +24,25 @@
  * |        0 |   16 | identity    | bytes  | what identifies the device; zeros: nothing does                               |
  * |       16 |    4 | device      | u32    | major · 2^20 + minor; 0: unknown                                              |
  * |       20 |    4 | stale since | u32    | seconds since 1970; 0: the leg has all data that the log calls clean          |
- * |       24 |    4 | sequence    | u32    | which of the disks that had this device number, as sysfs counts them (`diskseq`); 0: unknown |
+ * |       24 |    4 | sequence    | u32    | tells apart disks that had this device number (sysfs `diskseq`); 0: unknown   |
  * |       28 |    6 | offset      | u48    | sectors of the device before the leg                                          |
  * |       34 |   14 | name        | bytes  | for people: `sdb`, `vg-leg1`; ASCII, as the kernel has it, cut, zeros behind  |
  *
- * How to read it: {@link readImageRecord} of the device's first 512 bytes; then `orderLegs` says which leg a table must name first, or that none may be made.
- * An image without a record, or with one of another version, is believed as it is.
+ * How to read it: {@link readImageRecord} of the device's first 512 bytes; then `orderLegs` says which leg a
+ * table must name first, or that none may be made. An image without a record, or with one of another version,
+ * is believed as it is.
  */
 import { crc32 } from '@dmlog/bitmap';
 
 export const RECORD_OFFSET = 16;
 /** MAX_NR_MIRRORS of drivers/md/dm-raid1.c. */
 export const RECORD_LEGS_MAX = 9;
-/** Of what identifies a leg. */
+/** Length of a leg's identity. */
 export const LEG_IDENTITY_BYTES = 16;
 
-/** Of a leg's name. */
+/** Length of a leg's name. */
 export const LEG_NAME_BYTES = 14;
-/** Of what tells one boot from another. */
+/** Length of a boot's identity. */
 export const BOOT_BYTES = 8;
 
 const MAGIC = 0x474c4d44;
@@ -69,7 +72,7 @@ export type LegIdentity = string | null;
 /** A leg as it can be found again. */
 export interface FoundLeg {
   readonly identity: LegIdentity;
-  /** `major:minor`, which holds for one boot, and only as long as {@link sequence} is the same; null: unknown. */
+  /** `major:minor`; null: unknown. It holds for one boot, and only while {@link sequence} stays the same. */
   readonly deviceNumber: string | null;
   /** Counts the disks of a boot; null: unknown. */
   readonly sequence: number | null;
@@ -78,11 +81,11 @@ export interface FoundLeg {
 export interface RecordedLeg extends FoundLeg {
   /** Where the leg begins on the device. */
   readonly offsetSectors: number;
-  /** As people know the device; cut to `LEG_NAME_BYTES` bytes. Empty: unknown. */
+  /** The device's name for display, cut to `LEG_NAME_BYTES` bytes. Empty: unknown. */
   readonly name: string;
-  /** Since when writes are acknowledged that this leg has not got, in seconds since 1970; null: it lacks none. */
+  /** Since when the leg lacks acknowledged writes, in seconds since 1970. Null: it lacks none. */
   readonly staleSince: number | null;
-  /** It is stale because it is new: since then it gets all writes, and is copied whole. */
+  /** The leg is stale because it is new. It gets all writes since it was added, and is copied whole. */
   readonly isNew: boolean;
 }
 
@@ -90,7 +93,7 @@ export interface RecordedLeg extends FoundLeg {
 export interface RecordedLegs {
   /** In the table's order, then the missing ones. */
   readonly devices: readonly RecordedLeg[];
-  /** How many of them the table has. */
+  /** How many of these legs the table has. */
   readonly inTable: number;
   /** In which boot the device numbers hold: {@link BOOT_BYTES} bytes in hexadecimal; null: unknown. */
   readonly boot: string | null;
@@ -159,7 +162,10 @@ function writeHex(image: Uint8Array, at: number, length: number, text: string | 
     image[at + i] = Number.parseInt(text.slice(2 * i, 2 * i + 2), 16);
 }
 
-/** Writes the record into the image; true if it had another. Throws RangeError for more than {@link RECORD_LEGS_MAX} legs. */
+/**
+ * Writes the record into the image. True if that changed the record. Throws RangeError for more than
+ * {@link RECORD_LEGS_MAX} legs.
+ */
 export function writeImageRecord(image: Uint8Array, record: Omit<ImageRecord, 'legs'>): boolean {
   const { devices } = record;
   if (devices.length > RECORD_LEGS_MAX) throw new RangeError(`${devices.length} legs`);

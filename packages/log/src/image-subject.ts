@@ -1,4 +1,4 @@
-/** Whose image it is: what its record says of the mirror that resumes with it. */
+/** Judges by an image's record whether the image belongs to the mirror that resumes with it. */
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { readHeader } from './image.js';
 import {
@@ -17,39 +17,51 @@ import type { LogParameters, SyncMode } from './parameters.js';
 export interface ImageDoubt {
   readonly reason: string;
   readonly copies: boolean;
-  /** The first leg lacks data that was acknowledged: which leg, 0-based, has to be the first; null: none of them. Absent: that is not the matter. */
+  /**
+   * Present if the first leg lacks acknowledged data: the index of the leg that has to be first, from 0.
+   * Null: no leg may be first.
+   */
   readonly rightFirst?: number | null;
 }
 
-/** What the mirror is that resumes with an image, as far as whoever serves the log could find out. */
+/** The mirror that resumes with an image, as far as the daemon could find out. */
 export interface ImageSubject {
   /** What identifies each leg, in the table's order. What only stands in for a missing leg is none. */
   readonly legs: readonly LegIdentity[];
-  /** The same legs, as they can be found again and named. Absent: nobody tells. */
+  /** The same legs, with what the daemon needs to find and name them again. Absent: unknown. */
   readonly devices?: readonly (FoundLeg & Pick<RecordedLeg, 'name' | 'offsetSectors'>)[];
-  /** The table has a device that stands in for a missing leg: it is to come back, and lacks what is written from now on. */
+  /**
+   * The table has a device that stands in for a missing leg. That leg is to come back, and lacks what is
+   * written from now on.
+   */
   readonly hasStandIn?: boolean;
   /** See {@link ImageRecord.boot}. */
   readonly boot?: string | null;
   /** Seconds since 1970. */
   readonly now?: number;
   /**
-   * Why the image says nothing of these legs; null: that is left to {@link judgeRecord}. `copies` false: the first leg must not be copied to the others either, so nothing is recovered and
-   * nothing written.
+   * Why the image says nothing of these legs. Null: {@link judgeRecord} decides. `copies` false: the first
+   * leg must not be copied to the others either, so nothing is recovered and nothing written.
    */
   readonly doubt: ImageDoubt | null;
 }
 
 /** What an image's record says of the mirror that resumes with it. */
 export type RecordVerdict =
-  /** It is this mirror's, or there is no record to tell. */
+  /** The image belongs to this mirror, or has no record. */
   | { readonly kind: 'same' }
-  /** As far as it can tell; some leg has nothing that identifies it: the legs themselves tell more. */
+  /** The record fits, but some leg has no identity. Only the legs' data can tell more. */
   | { readonly kind: 'unsure' }
-  /** Its bits say nothing of this mirror. `isFirstLeg`: the one that would be copied to legs which the log knows. */
+  /**
+   * The image's bits say nothing of this mirror. `isFirstLeg`: the unknown leg is the first, and would be
+   * copied over legs that the log knows.
+   */
   | { readonly kind: 'other'; readonly reason: string; readonly isFirstLeg: boolean };
 
-/** Whether the image describes the mirror of `parameters` with these legs, in the table's order. Null: nobody tells which they are. */
+/**
+ * Whether the image describes the mirror of `parameters` with these legs, in the table's order. Null: the
+ * legs are unknown.
+ */
 export function judgeRecord(
   image: Uint8Array,
   parameters: LogParameters,
@@ -76,7 +88,8 @@ export function judgeRecord(
 }
 
 /**
- * The region that was the last and a short one, and is longer now that the target is: nobody has synced what was added to it. −1: there is none.
+ * The former last region, if it was short and has grown with the target. Its new part was never synced. −1:
+ * there is none.
  */
 export function grownRegion(record: ImageRecord, parameters: LogParameters): number {
   const { targetSectors, regionSizeSectors } = record;
@@ -89,7 +102,10 @@ function isStranger([first = null, ...others]: readonly LegIdentity[], { legs }:
   return first !== null && !legs.includes(first) && others.some((leg) => leg !== null && legs.includes(leg));
 }
 
-/** Takes out of `clean`, which was read from the image, what that does not say of this mirror. Returns why nothing is left, or null. */
+/**
+ * `clean` was read from the image. Removes the regions for which the image does not describe this mirror.
+ * Returns why no region is left, or null.
+ */
 export function believeOwn(
   image: Uint8Array,
   parameters: LogParameters,
@@ -108,9 +124,9 @@ export function believeOwn(
 
 /** What was believed of an image. */
 export interface Belief {
-  /** Some of its bits: how it began is what it said before, if anything. */
+  /** Some of the image's bits are believed. Its record, if any, goes on saying how it began. */
   readonly isOld: boolean;
-  /** It is of this mirror, whatever its bits say. Else the first leg is copied to the others. */
+  /** The image belongs to this mirror, clean or not. Otherwise the first leg is copied to the others. */
   readonly isBelieved: boolean;
   /** All regions are clean: no leg that the mirror has lacks anything. */
   readonly isWhole: boolean;
@@ -153,7 +169,7 @@ export function legsOfTable(
     const isNew = i > 0 && syncMode !== 'nosync' && !(isBelieved && isOld && before === null);
     return { ...leg, staleSince: isNew ? now : null, isNew };
   });
-  // Without a stand-in somebody has taken the leg out. One that was new is copied whole, if it ever comes back.
+  // Without a stand-in, an operator has removed the leg. A leg that was new is copied whole if it comes back.
   const isMissed = (leg: RecordedLeg): boolean =>
     !entries.includes(leg) && (hasStandIn || (leg.staleSince !== null && !leg.isNew));
   const missing = (isBelieved ? (before?.devices ?? []) : [])
@@ -163,7 +179,7 @@ export function legsOfTable(
   return isWhole && missing.length === 0 ? wholeLegs(all) : all;
 }
 
-/** The same legs when all have been copied. */
+/** The record of these legs after all were copied. */
 export function wholeLegs(legs: RecordedLegs): RecordedLegs {
   return { ...legs, devices: legs.devices.map((leg) => ({ ...leg, staleSince: null, isNew: false })) };
 }

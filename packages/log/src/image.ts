@@ -1,5 +1,6 @@
 /**
- * The on-disk image of a dirty log: the kernel's `disk` format, version 2, byte for byte (drivers/md/dm-log.c).
+ * The on-disk image of a dirty log: the kernel's `disk` format, version 2, byte for byte
+ * (drivers/md/dm-log.c).
  *
  * | offset | size | field      | type   | note                                                        |
  * |      0 |    4 | magic      | u32    | 0x4D695272, "MiRr"                                           |
@@ -8,7 +9,8 @@
  * |     16 | 1008 |            |        | not the kernel's, which keeps it as found: image-record.ts   |
  * |   1024 |    … | bitmap     | bit[]  | bit r is byte r >> 3, bit r & 7; 1 = clean; padded to 64 bits |
  *
- * Little endian, as on every machine that Node runs this on. The size is rounded up to the device's logical block.
+ * Little endian, as on every machine that Node runs this on. The size is rounded up to the device's logical
+ * block.
  */
 
 import { type BlockSet, bitmapBytes, type RegionBitmap } from '@dmlog/bitmap';
@@ -78,9 +80,10 @@ export type ImageVerdict =
   | { readonly kind: 'refused'; readonly reason: string };
 
 /**
- * Judges a header as `read_header` does: without the magic the log is new; version 1 is read as 2 (they differ on big-endian machines
- * only); any other version is refused. A count that no log can have is a damaged header, of which no region is believed (the
- * kernel takes its low 32 bits, which are 0 for the powers of two above them).
+ * Judges a header as `read_header` does. Without the magic the log is new. Version 1 is read as 2: they
+ * differ on big-endian machines only. Any other version is refused. An impossible region count means a
+ * damaged header, and no region is believed. (The kernel takes the count's low 32 bits, which are 0 for
+ * larger powers of two.)
  */
 export function judgeHeader(header: ImageHeader): ImageVerdict {
   if (header.magic !== IMAGE_MAGIC) return { kind: 'blank' };
@@ -94,8 +97,9 @@ export function judgeHeader(header: ImageHeader): ImageVerdict {
 }
 
 /**
- * Fills `clean` from the image as it was read, as `disk_resume` does: regions the image does not know are new, clean under `nosync` and dirty
- * otherwise; what lies past the end is cleared. Returns null, or why the image must be left alone, and then `clean` is untouched.
+ * Fills `clean` from the image, as `disk_resume` does. Regions that the image does not know are new: clean
+ * under `nosync`, else dirty. Bits past the end are cleared. Returns null, or why the image must be left
+ * alone. `clean` is untouched in that case.
  */
 export function adoptBits(
   image: Uint8Array,
@@ -119,7 +123,10 @@ export function adoptHeader(image: Uint8Array, regionCount: number): boolean {
   return before.some((byte, i) => byte !== image[i]);
 }
 
-/** Adds each block to `blocks` in which the image's bitmap differs from `wanted`: grown and shrunk ends, and logs made anew. */
+/**
+ * Adds to `blocks` each block in which the image's bitmap differs from `wanted`. That covers grown and shrunk
+ * ends, and new logs.
+ */
 export function collectDifferences(
   image: Uint8Array,
   wanted: Uint8Array,
@@ -150,7 +157,10 @@ export function isCleanIn(image: Uint8Array, region: number): boolean {
   return ((image[BITMAP_OFFSET + (region >>> 3)] as number) & (1 << (region & 7))) !== 0;
 }
 
-/** Copies one block's part of `bits` into the image. The rest of the block stays as it was read from the device. */
+/**
+ * Copies one block's part of `bits` into the image. The rest of the block stays as it was read from the
+ * device.
+ */
 export function stageBlock(image: Uint8Array, bits: Uint8Array, blockBytes: number, block: number): void {
   const from = Math.max(BITMAP_OFFSET, block * blockBytes);
   const to = Math.min((block + 1) * blockBytes, BITMAP_OFFSET + bits.byteLength);

@@ -1,6 +1,6 @@
 /**
- * A device-mapper dirty log as a pure state machine: state and request in, state and *effects* out. No I/O, no clock, no randomness: the
- * caller performs the effects and reports their ends.
+ * A device-mapper dirty log as a pure state machine: state and request in, state and *effects* out. No I/O,
+ * no clock, no randomness: the caller performs the effects and reports their ends.
  *
  * @example
  * ```ts

@@ -3,7 +3,10 @@ import type { LogState } from './dirty-log.js';
 /** States as a record numbers them. Append only: a newer daemon reads what an older one left. */
 const STATES: readonly LogState[] = ['constructed', 'resuming', 'live', 'suspended', 'destroyed'];
 
-/** Values of the record that every log keeps, see log-memory.ts; 4 and 5 are its server's: {@link NOTES_AT}. */
+/**
+ * Values of the record that every log keeps (log-memory.ts). Values 4 and 5 belong to the daemon:
+ * {@link NOTES_AT}.
+ */
 const AT = { state: 0, flags: 1, lease: 2, searchFrom: 3 } as const;
 
 /** Where `CoreLog.notes` stand in the values, and how many they are. Append only, as above. */
@@ -36,7 +39,7 @@ export function readKeptValues(values: Uint32Array): KeptValues | null {
   };
 }
 
-/** Writes them into the values of the next commit. Allocates nothing. */
+/** Writes state, flags, lease and search into the values of the next commit. Allocates nothing. */
 export function keepValues(
   values: Uint32Array,
   state: LogState,

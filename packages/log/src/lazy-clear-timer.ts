@@ -2,7 +2,10 @@ import type { LazyClears } from './lazy-clears.js';
 
 /** How lazy clears behave; {@link LAZY_CLEAR_DEFAULT}. */
 export interface LazyClearOptions {
-  /** A region stays dirty for one to two of these after its CLEAR, in milliseconds. 0: it becomes clean as soon as the legs are flushed. */
+  /**
+   * The period. A region stays dirty for one to two periods after its CLEAR. 0: it becomes clean as soon as
+   * the legs are flushed.
+   */
   readonly milliseconds: number;
   /** Regions held dirty at most; past it the older ones are released early. */
   readonly regionsMax: number;
@@ -34,7 +37,7 @@ export class LazyClearTimer {
     return this.#options.milliseconds === 0;
   }
 
-  /** Regions are to be released now, whatever the time: there are too many, or lazy clear is off. */
+  /** Regions are to be released at once: there are too many, or lazy clear is off. */
   isUrgent(lazy: LazyClears): boolean {
     return this.isOff || lazy.count > this.#options.regionsMax;
   }

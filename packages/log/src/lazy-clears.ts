@@ -124,7 +124,7 @@ export class LazyClears {
     }
   }
 
-  /** Throws when an invariant of this class does not hold. For tests; costs as much as the bitmaps are large. */
+  /** Throws when an invariant of this class does not hold. For tests: the cost grows with the bitmaps. */
   check(): void {
     for (let r = this.#young.nextOne(0); r >= 0; r = this.#young.nextOne(r + 1)) {
       if (this.#old.get(r)) throw new Error(`region ${r} is in both generations of lazy clears`);

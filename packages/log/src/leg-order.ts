@@ -1,23 +1,29 @@
-/** Which legs a mirror may begin with: the kernel copies from the first leg of a table, and reads it where the legs differ. */
+/**
+ * Which legs a mirror may begin with. The kernel copies from the first leg of a table, and reads it where the
+ * legs differ.
+ */
 import type { FoundLeg, RecordedLeg, RecordedLegs } from './image-record.js';
 
 /**
- * What the record says of a device. `complete`: it has all data. `stale`: writes were acknowledged that it has not got, or it is new. `unknown`: nothing tells which of the recorded legs it is,
- * and some of those are stale.
+ * What the record says of a device.
+ * - `complete`: the device has all data.
+ * - `stale`: the device lacks acknowledged writes, or is new.
+ * - `unknown`: the device cannot be matched to a recorded leg, and some recorded legs are stale.
  */
 export type LegStanding = 'complete' | 'stale' | 'unknown';
 
 export interface LegOrder {
-  /** Indices of the devices, in the order in which a table has to name them; null: no table may be made of them. */
+  /** Indices of the devices, in the order that a table must have. Null: no table may be made of them. */
   readonly order: readonly number[] | null;
-  /** Of each device. */
+  /** The standing of each device. */
   readonly standings: readonly LegStanding[];
   /** Recorded legs with all data that are not among the devices, as far as that can be told. */
   readonly missing: readonly RecordedLeg[];
 }
 
 /**
- * The order for a table of these devices, given in the order that is wanted: a complete leg comes first, all others keep their places.
+ * Orders devices for a table. The caller gives them in the order that it wants. A complete leg comes first,
+ * and all others keep their places.
  *
  * @param record of the mirror's log; null: it has none, and any order is as good.
  * @param boot in which the device numbers hold, as in the record.
@@ -49,8 +55,9 @@ export function orderLegs(
 }
 
 /**
- * The recorded leg that each device is, or null: by what identifies it, and where nothing does by its number, which holds for one boot. After that the legs that nothing identifies are taken to be
- * in the order that the mirror was made with, unless the mirror has gone on without one of them.
+ * Finds the recorded leg for each device, or null. A device is matched by its identity. Without one it is
+ * matched by its number, which holds for one boot. After that, legs without identity are taken to be in the
+ * mirror's original order, unless the mirror has gone on without one of them.
  */
 export function matchLegs(
   record: RecordedLegs,

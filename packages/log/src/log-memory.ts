@@ -1,7 +1,9 @@
 /**
- * The state of a log in memory that outlives the process: what a restarted daemon needs to go on as if nothing had happened.
+ * The state of a log in memory that outlives the process: what a restarted daemon needs to go on as if
+ * nothing had happened.
  *
- * Two pieces. *Control* is small and of a fixed size; *body* holds the bitmaps, one after the other, and counts from the first RESUME on.
+ * Two pieces. *Control* is small and of a fixed size; *body* holds the bitmaps, one after the other, and
+ * counts from the first RESUME on.
  *
  * | control at | size | what                                                                  |
  * |          0 |   32 | record, even generations                                              |
@@ -13,8 +15,9 @@
  * |        1…6  | values; their meaning is the log type's                                        |
  * |           7 | check over words 0…6                                                           |
  *
- * A commit writes both records, the older one first, each its check last: a process that dies meanwhile leaves one of them whole, which is the state before or after; and one that is damaged later leaves
- * the other, which says the same. Host byte order.
+ * A commit writes both records, the older one first. Each record gets its check last. A process that dies
+ * meanwhile leaves one record whole, with the state before or after. If a record is damaged later, the other
+ * says the same. Host byte order.
  */
 import { bitmapBytes, RegionBitmap } from '@dmlog/bitmap';
 import { isWhole, SEAL_WORDS, SealedBitmap } from './sealed-bitmap.js';
@@ -35,7 +38,10 @@ export interface LogMemory {
   readonly body: Uint8Array;
 }
 
-/** Gives a log its memory, by the first RESUME: `control` as it was, `body` of so many bytes, all zero. Null where there is none to be had. */
+/**
+ * Gives a log its memory, at the first RESUME or earlier. `control` is as it was. `body` has `bodyBytes`
+ * zeros. Null: no memory is available.
+ */
 export type MemoryHome = (bodyBytes: number) => LogMemory | null;
 
 /** One bitmap of a log. */
@@ -81,7 +87,10 @@ export function readRecord(control: Uint8Array): Uint32Array | null {
   return words.slice(newest, newest + RECORD_WORDS - 1);
 }
 
-/** Makes `values` (up to {@link RECORD_VALUES}) the state, in one step as far as any later process can tell. Allocates nothing. */
+/**
+ * Makes `values` (up to {@link RECORD_VALUES}) the state, in one step as far as any later process can tell.
+ * Allocates nothing.
+ */
 export function writeRecord(control: Uint32Array, generation: number, values: Uint32Array): void {
   const at = slotOf(generation);
   control[at] = generation;
@@ -126,7 +135,7 @@ export class KeptState {
     }
   }
 
-  /** For memory whose bitmaps are all zero: whatever seals an earlier use left are void. Before any bitmap is taken. */
+  /** Voids the seals of an earlier use. All bitmaps must be zero. Call it before any bitmap is taken. */
   sealAfresh(): void {
     this.#fresh = true;
     this.#control.fill(0, SEALS_AT_WORD);
@@ -161,7 +170,10 @@ export function heapBitmap({ bits, ...search }: Section): RegionBitmap {
   return new RegionBitmap(bits, search);
 }
 
-/** Clears every bit of `bitmap` whose bit in `allowed` is clear, or set where `inverted`. Writes only bits that change, one by one. */
+/**
+ * Clears every bit of `bitmap` whose bit in `allowed` is clear, or set where `inverted`. Writes only bits
+ * that change, one by one.
+ */
 export function keepOnly(bitmap: RegionBitmap, allowed: RegionBitmap, inverted = false): void {
   const own = bitmap.bytes;
   const theirs = allowed.bytes;

@@ -1,6 +1,9 @@
 import { Errno } from '@dmlog/protocol';
 
-/** Regions are counted in 32 bits: 2^32 − 1 is the most the kernel's region type can name (dm-log-userspace, region_t use). */
+/**
+ * Regions are counted in 32 bits: 2^32 − 1 is the most the kernel's region type can name (dm-log-userspace,
+ * region_t use).
+ */
 export const REGION_COUNT_MAX = 2 ** 32 - 1;
 
 /** The least region size in sectors: `_check_region_size`, drivers/md/dm-log.c. */
@@ -9,7 +12,10 @@ export const REGION_SIZE_SECTORS_MIN = 2;
 /** `-EOPNOTSUPP`, asm-generic/errno.h: the type exists, but not in this daemon. */
 const EOPNOTSUPP = 95;
 
-/** How RESUME treats what the image says. `default` believes it; `sync` and `nosync` overrule it (dm-log.c, `read_header`). */
+/**
+ * How RESUME treats what the image says. `default` believes it; `sync` and `nosync` overrule it (dm-log.c,
+ * `read_header`).
+ */
 export type SyncMode = 'default' | 'sync' | 'nosync';
 
 /** The arguments of a log, validated. Made by {@link parseConstructor} only. */
@@ -30,7 +36,10 @@ export interface LogParameters {
   readonly argumentText: string;
 }
 
-/** A table line that no log can be made from. `errno` (positive) goes to the kernel; `argument` names the culprit. */
+/**
+ * A table line that no log can be made from. `errno` (positive) goes to the kernel; `argument` names the
+ * culprit.
+ */
 export class ConstructorError extends Error {
   override readonly name = 'ConstructorError';
   readonly code = 'ERR_CONSTRUCTOR';
@@ -54,20 +63,27 @@ const KINDS: Readonly<Record<string, { kind: 'core' | 'disk'; clustered: boolean
 };
 
 export interface ConstructorOptions {
-  /** Whether `clustered-…` types can be served. Default false: they are refused with a message that says so. */
+  /**
+   * Whether `clustered-…` types can be served. Default false: they are refused with a message that says so.
+   */
   readonly clustered?: boolean;
-  /** Further types that live in memory and take the arguments of `core`: whoever serves them brings their logs. Default: none. */
+  /**
+   * Further types that live in memory and take the arguments of `core`. The caller provides their logs.
+   * Default: none.
+   */
   readonly memoryTypes?: readonly string[];
 }
 
 const MEMORY_TYPE = { kind: 'core', clustered: false } as const;
 
 /**
- * Reads CTR's payload: `<target length in sectors> <log type> <args…>`, dm-log-userspace-base.c `build_constructor_string`.
+ * Reads CTR's payload: `<target length in sectors> <log type> <args…>`, dm-log-userspace-base.c
+ * `build_constructor_string`.
  *
- * Types and arguments: `core <region_size> [sync|nosync]`, `disk <dev> <region_size> [sync|nosync]`, the same with `clustered-` or
- * `clustered_` in front, each with an optional last `block_on_error` (LVM wrote it once; it has no effect). The checks are those of
- * `create_log_context`, drivers/md/dm-log.c. Types of one's own: `memoryTypes`.
+ * Types and arguments: `core <region_size> [sync|nosync]`, `disk <dev> <region_size> [sync|nosync]`, the same
+ * with `clustered-` or `clustered_` in front, each with an optional last `block_on_error` (LVM wrote it once;
+ * it has no effect). The checks are those of `create_log_context`, drivers/md/dm-log.c. Types of one's own:
+ * `memoryTypes`.
  *
  * @throws ConstructorError naming the argument that is wrong.
  */

@@ -2,7 +2,10 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import { Errno, type FrameView } from '@dmlog/protocol';
 import type { Effects } from './effects.js';
 
-/** Reads the payload's regions into `regions`; false if one of them is out of range. Nothing is changed before all were looked at. */
+/**
+ * Reads the payload's regions into `regions`. False if any is out of range. So a log checks all regions
+ * before it changes one.
+ */
 export function readRegions(view: FrameView, limit: number, regions: Float64Array): boolean {
   const count = view.regionCount;
   for (let i = 0; i < count; i++) {
@@ -27,9 +30,10 @@ export function answerIsClean(clean: RegionBitmap, view: FrameView, effects: Eff
 }
 
 /**
- * No other machine recovers a region of this log. The hint tells the kernel below which region never to ask again; with work left it must
- * stay below the region count, or the kernel stops to ask for work (`in_sync_hint` of dm-log-userspace-base.c). One less is the best hint that is true:
- * it limits writes of the last region only.
+ * No other machine recovers a region of this log. The hint tells the kernel below which region never to ask
+ * again. While work is left, the hint must stay below the region count, or the kernel stops asking for work
+ * (`in_sync_hint` of dm-log-userspace-base.c). One less is the best hint that is true: it limits writes of
+ * the last region only.
  */
 export function answerIsRemoteRecovering(inSync: RegionBitmap, view: FrameView, effects: Effects): void {
   if (!(view.region(0) < inSync.regionCount)) return effects.fail(Errno.EINVAL);

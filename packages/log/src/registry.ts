@@ -3,7 +3,10 @@ import { type FrameView, type UuidKey, uuidKey } from '@dmlog/protocol';
 /** Logs on one machine at most: far more than device-mapper devices that a machine has. */
 export const LOGS_MAX = 65_536;
 
-/** Names a log on this machine: the uuid is the same on every machine, the luid (a kernel pointer) tells two tables of one uuid apart. */
+/**
+ * Names a log on this machine. The uuid is the same on every machine. The luid (a kernel pointer) tells two
+ * tables of one uuid apart.
+ */
 export interface LogName {
   readonly uuid: string;
   readonly luidLow: number;
@@ -20,8 +23,9 @@ interface Slot<T> {
 const BUCKETS_MIN = 16;
 
 /**
- * The logs of this machine by luid and uuid. Looked up for every request: no string is made, and the log asked last is found first.
- * Only uuid and luid together name a log: while tables are exchanged two logs have one uuid, and a luid recurs after its log is gone.
+ * The logs of this machine by luid and uuid. Looked up for every request: no string is made, and the log
+ * asked last is found first. Only uuid and luid together name a log. While tables are exchanged two logs have
+ * one uuid, and a luid recurs after its log is gone.
  */
 export class LogRegistry<T> {
   #buckets: (Slot<T> | null)[] = new Array(BUCKETS_MIN).fill(null);
@@ -100,7 +104,10 @@ export class LogRegistry<T> {
     return slot;
   }
 
-  /** Kernel pointers of one slab differ in the middle bits: fold the upper ones down (Fibonacci hashing, 2^32 / golden ratio). */
+  /**
+   * Kernel pointers of one slab differ in the middle bits: fold the upper ones down (Fibonacci hashing, 2^32
+   * / golden ratio).
+   */
   #bucket(luidLow: number): number {
     const mixed = Math.imul(luidLow, 0x9e3779b1);
     return (mixed ^ (mixed >>> 15)) & (this.#buckets.length - 1);

@@ -1,7 +1,10 @@
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { LogState } from './dirty-log.js';
 
-/** Requests about single regions, and FLUSH: they make sense on a resumed log only. GET_SYNC_COUNT is asked before, too. */
+/**
+ * Requests about single regions, and FLUSH: they make sense on a resumed log only. GET_SYNC_COUNT is asked
+ * before, too.
+ */
 export function asksOfRegions(type: number): boolean {
   return (
     (type >= RequestType.IS_CLEAN && type <= RequestType.SET_REGION_SYNC) ||
@@ -9,7 +12,10 @@ export function asksOfRegions(type: number): boolean {
   );
 }
 
-/** Requests that a suspended mirror does not make: recovery is stopped before PRESUSPEND, and all writes have ended before POSTSUSPEND. */
+/**
+ * Requests that a suspended mirror does not make: recovery is stopped before PRESUSPEND, and all writes have
+ * ended before POSTSUSPEND.
+ */
 export function startsWork(view: FrameView): boolean {
   return (
     view.type === RequestType.GET_RESYNC_WORK ||
@@ -19,9 +25,12 @@ export function startsWork(view: FrameView): boolean {
 }
 
 /**
- * The kernel takes the log for a live one and it is not: RESUME failed once and is not repeated (a daemon's end, for one). "Unknown" makes the kernel
- * resume the log and ask again. Before the first RESUME nothing is known of any region. A suspended log still gets the CLEAR and FLUSH of
- * the last writes after POSTSUSPEND (dm-raid1.c: the worker is not waited for), but no new work and no new write.
+ * Whether the kernel takes the log for live although it is not. A RESUME that failed, for example at a
+ * daemon's death, is not repeated. The answer "unknown" makes the kernel resume the log and ask again.
+ *
+ * Before the first RESUME the log knows nothing of any region. A suspended log gets no new work and no new
+ * write. It still gets CLEAR and FLUSH for the last writes, as POSTSUSPEND does not wait for the worker
+ * (dm-raid1.c).
  */
 export function missedResume(state: LogState, view: FrameView): boolean {
   switch (state) {
@@ -37,8 +46,10 @@ export function missedResume(state: LogState, view: FrameView): boolean {
 }
 
 /**
- * A kernel that reconnects does not wait for the end of its RESUME, and knows more of the log than this process. One that begins with it asks for
- * the count alone (kmirrord, woken by the table's construction: dm-raid1.c, do_recovery): what is known to be in sync is a true answer.
+ * Whether a request has to wait while the log is resuming. A kernel that reconnects does not wait for the end
+ * of its RESUME, and knows more of the log than this process. With a new log the kernel asks only for the
+ * sync count (kmirrord, woken by the table's construction: dm-raid1.c, do_recovery). The count of regions
+ * known to be in sync is a true answer then.
  */
 export function mustWaitForResume(type: number, reconnected: boolean): boolean {
   return asksOfRegions(type) || (type === RequestType.GET_SYNC_COUNT && reconnected);

@@ -1,11 +1,15 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
+import type { Effects } from './effects.js';
 import type { KeptValues } from './kept-record.js';
 
 /** The regions that a local log gives its kernel to recover: one at a time, in ascending order. */
 export class ResyncWork {
   /** The region handed out for recovery, −1 if none. */
   lease = -1;
-  /** Where the search for work goes on: a region that could not be recovered is not offered again before RESUME. */
+  /**
+   * Where the search for work goes on: a region that could not be recovered is not offered again before
+   * RESUME.
+   */
   searchFrom = 0;
   readonly #regionCount: number;
 
@@ -22,6 +26,13 @@ export class ResyncWork {
   leaseNext(inSync: RegionBitmap): void {
     this.lease = inSync.nextZero(this.searchFrom);
     this.searchFrom = this.lease < 0 ? this.#regionCount : this.lease + 1;
+  }
+
+  /** Answers GET_RESYNC_WORK. */
+  answer(effects: Effects): void {
+    // The kernel recovers one region at a time. If it asks again, it lost the answer, and gets the same.
+    if (this.lease < 0) effects.pair(0, 0);
+    else effects.pair(1, this.lease);
   }
 
   /** Goes on where an earlier process ended. A lease whose region is in sync has ended. */

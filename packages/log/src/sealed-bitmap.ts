@@ -1,11 +1,13 @@
 import { RegionBitmap, type RegionBitmapOptions } from '@dmlog/bitmap';
 
 /**
- * A bitmap in memory that outlives the process, with a digest beside it, so that a restarted daemon can tell a whole bitmap from a damaged one.
+ * A bitmap in memory that outlives the process, with a digest beside it, so that a restarted daemon can tell
+ * a whole bitmap from a damaged one.
  *
- * The digest is the XOR of one number for each word, so a change of one bit changes it in a step of its own. The process may die
- * between the two steps; then digest and words differ by exactly the bit that the seal's *intent* names, from before the first step until after the last.
- * Anything else is damage. What changes many words at once opens the seal and closes it again when it is done.
+ * The digest is the XOR of one number for each word. Changing a bit takes two steps: the word and the digest.
+ * The seal's *intent* names the bit from before the first step until after the last. If the process dies in
+ * between, digest and words differ by exactly that bit. Anything else is damage. A change of many words opens
+ * the seal, and closes it afterwards.
  *
  * | word | of a seal                                                         |
  * |    0 | digest                                                            |
@@ -34,7 +36,10 @@ function salt(index: number): number {
   return Math.imul(index + 1, 0x9e3779b1);
 }
 
-/** How the digest changes when word `index` turns from `before` to `now`: XOR it in. The digest of words that are all zero is 0. */
+/**
+ * How the digest changes when word `index` turns from `before` to `now`: XOR it in. The digest of words that
+ * are all zero is 0.
+ */
 export function change(index: number, before: number, now: number): number {
   const s = salt(index);
   return mix(before ^ s) ^ mix(now ^ s);
@@ -66,14 +71,17 @@ function wordsOf(bytes: Uint8Array): Int32Array {
   return new Int32Array(bytes.buffer, bytes.byteOffset, bytes.byteLength / Int32Array.BYTES_PER_ELEMENT);
 }
 
-/** See the file comment. Offers what the logs use; `and`, `or`, `andNot` and `rebuild` would break the seal and are not to be called. */
+/**
+ * See the file comment. Offers what the logs use. Do not call `and`, `or`, `andNot` and `rebuild`: they would
+ * break the seal.
+ */
 export class SealedBitmap extends RegionBitmap {
   readonly #words: Int32Array;
   readonly #seal: Int32Array;
 
   /**
-   * Adopts what `memory` holds and seals it: check with {@link isWhole} before. `fresh` says that memory and seal are all zero, which need not be
-   * looked at then.
+   * Adopts what `memory` holds, and seals it. Check it with {@link isWhole} first. `fresh`: memory and seal
+   * are all zero, and need not be read.
    */
   constructor(
     regionCount: number,
@@ -91,7 +99,7 @@ export class SealedBitmap extends RegionBitmap {
   override set(region: number): boolean {
     const w = region >>> 5;
     const before = this.#words[w] as number;
-    // As it is already: the seal need not be touched.
+    // The bit does not change: the seal need not be touched.
     if ((before & (1 << (region & 31))) !== 0) return super.set(region);
     this.#seal[INTENT] = region + 1;
     super.set(region);
@@ -103,7 +111,7 @@ export class SealedBitmap extends RegionBitmap {
   override clear(region: number): boolean {
     const w = region >>> 5;
     const before = this.#words[w] as number;
-    // As it is already: the seal need not be touched.
+    // The bit does not change: the seal need not be touched.
     if ((before & (1 << (region & 31))) === 0) return super.clear(region);
     this.#seal[INTENT] = region + 1;
     super.clear(region);

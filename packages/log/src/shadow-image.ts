@@ -12,7 +12,10 @@ import {
 /** Blocks of clears in one write: a FLUSH that arrives meanwhile waits for it. */
 export const CLEAR_BLOCKS_PER_WRITE_MAX = 256;
 
-/** Runs of such blocks in one write: as many as a store writes at once, so that the FLUSH waits for one latency of the device. */
+/**
+ * Runs of such blocks in one write. A store writes this many at once, so the FLUSH waits for one latency of
+ * the device.
+ */
 export const CLEAR_RUNS_PER_WRITE_MAX = 16;
 
 /**
@@ -40,8 +43,8 @@ export class ShadowImage {
   #writesMarks = false;
   #writesAllMarks = false;
   /**
-   * The header changes: it goes to the device after all other blocks of `must`. The other way round, a power cut between the two would leave a
-   * count that vouches for bits which an older, larger log left behind.
+   * The header changes: it goes to the device after all other blocks of `must`. The other way round, a power
+   * cut between the two would leave a count that vouches for bits which an older, larger log left behind.
    */
   #headerLast = false;
 
@@ -127,7 +130,10 @@ export class ShadowImage {
     return this.#must.has(blockOfRegion(region, this.blockBytes));
   }
 
-  /** The image was read from the device: whatever differs from `clean` has to be written, and the header if it is another, or `hasNewHeader`. */
+  /**
+   * The image was read from the device. Blocks that differ from `clean` must be written. So must the header,
+   * if it changes or `hasNewHeader`.
+   */
   adopt(clean: RegionBitmap, hasNewHeader = false): void {
     this.#headerLast = adoptHeader(this.image, this.#regionCount) || hasNewHeader;
     if (this.#headerLast) this.#must.add(0);
@@ -159,13 +165,16 @@ export class ShadowImage {
     return true;
   }
 
-  /** Begins a write of clears, not too many of them. False if there are none, a write is under way, or the header comes first. */
+  /**
+   * Begins a bounded write of clears. False if there are none, a write is under way, or the header comes
+   * first.
+   */
   beginClears(clean: RegionBitmap): boolean {
     if (this.#isWriting || this.#may.size === 0 || this.#headerLast) return false;
     this.#writesMarks = false;
     let staged = 0;
     let runs = 0;
-    // No block follows this one.
+    // No block follows −2, so the first block begins a run.
     let last = -2;
     for (let block = this.#may.next(0); block >= 0; block = this.#may.next(block + 1)) {
       if (block !== last + 1) runs++;

@@ -16,6 +16,14 @@ import type { ResyncWork } from './resync-work.js';
 /** Bitmaps of every log in its memory, by index; a log type's own follow. */
 export const CORE_SECTIONS = { inSync: 0, clean: 1, count: 2 } as const;
 
+/** The bitmaps of {@link CORE_SECTIONS}, for a log of `bits` regions. */
+export function coreSections(bits: number): Section[] {
+  return [
+    { bits, searchZeros: true, searchOnes: false },
+    { bits, searchZeros: false, searchOnes: false },
+  ];
+}
+
 interface FoundState extends KeptValues {
   readonly kept: KeptState;
 }
@@ -31,7 +39,9 @@ export class StateKeeper {
     this.#home = home;
   }
 
-  /** Makes room for empty bitmaps: in kept memory if there is any, else on the heap. Returns them by index. */
+  /**
+   * Makes room for empty bitmaps: in kept memory if there is any, else on the heap. Returns them by index.
+   */
   allocate(sections: readonly Section[]): (index: number) => RegionBitmap {
     const memory = this.#home?.(bodyBytes(sections)) ?? null;
     if (memory === null) return (index) => heapBitmap(sections[index] as Section);
@@ -41,7 +51,10 @@ export class StateKeeper {
     return (index) => kept.bitmap(index);
   }
 
-  /** Takes `memory` over. Returns what it holds, or why it cannot be believed; null if the log was not resumed yet. */
+  /**
+   * Takes `memory` over. Returns what it holds, or why it cannot be believed; null if the log was not resumed
+   * yet.
+   */
   find(memory: LogMemory, sections: readonly Section[]): FoundState | string | null {
     const record = readRecord(memory.control);
     if (record === null) return 'its record is damaged';

@@ -4,8 +4,8 @@ import { ReplyKind } from '../src/index.js';
 import { resumed, type TestHost } from './host.js';
 
 /**
- * What every dirty log must do, whatever its type. `make` builds a log of 16 regions with nothing in sync, `makeNosync` one with everything in sync;
- * neither is resumed.
+ * What every dirty log must do, whatever its type. `make` builds a log of 16 regions with nothing in sync,
+ * `makeNosync` one with everything in sync; neither is resumed.
  */
 export function describeDirtyLog(name: string, make: () => TestHost, makeNosync: () => TestHost): void {
   describe(`${name}: compliance`, () => {

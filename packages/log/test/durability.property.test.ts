@@ -4,8 +4,9 @@ import { describe, expect, it } from 'vitest';
 import { type Pending, resumed, TestHost } from './host.js';
 
 /**
- * The promise of a disk log, against random orders of requests and ends of I/O: a region whose mark a FLUSH reply covered stays dirty on the medium until
- * it was cleared and the legs were flushed after that. Checked on every state the medium can be in, each write torn at every block.
+ * The promise of a disk log, against random orders of requests and ends of I/O: a region whose mark a FLUSH
+ * reply covered stays dirty on the medium until it was cleared and the legs were flushed after that. Checked
+ * on every state the medium can be in, each write torn at every block.
  */
 const BLOCK = 512;
 const REGIONS = 3 * 8 * BLOCK; // three blocks of bits
@@ -134,7 +135,8 @@ class Run {
       expect([r, after.isInSync(r), after.isClean(r)]).toEqual([r, before.isInSync(r), before.isClean(r)]);
     }
     this.coveredByLegs = new Set();
-    // A cleared region is owed until the legs are flushed, but nobody waits for a flush of the dead process any more.
+    // A cleared region is owed until the legs are flushed, but nobody waits for a flush of the dead process
+    // any more.
     this.flushes = this.flushes.map(({ covers }) => ({ pending: host.later(R.FLUSH), covers }));
   }
 

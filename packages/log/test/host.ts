@@ -34,8 +34,9 @@ const PORT = 0;
 const LUID = { low: 0x6600_0000, high: 0xffff_8880 };
 
 /**
- * The kernel and the daemon around one log, in memory: asks requests through real frames and performs effects on a simulated log device.
- * Writes and leg flushes stay under way until the test ends them; `auto` ends them at once.
+ * The kernel and the daemon around one log, in memory: asks requests through real frames and performs effects
+ * on a simulated log device. Writes and leg flushes stay under way until the test ends them; `auto` ends them
+ * at once.
  */
 export class TestHost {
   log: CoreLog | DiskLog;
@@ -107,8 +108,9 @@ export class TestHost {
   }
 
   /**
-   * The process dies and another begins with what is in `memory` and on the medium; `lands` says which blocks of the write under way still got there.
-   * Requests that wait are forgotten: the kernel asks again. Returns why the state was refused, or null.
+   * The process dies and another begins with what is in `memory` and on the medium; `lands` says which blocks
+   * of the write under way still got there. Requests that wait are forgotten: the kernel asks again. Returns
+   * why the state was refused, or null.
    */
   restart(lands: (block: number) => boolean = () => false): string | null {
     const { blockBytes } = this.log instanceof DiskLog ? this.log : { blockBytes: 512 };

@@ -2,7 +2,10 @@ import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import { resumed, TestHost } from './host.js';
 
-/** A leg takes writes, fails one flush, loses its cache, and works again: the next flush succeeds and says nothing of that. */
+/**
+ * A leg takes writes, fails one flush, loses its cache, and works again: the next flush succeeds and says
+ * nothing of that.
+ */
 const TEXT = '16384 disk /dev/log 1024';
 const LAZY = { lazyClear: { milliseconds: 500, regionsMax: 100 }, keeps: true };
 

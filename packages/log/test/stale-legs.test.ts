@@ -11,7 +11,10 @@ import {
 } from '../src/index.js';
 import { TestHost } from './host.js';
 
-/** Which legs lack data stands in the image before anything is acknowledged without them, and decides which leg may be copied from. */
+/**
+ * Which legs lack data stands in the image before anything is acknowledged without them, and decides which
+ * leg may be copied from.
+ */
 const TEXT = '16384 disk /dev/log 1024';
 const [A, B, C] = ['aa', 'bb', 'cc'].map((byte) => byte.repeat(16)) as [string, string, string];
 const BOOT = '11'.repeat(8);

@@ -4,8 +4,9 @@ import { type NodeState, Presence } from './node-state.js';
 import type { ReplicatedState } from './state.js';
 
 /**
- * Applies the entries of one message from `sender` and moves the position on by one. `body` is the message's payload, for the digest. What
- * a node says that is not (or no longer) among the nodes has no effect: all members see it alike.
+ * Applies the entries of one message from `sender` and moves the position on by one. `body` is the message's
+ * payload, for the digest. Entries of a node that the state does not know, or no longer knows, have no effect
+ * on any member.
  */
 export function applyEntries(
   state: ReplicatedState,

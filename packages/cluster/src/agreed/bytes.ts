@@ -1,7 +1,5 @@
-/*
- * Little-endian numbers in bytes. Not by DataView: V8 keeps small arrays on its own heap until somebody asks for their buffer, and a view costs more than a message's
- * other parts together.
- */
+/* Little-endian numbers in bytes. DataView is avoided: V8 keeps small arrays on its own heap until their
+ * buffer is asked for. A view costs more than a message's other parts together. */
 
 const U32 = 2 ** 32;
 

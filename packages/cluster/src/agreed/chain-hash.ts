@@ -1,6 +1,6 @@
 /**
- * A running 64-bit digest of everything that was applied, in order: equal digests at equal positions mean equal histories, and so equal states.
- * Not cryptographic: members trust each other.
+ * A running 64-bit digest of everything that was applied, in order. Equal digests at equal positions mean
+ * equal histories, and so equal states. Not cryptographic: members trust each other.
  */
 export class ChainHash {
   /** u32 halves. */

@@ -1,6 +1,7 @@
 /**
- * Entries: what an ENTRIES message consists of. Each is a header of 8 bytes (u8 type, 3 bytes 0, u32 length of the body) and a body of u32 words.
- * Every member applies them in order; a message with one bad entry is ignored as a whole, by all alike.
+ * Entries: what an ENTRIES message consists of. Each is a header of 8 bytes (u8 type, 3 bytes 0, u32 length
+ * of the body) and a body of u32 words. Every member applies them in order. All members ignore the whole
+ * message if one entry is bad.
  */
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { getU32, setU32 } from './bytes.js';
@@ -8,31 +9,51 @@ import { getU32, setU32 } from './bytes.js';
 export const EntryType = {
   /** Regions that the sender's kernel is going to write. */
   MARK: 1,
-  /** Regions that it has not been writing for a while; the legs' caches were flushed since. */
+  /** Regions that the sender has not been writing for a while; the legs' caches were flushed since. */
   UNMARK: 2,
   /** Regions leased to the sender that its kernel has recovered. */
   SYNCED: 3,
   /** Regions in which a leg failed, while writing or recovering. */
   FAILED: 4,
-  /** (want, wish + 1): lease regions to the sender until it has `want`, region `wish` first; wish + 1 is 0 for no wish. */
+  /**
+   * (want, wish + 1): lease regions to the sender until it has `want`, region `wish` first; wish + 1 is 0 for
+   * no wish.
+   */
   LEASE: 5,
   /** The sender gives its leases back. */
   RELEASE: 6,
-  /** The sender has the state: 16 bytes of boot id. Its mirror counts as suspended until RESUMED or RECONNECTED. */
+  /**
+   * The sender has the state: 16 bytes of boot id. Its mirror counts as suspended until RESUMED or
+   * RECONNECTED.
+   */
   READY: 7,
   /** The sender's mirror is live, its kernel asks about every region anew. */
   RESUMED: 8,
-  /** The sender's mirror is suspended; (0), or (1) if its kernel may write regions on one leg again when the same table is resumed. */
+  /**
+   * The sender's mirror is suspended. Body: (0), or (1) if its kernel may write regions on one leg again when
+   * the same table is resumed.
+   */
   SUSPENDED: 9,
-  /** The sender's mirror was live all the time, or is so again with a table that writes regions on one leg; (0), or (1) if its marks are not known. */
+  /**
+   * The sender's mirror was live all the time, or is so again with a table that writes regions on one leg.
+   * Body: (0), or (1) if its marks are not known.
+   */
   RECONNECTED: 10,
-  /** Boot id, then runs: regions that a member brings along from a history of its own as marked by its kernel. */
+  /**
+   * Boot id, then runs: regions that a member brings along from a history of its own as marked by its kernel.
+   */
   BROUGHT_MARKS: 11,
   /** Boot id, then runs: regions that are not in sync in that history. */
   BROUGHT_DOUBTS: 12,
-  /** Runs: regions that are dirty on the image and clean in the state; by the writer that has taken the image over. */
+  /**
+   * Runs: regions that are dirty on the image and clean in the state. Sent by the writer that has taken the
+   * image over.
+   */
   FOUND_DIRTY: 13,
-  /** Node id and boot id of a third node, then runs: what that node's kernel may be writing, as far as that history knows. */
+  /**
+   * Node id and boot id of a third node, then runs: what that node's kernel may be writing, as far as that
+   * history knows.
+   */
   BROUGHT_OTHERS: 14,
   /** Boot id, then runs: regions that its kernel may be recovering, or writes on one leg only. */
   BROUGHT_GIVEN_UP: 15,
@@ -41,7 +62,10 @@ export const EntryType = {
    * writer.
    */
   HANDOVER: 16,
-  /** Boot id, then runs: regions that are in sync in that history, which its kernel may have been told and does not ask again. */
+  /**
+   * Boot id, then runs: regions that are in sync in that history. The sender's kernel may have been told so,
+   * and does not ask again.
+   */
   BROUGHT_BELIEFS: 17,
   /** The sender's marks were not confirmed for a while. Every member that hears this states its position. */
   VOUCH: 18,
@@ -61,7 +85,10 @@ export const BOOT_ID_WORDS = 4;
 /** Words of one entry at most, about. */
 export const WORDS_PER_ENTRY_MAX = 8192;
 
-/** Bytes of entries in one message at most: two full entries would be more than a group should carry at once (64 KiB). */
+/**
+ * Bytes of entries in one message at most: two full entries would be more than a group should carry at once
+ * (64 KiB).
+ */
 const ENTRY_BYTES_PER_MESSAGE_MAX = 48 * 1024;
 
 export function encodeEntries(entries: readonly Entry[]): Uint8Array {
@@ -79,7 +106,7 @@ export function encodeEntries(entries: readonly Entry[]): Uint8Array {
   return bytes;
 }
 
-/** The same entries in the same order, as many messages as they need. */
+/** Packs entries into as many messages as they need, in order. */
 export function packEntries(entries: readonly Entry[]): Entry[][] {
   const packs: Entry[][] = [];
   let bytes = Number.POSITIVE_INFINITY;

@@ -10,7 +10,8 @@ export const RUNS_TOLD_MAX = 4;
 const LOOKED_THROUGH_MAX = 1 << 16;
 
 /**
- * The first runs of regions that a node has marked, for people to look at. Where they are fewer regions than it has marked there are more. The cost does not depend on the region count.
+ * The first runs of regions that a node has marked, for display. The runs may not cover all of its marks. The
+ * cost does not depend on the region count.
  */
 export function markedRuns({ marks }: Pick<NodeState, 'marks'>): RegionRun[] {
   const { regionCount, count } = marks;

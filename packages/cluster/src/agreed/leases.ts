@@ -8,7 +8,8 @@ export const LEASE_MAX = 64;
 const LOOKS_MAX = 256;
 
 /**
- * Which node may recover which regions (rule: no recovery under a write). A region is leased to one node, and never while a node has it marked.
+ * Which node may recover which regions (rule: no recovery under a write). A region is leased to one node, and
+ * never while a node has it marked.
  */
 export class Leases {
   /** Regions that some node has leased. */
@@ -54,7 +55,9 @@ export class Leases {
     }
   }
 
-  /** Whether a node that asks now might get a region. Looks at a bounded number of them: "perhaps" is a yes. */
+  /**
+   * Whether a node that asks now might get a region. The search is bounded, and says yes if it is cut short.
+   */
   hasWork(): boolean {
     let region = this.#work.nextOne(0);
     for (let looked = 0; region >= 0; looked++) {

@@ -8,21 +8,22 @@ import { NOBODY, type StateWatcher } from './watcher.js';
 const LOOKS_MAX = 256;
 
 /**
- * The part of `ReplicatedState` that says how each region stands, and how it moves from one standing to the next.
+ * The part of `ReplicatedState` that says how each region stands, and how it moves from one standing to the
+ * next.
  *
  * A region is
  * - *in sync* when kernels are told so.
  * - *stale* when kernels are told "in sync" although the legs may differ: a node died while it was writing,
  *   or a leg failed. It waits until every kernel that may believe in it was reloaded ({@link needReload}).
  * - *given up* when it could not be recovered. Each kernel writes it on one leg, by its own region hash. So
- *   nobody may recover it before all tables were reloaded.
+ *   no node may recover it before all tables were reloaded.
  * - *work* when a node may lease and recover it.
  *
  * Invariants:
  * 1. `clean` = in sync, not stale, and marked by no node.
  * 2. `work` = not in sync and not given up. Stale regions are in sync; given-up ones are not.
  * 3. A leased region is work, or was given up while a live node may be recovering it. It is in the leases of
- *   one node, once.
+ *    one node, once.
  * 4. Stale regions without marks exist only while `needReload` is not empty. So do given-up regions.
  * 5. Believed regions are given up.
  */

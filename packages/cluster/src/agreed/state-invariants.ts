@@ -1,6 +1,9 @@
 import type { ReplicatedState } from './state.js';
 
-/** Throws when an invariant does not hold. For tests and the simulator: costs a step per eight regions and node. */
+/**
+ * Throws when an invariant does not hold. For tests and the simulator: costs a step per eight regions and
+ * node.
+ */
 export function checkState(state: ReplicatedState): void {
   const leases = new Set<number>();
   for (const node of state.nodes.values()) {

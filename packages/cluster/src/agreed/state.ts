@@ -15,7 +15,7 @@ export const LINEAGE_MAX = 8;
 export class ReplicatedState extends RegionState {
   readonly hash = new ChainHash();
   /**
-   * A number for who went on from which position when the ring of the last agreement began, u32. Histories
+   * Identifies the members and the position with which the ring of the last agreement began, u32. Histories
    * that part have different epochs from there on. See {@link begins}.
    */
   epoch = 0;
@@ -27,7 +27,7 @@ export class ReplicatedState extends RegionState {
    */
   writer = 0;
   /**
-   * The writer before this one handed over: the state knows everything that is on the image. Not part of a
+   * The previous writer handed over: the state knows everything that is on the image. Not part of a
    * snapshot, as it matters to the writer only.
    */
   handedOver = false;
@@ -98,9 +98,9 @@ export class ReplicatedState extends RegionState {
   }
 
   /**
-   * A member gives up its history for this one, and brings along what that says (rule: doubt wins). Its
-   * kernel has marked `region`. If this history took the node for dead, the region may have been recovered
-   * while its kernel wrote it. End with {@link broughtAll}.
+   * A member gives up its history for this state's, and brings along what its own says (rule: doubt wins).
+   * Its kernel has marked `region`. If this history took the node for dead, the region may have been
+   * recovered while its kernel wrote it. End with {@link broughtAll}.
    */
   bringMark(node: NodeState, region: number): void {
     this.markOne(node, region);
@@ -115,7 +115,7 @@ export class ReplicatedState extends RegionState {
 
   /**
    * The member's kernel may take `region` for in sync, and does not ask whether another node recovers it. If
-   * it is told otherwise now, it writes one leg. So nobody may recover the region before that kernel was
+   * it is told otherwise now, it writes one leg. So no node may recover the region before that kernel was
    * reloaded.
    */
   bringBelief(region: number): void {
@@ -124,7 +124,7 @@ export class ReplicatedState extends RegionState {
   }
 
   /**
-   * The member's kernel may be recovering `region`, or writes it on one leg. Nobody may recover it before
+   * The member's kernel may be recovering `region`, or writes it on one leg. No node may recover it before
    * that kernel was reloaded, nor read the other leg. Kernels that took it for in sync may write it on one
    * leg from now on.
    */

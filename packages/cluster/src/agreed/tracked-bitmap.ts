@@ -3,17 +3,23 @@ import { RegionBitmap, type RegionBitmapOptions } from '@dmlog/bitmap';
 /** So many changed words are remembered; past it, all of them may have changed. */
 const WORDS_MAX = 1024;
 
-/** So many are looked through for one that is there already; with more of them a set knows. A step of the log changes one or two. */
+/**
+ * Up to this many changed words are searched for a duplicate. Beyond that a set is used. A step of the log
+ * changes one or two.
+ */
 const LOOKED_THROUGH = 16;
 
-/** A bitmap that remembers which of its words have changed since somebody looked. */
+/** A bitmap that remembers which of its words have changed since {@link forgetChanges}. */
 export class TrackedBitmap extends RegionBitmap {
   /** The words themselves: region r is bit `r & 31` of word `r >> 5`. Read only. */
   readonly words32: Uint32Array;
-  /** The first {@link #count} are words that have changed, each once. Written at every step of the log: nothing is allocated for it. */
+  /**
+   * The first {@link #count} are words that have changed, each once. Written at every step of the log:
+   * nothing is allocated for it.
+   */
   readonly #changed: Uint32Array;
   #count = 0;
-  /** The same, where there are many. */
+  /** The changed words as a set, when there are many. */
   #known: Set<number> | null = null;
   #allChanged = true;
 

@@ -17,7 +17,10 @@ export type CorosyncGroupOptions = Omit<CpgOptions, 'group' | 'handlers' | 'quor
 const NO_QUORUM =
   'corosync has no quorum provider: add "quorum { provider: corosync_votequorum }" to corosync.conf on every node, and restart it';
 
-/** `cpg_reason_t` (corosync/cpg.h) to the contract's reasons. What corosync does not name counts as the worse of the two. */
+/**
+ * `cpg_reason_t` (corosync/cpg.h) to the contract's reasons. An unknown reason counts as the worse of the
+ * two.
+ */
 const LEFT: Readonly<Record<number, LeaveReason>> = {
   2: LeaveReason.LEAVE,
   3: LeaveReason.NODEDOWN,
@@ -29,8 +32,8 @@ const JOINED: Readonly<Record<number, JoinReason>> = { 1: JoinReason.JOIN, 4: Jo
 const PREPARED_MAX = 32;
 
 /**
- * Groups of corosync on this host. The binding is loaded at the first join, so that this package works where there is no corosync; then the join rejects
- * with the binding's error, which says what to install or start.
+ * Groups of corosync on this host. The binding is loaded at the first join, so that this package works where
+ * there is no corosync. There the join rejects with the binding's error, which says what to install or start.
  *
  * @example
  * const join = corosyncGroup();
@@ -40,7 +43,7 @@ export function corosyncGroup(options: CorosyncGroupOptions = {}): JoinGroup {
   const prepared = new Map<string, CorosyncMembership>();
   const join = async (name: string, handlers: GroupHandlers): Promise<OrderedGroup> => {
     checkGroupName(name);
-    // Taken before anything is waited for: from then on nobody gives it back.
+    // Taken before the first await, so that it cannot be given back meanwhile.
     const ready = prepared.get(name);
     prepared.delete(name);
     const membership = ready?.isDead === false ? ready : await CorosyncMembership.open(name, options);
@@ -55,7 +58,7 @@ export function corosyncGroup(options: CorosyncGroupOptions = {}): JoinGroup {
       opened.set(name, membership);
       prepared.set(name, membership);
     };
-    // One who fails does so again at the join, and says why.
+    // A connection that fails here fails again at the join, which reports why.
     await Promise.all(names.slice(0, PREPARED_MAX).map((name) => open(name).catch(() => undefined)));
     return () => {
       for (const [name, membership] of opened) {
@@ -68,7 +71,10 @@ export function corosyncGroup(options: CorosyncGroupOptions = {}): JoinGroup {
   return Object.assign(join, { prepare });
 }
 
-/** What the contract asks for and the binding does not do: nothing before the join is known to the caller, nothing of one's own end, no handler that throws. */
+/**
+ * Adds what the contract asks for and the binding lacks. No event comes before the caller knows of the join.
+ * A process does not see its own end. No handler throws into the binding.
+ */
 class CorosyncMembership implements OrderedGroup {
   #handlers: GroupHandlers | null = null;
   #group: CpgGroup | null = null;
@@ -93,7 +99,7 @@ class CorosyncMembership implements OrderedGroup {
     return membership;
   }
 
-  /** The connection has ended before anybody joined by it. */
+  /** The connection has ended before a join used it. */
   get isDead(): boolean {
     return this.#isDead;
   }
@@ -157,7 +163,7 @@ class CorosyncMembership implements OrderedGroup {
     const ended = () => {
       this.#ended = true;
     };
-    // It rejects only when corosync is gone or was closed meanwhile: the group is left all the same.
+    // The binding rejects only when corosync is gone or was closed meanwhile: the group is left all the same.
     this.#leaving = this.#joinedGroup.leave().then(ended, ended);
     return this.#leaving;
   }

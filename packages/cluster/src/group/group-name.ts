@@ -1,4 +1,7 @@
-/** Longest name of a group, in characters: one below what CPG stores, because node changes compare names as C strings (cpg.c). */
+/**
+ * Longest name of a group, in characters: one below what CPG stores, because node changes compare names as C
+ * strings (cpg.c).
+ */
 export const GROUP_NAME_CHARACTERS_MAX = 127;
 
 /** Throws a RangeError unless `name` is 1 to {@link GROUP_NAME_CHARACTERS_MAX} printable ASCII characters. */

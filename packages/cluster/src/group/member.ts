@@ -3,7 +3,10 @@ import type { SimulationCounters } from './counters.js';
 import type { MemberEvent } from './member-event.js';
 import type { Process } from './ring.js';
 
-/** `joining` until its own confchg was handed to it; `leaving` from {@link SimulatedMember.leave} until it was left; `ended` after that, or close, or death. */
+/**
+ * A member is `joining` until it gets its own confchg. It is `leaving` from {@link SimulatedMember.leave}
+ * until it has left. It is `ended` after that, after close, and after its death.
+ */
 export type MemberState = 'joining' | 'joined' | 'leaving' | 'ended';
 
 /** What a member needs of its node's engine. */
@@ -16,16 +19,21 @@ export interface MemberPort {
 
 export interface MemberLimits {
   readonly maxMessageBytes: number;
-  /** Own messages that were accepted and not yet delivered here: with this many, `send` refuses; with half of them, `drain` follows. */
+  /**
+   * Limit on own messages that are accepted and not yet delivered here. At the limit `send` refuses. At half
+   * of it `drain` follows.
+   */
   readonly undeliveredMax: number;
 }
 
-/** One process' membership in a simulated group. It learns nothing by itself: {@link read} hands it one event. */
+/**
+ * One process' membership in a simulated group. It learns nothing by itself: {@link read} hands it one event.
+ */
 export class SimulatedMember implements OrderedGroup {
   readonly process: Process;
-  /** It does not read its events; nobody else notices. */
+  /** The member does not read its events. Other members do not notice. */
   paused = false;
-  /** Its engine announced its own JOIN to it. Until then it sees nothing of the group. */
+  /** The engine has announced the member's own JOIN. Until then the member sees nothing of the group. */
   admitted = false;
 
   readonly #handlers: GroupHandlers;
@@ -67,7 +75,7 @@ export class SimulatedMember implements OrderedGroup {
     return this.#state;
   }
 
-  /** Events that its engine has and it has not read. */
+  /** Events that the engine has queued and the member has not read. */
   get lag(): number {
     return this.#events.length - this.#next;
   }
@@ -123,14 +131,14 @@ export class SimulatedMember implements OrderedGroup {
     this.#counters.lagMax = Math.max(this.#counters.lagMax, this.lag);
   }
 
-  /** For the engine: it died. What it had for this member is lost. */
+  /** Called by the engine when it dies. Events queued for this member are lost. */
   engineDied(error: Error): void {
     if (this.#state === 'leaving') return this.end();
     this.#events.length = this.#next;
     this.push({ kind: 'died', error });
   }
 
-  /** Nothing more happens to it. */
+  /** Nothing more happens to the member. */
   end(): void {
     this.#state = 'ended';
     this.#events = [];
@@ -194,7 +202,7 @@ export class SimulatedMember implements OrderedGroup {
 
   #deliver(sender: GroupMember, bytes: Uint8Array): void {
     if (sender.nodeId === this.process.nodeId && sender.pid === this.process.pid) this.#undelivered--;
-    // The bytes are valid during the call only; whoever keeps them shall notice.
+    // The bytes are valid during the call only. A handler that keeps them shall notice.
     const borrowed = this.#loans.of(bytes);
     this.#handlers.deliver(sender, borrowed);
     borrowed.fill(0xee);
@@ -204,7 +212,10 @@ export class SimulatedMember implements OrderedGroup {
 /** Longer messages are seldom: snapshots. */
 const LOAN_BYTES_MAX = 256;
 
-/** Memory in which a member is shown its messages, one after the other: one piece for each length, as most have one of a few. */
+/**
+ * Memory in which a member is shown its messages, one after the other. There is one buffer for each length,
+ * as few lengths are common.
+ */
 class Loans {
   readonly #byLength: (Uint8Array | undefined)[] = [];
 

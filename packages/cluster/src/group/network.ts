@@ -8,17 +8,20 @@ import { FIRST_PID, SimulatedNode } from './node.js';
 import { EntryKind, type Process, type Ring, sameProcess } from './ring.js';
 import { formRing, wholeRing } from './ring-change.js';
 
-/** Who does something: a member reads, a node delivers or sends, nodes form a ring. */
+/** The actor of a step: a member reads, a node delivers or sends, nodes form a ring. */
 type Doer = SimulatedMember | SimulatedNode | SimulatedNode[];
 type Act = (who: Doer) => void;
 
 /**
- * Corosync's CPG on several nodes, in one process: synchronous, without clock, timers or promises. Nothing happens but by {@link step}.
+ * Corosync's CPG on several nodes, in one process: synchronous, without clock, timers or promises. Nothing
+ * happens but by {@link step}.
  *
- * What may fail: nodes crash, pause and come back; the network falls apart and heals; processes and engines die; each at any moment between two
- * steps. What is modelled, from the sources and measurements of corosync 3.1.7: one order per ring; agreed, not safe delivery; the token as the
- * right to send; recovery of what any survivor got; the synchronisation that ends with confchg and ring; and the ways in which that goes wrong
- * ({@link SimulationChances}, {@link SimulationCounters}). Not modelled: join and leave messages that are cut by a merge, a ring id that recurs.
+ * What may fail: nodes crash, pause and come back; the network falls apart and heals; processes and engines
+ * die; each at any moment between two steps. What is modelled, from the sources and measurements of corosync
+ * 3.1.7: one order per ring; agreed, not safe delivery; the token as the right to send; recovery of what any
+ * survivor got; the synchronisation that ends with confchg and ring; and the ways in which that goes wrong
+ * ({@link SimulationChances}, {@link SimulationCounters}). Not modelled: join and leave messages that are cut
+ * by a merge, a ring id that recurs.
  */
 export class SimulatedNetwork {
   readonly counters = new SimulationCounters();
@@ -61,7 +64,9 @@ export class SimulatedNetwork {
     this.#nodes = [...init.nodes].sort((a, b) => a - b).map((nodeId) => new SimulatedNode(nodeId, port));
   }
 
-  /** Joins; what that means for this and the other members comes by {@link step}. Throws when the node or its engine is down. */
+  /**
+   * Joins a group. The members get the events by {@link step}. Throws when the node or its engine is down.
+   */
   join(
     nodeId: number,
     group: string,
@@ -109,7 +114,10 @@ export class SimulatedNetwork {
     return true;
   }
 
-  /** Steps until nothing is left, at most `maxSteps` times. Returns the steps taken; fewer than `maxSteps` means quiet. */
+  /**
+   * Steps until nothing is left, at most `maxSteps` times. Returns the steps taken; fewer than `maxSteps`
+   * means quiet.
+   */
   run(maxSteps: number): number {
     for (let steps = 0; steps < maxSteps; steps++) if (!this.step()) return steps;
     return maxSteps;
@@ -146,8 +154,8 @@ export class SimulatedNetwork {
   }
 
   /**
-   * The group engine of a node ends, its processes stay. Its members lose what they have not read, and die. The others see NODEDOWN; with `cleanly`
-   * and a whole ring, PROCDOWN first.
+   * The group engine of a node ends, its processes stay. Its members lose what they have not read, and die.
+   * The others see NODEDOWN; with `cleanly` and a whole ring, PROCDOWN first.
    */
   killEngine(nodeId: number, cleanly = false): void {
     const node = this.#node(nodeId);
@@ -172,7 +180,7 @@ export class SimulatedNetwork {
     void member.close();
   }
 
-  /** A host stands still. The others see it down, if it does for long enough: when a ring forms without it. */
+  /** A host stands still. The other nodes see it down once a ring forms without it. */
   pauseNode(nodeId: number): void {
     this.#node(nodeId).paused = true;
     this.#breakRings();
@@ -183,7 +191,7 @@ export class SimulatedNetwork {
     this.#breakRings();
   }
 
-  /** A member stops reading its events; nobody else notices. */
+  /** A member stops reading its events. Other members do not notice. */
   pauseMember(member: SimulatedMember): void {
     this.#quiet = false;
     member.paused = true;
@@ -194,7 +202,7 @@ export class SimulatedNetwork {
     member.paused = false;
   }
 
-  /** The ring of a node breaks and forms anew, though nobody was away: what too busy hosts do to themselves. */
+  /** A node's ring breaks and forms anew, though no node was away. Overloaded hosts cause that. */
   loseToken(nodeId: number): void {
     const { ring } = this.#node(nodeId);
     if (ring === null) return;
@@ -220,7 +228,10 @@ export class SimulatedNetwork {
       .filter((member) => member.state !== 'ended');
   }
 
-  /** The ring that the node is in; null if it is in none, or in one that falls apart, whether its nodes have noticed or not. */
+  /**
+   * The ring that the node is in. Null: none, or the ring is falling apart, even if its nodes have not
+   * noticed.
+   */
   wholeRingOf(nodeId: number): RingId | null {
     const { ring } = this.#node(nodeId);
     return ring !== null && wholeRing(ring, this.#nodes) ? ring.id : null;
@@ -250,7 +261,7 @@ export class SimulatedNetwork {
     }
     const { ring } = node;
     if (ring === null) return;
-    // Of a whole ring everything: whoever sent last is in it, and has all.
+    // In a whole ring every entry is available: the last sender is in the ring, and has them all.
     const end = ring.isWhole ? ring.length : this.#available(node);
     if (node.progress.delivered < end) this.#enable(this.#acts.deliver, node);
     const mayOrder = ring.isWhole || ring.lastSender === node.nodeId;
@@ -318,7 +329,7 @@ export class SimulatedNetwork {
     this.#breakRings();
   }
 
-  /** Places of its ring that the node can have: what it or anybody it can hear has received. */
+  /** The ring's entries that the node can get: those that it or any node within reach has received. */
   #available(node: SimulatedNode): number {
     const ring = node.ring!;
     let available = node.progress.got;
@@ -329,7 +340,9 @@ export class SimulatedNetwork {
     return available;
   }
 
-  /** After every fault: in a ring that is not whole any more, the token is with one node and goes no further. */
+  /**
+   * After every fault: in a ring that is not whole any more, the token is with one node and goes no further.
+   */
   #breakRings(): void {
     this.#quiet = false;
     this.#unstable = null;
@@ -362,7 +375,7 @@ export class SimulatedNetwork {
   }
 }
 
-/** These nodes are one ring, and nobody else belongs to it. */
+/** These nodes are one ring, and no other node belongs to it. */
 function stable(nodes: readonly SimulatedNode[]): boolean {
   const { ring } = nodes[0]!;
   return (

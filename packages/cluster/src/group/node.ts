@@ -24,8 +24,8 @@ export interface NodePort {
 }
 
 /**
- * One node: its group engine and the members on it. The engine is corosync's CPG service (exec/cpg.c): it takes the entries of its ring one by one,
- * keeps the list of processes, and queues events for its members.
+ * One node: its group engine and the members on it. The engine is corosync's CPG service (exec/cpg.c): it
+ * takes the entries of its ring one by one, keeps the list of processes, and queues events for its members.
  */
 export class SimulatedNode {
   readonly nodeId: number;
@@ -34,21 +34,21 @@ export class SimulatedNode {
   paused = false;
   /** Nodes with equal numbers can hear each other. */
   side = 0;
-  /** In its ring. */
+  /** How far the node is in its ring. */
   progress: Progress = { got: 0, delivered: 0 };
-  /** The ring that it announced to its members last. */
+  /** The ring that the node announced to its members last. */
   announced: Ring | null = null;
   /** Ids of the rings that it was in since then, and never announced. */
   detour = '';
-  /** What it heard in a synchronisation that was broken off, and does not forget; `ghost` in chances.ts. */
+  /** Processes that the node heard of in an aborted synchronisation and still lists: `ghost` in chances.ts. */
   stale: readonly Process[] = [];
-  /** Highest of all its rings; survives restarts, as corosync's file does. */
+  /** Highest seq of all the node's rings; survives restarts, as corosync's file does. */
   ringSeq = 0;
   /** Accepted, and without a place yet. */
   outbox: Entry[] = [];
   /** Every process that was announced here and has not left, in the order of member lists. */
   processes: Process[] = [];
-  /** Those that run on this node, joining and leaving ones too. */
+  /** Members that run on this node, joining and leaving ones too. */
   members: SimulatedMember[] = [];
   nextPid = FIRST_PID;
 
@@ -70,12 +70,12 @@ export class SimulatedNode {
     if (ring !== null) this.progress = ring.progress(this.nodeId);
   }
 
-  /** It takes part in what happens. */
+  /** The node takes part in what happens. */
   get active(): boolean {
     return this.running && !this.paused;
   }
 
-  /** It was told of the ring that it is in: what it sends has a place among this ring's messages. */
+  /** The node was told of the ring that it is in: what it sends has a place among this ring's messages. */
   get settled(): boolean {
     return this.#ring !== null && this.announced === this.#ring;
   }
@@ -175,7 +175,7 @@ export class SimulatedNode {
     this.#add([process], JoinReason.JOIN);
     const member = this.#local(process);
     if (member === undefined || member.admitted) return;
-    // Its first event is the very confchg that the others got, then the ring that it joins in.
+    // The member's first event is the same confchg that the others got, then the ring that it joins in.
     member.admitted = true;
     member.push({
       kind: 'confchg',
@@ -196,7 +196,7 @@ export class SimulatedNode {
     this.#remove([process], reason);
   }
 
-  /** cpg_sync_activate: those whom we lost, those who are listed and gone, those who are new; then the ring. */
+  /** As cpg_sync_activate: lost processes, listed processes that are gone, new processes, then the ring. */
   #announce(ring: Ring): void {
     const companions = ring.companions.get(this.nodeId)!;
     const lost = this.processes.filter(

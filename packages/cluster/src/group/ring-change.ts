@@ -13,7 +13,7 @@ const ACTIVATE: Entry = {
   event: null,
 };
 
-/** Its token goes round: all its nodes are in it, at work, and can hear each other. */
+/** The ring's token goes round: all its nodes are in it, at work, and can hear each other. */
 export function wholeRing(ring: Ring, all: readonly SimulatedNode[]): boolean {
   if (ring.tokenLost) return false;
   const nodes = all.filter((node) => ring.nodes.includes(node.nodeId));
@@ -21,8 +21,9 @@ export function wholeRing(ring: Ring, all: readonly SimulatedNode[]): boolean {
 }
 
 /**
- * A ring of `nodes` forms. Those that come from the same ring first give each other what any of them received of it; then the new ring's order begins,
- * with what they had accepted before, as chance will have it, and with the place at which the ring is announced.
+ * Forms a ring of `nodes`. Nodes from the same old ring first exchange what they received in it. Then the new
+ * ring's order begins. It has, by chance, entries accepted earlier, and the place at which the ring is
+ * announced.
  */
 export function formRing(
   nodes: readonly SimulatedNode[],
@@ -53,7 +54,8 @@ export function formRing(
     node.ring = ring;
     node.ringSeq = seq;
     if (node.outbox[0]?.kind !== EntryKind.MESSAGE) continue;
-    // Totem goes on with the rest of a message that it had begun to send. Who was not there for its beginning throws it away.
+    // Totem goes on with the rest of a message that it had begun to send. A node that missed the beginning
+    // drops the message.
     if (merged && random() < chances.straddle) node.outbox[0].onlyNodes ??= new Set(company);
     if (random() < chances.early) sendEarly(node, ring, random, counters);
   }
@@ -85,7 +87,10 @@ function companionsOf(
   return new Set(together.map((one) => one.nodeId));
 }
 
-/** Everybody of a company delivers all that any of them has received in their ring; except who never announced that ring. */
+/**
+ * Each node of a company delivers all that any of them received in their ring, unless it never announced that
+ * ring.
+ */
 function recover(
   company: readonly SimulatedNode[],
   all: readonly SimulatedNode[],
@@ -111,8 +116,8 @@ function recover(
 }
 
 /**
- * The ring broke while the node was synchronising: it forgets that, and takes the rest of the ring's entries without having announced it; or loses them,
- * its own excepted.
+ * The ring broke while the node was synchronising, and the node abandons that. It takes the ring's remaining
+ * entries without announcing the ring, or loses all but its own.
  */
 function abort(
   node: SimulatedNode,
@@ -132,7 +137,7 @@ function abort(
   }
 }
 
-/** Entries beyond `reach` are not for this company: somebody else delivered them, or nobody did. */
+/** Entries beyond `reach` are not for this company: other nodes delivered them, or none did. */
 function countLost(
   ring: Ring,
   reach: number,

@@ -1,7 +1,9 @@
 import type { GroupMember, RingId } from './contract.js';
 import type { MemberEvent } from './member-event.js';
 
-/** A process as the engines know it: a member of one group. Compared by value, as corosync does: pids recur. */
+/**
+ * A process as the engines know it: a member of one group. Compared by value, as corosync does: pids recur.
+ */
 export interface Process extends GroupMember {
   readonly group: string;
 }
@@ -11,7 +13,10 @@ export const EntryKind = {
   JOIN: 2,
   LEAVE: 3,
   PROCDOWN: 4,
-  /** The place in a ring's order at which its nodes end their synchronisation and announce it: confchg (left), confchg (joined), ring. */
+  /**
+   * The place in a ring's order at which its nodes end their synchronisation and announce it: confchg (left),
+   * confchg (joined), ring.
+   */
   ACTIVATE: 5,
 } as const;
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
@@ -19,9 +24,9 @@ export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 /** One place in the order of a ring. */
 export interface Entry {
   readonly kind: EntryKind;
-  /** Whose it is. For ACTIVATE: nobody's (node 0). */
+  /** The entry's process. ACTIVATE has none (node 0). */
   readonly process: Process;
-  /** Of a MESSAGE. */
+  /** The payload of a MESSAGE. */
   readonly bytes: Uint8Array;
   /** The ring that the sender's node last announced when the message was accepted. */
   readonly acceptedIn: Ring | null;
@@ -43,23 +48,30 @@ const TRIM_ENTRIES = 1024;
 /**
  * Nodes that can hear each other, and the one order of what they send.
  *
- * Invariants: for every node, `delivered <= got <= length`; a node that sends has `got = length`; entries never change their place.
+ * Invariants: for every node, `delivered <= got <= length`; a node that sends has `got = length`; entries
+ * never change their place.
  */
 export class Ring {
   readonly id: RingId;
   /** Ascending. */
   readonly nodes: readonly number[];
-  /** For each node those that came with it from the same ring, itself included: totem's transitional configuration. */
+  /**
+   * For each node those that came with it from the same ring, itself included: totem's transitional
+   * configuration.
+   */
   readonly companions: ReadonlyMap<number, ReadonlySet<number>>;
-  /** What the nodes told each other while they synchronised: the processes of each, in no particular order of nodes. */
+  /**
+   * What the nodes told each other while they synchronised: the processes of each, in no particular order of
+   * nodes.
+   */
   readonly processes: readonly Process[];
   /**
-   * Undefined: the ring is whole, the token goes round. Else it is broken, and the node that held the token at that moment may still send once;
-   * null when it did, or when the token was lost on its way.
+   * Undefined: the ring is whole, the token goes round. Else it is broken, and the node that held the token
+   * at that moment may still send once. Null: that node has sent, or the token was lost on its way.
    */
   lastSender: number | null | undefined = undefined;
 
-  /** Its token was lost though all can hear each other: it forms anew. */
+  /** The token was lost, though all nodes can hear each other. The ring forms anew. */
   tokenLost = false;
 
   #entries: Entry[] = [];
@@ -113,7 +125,10 @@ export class Ring {
     return this.#entries[place - this.#base]!;
   }
 
-  /** Gives `entry` its place. Its node holds the token, which it passes on only with everything that was sent before. */
+  /**
+   * Gives `entry` its place. Its node holds the token, which it passes on only with everything that was sent
+   * before.
+   */
   append(nodeId: number, entry: Entry): void {
     this.#entries.push(entry);
     this.progress(nodeId).got = this.length;

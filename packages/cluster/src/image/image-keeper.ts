@@ -9,12 +9,17 @@ import { ShadowImage } from '@dmlog/log';
 export class ImageKeeper {
   readonly #shadow: ShadowImage;
   readonly #clean: RegionBitmap;
-  /** Position of the state when the write under way was begun; 0 if it does not have all marks up to there. */
+  /**
+   * Position of the state when the write under way was begun; 0 if it does not have all marks up to there.
+   */
   #positionOfWrite = 0;
   #marks = 0;
   #clears = 0;
 
-  /** `image` holds what the device holds, but for a header that `hasNewHeader`. `clean` is the state's own bitmap, in the kernel's bit order. */
+  /**
+   * `image` holds what the device holds, except for the header if `hasNewHeader`. `clean` is the state's own
+   * bitmap, in the kernel's bit order.
+   */
   constructor(image: Uint8Array, blockBytes: number, clean: RegionBitmap, hasNewHeader = false) {
     this.#clean = clean;
     this.#shadow = new ShadowImage(image, clean.regionCount, blockBytes);
@@ -45,7 +50,7 @@ export class ImageKeeper {
     return this.#marks;
   }
 
-  /** And all clears up to this one. */
+  /** The image has all clears up to this position. */
   get clears(): number {
     return this.#clears;
   }
@@ -73,7 +78,10 @@ export class ImageKeeper {
     return this.#shadow.hasHeader;
   }
 
-  /** The header in {@link image} was changed. Only while nothing is being written; it can wait, as clears can. */
+  /**
+   * The header in {@link image} was changed. Call it only while no write is under way. The header's write can
+   * wait, as clears can.
+   */
   hasNewHeader(): void {
     this.#shadow.headerChanged(false);
   }
@@ -85,7 +93,10 @@ export class ImageKeeper {
     if (!this.#shadow.hasClears) this.#clears = position;
   }
 
-  /** Begins the next write, marks first; false if there is nothing to write or a write is under way. Clears only if `clearsToo`. */
+  /**
+   * Begins the next write, marks first; false if there is nothing to write or a write is under way. Clears
+   * only if `clearsToo`.
+   */
   begin(position: number, clearsToo: boolean): boolean {
     const shadow = this.#shadow;
     const begins =

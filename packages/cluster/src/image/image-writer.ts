@@ -12,8 +12,9 @@ import { type ImageWriterInit, type PlainImageInit, parametersOf } from './write
 const RETRY_MS = 1000;
 
 /**
- * The process that kept the image before may have died in the middle of a write, which its kernel finishes: after this time the image is looked at once more, and again whenever
- * twice as much has passed, up to {@link LATE_WRITE_MS_MAX}: a path that fails is given up after 30 s or so, and the write goes by another one.
+ * The previous writer may have died during a write, which its kernel still finishes. So the image is read
+ * again after this time, and then at doubling intervals up to {@link LATE_WRITE_MS_MAX}. A failing path is
+ * given up after about 30 s, and the write then takes another path.
  */
 export const LATE_WRITE_MS = 2000;
 export const LATE_WRITE_MS_MAX = 64_000;

@@ -13,10 +13,16 @@ import {
 
 const isStale = ({ staleSince }: RecordedLeg): boolean => staleSince !== null;
 
-/** What the image says of the mirror that it belongs to. The member that founds the log judges and writes that; later writers keep it. */
+/**
+ * What the image says of the mirror that it belongs to. The member that founds the log judges and writes the
+ * record. Later writers keep it.
+ */
 export class MirrorRecord {
   readonly #parameters: LogParameters;
-  /** The mirror for which this member founded the log, until the image names it. Null: the record stays as it is. */
+  /**
+   * The mirror for which this member founded the log, until the image names it. Null: the record stays as it
+   * is.
+   */
   #subject: { readonly of: ImageSubject | null; readonly belief: Belief } | null = null;
   /** The image says of some leg that it lacks data. */
   #hasStaleLegs = false;
@@ -25,7 +31,10 @@ export class MirrorRecord {
     this.#parameters = parameters;
   }
 
-  /** Takes out of `clean`, which was read from the image, what that does not say of this mirror. Returns why nothing is left, or null. */
+  /**
+   * `clean` was read from the image. Removes the regions for which the image does not describe this mirror.
+   * Returns why no region is left, or null.
+   */
   judge(image: Uint8Array, subject: ImageSubject | null, clean: RegionBitmap): string | null {
     const isDefault = this.#parameters.syncMode === 'default';
     const reason = isDefault ? believeOwn(image, this.#parameters, subject, clean) : null;
@@ -43,7 +52,10 @@ export class MirrorRecord {
     this.#subject = null;
   }
 
-  /** This member is the writer from now on. Names the mirror in the image, if it founded the log; true if the header has changed. */
+  /**
+   * This member is the writer from now on. Names the mirror in the image, if it founded the log; true if the
+   * header has changed.
+   */
   adopt(image: Uint8Array): boolean {
     const isNew = this.#subject !== null && this.#describe(image, this.#subject);
     this.#hasStaleLegs = readImageRecord(image)?.devices.some(isStale) === true;
@@ -54,12 +66,16 @@ export class MirrorRecord {
     const isNew = describeImage(image, this.#parameters, of, belief);
     const record = readImageRecord(image);
     if (record === null || record.devices.length === record.inTable) return isNew;
-    // In a cluster regions become clean although a leg is missing. So the record forgets the missing leg: when it is back, it counts as new, and is copied whole.
+    // In a cluster regions become clean although a leg is missing. So the record forgets the missing leg:
+    // when it is back, it counts as new, and is copied whole.
     changeLegs(image, this.#parameters, { ...record, devices: record.devices.slice(0, record.inTable) });
     return true;
   }
 
-  /** The device has the whole image, with the record. Once all regions are clean, no leg lacks data: true if the header has changed to say so. */
+  /**
+   * The device has the whole image, with the record. Once all regions are clean, no leg lacks data: true if
+   * the header has changed to say so.
+   */
   written(image: Uint8Array, clean: RegionBitmap): boolean {
     this.#subject = null;
     if (!this.#hasStaleLegs || clean.count < clean.regionCount) return false;

@@ -7,7 +7,8 @@ export interface KeptClears {
 }
 
 /**
- * Regions that are clean in the state, while the image may still call them dirty. The next writer of the image needs them: any other region that is dirty there may be a mark of a dead node.
+ * Regions that are clean in the state, while the image may still call them dirty. The next writer of the
+ * image needs them: any other region that is dirty there may be a mark of a dead node.
  *
  * There are two generations, so that the positions that the writer states need not be kept for each region.
  */
@@ -37,7 +38,10 @@ export class UnwrittenClears {
     this.#younger.set(region);
   }
 
-  /** The state was written down for the next process. Only now earlier clears may be forgotten: a process that restores the step before still needs them. */
+  /**
+   * The state was written down for the next process. Only now may earlier clears be forgotten: a process that
+   * restores the step before still needs them.
+   */
   kept(): void {
     if (this.#dirtied.size === 0) return;
     for (const region of this.#dirtied) {
@@ -47,7 +51,7 @@ export class UnwrittenClears {
     this.#dirtied.clear();
   }
 
-  /** All of them; null: none. */
+  /** The clears of both generations; null: none. */
   all(): RegionBitmap | null {
     if (this.#younger.count + this.#older.count === 0) return null;
     const regions = new RegionBitmap(this.#regionCount, { searchZeros: false });
@@ -56,7 +60,7 @@ export class UnwrittenClears {
     return regions;
   }
 
-  /** The state is another one, and came with these; null: none. */
+  /** The state was replaced, and came with `pendingClears`; null: none. */
   replace(pendingClears: RegionBitmap | null): void {
     empty(this.#younger);
     empty(this.#older);

@@ -9,7 +9,7 @@ export interface ImageWriterInit {
   readonly kept?: KeptClears | null;
 }
 
-/** The same by the number of regions, for an image that is believed whatever mirror it is of. */
+/** Gives a region count in place of parameters. The image is believed without a check of its mirror. */
 export interface PlainImageInit extends Omit<ImageWriterInit, 'parameters'> {
   readonly regionCount: number;
   readonly syncMode: SyncMode;

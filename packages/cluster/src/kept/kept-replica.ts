@@ -55,10 +55,13 @@ export class KeptReplica {
   /** Clears that the writer of the image may not have written: see `ImageWriter`. */
   readonly clearsYoung: RegionBitmap;
   readonly clearsOld: RegionBitmap;
-  /** The mirror was live when the process before this one died, or was being suspended, and the group had not heard the end of it. */
+  /**
+   * When the previous process died, the mirror was live, or the group had not yet heard the end of its
+   * suspend.
+   */
   readonly wasLive: boolean;
   readonly wasSuspending: boolean;
-  /** A FLUSH of its table had been answered with an error. */
+  /** A FLUSH of the mirror's table had been answered with an error. */
   readonly flushFailed: boolean;
   /** A flush of the legs had failed since its table was resumed: see `LegDoubt`. */
   readonly legsFailed: boolean;
@@ -70,7 +73,7 @@ export class KeptReplica {
   readonly history: History | null;
   readonly copy: StateCopy;
   readonly #recovered: RegionBitmap;
-  /** Of the recovery, when `#recovered` was what it says. */
+  /** The recovery's revision when `#recovered` last matched it. */
   #recoveredRevision = -1;
   readonly #kept: KeptState;
 
@@ -86,14 +89,15 @@ export class KeptReplica {
     this.legsFailed = history !== null && kept.values[AT.legsFailed] === 1;
     this.hadStopped = this.wasLive && kept.values[AT.stopped] === 1;
     this.held = kept.bitmap(SECTION.held);
-    // A superset of what is held would be released without a mark: damaged generations are forgotten, and the regions stay held.
+    // A superset of what is held would be released without a mark: damaged generations are forgotten, and the
+    // regions stay held.
     const orEmpty = (index: number) => kept.bitmap(index, history !== null && !kept.isWhole(index));
     [this.young, this.old] = [orEmpty(SECTION.young), orEmpty(SECTION.old)];
     this.#recovered = orEmpty(SECTION.recovered);
     [this.clearsYoung, this.clearsOld] = [orEmpty(SECTION.clearsYoung), orEmpty(SECTION.clearsOld)];
   }
 
-  /** In memory that is all zero, as long as {@link keptReplicaBytes} says. */
+  /** Begins in memory that is all zero, and has the length that {@link keptReplicaBytes} gives. */
   static fresh(memory: LogMemory, regionCount: number): KeptReplica {
     const kept = new KeptState(memory, sectionsOf(regionCount));
     kept.sealAfresh();
@@ -103,7 +107,7 @@ export class KeptReplica {
     return replica;
   }
 
-  /** In memory that an earlier process left; or why that cannot be believed. */
+  /** Takes over the memory of an earlier process, or returns why it cannot be believed. */
   static found(memory: LogMemory, regionCount: number): KeptReplica | string {
     if (memory.body.byteLength < keptReplicaBytes(regionCount)) return 'it is cut';
     if (readRecord(memory.control) === null) return 'the record of its mirror is damaged';
@@ -111,7 +115,8 @@ export class KeptReplica {
     if (!kept.isWhole(SECTION.held)) return 'the record of what the kernel may be writing is damaged';
     const copy = copyIn(memory, regionCount);
     const history = copy.load();
-    // A table that was loaded and never resumed has none yet, one that was suspended and made room for another length has none any more: both are found (`ReplicaHost.noteSuccessor`).
+    // A table that was loaded and never resumed has no state yet. A table that was suspended to make room for
+    // another length has no state any more. Both count as found (`ReplicaHost.noteSuccessor`).
     const isNew = copy.isEmpty && kept.values[AT.mirror] === Mirror.SUSPENDED;
     if (history === null && !isNew) return 'there is no whole copy of the common state';
     return new KeptReplica(kept, copy, history);

@@ -2,10 +2,13 @@ import { applyEntries } from '../agreed/apply.js';
 import { decodeEntries, type Entry, EntryType } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 
-/** Messages at most: with more of them more words change until the next copy than a `TrackedBitmap` looks through. */
+/**
+ * Limit on messages in the tail. More would change more words between two copies than a `TrackedBitmap`
+ * searches without a set.
+ */
 const MESSAGES_MAX = 16;
 
-/** Of entries, in a message that is taken. */
+/** The tail takes no message with more bytes of entries. */
 const ENTRY_BYTES_MAX = 128;
 
 /** Words before the entries of a message. */
@@ -14,7 +17,7 @@ const MESSAGE_WORDS = 3;
 
 export const TAIL_WORDS = MESSAGES_MAX * (MESSAGE_WORDS + ENTRY_BYTES_MAX / 4);
 
-/** What these do depends on nothing that a copy leaves out. */
+/** The effect of these entries depends on nothing that a copy leaves out. */
 function isPlain(type: EntryType): boolean {
   return (
     type === EntryType.MARK ||
@@ -26,14 +29,15 @@ function isPlain(type: EntryType): boolean {
 }
 
 /**
- * The last ordered messages, in memory that outlives the process: applied to the copy of a state that is a little older, they make it what it is now. To write down
- * a message costs a fraction of writing down what it changes.
+ * The last ordered messages, in memory that outlives the process. They bring a slightly older copy of the
+ * state up to date. Writing down a message costs a fraction of writing down what it changes.
  *
  * | words of a message | what                                              |
  * |                  3 | u32 node, bytes of entries, digest of the state after them |
  * |              n / 4 | the entries as they came                          |
  *
- * One word, apart from them, says how many there are, and for which copy: bits 0 to 7 the number, bit 8 the copy's turn, and bits 16 to 31 the complement of the lower half. 0 is no message.
+ * A separate word says how many messages there are, and for which copy: bits 0 to 7 the number, bit 8 the
+ * copy's turn, and bits 16 to 31 the complement of the lower half. 0 is no message.
  */
 export class MessageTail {
   readonly #words: Uint32Array;
@@ -54,8 +58,8 @@ export class MessageTail {
   }
 
   /**
-   * Takes the message that has made `state` what it is. Returns the word that makes it count, to be stored by the caller; 0 where there is no room for
-   * it, or it is none of those that are taken.
+   * Adds the message that led to `state`. Returns the word that the caller must store to make it count. 0:
+   * the tail is full, or does not take such messages.
    */
   add(
     state: ReplicatedState,

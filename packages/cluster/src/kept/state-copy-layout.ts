@@ -8,7 +8,9 @@ import { LINEAGE_MAX } from '../agreed/state.js';
 const NODES_MAX = 16;
 const NODES_MIN = 4;
 
-/** Large logs have room for fewer nodes: their marks take so many bytes at most, unless that is for fewer than the least. */
+/**
+ * Limit on the bytes of all nodes' marks. A large log has room for fewer nodes, but for `NODES_MIN` at least.
+ */
 const MARK_BYTES_MAX = 64 << 20;
 
 /** Nodes that a copy of a log of so many regions has room for. */
@@ -37,16 +39,22 @@ export const AT = {
   epoch: 15,
   turn: 16,
 } as const;
-/** Of the state itself; those of the nodes' marks follow. */
+/** Bitmaps of the state itself. The bitmaps of the nodes' marks follow. */
 export const STATE_BITMAPS = 4;
 /** u32 epoch (0: none), u64 position at its end. */
 export const FIRST_EPOCH = 17;
 export const EPOCH_WORDS = 3;
 export const FIRST_NODE = FIRST_EPOCH + LINEAGE_MAX * EPOCH_WORDS;
-/** u32 id, 4 words boot id, flags as in a snapshot, number of marks, number of runs of leases, the runs: first region and length. */
+/**
+ * u32 id, 4 words boot id, flags as in a snapshot, number of marks, number of runs of leases, the runs: first
+ * region and length.
+ */
 export const NODE = { id: 0, bootId: 1, flags: 5, marks: 6, runs: 7, firstRun: 8 } as const;
 export const NODE_WORDS = NODE.firstRun + 2 * LEASE_MAX;
 export const HEAD_WORDS = FIRST_NODE + NODES_MAX * NODE_WORDS;
-/** Joiners that a copy has room for, behind all bitmaps: u32 id (0: none), u32 nonce. A copy of a version without them is too short, and is no copy. */
+/**
+ * Joiners that a copy has room for, behind all bitmaps: u32 id (0: none), u32 nonce. A copy of a version
+ * without them is too short, and is not used.
+ */
 export const JOINERS_MAX = NODES_MAX;
 export const JOINER_WORDS = 2;

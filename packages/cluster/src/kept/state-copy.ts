@@ -30,10 +30,11 @@ import {
 const DROPPED = 2;
 
 /**
- * A copy of a {@link ReplicatedState} in memory that outlives the process: what a restarted daemon goes on with. It moves from one position to the next in one step: what
- * changes is first written into a journal, which counts from the moment that its length is there, and is then carried out. A process that dies leaves the state before or
- * after. Steps that change too much make the copy invalid while they are written. Most messages are only written down as they came, and carried out with the next step that is
- * written (`MessageTail`).
+ * A copy of a {@link ReplicatedState} in memory that outlives the process, for a restarted daemon. The copy
+ * moves from one position to the next in one step. Changes go into a journal first (`CopyJournal`). They
+ * count once the journal's length is stored, and are then carried out. A process that dies leaves the state
+ * before or after. Steps that change too much make the copy invalid while they are written. Most messages are
+ * only written down as they came, and carried out with the next step that is written (`MessageTail`).
  *
  * | words            | what                                                                                              |
  * |------------------|---------------------------------------------------------------------------------------------------|
@@ -66,7 +67,7 @@ export class StateCopy {
   #position = -1;
   #joiners: readonly Joiner[] = NO_JOINERS;
   #agreedRing: RingId | null = null;
-  /** Of the tail that follows what was saved last. */
+  /** The turn of the tail that follows the last save. */
   #turn = 0;
 
   static bytes(regionCount: number): number {
@@ -75,7 +76,10 @@ export class StateCopy {
     return 4 * words + bitmaps * bitmapBytes(regionCount);
   }
 
-  /** `memory`, at a multiple of 4 in its buffer, is all zero, or what an earlier process left. Throws RangeError where it is too small. */
+  /**
+   * `memory` starts at a multiple of 4 in its buffer. It is all zero, or what an earlier process left. Throws
+   * RangeError if it is too small.
+   */
   constructor(memory: Uint8Array, regionCount: number) {
     if (memory.byteLength < StateCopy.bytes(regionCount)) {
       throw new RangeError('the memory is too small for a copy of this state');
@@ -130,8 +134,9 @@ export class StateCopy {
   }
 
   /**
-   * `state` has become what it is by this message of `nodeId`, entries and `payload` of which are the same. Cheaper than {@link save}, which has nothing more to do then; does nothing
-   * where the copy is not at the position before, or the message is not a common one.
+   * Notes the message of `nodeId` that led to `state`. `payload` is `entries` as bytes. This is cheaper than
+   * {@link save}, which then has nothing to do. Does nothing if the copy is not at the previous position, or
+   * the message is of a rare kind.
    */
   note(state: ReplicatedState, nodeId: number, entries: readonly Entry[], payload: Uint8Array): void {
     if (state !== this.#state || state.position !== this.#position + 1) return;
@@ -141,7 +146,10 @@ export class StateCopy {
     this.#position = state.position;
   }
 
-  /** Takes over what `state` is now. Cheap where it has not moved on; else as much as has changed. `joiners`: another list if they are others. */
+  /**
+   * Brings the copy up to `state`. The cost is in proportion to what has changed. `joiners` must be a new
+   * list if the joiners have changed.
+   */
   save(state: ReplicatedState, agreedRing: RingId, joiners = NO_JOINERS): void {
     if (
       state === this.#state &&
@@ -182,11 +190,11 @@ export class StateCopy {
 
   // Writing
 
-  /** The tail belongs to the copy of one turn: whatever it has is void as soon as the copy is of the other one. */
+  /** The tail belongs to one turn of the copy. Its messages are void once the copy has the other turn. */
   #nextTurn(): number {
     const turn = this.#data[AT.turn] as number;
     const count = countIn(this.#control[CONTROL.tail] as number, turn);
-    // Of a copy that was not believed.
+    // This tail belongs to a copy that was not believed.
     if (count < 0) this.store(this.#control, CONTROL.tail, 0);
     return count > 0 ? turn ^ 1 : turn;
   }

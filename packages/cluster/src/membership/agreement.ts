@@ -9,9 +9,12 @@ import { type Decision, enterRing, geometryProblem } from './decide.js';
 import type { MemberCore } from './member-core.js';
 import { decodeHello, encodeHello, type Hello, type Message, MessageKind } from './messages.js';
 
-/** Says and hears hellos, and acts on the decision: a member founds the log, continues its state or gives it up (rule: a ring begins with hellos). */
+/**
+ * Says and hears hellos, and acts on the decision: a member founds the log, continues its state or gives it
+ * up (rule: a ring begins with hellos).
+ */
 export class Agreement {
-  /** What {@link found} was given. It is used once the members agree that this one founds the log. */
+  /** What {@link found} was given. It is used once all agree that this member founds the log. */
   #foundation: { readonly inSync: RegionBitmap | null } | null = null;
   readonly #core: MemberCore;
   readonly #changes: Changes;
@@ -133,7 +136,7 @@ export class Agreement {
     state.begins([core.init.nonce]);
     state.position = 1;
     // This member had given up its history for other members, which then left. Its kernel still believes what
-    // it did, and nobody else knows.
+    // it did, and no other member knows.
     for (const pack of packEntries(core.past.entries))
       applyEntries(state, core.self, pack, encodeEntries(pack));
     core.state = state;

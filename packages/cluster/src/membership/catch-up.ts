@@ -8,7 +8,10 @@ import { decodeTarget, type Message, MessageKind } from './messages.js';
 import { PendingClears } from './pending-clears.js';
 import type { Arrived } from './transfers.js';
 
-/** What a member does with the messages of a snapshot. The donor sends its state. The joining member takes it, applies what was ordered meanwhile, and says READY. */
+/**
+ * What a member does with the messages of a snapshot. The donor sends its state. The joining member takes it,
+ * applies what was ordered meanwhile, and says READY.
+ */
 export class CatchUp {
   readonly #core: MemberCore;
   readonly #changes: Changes;

@@ -11,7 +11,10 @@ function copyOf(message: Message): Message {
   return { ...message, payload: message.payload.slice() };
 }
 
-/** Applies ordered entries and ends of processes to a member's state, and notes when the member has to confirm its position. */
+/**
+ * Applies ordered entries and ends of processes to a member's state, and notes when the member has to confirm
+ * its position.
+ */
 export class Changes {
   /** Messages of this ring that came before the members had decided which state goes on. */
   #early: { sender: GroupMember; message: Message }[] = [];

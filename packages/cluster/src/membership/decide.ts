@@ -80,8 +80,8 @@ export function decide(hellos: Introductions, ring: RingId, ringNodes: readonly 
 
 /**
  * Whether no ring with quorum can have gone on with this state unknown to the members in `chosen`. Such a
- * ring would have a node in common with this one. If that node was in no other ring, the ring numbers tell.
- * If all nodes here are in `chosen`, each knows the rings that it was in.
+ * ring would have a node in common with the current ring. If that node was in no other ring, the ring numbers
+ * tell. If all nodes here are in `chosen`, each knows the rings that it was in.
  */
 function isLastWord(
   hellos: Introductions,

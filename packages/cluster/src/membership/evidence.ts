@@ -1,10 +1,13 @@
 import { NO_POSITIONS, type Positions } from './messages.js';
 
-/** What is known of others and of the image, and so what cannot get lost any more (rule: flush means durable). Positions are of one history, in one ring. */
+/**
+ * What this member knows of other members and of the image. That tells which changes cannot get lost any more
+ * (rule: flush means durable). Positions are of one history, in one ring.
+ */
 export class Evidence {
   /** What the image has for certain. */
   disk: Positions = NO_POSITIONS;
-  /** The same, as this member as the writer knows it. */
+  /** What the image has, by this member's own writes. */
   ownDisk: Positions = NO_POSITIONS;
   readonly #stated = new Map<number, number>();
 
@@ -21,7 +24,7 @@ export class Evidence {
     this.#stated.clear();
   }
 
-  /** The history is another one: nothing is known of its image. */
+  /** The history was replaced: nothing is known of its image. */
   newHistory(): void {
     this.disk = NO_POSITIONS;
     this.ownDisk = NO_POSITIONS;
@@ -35,7 +38,10 @@ export class Evidence {
     };
   }
 
-  /** Changes ordered up to here are known to another member, unless this one is `alone`, and on the image, if there is one. */
+  /**
+   * Changes up to this position are known to another member, unless this member is `alone`. They are on the
+   * image too, if there is one.
+   */
   committed(alone: boolean, hasImage: boolean): number {
     let elsewhere = alone ? Number.POSITIVE_INFINITY : 0;
     for (const position of this.#stated.values()) if (position > elsewhere) elsewhere = position;

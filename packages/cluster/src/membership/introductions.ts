@@ -5,7 +5,10 @@ import type { History } from './history.js';
 import type { Geometry, Hello } from './messages.js';
 import type { RingView } from './ring-view.js';
 
-/** The round of hellos with which a ring begins (rule: a ring begins with hellos): what this member says of itself, what it has heard, and what follows from that. */
+/**
+ * The round of hellos with which a ring begins (rule: a ring begins with hellos): what this member says of
+ * itself, what it has heard, and what follows from that.
+ */
 export class Introductions {
   readonly #ring: RingView;
   readonly #bootId: string;
@@ -14,7 +17,10 @@ export class Introductions {
   readonly heard = new Map<number, Introduced>();
   /** Nodes that have left since this member last took part, and why. */
   readonly gone = new Map<number, number>();
-  /** The state would go on if others came: a member that says nothing, or nodes that may have gone on with the state. */
+  /**
+   * This member waits before its state goes on: for a silent member, or for nodes that may have gone on with
+   * the state.
+   */
   waits = false;
   isImpatient = false;
   /** Another member takes part in this ring already. */
@@ -49,7 +55,10 @@ export class Introductions {
     if (hello.audience === this.#ring.audience) this.heard.set(nodeId, { hello, nonce, pid });
   }
 
-  /** `history`: what this member offers to go on with; null: nothing. `participants`: the other nodes that take part in it. `wasOut`: it is from an earlier life. */
+  /**
+   * `history`: what this member offers to go on with; null: nothing. `participants`: the other nodes that
+   * take part in it. `wasOut`: the history is from an earlier life.
+   */
   hello(history: History | null, lastRing: number, participants: readonly number[], wasOut: boolean): Hello {
     const joiners = new Map<number, number>();
     for (const { nodeId, nonce } of history?.joiners ?? [])
@@ -71,12 +80,15 @@ export class Introductions {
     };
   }
 
-  /** What the hellos come to; null: nothing yet. `hasState`: this member has one to go on with, and waits for others where it must. */
+  /**
+   * The decision that follows from the hellos; null: none yet. `hasState`: this member has a state to go on
+   * with, and waits for other members if it must.
+   */
   decide(hasState: boolean): Decision | null {
     const { members, nodes, id, sawBegin } = this.#ring;
     if (!isComplete(members, nodes, this.heard)) {
-      // Nobody takes part in this ring yet, or a message would have shown it. So all members that were heard
-      // may decide alike.
+      // No member takes part in this ring yet, or a message would have shown it. So all members that were
+      // heard may decide alike.
       this.waits = hasState && sawBegin && !this.othersTakePart;
       if (!someoneIsImpatient(this.heard)) return null;
     } else {

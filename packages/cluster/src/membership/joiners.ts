@@ -24,7 +24,10 @@ export class Joiners {
     this.all = NO_JOINERS;
   }
 
-  /** The node's READY was applied, and the state knows of it; or it left before that, in its place in the order, and never will go on. */
+  /**
+   * The node is no joiner any more. Either its READY was applied, and the state knows it. Or its leave was
+   * ordered first, and it will never go on.
+   */
   settle(nodeId: number): void {
     if (this.all.some((one) => one.nodeId === nodeId))
       this.all = this.all.filter((one) => one.nodeId !== nodeId);

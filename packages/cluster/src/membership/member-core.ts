@@ -20,6 +20,7 @@ export class MemberCore {
   readonly init: MemberInit;
   readonly listener: MemberListener;
   readonly transfers: Transfers;
+  /** Changed by {@link become} only, which checks the step. */
   phase: MemberPhase = 'introducing';
   state: ReplicatedState | null = null;
   agreedRing: RingId = NO_RING;

@@ -9,13 +9,13 @@ import type { Geometry } from './messages.js';
 export type MemberPhase =
   /** The members of the ring exchange hellos. */
   | 'introducing'
-  /** It makes the first state. */
+  /** The member makes the first state. */
   | 'founding'
-  /** It waits for a snapshot, or for its READY to be applied. */
+  /** The member waits for a snapshot, or for its READY to be applied. */
   | 'joining'
-  /** It has the state and takes part. */
+  /** The member has the state and takes part. */
   | 'active'
-  /** It was refused. Nothing more will happen. */
+  /** The member was refused. Nothing more will happen. */
   | 'out';
 
 /** What a member tells its log; called while an event is handled. */
@@ -37,7 +37,10 @@ export interface MemberListener {
   pendingClears(): RegionBitmap | null;
   /** The state can be used. */
   activated(how: Activation): void;
-  /** These entries of `nodeId`, `payload` as bytes, have made `state` what it is. The view ends with the call. {@link applied} follows. */
+  /**
+   * These entries of `nodeId` led to `state`. `payload` has them as bytes, and is valid during the call only.
+   * {@link applied} follows.
+   */
   entered(state: ReplicatedState, nodeId: number, entries: readonly Entry[], payload: Uint8Array): void;
   /**
    * An ordered change was applied. `ownNumber`: the number of the message if it is this member's own, else 0.
@@ -78,7 +81,10 @@ export interface MemberInit {
   readonly bootId: string;
   readonly geometry: Geometry;
   readonly listener: MemberListener;
-  /** What an earlier member of this node, in this boot, had when it was out of the group; the member's from now on. */
+  /**
+   * The history that an earlier member of this node had when it dropped out of the group, in this boot. The
+   * new member owns it from now on.
+   */
   readonly former?: History | null;
 }
 

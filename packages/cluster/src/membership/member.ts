@@ -32,7 +32,8 @@ import {
  * One member of a replicated log, as a pure state machine: events of the group in, messages out. It keeps the
  * states of all members equal over every change of the group (docs/cluster-protocol.md).
  *
- * `Agreement` finds the state that goes on, `CatchUp` brings it to joining members, and `Changes` applies what is ordered. They share `MemberCore`.
+ * `Agreement` finds the state that goes on, `CatchUp` brings it to joining members, and `Changes` applies
+ * what is ordered. They share `MemberCore`.
  *
  * The caller passes on the events of `GroupHandlers`, then sends what {@link takeOutbox} returns, in order.
  */
@@ -72,7 +73,7 @@ export class Member {
     return this.#core.phase === 'active' && this.#core.ring.isQuorate;
   }
 
-  /** Null before there is one. While the phase is not `active` it may lag behind. */
+  /** Null before there is a state. While the phase is not `active` it may lag behind. */
   get state(): ReplicatedState | null {
     return this.#core.state;
   }
@@ -103,9 +104,9 @@ export class Member {
   }
 
   /**
-   * Goes on without the missing nodes, as soon as all members have heard that this one is impatient. A silent
-   * member has to join again. If a node is missing that may have gone on with the state, every region is in
-   * doubt, and every table has to be reloaded.
+   * Goes on without the missing nodes, as soon as all members have heard that this member is impatient. A
+   * silent member has to join again. If a node is missing that may have gone on with the state, every region
+   * is in doubt, and every table has to be reloaded.
    */
   stopWaiting(): void {
     this.#agreement.stopWaiting();
@@ -116,7 +117,7 @@ export class Member {
     return this.#core.writer;
   }
 
-  /** The member whose snapshot is on its way to this one; 0 while there is none. */
+  /** The member that is sending this member a snapshot; 0 while there is none. */
   get donor(): number {
     return this.#core.transfers.donor;
   }
@@ -147,7 +148,7 @@ export class Member {
   /** Messages to send, oldest first. The caller must not change them. */
   takeOutbox(): Uint8Array[] {
     const core = this.#core;
-    // A member that is alone has nobody to tell. One that joins later is told once it is ready.
+    // A lone member need not state its position. A later joiner is told once it is ready.
     if (core.owesPosition && core.phase === 'active' && core.ring.members.length > 1) this.#statePosition();
     core.owesPosition = false;
     return core.outgoing.take();
@@ -248,8 +249,8 @@ export class Member {
     }
     if (message.position > 0 && sender.nodeId !== this.self.nodeId) core.introductions.othersTakePart = true;
     if (core.phase === 'active' && message.position > 0 && sender.nodeId !== this.self.nodeId) {
-      // A member that takes part has said READY, or has decided together with this one. The position of any
-      // other would vouch for marks that it does not have.
+      // A member that takes part has said READY, or has decided together with this member. The position of
+      // any other would vouch for marks that it does not have.
       const presence = core.state?.nodes.get(sender.nodeId)?.presence ?? Presence.ABSENT;
       if (presence === Presence.ABSENT) this.counters.splits++;
       else core.evidence.state(sender.nodeId, message.position);

@@ -6,7 +6,7 @@
  * |      4 |    2 | version  | {@link MESSAGE_VERSION}                                                       |
  * |      6 |    1 | kind     | {@link MessageKind}                                                           |
  * |      7 |    1 | 0        |                                                                               |
- * |      8 |    4 | checksum | CRC-32 (IEEE) of bytes 4..7, then of everything from offset 12 on, begun with who sends it ({@link seedOf}) |
+ * |      8 |    4 | checksum | CRC-32 (IEEE) of bytes 4..7 and from 12 on, seeded by sender ({@link seedOf}) |
  * |     12 |    4 | ring     | node id of the ring that the message was sent in …                            |
  * |     16 |    8 |          | … and its seq                                                                 |
  * |     24 |    4 | nonce    | drawn by the sender at its start: tells incarnations apart                    |
@@ -14,8 +14,8 @@
  * |     32 |    8 | position | what the sender has applied: evidence that it knows everything up to there    |
  * |     40 |      | payload  | by kind                                                                       |
  *
- * A message is decoded and checked as a whole before any of it is applied. The group says which process it came from: repeated by another one, it has a wrong
- * checksum, for all members alike.
+ * A message is decoded and checked as a whole before any of it is applied. The group says which process it
+ * came from. If another process repeats the message, all members find its checksum wrong.
  */
 import { crc32 } from '@dmlog/bitmap';
 import { getU16, getU32, getU64, hexText, setU16, setU32, setU64 } from '../agreed/bytes.js';
@@ -35,7 +35,7 @@ export const MessageKind = {
   POSITIONS: 3,
   /** The sender will take a snapshot for the target at this place in the order: {@link Target}. */
   SNAPSHOT_BEGIN: 4,
-  /** A piece of it: {@link Target}, u32 index, u32 count, bytes. */
+  /** A piece of a snapshot: {@link Target}, u32 index, u32 count, bytes. */
   SNAPSHOT: 5,
   /** The target must not take part: {@link Target}, ASCII text that says why. */
   REFUSAL: 6,
@@ -85,7 +85,7 @@ export function layOutMessage(
   return bytes;
 }
 
-/** Gives a message its ring and position, or others: it is sent, or sent again. */
+/** Writes ring and position into a message, each time that it is sent. */
 export function stamp(bytes: Uint8Array, ring: RingId, position: number, sender: GroupMember): void {
   setU32(bytes, 12, ring.nodeId);
   setU64(bytes, 16, ring.seq);
@@ -97,7 +97,10 @@ function checksum(bytes: Uint8Array, sender: GroupMember): number {
   return crc32(bytes, CHECKSUM_AT + 4, bytes.byteLength, crc32(bytes, 4, CHECKSUM_AT, seedOf(sender)));
 }
 
-/** Another one for each process of a node, and for each node; a CRC of the same bytes that begins with another number ends with another. */
+/**
+ * The seed differs between the processes of a node, and between nodes. The same bytes with another seed have
+ * another CRC.
+ */
 function seedOf({ nodeId, pid }: GroupMember): number {
   return (Math.imul(nodeId, 0x9e3779b1) ^ pid) >>> 0;
 }
@@ -152,13 +155,19 @@ export interface Hello {
   /** 32 hexadecimal digits: the kernel's random boot_id without dashes. */
   readonly bootId: string;
   readonly geometry: Geometry;
-  /** Digest of the members that the sender introduces itself to, u32: with others, it may have come to a state since. */
+  /**
+   * Digest of the members that the sender introduces itself to, u32. Among other members the sender may have
+   * come to a state since.
+   */
   readonly audience: number;
   /** Null: the sender has no state, and needs one. */
   readonly state: StateIdentity | null;
   /** Nodes that the sender saw leave since the state was agreed on, and why (`LeaveReason`). */
   readonly gone: ReadonlyMap<number, number>;
-  /** The other nodes that took part when the state was agreed on, and `joiners`. One that the sender was out of touch with may have gone on without it. */
+  /**
+   * The other nodes that took part when the state was agreed on, and `joiners`. A node that was out of touch
+   * may have gone on without the sender.
+   */
   readonly needs: readonly number[];
   /**
    * The first ones of `needs`: nodes with which the sender was in a ring with quorum that ended before the
@@ -170,7 +179,10 @@ export interface Hello {
    * life that asked for it.
    */
   readonly joiners: ReadonlyMap<number, number>;
-  /** Number of the ring in which the sender took part last; without a state: since it joined the group. 0: in none. It went on with nothing that it was sent in a later one. */
+  /**
+   * Number of the ring in which the sender took part last; 0: none. Without a state, only rings since its
+   * join count. The sender has not gone on with anything sent in a later ring.
+   */
   readonly lastRing: number;
   /**
    * The state is from an earlier life of the sender, which was out of the group since. Any node of `needs`

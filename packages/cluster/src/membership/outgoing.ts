@@ -7,7 +7,10 @@ interface Unsettled {
   readonly bytes: Uint8Array;
 }
 
-/** A member's messages on their way out. Its changes are kept until they were applied, and sent again in every ring that it goes on in. */
+/**
+ * A member's messages on their way out. Its changes are kept until they were applied, and sent again in every
+ * ring that it goes on in.
+ */
 export class Outgoing {
   readonly #self: GroupMember;
   readonly #nonce: number;

@@ -6,14 +6,16 @@ import { sameRing } from './messages.js';
 import { NO_RING } from './ring-view.js';
 
 /**
- * What a member had before others went on with another history (rule: doubt wins): a state from an earlier life, or one that it gives up now. The group has to hear what this node's kernel
- * believes and does.
+ * What a member had before other members went on with another history (rule: doubt wins): a state from an
+ * earlier life, or one that it gives up now. The group has to hear what this node's kernel believes and does.
  */
 export class Past {
   /** What an earlier member of this node had, until it is known what became of that. */
   former: History | null;
   readonly #bringAlong: (state: ReplicatedState) => Entry[];
-  /** What the group has to hear of the history that was given up, and the ring in which this member said it. */
+  /**
+   * What the group has to hear of the history that was given up, and the ring in which this member said it.
+   */
   #brought: { readonly entries: readonly Entry[]; ring: RingId } | null = null;
 
   constructor(former: History | null, bringAlong: (state: ReplicatedState) => Entry[]) {
@@ -26,7 +28,10 @@ export class Past {
     return this.#brought?.entries ?? [];
   }
 
-  /** Others go on with another history than `state`. Null: there is nothing to say now, as what became of a former state shows when theirs arrives. */
+  /**
+   * Other members go on with another history than `state`. Null: there is nothing to say yet. What became of
+   * a former state shows when their state arrives.
+   */
   giveUp(state: ReplicatedState, ring: RingId): readonly Entry[] | null {
     if (this.former === null) this.#brought = { entries: this.#bringAlong(state), ring: NO_RING };
     if (this.#brought === null) return null;
@@ -41,7 +46,10 @@ export class Past {
     );
   }
 
-  /** The others' state has arrived, and the former one is part of it or not. Null: all was said in this ring. */
+  /**
+   * The group's state has arrived. `isPart`: the former state is part of its history. Null: this member has
+   * said all in this ring.
+   */
   sayLate(isPart: boolean, ring: RingId): readonly Entry[] | null {
     if (this.former !== null && !isPart)
       this.#brought ??= { entries: this.#bringAlong(this.former.state), ring: NO_RING };

@@ -2,8 +2,9 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import type { StateWatcher } from '../agreed/watcher.js';
 
 /**
- * Clears that the image of the log may lack, as a joiner needs to know them: it may have to keep the image as soon as it takes part, and what is dirty there for no reason that it knows of falls out of
- * sync. Begins with what the sender of its snapshot knew, and goes on with what was ordered since.
+ * Clears that the image may lack. A joining node needs them, as it may become the writer as soon as it takes
+ * part. A region that is dirty on the image for no known reason then falls out of sync. The set begins with
+ * what the donor knew, and follows what was ordered since.
  */
 export class PendingClears implements StateWatcher {
   readonly regions: RegionBitmap;

@@ -15,7 +15,8 @@ export class RingView {
   sawBegin = false;
   #hadQuorum = false;
   /**
-   * Nodes of earlier rings with quorum that ended before this member had come to a decision there. Any of them may have gone on with the state.
+   * Nodes of earlier rings with quorum that ended before this member had come to a decision there. Any of
+   * them may have gone on with the state.
    */
   readonly #undecidedWith = new Set<number>();
 
@@ -27,7 +28,10 @@ export class RingView {
     return this.members.some((one) => one.nodeId === nodeId);
   }
 
-  /** A ring was announced. True if it is another one, and not a change of quorum. `agreed`: the last one in which the members agreed on this member's state. */
+  /**
+   * A ring was announced. True if it is a new ring, and not a change of quorum. `agreed`: the last ring in
+   * which the members agreed on this member's state.
+   */
   announced(id: RingId, nodes: readonly number[], isQuorate: boolean, agreed: RingId): boolean {
     const before = this.nodes;
     this.isQuorate = isQuorate;
@@ -53,7 +57,9 @@ export class RingView {
     this.#undecidedWith.clear();
   }
 
-  /** A digest of the members, which a hello carries: it counts only for those who are there when it is sent. */
+  /**
+   * A digest of the members. A hello carries it, and counts only for the members present when it was sent.
+   */
   get audience(): number {
     const digest = new ChainHash();
     for (const { nodeId, pid } of this.members) {

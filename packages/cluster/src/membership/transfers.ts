@@ -27,8 +27,10 @@ export interface Arrived {
 }
 
 /**
- * Snapshots between members (rule: a ring begins with hellos). The donor first puts a SNAPSHOT_BEGIN in order and takes the snapshot where that is delivered; the joiner keeps what
- * is ordered after that place, and applies it to the snapshot once all pieces are there. If the donor is lost, the next one begins again.
+ * Snapshots between members (rule: a ring begins with hellos). The donor first puts a SNAPSHOT_BEGIN in order
+ * and takes the snapshot where that is delivered. The joining node keeps what is ordered after that place,
+ * and applies it to the snapshot once all pieces are there. If the donor is lost, the next donor begins
+ * again.
  */
 export class Transfers {
   /** Joiners without a state, in the order of their hellos. */

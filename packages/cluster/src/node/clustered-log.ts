@@ -338,7 +338,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     }
   }
 
-  /** Another table has the mirror, and this daemon has not seen the end of this one. */
+  /** Another table has the mirror, and this daemon has not seen the end of this table. */
   exchanged(): void {
     this.#table.exchanged = true;
     this.#isUsed = false;

@@ -1,13 +1,16 @@
 import type { ReplicatedState } from '../agreed/state.js';
 
-/** Changes of this node that are on their way at most, for bounded memory; past it requests are dropped and the kernel repeats them. */
+/**
+ * Limit on this node's changes under way, to bound memory. Further requests are dropped, and the kernel
+ * repeats them.
+ */
 const PENDING_MAX = 4096;
 
 interface Pending {
   readonly number: number;
   /** Regions that the change marks. */
   readonly regions: readonly number[];
-  /** Where it was applied; 0 before. */
+  /** Where the change was applied; 0 before. */
   position: number;
   /** A new member has told it with all else, when it asked to take part. */
   told: boolean;
@@ -20,8 +23,8 @@ interface Waiter {
 }
 
 /**
- * Requests that are answered when what this node has put in order before them cannot be lost any more (rule: flush means durable). Changes are numbered as they are
- * submitted and are applied in that order.
+ * Requests that wait until this node's earlier changes cannot be lost any more (rule: flush means durable).
+ * Changes are numbered as they are submitted and are applied in that order.
  */
 export class Commits {
   #pending: Pending[] = [];
@@ -67,15 +70,18 @@ export class Commits {
   }
 
   /**
-   * The state is another one: what was applied before is part of it since `position`; and so is what was only submitted if the member is another one, too
-   * (`isNewMember`), and has told it.
+   * The state was replaced. Changes that were applied before are part of the new state since `position`. With
+   * `isNewMember`, so are changes that were only submitted: the new member has told them.
    */
   replaced(position: number, isNewMember: boolean): void {
     for (const one of this.#pending)
       if (one.position > 0 || (isNewMember && one.told)) one.position = position;
   }
 
-  /** Another member goes on with the state that this one left, and `number` tells all marks anew: everything waits for that. */
+  /**
+   * A new member goes on with the previous member's state. Message `number` tells all marks anew, and every
+   * request waits for it.
+   */
   toldAgain(number: number): void {
     const regions = this.#pending.flatMap((one) => one.regions);
     this.#pending = [{ number, regions, position: 0, told: false }];
@@ -83,8 +89,9 @@ export class Commits {
   }
 
   /**
-   * Takes out what is committed: applied, at or before `committed`, and not being recovered by another node (it will be done soon; until then a write would race with
-   * the recovery). Calls `answer` for each request that has nothing left to wait for.
+   * Takes out the committed changes: applied, at or before `committed`, and not being recovered by another
+   * node. Such a recovery ends soon, and a write would race with it. Calls `answer` for each request that has
+   * nothing left to wait for.
    */
   settle(
     state: ReplicatedState,
@@ -109,7 +116,10 @@ export class Commits {
       if (next === undefined || !open.has(number)) answer(seq, port);
   }
 
-  /** Fails every request that waits for a change at or before `position`. The changes themselves stay: they are applied, and may be written later. */
+  /**
+   * Fails every request that waits for a change at or before `position`. The changes themselves stay: they
+   * are applied, and may be written later.
+   */
   fail(position: number, answer: (seq: number, port: number) => void): void {
     const failed = new Set(
       this.#pending.filter((one) => one.position > 0 && one.position <= position).map(({ number }) => number),

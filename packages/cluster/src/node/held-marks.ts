@@ -14,11 +14,14 @@ export interface KeptMarks {
 }
 
 /**
- * One node's marks, and its lazy clears (rule: dirty too long is safe): a region that the kernel has cleared stays marked for a while, and is given up only after the legs were
- * flushed.
+ * One node's marks, and its lazy clears (rule: dirty too long is safe). A region that the kernel has cleared
+ * stays marked for a while, and is given up only after the legs were flushed.
  */
 export class HeldMarks {
-  /** Regions that this node's kernel may be writing, or wrote a moment ago: what the group knows or will know as this node's marks. */
+  /**
+   * Regions that this node's kernel may be writing, or wrote a moment ago. The group knows them, or will, as
+   * this node's marks.
+   */
   readonly regions: RegionBitmap;
   readonly #lazy: LazyClears;
   readonly #timer: LazyClearTimer;
@@ -26,7 +29,7 @@ export class HeldMarks {
   #retryAtMs = 0;
   /** A flush of the legs is under way. */
   #flushing = false;
-  /** It was begun after the last write of a mirror that is being suspended. */
+  /** The flush was begun after the last write of a mirror that is being suspended. */
   #flushIsLast = false;
 
   /** `kept`: memory that outlives the process, with what an earlier one held. */
@@ -123,7 +126,10 @@ export class HeldMarks {
     return false;
   }
 
-  /** The flush has ended: regions that are marked no more. After a failure they stay as they are, and are tried again. */
+  /**
+   * The flush has ended. Returns the regions that are no longer marked. After a failure they stay marked, and
+   * the flush is tried again.
+   */
   flushed(done: boolean, nowMs: number): number[] {
     this.#ended();
     const regions: number[] = [];

@@ -5,7 +5,10 @@ import type { MirrorLife } from './mirror-life.js';
 import type { Participation } from './participation.js';
 import type { ReplicaCore } from './replica-core.js';
 
-/** The kernel's requests that change a replica: marks, clears, flushes and recovery. `Replica` states their contracts. */
+/**
+ * The kernel's requests that change a replica: marks, clears, flushes and recovery. `Replica` states their
+ * contracts.
+ */
 export class KernelRequests {
   readonly #core: ReplicaCore;
   readonly #life: MirrorLife;

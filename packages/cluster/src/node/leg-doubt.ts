@@ -14,8 +14,8 @@ export class LegDoubt {
   /** Regions that other nodes have cleared since this node's last good flush. */
   #cleared: RegionBitmap;
   /**
-   * The same between the last two good flushes. The last flush may have passed a leg before the region was
-   * cleared.
+   * Regions that other nodes cleared between the last two good flushes. The last flush may have passed a leg
+   * before the region was cleared.
    */
   #clearedBefore: RegionBitmap;
   #hasArisen: boolean;

@@ -11,7 +11,10 @@ import type { MirrorTable, ResumedTable } from './mirror-table.js';
 import type { ReplicaCore } from './replica-core.js';
 import { answerAll, type Waiter } from './waiters.js';
 
-/** POSTSUSPEND waits this long for the legs' flush, then goes on with the regions dirty: below the kernel's 15 s (DM_ULOG_RETRY). */
+/**
+ * POSTSUSPEND waits this long for the legs' flush, then goes on with the regions dirty. The kernel repeats a
+ * request after 15 s (DM_ULOG_RETRY).
+ */
 const SUSPEND_FLUSH_MS_MAX = 5000;
 
 /** This node's mirror from RESUME to POSTSUSPEND, and what the group is told of it. */
@@ -31,7 +34,7 @@ export class MirrorLife {
   #owner: MirrorTable | null = null;
   #adoptsMarks = false;
   /**
-   * The table before this one had {@link flushFailed}, and the group has not heard of its suspend. The group
+   * The previous table had {@link flushFailed}, and the group has not heard of its suspend. The group
    * has to be told that its marks are in doubt.
    */
   #leavesDoubt = false;
@@ -102,7 +105,7 @@ export class MirrorLife {
     return true;
   }
 
-  /** See `Replica.resume`. False if it was being resumed already. */
+  /** See `Replica.resume`. False if the table was being resumed already. */
   resume(
     owner: MirrorTable,
     seq: number,
@@ -201,7 +204,7 @@ export class MirrorLife {
     return this.#adoptsMarks;
   }
 
-  /** While it is being suspended. */
+  /** A tick while the mirror is being suspended. */
   tickSuspend(): void {
     if (this.#suspendNumber !== 0) return;
     const { nowMs, legDoubt } = this.#core;
@@ -224,7 +227,7 @@ export class MirrorLife {
     if (number === this.#suspendNumber) this.#suspendNumber = -1;
   }
 
-  /** Goes on with whatever waited for a group that can order changes. */
+  /** Goes on with the steps that waited for a group that can order changes. */
   settle(state: ReplicatedState, member: Member, effects: ClusterEffects): void {
     // It is not known any more which regions the kernel writes on one leg.
     if (this.#isToSuspend && this.#standing === 'live') this.#beginSuspend(true, effects);

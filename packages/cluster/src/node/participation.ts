@@ -15,7 +15,10 @@ import { answerAll, type Waiter } from './waiters.js';
 /** After the group was lost, it is joined again this much later. */
 const RETRY_MS = 1000;
 
-/** After the group refused a mirror that was resumed, it is asked again this much later: it may have been on its way to the same table. */
+/**
+ * A node whose resumed mirror was refused asks again after this time. The group may have been on its way to
+ * the same table.
+ */
 const REFUSED_RETRY_MS = 10_000;
 
 /**
@@ -53,8 +56,8 @@ export class Participation {
   #refusal: string | null = null;
   #refusedFromStart = false;
   /**
-   * Number of the HANDOVER on its way, 0 for none. The image is not written before it was applied, in
-   * whatever ring.
+   * Number of the HANDOVER on its way, 0 for none. The image is not written before it was applied, in this
+   * ring or a later one.
    */
   #handoverNumber = 0;
   /** Number of the VOUCH on its way, 0 for none. There is one at a time, or a slow group would be flooded. */
@@ -155,7 +158,7 @@ export class Participation {
     this.#joining = false;
     core.image?.letGo();
     core.recovery.interrupt(effects);
-    // The next member does not know what this one had sent.
+    // The next member does not know what the lost member had sent.
     answerAll(this.#failures, Errno.EAGAIN, effects);
     effects.warning = reason;
     this.#retryAtMs = core.nowMs + RETRY_MS;
@@ -217,13 +220,13 @@ export class Participation {
     if (this.#life.standing !== 'suspended') this.join(effects);
   }
 
-  /** In a step. */
+  /** Call it inside {@link during}. */
   tickMember(member: Member): void {
     this.#tickReunion(member);
     this.#tickVouch(member);
   }
 
-  /** Runs one step with the member, then answers whatever it has made answerable. */
+  /** Runs one step with the member, then answers the requests that need not wait any more. */
   during(effects: ClusterEffects, step: (member: Member) => void): void {
     const { member } = this.#core;
     if (member === null) return;

@@ -62,7 +62,7 @@ export class Patience {
     this.#idleSinceMs = -1;
   }
 
-  /** The state is another one, with leases that this daemon does not know. */
+  /** The state was replaced, and has leases that this daemon does not know. */
   inherits(nowMs: number): void {
     this.#leasesInherited = true;
     this.#lastWorkMs = nowMs;

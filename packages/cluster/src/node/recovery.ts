@@ -141,7 +141,10 @@ export class Recovery {
     return (state?.nodes.get(nodeId)?.leases.length ?? 0) > 0;
   }
 
-  /** Takes over what an earlier process left: the kernel goes on recovering `handedOut`, and has recovered `recovered`. */
+  /**
+   * Takes over what an earlier process left: the kernel goes on recovering `handedOut`, and has recovered
+   * `recovered`.
+   */
   restore(handedOut: number, recovered: readonly number[]): void {
     this.handedOut = handedOut;
     for (const region of recovered) this.#recover(region);

@@ -21,7 +21,9 @@ export interface ReplicaInit {
   readonly blockBytes: number;
   /** `major:minor` of the log device, for STATUS_INFO; null for core logs. */
   readonly deviceNumber: string | null;
-  /** Memory that outlives the process, fresh or found. Null: there is none, and a later daemon knows nothing. */
+  /**
+   * Memory that outlives the process, fresh or found. Null: there is none, and a later daemon knows nothing.
+   */
   readonly kept?: KeptReplica | null;
 }
 

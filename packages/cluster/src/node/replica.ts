@@ -20,8 +20,8 @@ import { ReplicaCore, type ReplicaInit } from './replica-core.js';
  * messages in {@link takeOutbox}.
  *
  * A replica lives as long as this node has any table of the log. Two tables take turns (`ClusteredLog`).
- * `MirrorLife` follows the mirror, `Participation` the group, `KernelBeliefs` what the kernel was told. `KernelRequests` and `IoEnds` act on them. All
- * share `ReplicaCore`.
+ * `MirrorLife` follows the mirror, `Participation` the group, `KernelBeliefs` what the kernel was told.
+ * `KernelRequests` and `IoEnds` act on them. All share `ReplicaCore`.
  */
 export class Replica {
   readonly parameters: LogParameters;
@@ -130,7 +130,7 @@ export class Replica {
     return this.#core.legDoubt.hasArisen;
   }
 
-  /** A FLUSH of the live table was answered with an error, or {@link mayHaveLostWrites}: what its kernel clears stays dirty. */
+  /** What the kernel clears stays dirty: a FLUSH of the live table failed, or {@link mayHaveLostWrites}. */
   get hasFailedFlush(): boolean {
     return this.#life.flushFailed;
   }
@@ -253,7 +253,7 @@ export class Replica {
     return state === null ? 0 : state.inSyncCount + this.recovery.recovered.size;
   }
 
-  /** The same count, as an answer for the kernel. */
+  /** {@link inSyncCount}, as an answer for the kernel. */
   tellCount(): number {
     const count = this.inSyncCount;
     this.#core.beliefs.isToldCount(count);
@@ -357,8 +357,8 @@ export class Replica {
   }
 
   /**
-   * A flush of the legs has ended. `mayHaveLost`: a leg may have lost what was written since the last good one; false where the legs
-   * could not be asked.
+   * A flush of the legs has ended. `mayHaveLost`: a leg may have lost what was written since the last good
+   * flush. It is false if the legs could not be asked.
    */
   legsFlushed(flushed: boolean, effects: ClusterEffects, mayHaveLost = !flushed): void {
     this.#io.legsFlushed(flushed, effects, mayHaveLost);

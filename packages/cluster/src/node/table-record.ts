@@ -33,7 +33,10 @@ export class TableRecord {
     if (memory !== null) this.#kept = new KeptState(memory, []);
   }
 
-  /** Takes over the record of an earlier process. Returns null, or why it cannot be believed. `goOn` offers the table to the replica, and says whether its mirror goes on. */
+  /**
+   * Takes over the record of an earlier process. Returns null, or why it cannot be believed. `goOn` offers
+   * the table to the replica, and says whether its mirror goes on.
+   */
   restore(memory: LogMemory, goOn: (state: LogState) => boolean): string | null {
     const record = readRecord(memory.control);
     const found = record === null ? null : readKeptValues(record.subarray(1));

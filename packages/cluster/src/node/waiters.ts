@@ -6,7 +6,7 @@ export interface Waiter {
   readonly port: number;
 }
 
-/** Answers all of them, and forgets them. */
+/** Answers all waiters, and forgets them. */
 export function answerAll(waiters: Waiter[], errno: number, effects: ClusterEffects): void {
   for (const { seq, port } of waiters.splice(0)) effects.late.push(seq, port, errno);
 }

@@ -4,7 +4,7 @@ import { LazyClears } from '../lazy-clears.js';
 import type { ShadowImage } from '../shadow-image.js';
 import { Doubts } from './doubts.js';
 
-/** After a failed flush of the legs or write of clears, the next attempt comes this much later at the earliest. */
+/** Least time before a failed flush of the legs, or a failed write of clears, is tried again. */
 export const RETRY_MS = 1000;
 
 type LogView = Pick<CoreLog, 'state' | 'parameters' | 'regionCount'>;

@@ -33,7 +33,10 @@ export class Doubts {
   /** The first leg may be the one without the data: nothing is copied from it. */
   withheld = false;
   notBelieved: string | null = null;
-  /** The mirror goes on without a leg that is to come back: what is dirty is what that one lacks, so nothing becomes clean before another table. */
+  /**
+   * The mirror goes on without a leg that is to come back. The dirty regions are what that leg lacks, so
+   * nothing becomes clean before the next table.
+   */
   legMissing = false;
   /** There is no leg to copy to. */
   oneLeg = false;
@@ -51,7 +54,9 @@ export class Doubts {
     );
   }
 
-  /** Takes over the flags of an earlier process. `lostMarks`: a bitmap of clean or held regions was damaged. */
+  /**
+   * Takes over the flags of an earlier process. `lostMarks`: a bitmap of clean or held regions was damaged.
+   */
   restore(flags: number, lostMarks: boolean): void {
     // Otherwise a region that is neither clean nor known to be held would count as marked for ever.
     this.marksUnknown = lostMarks || (flags & KEPT_MARKS_UNKNOWN) !== 0;

@@ -4,12 +4,17 @@ import type { DiskCore } from './disk-core.js';
 import type { ImageWrites } from './image-writes.js';
 import type { LazyRelease } from './lazy-release.js';
 
-/** POSTSUSPEND waits this long for the legs' flush, then goes on with the regions dirty: below the kernel's 15 s (DM_ULOG_RETRY). */
+/**
+ * POSTSUSPEND waits this long for the legs' flush, then goes on with the regions dirty. The kernel repeats a
+ * request after 15 s (DM_ULOG_RETRY).
+ */
 export const SUSPEND_FLUSH_MS_MAX = 5000;
 
 /** Completes the image between POSTSUSPEND and its answer. */
 export class Drain {
+  /** The legs could not be asked to flush, or did not answer in time. Their regions stay dirty. */
   legsFailed = false;
+  /** The image cannot be written: the drain begins no further write. */
   writeFailed = false;
   #untilMs = -1;
   readonly #waitSuspend = new Waiters();

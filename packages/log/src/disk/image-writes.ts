@@ -4,7 +4,10 @@ import { type Effects, ReplyKind, Waiters } from '../effects.js';
 import type { DiskCore } from './disk-core.js';
 import type { LegRecord } from './leg-record.js';
 
-/** The writes to the log device, one at a time, and the requests that wait for them (rule: flush means durable). */
+/**
+ * The writes to the log device, one at a time, and the requests that wait for them (rule: flush means
+ * durable).
+ */
 export class ImageWrites {
   /**
    * Blocks that were given to the device, and whose write has not ended well: their content on the device is
@@ -54,7 +57,10 @@ export class ImageWrites {
     this.beginMarks(effects);
   }
 
-  /** The write has ended: answers its waiters. True if other waiters or the header need the next write at once. */
+  /**
+   * The write has ended: answers its waiters. True if other waiters or the header need the next write at
+   * once.
+   */
   ended(errno: number, effects: Effects): boolean {
     const core = this.#core;
     const shadow = core.shadow;

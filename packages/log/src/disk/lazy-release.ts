@@ -4,7 +4,10 @@ import { MarkAhead } from '../mark-ahead.js';
 import type { DiskCore } from './disk-core.js';
 import type { LegRecord } from './leg-record.js';
 
-/** Holds regions that were cleared or marked ahead, and makes them clean after a flush of the legs (rule: legs before clears). */
+/**
+ * Holds regions that were cleared or marked ahead, and makes them clean after a flush of the legs (rule: legs
+ * before clears).
+ */
 export class LazyRelease {
   readonly ahead: MarkAhead;
   readonly #lazyTimer: LazyClearTimer;
@@ -12,7 +15,7 @@ export class LazyRelease {
   #drainFlushing = false;
   /** All was in sync when the flush of the legs under way was begun. */
   #flushingWhole = false;
-  /** They are to be flushed again at once, as all is in sync. */
+  /** The legs are to be flushed again at once, as all regions are in sync. */
   #flushWhole = false;
   readonly #core: DiskCore;
   readonly #legRecord: LegRecord;

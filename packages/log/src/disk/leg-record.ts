@@ -2,7 +2,10 @@ import { type RecordedLegs, readImageRecord } from '../image-record.js';
 import { changeLegs, wholeLegs } from '../image-subject.js';
 import type { DiskCore } from './disk-core.js';
 
-/** The record of legs in block 0 of the image, and its way to the log device (rule: a stale leg is on record first). */
+/**
+ * The record of legs in block 0 of the image, and its way to the log device (rule: a stale leg is on record
+ * first).
+ */
 export class LegRecord {
   /** What the image is to say of the legs, from its next write on; null: what it says. */
   #newLegs: RecordedLegs | null = null;
