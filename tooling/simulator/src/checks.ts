@@ -23,7 +23,7 @@ const NO_MEMBERS: readonly Member[] = [];
 
 /** The invariants that hold after every step; each throws a {@link SimulationFailure}. */
 export class Checks {
-  readonly #volume: Volume;
+  readonly #volume: Volume<Device>;
   readonly #parameters: VolumeParameters;
   readonly #machines: readonly Device[];
   readonly #legs: Legs;
@@ -47,7 +47,7 @@ export class Checks {
   #changedSinceDirty = true;
 
   /** `isGentle`: nothing may fall out of sync. */
-  constructor(volume: Volume, machines: readonly Device[], coverage: Coverage, isGentle: boolean) {
+  constructor(volume: Volume<Device>, machines: readonly Device[], coverage: Coverage, isGentle: boolean) {
     const { parameters, legs, disk } = volume;
     this.#volume = volume;
     this.#parameters = parameters;

@@ -1,7 +1,6 @@
 import type { GroupHandlers, GroupMember, SimulatedMember } from '@dmlog/cluster';
 import { emptyStats, type FrameHandler, SLOT_BYTES, type Transport } from '@dmlog/connector';
 import {
-  type DaemonConfig,
   type OpenedStore,
   type PreviousDaemon,
   type RunningDaemon,
@@ -14,11 +13,13 @@ import {
 import type { DirtyLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';
-import type { Ground } from './ground.js';
+import { configOf, type Ground } from './ground.js';
 import { joinGroup } from './group-seat.js';
-import { openStore, putAll, type StoreIo, type StoreWrite } from './log-store.js';
+import { openStore, putAll } from './log-store.js';
 import { mapping } from './memory-fs.js';
+import type { StoreIo, StoreWrite } from './store-io.js';
 import { storyLogger } from './story-logger.js';
+import { TimerQueue } from './timer-queue.js';
 import { actAs, inNameOf, promises, settleInNameOf, type TimeOwner, Timer } from './virtual-time.js';
 
 /**
@@ -47,7 +48,7 @@ export class DaemonProcess implements TimeOwner {
   readonly #arena = new Uint8Array(SLOT_BYTES);
   readonly #jobs: Job[] = [];
   readonly #asyncJobs: Job[] = [];
-  #timers: Timer[] = [];
+  readonly #timers = new TimerQueue();
   /** Writes that are on their way to the log devices. */
   readonly #writes: StoreWrite[] = [];
   /** Flushes of legs that it waits for: each ends when it is called. */
@@ -57,7 +58,6 @@ export class DaemonProcess implements TimeOwner {
   /** It reads nothing: another one is to take its place. */
   #paused = false;
   #received: { bytes: Uint8Array; lost: boolean }[] = [];
-  #nextAtMs = Number.POSITIVE_INFINITY;
   /** Promises may have something to go on with. */
   needsSettling = false;
   /** By uuid, as they were found after so many settlings. Logs come by promises and go with DTR. */
@@ -116,18 +116,11 @@ export class DaemonProcess implements TimeOwner {
   addTimer(timer: Timer): void {
     if (this.dead) return;
     this.#ground.stir();
-    this.#timers.push(timer);
-    this.#nextAtMs = Math.min(this.#nextAtMs, timer.atMs);
+    this.#timers.add(timer);
   }
 
   removeTimer(timer: Timer): void {
-    this.#forget(timer);
-    this.#findNext();
-  }
-
-  #forget(timer: Timer): void {
-    const at = this.#timers.indexOf(timer);
-    if (at >= 0) this.#timers.splice(at, 1);
+    this.#timers.remove(timer);
   }
 
   addImmediate(run: () => void): void {
@@ -147,7 +140,7 @@ export class DaemonProcess implements TimeOwner {
 
   /** When its next timer is due. */
   get nextMs(): number {
-    return this.#nextAtMs;
+    return this.#timers.nextAtMs;
   }
 
   /** A write to the device's log device is on its way. */
@@ -206,7 +199,6 @@ export class DaemonProcess implements TimeOwner {
         if (paused === null) inNameOf(this, () => handOver.resume());
         else {
           // The disks go on with what they were asked, whoever hears of it.
-
           for (const end of [...this.#flushes]) inNameOf(this, end);
           await inNameOf(this, () => handOver.letGo());
         }
@@ -225,19 +217,6 @@ export class DaemonProcess implements TimeOwner {
 
   #start(start: ServeStart | undefined, onFailed: (error: unknown) => void = this.#ground.fail): void {
     const ground = this.#ground;
-    const config: DaemonConfig = {
-      runtimeDir: ground.runtimeDir,
-      controlSocket: `${ground.runtimeDir}/control`,
-      logLevel: 'info',
-      receiveBufferBytes: 1 << 20,
-      lazyClear: ground.lazyClear,
-      markAheadBytes: ground.markAheadBytes,
-      cluster: { reload: ground.reload },
-      // The modelled kernel's tables name no legs.
-      deadLegs: 'hold',
-      transport: 'auto',
-      unsafeAcceptUserRequests: false,
-    };
     const logger = storyLogger(ground.story);
     const parts: ServeParts = {
       openTransport: () => this.#transport(),
@@ -261,7 +240,7 @@ export class DaemonProcess implements TimeOwner {
             },
           }),
     };
-    serve(config, logger, parts, start).then((running) => {
+    serve(configOf(ground), logger, parts, start).then((running) => {
       this.#running = running;
     }, onFailed);
   }
@@ -315,21 +294,10 @@ export class DaemonProcess implements TimeOwner {
 
   /** Runs one timer that is due. */
   runTimer(): boolean {
-    const now = this.nowMs;
-    if (now < this.#nextAtMs) return false;
-    let timer: Timer | undefined;
-    for (let i = 0; timer === undefined && i < this.#timers.length; i++) {
-      const one = this.#timers[i] as Timer;
-      if (one.atMs <= now) timer = one;
-    }
-    if (timer === undefined) return false;
+    const timer = this.#timers.takeDue(this.nowMs);
+    if (timer === null) return false;
     promises.pending = true;
-    if (timer.periodMs > 0) timer.atMs = now + timer.periodMs;
-    else {
-      this.#forget(timer);
-      this.needsSettling = true;
-    }
-    this.#findNext();
+    if (!(timer.periodMs > 0)) this.needsSettling = true;
     inNameOf(this, timer.run);
     return true;
   }
@@ -345,15 +313,8 @@ export class DaemonProcess implements TimeOwner {
     }
     this.#jobs.length = 0;
     this.#asyncJobs.length = 0;
-    this.#timers = [];
-    this.#nextAtMs = Number.POSITIVE_INFINITY;
+    this.#timers.clear();
     this.#received = [];
-  }
-
-  #findNext(): void {
-    let next = Number.POSITIVE_INFINITY;
-    for (const { atMs } of this.#timers) next = Math.min(next, atMs);
-    this.#nextAtMs = next;
   }
 
   #transport(): Transport {

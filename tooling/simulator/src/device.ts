@@ -1,11 +1,10 @@
 import type { Coverage } from './coverage.js';
-import type { DaemonProcess } from './daemon-process.js';
+import type { DaemonView, DeviceHost } from './device-host.js';
 import { SimulationFailure } from './failure.js';
 import { type Bio, FLUSH } from './kernel/bio.js';
 import { Kernel, type MirrorTable } from './kernel/kernel.js';
 import type { MirrorIo } from './kernel/mirror.js';
 import { BLOCKS } from './legs.js';
-import type { Machine } from './machine.js';
 import { REGION_SECTORS } from './parameters.js';
 import type { Random } from './random.js';
 import type { Volume } from './volume.js';
@@ -28,8 +27,8 @@ const SLOW_CHANCE = 0.01;
  * with it.
  */
 export class Device implements MirrorIo {
-  readonly machine: Machine;
-  readonly volume: Volume;
+  readonly machine: DeviceHost<Device>;
+  readonly volume: Volume<Device>;
   readonly nodeId: number;
   kernel: Kernel;
   /** The region that was read to be copied, and has not been written: −1 for none. */
@@ -40,7 +39,7 @@ export class Device implements MirrorIo {
   /** Its place among the devices of its machine. */
   readonly #index: number;
 
-  constructor(machine: Machine, volume: Volume, index: number) {
+  constructor(machine: DeviceHost<Device>, volume: Volume<Device>, index: number) {
     this.machine = machine;
     this.volume = volume;
     this.nodeId = machine.nodeId;
@@ -50,7 +49,7 @@ export class Device implements MirrorIo {
 
   // What is true of the machine
 
-  get daemon(): DaemonProcess | null {
+  get daemon(): DaemonView<Device> | null {
     return this.machine.daemon;
   }
 
@@ -363,8 +362,19 @@ export class Device implements MirrorIo {
     return error !== 0 ? error : yield* this.kernel.resume();
   }
 
+  /** `dmsetup load` and `resume` */
+  reload() {
+    return loadAndResume(this);
+  }
+
   #newKernel(): Kernel {
     const { kernelShared: shared, stir: onStir } = this.machine;
     return new Kernel({ io: this, random: this.random, haste: this.#haste, onStir, shared });
   }
+}
+
+/** Kernel and table are those of the moment of the call, not of the first step. */
+function* loadAndResume({ kernel, table }: Device) {
+  const error = yield* kernel.load(table);
+  return error !== 0 ? error : yield* kernel.resume();
 }

@@ -1,8 +1,8 @@
 import type { Device } from './device.js';
 import type { DiskFaultParameters } from './disk-parameters.js';
+import type { FaultStage } from './fault-stage.js';
 import { Random } from './random.js';
 import type { Watched } from './watched.js';
-import type { World } from './world.js';
 
 /** So that a step draws here something else than there. */
 const SEED = 0x1e95;
@@ -18,13 +18,13 @@ const SEED = 0x1e95;
  *   there is no mirror.
  */
 export class DiskFaults {
-  readonly #world: World;
+  readonly #world: FaultStage;
   readonly #random: Random;
   readonly #parameters: DiskFaultParameters;
   readonly #volumes: readonly Watched[];
   readonly #localVolumes: readonly Watched[];
 
-  constructor(world: World, seed: number, parameters: DiskFaultParameters) {
+  constructor(world: FaultStage, seed: number, parameters: DiskFaultParameters) {
     this.#world = world;
     this.#parameters = parameters;
     this.#random = new Random(seed ^ SEED, 0);

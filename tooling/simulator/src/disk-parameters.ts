@@ -1,4 +1,3 @@
-import type { Parameters } from './parameters.js';
 import { Random } from './random.js';
 
 /**
@@ -17,13 +16,24 @@ export interface DiskFaultParameters {
   readonly haveIdentities: boolean;
 }
 
+interface DrawnVolume {
+  readonly kind: 'core' | 'disk';
+  readonly startsEqual: boolean;
+}
+
+/** The parameters of a run on which the faults of its disks depend. */
+interface DrawnRun extends DrawnVolume {
+  readonly others: readonly DrawnVolume[];
+  readonly faultRate: number;
+}
+
 const STREAM = -6;
 const CHANCE = 0.3;
 
 /** Null: none. `unmended`: also those that the daemons do not survive yet; README.md says which. */
 export function drawDiskFaults(
   seed: number,
-  { kind, others, faultRate, startsEqual }: Parameters,
+  { kind, others, faultRate, startsEqual }: DrawnRun,
   unmended: boolean,
 ): DiskFaultParameters | null {
   const random = new Random(seed, STREAM);

@@ -1,12 +1,12 @@
 import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';
 import { SimulationFailure } from './failure.js';
+import type { FaultStage } from './fault-stage.js';
 import type { Machine } from './machine.js';
-import { memoryFiles } from './memory-fs.js';
 import type { Mercy } from './mercy.js';
 import { FAULTS, type FaultName, REGIONS_PER_BLOCK } from './parameters.js';
 import { type Hands, Plot } from './plots.js';
-import type { World } from './world.js';
+import { damageState, loseState } from './state-faults.js';
 
 /** Faults that may wait until a request is under way: chance alone comes too seldom in the middle of one. */
 const LURKING: readonly FaultName[] = ['crash', 'killDaemon', 'killEngine', 'partition', 'pause'];
@@ -34,7 +34,7 @@ const MOMENTS = [
  * - A machine that wrote after the others had taken it for dead does not die before it is back (`Outcasts`).
  */
 export class Faults {
-  readonly #world: World;
+  readonly #world: FaultStage;
   readonly #story: (line: string) => void;
   readonly #names: readonly FaultName[];
   readonly #total: number;
@@ -43,7 +43,7 @@ export class Faults {
   #plot: Plot | null = null;
   readonly #mercy: Mercy;
 
-  constructor(world: World, story: (line: string) => void) {
+  constructor(world: FaultStage, story: (line: string) => void) {
     this.#world = world;
     this.#mercy = world.mercy;
     this.#story = story;
@@ -106,7 +106,8 @@ export class Faults {
   /** Who sends a snapshot dies in the middle of it more often than chance has it. */
   #victimOf(name: FaultName, drawn: Machine): Machine {
     if (name !== 'crash' && name !== 'killDaemon' && name !== 'killEngine') return drawn;
-    return this.#world.situations.sender?.machine ?? drawn;
+    const { sender } = this.#world.situations;
+    return this.#world.machines.find((machine) => machine === sender?.machine) ?? drawn;
   }
 
   /** Mends something that keeps kernels from going on: a service manager starts the daemons again, say. */
@@ -189,7 +190,7 @@ export class Faults {
         }
         return;
       case 'damageState':
-        return this.#damageState(machine);
+        return damageState(this.#world, machine, this.#plot?.keeper ?? null);
       case 'killEngine':
         if (network?.nodeState(nodeId) !== 'running' || !this.#mercy.mayLoseDaemon(machine)) return;
         say('the group engine dies');
@@ -241,7 +242,7 @@ export class Faults {
         if (legs.failed[1]) coverage.saw('leg failed');
         return;
       case 'reload':
-        if (isHeld || kernel.live === null || !kernel.operate(world.reload(device))) return;
+        if (isHeld || kernel.live === null || !kernel.operate(device.reload())) return;
         say(`the operator reloads the table${label}`);
         coverage.saw('table exchanged');
         return;
@@ -359,28 +360,6 @@ export class Faults {
     for (const device of devices) this.#mercy.volumeOf(device).situations.death(device);
   }
 
-  /** The files that a dead daemon left are cut, changed or gone. */
-  #damageState(machine: Machine): void {
-    const { random, coverage } = this.#world;
-    const paths = machine.statePaths().filter((path) => path.endsWith('.log'));
-    if (machine.daemon !== null || paths.length === 0 || machine === this.#plot?.keeper) return;
-    const path = random.pick(paths);
-    machine.knowledgeLost = true;
-    if (random.chance(0.3)) return this.#loseState(machine, path);
-    coverage.saw('daemon state damaged');
-    this.#story(`*** node ${machine.nodeId}: its daemon's state is damaged`);
-    const bytes = memoryFiles.bytes(path);
-    if (random.chance(0.5)) return memoryFiles.truncate(path, random.below(bytes.length));
-    const at = random.below(bytes.length);
-    bytes[at] = (bytes[at] as number) ^ (1 << random.below(8));
-  }
-
-  #loseState(machine: Machine, path: string): void {
-    this.#world.coverage.saw('daemon state lost');
-    this.#story(`*** node ${machine.nodeId}: its daemon's state is lost`);
-    memoryFiles.remove(path);
-  }
-
   get #hands(): Hands {
     return {
       mayLoseDaemon: (machine) => this.#mercy.mayLoseDaemon(machine),
@@ -389,7 +368,8 @@ export class Faults {
       unpause: (machine) => this.#unpause(machine),
       killDaemon: (machine) => this.#killDaemon(machine),
       loseState: (machine) => {
-        for (const path of machine.statePaths()) if (path.endsWith('.log')) this.#loseState(machine, path);
+        for (const path of machine.statePaths())
+          if (path.endsWith('.log')) loseState(this.#world, machine, path);
       },
       crash: (machine) => {
         this.#story(`*** node ${machine.nodeId}: the machine crashes`);

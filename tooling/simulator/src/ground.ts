@@ -1,4 +1,5 @@
 import type { SimulatedNetwork } from '@dmlog/cluster';
+import type { DaemonConfig } from '@dmlog/daemon';
 import type { Coverage } from './coverage.js';
 import type { Device } from './device.js';
 import type { Random } from './random.js';
@@ -26,4 +27,21 @@ export interface Ground {
   readonly fail: (error: unknown) => void;
   /** Something may be possible on the machine that was not before. */
   readonly stir: () => void;
+}
+
+/** The configuration of a daemon on this ground. */
+export function configOf(ground: Ground): DaemonConfig {
+  return {
+    runtimeDir: ground.runtimeDir,
+    controlSocket: `${ground.runtimeDir}/control`,
+    logLevel: 'info',
+    receiveBufferBytes: 1 << 20,
+    lazyClear: ground.lazyClear,
+    markAheadBytes: ground.markAheadBytes,
+    cluster: { reload: ground.reload },
+    // The modelled kernel's tables name no legs.
+    deadLegs: 'hold',
+    transport: 'auto',
+    unsafeAcceptUserRequests: false,
+  };
 }

@@ -1,14 +1,25 @@
-import { type GroupHandlers, LeaveReason, type OrderedGroup, type SimulatedNetwork } from '@dmlog/cluster';
-import type { DaemonProcess } from './daemon-process.js';
+import {
+  type GroupHandlers,
+  LeaveReason,
+  type OrderedGroup,
+  type SimulatedMember,
+  type SimulatedNetwork,
+} from '@dmlog/cluster';
 import type { Ground } from './ground.js';
-import { inNameOf } from './virtual-time.js';
+import { inNameOf, type TimeOwner } from './virtual-time.js';
+
+interface JoiningProcess extends TimeOwner {
+  readonly dead: boolean;
+  readonly members: Set<SimulatedMember>;
+  needsSettling: boolean;
+}
 
 /**
  * The process joins a group of the simulated network. What the group says, it says in the name of the
  * process, and not to a dead one.
  */
 export function joinGroup(
-  daemon: DaemonProcess,
+  daemon: JoiningProcess,
   { clusterNetwork, nodeId, coverage, fail, onJoin }: Ground,
   {
     name,

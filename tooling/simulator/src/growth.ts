@@ -1,7 +1,10 @@
 import type { Device } from './device.js';
 import { SimulationFailure } from './failure.js';
+import type { Mercy } from './mercy.js';
+import type { Stage } from './stage.js';
 import type { Watched } from './watched.js';
-import type { World } from './world.js';
+
+type GrowthStage = Stage & { readonly mercy: Mercy };
 
 /**
  * `drain`: no program reads or writes what is to be cut off. `load`: every node has the new table. `suspend`:
@@ -19,13 +22,13 @@ const PATIENCE_STEPS = 4000;
  * (docs/operations.md). A node that is out of reach may still be writing, so nothing is done without it.
  */
 export class Growth {
-  readonly #world: World;
+  readonly #world: GrowthStage;
   readonly #volume: Watched;
   #phase: Phase = 'none';
   #target = 0;
   #waited = 0;
 
-  constructor(world: World, volume: Watched) {
+  constructor(world: GrowthStage, volume: Watched) {
     this.#world = world;
     this.#volume = volume;
   }

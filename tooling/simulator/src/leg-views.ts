@@ -1,8 +1,8 @@
 import type { OpenedStore } from '@dmlog/daemon';
 import type { Device } from './device.js';
 import { BLOCKS, EMPTY, LEG_COUNT } from './legs.js';
-import type { StoreIo } from './log-store.js';
 import { REGION_SECTORS } from './parameters.js';
+import type { StoreIo } from './store-io.js';
 
 type Legs = OpenedStore['legs'];
 

@@ -1,28 +1,8 @@
 import type { OpenedStore } from '@dmlog/daemon';
 import type { Device } from './device.js';
 import { legViews } from './leg-views.js';
-import { type BlockWrite, LOG_BLOCK_BYTES, type LogDisk } from './log-disk.js';
-
-/** A write that is on its way to a log device: blocks that it has not come to. */
-export interface StoreWrite {
-  readonly device: Device;
-  readonly disk: LogDisk;
-  readonly blocks: BlockWrite[];
-}
-
-/** What a store asks of the process that opened it. */
-export interface StoreIo {
-  /** Does it in a step of its own. */
-  readonly later: (job: () => void) => void;
-  readonly begins: (write: StoreWrite) => void;
-  readonly ends: (write: StoreWrite) => void;
-  /** Does it so many milliseconds later. */
-  readonly after: (ms: number, job: () => void) => void;
-  /** Flushes of legs that are under way: each ends when it is called. */
-  readonly flushes: Set<() => void>;
-  /** Promises may go on. */
-  readonly unsettled: () => void;
-}
+import { LOG_BLOCK_BYTES, type LogDisk } from './log-disk.js';
+import type { StoreIo, StoreWrite } from './store-io.js';
 
 /** Chance that a daemon is to hand over its place while it waits for a flush that fails. */
 const FAILS_AT_HAND_OVER = 0.2;

@@ -1,29 +1,19 @@
-import type { SimulatedNetwork } from '@dmlog/cluster';
-import type { Coverage } from './coverage.js';
 import { DaemonProcess } from './daemon-process.js';
 import { Device } from './device.js';
+import type { Run } from './device-host.js';
 import type { Ground } from './ground.js';
 import { bootKernel, type Kernel, type KernelShared } from './kernel/kernel.js';
 import type { Thread } from './kernel/thread.js';
 import { memoryFiles } from './memory-fs.js';
-import type { Parameters } from './parameters.js';
-import type { Random } from './random.js';
 import { describeRequest } from './text.js';
 import { promises, settleInNameOf } from './virtual-time.js';
 import type { Volume } from './volume.js';
 
 /** What all machines share. */
-export interface Surroundings {
-  readonly parameters: Parameters;
+export interface Surroundings extends Run {
   /** All mirrors. A machine has those that name its node. */
-  readonly volumes: readonly Volume[];
-  readonly network: SimulatedNetwork | null;
-  readonly random: Random;
-  readonly coverage: Coverage;
-  readonly nowMs: () => number;
+  readonly volumes: readonly Volume<Device>[];
   readonly newBootId: () => string;
-  readonly story: ((line: string) => void) | null;
-  readonly fail: (error: unknown) => void;
   /** A member is about to join. */
   readonly onJoin: () => void;
   readonly onRequest: (machine: Machine, thread: Thread) => void;

@@ -1,15 +1,15 @@
 import type { Device } from './device.js';
 import type { Machine } from './machine.js';
+import type { Stage } from './stage.js';
 import type { Watched } from './watched.js';
-import type { World } from './world.js';
 
 /** Machines that the faults spare: nothing survives the loss of what only one machine knows. */
 export class Mercy {
   /** Mirrors that are being removed from a machine. */
   readonly leaving = new Set<Device>();
-  readonly #world: World;
+  readonly #world: Stage;
 
-  constructor(world: World) {
+  constructor(world: Stage) {
     this.#world = world;
   }
 
@@ -63,7 +63,7 @@ export class Mercy {
     );
   }
 
-  #othersKnowOf({ devices, checks }: Watched, machine: Machine): boolean {
+  #othersKnowOf({ devices, checks }: Watched, machine: Device['machine']): boolean {
     // One that the others have gone on without does not know that yet, nor what they know.
     const isUp = (one: Device) =>
       !one.paused &&

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import type { PlotName } from './plots.js';
+import type { PlotName } from './plot-names.js';
 
 /**
  * A bug to plant: `find` stands exactly once in `file` (from the root of the repository) and is exchanged for

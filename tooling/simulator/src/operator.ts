@@ -1,6 +1,6 @@
 import type { Checks } from './checks.js';
 import type { Device } from './device.js';
-import type { World } from './world.js';
+import type { Stage } from './stage.js';
 
 /**
  * The operator reloads each table that waits for it: its kernel remembers a failure, or believes in sync what
@@ -8,9 +8,9 @@ import type { World } from './world.js';
  * With no I/O and all in sync, its kernel has no question of its own, and would not find that out.
  */
 export class Operator {
-  readonly #world: World;
+  readonly #world: Stage;
 
-  constructor(world: World) {
+  constructor(world: Stage) {
     this.#world = world;
   }
 
@@ -26,7 +26,7 @@ export class Operator {
           continue;
         }
         world.tell(`node ${device.nodeId}: the operator reloads the table${device.label}`);
-        kernel.operate(world.reload(device));
+        kernel.operate(device.reload());
         world.coverage.saw('table exchanged');
         if (parameters.clustered) break;
       }

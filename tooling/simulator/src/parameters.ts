@@ -1,8 +1,8 @@
 import { type SimulationChances, TAME_NETWORK, WILD_NETWORK } from '@dmlog/cluster';
 import { type DiskFaultParameters, drawDiskFaults } from './disk-parameters.js';
-import { PLOTS, type PlotName } from './plots.js';
+import { PLOTS, type PlotName } from './plot-names.js';
 import { Random } from './random.js';
-import { drawRush, type Rush, regionsOfRush } from './workload.js';
+import { drawRush, type Rush, regionsOfRush } from './rush.js';
 
 /** What a seed decides once of a mirror. */
 export interface VolumeParameters {

@@ -292,7 +292,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'release a region that was marked ahead while it is written (one machine)',
-    seed: 1,
+    seed: 16,
     file: 'packages/log/src/lazy-clears.ts',
     on: 'marks ahead',
     find: 'if (this.remove(region)) this.#hits++;',
@@ -300,7 +300,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'release a region that was marked ahead while it is written (cluster)',
-    seed: 1,
+    seed: 172,
     file: 'packages/log/src/lazy-clears.ts',
     on: 'marks ahead in a cluster',
     find: 'if (this.remove(region)) this.#hits++;',

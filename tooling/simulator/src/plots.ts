@@ -1,9 +1,7 @@
 import { RegionState } from './kernel/region-hash.js';
 import type { Machine } from './machine.js';
-import type { World } from './world.js';
-
-export const PLOTS = ['late writer', 'memory lost'] as const;
-export type PlotName = (typeof PLOTS)[number];
+import type { PlotName } from './plot-names.js';
+import type { Stage } from './stage.js';
 
 /** What the faults do for a plot. */
 export interface Hands {
@@ -38,14 +36,14 @@ const PATIENCE_STEPS = 6000;
 export class Plot {
   /** The one that knows what the others have forgotten, or will: nothing happens to its files. */
   keeper: Machine | null = null;
-  readonly #world: World;
+  readonly #world: Stage;
   readonly #hands: Hands;
   readonly #acts: AsyncGenerator<Moment, void, void>;
   #moment: Moment = () => true;
   #waited = 0;
   isOver = false;
 
-  constructor(name: PlotName, world: World, hands: Hands) {
+  constructor(name: PlotName, world: Stage, hands: Hands) {
     this.#world = world;
     this.#hands = hands;
     this.#acts = name === 'late writer' ? this.#lateWriter() : this.#memoryLost();

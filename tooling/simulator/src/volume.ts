@@ -1,10 +1,12 @@
-import type { Device } from './device.js';
 import type { Legs } from './legs.js';
 import type { LogDisk } from './log-disk.js';
 import type { VolumeParameters } from './parameters.js';
 
-/** A mirror as all nodes that have it see it: its parts, and the objects that are told what happens to it. */
-export interface Volume {
+/**
+ * A mirror as all nodes that have it see it: its parts, and the objects that are told what happens to it.
+ * `Device` is the mirror on one machine.
+ */
+export interface Volume<Device> {
   readonly parameters: VolumeParameters;
   /** As its tables are to have it now. */
   readonly regionCount: number;
@@ -15,9 +17,9 @@ export interface Volume {
   readonly disk: LogDisk | null;
   /** Whether a read of the log device fails now. */
   readonly readFails: () => boolean;
-  /** Data of a node has reached a leg. */
   /** Asked when data sets out to a leg, and told to {@link onWritten}: see `Outcasts`. */
   readonly partingsOf: (device: Device) => number;
+  /** Data of a node has reached a leg. */
   readonly onWritten: (device: Device, region: number, partings: number) => void;
   /** A node has written a block of the log device. */
   readonly onImageWritten: (device: Device, offset: number) => void;

@@ -10,7 +10,7 @@ import { Situations } from './situations.js';
 import type { Volume } from './volume.js';
 
 /** A mirror with what is checked of it. */
-export class Watched implements Volume {
+export class Watched implements Volume<Device> {
   readonly parameters: VolumeParameters;
   readonly legs: Legs;
   readonly disk: LogDisk | null;

@@ -1,30 +1,6 @@
 import type { Device } from './device.js';
-import type { Random } from './random.js';
-import type { World } from './world.js';
-
-/**
- * A busy file system: it keeps many reads and writes of many regions under way, so that the kernel's lists of
- * marks and clears get long. In between it has little to do for a while, and clears come to their end.
- */
-export interface Rush {
-  /** Reads and writes that are under way on a device at most. */
-  readonly depth: number;
-  /**
-   * All at once, and the next when they have ended, as writeback does; else one follows when another has
-   * ended.
-   */
-  readonly inWaves: boolean;
-  readonly writeShare: number;
-  /**
-   * Chance that, after a question that was answered at once, or a read that has ended, the next one comes
-   * before anything else happens: they take microseconds, and change nothing. A step ends at the latest with
-   * what does change something, so that all is checked that is checked otherwise.
-   */
-  readonly haste: number;
-  /** So many steps of rush come before so many others. */
-  readonly busySteps: number;
-  readonly idleSteps: number;
-}
+import type { Rush } from './rush.js';
+import type { Stage } from './stage.js';
 
 /** Chance that the file system looks, in a step of a rush, whether it can go on. */
 const RUSH_CHANCE = 0.5;
@@ -32,40 +8,13 @@ const RUSH_CHANCE = 0.5;
 const WRITE_SHARE = 0.7;
 /** Of the writes, so many are sequential where the daemons mark ahead. */
 const SEQUENCE_SHARE = 0.9;
-/**
- * Regions in a rush, where the mirror has so many: more than the kernel puts into one request
- * (MAX_FLUSH_GROUP_COUNT, 32).
- */
-const REGIONS_MAX = 96;
-
-export function drawRush(random: Random): Rush | null {
-  if (random.chance(0.2)) return null;
-  return {
-    depth: random.pick([4, 32, 96, 96]),
-    inWaves: random.chance(0.3),
-    writeShare: random.pick([0.1, 0.2, 0.5, 0.9]),
-    haste: random.pick([0, 0.9, 0.98, 0.98]),
-    busySteps: random.pick([500, 1000, 4000]),
-    idleSteps: random.pick([0, 50, 300]),
-  };
-}
-
-/**
- * Regions that a rush comes to: the last ones of the mirror, which on a large log lie in two blocks of its
- * image.
- */
-export function regionsOfRush(regionCount: number): number[] {
-  const count = Math.min(regionCount, REGIONS_MAX);
-  return Array.from({ length: count }, (_, i) => regionCount - count + i);
-}
-
 /** Who writes and reads, and when. */
 export class Workload {
-  readonly #world: World;
+  readonly #world: Stage;
   /** Where each device's sequential writer stands among the hot regions. */
   readonly #places = new Map<Device, number>();
 
-  constructor(world: World) {
+  constructor(world: Stage) {
     this.#world = world;
   }
 

@@ -17,6 +17,7 @@ import { Operator } from './operator.js';
 import { type Parameters, parametersOf, type Resize } from './parameters.js';
 import { Random } from './random.js';
 import type { Situations } from './situations.js';
+import type { Stage } from './stage.js';
 import { Standstill } from './standstill.js';
 import { promises, setWorldClock } from './virtual-time.js';
 import { Watched } from './watched.js';
@@ -59,7 +60,7 @@ const START_MS = [10, 300, 3000] as const;
 const SLEEP_MS_MAX = 20_000;
 
 /** One run: a world, its faults, and what must hold in it. */
-export class World {
+export class World implements Stage {
   readonly parameters: Parameters;
   readonly random: Random;
   readonly coverage = new Coverage();
@@ -72,7 +73,7 @@ export class World {
   readonly #faults: Faults;
   readonly #diskFaults: DiskFaults | null;
   readonly growth: Growth;
-  readonly mercy = new Mercy(this);
+  readonly mercy: Mercy = new Mercy(this);
   readonly #operator = new Operator(this);
   readonly #workload = new Workload(this);
   nowMs = 1000;
@@ -382,10 +383,5 @@ export class World {
       if (left !== null) return left;
     }
     return null;
-  }
-
-  *reload({ kernel, table }: Device) {
-    const error = yield* kernel.load(table);
-    return error !== 0 ? error : yield* kernel.resume();
   }
 }

@@ -39,7 +39,7 @@ describe('a replay', () => {
 it('a failing story is made shorter, and still fails', async () => {
   const broken = await bundle({
     name: 'a short story',
-    file: 'packages/cluster/src/agreed/state.ts',
+    file: 'packages/cluster/src/agreed/region-state.ts',
     find: '!this.inSync.get(region) || this.isMarked(region)) return;',
     replace: '!this.inSync.get(region)) return;',
   });

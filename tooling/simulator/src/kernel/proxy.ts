@@ -1,5 +1,5 @@
 import { Errno, RequestType } from '@dmlog/protocol';
-import { type LogIdentity, type Request, type Thread, ThreadState } from './thread.js';
+import { type LogIdentity, type Reply, type Request, type Thread, ThreadState } from './thread.js';
 
 /** DM_ULOG_RETRY_TIMEOUT, dm-log-userspace-transfer.c. */
 export const RETRY_MS = 15_000;
@@ -7,15 +7,6 @@ export const RETRY_MS = 15_000;
 const HEADER_BYTES = 196;
 /** What the kernel's 512-byte buffer leaves, and the netlink header. */
 export const FRAME_BYTES_MAX = 528;
-
-/** What came of a request: `error` is 0 or negative; then what the data holds, as far as its size goes. */
-export interface Reply {
-  readonly error: number;
-  readonly size: number;
-  readonly first: number;
-  readonly second: number;
-  readonly text: string;
-}
 
 const NOTHING: Reply = { error: 0, size: 0, first: 0, second: 0, text: '' };
 const ENOSPC = 28;

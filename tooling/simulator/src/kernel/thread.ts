@@ -1,4 +1,11 @@
-import type { Reply } from './proxy.js';
+/** What came of a request: `error` is 0 or negative; then what the data holds, as far as its size goes. */
+export interface Reply {
+  readonly error: number;
+  readonly size: number;
+  readonly first: number;
+  readonly second: number;
+  readonly text: string;
+}
 
 /** One `dm_consult_userspace()`: asked until it is answered. */
 export interface Request {

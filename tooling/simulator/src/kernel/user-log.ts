@@ -1,6 +1,6 @@
 import { Errno, RequestType } from '@dmlog/protocol';
-import { logIdentity, type Reply } from './proxy.js';
-import type { Body, LogIdentity, Request } from './thread.js';
+import { logIdentity } from './proxy.js';
+import type { Body, LogIdentity, Reply, Request } from './thread.js';
 
 /** MAX_FLUSH_GROUP_COUNT, dm-log-userspace-base.c. */
 export const FLUSH_GROUP_MAX = 32;
