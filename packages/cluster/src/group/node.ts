@@ -40,7 +40,9 @@ export class SimulatedNode {
   announced: Ring | null = null;
   /** Ids of the rings that it was in since then, and never announced. */
   detour = '';
-  /** Processes that the node heard of in an aborted synchronisation and still lists: `ghost` in chances.ts. */
+  /**
+   * Processes that the node heard of in an aborted synchronisation and still lists: `ghost` in chances.ts.
+   */
   stale: readonly Process[] = [];
   /** Highest seq of all the node's rings; survives restarts, as corosync's file does. */
   ringSeq = 0;
