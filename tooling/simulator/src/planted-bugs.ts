@@ -58,7 +58,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'drop a lease at a death',
-    seed: 14,
+    seed: 3,
     file: STATE,
     on: 'cluster',
     find: '    this.release(node);\n    this.orphan(node);\n    this.nodes.delete(nodeId);',
