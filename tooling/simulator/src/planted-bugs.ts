@@ -220,7 +220,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a joiner that has to keep the image at once knows of no clear that it lacks',
-    seed: 3243,
+    seed: 4670,
     file: 'packages/cluster/src/image/unwritten-clears.ts',
     find: 'this.#younger.copyFrom(pendingClears);',
     replace: 'this.#younger.fill(false);',
