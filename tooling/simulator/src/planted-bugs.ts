@@ -1,8 +1,7 @@
 import type { Mutation } from './mutate.js';
 
+const REGIONS = 'packages/cluster/src/agreed/region-state.ts';
 const STATE = 'packages/cluster/src/agreed/state.ts';
-const CORE_LOG = 'packages/log/src/core-log.ts';
-const DISK_LOG = 'packages/log/src/disk-log.ts';
 
 /**
  * Bugs that a simulation has to find: each is one line of our own code, made wrong. Nothing in the tree is
@@ -20,7 +19,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'a mark after another node marked the region counts for that node only',
     seed: 1,
-    file: STATE,
+    file: REGIONS,
     on: 'cluster',
     find: '    if (!node.marks.set(region)) return;',
     replace: '    if (this.isMarked(region) || !node.marks.set(region)) return;',
@@ -36,7 +35,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'answer FLUSH before media (one machine)',
     seed: 11,
-    file: DISK_LOG,
+    file: 'packages/log/src/disk/image-writes.ts',
     on: 'one machine',
     find: 'if (covered && !(shadow.isWriting && shadow.writesMarks)) return effects.ack();',
     replace: 'if (covered || shadow.isWriting) return effects.ack();',
@@ -52,18 +51,18 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: "clear on the first node's CLEAR",
     seed: 1,
-    file: STATE,
+    file: REGIONS,
     on: 'cluster',
     find: '!this.inSync.get(region) || this.isMarked(region)) return;',
     replace: '!this.inSync.get(region)) return;',
   },
   {
     name: 'drop a lease at a death',
-    seed: 14,
+    seed: 3,
     file: STATE,
     on: 'cluster',
-    find: '    this.release(node);\n    this.#orphan(node);\n    this.nodes.delete(nodeId);',
-    replace: '    this.#orphan(node);\n    this.nodes.delete(nodeId);',
+    find: '    this.release(node);\n    this.orphan(node);\n    this.nodes.delete(nodeId);',
+    replace: '    this.orphan(node);\n    this.nodes.delete(nodeId);',
   },
   {
     name: 'do not hold back a write to a region that another node recovers',
@@ -76,23 +75,23 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'a repeated question gets more work',
     seed: 115,
-    file: CORE_LOG,
+    file: 'packages/log/src/resync-work.ts',
     on: 'one machine',
-    find: "if (this.#lease < 0 && this.#state === 'live' &&",
-    replace: "if (this.#state === 'live' &&",
+    find: 'return this.lease < 0 && this.searchFrom',
+    replace: 'return this.searchFrom',
   },
   {
     name: 'hint too high (one machine)',
     seed: 13,
-    file: CORE_LOG,
+    file: 'packages/log/src/region-requests.ts',
     on: 'one machine',
-    find: 'effects.pair(0, done ? this.regionCount : this.regionCount - 1);',
-    replace: 'effects.pair(0, done || true ? this.regionCount : this.regionCount - 1);',
+    find: 'effects.pair(0, done ? inSync.regionCount : inSync.regionCount - 1);',
+    replace: 'effects.pair(0, done || true ? inSync.regionCount : inSync.regionCount - 1);',
   },
   {
     name: 'hint too high (cluster)',
     seed: 1,
-    file: STATE,
+    file: REGIONS,
     on: 'cluster',
     find: 'return Math.min(...firsts.map((region) => (region < 0 ? this.regionCount : region)));',
     replace: 'return Math.max(...firsts.map((region) => (region < 0 ? this.regionCount : region)));',
@@ -102,13 +101,13 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 153,
     file: STATE,
     on: 'late writer',
-    find: '    if (node.returning) this.#distrust(region);',
+    find: '    if (node.returning) this.distrust(region);',
     replace: '',
   },
   {
     name: 'go on with an old state as if nobody had gone on without it',
     seed: 80,
-    file: 'packages/cluster/src/membership/member.ts',
+    file: 'packages/cluster/src/membership/agreement.ts',
     on: 'memory lost',
     find: '    if (doubtful) state.doubtAll();',
     replace: '',
@@ -151,8 +150,8 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 235,
     file: 'packages/cluster/src/membership/member.ts',
     on: 'cluster',
-    find: "return this.#phase === 'active' && this.#ring.isQuorate;",
-    replace: "return this.#phase === 'active';",
+    find: "return this.#core.phase === 'active' && this.#core.ring.isQuorate;",
+    replace: "return this.#core.phase === 'active';",
   },
   {
     name: 'clears reach the log device before the legs were flushed',
@@ -165,10 +164,10 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'answer IN_SYNC for a region that nobody recovered',
     seed: 5,
-    file: CORE_LOG,
+    file: 'packages/log/src/region-requests.ts',
     on: 'one machine',
-    find: 'effects.value(this.inSync.get(region) ? 1 : 0);',
-    replace: 'effects.value(this.inSync.get(region) || this.clean.get(region) ? 1 : 1);',
+    find: 'effects.value(inSync.get(region) ? 1 : 0);',
+    replace: 'effects.value(inSync.get(region) ? 1 : 1);',
   },
   {
     name: 'new regions of a grown mirror count as in sync',
@@ -184,8 +183,8 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 20,
     file: 'packages/cluster/src/node/clustered-log.ts',
     on: 'another length',
-    find: "    if (regions.length === 0 && (this.#state === 'suspended' || this.#isShutOut)) return effects.ack();\n",
-    replace: '',
+    find: "if (regions.length === 0 && (this.#table.state === 'suspended' || this.#isShutOut))",
+    replace: 'if (false)',
   },
   {
     name: 'the state of two logs in one file',
@@ -221,7 +220,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a joiner that has to keep the image at once knows of no clear that it lacks',
-    seed: 3243,
+    seed: 4670,
     file: 'packages/cluster/src/image/unwritten-clears.ts',
     find: 'this.#younger.copyFrom(pendingClears);',
     replace: 'this.#younger.fill(false);',
@@ -230,31 +229,31 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'forget that a leg failed a flush',
     seed: 31,
-    file: DISK_LOG,
+    file: 'packages/log/src/disk/disk-core.ts',
     on: 'failed flushes',
-    find: '      this.#writesLost = true;\n',
+    find: '    this.doubts.writesLost = true;\n',
     replace: '',
   },
   {
     name: 'forget that a leg failed a flush when the daemon dies',
     seed: 187,
-    file: DISK_LOG,
+    file: 'packages/log/src/disk/doubts.ts',
     on: 'failed flushes',
-    find: 'this.#writesLost = (flags & KEPT_WRITES_LOST) !== 0;',
+    find: 'this.writesLost = (flags & KEPT_WRITES_LOST) !== 0;',
     replace: '',
   },
   {
     name: 'forget that a leg failed a flush when the table is suspended',
     seed: 1229,
-    file: DISK_LOG,
+    file: 'packages/log/src/disk/drain.ts',
     on: 'failed flushes',
-    find: '    this.#draining = true;\n',
-    replace: '    this.#draining = true;\n    this.#writesLost = false;\n',
+    find: '    core.draining = true;\n',
+    replace: '    core.draining = true;\n    core.doubts.writesLost = false;\n',
   },
   {
     name: 'forget in a group that a leg failed a flush',
     seed: 6,
-    file: 'packages/cluster/src/node/replica.ts',
+    file: 'packages/cluster/src/node/io-ends.ts',
     on: 'failed flushes in a cluster',
     find: '    if (mayHaveLost) this.#life.losesWrites();\n',
     replace: '',
@@ -293,7 +292,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'release a region that was marked ahead while it is written (one machine)',
-    seed: 1,
+    seed: 16,
     file: 'packages/log/src/lazy-clears.ts',
     on: 'marks ahead',
     find: 'if (this.remove(region)) this.#hits++;',
@@ -301,7 +300,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'release a region that was marked ahead while it is written (cluster)',
-    seed: 1,
+    seed: 172,
     file: 'packages/log/src/lazy-clears.ts',
     on: 'marks ahead in a cluster',
     find: 'if (this.remove(region)) this.#hits++;',

@@ -7,23 +7,15 @@ import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { MirrorState } from '../kept/mirror-state.js';
 import type { Member } from '../membership/member.js';
+import type { MirrorTable, ResumedTable } from './mirror-table.js';
 import type { ReplicaCore } from './replica-core.js';
 import { answerAll, type Waiter } from './waiters.js';
 
-/** POSTSUSPEND waits this long for the legs' flush, then goes on with the regions dirty: below the kernel's 15 s (DM_ULOG_RETRY). */
+/**
+ * POSTSUSPEND waits this long for the legs' flush, then goes on with the regions dirty. The kernel repeats a
+ * request after 15 s (DM_ULOG_RETRY).
+ */
 const SUSPEND_FLUSH_MS_MAX = 5000;
-
-/** The log of one of the mirror's tables. */
-export interface MirrorTable {
-  /** Another table has the mirror from now on. */
-  exchanged(): void;
-}
-
-/** How a table is resumed, see `Replica.resume`. */
-export interface ResumedTable {
-  readonly reconnected: boolean;
-  readonly writesOneLeg: boolean;
-}
 
 /** This node's mirror from RESUME to POSTSUSPEND, and what the group is told of it. */
 export class MirrorLife {
@@ -42,7 +34,7 @@ export class MirrorLife {
   #owner: MirrorTable | null = null;
   #adoptsMarks = false;
   /**
-   * The table before this one had {@link flushFailed}, and the group has not heard of its suspend. The group
+   * The previous table had {@link flushFailed}, and the group has not heard of its suspend. The group
    * has to be told that its marks are in doubt.
    */
   #leavesDoubt = false;
@@ -113,7 +105,7 @@ export class MirrorLife {
     return true;
   }
 
-  /** See `Replica.resume`. False if it was being resumed already. */
+  /** See `Replica.resume`. False if the table was being resumed already. */
   resume(
     owner: MirrorTable,
     seq: number,
@@ -212,7 +204,7 @@ export class MirrorLife {
     return this.#adoptsMarks;
   }
 
-  /** While it is being suspended. */
+  /** A tick while the mirror is being suspended. */
   tickSuspend(): void {
     if (this.#suspendNumber !== 0) return;
     const { nowMs, legDoubt } = this.#core;
@@ -235,7 +227,7 @@ export class MirrorLife {
     if (number === this.#suspendNumber) this.#suspendNumber = -1;
   }
 
-  /** Goes on with whatever waited for a group that can order changes. */
+  /** Goes on with the steps that waited for a group that can order changes. */
   settle(state: ReplicatedState, member: Member, effects: ClusterEffects): void {
     // It is not known any more which regions the kernel writes on one leg.
     if (this.#isToSuspend && this.#standing === 'live') this.#beginSuspend(true, effects);
