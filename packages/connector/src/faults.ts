@@ -41,7 +41,8 @@ export function sendFailed(detail: string, count: number): ConnectorError {
 export function overran(receiveBufferBytes: number): ConnectorError {
   return new ConnectorError(
     'ERR_CONNECTOR_OVERRUN',
-    `the receive buffer of ${receiveBufferBytes} bytes overflowed, requests are lost and repeated after 2 s: ` +
+    `the receive buffer of ${receiveBufferBytes} bytes overflowed, and requests are lost. ` +
+      'The kernel repeats most after 2 s; one that makes, suspends, resumes or removes a table fails. To prevent it, ' +
       'give a larger receiveBufferBytes, or find what blocks the event loop',
   );
 }

@@ -4,11 +4,13 @@ import {
   cpSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { repositoryFacts } from './complete.js';
 import { REPOSITORY, readManifest } from './packages.js';
 import { must } from './run.js';
 
@@ -169,6 +171,15 @@ function installSysctls(root: string): void {
   copyFileSync(join(REPOSITORY, 'packaging', 'sysctl.d', 'dmlog.conf'), join(to, SYSCTLS));
 }
 
+/** Alerts lead to the installed runbook, and to the repository's where that has a public address. */
+async function linkRunbooks(alerts: string): Promise<void> {
+  const { address } = await repositoryFacts();
+  const installed = '/usr/share/doc/dmlog';
+  const pages = address === null ? `file://${installed}` : `${address}/blob/HEAD/docs`;
+  const links = `$1runbook: ${installed}/$2\n$1runbook_url: ${pages}/$2`;
+  writeFileSync(alerts, readFileSync(alerts, 'utf8').replace(/^( +)runbook: docs\/(\S+)/gm, links));
+}
+
 /** Builds the Debian package; returns its path. Needs `dpkg-deb`, no network and no rights. */
 export async function buildDeb({ nodeModules, directory, arch = process.arch }: DebInit): Promise<string> {
   const architecture = ARCHITECTURES[arch];
@@ -188,6 +199,7 @@ export async function buildDeb({ nodeModules, directory, arch = process.arch }: 
   installSysctls(root);
   const documents = join(root, 'usr/share/doc/dmlog');
   cpSync(join(REPOSITORY, 'docs'), documents, { recursive: true });
+  await linkRunbooks(join(documents, 'monitoring/alerts.yml'));
   copyFileSync(join(REPOSITORY, 'LICENSE'), join(documents, 'copyright'));
   mkdirSync(join(documents, 'examples'));
   mkdirSync(join(root, CONFIGURATION), { recursive: true });

@@ -91,6 +91,18 @@ describe('the Debian package', () => {
     expect(existsSync(join(root, 'usr/share/doc/dmlog/operations.md'))).toBe(true);
   });
 
+  it('has alerts that each link to a runbook which it installs', () => {
+    const [, ...alerts] = readFileSync(join(root, 'usr/share/doc/dmlog/monitoring/alerts.yml'), 'utf8').split(
+      '- alert: ',
+    );
+    expect(alerts.length).toBeGreaterThan(5);
+    for (const alert of alerts) {
+      const [, path = '', section] =
+        /runbook: (\S+)#(\w+)\n +runbook_url: \w+:\/\/\S+#\2\n/.exec(alert) ?? [];
+      expect(readFileSync(join(root, path), 'utf8').toLowerCase()).toContain(`### ${section}\n`);
+    }
+  });
+
   it('has the addons of its own architecture only', () => {
     const library = join(root, 'usr/lib/dmlog/node_modules');
     const addons = readdirSync(library, { recursive: true, encoding: 'utf8' }).filter(

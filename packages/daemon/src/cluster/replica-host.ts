@@ -368,7 +368,7 @@ export class ReplicaHost {
     const refused = counters === undefined ? 0 : counters.unreadable + counters.malformed;
     if (refused > 0 && this.#refusedMessages === 0) {
       this.#parts.logger.warn(
-        { uuid: this.uuid, group: this.seat.name, nodeId, pid },
+        { uuid: this.uuid, group: this.seat.name, nodeId, senderPid: pid },
         'a message in the group is none that this version of the daemon knows: it is ignored, and so are others of the kind; the status counts them',
       );
     }

@@ -19,7 +19,7 @@ export const TRANSPORT_TOTALS: readonly TransportTotal[] = [
   [
     'overruns',
     'dmlog_transport_overruns_total',
-    'Receive buffer overruns: each is a lost request and a stall of 2 s.',
+    'Receive buffer overruns: each is a lost request, which stalls its mirror for 2 s or fails a change of table.',
     1,
   ],
   ['handlerFaults', 'dmlog_transport_handler_faults_total', 'Requests dropped by a bug of the daemon.', 1],

@@ -13,8 +13,9 @@ import { appPath } from '../programs.js';
 import { startSingled } from '../singled.js';
 import { JOBS, LEG_BYTES, type LogChoice, rateOf, resyncRate, slowLog, tableOf } from './workloads.js';
 
-/** The first rounds warm the daemon and the emulator up; the median counts. */
 const ROUNDS = 3;
+/** For each workload. V8 compiles code after thousands of requests, and the emulator translates it then. */
+const WARM_SECONDS = 10;
 const PARTS = 16;
 const QUIET = ['--log-level', 'info'];
 
@@ -76,6 +77,12 @@ async function oneMachine(lab: Lab): Promise<void> {
   const rows = new Map<string, number[]>();
   for (const { name, logs, start } of SUBJECTS) {
     const daemon = await start?.(machine);
+    if (daemon !== undefined) {
+      await machine.dmCreate('m', tableOf(machine, logs.at(-1) as LogChoice));
+      for (const job of ['first writes at random', 'hot rewrites'] as const)
+        await rateOf(machine, job, 0, 1, WARM_SECONDS);
+      await machine.dmRemove('m');
+    }
     for (const log of logs) {
       const rates: number[] = [];
       await machine.dmCreate('m', tableOf(machine, log));

@@ -16,9 +16,9 @@ export interface LogChoice {
 
 export const JOBS = {
   'hot rewrites': { pattern: 'write', size: 4096 },
+  reads: { pattern: 'randread' },
   'first writes in sequence': { pattern: 'write' },
   'first writes at random': { pattern: 'randwrite' },
-  reads: { pattern: 'randread' },
 } as const satisfies Record<string, Partial<FioJob>>;
 
 /** Puts the log device behind a delay of 5 ms. */
