@@ -1,3 +1,3 @@
 import { appBuild } from '@dmlog/config/tsup';
 
-export default appBuild();
+export default appBuild({ 'cli.with-daemon': 'src/with-daemon.ts' });

@@ -1,6 +1,6 @@
 /** What makes a program of one file that starts fast: options and plugins for esbuild. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 
 /** What a licence's file is called. */
 const LICENCE = /^(licen[cs]e|copying|notice)(\.|$)/i;
@@ -9,12 +9,19 @@ const LATE = /^(pino|pngjs|prom-client|node:http)$/;
 
 export const PROGRAM_OPTIONS = { conditions: ['dmlog-source'], minifySyntax: true, minifyWhitespace: true };
 
-/** The libraries of {@link LATE} are in the file, and run when a name of theirs is first used. */
+/**
+ * The libraries of {@link LATE} are in the file, and run when a name of theirs is first used. What an app
+ * loads by `import('./name.js')` is not in it: the build needs an entry `cli.name` for that.
+ */
 export const lateLibraries = {
   name: 'late libraries',
   setup(build) {
     build.onResolve({ filter: LATE }, ({ path, importer, resolveDir }) =>
       importer.endsWith('.ts') ? { path, namespace: 'late', pluginData: resolveDir } : undefined,
+    );
+    build.initialOptions.supported = { 'dynamic-import': false };
+    build.onResolve({ filter: /^\.\/[\w-]+\.js$/ }, ({ path, kind }) =>
+      kind === 'dynamic-import' ? { path: `./cli.${basename(path, '.js')}.cjs`, external: true } : undefined,
     );
     // An import copies a module's own names at once, and keeps its prototype.
     build.onLoad({ filter: LATE, namespace: 'late' }, ({ path, pluginData }) => ({

@@ -49,5 +49,10 @@ export function programBuild(options = {}) {
   });
 }
 
-/** An app: its inside as a package, and its program. `clean` spares the program, as both builds run at once. */
-export const appBuild = () => [packageBuild({ clean: ['!cli.*'] }), programBuild()];
+/**
+ * An app: its inside as a package, and its program. `clean` spares the program, as both builds run at once.
+ */
+export const appBuild = (lateEntries = {}) => [
+  packageBuild({ clean: ['!cli.*'], splitting: false }),
+  programBuild({ entry: { cli: 'src/cli.ts', ...lateEntries } }),
+];

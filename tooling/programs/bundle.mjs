@@ -14,7 +14,10 @@ export async function bundlePrograms(root, target) {
   for (const made of ['dist', 'prebuilds']) rmSync(join(target, made), { recursive: true, force: true });
   await build({
     absWorkingDir: root,
-    entryPoints: readdirSync(join(root, 'apps')).map((app) => ({ in: `./apps/${app}/src/cli.ts`, out: app })),
+    entryPoints: [
+      ...readdirSync(join(root, 'apps')).map((app) => ({ in: `./apps/${app}/src/cli.ts`, out: app })),
+      { in: './apps/dmlogctl/src/with-daemon.ts', out: 'cli.with-daemon' },
+    ],
     outdir: join(target, 'dist'),
     outExtension: { '.js': '.cjs' },
     bundle: true,

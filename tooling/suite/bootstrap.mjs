@@ -17,7 +17,8 @@ const node = (title, ...args) => run({ title, command: process.execPath, args, s
 
 const install = () => pnpm('install the workspace', 'install', '--frozen-lockfile');
 /**
- * Builds what has changed, without types: they take most of a build's time, and only packed packages need them.
+ * Builds what has changed, without types: they take most of a build's time, and only packed packages need
+ * them.
  *
  * @param {string[]} filters as turbo takes them; none: all packages
  */
@@ -102,7 +103,10 @@ const GOALS = {
   release: () => packed('publish'),
 };
 
-/** Builds all packages, and has this program of `tooling/packed` make something of them. @param {string} program */
+/**
+ * Builds all packages, and has this program of `tooling/packed` make something of them. @param {string}
+ * program
+ */
 async function packed(program) {
   await install();
   await build();

@@ -70,7 +70,8 @@ const BY_ERROR_CODE: Readonly<Record<string, ExitCode>> = {
 
 /** The exit code for what ended a command. */
 export function exitCodeFor(error: unknown): number {
-  if (error instanceof CommandFailure) return error.exitCode;
+  // By name: each file of the program has its own copy of the class.
+  if (error instanceof Error && error.name === 'CommandFailure') return (error as CommandFailure).exitCode;
   const code = (error as { code?: unknown } | null)?.code;
   if (typeof code === 'string') {
     const own = Object.hasOwn(BY_ERROR_CODE, code) ? BY_ERROR_CODE[code] : undefined;

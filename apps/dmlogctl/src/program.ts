@@ -4,7 +4,6 @@ import { Command, InvalidArgumentError, Option } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
 import { adjust } from './commands/adjust.js';
 import { flush, settings, trace, watch } from './commands/daemon-commands.js';
-import { demo } from './commands/demo.js';
 import { doctor } from './commands/doctor.js';
 import { inspect, verify } from './commands/inspect.js';
 import { changeLegs, type LegChange } from './commands/leg.js';
@@ -13,7 +12,6 @@ import { attachMirror, handOverMirror } from './commands/mirror-log.js';
 import { recover } from './commands/recover.js';
 import { refresh } from './commands/refresh.js';
 import { repair } from './commands/repair.js';
-import { replay } from './commands/replay.js';
 import { createAndSave } from './commands/save.js';
 import { SCRUB_RATE_DEFAULT, scrubMirror } from './commands/scrub.js';
 import { type StatusFlags, status } from './commands/status.js';
@@ -218,13 +216,13 @@ export function commandLine(environment: Environment, done: (exitCode: number) =
     program,
     'replay <trace>',
     'ask a fresh log what a recorded kernel asked, without a kernel, and compare the answers',
-    ([file], flags) => replay(file, flags, environment),
+    async ([file], flags) => (await import('./with-daemon.js')).replay(file, flags, environment),
   ).option('--verbose', 'show every request');
   add(
     program,
     'demo',
     'show page, status and top with mirrors of a modelled kernel: no device is touched, no rights are needed',
-    (_args, flags: { http: string }) => demo(flags, environment),
+    async (_args, flags: { http: string }) => (await import('./with-daemon.js')).demo(flags, environment),
   ).option('--http <address>', 'where the page is served', '127.0.0.1:0');
   addCompletion(program, environment.out);
   add(program, 'man', 'print the manual page (man -l -)', async () => {

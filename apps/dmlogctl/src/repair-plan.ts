@@ -191,7 +191,7 @@ export function parseRuns(text: string): RegionRun[] {
 }
 
 function parseRun(word: string): RegionRun {
-  const [, first, last] = /^([0-9]{1,10})(?:[-–]([0-9]{1,10}))?$/.exec(word) ?? [];
+  const [, first, last] = /^([0-9]{1,10})(?:[-\u2013]([0-9]{1,10}))?$/.exec(word) ?? [];
   const [from, to] = [Number(first), Number(last ?? first)];
   if (from <= to) return [from, to];
   const what = word === '…' ? 'the list was cut off, more regions belong to it' : 'give regions, as 7 or 3-9';

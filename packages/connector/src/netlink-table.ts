@@ -43,7 +43,7 @@ export interface ConnectorListener {
 }
 
 /**
- * Who listens on the connector group of dm-log-userspace in this network namespace. Throws where the table
+ * The listeners on the connector group of dm-log-userspace in this network namespace. Throws where the table
  * cannot be read.
  */
 export function connectorListeners(table: string = TABLE): ConnectorListener[] {

@@ -46,7 +46,7 @@ export class CpgGroup {
   #left: Waiter | undefined;
   #ringWaiter: Waiter | undefined;
   #quorumWaiters: Waiter[] = [];
-  /** Whoever waits for corosync; called when the group ends under them. */
+  /** Callers that wait for corosync. They are told when the group ends. */
   readonly #onEnd = new Set<(error: Error) => void>();
   #closing: Promise<void> | undefined;
   #closed: (() => void) | undefined;
@@ -129,7 +129,7 @@ export class CpgGroup {
   }
 
   /**
-   * The nodes that this one hears now, and whether they have quorum, as corosync said last. Works without
+   * The nodes that this node hears now, and whether they have quorum, as corosync said last. Works without
    * having joined a group. Undefined without a quorum provider ({@link hasQuorum}). Rejects when the group
    * ends, or time is up, before corosync has said anything.
    */

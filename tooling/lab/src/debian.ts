@@ -6,9 +6,9 @@ const PACKAGES =
   'base-files bash dash coreutils diffutils findutils grep gzip sed tar dpkg perl-base libc-bin util-linux mount kmod e2fsprogs dmsetup nodejs';
 
 /**
- * Unpacks a small Debian into `directory/root`, from the mirror that the host uses, with an apt of its own: no
- * rights are needed, and the host's packages stay as they are. The packages of the kernel and of busybox are
- * left in `directory`.
+ * Unpacks a small Debian into `directory/root`, from the mirror that the host uses, with an apt of its own:
+ * no rights are needed, and the host's packages stay as they are. The packages of the kernel and of busybox
+ * are left in `directory`.
  */
 export async function unpackDebian(
   { suite, architecture }: DebianSystem,

@@ -126,7 +126,10 @@ export class Machine {
     return this.#complete('run', script, options);
   }
 
-  /** Sends a line to a unix socket in the machine, and returns the line that answers it. @throws as {@link run}. */
+  /**
+   * Sends a line to a unix socket in the machine, and returns the line that answers it. @throws as
+   * {@link run}.
+   */
   async ask(socket: string, line: string): Promise<string> {
     return (await this.#complete('ask', socket, { input: `${line}\n` })).stdout;
   }

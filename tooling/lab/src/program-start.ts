@@ -4,6 +4,7 @@
  * `DMLOG_LAB_COMPILE=1` writes that file at the end. Built as CommonJS (tsup.config.ts).
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { Script } from 'node:vm';
 
@@ -25,4 +26,4 @@ if (compiles)
     writeFileSync(fresh, script.createCachedData());
     renameSync(fresh, cache);
   });
-script.runInThisContext()(exports, require, module, main, dirname(main));
+script.runInThisContext()(exports, createRequire(main), module, main, dirname(main));

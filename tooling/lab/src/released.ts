@@ -6,8 +6,8 @@ import { cached } from './packages.js';
 import { programPath } from './programs.js';
 
 /**
- * The programs of a release, each in one file, with their addons: made by `tooling/programs/bundle.mjs` from a checkout of
- * that commit, in which the dependencies were installed.
+ * The programs of a release, each in one file, with their addons: made by `tooling/programs/bundle.mjs` from
+ * a checkout of that commit, in which the dependencies were installed.
  */
 const RELEASE = 'programs-2477009';
 

@@ -85,7 +85,9 @@ export async function ensureClusterTools(): Promise<ClusterTools> {
   };
 }
 
-/** Debian's udevadm, which is udevd, too, by its own path; fetched only where a machine needs device units. */
+/**
+ * Debian's udevadm, which is udevd, too, by its own path; fetched only where a machine needs device units.
+ */
 export async function ensureUdev(): Promise<string> {
   const { directories } = await ensurePrograms({ udevadm: 'udev' });
   const [unpacked] = directories;

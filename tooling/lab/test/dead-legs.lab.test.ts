@@ -7,7 +7,10 @@ import { type Disks, type Leg, Rig } from './legs-rig.js';
 import { between, seededRandom } from './seeded.js';
 import { useLab } from './support.js';
 
-/** Legs die under verified writes, come back, and are there at a boot when they should not be believed. Nobody types a command. */
+/**
+ * Legs die under verified writes, come back, and are there at a boot when they should not be believed. Nobody
+ * types a command.
+ */
 const lab = useLab();
 const DMLOGCTL = programPath('dmlogctl');
 const LEG = '8M';
@@ -18,7 +21,10 @@ beforeAll(async () => {
   program = await guestProgram('block-writer');
 });
 
-/** Writes all over the mirror until it is ended, with numbers above those of all writers before, and returns when it is at work. */
+/**
+ * Writes all over the mirror until it is ended, with numbers above those of all writers before, and returns
+ * when it is at work.
+ */
 async function startWriter({ machine }: Rig, writers: Writer[]): Promise<Writer> {
   const first = 1 + Math.max(0, ...writers.map(({ reached }) => reached));
   const share = interleaved(BLOCKS, 1, 1);

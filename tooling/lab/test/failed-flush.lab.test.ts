@@ -4,8 +4,9 @@ import { type Daemon, startSingled } from '../src/singled.js';
 import { useLab } from './support.js';
 
 /**
- * A leg with a volatile cache takes a write, fails the flush that should have made it last, loses it, and works again. The kernel has the failure for as long as
- * nothing else is written; then its letters say that all is well.
+ * A leg with a volatile cache takes a write, fails the flush that should have made it last, loses it, and
+ * works again. The kernel has the failure for as long as nothing else is written; then its letters say that
+ * all is well.
  */
 const lab = useLab();
 const SECTORS = 32_768;

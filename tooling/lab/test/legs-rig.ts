@@ -7,7 +7,10 @@ const SLOW = { timeout: 120_000, interval: 700 };
 export type Leg = 'a' | 'b' | 'c';
 export type Disks = Record<Leg | 'log', Disk>;
 
-/** A machine whose legs are devices with a uuid, as volumes are: they can be made to fail, and are known again after a boot. */
+/**
+ * A machine whose legs are devices with a uuid, as volumes are: they can be made to fail, and are known again
+ * after a boot.
+ */
 export class Rig {
   readonly machine: Machine;
   singled: Daemon;

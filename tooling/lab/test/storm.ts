@@ -29,8 +29,8 @@ export interface StormInit extends Needs {
 }
 
 /**
- * Writers on every processor share all regions, with fsyncs among them, while the faults come in random order.
- * No write fails or is lost, and the legs are equal afterwards.
+ * Writers on every processor share all regions, with fsyncs among them, while the faults come in random
+ * order. No write fails or is lost, and the legs are equal afterwards.
  */
 export async function storm(lab: Lab, { large = [], faults, ...needs }: StormInit): Promise<void> {
   const made = (name: keyof Disks) => disk(LEG_BYTES, { sectorBytes: large.includes(name) ? 4096 : 512 });

@@ -32,6 +32,11 @@ it('npm installs the programs from the address of the repository, and again over
         `${version}\n`,
       );
   }
+  // From the program's second file.
+  const trace = join(REPOSITORY, 'packages/protocol/test/fixtures/reply-lost.jsonl');
+  expect(await must(join(prefix, 'bin/dmlogctl'), ['replay', trace], { cwd: directory })).toContain(
+    '13 answered as recorded',
+  );
   // The addons are found from there.
   const check = `require('node:process').dlopen({ exports: {} }, process.argv[1])`;
   for (const addon of ['dmlog_connector', 'dmlog_mapping', 'corosync_cpg']) {

@@ -83,7 +83,7 @@ export function formatUptime(seconds: number): string {
 
 /** A table may have any text as its uuid. No escape sequence in it may reach the terminal. */
 export function printable(text: string): string {
-  return text.replace(/[^\x20-\x7e…]/g, '?');
+  return text.replace(/[^\x20-\x7e\u2026]/g, '?');
 }
 
 /** `1h 2m`, `3m 4s`, `5s`; `-` for what never ends. */

@@ -60,7 +60,10 @@ export async function rateOf(
   return done.writesPerSecond + done.readsPerSecond;
 }
 
-/** Regions a second of a new mirror's first copy, by the machine's clock. The kernel's first event says that all is in sync. */
+/**
+ * Regions a second of a new mirror's first copy, by the machine's clock. The kernel's first event says that
+ * all is in sync.
+ */
 export async function resyncRate(machine: Machine, log: LogChoice): Promise<number> {
   const { stdout } = await machine.run(`set -e
     # cmirrord believes an old log in spite of sync.
