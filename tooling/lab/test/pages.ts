@@ -19,7 +19,9 @@ export async function followReadme(machine: Machine, before = ''): Promise<void>
   const input = `${before}${commandsOf('README.md', 'Try it')}\nwait`;
   const { stdout } = await machine.run('bash -e -s', { input, timeoutMs: 400_000 });
   const [, afterFaults, atTheEnd] = stdout.split('all regions are in sync\n');
-  expect(afterFaults).toMatch(/ m +disk +live +32 MiB +512 KiB +100 % .*missing.*is copied whole/s);
+  expect(afterFaults).toMatch(
+    / m +disk +live +32 MiB +512 KiB +100 % .*goes on without loop0.*is copied whole/s,
+  );
   expect(atTheEnd).toBe('the legs are equal\n');
   expect(await machine.dmesg()).not.toMatch(/I\/O error.* dm-|EXT4-fs error/);
   expect((await machine.run('dmsetup ls; losetup -a')).stdout.trim()).toBe('No devices found');
