@@ -380,6 +380,11 @@ export class DiskLog extends CoreLog {
     for (let region = from; region < to; region++) if (this.clean.clear(region)) this.onDirtied(region);
   }
 
+  /** A leg is suspected of a failure: asks for a flush of the legs, even if no region waits for one. */
+  checkLegs(effects: Effects): void {
+    if (this.state === 'live') this.#release.flushSoon(effects);
+  }
+
   /** Changes lazy clear from now on. */
   setLazyClear(options: LazyClearOptions): void {
     this.#release.setLazyClear(options);

@@ -44,7 +44,8 @@ it('an fsync that fails on a leg leaves the region dirty until another table has
     args: ['--log-level', 'info', '--dead-legs', 'hold', '--lazy-clear-ms', '200'],
   });
   const [held, plain] = MIRRORS;
-  await play(machine, singled, held, 'writes');
+  for (const then of ['writes', 'writes, with no flush due'] as const)
+    await play(machine, singled, held, then);
   for (const then of ['writes', 'rests', 'is removed'] as const) await play(machine, singled, plain, then);
   await machine.halt();
 });
@@ -53,7 +54,7 @@ async function play(
   machine: Machine,
   singled: Daemon,
   { name, features }: (typeof MIRRORS)[number],
-  then: 'writes' | 'rests' | 'is removed',
+  then: 'writes' | 'writes, with no flush due' | 'rests' | 'is removed',
 ): Promise<void> {
   const below = machine.device(`${name}1`);
   const leg = `${name}-leg`;
@@ -80,6 +81,7 @@ async function play(
       flushed: (log?.legFlushes ?? 0) > 0,
     };
   };
+  await singled.set({ lazyClearMs: 200 });
   // None of this is a failure, although the kernel counts events.
   await machine.dmSuspend(name);
   await machine.dmResume(name);
@@ -102,13 +104,11 @@ async function play(
     await machine.dmRemove(name);
     await machine.dmCreate(name, table([]));
   } else {
-    if (then === 'writes')
-      await machine.run(`dd if=/dev/zero of=/dev/mapper/${name} bs=4096 count=1 oflag=direct`);
-    await singled.set({ lazyClearMs: 200 });
-    await expect
-      .poll(seen, POLL)
-      .toMatchObject({ needsTable: 'lost-writes', dirtyCount: then === 'writes' ? 2 : 1 });
-    expect((await machine.dmStatus(name)).legHealth).toBe(then === 'writes' ? 'AA' : 'AD');
+    const writes = then !== 'rests';
+    if (writes) await machine.run(`dd if=/dev/zero of=/dev/mapper/${name} bs=4096 count=1 oflag=direct`);
+    if (then !== 'writes, with no flush due') await singled.set({ lazyClearMs: 200 });
+    await expect.poll(seen, POLL).toMatchObject({ needsTable: 'lost-writes', dirtyCount: writes ? 2 : 1 });
+    expect((await machine.dmStatus(name)).legHealth).toBe(writes ? 'AA' : 'AD');
     await exchange(machine, name, table([]));
     await fsync.exited;
   }

@@ -6,7 +6,7 @@ import { bundle, Coverage, type Order, type Report, runAll } from '../src/index.
 /** A longer run: DMLOG_SIMULATOR_SEEDS=2000. */
 const SEEDS = Number(process.env['DMLOG_SIMULATOR_SEEDS'] ?? 34);
 /** Local mirrors whose legs fail flushes of the kernel's, and are exchanged. */
-const DISK_SEEDS = [112, 145, 161, 166, 175, 187];
+const DISK_SEEDS = [112, 145, 161, 166, 175, 187, 9892];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
 let path: string;

@@ -17,6 +17,7 @@ import type { MemoryLegs } from '../legs/memory-legs.js';
 import { ServedLegs } from '../legs/served-legs.js';
 import { Unanswered } from '../requests/unanswered.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
+import { EventWatch } from './event-watch.js';
 import { NameLookup } from './name-lookup.js';
 import { type ImageStore, type LateReply, type Legs, newServedCounters, type Served } from './served.js';
 
@@ -49,6 +50,7 @@ export class ServedLog implements Served, IoTable {
   readonly #onTableNeeded: (served: ServedLog) => void;
   readonly #keeper: LegKeeper | null;
   readonly #mirrorLegs: ServedLegs;
+  readonly #events: EventWatch | null;
   #closed = false;
 
   constructor(init: {
@@ -109,6 +111,7 @@ export class ServedLog implements Served, IoTable {
       ...(keeper === null ? {} : { onLoss: (say) => keeper.suspect(this.#mirrorLegs, say) }),
       logger: init.logger,
     });
+    this.#events = this.#disk === null || this.legs === null ? null : this.#watch(this.#disk, this.legs);
   }
 
   get parameters(): LogParameters {
@@ -160,6 +163,7 @@ export class ServedLog implements Served, IoTable {
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
     if (view.type === RequestType.RESUME) this.#resumes();
+    else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.lookSoon();
     this.log.request(view, port, effects);
     if (effects.reply === ReplyKind.SILENT && this.log.state === 'resuming')
       this.#unanswered.add(view.seq, port);
@@ -190,6 +194,7 @@ export class ServedLog implements Served, IoTable {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.#events?.close();
     this.#mirrorLegs.close();
     this.#io.close();
     this.store?.close();
@@ -250,7 +255,21 @@ export class ServedLog implements Served, IoTable {
     setImmediate(() => this.#lookAtTable());
   }
 
+  #watch(disk: DiskLog, legs: Legs): EventWatch {
+    return new EventWatch({
+      disk,
+      legs,
+      isBusy: () => this.#io.isPaused || this.#io.isFlushing,
+      flushLegs: () => {
+        this.#effects.reset();
+        disk.checkLegs(this.#effects);
+        this.#perform(this.#effects);
+      },
+    });
+  }
+
   #lookAtTable(): void {
+    this.#events?.lookSoon();
     if (this.#keeper !== null)
       this.#mirrorLegs.resumed(this.legs === null ? undefined : acknowledgesFailed(this.legs, this.uuid));
     if (this.wantsReload) this.#onTableNeeded(this);

@@ -15,8 +15,8 @@ export class LazyRelease {
   #drainFlushing = false;
   /** All was in sync when the flush of the legs under way was begun. */
   #flushingWhole = false;
-  /** The legs are to be flushed again at once, as all regions are in sync. */
-  #flushWhole = false;
+  /** The legs are to be flushed again at once. */
+  #isFlushDue = false;
   readonly #core: DiskCore;
   readonly #legRecord: LegRecord;
 
@@ -42,8 +42,12 @@ export class LazyRelease {
 
   /** All regions are in sync. Stale legs count as complete after the next flush. */
   flushStaleLegs(effects: Effects): void {
-    if (!this.#legRecord.hasStaleLegs) return;
-    if (this.#core.lazy.releasing) this.#flushWhole = true;
+    if (this.#legRecord.hasStaleLegs) this.flushSoon(effects);
+  }
+
+  /** Flushes the legs now, or after the flush that is under way. */
+  flushSoon(effects: Effects): void {
+    if (this.#core.lazy.releasing) this.#isFlushDue = true;
     else this.#flushLegs(effects);
   }
 
@@ -78,10 +82,10 @@ export class LazyRelease {
     this.#drainFlushing = false;
   }
 
-  /** Begins the flush that {@link flushStaleLegs} had to put off. False if there is none. */
+  /** Begins the flush that {@link flushSoon} had to put off. False if there is none. */
   flushAgain(effects: Effects): boolean {
-    if (!this.#flushWhole) return false;
-    this.#flushWhole = false;
+    if (!this.#isFlushDue) return false;
+    this.#isFlushDue = false;
     this.#flushLegs(effects);
     return true;
   }
