@@ -53,6 +53,14 @@ describe('a failed fsync of a clustered mirror', () => {
     await expectLost(machines, OF, 5);
   });
 
+  it('is noticed when the kernel asks for the sync count, though it clears nothing any more', async () => {
+    const machines = await inSync();
+    await write(machines.kernel(1), OF, 5);
+    machines.device.mirror = { name: 'm', events: 9 };
+    await value(machines.kernel(1), OF, RequestType.GET_SYNC_COUNT);
+    await becomes(async () => losses(machines.kernel(1)), 1);
+  });
+
   it('needs another table: with the same one the kernel may go on writing one leg', async () => {
     const machines = await inSync();
     const kernel = machines.kernel(1);

@@ -190,6 +190,11 @@ export class ReplicaHost {
    * No I/O begins until {@link resume}, because another process may be about to take over. Messages of the
    * group are still applied.
    */
+  /** Looks for a failed fsync of this node's kernel. */
+  lookAtLegs(): void {
+    this.#replicaIo.lookAtLegs();
+  }
+
   pause(): void {
     this.#io.pause();
   }

@@ -2,6 +2,7 @@ import { ClusteredLog } from '@dmlog/cluster';
 import type { Effects, LogMemory, LogName, LogParameters } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../device/mapper-control.js';
+import { EventWatch } from '../logs/event-watch.js';
 import type { NameLookup } from '../logs/name-lookup.js';
 import { type ImageStore, type Legs, newServedCounters, type Served } from '../logs/served.js';
 import { beginEvents, failureOf } from './leg-events.js';
@@ -20,6 +21,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly #lookup: NameLookup;
   readonly #onDiscard: () => void;
   readonly #file: { discard(): void } | null;
+  readonly #events: EventWatch;
   #closed = false;
 
   constructor(init: {
@@ -45,7 +47,15 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.#file = init.file;
     this.#lookup = init.lookup;
     this.#onDiscard = init.onDiscard;
-    init.host.add(this);
+    const { log, host, legs } = this;
+    this.#events = new EventWatch({
+      legs,
+      judged: () =>
+        log.state === 'live' && log.toldAll && !log.replica.mayHaveLostWrites ? log.notes : null,
+      isBusy: () => host.isFlushing,
+      check: () => host.lookAtLegs(),
+    });
+    host.add(this);
   }
 
   get device(): string | null {
@@ -82,7 +92,7 @@ export class ServedClusteredLog implements Served, HostedLog {
       this.#lookup.look();
       this.host.use(this, this.log.marksUnknown);
       if (this.legs !== null) beginEvents(this.log, this.legs, () => this.#closed);
-    }
+    } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events.lookSoon();
     this.host.request(this.log, view, port, effects);
     if (effects.destroyed) this.discard();
   }
@@ -97,6 +107,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     if (problem !== null || this.log.state === 'constructed') return problem;
     this.#lookup.look();
     if (this.log.state === 'live') this.host.use(this, this.log.marksUnknown);
+    this.#events.lookSoon();
     return null;
   }
 
@@ -134,6 +145,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   }
 
   #closeDevice(): void {
+    this.#events.close();
     this.store?.close();
     this.legs?.close();
   }

@@ -1,17 +1,17 @@
-import type { DiskLog } from '@dmlog/log';
-import { judgeEvents } from '../device/mirror-events.js';
+import { type EventWords, judgeEvents } from '../device/mirror-events.js';
 import type { Legs } from './served.js';
 
 /** The kernel raises its event after it has the reply. The delay also bounds what `dmsetup status` costs. */
 const DELAY_MS = 2000;
 
 interface Watched {
-  readonly disk: DiskLog;
-  readonly legs: Legs;
-  /** No flush of the legs can be begun now. */
+  readonly legs: Legs | null;
+  /** The events that the log has judged. Null: it is not live, not in sync, or knows of a failure. */
+  readonly judged: () => EventWords | null;
+  /** No check can be begun now. */
   readonly isBusy: () => boolean;
-  /** Flushes the legs. That flush judges the events; the watch only suspects. */
-  readonly flushLegs: () => void;
+  /** Has the log judge the events. The watch only suspects. */
+  readonly check: () => void;
 }
 
 /**
@@ -30,10 +30,10 @@ export class EventWatch {
 
   /** The kernel has asked for the sync count, or may have asked the daemon before this one. */
   lookSoon(): void {
-    if (this.#timer !== null || !this.#seemsWell) return;
+    if (this.#timer !== null || this.#judged === null) return;
     this.#timer = setTimeout(() => {
       this.#timer = null;
-      if (this.#seemsWell) this.#look();
+      if (this.#judged !== null) this.#look();
     }, DELAY_MS).unref();
   }
 
@@ -42,19 +42,18 @@ export class EventWatch {
     if (this.#timer !== null) clearTimeout(this.#timer);
   }
 
-  get #seemsWell(): boolean {
-    const { disk } = this.#watched;
-    if (this.#closed || disk.state !== 'live') return false;
-    return disk.inSyncCount === disk.regionCount && disk.needsTable === null;
+  get #judged(): EventWords | null {
+    return this.#closed ? null : this.#watched.judged();
   }
 
   /** Without the legs' letters: reading them makes the kernel ask for the sync count again. */
   #look(): void {
-    const { disk, legs, isBusy, flushLegs } = this.#watched;
-    legs.mirror?.((_error, mirror) => {
-      if (mirror === null || !this.#seemsWell || !judgeEvents(disk.notes, mirror, true).hasFailed) return;
+    const { legs, isBusy, check } = this.#watched;
+    legs?.mirror?.((_error, mirror) => {
+      const judged = this.#judged;
+      if (mirror === null || judged === null || !judgeEvents(judged, mirror, true).hasFailed) return;
       if (isBusy()) this.lookSoon();
-      else flushLegs();
+      else check();
     });
   }
 }

@@ -111,7 +111,7 @@ export class ServedLog implements Served, IoTable {
       ...(keeper === null ? {} : { onLoss: (say) => keeper.suspect(this.#mirrorLegs, say) }),
       logger: init.logger,
     });
-    this.#events = this.#disk === null || this.legs === null ? null : this.#watch(this.#disk, this.legs);
+    this.#events = this.#disk === null ? null : this.#watch(this.#disk);
   }
 
   get parameters(): LogParameters {
@@ -255,12 +255,15 @@ export class ServedLog implements Served, IoTable {
     setImmediate(() => this.#lookAtTable());
   }
 
-  #watch(disk: DiskLog, legs: Legs): EventWatch {
+  #watch(disk: DiskLog): EventWatch {
     return new EventWatch({
-      disk,
-      legs,
+      legs: this.legs,
+      judged: () =>
+        disk.state === 'live' && disk.inSyncCount === disk.regionCount && disk.needsTable === null
+          ? disk.notes
+          : null,
       isBusy: () => this.#io.isPaused || this.#io.isFlushing,
-      flushLegs: () => {
+      check: () => {
         this.#effects.reset();
         disk.checkLegs(this.#effects);
         this.#perform(this.#effects);
