@@ -21,7 +21,7 @@ function importedNames(dist: string): Set<string> {
     const text = readFileSync(join(dist, file), 'utf8').replace(/^\s*(\*|\/\/|\/\*).*$/gm, '');
     for (const pattern of [
       /\bfrom\s*['"]([\w@/.:-]+)['"]/g,
-      /\bimport\s*['"]([^'"\n]+)['"]/g,
+      /(?<![\w-])import\s*['"]([\w@/.:-]+)['"]/g,
       /\b(?:require|import)\(\s*['"]([^'"\n]+)['"]\s*\)/g,
     ]) {
       for (const [, specifier = ''] of text.matchAll(pattern)) {
