@@ -43,7 +43,8 @@ export class EventWatch {
   }
 
   get #judged(): EventWords | null {
-    return this.#closed ? null : this.#watched.judged();
+    const { legs, judged } = this.#watched;
+    return this.#closed || legs?.mirror === undefined ? null : judged();
   }
 
   /** Without the legs' letters: reading them makes the kernel ask for the sync count again. */
