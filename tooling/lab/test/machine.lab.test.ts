@@ -171,6 +171,7 @@ describe('what can go wrong', () => {
     );
     await expect(lab().boot({ disks: { kept } })).rejects.toMatchObject({ code: 'ERR_LAB_USAGE' });
     // Cut before the guest could even say which pid it is.
+    second.pause();
     const unborn = [second.run('sleep 9'), second.start('sleep 9')].map((lost) =>
       expect(lost).rejects.toMatchObject({ code: 'ERR_LAB_LOST' }),
     );
