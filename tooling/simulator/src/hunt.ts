@@ -70,15 +70,14 @@ function* seedsFor(mutation: Mutation): Generator<number> {
 
 /**
  * Simulates with a planted bug until it is found. Seeds are tried from 1 on, and only those whose world runs
- * the code in question.
+ * the code in question. `unbroken` has no bug; hunts share it, as a warm simulator is much faster.
  */
 export async function hunt(
   mutation: Mutation,
-  { runsMax, unbroken }: { runsMax: number; unbroken: string },
+  { runsMax, unbroken }: { runsMax: number; unbroken: Simulator },
 ): Promise<Found> {
   const path = await bundle(mutation);
   const simulator = new Simulator(path);
-  const control = new Simulator(unbroken);
   let runs = 0;
   try {
     for (const seed of seedsFor(mutation)) {
@@ -87,13 +86,12 @@ export async function hunt(
       const report = await simulator.run({ seed, steps: null, only: null, trace: false });
       if (report.failure === null) continue;
       // What is wrong without the bug, too, is another one.
-      const without = await control.run({ seed, steps: null, only: null, trace: false });
+      const without = await unbroken.run({ seed, steps: null, only: null, trace: false });
       if (without.failure === null) return { bug: mutation.name, report, seeds: runs };
     }
     return { bug: mutation.name, report: null, seeds: runs };
   } finally {
     await simulator.close();
-    await control.close();
     await rm(path);
   }
 }
@@ -108,14 +106,19 @@ export async function huntAll(
   },
 ): Promise<void> {
   const left = [...mutations];
-  const unbroken = await bundle();
+  const path = await bundle();
   const one = async () => {
-    for (let next = left.shift(); next !== undefined; next = left.shift())
-      options.onFound(await hunt(next, { runsMax: options.runsMax, unbroken }));
+    const unbroken = new Simulator(path);
+    try {
+      for (let next = left.shift(); next !== undefined; next = left.shift())
+        options.onFound(await hunt(next, { runsMax: options.runsMax, unbroken }));
+    } finally {
+      await unbroken.close();
+    }
   };
   try {
     await Promise.all(Array.from({ length: options.threads }, one));
   } finally {
-    await rm(unbroken);
+    await rm(path);
   }
 }
