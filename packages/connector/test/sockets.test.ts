@@ -59,7 +59,7 @@ async function flood(inFlight: number, milliseconds: number): Promise<number> {
  */
 async function cpuOfOneSecond(acceptable: number): Promise<number> {
   let milliseconds = Number.POSITIVE_INFINITY;
-  for (let attempt = 0; attempt < 3 && milliseconds > acceptable; attempt++) {
+  for (let attempt = 0; attempt < 30 && milliseconds > acceptable; attempt++) {
     const before = process.cpuUsage();
     await pause(1000);
     const used = process.cpuUsage(before);

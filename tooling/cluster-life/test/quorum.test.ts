@@ -71,8 +71,10 @@ describeUnless(clusterObstacle())('clusterd', () => {
     await cluster.membership([1]);
     const { run, ask } = await serve(cluster);
     expect(await ask(R.CTR, MIRROR.text)).toMatchObject({ errno: 111 });
-    const refusal = run.lines.find((line) => JSON.stringify(line).includes('has no quorum'));
-    const [, command, ...args] = /(corosync-quorumtool) (-e) ([0-9]+)/.exec(JSON.stringify(refusal)) ?? [];
+    // The line comes by another way than the reply, and may come later.
+    const refusal = () => run.lines.find((line) => JSON.stringify(line).includes('has no quorum'));
+    await waitUntil('the refusal is logged', () => refusal() !== undefined, WAIT_MS_MAX);
+    const [, command, ...args] = /(corosync-quorumtool) (-e) ([0-9]+)/.exec(JSON.stringify(refusal())) ?? [];
     expect(command).toBe('corosync-quorumtool');
     expect(await cluster.node(1).exec(command as string, args)).toMatchObject({ code: 0 });
     expect(await ask(R.CTR, MIRROR.text)).toMatchObject({ errno: 0 });
