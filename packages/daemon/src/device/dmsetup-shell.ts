@@ -32,14 +32,19 @@ export class DmsetupShell {
     const shell = spawn('sh', [], { stdio: ['pipe', 'pipe', 'pipe'] });
     this.#shell = shell;
     const lose = (why: string): void => {
-      if (this.#shell === shell) this.#shell = null;
+      if (this.#shell !== shell) return;
+      this.#shell = null;
       this.#end(why);
     };
     shell.once('error', ({ message }) => lose(message));
     shell.once('exit', (code, signal) => lose(`its shell ended (${signal ?? code})`));
     shell.stdin.on('error', () => {});
-    shell.stdout.setEncoding('utf8').on('data', (text: string) => this.#hear('out', text));
-    shell.stderr.setEncoding('utf8').on('data', (text: string) => this.#hear('error', text));
+    // A command can outlive its shell. What it prints then is no answer to the next command.
+    const hear = (output: 'out' | 'error') => (text: string) => {
+      if (this.#shell === shell) this.#hear(output, text);
+    };
+    shell.stdout.setEncoding('utf8').on('data', hear('out'));
+    shell.stderr.setEncoding('utf8').on('data', hear('error'));
     // An orderly end of the daemon does not wait for a mirror.
     shell.unref();
     for (const stream of [shell.stdin, shell.stdout, shell.stderr])
@@ -61,6 +66,7 @@ export class DmsetupShell {
     const shell = this.#shell as Shell;
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
+        this.#shell = null;
         shell.kill('SIGKILL');
         this.#end(`no end after ${DMSETUP_MS_MAX / 1000} s`);
       }, DMSETUP_MS_MAX);
