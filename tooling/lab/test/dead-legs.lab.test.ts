@@ -1,10 +1,8 @@
-import { beforeAll, expect, it } from 'vitest';
-import { guestProgram } from '../src/guest-program.js';
+import { expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
-import { programPath } from '../src/programs.js';
-import { BLOCK_BYTES, interleaved, lostWrites, Writer } from './block-writer.js';
-import { type Disks, type Leg, Rig } from './legs-rig.js';
-import { between, seededRandom } from './seeded.js';
+import { lostWrites, type Writer } from './block-writer.js';
+import { DeadLegRounds } from './dead-leg-rounds.js';
+import { type Disks, DMLOGCTL, Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /**
@@ -12,34 +10,13 @@ import { useLab } from './support.js';
  * types a command.
  */
 const lab = useLab();
-const DMLOGCTL = programPath('dmlogctl');
 const LEG = '8M';
-const BLOCKS = (8 << 20) / BLOCK_BYTES;
-
-let program: string;
-beforeAll(async () => {
-  program = await guestProgram('block-writer');
-});
-
-/**
- * Writes all over the mirror until it is ended, with numbers above those of all writers before, and returns
- * when it is at work.
- */
-async function startWriter({ machine }: Rig, writers: Writer[]): Promise<Writer> {
-  const first = 1 + Math.max(0, ...writers.map(({ reached }) => reached));
-  const share = interleaved(BLOCKS, 1, 1);
-  const init = { mirror: 'm', device: '/dev/mapper/m', nodeId: 1, first, share, writes: 0 };
-  const writer = await Writer.start(machine, program, init);
-  writers.push(writer);
-  await writer.more(20);
-  return writer;
-}
 
 it('a mirror goes on without a dead leg, takes it back, and never begins with a stale one', async () => {
   const disks: Disks = { a: disk(LEG), b: disk(LEG), c: disk(LEG), log: disk('1M') };
   disks.a.randomize(1);
   const writers: Writer[] = [];
-  const write = (rig: Rig) => startWriter(rig, writers);
+  const write = (rig: Rig) => rig.write(writers);
 
   const rig = await Rig.boot(lab(), disks, ['a', 'b']);
   await rig.machine.run(`dmsetup create m --table "${rig.table('a', 'b')}"`);
@@ -66,7 +43,7 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
   const next = await Rig.boot(lab(), { b, c, log, a }, ['b', 'c']);
   const { machine } = next;
   const refused = await machine.run(
-    `node ${DMLOGCTL} mirror create m --leg /dev/mapper/b /dev/mapper/c --log ${machine.device('log')} --uuid LVM-m`,
+    `${DMLOGCTL} mirror create m --leg /dev/mapper/b /dev/mapper/c --log ${machine.device('log')} --uuid LVM-m`,
     { check: false },
   );
   expect(refused.stderr).toMatch(/b and c lack writes .*; a is missing.*--sync sync/s);
@@ -113,41 +90,13 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
 const ROUNDS = Number(process.env['DMLOG_DEAD_LEGS'] ?? 1);
 const SEED = Number(process.env['DMLOG_DEAD_LEGS_SEED'] ?? Date.now() % 2 ** 32) >>> 0;
 
-it(`no acknowledged write is lost in ${ROUNDS} boots with dying legs and a power cut each (DMLOG_DEAD_LEGS_SEED=${SEED})`, async () => {
-  const random = seededRandom(SEED);
-  const isChosen = () => random() < 0.5;
-  const disks: Disks = { a: disk(LEG), b: disk(LEG), c: disk(LEG), log: disk('1M') };
-  disks.a.randomize(1);
-  const writers: Writer[] = [];
-  let legs: Leg[] = ['a', 'b'];
-  const begin = async (): Promise<Rig> => {
-    // Disks get other names, and the table is made by hand in any order.
-    const { a, b, c, log } = disks;
-    const rig = await Rig.boot(lab(), isChosen() ? { a, b, c, log } : { b, log, a, c }, ['a', 'b']);
-    await rig.machine.run(`dmsetup create m --table "${rig.table(...legs)}"`, { check: false });
-    await rig.becomes(/^[ab] /);
-    return rig;
-  };
-  for (let round = 0; round < ROUNDS; round++) {
-    const rig = await begin();
-    if (isChosen()) await rig.becomes('in sync');
-    const writer = await startWriter(rig, writers);
-    const [first, second] = (await rig.look()).split(' ') as [Leg, Leg];
-    // The first one only where the other has all data.
-    const victim = (await rig.isWhole()) && isChosen() ? first : second;
-    await rig.kill(victim);
-    await writer.more(between(random, 20, 100));
-    if (isChosen()) {
-      await rig.heal(victim);
-      await writer.more(between(random, 20, 300));
-    }
-    await rig.machine.powerCut();
-    legs = isChosen() ? ['a', 'b'] : ['b', 'a'];
-  }
-  const last = await begin();
-  await last.becomes('in sync');
-  await last.machine.run('dmsetup remove m');
-  await last.machine.halt();
-  expect(lostWrites(disks.a, writers)).toEqual([]);
-  expect(legsEqual(disks.a, disks.b)).toBe(true);
-});
+it(
+  `no acknowledged write is lost in ${ROUNDS} boots with dying legs and a power cut each (DMLOG_DEAD_LEGS_SEED=${SEED})`,
+  async () => {
+    const rounds = new DeadLegRounds(lab(), SEED);
+    for (let round = 1; round <= ROUNDS; round++) console.log(`round ${round}: ${await rounds.next()}`);
+    await rounds.end();
+    console.log(`the slowest write took ${rounds.slowestMs} ms`);
+  },
+  600_000 * ROUNDS,
+);

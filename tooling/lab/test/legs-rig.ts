@@ -1,11 +1,22 @@
 import { expect } from 'vitest';
+import { guestProgram } from '../src/guest-program.js';
 import { type Disk, type Lab, type Machine, type Needs, parseMirrorStatus } from '../src/index.js';
+import { programPath } from '../src/programs.js';
 import { type Daemon, startSingled } from '../src/singled.js';
+import { BLOCK_BYTES, interleaved, Writer } from './block-writer.js';
 
-const SLOW = { timeout: 120_000, interval: 700 };
+export const DMLOGCTL = `node ${programPath('dmlogctl')}`;
+export const SLOW = { timeout: 120_000, interval: 700 };
 
 export type Leg = 'a' | 'b' | 'c';
-export type Disks = Record<Leg | 'log', Disk>;
+/** `system` holds /etc/dmlog and /var/lib/dmlog, so that they outlive a boot. */
+export type Disks = Record<Leg | 'log', Disk> & Partial<Record<'log2' | 'system' | 'copy', Disk>>;
+export type DiskName = keyof Disks;
+
+const mountSystem = (device: string): string => `set -e
+mkdir -p /system /etc/dmlog /var/lib/dmlog
+mount -t ext4 ${device} /system || { mkfs.ext4 -q ${device}; mount ${device} /system; mkdir /system/mirrors.d; }
+mount --bind /system /etc/dmlog; mount --bind /system /var/lib/dmlog`;
 
 /**
  * A machine whose legs are devices with a uuid, as volumes are: they can be made to fail, and are known again
@@ -15,33 +26,70 @@ export class Rig {
   readonly machine: Machine;
   singled: Daemon;
   readonly sectors: number;
+  readonly #disks: Disks;
 
-  private constructor(machine: Machine, singled: Daemon, sectors: number) {
+  private constructor(machine: Machine, singled: Daemon, disks: Disks) {
     this.machine = machine;
     this.singled = singled;
-    this.sectors = sectors;
+    this.sectors = disks.a.sectors;
+    this.#disks = disks;
   }
 
   static async boot(
     lab: Lab,
     disks: Disks,
-    legs: readonly Leg[],
+    plugged: readonly DiskName[],
     needs: Needs = {},
     args: readonly string[] = [],
   ): Promise<Rig> {
     const machine = await lab.boot({ ...needs, disks });
+    if (disks.system !== undefined) await machine.run(mountSystem(machine.device('system')));
     const rig = new Rig(
       machine,
       await startSingled(machine, { args: ['--log-level', 'info', ...args] }),
-      disks.a.sectors,
+      disks,
     );
-    for (const leg of legs)
-      await machine.run(`dmsetup create ${leg} --uuid LEG-${leg} --table "${rig.#good(leg)}"`);
+    await rig.plug(...plugged);
     return rig;
   }
 
-  #good(leg: Leg): string {
-    return `0 ${this.sectors} linear ${this.machine.device(leg)} 0`;
+  /** Makes /dev/mapper/<name> of each disk. */
+  async plug(...names: DiskName[]): Promise<void> {
+    for (const name of names)
+      await this.machine.run(`dmsetup create ${name} --uuid LEG-${name} --table "${this.#good(name)}"`);
+  }
+
+  #good(name: DiskName): string {
+    return `0 ${this.#disks[name]?.sectors} linear ${this.machine.device(name)} 0`;
+  }
+
+  ctl(command: string, check = true) {
+    return this.machine.run(`${DMLOGCTL} ${command}`, { check, timeoutMs: 300_000 });
+  }
+
+  async declare(text: string): Promise<void> {
+    await this.machine.run('cat >/etc/dmlog/mirrors.d/m.toml && sync', { input: text });
+  }
+
+  /**
+   * Writes all over the first `bytes` of the mirror until it is ended, with numbers above those of all writers
+   * before. Returns when the writer is at work.
+   */
+  async write(writers: Writer[], bytes = this.#disks.a.sizeBytes): Promise<Writer> {
+    const first = 1 + Math.max(0, ...writers.map(({ reached }) => reached));
+    const share = interleaved(bytes / BLOCK_BYTES, 1, 1);
+    const init = { mirror: 'm', device: '/dev/mapper/m', nodeId: 1, first, share, writes: 0 };
+    const writer = await Writer.start(this.machine, await guestProgram('block-writer'), init);
+    writers.push(writer);
+    await writer.more(20);
+    return writer;
+  }
+
+  /** Reads all of the mirror into the disk `copy`. */
+  async readBack(): Promise<Disk> {
+    const copy = this.machine.device('copy');
+    await this.machine.run(`dd if=/dev/mapper/m of=${copy} bs=1M iflag=direct oflag=direct`);
+    return this.#disks.copy as Disk;
   }
 
   table(...legs: string[]): string {
@@ -49,14 +97,14 @@ export class Rig {
     return `0 ${this.sectors} mirror userspace 4 LVM-m disk ${this.machine.device('log')} 1024 ${legs.length} ${places} 1 handle_errors`;
   }
 
-  async #exchange(leg: Leg, table: string): Promise<void> {
+  async #exchange(leg: DiskName, table: string): Promise<void> {
     await this.machine.run(
       `dmsetup load ${leg} --table "${table}" && dmsetup suspend --noflush --nolockfs ${leg} && dmsetup resume ${leg}`,
     );
   }
 
-  kill = (leg: Leg) => this.#exchange(leg, `0 ${this.sectors} error`);
-  heal = (leg: Leg) => this.#exchange(leg, this.#good(leg));
+  kill = (leg: DiskName) => this.#exchange(leg, `0 ${this.#disks[leg]?.sectors} error`);
+  heal = (leg: DiskName) => this.#exchange(leg, this.#good(leg));
 
   /** The mirror's legs by name, in the table's order, and whether all is in sync; `-`: there is no mirror. */
   async look(): Promise<string> {
