@@ -156,6 +156,16 @@ describe('up and down', () => {
     expect(machine.calls.map((call) => call.split(' ')[0])).toEqual(['create', 'remove']);
   });
 
+  it('start a mirror with atBoot = false only by its name', async () => {
+    machine.declare(['a', 'b'], 'atBoot = false\n');
+    const left = { code: 0, out: 'm stays down: it has atBoot = false\n' };
+    expect(await machine.run('up', '--all')).toMatchObject(left);
+    expect(await machine.run('adjust', 'm')).toMatchObject(left);
+    expect(machine.calls).toEqual([]);
+    await machine.run('up', 'm');
+    expect(machine.legs).toBe('a b');
+  });
+
   it('put a leg first that has all data', async () => {
     machine.declare(['a', 'b']);
     machine.record(['a', 'b'], ['a']);

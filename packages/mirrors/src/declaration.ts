@@ -36,6 +36,7 @@ const Keys = z.strictObject({
   clustered: z.boolean().optional(),
   integratedFlush: z.boolean().optional(),
   waitSeconds: z.number().int().min(0).max(WAIT_SECONDS_MAX).optional(),
+  atBoot: z.boolean().optional(),
 });
 
 const EXAMPLES = {
@@ -47,6 +48,7 @@ const EXAMPLES = {
   clustered: 'true',
   integratedFlush: 'true',
   waitSeconds: '30',
+  atBoot: 'false',
 } satisfies Record<keyof z.infer<typeof Keys>, string>;
 
 /** A mirror as a file of `/etc/dmlog/mirrors.d` declares it. Sizes are as they were typed. */

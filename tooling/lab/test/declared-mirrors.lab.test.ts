@@ -73,6 +73,7 @@ it('are there at a boot before fstab mounts them', async () => {
   const machine = await lab().boot({ disks, memoryMiB: 384 });
   await machine.run(`mkfs.ext4 -q ${machine.device('a')}; mkdir -p /data`);
   await put(machine, '/etc/dmlog/mirrors.d/m.toml', DECLARATION);
+  await put(machine, '/etc/dmlog/mirrors.d/managed.toml', `${DECLARATION}\natBoot = false\n`);
   await put(machine, '/etc/fstab', '/dev/mapper/m /data ext4 defaults 0 0\n');
   const unit = readFileSync(join(UNITS, 'dmlog-mirror@.service'), 'utf8');
   const generator = '/run/systemd/system-generators/dmlog-mirrors';
@@ -103,5 +104,6 @@ it('are there at a boot before fstab mounts them', async () => {
   const mounted = () => machine.run('findmnt -n -o SOURCE /data', { check: false });
   await expect.poll(async () => (await mounted()).stdout, WAIT).toBe('/dev/mapper/m\n');
   expect(machine.console()).not.toMatch(/ordering cycle/i);
+  expect((await machine.run('ls -R /run/systemd/generator')).stdout).not.toContain('managed');
   await machine.powerCut();
 }, 900_000);

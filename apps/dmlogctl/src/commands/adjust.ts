@@ -26,7 +26,7 @@ import { commandLine, loadLine, shellWord } from '../shell-line.js';
 import { parseBytes } from '../sizes.js';
 import type { TypedDevice } from '../typed-device.js';
 import { nodeOf } from './live-mirrors.js';
-import { type DeclaredFlags, eachDeclared, isUp, start } from './up.js';
+import { type DeclaredFlags, eachDeclared, isUp, leaveDown, start } from './up.js';
 
 const SECTOR_BYTES = 512;
 
@@ -39,7 +39,10 @@ export function adjust(
 ): Promise<number> {
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
-    if (!(await isUp(name, environment))) return start(declaration, flags, connect, environment);
+    if (!(await isUp(name, environment)))
+      return declaration.atBoot === false
+        ? leaveDown(name, environment)
+        : start(declaration, flags, connect, environment);
     const changes = await adjustLive(declaration, flags, environment);
     environment.out(
       changes.length === 0

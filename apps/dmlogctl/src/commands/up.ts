@@ -66,8 +66,14 @@ export function up(
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
     if (await isUp(name, environment)) environment.out(`${name} is up\n`);
+    else if (flags.all === true && declaration.atBoot === false) leaveDown(name, environment);
     else await start(declaration, flags, connect, environment);
   });
+}
+
+/** A mirror with `atBoot = false` may be in use on another node: only `up` with its name starts it. */
+export function leaveDown(name: string, { out }: Environment): void {
+  out(`${name} stays down: it has atBoot = false\n`);
 }
 
 /** `down`: removes mirrors that are there. Their declarations stay. */
