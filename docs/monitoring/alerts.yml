@@ -85,6 +85,14 @@ groups:
           summary: "{{ $labels.name }} ({{ $labels.uuid }}) on {{ $labels.instance }} cannot answer: no quorum, no group, or not caught up"
           description: "Writes to clustered mirrors wait. corosync-quorumtool on the node names the nodes that are missing: start them."
           runbook: docs/operations.md#dmlognoquorum
+      - alert: DmlogNodeNotFenced
+        expr: dmlog_cluster_nodes_unfenced > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.name }} ({{ $labels.uuid }}) waits for the fencing of a lost node"
+          description: "Writes to regions in doubt wait. dmlogctl status names the node. If it is switched off for certain: dmlogctl fenced NODE"
+          runbook: docs/operations.md#dmlognodenotfenced
       - alert: DmlogRegionsInDoubt
         expr: dmlog_cluster_regions_in_doubt > 0
         for: 5m

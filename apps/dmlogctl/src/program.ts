@@ -3,7 +3,7 @@ import { RequestType } from '@dmlog/protocol';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
 import { adjust } from './commands/adjust.js';
-import { flush, settings, trace, watch } from './commands/daemon-commands.js';
+import { fenced, flush, settings, trace, watch } from './commands/daemon-commands.js';
 import { doctor } from './commands/doctor.js';
 import { inspect, verify } from './commands/inspect.js';
 import { changeLegs, type LegChange } from './commands/leg.js';
@@ -170,6 +170,9 @@ export function commandLine(environment: Environment, done: (exitCode: number) =
   )
     .option('--timeout <seconds>', 'wait so long at most', number, 10)
     .option('--json', 'print JSON');
+  add(program, 'fenced <node>', 'confirm that a lost node is switched off', ([node], _flags, to) =>
+    fenced(to(), node, environment),
+  );
   add(
     program,
     'refresh [logs...]',

@@ -122,11 +122,10 @@ export {
   type SystemRoots,
 } from './device/sysfs.js';
 export type { Runs, WriteCallback } from './device/write-job.js';
+export type { ConfirmFenced } from './fencing/confirm.js';
 export { serveHttp } from './http/index.js';
-
 export { type HttpOptions, HttpServer } from './http/server.js';
 export { type LegStatus, missingOf, sinceWhen } from './legs/status.js';
-
 export { staleReason } from './legs/words.js';
 export type { BugSource } from './lifecycle/bugs.js';
 export { endProcess, poolIsBusy } from './lifecycle/end.js';
@@ -185,6 +184,7 @@ export {
 } from './state/format.js';
 export { RuntimeState, type RuntimeStateOptions } from './state/runtime-state.js';
 export { StateFile } from './state/state-file.js';
+export { type FencingTrouble, fencingTroubles } from './status/fencing-trouble.js';
 export {
   ClusterStatus,
   DaemonStatus,

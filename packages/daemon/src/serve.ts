@@ -191,7 +191,8 @@ class Daemon implements RunningDaemon {
     this.#constructs = new LogConstructor({ ...around, restorer: this.#restorer, send: sendLate });
     this.#dispatcher.constructWith(this.#constructs);
     this.handOver = this.#openHandOver();
-    this.operable = { logs, counters, observer, settings, loopDelays: this.#ticker.delays, logger };
+    const fencing = this.#cluster?.fencing ?? null;
+    this.operable = { logs, counters, observer, settings, loopDelays: this.#ticker.delays, fencing, logger };
     nameMirrors(logger, (uuid) => logs.withUuid(uuid).find(({ dmName }) => dmName !== null)?.dmName ?? null);
     parts.inspect?.(logs);
   }

@@ -2,7 +2,7 @@ import { type GroupHandlers, type JoinGroup, SimulatedNetwork, TAME_NETWORK } fr
 import type { Dmsetup } from '@dmlog/device-mapper';
 import type { Reply } from '@dmlog/protocol';
 import { onTestFinished } from 'vitest';
-import type { ClusterStatus, DaemonConfig, ServeParts, ServeStart } from '../src/index.js';
+import type { ClusterAccess, ClusterStatus, DaemonConfig, ServeParts, ServeStart } from '../src/index.js';
 import { Kernel, type MemoryDevice, type TestLog } from './kernel.js';
 
 /** Turns of the event loop that anything may take; ticks come every 100 ms. */
@@ -17,6 +17,8 @@ export class ClusterNodes {
   readonly kernels = new Map<number, Kernel>();
   /** By node, what it sees of the shared disks. */
   readonly #devices: Record<string, MemoryDevice>;
+  /** What a test adds to a node's access to the cluster. */
+  access: (nodeId: number) => Partial<ClusterAccess> = () => ({});
   #running = true;
   readonly #hung = new Map<number, (() => void)[]>();
 
@@ -85,7 +87,13 @@ export class ClusterNodes {
     const bootId = String(nodeId).padStart(32, '0');
     const kernel = await Kernel.start(this.#devices, config, {
       ...options,
-      cluster: { joinGroup, check: async () => {}, bootId, ...(dmsetup === undefined ? {} : { dmsetup }) },
+      cluster: {
+        joinGroup,
+        check: async () => {},
+        bootId,
+        ...(dmsetup === undefined ? {} : { dmsetup }),
+        ...this.access(nodeId),
+      },
     });
     this.kernels.set(nodeId, kernel);
     return kernel;

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Errno, type Reply, RequestType } from '@dmlog/protocol';
 import { expect } from 'vitest';
-import { RuntimeState, type ServeStart } from '../src/index.js';
+import { type DaemonConfig, RuntimeState, type ServeStart } from '../src/index.js';
 import { ClusterNodes, clusterOf, replyTo } from './cluster-nodes.js';
 import { scratchDirectory } from './helpers/scratch.js';
 import { errnoOf, type Kernel, log, MemoryDevice, type TestLog, u64s, values } from './kernel.js';
@@ -45,6 +45,7 @@ export class Machines {
   readonly #ids: number[];
   /** Of all of them, as far as the runtime state is concerned. */
   boot = 1;
+  config: Partial<DaemonConfig> = {};
   #seq = 10_000;
 
   constructor(ids: number[]) {
@@ -60,7 +61,7 @@ export class Machines {
   async start(id: number, start?: ServeStart): Promise<Kernel> {
     const runtimeDir = this.#directories.get(id) as string;
     this.#seq += 10_000;
-    const kernel = await this.nodes.start(id, { runtimeDir }, undefined, {
+    const kernel = await this.nodes.start(id, { ...this.config, runtimeDir }, undefined, {
       openState: (_config, logger) =>
         new RuntimeState({ runtimeDir, logger, bootId: `boot ${this.boot} of ${id}` }),
       firstSeq: this.#seq,

@@ -4,7 +4,7 @@ import type { LogEvent, Settings, SettingsChange } from '@dmlog/daemon';
 import { TRACE_FORMAT } from '@dmlog/protocol';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
-import { ExitCode } from '../exit-codes.js';
+import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { type TracedFrame, TracePrinter } from './trace-printer.js';
 
 /** More than the daemon waits. */
@@ -24,6 +24,18 @@ export async function flush(
   if (json === true) out(`${JSON.stringify(answer, null, 2)}\n`);
   else if (logs.length === 0) out('no logs\n');
   else out(logs.map(({ uuid, released }) => `${uuid}: ${released} regions released\n`).join(''));
+  return ExitCode.OK;
+}
+
+/** `fenced`: the operator confirms that a lost node cannot write any more. */
+export async function fenced(connection: Connection, node: string, { out }: Environment): Promise<number> {
+  if (!/^[1-9]\d{0,9}$/.test(node))
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${JSON.stringify(node)} is no node id: give the number that dmlogctl status names`,
+    );
+  const { logs } = (await connection.request('fenced', { node: Number(node) })) as { logs: string[] };
+  out(logs.map((uuid) => `${uuid}: recovery does not wait for node ${node} any more\n`).join(''));
   return ExitCode.OK;
 }
 

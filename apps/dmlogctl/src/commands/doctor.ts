@@ -1,5 +1,5 @@
 import { existsSync, readlinkSync } from 'node:fs';
-import { type DaemonStatus, formatBytes } from '@dmlog/daemon';
+import { type DaemonStatus, fencingTroubles, formatBytes } from '@dmlog/daemon';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { ExitCode } from '../exit-codes.js';
@@ -73,6 +73,7 @@ const CHECKS: readonly Check[] = [
   stacked,
   logDevices,
   cluster,
+  fencing,
   watchdog,
 ];
 
@@ -226,6 +227,12 @@ function cluster(_environment: Environment, status: DaemonStatus | null): Findin
       );
     return found;
   });
+}
+
+function fencing(_environment: Environment, status: DaemonStatus | null): Finding[] {
+  return fencingTroubles(status?.logs ?? []).map(({ isUrgent, what, advice }) =>
+    (isUrgent ? problem : note)(what, advice),
+  );
 }
 
 /** The last node of a cluster to shut down has no quorum, so its last writes hang. */

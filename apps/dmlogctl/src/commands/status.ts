@@ -2,10 +2,12 @@ import {
   type ColumnName,
   conditionOf,
   type DaemonStatus,
+  fencingTroubles,
   knowsRegions,
   type LogStatus,
   type Progress,
   SECTOR_BYTES,
+  wrap,
 } from '@dmlog/daemon';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
@@ -58,7 +60,17 @@ export async function status(
           environment,
         ),
   );
+  if (flags.json !== true && flags.columns === undefined) sayFencing(now, environment);
   return ExitCode.OK;
+}
+
+/** Scripts read the table in a pipe, so there this goes to standard error. */
+function sayFencing({ logs }: DaemonStatus, { display = null, out, error }: Environment): void {
+  for (const { what, advice } of fencingTroubles(logs)) {
+    if (display === null) error(`${what}\n  → ${advice}\n`);
+    else
+      out([...wrap(what, display.columns), ...wrap(`  → ${advice}`, display.columns, '    '), ''].join('\n'));
+  }
 }
 
 function toText(

@@ -101,6 +101,12 @@ export class ImageWriter {
     this.mistrust();
   }
 
+  /** A lost node, which may have written the image, has stopped for certain: the next tick reads it. */
+  lookAgain(): void {
+    this.#lookAfterMs ||= LATE_WRITE_MS_MAX;
+    this.#lookAtMs = 1;
+  }
+
   dirtied(region: number): void {
     this.keeper?.dirtied(region);
     this.#clears.dirtied(region);

@@ -157,7 +157,10 @@ export class Agreement {
     const core = this.#core;
     const state = core.state as ReplicatedState;
     for (const nodeId of chosen) if (nodeId !== core.self.nodeId) core.evidence.state(nodeId, state.position);
-    enterRing(state, core.ring.id, core.ring.nodes, core.introductions.heard, chosen);
+    const lost = enterRing(state, core.ring.id, core.ring.nodes, core.introductions.heard, chosen);
+    // A joiner may have begun to work without the state knowing.
+    for (const { nodeId } of core.joiners.all) if (!core.ring.nodes.includes(nodeId)) lost.push(nodeId);
+    core.listener.lost?.(lost);
     if (doubtful) state.doubtAll();
     const resumed = core.past.former !== null || doubtful;
     if (overtaken) core.evidence.newHistory();

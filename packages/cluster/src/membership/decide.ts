@@ -166,7 +166,7 @@ export function geometryProblem(theirs: Geometry, ours: Geometry): string | null
 /**
  * Tells the state what became of its nodes: those in `chosen` stay, the others are absent or dead (rule: a
  * daemon's death is not a kernel's). The result depends on the hellos and the ring alone, so that it is the
- * same on all members.
+ * same on all members. Returns the nodes that are taken for dead without proof.
  */
 export function enterRing(
   state: ReplicatedState,
@@ -174,7 +174,8 @@ export function enterRing(
   ringNodes: readonly number[],
   hellos: Introductions,
   chosen: ReadonlySet<number>,
-): void {
+): number[] {
+  const lost: number[] = [];
   state.begins([...chosen].sort((a, b) => a - b).map((nodeId) => hellos.get(nodeId)?.nonce ?? 0));
   state.position++;
   state.hash.mix(ring.nodeId);
@@ -190,7 +191,9 @@ export function enterRing(
     }
     const reason = ringNodes.includes(nodeId) ? gone.get(nodeId) : LeaveReason.NODEDOWN;
     leaveState(state, nodeId, reason ?? LeaveReason.PROCDOWN);
+    if (reason === LeaveReason.NODEDOWN) lost.push(nodeId);
   }
+  return lost;
 }
 
 /** What the state makes of a node that left for `reason`. */

@@ -7,7 +7,8 @@ import { Introductions } from './introductions.js';
 import { Joiners } from './joiners.js';
 import type { Activation, MemberInit, MemberListener, MemberPhase } from './member-types.js';
 import { newMemberCounters } from './member-types.js';
-import type { MessageKind } from './messages.js';
+import { MessageKind } from './messages.js';
+import { Notes } from './notes.js';
 import { Outgoing } from './outgoing.js';
 import { Past } from './past.js';
 import type { PendingClears } from './pending-clears.js';
@@ -38,10 +39,12 @@ export class MemberCore {
   pendingClears: PendingClears | null = null;
   readonly counters = newMemberCounters();
   readonly self: GroupMember;
+  readonly notes: Notes;
 
   constructor(init: MemberInit) {
     this.self = init.self;
     this.init = init;
+    this.notes = init.notes ?? new Notes();
     this.listener = init.listener;
     this.introductions = new Introductions(this.ring, init.bootId, init.geometry);
     this.past = new Past(init.former ?? null, (state) => init.listener.bringAlong(state));
@@ -116,6 +119,13 @@ export class MemberCore {
 
   emit(kind: MessageKind, payload: Uint8Array): void {
     this.#send(this.outgoing.message(kind, payload));
+  }
+
+  /** Sends all notes, or those that have changed. They vouch for no position. */
+  sayNotes(all: boolean): void {
+    if (!this.ring.exists || this.phase === 'out') return;
+    for (const payload of this.notes.take(all))
+      this.outgoing.send(this.outgoing.message(MessageKind.REFUSAL, payload), this.ring.id, 0);
   }
 
   #send(bytes: Uint8Array): void {

@@ -4,6 +4,7 @@ import type { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember } from '../group/contract.js';
 import type { History } from './history.js';
 import type { Geometry } from './messages.js';
+import type { Notes } from './notes.js';
 
 /** Where a member stands. */
 export type MemberPhase =
@@ -53,6 +54,8 @@ export interface MemberListener {
   bringAlong(state: ReplicatedState): Entry[];
   /** This member must not take part, for this reason. */
   refused(reason: string): void;
+  /** The ring goes on without these nodes. They are taken for dead, and may be only cut off. */
+  lost?(nodeIds: readonly number[]): void;
 }
 
 /** How a member came to its state. */
@@ -86,6 +89,8 @@ export interface MemberInit {
    * new member owns it from now on.
    */
   readonly former?: History | null;
+  /** Absent: this member has no notes. */
+  readonly notes?: Notes;
 }
 
 /** Plain counters, never reset. */

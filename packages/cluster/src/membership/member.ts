@@ -62,6 +62,11 @@ export class Member {
     return this.#core.ring.id;
   }
 
+  /** The nodes of the ring, in the group or not. */
+  get ringNodes(): readonly number[] {
+    return this.#core.ring.nodes;
+  }
+
   get quorate(): boolean {
     return this.#core.ring.isQuorate;
   }
@@ -151,6 +156,7 @@ export class Member {
     // A lone member need not state its position. A later joiner is told once it is ready.
     if (core.owesPosition && core.phase === 'active' && core.ring.members.length > 1) this.#statePosition();
     core.owesPosition = false;
+    if (core.notes.hasUnsent) core.sayNotes(false);
     return core.outgoing.take();
   }
 
@@ -184,6 +190,7 @@ export class Member {
   ): void {
     const core = this.#core;
     core.ring.members = members;
+    if (joined.length > 0) core.sayNotes(true);
     for (const one of left) {
       const { nodeId, reason } = one;
       // The ring has changed. Until the new one is announced, its quorum is unknown, and nothing counts as
@@ -191,6 +198,7 @@ export class Member {
       if (reason === LeaveReason.NODEDOWN) core.ring.isQuorate = false;
       core.introductions.heard.delete(nodeId);
       core.evidence.drop(nodeId);
+      core.notes.left(one);
       core.transfers.left(nodeId);
       const joins = core.phase === 'joining';
       // Another process of that node may have left, while the one that joins is still there.
@@ -235,6 +243,8 @@ export class Member {
     core.recall();
     this.#agreement.forgetFoundation();
     core.transfers.reset();
+    core.notes.forget();
+    core.sayNotes(true);
     this.#agreement.introduce();
   }
 
@@ -272,6 +282,7 @@ export class Member {
       case MessageKind.SNAPSHOT:
         return this.#catchUp.snapshotArrives(nodeId, message);
       case MessageKind.REFUSAL: {
+        this.#core.notes.hear(sender, message.payload);
         const reason = this.#core.transfers.refusal(message.payload);
         if (reason !== null) this.#core.refuse(reason);
       }

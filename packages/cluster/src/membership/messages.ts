@@ -37,7 +37,7 @@ export const MessageKind = {
   SNAPSHOT_BEGIN: 4,
   /** A piece of a snapshot: {@link Target}, u32 index, u32 count, bytes. */
   SNAPSHOT: 5,
-  /** The target must not take part: {@link Target}, ASCII text that says why. */
+  /** The target must not take part: {@link Target}, ASCII text that says why. For node 0: see `Notes`. */
   REFUSAL: 6,
 } as const;
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];

@@ -111,7 +111,7 @@ export class Participation {
 
   /** See `Replica.joined`. */
   joined(self: GroupMember, nonce: number): void {
-    const { bootId, kept, marks, commits, recovery, beliefs, image, legDoubt } = this.#core;
+    const { bootId, kept, marks, commits, recovery, beliefs, image, legDoubt, steering } = this.#core;
     this.#joining = false;
     this.#isNewMember = true;
     this.#handoverNumber = 0;
@@ -145,9 +145,10 @@ export class Participation {
       },
       pendingClears: () => image?.pendingClears() ?? null,
       refused: (reason) => this.#refused(reason),
+      lost: (nodeIds) => steering.onRing(nodeIds),
     };
-    const geometry = this.#geometry;
-    this.#core.begin(new Member({ self, nonce, bootId, geometry, listener, former: this.#former }));
+    const [geometry, { notes }] = [this.#geometry, steering];
+    this.#core.begin(new Member({ self, nonce, bootId, geometry, listener, notes, former: this.#former }));
   }
 
   /** See `Replica.lostGroup`. */
@@ -255,7 +256,7 @@ export class Participation {
         effects.late.push(seq, port, Errno.EIO);
       });
     }
-    if (!commits.isEmpty)
+    if (!commits.isEmpty && !this.#core.steering.holdsMarks)
       commits.settle(state, nodeId, member.committed, (seq, port) => effects.late.push(seq, port, 0));
     if (this.#stalled.length > 0 && commits.isEmpty) answerAll(this.#stalled, 0, effects);
     this.#life.settle(state, member, effects);

@@ -11,6 +11,9 @@ const LEASE_AGAIN_AT = 16;
 
 const ASKERS_MAX = 64;
 
+/** Sends entries to be ordered, and returns the message's number. */
+type Submit = (entries: readonly Entry[]) => number;
+
 /**
  * Recovery on one node. Hands out the regions that the node has leased, one at a time, and announces the ones
  * that its kernel has recovered (rule: no recovery under a write). The caller sends what has to be ordered.
@@ -34,6 +37,12 @@ export class Recovery {
   #releaseNumber = 0;
   #wish = -1;
   #askers: { seq: number; port: number }[] = [];
+  readonly #holds: ReadonlySet<string>;
+
+  /** `holds`: no further region is handed out while that has a reason. */
+  constructor(holds: ReadonlySet<string> = new Set()) {
+    this.#holds = holds;
+  }
 
   get hasNews(): boolean {
     return this.#toAnnounce.length > 0;
@@ -51,8 +60,9 @@ export class Recovery {
     seq: number,
     port: number,
     effects: ClusterEffects,
-    submit: (entries: readonly Entry[]) => number,
+    submit: Submit,
   ): void {
+    if (this.#holds.size > 0) return this.#deny(state, nodeId, effects, submit);
     const region = this.#next(state, nodeId);
     if (region >= 0) {
       this.#leaseMore(state, nodeId, submit);
@@ -64,6 +74,14 @@ export class Recovery {
     if (this.#leaseNumber === 0) this.#lease(submit);
     this.#askers.push({ seq, port });
     effects.later();
+  }
+
+  /** Ends the region under way, and gives the other leases back: a suspend of another node would wait. */
+  #deny(state: ReplicatedState, nodeId: number, effects: ClusterEffects, submit: Submit): void {
+    if (this.handedOut >= 0) return effects.pair(1, this.handedOut);
+    if (this.#releaseNumber === 0 && (state.nodes.get(nodeId)?.leases.length ?? 0) > 0)
+      this.releases(submit([entry(EntryType.RELEASE)]));
+    effects.pair(0, 0);
   }
 
   /** This node's message `number` gives all leases back: no region is handed out any more. */
@@ -204,7 +222,7 @@ export class Recovery {
   }
 
   #next(state: ReplicatedState, nodeId: number): number {
-    if (this.handedOut >= 0 || this.#releaseNumber !== 0) return this.handedOut;
+    if (this.handedOut >= 0 || this.#releaseNumber !== 0 || this.#holds.size > 0) return this.handedOut;
     const leases = state.nodes.get(nodeId)?.leases ?? [];
     const free = (region: number) => !this.recovered.has(region) && state.work.get(region);
     const wished = leases.includes(this.#wish) && free(this.#wish) ? this.#wish : undefined;
@@ -212,14 +230,14 @@ export class Recovery {
     return this.handedOut;
   }
 
-  #leaseMore(state: ReplicatedState, nodeId: number, submit: (entries: readonly Entry[]) => number): void {
+  #leaseMore(state: ReplicatedState, nodeId: number, submit: Submit): void {
     const leases = state.nodes.get(nodeId)?.leases ?? [];
     const left = leases.length - this.recovered.size;
     const others = state.work.count - state.leased.count;
     if (this.#leaseNumber === 0 && left <= LEASE_AGAIN_AT && others > 0) this.#lease(submit);
   }
 
-  #lease(submit: (entries: readonly Entry[]) => number): void {
+  #lease(submit: Submit): void {
     this.#leaseNumber = submit([entry(EntryType.LEASE, [LEASE_MAX, this.#wish + 1])]);
   }
 

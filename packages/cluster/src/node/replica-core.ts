@@ -11,6 +11,7 @@ import { KernelBeliefs } from './kernel-beliefs.js';
 import { LegDoubt } from './leg-doubt.js';
 import { Patience } from './patience.js';
 import { Recovery } from './recovery.js';
+import { Steering } from './steering.js';
 
 export interface ReplicaInit {
   readonly parameters: LogParameters;
@@ -37,7 +38,8 @@ export class ReplicaCore {
   readonly kept: KeptReplica | null;
   readonly marks: HeldMarks;
   readonly commits = new Commits();
-  readonly recovery = new Recovery();
+  readonly steering = new Steering();
+  readonly recovery = new Recovery(this.steering.recoveryHolds);
   readonly legDoubt: LegDoubt;
   readonly patience: Patience;
   readonly beliefs: KernelBeliefs;

@@ -13,6 +13,7 @@ import type { MirrorTable, ResumedTable } from './mirror-table.js';
 import { Participation } from './participation.js';
 import type { Recovery } from './recovery.js';
 import { ReplicaCore, type ReplicaInit } from './replica-core.js';
+import type { Steering } from './steering.js';
 
 /**
  * One node's share in a clustered log: what its kernel has marked, recovers and waits for. The {@link Member}
@@ -27,6 +28,7 @@ export class Replica {
   readonly parameters: LogParameters;
   readonly geometry: Geometry;
   readonly recovery: Recovery;
+  readonly steering: Steering;
   readonly image: ImageWriter | null;
   /** `major:minor` of the log device; null for core logs. */
   readonly deviceNumber: string | null;
@@ -44,6 +46,7 @@ export class Replica {
     this.geometry = { kind, regionCount, regionSizeSectors, targetSectors };
     this.#core = new ReplicaCore(init);
     this.recovery = this.#core.recovery;
+    this.steering = this.#core.steering;
     this.image = this.#core.image;
     this.#life = new MirrorLife(this.#core);
     this.#group = new Participation(this.#core, this.#life, this.geometry);

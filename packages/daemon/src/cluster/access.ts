@@ -5,6 +5,8 @@ import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { within } from '../base/within.js';
 import type { DaemonConfig } from '../config/schema.js';
+import { type ConfirmFenced, confirmationOf } from '../fencing/confirm.js';
+import { Fencing } from '../fencing/fencing.js';
 import { collectsAlone, lockFilePages } from '../lifecycle/io-path.js';
 import { Reloader } from '../logs/reloader.js';
 import type { LateReply } from '../logs/served.js';
@@ -32,6 +34,8 @@ export interface ClusterAccess {
   readonly bootId?: string;
   /** Default: the program. */
   readonly dmsetup?: Dmsetup;
+  /** Asked unless fencing is off. Default: what the configuration names. */
+  readonly confirmFenced?: ConfirmFenced;
 }
 
 /** What clustered logs use of their daemon. */
@@ -53,6 +57,8 @@ export interface ClusterDaemon {
 /** What serves the clustered logs of a daemon. */
 export interface ClusterService {
   readonly logs: ClusteredLogs;
+  /** Null: fencing is off. */
+  readonly fencing: Fencing | null;
   /**
    * Rejects if no group can be joined. With the uuid of a log whose table is being made, it also rejects if a
    * new mirror would have to wait for quorum.
@@ -77,6 +83,8 @@ export interface ClusterService {
 export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterService {
   const { config, logger, allocateImage, state, reply, again, send, onTickNeeded } = daemon;
   const reloader = config.cluster.reload === 'off' ? null : new Reloader(access.dmsetup ?? dmsetup, logger);
+  const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
+  const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
   const logs = new ClusteredLogs({
     joinGroup: keepingLibraries(access.joinGroup),
     bootId: access.bootId ?? readFileSync(BOOT_ID, 'latin1').trim().replaceAll('-', ''),
@@ -88,6 +96,8 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
     replyPair: latePairs(send),
     onTickNeeded,
     onReloadNeeded: (host) => reloader?.want(host),
+    onReloadUrgent: (host) => reloader?.hurry(host),
+    fencing,
     logger,
   });
   let giveBack: Promise<() => void> | null = null;
@@ -101,6 +111,7 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
   };
   return {
     logs,
+    fencing,
     // The table of an existing mirror may be exchanged at any time: the mirror waits for quorum already, or
     // goes on.
     check: (uuid) => access.check(uuid !== undefined && !logs.hasMirror(uuid)),

@@ -1,6 +1,7 @@
 import type { ClusteredLog, JoinGroup } from '@dmlog/cluster';
 import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
+import type { Fencing } from '../fencing/fencing.js';
 import type { IoTable } from '../logs/device-io.js';
 import type { Reloadable } from '../logs/reloader.js';
 import type { LateReply } from '../logs/served.js';
@@ -27,6 +28,10 @@ export interface ClusterParts {
   readonly onJoinEnded: () => void;
   /** Called after each step that ends with {@link Reloadable.wantsReload}; often. */
   readonly onReloadNeeded: (host: Reloadable) => void;
+  /** Called when there is a new reason for a reload. */
+  readonly onReloadUrgent: (host: Reloadable) => void;
+  /** Null: recovery does not wait for fencing. */
+  readonly fencing: Fencing | null;
   readonly logger: Logger;
 }
 

@@ -1,19 +1,15 @@
 import { randomInt } from 'node:crypto';
-import {
-  ClusterEffects,
-  type ClusteredLog,
-  type GroupMember,
-  type KeptReplica,
-  Replica,
-} from '@dmlog/cluster';
+import { ClusterEffects, type ClusteredLog, type KeptReplica, Replica } from '@dmlog/cluster';
 import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
 import type { FrameView } from '@dmlog/protocol';
+import type { FenceGate } from '../fencing/gate.js';
 import { DeviceIo } from '../logs/device-io.js';
 import { Unanswered } from '../requests/unanswered.js';
 import { GroupSeat } from './group-seat.js';
 import { JoinTimes } from './join-times.js';
 import type { ClusterParts, HostedLog } from './parts.js';
 import { ReplicaIo } from './replica-io.js';
+import { ReplicaWarnings } from './replica-warnings.js';
 import { RivalCheck } from './rival-check.js';
 
 /** Nonces are u32; 0 is left out. */
@@ -32,6 +28,8 @@ export class ReplicaHost {
   readonly deviceNumber: string | null;
   readonly #parts: ClusterParts;
   readonly seat: GroupSeat;
+  /** Null: fencing is off. */
+  readonly fence: FenceGate | null;
   readonly times = new JoinTimes();
   readonly #logs = new Set<HostedLog>();
   readonly #effects = new ClusterEffects();
@@ -45,9 +43,7 @@ export class ReplicaHost {
   #marksUnknown = false;
   #closed = false;
   #lastTickMs = -1;
-  #lastWarning: string | null = null;
-  /** Counted since the last join. */
-  #refusedMessages = 0;
+  readonly #warnings: ReplicaWarnings;
 
   constructor(init: {
     uuid: string;
@@ -97,6 +93,8 @@ export class ReplicaHost {
         'log device cannot be read: what only it knows of is taken to be out of sync, and is copied; repair the device, then reload the tables',
     });
     this.#rivals = image === null ? null : new RivalCheck(parts.allocateImage, image.imageBytes);
+    this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
+    this.fence = parts.fencing?.gateOf(this) ?? null;
   }
 
   get logCount(): number {
@@ -149,12 +147,15 @@ export class ReplicaHost {
   }
 
   /**
-   * Whether this node's table should be reloaded: the group waits for that, or the daemon does not know what
-   * the kernel has marked.
+   * Whether this node's table should be reloaded: the group waits for that, the daemon does not know what
+   * the kernel has marked, or an idle kernel has to ask for work again.
    */
   get wantsReload(): boolean {
-    const { member, state, mirror, operational } = this.replica;
+    const { member, state, mirror, operational, steering } = this.replica;
     if (member === null || state === null || !operational || mirror !== 'live') return false;
+    // The suspend would wait for the writes that are held.
+    if (steering.holdsMarks) return false;
+    if (steering.wasDeniedWork && steering.recoveryHolds.size === 0 && state.hasWork()) return true;
     return this.#marksUnknown || state.needReload.has(member.self.nodeId);
   }
 
@@ -175,6 +176,11 @@ export class ReplicaHost {
     else if (this.#current === log) this.#current = [...this.#logs].at(-1) ?? null;
   }
 
+  /** Looks for a failed fsync of this node's kernel. */
+  lookAtLegs(): void {
+    this.#replicaIo.lookAtLegs();
+  }
+
   /** Leaves the group. A later RESUME joins it again. */
   yieldSeat(): void {
     this.#step((effects) => this.replica.abandon(effects));
@@ -184,17 +190,13 @@ export class ReplicaHost {
   dispose(): void {
     this.#closed = true;
     this.#io.close();
+    this.fence?.close();
   }
 
   /**
    * No I/O begins until {@link resume}, because another process may be about to take over. Messages of the
    * group are still applied.
    */
-  /** Looks for a failed fsync of this node's kernel. */
-  lookAtLegs(): void {
-    this.#replicaIo.lookAtLegs();
-  }
-
   pause(): void {
     this.#io.pause();
   }
@@ -233,22 +235,21 @@ export class ReplicaHost {
     if (nowMs === this.#lastTickMs) return;
     this.#lastTickMs = nowMs;
     this.#step((effects) => this.replica.tick(nowMs, effects));
-    this.#lookForRivals(nowMs);
-  }
-
-  #lookForRivals(nowMs: number): void {
     const store = this.#current?.store ?? null;
     if (store === null || this.#io.isPaused || this.#closed) return;
     const written = () => {
       const keeper = this.replica.image?.keeper ?? null;
       return keeper?.hasHeader === true ? keeper.image : null;
     };
-    this.#rivals?.tick(nowMs, store, written, () =>
-      this.#parts.logger.error(
-        { uuid: this.uuid, device: this.deviceNumber },
-        'ANOTHER MIRROR WRITES THIS LOG DEVICE: each overwrites what the other has marked, and after a crash the legs may differ unnoticed. Compare the tables of all nodes (dmsetup table): one mirror needs the same uuid everywhere, and two mirrors need a log device each',
-      ),
-    );
+    this.#rivals?.tick(nowMs, store, written, () => this.#warnings.foundRival(this.deviceNumber));
+  }
+
+  wake(): void {
+    this.#step((effects) => this.replica.tick(performance.now(), effects));
+  }
+
+  hurryReload(): void {
+    this.#parts.onReloadUrgent(this);
   }
 
   #step(run: (effects: ClusterEffects) => void): void {
@@ -293,7 +294,7 @@ export class ReplicaHost {
       this.#parts.reply(late.seq[i] as number, late.port[i] as number, late.errno[i] as number);
     }
     for (const { seq, port, first, second } of pairs) this.#parts.replyPair(seq, port, first, second);
-    if (effects.warning !== null) this.#warn(effects.warning);
+    if (effects.warning !== null) this.#warnings.warn(effects.warning);
     if (effects.leave) this.#leave();
     if (effects.join) this.#join();
     if (effects.write) this.#replicaIo.write();
@@ -312,6 +313,7 @@ export class ReplicaHost {
   /** What follows from where the replica stands now. */
   #look(): void {
     const { replica } = this;
+    if (!this.#closed) this.fence?.look();
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
     const joinMs = this.times.look(replica.member);
     if (joinMs !== null) {
@@ -331,13 +333,6 @@ export class ReplicaHost {
     return this.#hasSuccessor && this.replica.mirror === 'suspended' && this.seat.isTaken;
   }
 
-  #warn(warning: string): void {
-    // A group that cannot be joined is tried every second.
-    const level = warning === this.#lastWarning ? 'debug' : 'error';
-    this.#lastWarning = warning;
-    this.#parts.logger[level]({ uuid: this.uuid }, warning);
-  }
-
   // The group
 
   #join(): void {
@@ -345,7 +340,7 @@ export class ReplicaHost {
     this.seat.join({
       joined: (self) => {
         this.replica.joined(self, randomInt(1, NONCE_END));
-        this.#lastWarning = null;
+        this.#warnings.joined();
       },
       confchg: (members, left, joined) =>
         this.#event((effects) => this.replica.confchg(members, left, joined, effects)),
@@ -355,29 +350,13 @@ export class ReplicaHost {
         this.#effects.reset();
         this.replica.deliver(sender, bytes, this.#effects);
         this.#afterEvent();
-        this.#noteRefused(sender);
+        this.#warnings.delivered(this.seat.name, sender, this.replica.member?.counters);
       },
       lost: (error) => {
         const what = `this node is out of the log's group, and writes to the mirror may wait, until it can join again: ${error.message}`;
         this.#step((effects) => this.replica.lostGroup(effects, what));
       },
     });
-  }
-
-  /**
-   * The member counts messages that it cannot read, and ignores them. The first one of a membership is
-   * logged.
-   */
-  #noteRefused({ nodeId, pid }: GroupMember): void {
-    const counters = this.replica.member?.counters;
-    const refused = counters === undefined ? 0 : counters.unreadable + counters.malformed;
-    if (refused > 0 && this.#refusedMessages === 0) {
-      this.#parts.logger.warn(
-        { uuid: this.uuid, group: this.seat.name, nodeId, senderPid: pid },
-        'a message in the group is none that this version of the daemon knows: it is ignored, and so are others of the kind; the status counts them',
-      );
-    }
-    this.#refusedMessages = refused;
   }
 
   #leave(): void {

@@ -31,6 +31,7 @@ function failureOf(log: LogStatus, legs: string): Condition | null {
   if (log.deviceStatus === 'D' || log.deviceStatus === 'F') return bad('log failed');
   if (cluster !== undefined && cluster.refusal !== null) return bad('refused');
   if (cluster !== undefined && !cluster.quorate) return bad('no quorum');
+  if ((cluster?.unfenced?.length ?? 0) > 0) return bad('not fenced');
   // The daemon exchanges the table of a log that it has found again by itself.
   if ((needsTable ?? 'reconnected') !== 'reconnected') return bad('in doubt');
   return null;

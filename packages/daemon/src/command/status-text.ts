@@ -1,3 +1,4 @@
+import { fencingTroubles } from '../status/fencing-trouble.js';
 import type { ClusterStatus, DaemonStatus, LogStatus } from '../status/schema.js';
 import { briefTable } from './brief-table.js';
 import { COLUMNS, type Column, nameOfRow } from './columns.js';
@@ -40,7 +41,8 @@ export function formatStatus(program: string, status: DaemonStatus, display: Dis
   const clusters = status.logs.flatMap((log) =>
     log.cluster === undefined ? [] : formatCluster(log, log.cluster),
   );
-  return `${[head, ...lines, ...clusters].join('\n')}\n`;
+  const fencing = fencingTroubles(status.logs).map(({ what, advice }) => `${what}\n  → ${advice}`);
+  return `${[head, ...lines, ...clusters, ...fencing].join('\n')}\n`;
 }
 
 function formatCluster(log: LogStatus, cluster: ClusterStatus): string[] {

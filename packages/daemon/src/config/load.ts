@@ -6,6 +6,7 @@ import { plainReason, reason } from '../device/errors.js';
 import { ConfigError } from './errors.js';
 import {
   CLUSTER_RELOAD_DEFAULT,
+  type ClusterConfig,
   type DaemonConfig,
   DEAD_LEGS_DEFAULT,
   type FileConfig,
@@ -65,11 +66,20 @@ export function loadConfig(sources: ConfigSources = {}): DaemonConfig {
       regionsMax: file.lazyClear?.regionsMax ?? LAZY_CLEAR_REGIONS_DEFAULT,
     },
     markAheadBytes: flags.markAheadBytes ?? file.markAheadBytes ?? MARK_AHEAD_BYTES_DEFAULT,
-    cluster: { reload: file.cluster?.reload ?? CLUSTER_RELOAD_DEFAULT },
+    cluster: clusterOf(file),
     deadLegs: flags.deadLegs ?? file.deadLegs ?? DEAD_LEGS_DEFAULT,
     stateDir: file.stateDir ?? STATE_DIR,
     transport: flags.transport ?? file.transport ?? 'auto',
     unsafeAcceptUserRequests: flags.unsafeAcceptUserRequests ?? false,
+  };
+}
+
+function clusterOf({ cluster = {} }: FileConfig): ClusterConfig {
+  const { reload = CLUSTER_RELOAD_DEFAULT, fencing = 'off', fenceCommand } = cluster;
+  return {
+    reload,
+    ...(fencing === 'off' ? {} : { fencing }),
+    ...(fenceCommand === undefined ? {} : { fenceCommand }),
   };
 }
 

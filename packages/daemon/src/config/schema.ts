@@ -56,7 +56,14 @@ export interface ClusterConfig {
    * not resynced before the reload. `off`: the operator reloads.
    */
   readonly reload: ClusterReload;
+  /** Who confirms that a lost node cannot write any more. Absent or `off`: recovery does not wait for that. */
+  readonly fencing?: FencingChoice;
+  /** For `command`: a program that gets the node's id and the time of its loss, and confirms by exit code 0. */
+  readonly fenceCommand?: string;
 }
+
+export const FENCING_CHOICES = ['off', 'pacemaker', 'command', 'manual'] as const;
+export type FencingChoice = (typeof FENCING_CHOICES)[number];
 
 export const CLUSTER_RELOAD_CHOICES = ['dmsetup', 'off'] as const;
 export type ClusterReload = (typeof CLUSTER_RELOAD_CHOICES)[number];
@@ -113,7 +120,17 @@ export const FileSchema = z.strictObject({
     .min(0)
     .max(2 ** 39)
     .optional(),
-  cluster: z.strictObject({ reload: z.enum(CLUSTER_RELOAD_CHOICES).optional() }).optional(),
+  cluster: z
+    .strictObject({
+      reload: z.enum(CLUSTER_RELOAD_CHOICES).optional(),
+      fencing: z.enum(FENCING_CHOICES).optional(),
+      fenceCommand: absolutePath.optional(),
+    })
+    .refine(({ fencing, fenceCommand }) => (fencing === 'command') === (fenceCommand !== undefined), {
+      path: ['fenceCommand'],
+      error: 'goes with fencing = "command": set both, or neither',
+    })
+    .optional(),
   stateDir: absolutePath.optional(),
   deadLegs: z.enum(DEAD_LEGS_CHOICES).optional(),
   transport: z.enum(TRANSPORT_CHOICES).optional(),

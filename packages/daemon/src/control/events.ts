@@ -23,6 +23,8 @@ export const LOG_EVENTS = [
   'member-joined',
   'member-left',
   'member-died',
+  'fencing-awaited',
+  'fenced',
   'orphan',
   'recovered',
   'writer-changed',
@@ -263,6 +265,7 @@ function* clusterChanges(before: ClusterStatus, now: ClusterStatus): Iterable<Ch
     yield { event: 'refused', message: `the group does not let this node take part: ${now.refusal}` };
   }
   yield* memberChanges(before, now);
+  yield* fencingChanges(before.unfenced ?? [], now.unfenced ?? []);
   const doubt = (cluster: ClusterStatus): number => cluster.staleCount + cluster.givenUpCount;
   if (doubt(now) > doubt(before)) {
     yield {
@@ -276,6 +279,13 @@ function* clusterChanges(before: ClusterStatus, now: ClusterStatus): Iterable<Ch
   if (now.writer !== null && before.writer !== null && now.writer !== before.writer) {
     yield { event: 'writer-changed', nodeId: now.writer, message: `node ${now.writer} keeps the image now` };
   }
+}
+
+function* fencingChanges(before: readonly number[], now: readonly number[]): Iterable<Change> {
+  for (const nodeId of now.filter((node) => !before.includes(node)))
+    yield { event: 'fencing-awaited', nodeId, message: `recovery waits until node ${nodeId} is fenced` };
+  for (const nodeId of before.filter((node) => !now.includes(node)))
+    yield { event: 'fenced', nodeId, message: `node ${nodeId} is fenced, or back` };
 }
 
 function* memberChanges(before: ClusterStatus, now: ClusterStatus): Iterable<Change> {

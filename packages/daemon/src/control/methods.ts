@@ -41,6 +41,7 @@ const DistrustParams = z.strictObject({
     .min(1)
     .max(1024),
 });
+const FencedParams = z.strictObject({ node: z.number().int().min(1) });
 const TypeName = z.enum(Object.keys(RequestType) as [keyof typeof RequestType]);
 const TraceParams = z.strictObject({ log: LogRef.optional(), types: z.array(TypeName).min(1).optional() });
 
@@ -65,6 +66,7 @@ export function operatorMethods(daemon: Operable, status: () => DaemonStatus): R
       params === undefined || params === null ? daemon.settings.read() : changeSettings(daemon, params),
     flush: (params) => flush(daemon, checked(FlushParams, params ?? {})),
     distrust: (params) => distrust(daemon, checked(DistrustParams, params)),
+    fenced: (params) => fenced(daemon, checked(FencedParams, params).node),
     watch: () => new ControlStream((emit) => new EventWatch(status, emit).start()),
     trace: (params) => trace(daemon, checked(TraceParams, params ?? {})),
   };
@@ -187,6 +189,20 @@ function distrust(daemon: Operable, { log, regions }: z.infer<typeof DistrustPar
     'an operator says that the legs differ in these regions: they are dirty until another table has copied them',
   );
   return { copiesAll };
+}
+
+/** An operator confirms that a lost node cannot write any more. */
+function fenced({ fencing, logger }: Operable, nodeId: number): unknown {
+  const logs = fencing?.fenced(nodeId) ?? [];
+  if (logs.length === 0) {
+    const why =
+      fencing == null
+        ? 'fencing is off in this daemon ([cluster] fencing in clusterd.toml)'
+        : 'dmlogctl status names the nodes that are lost';
+    throw new ControlError('ERR_CONTROL_NOT_DONE', `no mirror of this node waits for node ${nodeId}: ${why}`);
+  }
+  logger.warn({ nodeId }, `an operator says that node ${nodeId} cannot write any more`);
+  return { logs };
 }
 
 function trace(daemon: Operable, { log, types }: z.infer<typeof TraceParams>): ControlStream {

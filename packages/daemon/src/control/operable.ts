@@ -1,6 +1,7 @@
 import type { LogRegistry } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import type { LoopDelays } from '../base/loop-delay.js';
+import type { Fencing } from '../fencing/fencing.js';
 import type { Served } from '../logs/served.js';
 import type { DispatchCounters } from '../requests/dispatcher.js';
 import type { RequestObserver } from '../requests/request-observer.js';
@@ -13,5 +14,7 @@ export interface Operable {
   readonly observer: RequestObserver;
   readonly settings: LiveSettings;
   readonly loopDelays: LoopDelays;
+  /** Absent or null: fencing is off. */
+  readonly fencing?: Pick<Fencing, 'fenced'> | null;
   readonly logger: Logger;
 }

@@ -54,6 +54,11 @@ export class Reloader {
     this.#schedule();
   }
 
+  /** There is a new reason for a reload: an earlier one does not put it off. */
+  hurry(host: Reloadable): void {
+    this.#notBefore.delete(host);
+  }
+
   close(): void {
     this.#closed = true;
     if (this.#timer !== null) clearTimeout(this.#timer);

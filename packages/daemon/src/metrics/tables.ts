@@ -130,6 +130,11 @@ export const CLUSTER_STATE_GAUGES: readonly ClusterMetric[] = [
     'Nodes whose tables have to be reloaded before that.',
     (cluster) => cluster.needReload.length,
   ],
+  [
+    'dmlog_cluster_nodes_unfenced',
+    'Lost nodes for whose fencing recovery waits.',
+    (cluster) => cluster.unfenced?.length ?? 0,
+  ],
 ];
 
 export const LOG_TOTALS: readonly LogMetric[] = [

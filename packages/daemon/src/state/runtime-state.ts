@@ -23,6 +23,7 @@ import {
   type LogIdentity,
   STATE_VERSION,
 } from './format.js';
+import { KeptNote } from './kept-note.js';
 import { OwedAnswers } from './owed-answers.js';
 import { StateFile } from './state-file.js';
 
@@ -157,6 +158,11 @@ export class RuntimeState {
       if (uuid === null || (uuid !== undefined && !uuids.has(uuid)))
         this.#refuse(path, 'no table of its log is left');
     }
+  }
+
+  /** What a clustered log keeps about `topic`, for all its tables. */
+  note(uuid: string, topic: 'fencing' | 'legs'): KeptNote {
+    return new KeptNote(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
   }
 
   #create(path: string, identity: Omit<LogIdentity, 'bootId'>): StateFile {

@@ -9,7 +9,7 @@ const PRESENCE_NAMES = {
 } as const;
 
 /** What an operator sees of a node's share in a clustered log. */
-export function clusterStatusOf({ replica, seat, times }: ReplicaHost): ClusterStatus {
+export function clusterStatusOf({ replica, seat, times, fence }: ReplicaHost): ClusterStatus {
   const { member, state, image } = replica;
   const nodes = [...(state?.nodes.values() ?? [])].sort((a, b) => a.nodeId - b.nodeId);
   return {
@@ -41,6 +41,8 @@ export function clusterStatusOf({ replica, seat, times }: ReplicaHost): ClusterS
     joinSeconds: times.joinSeconds,
     snapshotSeconds: times.snapshotSeconds,
     vanished: seat.vanished,
+    fencing: fence !== null,
+    unfenced: fence?.open.map(({ nodeId }) => nodeId) ?? [],
     counters: { ...(member?.counters ?? {}) },
   };
 }

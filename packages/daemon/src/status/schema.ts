@@ -73,6 +73,10 @@ export const ClusterStatus = z.object({
   snapshotSeconds: z.number().min(0).nullable().default(null),
   /** Nodes that went from the group without leaving it: dead, or not to be heard. Since this node joined. */
   vanished: z.array(Count).default([]),
+  /** Whether recovery waits until a lost node is fenced. Absent: an older daemon, which does not wait. */
+  fencing: z.boolean().optional(),
+  /** Lost nodes that may still write. No region is recovered meanwhile. */
+  unfenced: z.array(Count).optional(),
   /** MemberCounters of @dmlog/cluster. */
   counters: z.record(z.string(), z.number()),
 });

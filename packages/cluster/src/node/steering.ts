@@ -1,0 +1,20 @@
+import { Notes } from '../membership/notes.js';
+
+/**
+ * What a daemon adds to a replica for decisions that the replicated state does not make, such as fencing. The
+ * daemon reads and sets this after each step. A replica that nobody steers holds nothing back.
+ */
+export class Steering {
+  readonly notes = new Notes();
+  /**
+   * Called when a ring goes on, before anything is answered in it, with the nodes that it takes for dead
+   * without proof. Must not call the replica.
+   */
+  onRing: (lost: readonly number[]) => void = () => {};
+  /** While there is a reason here, this node's kernel gets no region to recover. */
+  readonly recoveryHolds = new Set<string>();
+  /** A FLUSH of new marks is not answered. */
+  holdsMarks = false;
+  /** The kernel's last question for work met a hold. An idle kernel does not ask again. */
+  wasDeniedWork = false;
+}
