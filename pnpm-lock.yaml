@@ -477,9 +477,15 @@ importers:
       '@dmlog/daemon':
         specifier: workspace:*
         version: link:../../packages/daemon
+      '@dmlog/device-mapper':
+        specifier: workspace:*
+        version: link:../../packages/device-mapper
       '@dmlog/log':
         specifier: workspace:*
         version: link:../../packages/log
+      '@dmlog/mirrors':
+        specifier: workspace:*
+        version: link:../../packages/mirrors
       '@dmlog/protocol':
         specifier: workspace:*
         version: link:../../packages/protocol

@@ -10,8 +10,8 @@ export const ROOT = dirname(dirname(HERE));
 
 /**
  * Builds the simulation from the sources of all packages, with a planted bug if asked for, and returns the
- * path of the bundle. Nothing in the tree is changed. The daemon's runtime state gets files in memory, and
- * its nonces the run's own chance.
+ * path of the bundle. Nothing in the tree is changed. What the daemon asks of Linux goes to
+ * {@link STAND_INS}.
  */
 export async function bundle(mutation: Mutation | null = null): Promise<string> {
   const directory = join(HERE, 'build');
@@ -32,25 +32,40 @@ export async function bundle(mutation: Mutation | null = null): Promise<string> 
       js: "import { createRequire as nodeRequire } from 'node:module'; const require = nodeRequire(import.meta.url);",
     },
     logLevel: 'error',
-    plugins: [standIns(), ...(mutation === null ? [] : [planted(mutation)])],
+    plugins: [standIns(), planted(MANY_BOOTS), ...(mutation === null ? [] : [planted(mutation)])],
   });
   return outfile;
 }
+
+/** Which import, by which files of the daemon, gets which file of this package. */
+const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
+  [/^node:fs$/, /^state\//, 'memory-fs.ts'],
+  [/^node:crypto$/, /^cluster\//, 'drawn-crypto.ts'],
+  [/^node:fs(\/promises)?$/, /^device\/(sysfs|found-legs|missing-legs)\.ts/, 'system/sysfs.ts'],
+  [/^node:fs(\/promises)?$/, /^legs\/memory-legs\.ts/, 'system/files.ts'],
+  [/\/descriptor\.js$/, /./, 'system/descriptor.ts'],
+  [/\/(binding|dmsetup-shell|log-device|mapper-control)\.js$/, /^device\/store\.ts/, 'system/store-parts.ts'],
+];
+
+/** A real process lives in one boot, and reads its id once. A simulating thread sees many boots. */
+const MANY_BOOTS: Mutation = {
+  name: 'many boots',
+  file: 'packages/daemon/src/device/found-legs.ts',
+  find: 'boot ??= ',
+  replace: 'boot = ',
+};
 
 function standIns(): Plugin {
   return {
     name: 'stand-ins',
     setup({ onResolve }) {
-      onResolve({ filter: /^node:fs$/ }, ({ importer }) =>
-        importer.includes('/packages/daemon/src/state/')
-          ? { path: join(HERE, 'src', 'memory-fs.ts') }
-          : undefined,
-      );
-      onResolve({ filter: /^node:crypto$/ }, ({ importer }) =>
-        importer.includes('/packages/daemon/src/cluster/')
-          ? { path: join(HERE, 'src', 'drawn-crypto.ts') }
-          : undefined,
-      );
+      for (const [filter, importers, file] of STAND_INS) {
+        onResolve({ filter }, ({ importer }) =>
+          importers.test(importer.split('/packages/daemon/src/')[1] ?? '')
+            ? { path: join(HERE, 'src', file) }
+            : undefined,
+        );
+      }
       // Native parts, and what loads them, are never reached.
       onResolve({ filter: /^(corosync-cpg-napi|netlink)$/ }, ({ path }) => ({ path, external: true }));
     },

@@ -66,6 +66,14 @@ export const SITUATIONS = [
   'more clears than one request holds',
   'leg lost writes by a failed flush',
   'leg exchanged for an empty one',
+  'leg unplugged',
+  'leg died for good',
+  'leg came back stale',
+  'leg replaced',
+  'power cut while a table is exchanged',
+  'boot with a leg missing',
+  'boot with a stale leg first',
+  'boot without a complete leg',
 ] as const;
 /** Counted where they are allowed for; a run need not come to them. */
 const UNWANTED: readonly string[] = [

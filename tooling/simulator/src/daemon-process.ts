@@ -1,7 +1,6 @@
 import type { GroupHandlers, GroupMember, SimulatedMember } from '@dmlog/cluster';
 import { emptyStats, type FrameHandler, SLOT_BYTES, type Transport } from '@dmlog/connector';
 import {
-  type OpenedStore,
   type PreviousDaemon,
   type RunningDaemon,
   RuntimeState,
@@ -15,12 +14,12 @@ import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';
 import { configOf, type Ground } from './ground.js';
 import { joinGroup } from './group-seat.js';
-import { openStore, putAll } from './log-store.js';
 import { mapping } from './memory-fs.js';
-import type { StoreIo, StoreWrite } from './store-io.js';
+import { putAll, type StoreIo, type StoreWrite } from './store-io.js';
 import { storyLogger } from './story-logger.js';
+import type { System, SystemUser } from './system/system.js';
 import { TimerQueue } from './timer-queue.js';
-import { actAs, inNameOf, promises, settleInNameOf, type TimeOwner, Timer } from './virtual-time.js';
+import { actAs, inNameOf, promises, settleInNameOf, Timer } from './virtual-time.js';
 
 /**
  * A netlink receive buffer of this many requests: more than mirrors have under way, less than a stuck kernel
@@ -37,7 +36,7 @@ type Job = () => void;
  * directory and group are the simulation's. It dies at any moment between two steps, and its files outlive
  * it.
  */
-export class DaemonProcess implements TimeOwner {
+export class DaemonProcess implements SystemUser {
   dead = false;
   ready = false;
   /** Found by the registry of its logs. */
@@ -145,7 +144,7 @@ export class DaemonProcess implements TimeOwner {
 
   /** A write to the device's log device is on its way. */
   writesImage(device: Device): boolean {
-    return this.#writes.some((write) => write.device === device);
+    return this.#writes.some((write) => write.disk === device.volume.disk);
   }
 
   get hasJobs(): boolean {
@@ -217,14 +216,17 @@ export class DaemonProcess implements TimeOwner {
 
   #start(start: ServeStart | undefined, onFailed: (error: unknown) => void = this.#ground.fail): void {
     const ground = this.#ground;
+    const { storage } = ground;
     const logger = storyLogger(ground.story);
     const parts: ServeParts = {
       openTransport: () => this.#transport(),
-      openStore: (path) => this.#openStore(path),
+      ...('system' in storage
+        ? {}
+        : { openStore: (path) => this.later(() => storage.openStore(path, this.io)) }),
       openState: () =>
         new RuntimeState({ runtimeDir: ground.runtimeDir, logger, binding: mapping, bootId: ground.bootId }),
       findName: async () => null,
-      dmsetup: (args, input = '') => this.#dmsetup(args, input),
+      dmsetup: (args, input = '') => this.dmsetup(args, input),
       inspect: (logs) => {
         this.logs = logs;
       },
@@ -233,10 +235,10 @@ export class DaemonProcess implements TimeOwner {
         : {
             cluster: {
               joinGroup: (name: string, handlers: GroupHandlers) =>
-                joinGroup(this, ground, { name, handlers, later: (make) => this.#later(make) }),
+                joinGroup(this, ground, { name, handlers, later: (make) => this.later(make) }),
               check: async () => {},
               bootId: ground.bootId,
-              dmsetup: (args: readonly string[], input = '') => this.#dmsetup(args, input),
+              dmsetup: (args: readonly string[], input = '') => this.dmsetup(args, input),
             },
           }),
     };
@@ -349,7 +351,7 @@ export class DaemonProcess implements TimeOwner {
   }
 
   /** Resolves with what `make` makes, as a job of its own. */
-  #later<T>(make: () => T): Promise<T> {
+  later<T>(make: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#addJob(this.#asyncJobs, () => {
         try {
@@ -361,24 +363,23 @@ export class DaemonProcess implements TimeOwner {
     });
   }
 
-  #openStore(path: string): Promise<OpenedStore> {
-    const device = this.#ground.devices.find(({ volume }) => volume.parameters.logDevice === path);
-    const disk = device?.volume.disk ?? null;
-    if (device === undefined || disk === null) return Promise.reject(new Error(`there is no ${path}`));
-    const io: StoreIo = {
-      later: (job) => this.#addJob(this.#jobs, job),
-      begins: (blocks) => this.#writes.push(blocks),
-      ends: (blocks) => this.#writes.splice(this.#writes.indexOf(blocks), 1),
-      flushes: this.#flushes,
-      after: (ms, run) => this.addTimer(new Timer(this, run, ms, false)),
-      unsettled: () => {
-        this.needsSettling = true;
-      },
-    };
-    return this.#later(() => openStore(device, disk, io));
+  readonly io: StoreIo = {
+    later: (job) => this.#addJob(this.#jobs, job),
+    begins: (blocks) => this.#writes.push(blocks),
+    ends: (blocks) => this.#writes.splice(this.#writes.indexOf(blocks), 1),
+    flushes: this.#flushes,
+    after: (ms, run) => this.addTimer(new Timer(this, run, ms, false)),
+    unsettled: () => {
+      this.needsSettling = true;
+    },
+  };
+
+  get system(): System | null {
+    const { storage } = this.#ground;
+    return 'system' in storage ? storage.system : null;
   }
 
-  #dmsetup(args: readonly string[], input: string): Promise<string> {
+  dmsetup(args: readonly string[], input: string): Promise<string> {
     const answer = this.#ground.dmsetup(args, input);
     return new Promise((resolve, reject) => {
       answer.then(

@@ -1,7 +1,7 @@
 import type { GroupMember, SimulatedNetwork } from '@dmlog/cluster';
 import type { DirtyLog } from '@dmlog/log';
 import type { Coverage } from './coverage.js';
-import type { KernelShared } from './kernel/kernel.js';
+import type { KernelShared } from './kernel/shared.js';
 import type { Parameters } from './parameters.js';
 import type { Random } from './random.js';
 

@@ -4,7 +4,8 @@ import { SimulationFailure } from './failure.js';
 import { type Bio, FLUSH } from './kernel/bio.js';
 import { Kernel, type MirrorTable } from './kernel/kernel.js';
 import type { MirrorIo } from './kernel/mirror.js';
-import { BLOCKS } from './legs.js';
+import type { LegIo } from './kernel/table-legs.js';
+import { BLOCKS, LEG_COUNT } from './legs.js';
 import { REGION_SECTORS } from './parameters.js';
 import type { Random } from './random.js';
 import type { Volume } from './volume.js';
@@ -26,7 +27,7 @@ const SLOW_CHANCE = 0.01;
  * A mirror on one machine: its kernel's end of it, data on its way to the legs, and what an operator does
  * with it.
  */
-export class Device implements MirrorIo {
+export class Device implements MirrorIo, LegIo {
   readonly machine: DeviceHost<Device>;
   readonly volume: Volume<Device>;
   readonly nodeId: number;
@@ -338,6 +339,7 @@ export class Device implements MirrorIo {
       regionCount,
       integratedFlush: integratedFlush.includes(this.nodeId),
       handlesErrors,
+      legs: { count: LEG_COUNT, io: this, readsAny: true },
     };
   }
 

@@ -2,7 +2,7 @@
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure';
   /**
-   * `I1` … `I5`, `I/O` for a read or write that ended with an error, `state` for a numbered invariant of a
+   * `I1` … `I7`, `I/O` for a read or write that ended with an error, `state` for a numbered invariant of a
    * state machine, `crash` for an exception.
    */
   readonly invariant: string;
@@ -20,4 +20,11 @@ export class SimulationFailure extends Error {
     this.node = where.node ?? null;
     this.region = where.region ?? null;
   }
+}
+
+/** Any other exception is a `crash`. */
+export function asFailure(error: unknown): SimulationFailure {
+  if (error instanceof SimulationFailure) return error;
+  const message = error instanceof Error ? (error.stack ?? error.message) : String(error);
+  return new SimulationFailure('crash', message, {}, { cause: error });
 }

@@ -1,15 +1,18 @@
 import type { SimulatedNetwork } from '@dmlog/cluster';
-import type { DaemonConfig } from '@dmlog/daemon';
+import type { DaemonConfig, OpenedStore } from '@dmlog/daemon';
 import type { Coverage } from './coverage.js';
-import type { Device } from './device.js';
 import type { Random } from './random.js';
+import type { StoreIo } from './store-io.js';
+import type { System } from './system/system.js';
 
 /** What a daemon stands on: shared with, or owned by, its machine. */
 export interface Ground {
   readonly nodeId: number;
   readonly clusterNetwork: SimulatedNetwork | null;
-  /** The machine's mirrors. */
-  readonly devices: readonly Device[];
+  /** A model of a log's devices as a whole, or a system in which the daemon's own code finds them. */
+  readonly storage:
+    | { readonly openStore: (path: string, io: StoreIo) => OpenedStore }
+    | { readonly system: System };
   readonly random: Random;
   readonly coverage: Coverage;
   readonly bootId: string;
@@ -39,8 +42,9 @@ export function configOf(ground: Ground): DaemonConfig {
     lazyClear: ground.lazyClear,
     markAheadBytes: ground.markAheadBytes,
     cluster: { reload: ground.reload },
-    // The modelled kernel's tables name no legs.
-    deadLegs: 'hold',
+    stateDir: `/var/${ground.nodeId}`,
+    // Without a system, tables name no legs.
+    ...('system' in ground.storage ? {} : { deadLegs: 'hold' }),
     transport: 'auto',
     unsafeAcceptUserRequests: false,
   };

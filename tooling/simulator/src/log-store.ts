@@ -1,30 +1,26 @@
 import type { OpenedStore } from '@dmlog/daemon';
 import type { Device } from './device.js';
 import { legViews } from './leg-views.js';
-import { LOG_BLOCK_BYTES, type LogDisk } from './log-disk.js';
-import type { StoreIo, StoreWrite } from './store-io.js';
+import { type BlockWrite, LOG_BLOCK_BYTES } from './log-disk.js';
+import { FAILURE, type StoreIo, writeBlocks } from './store-io.js';
 
 /** Chance that a daemon is to hand over its place while it waits for a flush that fails. */
 const FAILS_AT_HAND_OVER = 0.2;
 /** The flush lasts up to so long, and the next daemon may ask for the place meanwhile. */
 const SUCCESSION_MS = 50;
 
-/** One for all: each error of its own would look at the stack. */
-const FAILURE = Object.assign(new Error('simulated I/O error'), { errno: 5 });
-
-/** What the process wrote goes on to the device without it. */
-export function putAll({ device, disk, blocks }: StoreWrite): void {
-  for (const block of blocks) {
-    disk.put(block);
-    device.volume.onImageWritten(device, block.offset);
-  }
-}
-
-/** A mirror's log device and legs as a daemon has them. */
-export function openStore(device: Device, disk: LogDisk, io: StoreIo): OpenedStore {
+/** The log device at `path`, and the legs of its mirror, as a daemon has them. */
+export function openStore(devices: readonly Device[], path: string, io: StoreIo): OpenedStore {
+  const device = devices.find(({ volume }) => volume.parameters.logDevice === path);
+  const disk = device?.volume.disk ?? null;
+  if (device === undefined || disk === null) throw new Error(`there is no ${path}`);
   const { legs, readFails, onImageWritten, parameters } = device.volume;
   const { later } = io;
   const { story } = device.machine.around;
+  const onPut = ({ offset }: BlockWrite): void => {
+    story?.(`node ${device.nodeId}  daemon writes the log device${device.label} at byte ${offset}`);
+    onImageWritten(device, offset);
+  };
   return {
     store: {
       deviceNumber: parameters.logDevice,
@@ -35,29 +31,8 @@ export function openStore(device: Device, disk: LogDisk, io: StoreIo): OpenedSto
           image.set(disk.media.subarray(0, image.byteLength));
           done(null);
         }),
-      writeRuns: (image, runs, count, done) => {
-        const blocks = disk.blocksOf(image, runs, count);
-        const write: StoreWrite = { device, disk, blocks };
-        io.begins(write);
-        const step = () => {
-          if (disk.failing) {
-            io.ends(write);
-            return done(FAILURE);
-          }
-          const [block] = blocks.splice(device.random.below(blocks.length), 1);
-          if (block !== undefined) {
-            story?.(
-              `node ${device.nodeId}  daemon writes the log device${device.label} at byte ${block.offset}`,
-            );
-            disk.put(block);
-            onImageWritten(device, block.offset);
-          }
-          if (blocks.length > 0) return later(step);
-          io.ends(write);
-          later(() => done(null));
-        };
-        later(step);
-      },
+      writeRuns: (image, runs, count, done) =>
+        writeBlocks({ disk, blocks: disk.blocksOf(image, runs, count), onPut }, io, device.random, done),
       close: () => {},
     },
     legs: {

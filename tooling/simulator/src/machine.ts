@@ -2,8 +2,10 @@ import { DaemonProcess } from './daemon-process.js';
 import { Device } from './device.js';
 import type { Run } from './device-host.js';
 import type { Ground } from './ground.js';
-import { bootKernel, type Kernel, type KernelShared } from './kernel/kernel.js';
+import type { Kernel } from './kernel/kernel.js';
+import { bootKernel, type KernelShared } from './kernel/shared.js';
 import type { Thread } from './kernel/thread.js';
+import { openStore } from './log-store.js';
 import { memoryFiles } from './memory-fs.js';
 import { describeRequest } from './text.js';
 import { promises, settleInNameOf } from './virtual-time.js';
@@ -291,7 +293,7 @@ export class Machine {
     const ground: Ground = {
       nodeId,
       clusterNetwork: around.network,
-      devices: this.devices,
+      storage: { openStore: (path, io) => openStore(this.devices, path, io) },
       random: around.random,
       coverage: around.coverage,
       bootId: this.#bootId,

@@ -276,3 +276,16 @@ function drawResizes(
     ],
   };
 }
+
+function describeLog({ kind, regionCount, logType }: VolumeParameters): string {
+  return `${kind} log of ${regionCount} regions (${logType})`;
+}
+
+export function describeWorld(parameters: Parameters): string {
+  const { clustered, nodeIds, others, disks } = parameters;
+  return [
+    clustered ? `${nodeIds.length} nodes` : 'one machine',
+    ...[parameters, ...others].map(describeLog),
+    ...(disks === null ? [] : ['disks that fail']),
+  ].join(', ');
+}

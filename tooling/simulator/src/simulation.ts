@@ -1,6 +1,7 @@
 import { parentPort } from 'node:worker_threads';
+import { LegWorld } from './dead-legs/world.js';
+import { familyOf } from './families.js';
 import type { Order, Report } from './orders.js';
-import type { VolumeParameters } from './parameters.js';
 import { processorMs } from './processor-time.js';
 import { installVirtualTime } from './virtual-time.js';
 import { World } from './world.js';
@@ -14,15 +15,12 @@ installVirtualTime();
 let onLost: (error: unknown) => void = () => {};
 process.on('unhandledRejection', (error) => onLost(error));
 
-function describeLog({ kind, regionCount, logType }: VolumeParameters): string {
-  return `${kind} log of ${regionCount} regions (${logType})`;
-}
-
 /** One run from beginning to end. */
 export async function simulate(order: Order): Promise<Report> {
   const story: string[] = [];
   const startedMs = processorMs();
-  const world: World = new World({
+  const Kind = familyOf(order.seed).endsWith('dead legs') ? LegWorld : World;
+  const world: World | LegWorld = new Kind({
     ...order,
     only: order.only === null ? null : new Set(order.only),
     story: order.trace
@@ -36,7 +34,6 @@ export async function simulate(order: Order): Promise<Report> {
   });
   onLost = (error) => world.fail(error);
   const { seed, steps, requests, coverage, failure } = await world.run();
-  const { clustered, nodeIds } = world.parameters;
   return {
     seed,
     steps,
@@ -44,7 +41,7 @@ export async function simulate(order: Order): Promise<Report> {
     requests,
     milliseconds: processorMs() - startedMs,
     coverage: coverage.counts,
-    parameters: `${clustered ? `${nodeIds.length} nodes` : 'one machine'}, ${[world.parameters, ...world.parameters.others].map(describeLog).join(', ')}${world.parameters.disks === null ? '' : ', disks that fail'}`,
+    parameters: world.description,
     failure:
       failure === null
         ? null

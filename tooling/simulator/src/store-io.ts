@@ -1,9 +1,10 @@
-import type { Device } from './device.js';
 import type { BlockWrite, LogDisk } from './log-disk.js';
+import type { Random } from './random.js';
 
 /** A write that is on its way to a log device: blocks that it has not come to. */
 export interface StoreWrite {
-  readonly device: Device;
+  /** Called for each block that has reached the medium. */
+  readonly onPut: (block: BlockWrite) => void;
   readonly disk: LogDisk;
   readonly blocks: BlockWrite[];
 }
@@ -20,4 +21,37 @@ export interface StoreIo {
   readonly flushes: Set<() => void>;
   /** Promises may go on. */
   readonly unsettled: () => void;
+}
+
+/** One for all: each error of its own would look at the stack. */
+export const FAILURE = Object.assign(new Error('simulated I/O error'), { errno: 5, code: 'EIO' });
+
+/** Puts the blocks on the medium in any order, each in a step of its own. */
+export function writeBlocks(
+  write: StoreWrite,
+  io: StoreIo,
+  random: Random,
+  done: (error: Error | null) => void,
+): void {
+  const { disk, blocks } = write;
+  io.begins(write);
+  const step = (): void => {
+    if (disk.failing) {
+      io.ends(write);
+      return done(FAILURE);
+    }
+    putAll({ ...write, blocks: blocks.splice(random.below(blocks.length), 1) });
+    if (blocks.length > 0) return io.later(step);
+    io.ends(write);
+    io.later(() => done(null));
+  };
+  io.later(step);
+}
+
+/** Puts the blocks on the medium at once. */
+export function putAll({ disk, blocks, onPut }: StoreWrite): void {
+  for (const block of blocks) {
+    disk.put(block);
+    onPut(block);
+  }
 }

@@ -35,6 +35,12 @@ export class Timer {
 /** Whether something was done that promises may wait for. */
 export const promises = { pending: false };
 
+/** The process that ran last. Promises that go on after a step are its own. */
+export const lastActor: { owner: TimeOwner | null } = { owner: null };
+
+/** What `Date.now` says when a run begins. */
+const EPOCH_MS = 1_800_000_000_000;
+
 let current: TimeOwner | null = null;
 /** The clock of promises that have no owner. */
 let worldNowMs: () => number = () => 0;
@@ -47,13 +53,13 @@ export function setWorldClock(nowMs: () => number): void {
 export function actAs(owner: TimeOwner | null): TimeOwner | null {
   const before = current;
   current = owner;
+  lastActor.owner = owner ?? lastActor.owner;
   return before;
 }
 
 /** Runs `step` in the name of `owner`: its clock, its timers. */
 export function inNameOf<T>(owner: TimeOwner, step: () => T): T {
-  const before = current;
-  current = owner;
+  const before = actAs(owner);
   try {
     return step();
   } finally {
@@ -62,7 +68,7 @@ export function inNameOf<T>(owner: TimeOwner, step: () => T): T {
 }
 
 /** As {@link inNameOf}, until what promises bring about has happened too. */
-export async function settleInNameOf(owner: TimeOwner, step: () => void): Promise<void> {
+export async function settleInNameOf(owner: TimeOwner | null, step: () => void): Promise<void> {
   const before = current;
   current = owner;
   try {
@@ -71,6 +77,11 @@ export async function settleInNameOf(owner: TimeOwner, step: () => void): Promis
   } finally {
     current = before;
   }
+}
+
+/** The process in whose name the code runs; null: none. */
+export function currentOwner(): TimeOwner | null {
+  return current;
 }
 
 function owner(): TimeOwner {
@@ -103,6 +114,7 @@ export function installVirtualTime(): void {
     queueMicrotask: later,
     performance: { now: () => current?.nowMs ?? worldNowMs() },
   };
+  Date.now = () => EPOCH_MS + Math.floor(worldNowMs());
   for (const [name, value] of Object.entries(replacements)) {
     Object.defineProperty(globalThis, name, { value, configurable: true, writable: true });
   }

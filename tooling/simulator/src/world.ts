@@ -4,7 +4,7 @@ import { Coverage } from './coverage.js';
 import type { Device } from './device.js';
 import { DiskFaults } from './disk-faults.js';
 import { drawFrom } from './drawn-crypto.js';
-import { SimulationFailure } from './failure.js';
+import { asFailure, SimulationFailure } from './failure.js';
 import { Faults } from './faults.js';
 import { Growth } from './growth.js';
 import type { Thread } from './kernel/thread.js';
@@ -14,7 +14,7 @@ import { Machine, type Surroundings } from './machine.js';
 import { memoryFiles } from './memory-fs.js';
 import { Mercy } from './mercy.js';
 import { Operator } from './operator.js';
-import { type Parameters, parametersOf, type Resize } from './parameters.js';
+import { describeWorld, type Parameters, parametersOf, type Resize } from './parameters.js';
 import { Random } from './random.js';
 import type { Situations } from './situations.js';
 import type { Stage } from './stage.js';
@@ -150,12 +150,11 @@ export class World implements Stage {
 
   /** The first failure counts. */
   fail(error: unknown): void {
-    if (this.#failure !== null) return;
-    if (error instanceof SimulationFailure) this.#failure = error;
-    else {
-      const message = error instanceof Error ? (error.stack ?? error.message) : String(error);
-      this.#failure = new SimulationFailure('crash', message, {}, { cause: error });
-    }
+    this.#failure ??= asFailure(error);
+  }
+
+  get description(): string {
+    return describeWorld(this.parameters);
   }
 
   async run(): Promise<RunResult> {

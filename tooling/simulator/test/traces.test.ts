@@ -4,8 +4,10 @@ import { describe, expect, it } from 'vitest';
 import { Coverage } from '../src/coverage.js';
 import { ROOT } from '../src/index.js';
 import type { Bio } from '../src/kernel/bio.js';
-import { bootKernel, Kernel, type MirrorTable } from '../src/kernel/kernel.js';
+import { Kernel, type MirrorTable } from '../src/kernel/kernel.js';
 import type { MirrorIo } from '../src/kernel/mirror.js';
+import { bootKernel } from '../src/kernel/shared.js';
+import type { LegIo } from '../src/kernel/table-legs.js';
 import { type Thread, ThreadState } from '../src/kernel/thread.js';
 import { Random } from '../src/random.js';
 
@@ -35,7 +37,7 @@ const typeOf = (bytes: Uint8Array) => u32(bytes, 188) & 0xff;
 /** The netlink datagram is padded to 4 bytes; what counts is its stated length. */
 const frameOf = (bytes: Uint8Array) => Buffer.from(bytes.subarray(0, u32(bytes, 0))).toString('hex');
 
-type Command = (kernel: Kernel, uuid: string) => Parameters<Kernel['operate']>[0];
+type Command = (kernel: Kernel, uuid: string, io: LegIo) => Parameters<Kernel['operate']>[0];
 type Event = Command | { readonly region: number; readonly isWrite: boolean };
 
 const write = (region: number): Event => ({ region, isWrite: true });
@@ -47,8 +49,8 @@ const resume: Command = (kernel) => kernel.resume();
 const clear: Command = (kernel) => kernel.clear();
 const load =
   (logArguments: string): Command =>
-  (kernel, uuid) =>
-    kernel.load(tableOf(uuid, logArguments, false));
+  (kernel, uuid, io) =>
+    kernel.load(tableOf(io, uuid, logArguments, false));
 
 interface Scenario {
   readonly name: string;
@@ -82,7 +84,7 @@ const STEPS_MAX = 100_000;
 const PAUSE_US = 1_500_000;
 
 /** The model's own end of a conversation: what was recorded answers it. */
-class Playback implements MirrorIo {
+class Playback implements MirrorIo, LegIo {
   nowMs = 0;
   readonly random = new Chosen(1, 1);
   readonly coverage = new Coverage();
@@ -265,7 +267,7 @@ class Playback implements MirrorIo {
 }
 
 /** The table of a mirror with these log arguments: length of the target, log type, its own arguments. */
-function tableOf(uuid: string, logArguments: string, integratedFlush: boolean): MirrorTable {
+function tableOf(io: LegIo, uuid: string, logArguments: string, integratedFlush: boolean): MirrorTable {
   const [sectors, , ...rest] = logArguments.split(' ');
   const regionSize = Number(rest.find((word) => /^\d+$/.test(word)));
   return {
@@ -274,6 +276,7 @@ function tableOf(uuid: string, logArguments: string, integratedFlush: boolean): 
     regionCount: Number(sectors) / regionSize,
     integratedFlush,
     handlesErrors: true,
+    legs: { count: 2, io, readsAny: true },
   };
 }
 
@@ -290,7 +293,7 @@ function play({
   const first = Buffer.from((frames[0] as Recorded).bytes);
   const uuid = first.subarray(44, first.indexOf(0, 44)).toString('latin1');
   const { kernel } = playback;
-  const table = tableOf(uuid, logArguments, integratedFlush);
+  const table = tableOf(playback, uuid, logArguments, integratedFlush);
   // Two commands, as `dmsetup create` is two calls: the worker asks its first question between them.
   kernel.operate(kernel.load(table));
   if (resumesBeforeAnswer) {
@@ -304,7 +307,7 @@ function play({
   else playback.settleAsRecorded(writesMeanwhile);
   for (const event of events) {
     playback.catchUp();
-    if (typeof event === 'function') kernel.operate(event(kernel, uuid));
+    if (typeof event === 'function') kernel.operate(event(kernel, uuid, playback));
     else playback.submit(event);
     playback.settle();
   }

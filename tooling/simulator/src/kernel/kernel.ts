@@ -2,7 +2,9 @@ import { RequestType } from '@dmlog/protocol';
 import type { Random } from '../random.js';
 import type { Bio } from './bio.js';
 import { Mirror, type MirrorIo } from './mirror.js';
-import { RequestProxy, type Send } from './proxy.js';
+import type { RequestProxy } from './proxy.js';
+import type { KernelShared } from './shared.js';
+import type { TableLegs } from './table-legs.js';
 import { type Body, type Request, Thread, ThreadState } from './thread.js';
 import { type KernelWide, UserLog } from './user-log.js';
 
@@ -13,30 +15,13 @@ export interface MirrorTable {
   readonly regionCount: number;
   readonly integratedFlush: boolean;
   readonly handlesErrors: boolean;
+  readonly legs: TableLegs;
 }
 
 /** One loaded table with its threads. */
 interface Loaded {
   readonly mirror: Mirror;
   readonly threads: Thread[];
-}
-
-/**
- * What the mirrors of one kernel share: the numbers of their requests, and what is static in their sources.
- */
-export interface KernelShared {
-  readonly proxy: RequestProxy;
-  readonly wide: KernelWide;
-  /** The pointer that the next table's log gets. */
-  nextLuid: number;
-}
-
-export function bootKernel(init: { send: Send; firstLuid: number; firstSeq?: number }): KernelShared {
-  return {
-    proxy: new RequestProxy(init.send, init.firstSeq),
-    wide: { nowMs: 0, remoteLimitMs: -1, onReconnect: () => {}, reconnecting: 0 },
-    nextLuid: init.firstLuid,
-  };
 }
 
 /** The worker and the late flush. */
@@ -71,6 +56,8 @@ export class Kernel {
   /** Of tables that were live. */
   #pastEvents = 0;
   #inFlight = 0;
+  /** Commands that hold the live table: it is not exchanged or removed before they have ended. */
+  #readers = 0;
   readonly #luids: number[];
 
   constructor(init: {
@@ -113,6 +100,10 @@ export class Kernel {
   /** Of the table that was loaded and not yet resumed; 0: there is none. */
   get inactiveRegions(): number {
     return this.#inactive?.mirror.log.regionCount ?? 0;
+  }
+
+  get inactive(): Mirror | null {
+    return this.#inactive?.mirror ?? null;
   }
 
   get hasInactive(): boolean {
@@ -188,6 +179,17 @@ export class Kernel {
     done(result);
   }
 
+  /** Starts a command that only reads the live table. It runs beside all others. */
+  inquire(command: Body): void {
+    this.#readers++;
+    this.#threads.push(new Thread('inquiry', this.#inquiry(command)));
+  }
+
+  *#inquiry(command: Body): Body {
+    yield* command;
+    this.#readers--;
+  }
+
   /** `dmsetup load`: mirror_ctr(). */
   *load(table: MirrorTable): Body<number> {
     const { shared } = this;
@@ -204,7 +206,7 @@ export class Kernel {
     });
     const error = yield* log.ctr();
     if (error !== 0) return error;
-    const mirror = new Mirror(log, table.regionCount, table.handlesErrors, this.#io);
+    const mirror = new Mirror(log, table.regionCount, table.handlesErrors, this.#io, table.legs);
     const threads = [new Thread('kmirrord', mirror.worker()), new Thread('dmlog_wq', this.#lateFlusher(log))];
     this.#threads.push(...threads);
     const before = this.#inactive;
@@ -248,6 +250,7 @@ export class Kernel {
     const next = this.#inactive;
     if (next !== null) {
       yield* this.suspend(noflush);
+      if (this.#readers > 0) yield () => this.#readers === 0;
       const before = this.#live;
       this.#inactive = null;
       this.#pastEvents = this.events;
@@ -275,6 +278,7 @@ export class Kernel {
     if (this.#inactive !== null) yield* this.clear();
     this.isBeingRemoved = true;
     yield* this.suspend(false);
+    if (this.#readers > 0) yield () => this.#readers === 0;
     const table = this.#live;
     this.#live = null;
     this.#pastEvents = 0;

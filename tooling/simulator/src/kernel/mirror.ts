@@ -2,6 +2,7 @@ import type { Coverage } from '../coverage.js';
 import type { Random } from '../random.js';
 import { type Bio, FLUSH } from './bio.js';
 import { type Region, RegionHash, RegionState } from './region-hash.js';
+import { LegError, letterOf, type TableLegs } from './table-legs.js';
 import type { Body } from './thread.js';
 import { FLUSH_GROUP_MAX, type UserLog } from './user-log.js';
 
@@ -10,17 +11,8 @@ const DELAYED_WAKE_MS = 200;
 
 const NO_BIOS: readonly Bio[] = [];
 
-/** DM_RAID1_*_ERROR, one bit each. */
-const LegError = { WRITE: 1, SYNC: 2, READ: 4 } as const;
-type LegError = (typeof LegError)[keyof typeof LegError];
-
-/** What a mirror asks of the machine below it. Ends are told later, never from inside these calls. */
+/** What a mirror asks of its machine. */
 export interface MirrorIo {
-  /** Of a {@link FLUSH}: the leg's cache is flushed. */
-  write(leg: number, bio: Bio, done: (ok: boolean) => void): void;
-  read(leg: number, bio: Bio, done: (ok: boolean) => void): void;
-  /** Copies a region from one leg to the other. */
-  copy(from: number, to: number, region: number, done: (readOk: boolean, writeOk: boolean) => void): void;
   /** The filesystem hears of it. */
   ended(bio: Bio, ok: boolean): void;
   /** The bio waits for the next table. */
@@ -31,7 +23,7 @@ export interface MirrorIo {
 }
 
 /**
- * dm-raid1.c of Linux 6.1, two legs: one worker that does everything, one thing after the other. What the
+ * dm-raid1.c of Linux 6.1: one worker that does everything, one thing after the other. What the
  * worker waits for longest is the log's answer, and what happens meanwhile (ends of I/O, new bios) it sees at
  * its next round.
  */
@@ -50,8 +42,9 @@ export class Mirror {
   defaultLeg = 0;
   /** dm_table_event(): how often. */
   events = 0;
-  readonly #legErrors: [number, number] = [0, 0];
-  readonly #errorTypes: [number, number] = [0, 0];
+  readonly legs: TableLegs;
+  readonly #places: readonly number[];
+  readonly #errorTypes: number[];
   #reads: Bio[] = [];
   #writes: Bio[] = [];
   #failures: Bio[] = [];
@@ -61,7 +54,10 @@ export class Mirror {
   #working = false;
   readonly #hasWork = () => this.#woken || this.#io.nowMs >= this.#wakeAtMs;
 
-  constructor(log: UserLog, regionCount: number, handlesErrors: boolean, io: MirrorIo) {
+  constructor(log: UserLog, regionCount: number, handlesErrors: boolean, io: MirrorIo, legs: TableLegs) {
+    this.legs = legs;
+    this.#places = Array.from({ length: legs.count }, (_, leg) => leg);
+    this.#errorTypes = this.#places.map(() => 0);
     this.log = log;
     this.#regionCount = regionCount;
     this.#handlesErrors = handlesErrors;
@@ -76,6 +72,16 @@ export class Mirror {
   /** When the worker wakes up by itself. */
   get wakeAtMs(): number {
     return this.#wakeAtMs;
+  }
+
+  /** What `dmsetup status` says of the legs. */
+  get letters(): string {
+    return this.#errorTypes.map(letterOf).join('');
+  }
+
+  /** get_valid_mirror(); −1: none. */
+  get #validLeg(): number {
+    return this.#errorTypes.indexOf(0);
   }
 
   get heldCount(): number {
@@ -187,21 +193,26 @@ export class Mirror {
       this.events++;
       // reset_ms_flags()
       this.legFailure = false;
-      this.#legErrors.fill(0);
       this.#errorTypes.fill(0);
     }
   }
 
   #copy(region: Region): void {
     const from = this.defaultLeg;
-    this.#io.copy(from, 1 - from, region.key, (readOk, writeOk) => {
-      if (!readOk) this.#failLeg(from, LegError.SYNC);
-      if (!writeOk) this.#failLeg(1 - from, LegError.SYNC);
-      if (readOk && writeOk) this.#io.coverage.saw('region recovered');
-      else this.#io.coverage.saw('recovery failed');
-      this.hash.recoveryEnded(region, readOk && writeOk);
-      this.#woken = true;
-    });
+    let left = this.legs.count - 1;
+    let isCopied = true;
+    for (const to of this.#places) {
+      if (to === from) continue;
+      this.legs.io.copy(from, to, region.key, (readOk, writeOk) => {
+        if (!readOk) this.#failLeg(from, LegError.SYNC);
+        if (!writeOk) this.#failLeg(to, LegError.SYNC);
+        isCopied &&= readOk && writeOk;
+        if (--left > 0) return;
+        this.#io.coverage.saw(isCopied ? 'region recovered' : 'recovery failed');
+        this.hash.recoveryEnded(region, isCopied);
+        this.#woken = true;
+      });
+    }
   }
 
   /** __rh_find(): a region that is not in the hash is asked for. */
@@ -224,15 +235,15 @@ export class Mirror {
     const anyLeg = state === RegionState.CLEAN || state === RegionState.DIRTY;
     let leg = this.defaultLeg;
     if (anyLeg) {
-      const good = [0, 1].filter((one) => this.#legErrors[one] === 0);
+      const good = this.#places.filter((one) => this.#errorTypes[one] === 0);
       if (good.length === 0) return this.#io.ended(bio, false);
-      leg = this.#io.random.pick(good);
-    } else if ((this.#legErrors[leg] as number) > 0) return this.#io.ended(bio, false);
-    this.#io.read(leg, bio, (ok) => {
+      if (this.legs.readsAny || !good.includes(leg)) leg = this.#io.random.pick(good);
+    } else if (this.#errorTypes[leg] !== 0) return this.#io.ended(bio, false);
+    this.legs.io.read(leg, bio, (ok) => {
       if (ok) return this.#io.ended(bio, true);
       this.#failLeg(leg, LegError.READ);
       // mirror_end_io(): tried again on another leg where one is as good.
-      if (anyLeg && this.#legErrors[1 - leg] === 0) this.map(bio);
+      if (anyLeg && this.#validLeg >= 0) this.map(bio);
       else this.#io.ended(bio, false);
     });
   }
@@ -295,14 +306,15 @@ export class Mirror {
   }
 
   #writeAll(bio: Bio): void {
-    bio.left = 2;
+    bio.left = this.legs.count;
     bio.errors = 0;
-    for (const leg of [0, 1]) {
-      this.#io.write(leg, bio, (ok) => {
+    for (const leg of this.#places) {
+      this.legs.io.write(leg, bio, (ok) => {
         if (!ok) bio.errors |= 1 << leg;
         if (--bio.left > 0) return;
         if (bio.errors === 0) return this.#end(bio, true);
-        for (const one of [0, 1]) if ((bio.errors & (1 << one)) !== 0) this.#failLeg(one, LegError.WRITE);
+        for (const one of this.#places)
+          if ((bio.errors & (1 << one)) !== 0) this.#failLeg(one, LegError.WRITE);
         this.#addFailure(bio);
       });
     }
@@ -310,7 +322,7 @@ export class Mirror {
 
   /** map_bio(get_default_mirror(ms), bio) */
   #writeDefault(bio: Bio): void {
-    this.#io.write(this.defaultLeg, bio, (ok) => this.#end(bio, ok));
+    this.legs.io.write(this.defaultLeg, bio, (ok) => this.#end(bio, ok));
   }
 
   #end(bio: Bio, ok: boolean): void {
@@ -326,12 +338,11 @@ export class Mirror {
   /** fail_mirror() */
   #failLeg(leg: number, type: LegError): void {
     this.legFailure = true;
-    this.#legErrors[leg] = (this.#legErrors[leg] as number) + 1;
     const types = this.#errorTypes[leg] as number;
     this.#errorTypes[leg] = types | type;
     if (!this.#handlesErrors || (types & type) !== 0) return;
     this.events++;
-    if (leg === this.defaultLeg && this.inSync && this.#legErrors[1 - leg] === 0) this.defaultLeg = 1 - leg;
+    if (leg === this.defaultLeg && this.inSync && this.#validLeg >= 0) this.defaultLeg = this.#validLeg;
   }
 
   /** do_failures() */
@@ -341,7 +352,7 @@ export class Mirror {
       if (bio.region === FLUSH) this.hash.flushFailure = true;
       else yield* this.#markNosync(bio.region);
     }
-    if (this.#legErrors[0] > 0 && this.#legErrors[1] > 0) this.#end(bio, false);
+    if (this.#validLeg < 0) this.#end(bio, false);
     else if (this.#handlesErrors) this.#hold(bio);
     else this.#end(bio, true);
   }

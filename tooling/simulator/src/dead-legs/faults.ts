@@ -1,0 +1,155 @@
+import { readImageRecord } from '@dmlog/log';
+import type { Disk } from './disk.js';
+import type { Host } from './host.js';
+import type { LegOperator } from './operator.js';
+import type { LegFault } from './parameters.js';
+import type { Site } from './site.js';
+
+/** The world as its faults see it. */
+export interface FaultSite extends Site {
+  nowMs: number;
+  readonly hosts: readonly Host[];
+  readonly operator: LegOperator;
+  /** Puts the next boot in the place of a machine that has crashed. */
+  boot(host: Host): void;
+}
+
+/** While a table is being exchanged, faults are so many times as likely. */
+const EXCHANGE_FACTOR = 3;
+/** Longer than a daemon watches a leg that has failed three times. */
+const WAIT_MS = 300_000;
+
+/**
+ * What may go wrong, at any moment between two steps. The path to any disk may fail. A disk loses its cache
+ * or dies only while another one has all data and is known to: no mirror survives more.
+ */
+export class LegFaults {
+  readonly #site: FaultSite;
+
+  constructor(site: FaultSite) {
+    this.#site = site;
+  }
+
+  /** The fault of this step, if it has one. */
+  draw(): LegFault | null {
+    const { random, parameters, hosts } = this.#site;
+    const factor = hosts.some(({ mapper }) => mapper.isOpen && mapper.isBusy) ? EXCHANGE_FACTOR : 1;
+    return random.chance(parameters.faultRate * factor) ? random.pick(parameters.faults) : null;
+  }
+
+  async happen(name: LegFault): Promise<void> {
+    const site = this.#site;
+    const { random, hosts, disks, operator, parameters } = site;
+    const host = random.pick(hosts);
+    const disk = random.pick(disks);
+    const broken = random.shuffled(disks).find(({ worksForAll }) => !worksForAll);
+    switch (name) {
+      case 'cutPath':
+        return this.#cutPath(disk, random.chance(0.5) ? hosts : [host]);
+      case 'unplug':
+      case 'destroy':
+        return this.#lose(disk, name === 'destroy');
+      case 'repair':
+        return broken && this.repair(broken);
+      case 'replace':
+        if (parameters.clustered || !host.mapper.isOpen || !this.#isDispensable(broken ?? disk)) return;
+        site.ledger.faultCount++;
+        return operator.replace(host, [broken ?? disk], parameters.startsByHand && parameters.haveIdentities);
+      case 'powerCut':
+        return this.#powerCut();
+      case 'killDaemon':
+        if (host.kernel.wide.reconnecting > 0) return;
+        this.#count(`node ${host.nodeId}: the daemon dies`);
+        host.killDaemon(false);
+        return host.startDaemon();
+      case 'handOver':
+        site.story?.(`*** node ${host.nodeId}: the daemon is to hand over its place`);
+        return host.handOver();
+      case 'reload':
+        if (!host.mapper.isOpen) return;
+        site.ledger.faultCount++;
+        return operator.reload(host);
+      case 'wait':
+        if (hosts.every(({ kernel, daemon }) => kernel.isQuiet && daemon?.hasJobs === false))
+          site.nowMs += WAIT_MS;
+    }
+  }
+
+  /** The disk works again with what it had, unless it is dead. */
+  repair(disk: Disk): void {
+    if (disk.state === 'dead' || disk.worksForAll) return;
+    const { story, coverage, ledger, hosts } = this.#site;
+    story?.(`*** ${disk.name} works again`);
+    if (!ledger.hasAllData(disk)) coverage.saw('leg came back stale');
+    disk.state = 'plugged';
+    disk.cutFor.clear();
+    for (const { mapper } of hosts) mapper.plug(disk);
+  }
+
+  #count(what: string): void {
+    this.#site.story?.(`*** ${what}`);
+    this.#site.ledger.faultCount++;
+  }
+
+  #cutPath(disk: Disk, hosts: readonly Host[]): void {
+    // A mirror without a working source does little, so that is rare.
+    if (!this.#isDispensable(disk) && !this.#site.random.chance(0.2)) return;
+    this.#count(`${disk.name} fails for node ${hosts.map(({ nodeId }) => nodeId).join(', ')}`);
+    this.#site.coverage.saw('leg failed');
+    for (const { nodeId } of hosts) disk.cutFor.add(nodeId);
+  }
+
+  #lose(disk: Disk, forGood: boolean): void {
+    const { random, hosts, coverage } = this.#site;
+    if (disk.state !== 'plugged' || !this.#isDispensable(disk)) return;
+    this.#count(`${disk.name} ${forGood ? 'dies' : 'is unplugged'}`);
+    coverage.saw(forGood ? 'leg died for good' : 'leg unplugged');
+    disk.state = forGood ? 'dead' : 'unplugged';
+    disk.losePower(random);
+    if (!forGood) for (const { mapper } of hosts) mapper.unplug(disk);
+  }
+
+  /** The mirror has a leg to go on with. */
+  get hasSource(): boolean {
+    return this.#isDispensable(null);
+  }
+
+  /** Another disk works, has all data, is in every table, and the mirror knows that. */
+  #isDispensable(disk: Disk | null): boolean {
+    const { disks, ledger, hosts, logDisk } = this.#site;
+    const record = readImageRecord(logDisk.media);
+    const isSource = (other: Disk, { kernel: { live }, mapper }: Host): boolean => {
+      const at = mapper.table?.paths.findIndex((path) => path.disk === other) ?? -1;
+      return live?.letters[at] === 'A' && (at === live.defaultLeg || (live.inSync && !mapper.isBusy));
+    };
+    return disks.some(
+      (other) =>
+        other !== disk &&
+        other.worksForAll &&
+        ledger.hasAllData(other) &&
+        hosts.every((host) => isSource(other, host)) &&
+        (record?.devices.some(({ name, staleSince }) => name === other.name && staleSince === null) ?? true),
+    );
+  }
+
+  #powerCut(): void {
+    const site = this.#site;
+    const { hosts, disks, random, ledger, coverage } = site;
+    this.#count('the power is cut');
+    coverage.saw('power cut of all machines');
+    if (hosts.some(({ mapper }) => mapper.isOpen && mapper.isBusy))
+      coverage.saw('power cut while a table is exchanged');
+    for (const host of hosts) host.crash();
+    site.operator.noteNewLegs(hosts[0] as Host);
+    for (const disk of disks) disk.losePower(random);
+    ledger.powerCut();
+    for (const disk of disks) {
+      if (random.chance(0.5)) this.repair(disk);
+      else if (disk.state === 'plugged' && random.chance(0.3)) {
+        this.#count(`${disk.name} is missing at the boot`);
+        disk.state = 'unplugged';
+      }
+    }
+    for (const host of hosts) site.boot(host);
+  }
+}

@@ -1,0 +1,209 @@
+import { readImageRecord } from '@dmlog/log';
+import type { Coverage } from '../coverage.js';
+import { DaemonProcess } from '../daemon-process.js';
+import { SimulationFailure } from '../failure.js';
+import type { Ground } from '../ground.js';
+import { type Bio, FLUSH } from '../kernel/bio.js';
+import { Kernel } from '../kernel/kernel.js';
+import type { MirrorIo } from '../kernel/mirror.js';
+import { bootKernel } from '../kernel/shared.js';
+import type { Thread } from '../kernel/thread.js';
+import type { BlockWrite, LogDisk } from '../log-disk.js';
+import { memoryFiles } from '../memory-fs.js';
+import type { Random } from '../random.js';
+import type { System } from '../system/system.js';
+import { describeRequest } from '../text.js';
+import { Mapper, MIRROR_NAME } from './mapper.js';
+import type { Site } from './site.js';
+import { Turns } from './turns.js';
+
+/** A machine in one boot: its kernel with one mirror, the file system on that, and its daemon. */
+export class Host implements System, MirrorIo {
+  readonly nodeId: number;
+  readonly bootId: string;
+  readonly files: Map<string, string>;
+  readonly random: Random;
+  readonly coverage: Coverage;
+  readonly logDisk: LogDisk;
+  readonly kernel: Kernel;
+  readonly mapper: Mapper;
+  readonly turns: Turns;
+  daemon: DaemonProcess | null = null;
+  /** The other one of two while a daemon hands over its place. */
+  #other: DaemonProcess | null = null;
+  /** Reads and writes that have not ended. */
+  readonly bios = new Set<Bio>();
+  readonly #site: Site;
+
+  /** `files`: what earlier boots have left. */
+  constructor(site: Site, nodeId: number, boot: number, files: Map<string, string>) {
+    const { random } = site;
+    this.#site = site;
+    this.nodeId = nodeId;
+    this.bootId = boot.toString(16).padStart(32, '0');
+    this.files = files;
+    this.random = random;
+    this.coverage = site.coverage;
+    this.logDisk = site.logDisk;
+    const shared = bootKernel({
+      firstLuid: 0x6600_0000,
+      send: (thread, frame, length) => this.#send(thread, frame, length),
+    });
+    this.kernel = new Kernel({ io: this, random, shared });
+    this.mapper = new Mapper(site, nodeId, this.kernel);
+    this.turns = new Turns(this.mapper);
+    for (const disk of random.shuffled(site.disks))
+      if (disk.state === 'plugged' && !disk.cutFor.has(nodeId)) this.mapper.plug(disk);
+  }
+
+  get nowMs(): number {
+    return this.#site.nowMs;
+  }
+
+  get devices(): System['devices'] {
+    return this.mapper.devices;
+  }
+
+  get held(): readonly string[] {
+    return this.mapper.held;
+  }
+
+  get mirror(): System['mirror'] {
+    const { exists, table } = this.mapper;
+    return exists && table !== null
+      ? { name: MIRROR_NAME, events: this.kernel.events, line: table.line }
+      : null;
+  }
+
+  onLogWritten({ offset }: BlockWrite): void {
+    const { story, ledger, disks } = this.#site;
+    const legs = story === null || offset > 0 ? [] : (readImageRecord(this.logDisk.media)?.devices ?? []);
+    const said = legs.map(
+      ({ name, staleSince }) => `, ${name} ${staleSince === null ? 'complete' : 'stale'}`,
+    );
+    story?.(`node ${this.nodeId}  daemon writes the log device at byte ${offset}${said.join('')}`);
+    if (offset === 0) ledger.checkRecord(this.logDisk, disks);
+  }
+
+  // The file system
+
+  submit(region: number, isWrite: boolean): void {
+    const bio = this.#site.ledger.begin(region, isWrite);
+    this.#site.story?.(`node ${this.nodeId} begins ${describeBio(bio)}`);
+    this.bios.add(bio);
+    this.kernel.submit(bio);
+  }
+
+  ended(bio: Bio, ok: boolean): void {
+    const { ledger, story, disks, parameters } = this.#site;
+    story?.(`node ${this.nodeId} ${ok ? 'ends' : 'gets an error for'} ${describeBio(bio)}`);
+    this.kernel.bioLeft(null);
+    this.bios.delete(bio);
+    ledger.end(bio, ok);
+    if (ok) {
+      this.coverage.saw(bio.isWrite ? 'write acknowledged' : 'read checked');
+      if (bio.isWrite) ledger.checkRecord(this.logDisk, disks);
+    } else if (ledger.faultCount <= 1 && parameters.handlesErrors)
+      throw new SimulationFailure('I/O', `${describeBio(bio)} ended with an error after a single fault`, {
+        node: this.nodeId,
+      });
+  }
+
+  requeued(bio: Bio): void {
+    this.kernel.bioLeft(bio);
+  }
+
+  // Steps
+
+  readonly #moves: readonly (() => boolean)[] = [
+    () => this.mapper.step() || this.kernel.step(this.nowMs),
+    () => {
+      const { transfers } = this.mapper;
+      const [one] = transfers.splice(this.random.below(transfers.length), 1);
+      one?.run();
+      return one !== undefined;
+    },
+    () => this.daemon?.runJob() === true || this.#other?.runJob() === true,
+    () => this.daemon?.runTimer() === true || this.#other?.runTimer() === true,
+  ];
+
+  /** Something happens here, if anything can. False: nothing could. */
+  step(): boolean {
+    return this.random.shuffled(this.#moves).some((move) => move());
+  }
+
+  /** When something happens here by itself. */
+  get nextMs(): number {
+    return Math.min(this.kernel.nextMs, ...[this.daemon, this.#other].flatMap((one) => one?.nextMs ?? []));
+  }
+
+  // The daemon
+
+  async startDaemon(): Promise<void> {
+    this.daemon = new DaemonProcess(this.#ground());
+    await this.daemon.start();
+  }
+
+  async handOver(): Promise<void> {
+    const { daemon } = this;
+    if (daemon?.ready !== true || this.#other?.dead === false) return;
+    const next = new DaemonProcess(this.#ground());
+    this.#other = next;
+    await next.succeed(daemon, (taken) => {
+      if (taken) [this.daemon, this.#other] = [next, daemon];
+    });
+  }
+
+  killDaemon(withMachine: boolean): void {
+    this.daemon?.kill(withMachine);
+    this.#other?.kill(withMachine);
+    this.daemon = null;
+  }
+
+  /** The end of this boot: data on its way gets there in part. */
+  crash(): void {
+    for (const { tear } of this.mapper.transfers) tear();
+    for (const bio of this.bios) this.#site.ledger.end(bio, false);
+    this.killDaemon(true);
+    for (const path of memoryFiles.list(`/run/${this.nodeId}`)) memoryFiles.remove(path);
+  }
+
+  #send(thread: Thread, frame: Uint8Array, length: number): boolean {
+    this.#site.story?.(`node ${this.nodeId} asks ${describeRequest(thread)} (seq ${thread.seq})`);
+    return this.daemon?.deliver(frame, length, false) === true;
+  }
+
+  #ground(): Ground {
+    const { network, story, parameters, fail } = this.#site;
+    const { nodeId, random, coverage, bootId } = this;
+    const { proxy } = this.kernel;
+    return {
+      nodeId,
+      clusterNetwork: network,
+      storage: { system: this },
+      random,
+      coverage,
+      bootId,
+      runtimeDir: `/run/${nodeId}`,
+      lazyClear: parameters.lazyClear,
+      markAheadBytes: 0,
+      reload: 'dmsetup',
+      nowMs: () => this.nowMs,
+      toKernel: (bytes) => {
+        const answered = story === null ? null : proxy.describe(bytes);
+        if (answered !== null) story?.(`node ${nodeId}   is answered ${answered}`);
+        proxy.receive(bytes);
+      },
+      dmsetup: this.turns.dmsetup,
+      onJoin: () => {},
+      story: story === null ? null : (line) => story(`node ${nodeId}${line}`),
+      fail,
+      stir: () => {},
+    };
+  }
+}
+
+function describeBio({ region, isWrite, value }: Bio): string {
+  if (region === FLUSH) return `fsync ${value}`;
+  return isWrite ? `write ${value} to region ${region}` : `a read of region ${region}`;
+}

@@ -1,0 +1,101 @@
+import { readImageRecord } from '@dmlog/log';
+import { SimulationFailure } from '../failure.js';
+import { type Bio, FLUSH } from '../kernel/bio.js';
+import { BLOCKS } from '../legs.js';
+import type { LogDisk } from '../log-disk.js';
+import type { Disk } from './disk.js';
+import type { LegParameters } from './parameters.js';
+
+/** What the mirror has promised to its users, and the checks of that. Each throws a `SimulationFailure`. */
+export class Ledger {
+  /** The newest acknowledged write of each block. */
+  readonly acknowledged: number[];
+  /** Of those, what a power cut must not take. */
+  readonly #synced: number[];
+  /** Regions with a write that has not ended. */
+  readonly busy = new Set<number>();
+  /** Faults since the mirror was last seen whole. It hides a single one from its users. */
+  faultCount = Number.POSITIVE_INFINITY;
+  /** Disks that have every region which is never written. Empty while a copy of everything is due. */
+  readonly #settled = new Set<Disk>();
+  readonly #parameters: LegParameters;
+  #writes = 0;
+
+  constructor(parameters: LegParameters) {
+    this.#parameters = parameters;
+    this.acknowledged = Array<number>(parameters.regionCount * BLOCKS).fill(0);
+    this.#synced = parameters.haveCaches ? [...this.acknowledged] : this.acknowledged;
+  }
+
+  /** A read or a write of a whole region, or an fsync. Its floor is what it has to return or to keep. */
+  begin(region: number, isWrite: boolean): Bio {
+    const [from, to] =
+      region === FLUSH ? [0, this.acknowledged.length] : [region * BLOCKS, (region + 1) * BLOCKS];
+    if (isWrite && region !== FLUSH) this.busy.add(region);
+    const value = isWrite ? ++this.#writes : 0;
+    return { region, isWrite, from, to, value, left: 0, errors: 0, floor: this.acknowledged.slice(from, to) };
+  }
+
+  end({ region, isWrite, from, to, value, floor }: Bio, ok: boolean): void {
+    if (!isWrite) return;
+    this.busy.delete(region);
+    if (!ok) return;
+    if (region !== FLUSH) this.acknowledged.fill(value, from, to);
+    else
+      for (const [block, kept] of floor.entries())
+        this.#synced[block] = Math.max(this.#synced[block] as number, kept);
+  }
+
+  /** The caches are gone, and the file system knows that. */
+  powerCut(): void {
+    for (const [block, value] of this.#synced.entries()) this.acknowledged[block] = value;
+  }
+
+  hasAllData({ visible, durable }: Disk): boolean {
+    return lacking(visible, this.acknowledged) < 0 && lacking(durable, this.#synced) < 0;
+  }
+
+  /** All these disks work, are in every table, and are in sync on the log device. */
+  sawWhole(disks: readonly Disk[]): void {
+    this.faultCount = 0;
+    if (this.#parameters.kind === 'disk') for (const disk of disks) this.#settled.add(disk);
+  }
+
+  /** The operator has asked for a copy of everything. */
+  copyAll(): void {
+    this.#settled.clear();
+  }
+
+  /** I4. */
+  checkRead(node: number, { region, floor }: Bio, name: string, values: readonly number[]): void {
+    const at = lacking(values, floor);
+    if (at < 0) return;
+    const what = `read write ${values[at]} from ${name}, but ${floor[at]} had been acknowledged`;
+    throw new SimulationFailure('I4', what, { node, region });
+  }
+
+  /** I6. */
+  checkRecord(logDisk: LogDisk, disks: readonly Disk[]): void {
+    for (const { name, staleSince } of readImageRecord(logDisk.media)?.devices ?? []) {
+      const disk = disks.find((one) => one.name === name);
+      const block = staleSince === null && disk !== undefined ? lacking(disk.durable, this.#synced) : -1;
+      if (block < 0) continue;
+      const what = `${name} lacks write ${this.#synced[block]}, and the log device calls it complete`;
+      throw new SimulationFailure('I6', what, { region: Math.floor(block / BLOCKS) });
+    }
+  }
+
+  /** I7. */
+  checkCopy(node: number, region: number, to: Disk): void {
+    if (!this.#settled.has(to) || this.#parameters.hotRegions.includes(region)) return;
+    throw new SimulationFailure('I7', `a region that was never written is copied to ${to.name} again`, {
+      node,
+      region,
+    });
+  }
+}
+
+/** The first place at which `values` is older than `floor`; −1: none. */
+function lacking(values: readonly number[], floor: readonly number[]): number {
+  return floor.findIndex((least, i) => (values[i] as number) < least);
+}

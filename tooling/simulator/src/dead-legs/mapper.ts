@@ -1,0 +1,225 @@
+import {
+  acknowledgesWithout,
+  legsIn,
+  logArguments,
+  type MirrorLine,
+  parseMirrorLine,
+} from '@dmlog/device-mapper';
+import { Errno } from '@dmlog/protocol';
+import { SimulationFailure } from '../failure.js';
+import type { Kernel } from '../kernel/kernel.js';
+import type { Mirror } from '../kernel/mirror.js';
+import type { Body } from '../kernel/thread.js';
+import { LOG_NUMBER } from '../system/system.js';
+import { type Disk, DiskPath } from './disk.js';
+import type { Site } from './site.js';
+import { Table, type Transfer } from './table.js';
+
+export const MIRROR_NAME = 'm';
+
+/** The kernel has refused a command. */
+export class DmsetupError extends Error {}
+
+/** Options of dmsetup that take a value. */
+const VALUED = ['-o', '--separator', '--uuid', '--table', '--major', '--minor'];
+
+/** Called with what dmsetup prints, or with why it failed. */
+type Done = (result: string | Error) => void;
+
+const tableOf = (mirror: Mirror | null): Table | null => (mirror?.legs ?? null) as Table | null;
+
+/** The block devices of one boot, and `dmsetup` on them: one mirror, and `error` devices. */
+export class Mapper {
+  readonly site: Site;
+  readonly nodeId: number;
+  readonly kernel: Kernel;
+  readonly devices = new Map<string, DiskPath>();
+  readonly transfers: Transfer[] = [];
+  /** The mirror has its name: it was created, and no removal has begun. */
+  exists = false;
+  /** The file system has the mirror open. */
+  isOpen = false;
+  /** Commands that change the mirror wait for each other. */
+  readonly #commands: { readonly body: Body<number>; readonly done: Done }[] = [];
+  /** `remove --deferred` */
+  readonly #doomed = new Set<DiskPath>();
+  #loading: Table | null = null;
+  #sequence = 0;
+
+  constructor(site: Site, nodeId: number, kernel: Kernel) {
+    this.site = site;
+    this.nodeId = nodeId;
+    this.kernel = kernel;
+  }
+
+  get table(): Table | null {
+    return tableOf(this.kernel.live);
+  }
+
+  get held(): readonly string[] {
+    const paths = [this.table, tableOf(this.kernel.inactive), this.#loading].flatMap(
+      (one) => one?.paths ?? [],
+    );
+    return [...paths.map(({ number }) => number), ...(this.kernel.holdsLogDevice ? [LOG_NUMBER] : [])];
+  }
+
+  get isBusy(): boolean {
+    return this.kernel.isOperated || this.#commands.length > 0;
+  }
+
+  pathTo(disk: Disk): DiskPath | undefined {
+    return [...this.devices.values()].find((path) => path.disk === disk);
+  }
+
+  /** The kernel finds the disk, unless it has it already. */
+  plug(disk: Disk): void {
+    const identity = this.site.parameters.haveIdentities ? { wwid: `naa.${disk.name}` } : {};
+    if (this.pathTo(disk) === undefined) this.#add(8, { 'dm/name': disk.name, ...identity }, disk);
+  }
+
+  unplug(disk: Disk): void {
+    const path = this.pathTo(disk);
+    if (path === undefined) return;
+    path.disk = null;
+    this.devices.delete(path.number);
+  }
+
+  /** A device gets the lowest number that is free, whichever disk had that before. */
+  #add(major: number, attributes: Record<string, string>, disk: Disk | null): void {
+    const taken = [...this.devices.keys(), ...this.held];
+    let minor = 1;
+    while (taken.includes(`${major}:${minor}`)) minor++;
+    const number = `${major}:${minor}`;
+    this.devices.set(
+      number,
+      new DiskPath(this.nodeId, number, { ...attributes, diskseq: `${++this.#sequence}` }, disk),
+    );
+    this.site.story?.(`node ${this.nodeId}: ${attributes['dm/name']} is ${number}`);
+  }
+
+  /** Begins the next command that waits. False: none can. */
+  step(): boolean {
+    const next = this.kernel.isOperated ? undefined : this.#commands.shift();
+    if (next === undefined) return false;
+    return this.kernel.operate(next.body, (result) => {
+      this.#reap();
+      next.done(result === 0 ? '' : new DmsetupError(`dmsetup failed: ${result}`));
+    });
+  }
+
+  #reap(): void {
+    for (const path of this.#doomed) {
+      if (this.held.includes(path.number)) continue;
+      this.#doomed.delete(path);
+      this.devices.delete(path.number);
+    }
+  }
+
+  readonly dmsetup = (args: readonly string[], input = ''): Promise<string> =>
+    new Promise((resolve, reject) => {
+      const done: Done = (result) => (typeof result === 'string' ? resolve(result) : reject(result));
+      const [verb = '', name = null] = args.filter(
+        (word, i) => word[0] !== '-' && !VALUED.includes(args[i - 1] ?? ''),
+      );
+      this.site.story?.(`node ${this.nodeId}: dmsetup ${args.join(' ')} ${input.trim()}`);
+      if (name === MIRROR_NAME || args.includes('--major')) this.#onMirror(verb, args, input.trim(), done);
+      else if (name !== null) done(this.#onStandIn(verb, name, args));
+      else if (verb !== 'table') done(this.#unknown(args));
+      else done(this.exists ? `${MIRROR_NAME}: ${this.table?.line ?? ''}` : '');
+    });
+
+  #onStandIn(verb: string, name: string, args: readonly string[]): string | Error {
+    const path = [...this.devices.values()].find((one) => one.name === name);
+    const option = (flag: string): string => args[args.indexOf(flag) + 1] as string;
+    if (verb === 'create') {
+      if (path !== undefined) return new DmsetupError(`${name} exists`);
+      this.#add(253, { 'dm/name': name, 'dm/uuid': option('--uuid'), table: option('--table') }, null);
+      return '';
+    }
+    if (path === undefined) return new DmsetupError(`${name}: no such device`);
+    if (verb === 'table') return path.attributes['table'] as string;
+    if (verb === 'info') return path.number;
+    if (verb !== 'remove') return this.#unknown(args);
+    this.#doomed.add(path);
+    this.#reap();
+    return '';
+  }
+
+  #onMirror(verb: string, args: readonly string[], input: string, done: Done): void {
+    const { kernel } = this;
+    const queue = (body: Body<number>): void => void this.#commands.push({ body, done });
+    if (this.exists === (verb === 'create'))
+      return done(new DmsetupError(this.exists ? 'it exists' : 'no such device'));
+    switch (verb) {
+      case 'table':
+        return done((args.includes('--inactive') ? tableOf(kernel.inactive) : this.table)?.line ?? '');
+      case 'info':
+        return done(
+          args.includes('attr')
+            ? `${kernel.live ? 'L' : '-'}${kernel.hasInactive ? 'I' : '-'}${kernel.suspended ? 's' : '-'}w`
+            : '',
+        );
+      case 'status':
+        return kernel.live === null ? done('') : kernel.inquire(this.#status(kernel.live, done));
+      case 'create':
+        this.exists = true;
+        return queue(this.#create(input));
+      case 'load':
+        return queue(this.#load(input));
+      case 'clear':
+        return queue(kernel.clear());
+      case 'suspend':
+        return queue(kernel.suspend(args.includes('--noflush')));
+      case 'resume':
+        return queue(kernel.resume(args.includes('--noflush')));
+      case 'remove':
+        if (this.isOpen) return done(new DmsetupError('the device is busy'));
+        this.exists = false;
+        return queue(kernel.remove());
+      default:
+        return done(this.#unknown(args));
+    }
+  }
+
+  /** Fails the run: a daemon would take the error for the kernel's, and hide the gap in the model. */
+  #unknown(args: readonly string[]): Error {
+    const error = new SimulationFailure('crash', `the model has no "dmsetup ${args.join(' ')}"`);
+    this.site.fail(error);
+    return error;
+  }
+
+  /** mirror_status(): the letters are read before the log is asked. */
+  *#status(mirror: Mirror, done: Done): Body {
+    const { letters, log } = mirror;
+    const { line, paths } = tableOf(mirror) as Table;
+    const inSync = yield* log.getSyncCount();
+    const health = (yield* log.status()).replace('\0', '');
+    const legs = `${paths.length} ${paths.map(({ number }) => number).join(' ')}`;
+    this.site.story?.(`node ${this.nodeId}: the status is ${inSync}/${log.regionCount} ${letters}`);
+    done(`${line.split(' ', 3).join(' ')} ${legs} ${inSync}/${log.regionCount} 1 ${letters} ${health}`);
+  }
+
+  *#create(line: string): Body<number> {
+    const error = yield* this.#load(line);
+    if (error === 0) return yield* this.kernel.resume();
+    this.exists = false;
+    return error;
+  }
+
+  *#load(line: string): Body<number> {
+    const mirror = parseMirrorLine(line) as MirrorLine;
+    const paths = legsIn(line).map(({ device }) => this.devices.get(device));
+    if (!paths.every((path) => path !== undefined)) return -Errno.EINVAL;
+    this.#loading = new Table(line, paths, this);
+    const error = yield* this.kernel.load({
+      uuid: mirror.log.uuid as string,
+      logArguments: logArguments(mirror),
+      regionCount: this.site.parameters.regionCount,
+      integratedFlush: mirror.log.integratedFlush === true,
+      handlesErrors: !acknowledgesWithout(mirror),
+      legs: this.#loading,
+    });
+    this.#loading = null;
+    return error;
+  }
+}

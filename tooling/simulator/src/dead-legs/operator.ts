@@ -1,0 +1,222 @@
+import { currentBoot, findLeg, type NamedLeg } from '@dmlog/daemon';
+import {
+  completeLegsFirst,
+  dropStandIn,
+  exchangeTable,
+  formatMirrorLine,
+  makeStandIn,
+  parseMirrorStatus,
+  readDevice,
+  reloadMirrors,
+  withLegs,
+} from '@dmlog/device-mapper';
+import { type ImageRecord, orderLegs, readImageRecord, writeImageRecord } from '@dmlog/log';
+import { recordWithout } from '@dmlog/mirrors';
+import { EMPTY } from '../legs.js';
+import { REGION_SECTORS } from '../parameters.js';
+import { LOG_NUMBER } from '../system/system.js';
+import { settleInNameOf } from '../virtual-time.js';
+import { Disk, type DiskPath } from './disk.js';
+import type { Host } from './host.js';
+import { DmsetupError, MIRROR_NAME } from './mapper.js';
+import type { Site } from './site.js';
+
+const UUID = 'simulated';
+
+/** What a command knows when it begins. */
+interface Survey {
+  readonly boot: string;
+  readonly record: ImageRecord | null;
+  /** The declared legs that are there, in the declared order. */
+  readonly legs: readonly (NamedLeg & { readonly path: DiskPath })[];
+}
+
+/**
+ * Starts the mirror, replaces legs and reloads tables, one command at a time on each machine. The steps are
+ * those of dmlogctl; the product's own functions judge the legs and exchange the tables.
+ */
+export class LegOperator {
+  readonly #site: Site;
+  /** Disks that are being replaced, and by which. */
+  readonly #successors = new Map<Disk, Disk>();
+  #bought = 0;
+
+  constructor(site: Site) {
+    this.#site = site;
+  }
+
+  /** A new disk counts as declared once the mirror knows it: `dmlogctl up` would find it by the record. */
+  noteNewLegs({ mapper }: Host): void {
+    const { disks, logDisk, coverage } = this.#site;
+    for (const [old, disk] of this.#successors) {
+      const legs = readImageRecord(logDisk.media)?.devices ?? mapper.table?.paths ?? [];
+      if (!legs.some(({ name }) => name === disk.name)) continue;
+      coverage.saw('leg replaced');
+      disks[disks.indexOf(old)] = disk;
+      this.#successors.delete(old);
+    }
+  }
+
+  newDisk(content = EMPTY): Disk {
+    const { regionCount, haveCaches } = this.#site.parameters;
+    return new Disk(`disk${++this.#bought}`, regionCount, content, haveCaches);
+  }
+
+  /** `dmlogctl up`, or a script's `dmsetup create`. The mirror may be refused. */
+  start(host: Host): Promise<void> {
+    const { parameters, disks, random, coverage, logDisk, ledger } = this.#site;
+    return this.#command(host, async ({ legs, record, boot }) => {
+      const isWhole = legs.length === disks.length;
+      const { order, standings } = orderLegs(record, legs, boot);
+      if (parameters.clustered && !isWhole) return;
+      if (record === null || standings.includes('unknown')) {
+        // Nothing tells: the operator finds out which disk was in use last.
+        const first = legs.find(({ path }) => ledger.hasAllData(path.disk as Disk));
+        if (first === undefined) return;
+        ledger.copyAll();
+        const others = legs.filter((leg) => leg !== first);
+        return this.#create(host, [first, ...others], record !== null);
+      }
+      if (
+        parameters.startsByHand &&
+        parameters.haveIdentities &&
+        legs.length > 0 &&
+        (isWhole || legs.length === 1)
+      ) {
+        const named = random.shuffled(legs);
+        if (orderLegs(record, named, boot).order?.[0] !== 0) coverage.saw('boot with a stale leg first');
+        return this.#create(host, named, false);
+      }
+      if (order === null || legs.length === 0) return coverage.saw('boot without a complete leg');
+      const next = isWhole ? null : recordWithout(record, legs, boot, Math.floor(Date.now() / 1000));
+      if (next !== null) {
+        coverage.saw('boot with a leg missing');
+        writeImageRecord(logDisk.media, next);
+      }
+      await this.#create(
+        host,
+        order.map((i) => legs[i] as NamedLeg),
+        false,
+      );
+    });
+  }
+
+  async #create({ mapper: { dmsetup } }: Host, legs: readonly NamedLeg[], copiesAll: boolean): Promise<void> {
+    const { regionCount, handlesErrors } = this.#site.parameters;
+    const numbers = legs.map(({ deviceNumber }) => deviceNumber as string);
+    const isAlone = legs.length === 1;
+    if (isAlone) numbers.push(await makeStandIn(dmsetup, MIRROR_NAME, regionCount * REGION_SECTORS));
+    await dmsetup(['create', MIRROR_NAME], this.#line(numbers, copiesAll, handlesErrors && !isAlone));
+    if (isAlone) await dropStandIn(dmsetup, MIRROR_NAME);
+  }
+
+  /**
+   * `dmlogctl leg replace` for the `old` disks, or `dmlogctl adjust` without any. With `byHand` the table
+   * lacks the word `sync`, and the daemon has to notice a new disk.
+   */
+  replace(host: Host, old: readonly Disk[], byHand: boolean): Promise<void> {
+    const { disks, ledger, story } = this.#site;
+    const { mapper } = host;
+    return this.#command(host, async ({ legs, record, boot }) => {
+      const device = await readDevice(mapper.dmsetup, MIRROR_NAME);
+      const status = parseMirrorStatus(await mapper.dmsetup(['status', '--noflush', MIRROR_NAME]));
+      if (status === null || device.state !== 'live') return;
+      const sources = status.legs.slice(0, status.inSync < status.regions ? 1 : undefined);
+      const kept = legs.filter(({ path }) => !old.includes(path.disk as Disk));
+      const able = kept.filter(({ path }) =>
+        sources.some((leg) => leg.device === path.number && leg.health === 'A'),
+      );
+      const first = able[orderLegs(record, able, boot).order?.[0] ?? -1];
+      if (first === undefined || !first.path.works || kept.length + old.length < disks.length) return;
+      const paths = [first, ...kept.filter((leg) => leg !== first)].map(({ path }) => path);
+      for (const gone of old) {
+        const disk = this.newDisk();
+        story?.(`*** the operator replaces ${gone.name} by ${disk.name}`);
+        this.#successors.set(gone, disk);
+        mapper.plug(disk);
+        paths.push(mapper.pathTo(disk) as DiskPath);
+      }
+      ledger.copyAll();
+      await exchangeTable(mapper.dmsetup, device, () => [
+        this.#line(
+          paths.map(({ number }) => number),
+          !byHand,
+          true,
+        ),
+      ]);
+    });
+  }
+
+  /** Does what no daemon can: replaces dead disks, adds unknown ones, and retries a leg that was repaired. */
+  mend(host: Host): Promise<void> {
+    const { disks, logDisk, parameters, random } = this.#site;
+    const { kernel, mapper } = host;
+    const dead = disks.filter(({ state }) => state === 'dead');
+    const known = parameters.haveIdentities ? (readImageRecord(logDisk.media)?.devices ?? []) : [];
+    const isUnknown = (disk: Disk): boolean =>
+      !known.some(({ name }) => name === disk.name) &&
+      !mapper.table?.paths.some((path) => path.disk === disk);
+    const isGone = ({ name }: { name: string }): boolean => !disks.some((disk) => disk.name === name);
+    if (kernel.live?.letters[0] !== 'A' && random.chance(0.5)) return this.reload(host);
+    if (dead.length > 0 || disks.some(isUnknown) || known.some(isGone))
+      return this.replace(host, dead, false);
+    return this.reload(host);
+  }
+
+  /** `dmlogctl refresh` */
+  reload(host: Host): Promise<void> {
+    const { dmsetup } = host.mapper;
+    return this.#command(host, async () => {
+      this.#site.story?.(`*** node ${host.nodeId}: the operator reloads the table`);
+      await reloadMirrors(dmsetup, UUID, (lines, name) => completeLegsFirst(dmsetup, name, lines));
+    });
+  }
+
+  #line(numbers: readonly string[], copiesAll: boolean, handlesErrors: boolean): string {
+    const { kind, clustered, regionCount, integratedFlush } = this.#site.parameters;
+    const args = [
+      ...(kind === 'disk' ? [LOG_NUMBER] : []),
+      `${REGION_SECTORS}`,
+      ...(copiesAll ? ['sync'] : []),
+    ];
+    const log = {
+      kind: 'userspace',
+      uuid: UUID,
+      integratedFlush,
+      type: clustered ? `clustered-${kind}` : kind,
+      args,
+    };
+    const line = formatMirrorLine({
+      start: '0',
+      lengthSectors: `${regionCount * REGION_SECTORS}`,
+      log,
+      rest: [],
+    });
+    return withLegs(
+      line,
+      numbers.map((device) => ({ device, offsetSectors: 0 })),
+      handlesErrors,
+    );
+  }
+
+  /** Resolves when the command has begun. It goes on with the steps of the machine. */
+  async #command(host: Host, act: (survey: Survey) => Promise<void>): Promise<void> {
+    const { disks, logDisk, story, fail } = this.#site;
+    if (host.daemon?.ready !== true || !host.turns.begin()) return;
+    const run = async (): Promise<void> => {
+      const paths = disks.flatMap((disk) => host.mapper.pathTo(disk) ?? []);
+      const legs = await Promise.all(paths.map(async (path) => ({ ...(await findLeg(path.number)), path })));
+      await act({ legs, record: readImageRecord(logDisk.media), boot: currentBoot() });
+    };
+    const failed = (error: unknown): void =>
+      error instanceof DmsetupError ? story?.(`the operator's command fails: ${error.message}`) : fail(error);
+    // The daemon lends its view of the system.
+    await settleInNameOf(
+      host.daemon,
+      () =>
+        void run()
+          .catch(failed)
+          .finally(() => host.turns.end()),
+    );
+  }
+}

@@ -1,0 +1,95 @@
+import { familyOf } from '../families.js';
+import { Random } from '../random.js';
+
+export const LEG_FAULTS = [
+  'cutPath',
+  'unplug',
+  'destroy',
+  'repair',
+  'replace',
+  'powerCut',
+  'killDaemon',
+  'handOver',
+  'reload',
+  'wait',
+] as const;
+export type LegFault = (typeof LEG_FAULTS)[number];
+
+/** What a seed decides once of a world in which legs die. */
+export interface LegParameters {
+  readonly kind: 'core' | 'disk';
+  readonly clustered: boolean;
+  /** With what the daemons do not survive yet; README.md says what that is. */
+  readonly unmended: boolean;
+  readonly nodeIds: readonly number[];
+  readonly legCount: number;
+  readonly regionCount: number;
+  /** The regions that are written. The others show whether a leg is copied whole. */
+  readonly hotRegions: readonly number[];
+  /** The disks have worldwide names. */
+  readonly haveIdentities: boolean;
+  /** The disks have volatile caches: a write outlives a power cut only after an fsync. */
+  readonly haveCaches: boolean;
+  /** Of the tables with which the operator starts the mirror. */
+  readonly handlesErrors: boolean;
+  readonly integratedFlush: boolean;
+  /** A script starts the mirror by dmsetup, with its legs in any order. Else `dmlogctl up` does. */
+  readonly startsByHand: boolean;
+  readonly lazyClear: { readonly milliseconds: number; readonly regionsMax: number };
+  readonly steps: number;
+  /** Chance per step of a read, a write or an fsync. */
+  readonly load: number;
+  /** Chance per step of a fault. */
+  readonly faultRate: number;
+  /** Each fault as often as its weight. */
+  readonly faults: readonly LegFault[];
+}
+
+const STREAM = -1;
+
+export function legParametersOf(seed: number, steps: number | null, unmended = false): LegParameters {
+  const random = new Random(seed, STREAM);
+  const clustered = familyOf(seed) === 'shared dead legs';
+  const regionCount = random.pick([3, 6, 12]);
+  const drawnSteps = random.pick([1500, 3000, 6000]);
+  return {
+    kind: random.chance(0.8) ? 'disk' : 'core',
+    clustered,
+    unmended,
+    nodeIds: clustered
+      ? random.pick([
+          [1, 2],
+          [1, 2, 3],
+        ])
+      : [1],
+    legCount: random.pick([2, 2, 3]),
+    regionCount,
+    hotRegions: [...new Set(Array.from({ length: regionCount - 1 }, () => random.below(regionCount)))],
+    haveIdentities: random.chance(0.8),
+    haveCaches: random.chance(0.5),
+    handlesErrors: random.chance(0.85) || clustered,
+    integratedFlush: random.chance(0.5),
+    startsByHand: random.chance(0.3) && !clustered,
+    lazyClear: { milliseconds: random.pick([0, 100, 3000]), regionsMax: random.pick([1, 1000]) },
+    steps: steps ?? drawnSteps * (clustered ? 3 : 1),
+    load: random.pick([0.01, 0.03, 0.1]),
+    faultRate: random.pick([0.002, 0.005, 0.01]) / (clustered ? 3 : 1),
+    faults: [
+      'cutPath',
+      'repair',
+      ...LEG_FAULTS.flatMap((name) => Array<LegFault>(random.pick([0, 0, 1, 2])).fill(name)),
+    ],
+  };
+}
+
+export function describeLegWorld(one: LegParameters): string {
+  return [
+    one.clustered ? `${one.nodeIds.length} nodes` : 'one machine',
+    `${one.kind} log of ${one.regionCount} regions`,
+    `${one.legCount} legs that die`,
+    ...(one.haveIdentities ? [] : ['nameless disks']),
+    ...(one.haveCaches ? ['volatile caches'] : []),
+    ...(one.handlesErrors ? [] : ['no handle_errors']),
+    ...(one.startsByHand ? ['started by hand'] : []),
+  ].join(', ');
+}

@@ -1,0 +1,23 @@
+import type { SimulatedNetwork } from '@dmlog/cluster';
+import type { Coverage } from '../coverage.js';
+import type { LogDisk } from '../log-disk.js';
+import type { Random } from '../random.js';
+import type { Disk } from './disk.js';
+import type { Ledger } from './ledger.js';
+import type { LegParameters } from './parameters.js';
+
+/** What the machines of a world with dying legs share. */
+export interface Site {
+  readonly parameters: LegParameters;
+  readonly random: Random;
+  readonly coverage: Coverage;
+  readonly network: SimulatedNetwork | null;
+  readonly logDisk: LogDisk;
+  /** The disks that the operator has declared as legs. */
+  readonly disks: Disk[];
+  readonly ledger: Ledger;
+  readonly nowMs: number;
+  /** Null where nobody listens. */
+  readonly story: ((line: string) => void) | null;
+  readonly fail: (error: unknown) => void;
+}

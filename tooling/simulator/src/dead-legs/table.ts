@@ -1,0 +1,96 @@
+import { type Bio, FLUSH } from '../kernel/bio.js';
+import type { LegIo, TableLegs } from '../kernel/table-legs.js';
+import { BLOCKS } from '../legs.js';
+import type { Disk, DiskPath } from './disk.js';
+import type { Site } from './site.js';
+
+/** I/O on its way to or from a disk. */
+export interface Transfer {
+  readonly run: () => void;
+  /** What is left of it if the machine dies. */
+  readonly tear: () => void;
+}
+
+/** A loaded table: its line, and the I/O to the devices that it names. */
+export class Table implements TableLegs, LegIo {
+  readonly line: string;
+  readonly paths: readonly DiskPath[];
+  readonly io: LegIo = this;
+  readonly readsAny = false;
+  readonly #site: Site;
+  readonly #nodeId: number;
+  readonly #transfers: Transfer[];
+
+  constructor(
+    line: string,
+    paths: readonly DiskPath[],
+    on: { site: Site; nodeId: number; transfers: Transfer[] },
+  ) {
+    this.line = line;
+    this.paths = paths;
+    this.#site = on.site;
+    this.#nodeId = on.nodeId;
+    this.#transfers = on.transfers;
+  }
+
+  get count(): number {
+    return this.paths.length;
+  }
+
+  write(leg: number, { region, value }: Bio, done: (ok: boolean) => void): void {
+    if (region === FLUSH) this.#transfer(leg, 'a flush', (path) => path.flush(), done);
+    else this.#put(leg, region, Array<number>(BLOCKS).fill(value), done);
+  }
+
+  read(leg: number, bio: Bio, done: (ok: boolean) => void): void {
+    const check = (path: DiskPath): void =>
+      this.#site.ledger.checkRead(this.#nodeId, bio, path.name, path.read(bio.region));
+    this.#transfer(leg, `a read of region ${bio.region}`, check, done);
+  }
+
+  copy(from: number, to: number, region: number, done: (readOk: boolean, writeOk: boolean) => void): void {
+    const target = this.paths[to] as DiskPath;
+    this.#transfer(
+      from,
+      `a read of region ${region} for a copy`,
+      (path) => {
+        if (target.works) this.#site.ledger.checkCopy(this.#nodeId, region, target.disk as Disk);
+        this.#put(to, region, path.read(region), (ok) => done(true, ok));
+      },
+      (ok) => {
+        if (!ok) done(false, true);
+      },
+    );
+  }
+
+  #put(leg: number, region: number, values: readonly number[], done: (ok: boolean) => void): void {
+    const path = this.paths[leg] as DiskPath;
+    const put = (chance: number): void => {
+      for (const [i, value] of values.entries())
+        if (path.works && this.#site.random.chance(chance)) path.write(region * BLOCKS + i, value);
+    };
+    this.#transfer(
+      leg,
+      `write ${values[0]} to region ${region}`,
+      () => put(1),
+      done,
+      () => put(0.5),
+    );
+  }
+
+  #transfer(
+    leg: number,
+    what: string,
+    act: (path: DiskPath) => void,
+    done: (ok: boolean) => void,
+    tear = () => {},
+  ): void {
+    const path = this.paths[leg] as DiskPath;
+    const run = (): void => {
+      this.#site.story?.(`node ${this.#nodeId}   ${path.name} ${path.works ? 'does' : 'fails'} ${what}`);
+      if (path.works) act(path);
+      done(path.works);
+    };
+    this.#transfers.push({ run, tear });
+  }
+}

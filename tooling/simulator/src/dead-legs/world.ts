@@ -1,0 +1,224 @@
+import { SimulatedNetwork, TAME_NETWORK } from '@dmlog/cluster';
+import { imageBytes, readImageRecord } from '@dmlog/log';
+import { Coverage } from '../coverage.js';
+import { drawFrom } from '../drawn-crypto.js';
+import { asFailure, SimulationFailure } from '../failure.js';
+import { FLUSH } from '../kernel/bio.js';
+import { EMPTY } from '../legs.js';
+import { LOG_BLOCK_BYTES, LogDisk } from '../log-disk.js';
+import { memoryFiles } from '../memory-fs.js';
+import { Random } from '../random.js';
+import { lastActor, settleInNameOf, setWorldClock } from '../virtual-time.js';
+import type { RunOptions, RunResult } from '../world.js';
+import type { Disk } from './disk.js';
+import { type FaultSite, LegFaults } from './faults.js';
+import { Host } from './host.js';
+import { Ledger } from './ledger.js';
+import { LegOperator } from './operator.js';
+import { describeLegWorld, type LegParameters, legParametersOf } from './parameters.js';
+
+/** Steps for each node within which a goal must be reached after the faults (I3). */
+const GOAL_STEPS_MAX = 7900;
+/** So often, in steps, the operator looks at a mirror that is not whole after the faults. */
+const OPERATOR_STEPS = 200;
+/** After a day a daemon takes back a leg that failed too often. */
+const DAY_MS = 86_400_000;
+const SLEEP_MS_MAX = 1000;
+/** Reads and writes that a machine has under way. */
+const BIOS_MAX = 8;
+/** Chance per step that a mirror which is not there is started. */
+const START_CHANCE = 0.05;
+
+/** One run in which legs die, come back and are replaced. The checks know nothing of a daemon's state. */
+export class LegWorld implements FaultSite {
+  readonly parameters: LegParameters;
+  readonly random: Random;
+  readonly coverage = new Coverage();
+  readonly network: SimulatedNetwork | null;
+  readonly logDisk: LogDisk;
+  readonly ledger: Ledger;
+  readonly disks: Disk[];
+  readonly hosts: Host[] = [];
+  readonly operator: LegOperator = new LegOperator(this);
+  readonly story: RunOptions['story'];
+  readonly #faults = new LegFaults(this);
+  readonly #options: RunOptions;
+  nowMs = 1000;
+  stepNumber = 0;
+  #boots = 0;
+  /** Of earlier boots. */
+  #requests = 0;
+  #failure: SimulationFailure | null = null;
+
+  constructor(options: RunOptions) {
+    this.#options = options;
+    this.story = options.story;
+    this.parameters = legParametersOf(options.seed, options.steps, options.unmended);
+    const { clustered, nodeIds, regionCount, legCount } = this.parameters;
+    this.random = new Random(options.seed, 0);
+    drawFrom(this.random.next);
+    setWorldClock(() => this.nowMs);
+    memoryFiles.reset();
+    this.network = clustered
+      ? new SimulatedNetwork({ nodes: nodeIds, random: this.random.next, chances: TAME_NETWORK })
+      : null;
+    this.logDisk = new LogDisk(imageBytes(regionCount, LOG_BLOCK_BYTES));
+    this.ledger = new Ledger(this.parameters);
+    this.disks = Array.from({ length: legCount }, (_, i) => this.operator.newDisk(i === 0 ? 0 : EMPTY));
+  }
+
+  get description(): string {
+    return describeLegWorld(this.parameters);
+  }
+
+  /** Equal for equal runs. */
+  get digest(): string {
+    return `${this.ledger.acknowledged.reduce((sum, value) => (sum * 31 + value) % 1e9)}-${this.nowMs.toFixed(3)}`;
+  }
+
+  /** The first failure counts. */
+  readonly fail = (error: unknown): void => {
+    this.#failure ??= asFailure(error);
+  };
+
+  boot(before: Host): void {
+    const { nodeId, files, kernel } = before;
+    this.#requests += kernel.proxy.seq;
+    this.network?.crashNode(nodeId);
+    this.network?.restartNode(nodeId);
+    this.hosts[this.hosts.indexOf(before)] = new Host(this, nodeId, ++this.#boots, files);
+  }
+
+  async run(): Promise<RunResult> {
+    const { parameters, hosts, coverage } = this;
+    const { seed, only } = this.#options;
+    try {
+      for (const nodeId of parameters.nodeIds) hosts.push(new Host(this, nodeId, ++this.#boots, new Map()));
+      while (this.stepNumber < parameters.steps) {
+        this.random.begin(++this.stepNumber);
+        if (only?.has(this.stepNumber) === false) continue;
+        const fault = this.#faults.draw();
+        if (fault !== null) await this.#faults.happen(fault);
+        if (this.random.chance(parameters.load)) this.#use(this.random.pick(hosts));
+        await this.#step();
+      }
+      await this.#heal();
+    } catch (error) {
+      this.fail(error);
+    }
+    const requests = hosts.reduce((sum, { kernel }) => sum + kernel.proxy.seq, this.#requests);
+    const failure = this.#failure && { step: this.stepNumber, error: this.#failure };
+    return { seed, steps: this.stepNumber, requests, coverage, failure };
+  }
+
+  #use(host: Host): void {
+    const { random, parameters, ledger } = this;
+    if (!host.mapper.isOpen || host.bios.size >= BIOS_MAX) return;
+    const region = random.pick(parameters.hotRegions);
+    if (random.chance(0.4)) host.submit(random.below(parameters.regionCount), false);
+    else if (parameters.haveCaches && random.chance(0.3)) host.submit(FLUSH, true);
+    else if (!ledger.busy.has(region)) host.submit(region, true);
+  }
+
+  async #step(): Promise<void> {
+    const { random, hosts } = this;
+    for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
+    this.nowMs += random.next() * 2;
+    lastActor.owner = null;
+    const stepNetwork = (): boolean => this.network?.step() === true;
+    const moved =
+      (random.chance(0.5) && stepNetwork()) ||
+      random.shuffled(hosts).some((host) => host.step()) ||
+      stepNetwork();
+    if (moved) await settleInNameOf(lastActor.owner, () => {});
+    else
+      this.nowMs = Math.max(
+        this.nowMs,
+        Math.min(this.nowMs + SLEEP_MS_MAX, ...hosts.map(({ nextMs }) => nextMs)),
+      );
+    this.operator.noteNewLegs(hosts[0] as Host);
+    if (this.#failure !== null) throw this.#failure;
+    if (!moved && this.ledger.faultCount > 0 && this.#unfinished() === null) this.ledger.sawWhole(this.disks);
+  }
+
+  /** A machine starts its daemon and its mirror. Then it opens the mirror, and reads all of it. */
+  async #bringUp(host: Host): Promise<void> {
+    const { mapper, kernel } = host;
+    if (host.daemon === null) return host.startDaemon();
+    if (mapper.isBusy) return;
+    if (mapper.exists && !kernel.suspended) {
+      mapper.isOpen = true;
+      this.#readAll(host);
+    } else if (!mapper.exists && this.random.chance(START_CHANCE)) await this.operator.start(host);
+  }
+
+  #readAll(host: Host): void {
+    for (let region = 0; region < this.parameters.regionCount; region++) host.submit(region, false);
+  }
+
+  /** I3: the mirror goes on by itself. After the repairs it becomes whole, and every leg has all data. */
+  async #heal(): Promise<void> {
+    const { disks, hosts, ledger } = this;
+    const waiting = (): string | null =>
+      hosts.some(({ bios }) => bios.size > 0) ? 'reads or writes wait' : null;
+    this.story?.('no more faults');
+    if (this.#faults.hasSource) await this.#reach(waiting, false);
+    for (const disk of disks) this.#faults.repair(disk);
+    await this.#reach(() => this.#unfinished() ?? waiting(), true);
+    for (const disk of disks) {
+      if (ledger.hasAllData(disk) && disk.visible.join() === disks[0]?.visible.join()) continue;
+      throw new SimulationFailure(
+        'I1',
+        `the mirror is in sync, and ${disk.name} lacks data or differs from the others`,
+      );
+    }
+  }
+
+  /** Steps until `left` has nothing to say. */
+  async #reach(left: () => string | null, withOperator: boolean): Promise<void> {
+    const { length } = this.hosts;
+    for (let round = 1; left() !== null; round++) {
+      if (round > GOAL_STEPS_MAX * length) throw new SimulationFailure('I3', left() as string);
+      this.random.begin(++this.stepNumber);
+      if (withOperator && round % (OPERATOR_STEPS * length) === 0)
+        await this.#help(this.random.pick(this.hosts));
+      await this.#step();
+    }
+  }
+
+  /** The operator does what no daemon can. */
+  async #help(host: Host): Promise<void> {
+    if (!host.mapper.isOpen || host.mapper.isBusy) return;
+    const [region = 0] = this.parameters.hotRegions;
+    // Only I/O shows that a device of the table is gone.
+    if (this.random.chance(0.3) && !this.ledger.busy.has(region)) host.submit(region, true);
+    else if (this.random.chance(0.3)) this.nowMs += DAY_MS;
+    else await this.operator.mend(host);
+  }
+
+  /** Why the mirror is not whole, or null. */
+  #unfinished(): string | null {
+    const { disks, logDisk, parameters } = this;
+    for (const host of this.hosts) {
+      const { mapper, kernel, nodeId } = host;
+      if (!mapper.isOpen) return `node ${nodeId} has no mirror`;
+      if (mapper.isBusy || kernel.suspended || host.turns.isOperatorAtWork)
+        return `node ${nodeId} exchanges its table`;
+      const out = disks.find(
+        (disk) => !disk.worksForAll || !mapper.table?.paths.some((path) => path.disk === disk),
+      );
+      if (out !== undefined) return `node ${nodeId} goes on without ${out.name}`;
+      if (kernel.live?.inSync !== true || kernel.live.legFailure) return `node ${nodeId} is not in sync`;
+    }
+    if (parameters.kind === 'core')
+      return this.hosts.some(({ files }) => [...files.keys()].some((path) => path.endsWith('.json')))
+        ? 'a file calls a leg stale'
+        : null;
+    const stale = readImageRecord(logDisk.media)?.devices.find(({ staleSince }) => staleSince !== null);
+    if (stale !== undefined) return `the log device calls ${stale.name} stale`;
+    for (let region = 0; region < parameters.regionCount; region++)
+      if (!logDisk.isClean(region) && !parameters.hotRegions.includes(region))
+        return `region ${region} stays dirty`;
+    return null;
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * In the place of `node:fs` and `node:fs/promises`, where the daemon keeps the stale legs of core logs. A
+ * file has its text once it was synced.
+ */
+import { basename, dirname } from 'node:path';
+import { caller, NO_ENTRY } from './system.js';
+
+export function mkdirSync(): void {}
+
+export function readdirSync(directory: string): string[] {
+  return [...caller().system.files.keys()]
+    .filter((path) => dirname(path) === directory)
+    .map((path) => basename(path));
+}
+
+export function readFileSync(path: string): string {
+  const text = caller().system.files.get(path);
+  if (text === undefined) throw NO_ENTRY;
+  return text;
+}
+
+interface OpenFile {
+  writeFile(text: string): Promise<void>;
+  sync(): Promise<void>;
+  close(): Promise<void>;
+}
+
+export async function open(path: string, flags: string): Promise<OpenFile> {
+  const { files } = caller().system;
+  let cached = '';
+  if (flags === 'w') files.set(path, cached);
+  return {
+    writeFile: async (text) => {
+      cached = text;
+    },
+    sync: () =>
+      caller().later(() => {
+        if (files.has(path)) files.set(path, cached);
+      }),
+    close: async () => {},
+  };
+}
+
+export function rename(from: string, to: string): Promise<void> {
+  const { files } = caller().system;
+  return caller().later(() => {
+    files.set(to, readFileSync(from));
+    files.delete(from);
+  });
+}
+
+export function rm(path: string): Promise<void> {
+  const { files } = caller().system;
+  return caller().later(() => void files.delete(path));
+}

@@ -1,0 +1,72 @@
+/** In the place of the parts of the daemon's `device/store.ts` that need a real kernel. */
+import type { Dmsetup, MapperDevice } from '@dmlog/daemon';
+import { LOG_BLOCK_BYTES } from '../log-disk.js';
+import { writeBlocks } from '../store-io.js';
+import { caller, LOG_NUMBER, type System } from './system.js';
+
+const NO_DEVICE = Object.assign(new Error('ENXIO (simulated)'), { code: 'ENXIO' });
+
+export function loadMappingBinding(): null {
+  return null;
+}
+
+export class DmsetupShell {
+  readonly run: Dmsetup = (args, input = '') => caller().dmsetup(args, input);
+}
+
+export class MapperControl {
+  async device(): Promise<MapperDevice> {
+    const { name, events } = await liveMirror();
+    return { name, events };
+  }
+
+  async table(): Promise<string[]> {
+    return [(await liveMirror()).line];
+  }
+}
+
+function liveMirror(): Promise<NonNullable<System['mirror']>> {
+  return caller().later(() => {
+    const { mirror } = caller().system;
+    if (mirror === null) throw NO_DEVICE;
+    return mirror;
+  });
+}
+
+export class LogDevice {
+  readonly deviceNumber = LOG_NUMBER;
+  readonly logicalBlockBytes = LOG_BLOCK_BYTES;
+  readonly physicalBlockBytes = LOG_BLOCK_BYTES;
+  readonly #process = caller();
+  readonly #disk = this.#process.system.logDisk;
+  readonly held = this.#process.system.held.includes(LOG_NUMBER);
+  readonly sizeBytes = this.#disk.media.byteLength;
+
+  static open(): Promise<LogDevice> {
+    return caller().later(() => new LogDevice());
+  }
+
+  read(target: Uint8Array, offset: number, length: number, position: number): Promise<void> {
+    return this.#process.later(() =>
+      target.set(this.#disk.media.subarray(position, position + length), offset),
+    );
+  }
+
+  writeRuns(
+    image: Uint8Array,
+    runs: readonly number[],
+    count: number,
+    done: (error: Error | null) => void,
+  ): void {
+    const { io, system } = this.#process;
+    const blocks = this.#disk.blocksOf(image, runs, count);
+    writeBlocks(
+      { disk: this.#disk, blocks, onPut: (block) => system.onLogWritten(block) },
+      io,
+      system.random,
+      done,
+    );
+  }
+
+  async close(): Promise<void> {}
+}

@@ -1,0 +1,41 @@
+/** In the place of `node:fs` and `node:fs/promises`, where the daemon reads /sys and /proc. */
+import { caller, currentSystem, LOG_NUMBER, MIRROR_NUMBER, NO_ENTRY } from './system.js';
+
+const BLOCK = '/sys/dev/block';
+
+/** The boot's id: nothing else is read this way. */
+export function readFileSync(): string {
+  return currentSystem()?.bootId ?? 'no system';
+}
+
+function split(path: string): { number: string; file: string } {
+  const [number = '', ...rest] = path.slice(BLOCK.length + 1).split('/');
+  return { number, file: rest.join('/') };
+}
+
+export async function realpath(path: string): Promise<string> {
+  const { number } = split(path);
+  if (number !== LOG_NUMBER && !caller().system.devices.has(number)) throw NO_ENTRY;
+  return path;
+}
+
+export async function readFile(path: string): Promise<string> {
+  const { number, file } = split(path);
+  if (file === 'holders/dm-0/dev') return MIRROR_NUMBER;
+  const slave = /^holders\/dm-0\/slaves\/(.*)\/dev$/.exec(file)?.[1];
+  const device = caller().system.devices.get(slave ?? number);
+  const text = slave === undefined ? device?.attributes[file] : device?.number;
+  if (text === undefined) throw NO_ENTRY;
+  return text;
+}
+
+export function readdir(path: string): Promise<string[]> {
+  const { system } = caller();
+  const { number, file } = split(path);
+  return caller().later(() => {
+    if (path === BLOCK) return [...system.devices.keys()];
+    if (file === 'holders') return system.held.includes(number) ? ['dm-0'] : [];
+    if (file === 'holders/dm-0/slaves') return [...system.held];
+    throw NO_ENTRY;
+  });
+}

@@ -1,0 +1,63 @@
+/**
+ * Linux below a daemon, as far as the daemon's code for legs and log devices uses it. In the bundle the other
+ * files of this folder stand in for the modules that call the real one.
+ */
+import type { MapperDevice } from '@dmlog/daemon';
+import type { BlockWrite, LogDisk } from '../log-disk.js';
+import type { Random } from '../random.js';
+import type { StoreIo } from '../store-io.js';
+import { currentOwner, type TimeOwner } from '../virtual-time.js';
+
+/** A block device of one machine and one boot. */
+export interface BlockDevice {
+  /** `major:minor` */
+  readonly number: string;
+  /** Its files in sysfs. */
+  readonly attributes: Readonly<Record<string, string>>;
+  /** False: all I/O fails. */
+  readonly works: boolean;
+  /** The numbers of the writes that a region holds. */
+  read(region: number): readonly number[];
+  write(block: number, value: number): void;
+  flush(): void;
+}
+
+export interface System {
+  readonly bootId: string;
+  readonly random: Random;
+  readonly logDisk: LogDisk;
+  /** Files on a disk that outlives a power cut, by path. */
+  readonly files: Map<string, string>;
+  readonly devices: ReadonlyMap<string, BlockDevice>;
+  /** Numbers of the devices that the mirror's tables hold open. */
+  readonly held: readonly string[];
+  /** The mirror with its live table; null: there is none. */
+  readonly mirror: (MapperDevice & { readonly line: string }) | null;
+  onLogWritten(block: BlockWrite): void;
+}
+
+/** A process that may run on a {@link System}. */
+export interface SystemUser extends TimeOwner {
+  readonly system: System | null;
+  readonly io: StoreIo;
+  /** Resolves with what `make` makes, in a step of its own. */
+  later<T>(make: () => T): Promise<T>;
+  dmsetup(args: readonly string[], input: string): Promise<string>;
+}
+
+export const LOG_NUMBER = '7:0';
+export const MIRROR_NUMBER = '253:0';
+
+/** One for all: each error of its own would look at the stack. */
+export const NO_ENTRY = Object.assign(new Error('ENOENT (simulated)'), { code: 'ENOENT' });
+
+/** The system of the process that runs now; null: it has none. */
+export function currentSystem(): System | null {
+  return (currentOwner() as SystemUser | null)?.system ?? null;
+}
+
+/** The process that runs now. Throws where that has no system. */
+export function caller(): SystemUser & { readonly system: System } {
+  if (currentSystem() === null) throw new Error('a system call outside of every simulated system');
+  return currentOwner() as SystemUser & { readonly system: System };
+}
