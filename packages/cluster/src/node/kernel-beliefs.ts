@@ -123,6 +123,8 @@ export class KernelBeliefs {
     }
     recovery.wishFor(region);
     if (recovery.handedOut >= 0 || state.leased.get(region)) return true;
+    // Only a suspend cannot wait for the end of a hold.
+    if (recovery.isHeld && !this.#patience.hasStopped) return true;
     const gives = this.#patience.impatience(state, nodeId, region, nowMs);
     if (gives.length > 0) submit(gives);
     return true;

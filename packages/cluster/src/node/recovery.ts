@@ -44,6 +44,10 @@ export class Recovery {
     this.#holds = holds;
   }
 
+  get isHeld(): boolean {
+    return this.#holds.size > 0;
+  }
+
   get hasNews(): boolean {
     return this.#toAnnounce.length > 0;
   }
@@ -62,7 +66,7 @@ export class Recovery {
     effects: ClusterEffects,
     submit: Submit,
   ): void {
-    if (this.#holds.size > 0) return this.#deny(state, nodeId, effects, submit);
+    if (this.isHeld) return this.#deny(state, nodeId, effects, submit);
     const region = this.#next(state, nodeId);
     if (region >= 0) {
       this.#leaseMore(state, nodeId, submit);
@@ -222,7 +226,7 @@ export class Recovery {
   }
 
   #next(state: ReplicatedState, nodeId: number): number {
-    if (this.handedOut >= 0 || this.#releaseNumber !== 0 || this.#holds.size > 0) return this.handedOut;
+    if (this.handedOut >= 0 || this.#releaseNumber !== 0 || this.isHeld) return this.handedOut;
     const leases = state.nodes.get(nodeId)?.leases ?? [];
     const free = (region: number) => !this.recovered.has(region) && state.work.get(region);
     const wished = leases.includes(this.#wish) && free(this.#wish) ? this.#wish : undefined;
