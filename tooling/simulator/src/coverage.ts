@@ -74,6 +74,9 @@ export const SITUATIONS = [
   'boot with a leg missing',
   'boot with a stale leg first',
   'boot without a complete leg',
+  'machine fenced',
+  'fencing failed',
+  'late write while recovery waits for fencing',
 ] as const;
 /** Counted where they are allowed for; a run need not come to them. */
 const UNWANTED: readonly string[] = [

@@ -236,6 +236,7 @@ export class DaemonProcess implements SystemUser {
             cluster: {
               joinGroup: (name: string, handlers: GroupHandlers) =>
                 joinGroup(this, ground, { name, handlers, later: (make) => this.later(make) }),
+              confirmFenced: ({ nodeId }) => this.#confirmFenced(nodeId),
               check: async () => {},
               bootId: ground.bootId,
               dmsetup: (args: readonly string[], input = '') => this.dmsetup(args, input),
@@ -377,6 +378,14 @@ export class DaemonProcess implements SystemUser {
   get system(): System | null {
     const { storage } = this.#ground;
     return 'system' in storage ? storage.system : null;
+  }
+
+  #confirmFenced(nodeId: number): Promise<void> {
+    return new Promise((resolve, reject) =>
+      this.#ground.askFence?.(nodeId, (error) =>
+        this.#addJob(this.#asyncJobs, () => (error ? reject(error) : resolve())),
+      ),
+    );
   }
 
   dmsetup(args: readonly string[], input: string): Promise<string> {

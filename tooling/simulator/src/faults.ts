@@ -2,6 +2,7 @@ import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';
 import { SimulationFailure } from './failure.js';
 import type { FaultStage } from './fault-stage.js';
+import { FenceDevice } from './fence-device.js';
 import type { Machine } from './machine.js';
 import type { Mercy } from './mercy.js';
 import { FAULTS, type FaultName, REGIONS_PER_BLOCK } from './parameters.js';
@@ -42,12 +43,16 @@ export class Faults {
   #lurking: { readonly name: FaultName; readonly type: number } | null = null;
   #plot: Plot | null = null;
   readonly #mercy: Mercy;
+  /** Null: the run has no fencing. */
+  readonly fence: FenceDevice | null;
 
   constructor(world: FaultStage, story: (line: string) => void) {
     this.#world = world;
     this.#mercy = world.mercy;
     this.#story = story;
-    const { weights } = world.parameters;
+    const { weights, fencing } = world.parameters;
+    const cutPower = (machine: Machine) => this.#crash([machine], world.random.chance(0.5));
+    this.fence = fencing === undefined ? null : new FenceDevice(world, fencing, cutPower);
     this.#names = FAULTS.filter((name) => weights[name] > 0);
     this.#total = this.#names.reduce((sum, name) => sum + weights[name], 0);
   }
@@ -119,6 +124,7 @@ export class Faults {
   /** Everything is mended. */
   async end(): Promise<void> {
     const { network, machines, volumes } = this.#world;
+    this.fence?.end();
     for (const { disk, legs } of volumes) {
       if (disk !== null) disk.failing = false;
       legs.failed.fill(false);

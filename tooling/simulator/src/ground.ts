@@ -23,6 +23,8 @@ export interface Ground {
   readonly nowMs: () => number;
   readonly toKernel: (bytes: Uint8Array) => void;
   readonly dmsetup: (args: readonly string[], input: string) => Promise<string>;
+  /** Asks the fence device about a node. Absent: fencing is off. */
+  readonly askFence?: (nodeId: number, answer: (error: Error | null) => void) => void;
   /** A new group member may be told of while others join. */
   readonly onJoin: () => void;
   /** Null where nobody listens. */
@@ -41,7 +43,7 @@ export function configOf(ground: Ground): DaemonConfig {
     receiveBufferBytes: 1 << 20,
     lazyClear: ground.lazyClear,
     markAheadBytes: ground.markAheadBytes,
-    cluster: { reload: ground.reload },
+    cluster: { reload: ground.reload, fencing: ground.askFence === undefined ? 'off' : 'manual' },
     stateDir: `/var/${ground.nodeId}`,
     // Without a system, tables name no legs.
     ...('system' in ground.storage ? {} : { deadLegs: 'hold' }),

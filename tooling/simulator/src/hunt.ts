@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { bundle } from './bundle.js';
+import { FAMILIES } from './families.js';
 import type { Mutation } from './mutate.js';
 import type { Report } from './orders.js';
 import { parametersOf } from './parameters.js';
@@ -65,7 +66,9 @@ function isPlayedOn({ on }: Mutation, seed: number): boolean {
 /** The seed that is known to find it, then seeds from 1 on whose world runs the code in question. */
 function* seedsFor(mutation: Mutation): Generator<number> {
   if (mutation.seed !== undefined) yield mutation.seed;
-  for (let seed = 1; ; seed++) if (seed !== mutation.seed && isPlayedOn(mutation, seed)) yield seed;
+  const before = Object.entries(FAMILIES).find(([name]) => name === mutation.on)?.[1];
+  for (let seed = (before ?? 0) + 1; ; seed++)
+    if (seed !== mutation.seed && (before !== undefined || isPlayedOn(mutation, seed))) yield seed;
 }
 
 /**

@@ -15,6 +15,7 @@ import type { Volume } from './volume.js';
 export interface Surroundings extends Run {
   /** All mirrors. A machine has those that name its node. */
   readonly volumes: readonly Volume<Device>[];
+  readonly askFence: NonNullable<Ground['askFence']>;
   readonly newBootId: () => string;
   /** A member is about to join. */
   readonly onJoin: () => void;
@@ -306,6 +307,7 @@ export class Machine {
         if (this.daemon?.dead === false) this.#toKernel(bytes);
       },
       dmsetup: (args, input) => this.#dmsetup(args, input),
+      ...(parameters.fencing === undefined ? {} : { askFence: around.askFence }),
       onJoin: around.onJoin,
       story: around.story === null ? null : (line) => around.story?.(`node ${nodeId}${line}`),
       fail: around.fail,

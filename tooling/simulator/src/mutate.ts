@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import type { Family } from './families.js';
 import type { PlotName } from './plot-names.js';
 
 /**
@@ -27,6 +28,7 @@ export interface Mutation {
     | 'lost state'
     | 'marks ahead'
     | 'marks ahead in a cluster'
+    | Family
     | PlotName;
 }
 

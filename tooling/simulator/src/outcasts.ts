@@ -19,6 +19,7 @@ interface Range {
 /** A machine has written a region, or its bit on the image, after the others had taken it for dead. */
 interface LateWriter {
   readonly machine: Device;
+  bootId: string;
   /** The others' position when they knew of it again; −1 before. */
   backAt: number;
   /** It has written the image, which the new writer reads again when the machine is back. */
@@ -27,7 +28,7 @@ interface LateWriter {
 
 /**
  * Machines that the group has taken for dead and that live: cut off, without corosync, or standing still for
- * too long. They are not fenced. Their kernel may go on with writes that it was allowed before, and nothing
+ * too long. Their kernel may go on with writes that it was allowed before, and nothing
  * keeps it from reading. The others cannot know of that before the machine is back. This is promised, and
  * checked:
  *
@@ -38,6 +39,9 @@ interface LateWriter {
  * - As soon as it is back, what it has written is dirty for all, and on the image when that was written once.
  *   Until it is recovered, the legs may return older data.
  * - What is on the first leg is never lost. In the end the legs are equal and hold nothing old.
+ *
+ * With fencing no late write to a leg is excused, and none spares the machine. What is left is what no fence
+ * prevents: the machine's own reads, and its writes to the image until the new writer has read that again.
  */
 export class Outcasts {
   readonly #membersOf: (machine: Device) => readonly Member[];
@@ -81,6 +85,10 @@ export class Outcasts {
     this.#membersOf = membersOf;
     this.letThrough = new LetThrough(legs, coverage, () => this.#newest());
     this.missed = new MissedWrites({ legs, coverage, machines, membersOf, newest: () => this.#newest() });
+  }
+
+  get #isFenced(): boolean {
+    return this.#machines()[0]?.machine.around.parameters.fencing !== undefined;
   }
 
   /** Somebody was left behind and is not back for good: members' positions on the image count, too. */
@@ -231,12 +239,14 @@ export class Outcasts {
   }
 
   #note(machine: Device, region: number, onImage = false): void {
+    if (this.#isFenced && !onImage) return this.#coverage.saw('late write while recovery waits for fencing');
     const writers = this.#late.get(region) ?? [];
     this.#late.set(region, writers);
     const known = writers.find((one) => one.machine === machine);
-    if (known === undefined) writers.push({ machine, backAt: -1, onImage });
+    if (known === undefined) writers.push({ machine, bootId: machine.bootId, backAt: -1, onImage });
     else {
       known.backAt = -1;
+      known.bootId = machine.bootId;
       known.onImage ||= onImage;
     }
   }
@@ -257,12 +267,12 @@ export class Outcasts {
 
   /** Old data may be read from a leg of the region. */
   mayBeOld(region: number): boolean {
-    return this.#lateIn(region).length > 0 && this.#legs.differ(region);
+    return !this.#isFenced && this.#lateIn(region).length > 0 && this.#legs.differ(region);
   }
 
   /** What the machine alone knows would be lost with it. */
   mayDie(machine: Device): boolean {
-    const writes = machine.writesLegs || machine.daemon?.writesImage(machine) === true;
+    const writes = (machine.writesLegs && !this.#isFenced) || machine.daemon?.writesImage(machine) === true;
     if (writes && this.isOut(machine)) return false;
     for (const region of this.#late.keys())
       if (this.#lateIn(region).some((one) => one.machine === machine)) return false;
@@ -274,7 +284,8 @@ export class Outcasts {
     const writers = this.#late.get(region);
     if (writers === undefined) return [];
     for (const one of writers) {
-      if (one.backAt >= 0 || this.isOut(one.machine)) continue;
+      const isGone = this.#isFenced && one.bootId !== one.machine.bootId;
+      if (one.backAt >= 0 || (this.isOut(one.machine) && !isGone)) continue;
       one.backAt = this.#position();
       if (one.onImage) this.#overwritten.set(region, one.machine.nowMs + SEEN_AFTER_MS);
     }

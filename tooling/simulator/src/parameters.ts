@@ -1,5 +1,7 @@
 import { type SimulationChances, TAME_NETWORK, WILD_NETWORK } from '@dmlog/cluster';
 import { type DiskFaultParameters, drawDiskFaults } from './disk-parameters.js';
+import { familyOf } from './families.js';
+import { drawFencing, type FenceParameters } from './fence-parameters.js';
 import { PLOTS, type PlotName } from './plot-names.js';
 import { Random } from './random.js';
 import { drawRush, type Rush, regionsOfRush } from './rush.js';
@@ -61,6 +63,8 @@ export interface Parameters extends VolumeParameters {
   readonly others: readonly VolumeParameters[];
   /** Null: none, or no mirror has a log on a disk. */
   readonly disks: DiskFaultParameters | null;
+  /** Absent: the daemons are not configured for fencing. */
+  readonly fencing?: FenceParameters;
 }
 
 /** An operator gives a mirror another length. */
@@ -121,8 +125,32 @@ function drawWeights(random: Random): Record<FaultName, number> {
 export function parametersOf(seed: number, steps: number | null, unmended = false): Parameters {
   const drawn = drawParameters(seed, steps);
   const random = new Random(seed, GENTLE_STREAM);
+  if (familyOf(seed) === 'fencing') return fenced(random, drawn);
   if (random.chance(GENTLE_CHANCE)) return gentle(random, drawn);
   return { ...drawn, disks: drawDiskFaults(seed, drawn, unmended) };
+}
+
+/** Nodes are often cut off or frozen, with data on its way. Of the other faults a run keeps some. */
+function fenced(random: Random, parameters: Parameters): Parameters {
+  const weights = { ...parameters.weights };
+  const keptShare = random.pick([0, 0.3, 1]);
+  for (const name of FAULTS) if (!random.chance(keptShare)) weights[name] = 0;
+  return {
+    ...parameters,
+    fencing: drawFencing(random),
+    faultRate: random.pick([0.001, 0.003, 0.01]),
+    weights: {
+      ...weights,
+      partition: 2,
+      pause: 2,
+      heal: 2,
+      unpause: 2,
+      slowLegs: 1,
+      startDaemons: 2,
+      startEngines: 2,
+    },
+    resizes: [],
+  };
 }
 
 function gentle(random: Random, parameters: Parameters): Parameters {
@@ -147,8 +175,9 @@ function drawMarkAhead(seed: number): number {
 function drawParameters(seed: number, steps: number | null): Parameters {
   const random = new Random(seed, STREAM);
   const kind = random.chance(0.6) ? 'disk' : 'core';
-  const clustered = random.chance(0.7);
-  const nodeCount = clustered ? random.pick([1, 2, 2, 3, 3, 3, 4]) : 1;
+  const isFenced = familyOf(seed) === 'fencing';
+  const clustered = random.chance(0.7) || isFenced;
+  const nodeCount = clustered ? random.pick(isFenced ? [3, 3, 4] : [1, 2, 2, 3, 3, 3, 4]) : 1;
   const nodeIds = Array.from({ length: nodeCount }, (_, i) => i + 1);
   const isLarge = kind === 'disk' && random.chance(0.1);
   const regionCount = isLarge ? REGIONS_PER_BLOCK + 1 + random.below(64) : random.pick([1, 3, 8, 24, 24, 64]);
@@ -287,5 +316,6 @@ export function describeWorld(parameters: Parameters): string {
     clustered ? `${nodeIds.length} nodes` : 'one machine',
     ...[parameters, ...others].map(describeLog),
     ...(disks === null ? [] : ['disks that fail']),
+    ...(parameters.fencing === undefined ? [] : ['fencing']),
   ].join(', ');
 }

@@ -1,3 +1,4 @@
+import { FENCE_BUGS } from './fence-bugs.js';
 import type { Mutation } from './mutate.js';
 
 const REGIONS = 'packages/cluster/src/agreed/region-state.ts';
@@ -306,4 +307,5 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     find: 'if (this.remove(region)) this.#hits++;',
     replace: 'if (!this.isAhead(region) && this.remove(region)) this.#hits++;',
   },
+  ...FENCE_BUGS,
 ];

@@ -114,6 +114,7 @@ export class World implements Stage {
       newBootId: () => (this.#boots++).toString(16).padStart(32, '0'),
       story: options.story,
       fail: (error) => this.fail(error),
+      askFence: (nodeId, answer) => this.#faults.fence?.ask(nodeId, answer),
       onJoin: () => this.situations.join(),
       onRequest: (machine, thread) => this.#noteRequest(machine, thread),
     };
@@ -194,6 +195,7 @@ export class World implements Stage {
           await null;
           if (!this.growth.isUnderWay) this.#operator.operate();
         }
+        if (this.#faults.fence !== null) await this.#faults.fence.step();
         if (resizes.length > 0) this.#resize(resizes);
         if (parameters.isGentle) await this.#startDaemons();
         this.#keepMirrors();
@@ -360,6 +362,7 @@ export class World implements Stage {
     const limit = (HEAL_STEPS_MAX + HEAL_STEPS_PER_REGION * regionCount) * this.machines.length;
     for (let round = 1; round <= limit && this.#failure === null; round++) {
       this.#begin(from + round);
+      if (this.#faults.fence !== null) await this.#faults.fence.step();
       this.nowMs += this.random.next() * 2;
       if (this.#stepNetwork()) await this.#settle();
       if (this.#stepMachines()) await this.#settle();

@@ -11,7 +11,7 @@ import {
   withLegs,
 } from '@dmlog/device-mapper';
 import { type ImageRecord, orderLegs, readImageRecord, writeImageRecord } from '@dmlog/log';
-import { recordWithout } from '@dmlog/mirrors';
+import { chooseLegs, recordWithout } from '@dmlog/mirrors';
 import { EMPTY } from '../legs.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { LOG_NUMBER } from '../system/system.js';
@@ -65,17 +65,26 @@ export class LegOperator {
   /** `dmlogctl up`, or a script's `dmsetup create`. The mirror may be refused. */
   start(host: Host): Promise<void> {
     const { parameters, disks, random, coverage, logDisk, ledger } = this.#site;
-    return this.#command(host, async ({ legs, record, boot }) => {
+    return this.#command(host, async ({ legs: present, record, boot }) => {
+      const legs = chooseLegs(record, present, []).legs.filter((leg) => leg !== null);
       const isWhole = legs.length === disks.length;
       const { order, standings } = orderLegs(record, legs, boot);
       if (parameters.clustered && !isWhole) return;
-      if (record === null || standings.includes('unknown')) {
+      if (
+        record === null ||
+        standings.includes('unknown') ||
+        (!parameters.haveIdentities && record.legs.length !== disks.length)
+      ) {
         // Nothing tells: the operator finds out which disk was in use last.
         const first = legs.find(({ path }) => ledger.hasAllData(path.disk as Disk));
         if (first === undefined) return;
         ledger.copyAll();
         const others = legs.filter((leg) => leg !== first);
-        return this.#create(host, [first, ...others], record !== null);
+        return this.#create(
+          host,
+          [first, ...others],
+          !parameters.clustered && (record !== null || !parameters.haveIdentities),
+        );
       }
       if (
         parameters.startsByHand &&
