@@ -18,6 +18,13 @@ groups:
           summary: "The log device of {{ $labels.name }} ({{ $labels.uuid }}) failed: with handle_errors, writes to the mirror are held"
           description: "Repair the log device, then on the node: dmlogctl refresh {{ $labels.name }}"
           runbook: docs/operations.md#dmloglogdevicefailed
+      - alert: DmlogLogDeviceMissing
+        expr: dmlog_log_device_missing == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.name }} ({{ $labels.uuid }}) goes on without its log device"
+          description: "The log is in memory: after a power cut or a reboot all regions are copied. On the node: dmlogctl mirror log {{ $labels.name }} DEVICE"
+          runbook: docs/operations.md#dmloglogdevicemissing
       - alert: DmlogLegFailed
         expr: dmlog_log_leg_failures_total > 0
         labels: { severity: critical }
@@ -26,11 +33,11 @@ groups:
           description: "dmlogctl status on the node names the leg. Repair the device, its path or its cable, then: dmlogctl recover {{ $labels.name }}. If the disk is dead and the mirror is not clustered: dmlogctl leg replace {{ $labels.name }} OLD NEW"
           runbook: docs/operations.md#dmloglegfailed
       - alert: DmlogLegMissing
-        expr: dmlog_log_missing_legs > 0
+        expr: dmlog_leg_stale_since_seconds{state="missing"}
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.name }} ({{ $labels.uuid }}) goes on without a leg"
-          description: "dmlogctl doctor on the node names the leg. Repair the device, its path or its cable: it is taken back by itself. If the disk is dead: dmlogctl leg replace {{ $labels.name }} OLD NEW"
+          summary: "{{ $labels.name }} ({{ $labels.uuid }}) goes on without the leg {{ $labels.leg }} since {{ $value | humanizeTimestamp }}"
+          description: "dmlogctl doctor on the node says how much the leg lacks. Repair the device, its path or its cable: it is taken back by itself. If the disk is dead: dmlogctl leg replace {{ $labels.name }} OLD NEW"
           runbook: docs/operations.md#dmloglegmissing
       - alert: DmlogOutOfSync
         expr: dmlog_log_missing_legs == 0 and dmlog_log_in_sync_regions < dmlog_log_regions and delta(dmlog_log_in_sync_regions[10m]) <= 0

@@ -1,7 +1,7 @@
-import { currentBoot, staleReason } from '@dmlog/daemon';
-import { orderLegs } from '@dmlog/log';
+import { currentBoot, OUTDATED_LOG, staleReason } from '@dmlog/daemon';
+import { notedLegs, orderLegs } from '@dmlog/log';
 import { CommandFailure, ExitCode } from './exit-codes.js';
-import type { MirrorDevices } from './mirror-checks.js';
+import type { Knowledge } from './known-legs.js';
 import type { TypedDevice } from './typed-device.js';
 
 /**
@@ -10,14 +10,24 @@ import type { TypedDevice } from './typed-device.js';
  *
  * @throws CommandFailure if no leg is known to have all data.
  */
-export function completeLegFirst({ legs, log }: MirrorDevices): readonly TypedDevice[] {
-  const record = typeof log?.content === 'object' ? (log.content.record ?? null) : null;
+export function completeLegFirst(
+  typed: readonly TypedDevice[],
+  { record, note, hasLogMoved }: Knowledge,
+): readonly TypedDevice[] {
+  if (hasLogMoved) throw unsafeStart(OUTDATED_LOG);
+  // A resync from a dead leg would make the healthy ones stale.
+  const isDead = ({ content }: TypedDevice): number => Number(content === 'unreadable');
+  const legs = [...typed].sort((a, b) => isDead(a) - isDead(b));
   const known = legs.flatMap(({ leg }) => (leg === undefined ? [] : [leg]));
-  if (record === null || known.length < legs.length) return legs;
-  const found = orderLegs(record, known, currentBoot());
+  const recorded = note === null ? record : notedLegs(note, known);
+  if (recorded === null || known.length < legs.length) return typed;
+  const found = orderLegs(recorded, known, currentBoot());
   if (found.order !== null) return found.order.map((i) => legs[i] as TypedDevice);
-  throw new CommandFailure(
-    ExitCode.NO_INPUT,
-    `${staleReason(known, found)}. Nothing was made. Bring that disk back; or, to begin with what the first --leg has and lose the rest for good, add --sync sync`,
-  );
+  throw unsafeStart(staleReason(known, found));
 }
+
+export const unsafeStart = (why: string): CommandFailure =>
+  new CommandFailure(
+    ExitCode.NO_INPUT,
+    `${why}. Nothing was made. Bring that disk back; or, to begin with what the first --leg has and lose the rest for good, add --sync sync`,
+  );

@@ -60,6 +60,14 @@ export class Connection {
     return controlStream(this.path, method, params, listener);
   }
 
+  /** Empty if no daemon answers. The daemon checks each table against its notes anyway. */
+  legNotes(): Promise<NonNullable<DaemonStatus['legNotes']>> {
+    return this.status().then(
+      ({ status }) => status.legNotes ?? [],
+      () => [],
+    );
+  }
+
   async status(): Promise<{ raw: unknown; status: DaemonStatus }> {
     const raw = await this.request('status');
     const parsed = DaemonStatus.safeParse(raw);

@@ -1,6 +1,12 @@
 import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { decodeText } from '@dmlog/daemon';
-import { DECLARATION_SUFFIX, type Declaration, declaredName, parseDeclaration } from '@dmlog/mirrors';
+import {
+  DECLARATION_SUFFIX,
+  type Declaration,
+  declaredName,
+  parseDeclaration,
+  withDeclared,
+} from '@dmlog/mirrors';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 
 /** Where mirrors are declared, one file each. */
@@ -34,6 +40,27 @@ export async function declaredNames(directory: string): Promise<string[]> {
     .filter(isDeclaration)
     .sort()
     .map((file) => file.slice(0, -DECLARATION_SUFFIX.length));
+}
+
+/** Gives a declared mirror other legs or another log device. `taken` is no spare any more. */
+export async function redeclare(
+  directory: string,
+  name: string,
+  change: { readonly legs: readonly string[] } | { readonly log: string },
+  taken?: string,
+): Promise<void> {
+  const path = fileOf(directory, name);
+  const before = await textOf(directory, name);
+  const declaration = parseDeclaration(before, path);
+  const [key, value] = 'log' in change ? (['log', change.log] as const) : (['legs', change.legs] as const);
+  if (String(declaration[key]) === String(value)) return;
+  let text = withDeclared(before, path, key, value);
+  for (const list of ['spares', 'spareLogs'] as const) {
+    const spares = declaration[list] ?? [];
+    const left = spares.filter((word) => word !== taken);
+    if (left.length < spares.length) text = withDeclared(text, path, list, left);
+  }
+  await writeDeclaration(directory, name, text);
 }
 
 /** Writes the file whole, or leaves it as it was: also where the power is cut. */

@@ -1,21 +1,21 @@
 import { readdir } from 'node:fs/promises';
 import { findLeg, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/daemon';
-import type { ImageRecord } from '@dmlog/log';
+import { legsIn, logDeviceOf, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
 import { chooseLegs, type Declaration } from '@dmlog/mirrors';
 import type { Environment } from './environment.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
+import { type Knowledge, type KnownLegs, knowledgeOf } from './known-legs.js';
 import { lookAtDevice, type TypedDevice } from './typed-device.js';
 
 /** What the names of a declaration lead to now. */
-export interface DeclaredDevices {
+export interface DeclaredDevices extends Knowledge {
   /** The legs that the mirror has, wherever they are; null: that leg is missing. */
   readonly legs: readonly (TypedDevice | null)[];
   /** What the names themselves lead to. */
   readonly named: readonly (TypedDevice | null)[];
-  /** Null where none is declared, or it is missing. */
+  /** Null where none is declared, or it is missing or cannot be read. */
   readonly log: TypedDevice | null;
-  readonly record: ImageRecord | null;
-  /** Names that lead nowhere. */
+  /** Names that lead nowhere, but for a log device that is known to have failed. */
   readonly missing: readonly string[];
   /** Names that lead to a disk which the log does not know. */
   readonly strangers: readonly string[];
@@ -25,7 +25,7 @@ export interface DeclaredDevices {
  * Looks at the devices of a declared mirror. @throws CommandFailure where one is in use by something else.
  */
 export async function findDeclared(
-  { legs: words, log: logWord }: Declaration,
+  { name, uuid, legs: words, log: logWord }: Declaration,
   environment: Environment,
 ): Promise<DeclaredDevices> {
   const look = environment.lookAtDevice ?? lookAtDevice;
@@ -34,10 +34,12 @@ export async function findDeclared(
       if (error instanceof CommandFailure && error.exitCode === ExitCode.NO_INPUT) return null;
       throw error;
     });
-  const log = logWord === undefined ? null : await orNull(logWord);
-  const record = typeof log?.content === 'object' ? (log.content.record ?? null) : null;
+  const namedLog = logWord === undefined ? null : await orNull(logWord);
+  const log = namedLog?.content === 'unreadable' ? null : namedLog;
   const named: (TypedDevice | null)[] = [];
   for (const word of words) named.push(await orNull(word));
+  const knowledge = await knowledgeOf({ name, uuid }, named, log, environment);
+  const { known: record, note } = knowledge;
   const declared = named.map((device) => device?.leg ?? null);
   const mayBeElsewhere = record !== null && named.some((device) => !isKnown(device, record));
   const others = mayBeElsewhere ? await (environment.allDevices ?? allDevices)() : [];
@@ -53,16 +55,16 @@ export async function findDeclared(
     legs,
     named,
     log,
-    record,
+    ...knowledge,
     missing: [
       ...words.filter((_, i) => legs[i] === null),
-      ...(logWord !== undefined && log === null ? [logWord] : []),
+      ...(logWord !== undefined && log === null && note?.failedLog === undefined ? [logWord] : []),
     ],
     strangers: words.filter(isStranger),
   };
 }
 
-const isKnown = (device: TypedDevice | null, record: ImageRecord): boolean =>
+const isKnown = (device: TypedDevice | null, record: KnownLegs): boolean =>
   device !== null && record.legs.includes(device.leg?.identity ?? null);
 
 /** Every block device, as logs know them. */
@@ -70,4 +72,16 @@ async function allDevices(): Promise<NamedLeg[]> {
   const numbers = await readdir(`${SYSTEM_ROOTS.sysfsRoot}/dev/block`);
   const found = await Promise.all(numbers.map((number) => findLeg(number).catch(() => null)));
   return found.filter((leg) => leg !== null);
+}
+
+/** A mirror that was made without a declaration, as one would say it. */
+export async function liveDeclaration(name: string, { dmsetup }: Environment): Promise<Declaration> {
+  const { lines } = await readDevice(dmsetup, name);
+  const mirror = parseMirrorLine(lines[0] ?? '');
+  const log = mirror === null ? null : logDeviceOf(mirror.log);
+  return {
+    name,
+    legs: legsIn(lines[0] ?? '').map(({ device }) => device),
+    ...(log === null ? {} : { log }),
+  };
 }

@@ -7,7 +7,7 @@ import {
   type NamedLeg,
   SYSTEM_ROOTS,
 } from '@dmlog/daemon';
-import type { ImageRecord } from '@dmlog/log';
+import type { ImageRecord, LegNote } from '@dmlog/log';
 import type { UnitProperties } from './commands/doctor-unit.js';
 import type { LegPlace, LegReader } from './leg-reader.js';
 import type { TypedDevice } from './typed-device.js';
@@ -32,6 +32,8 @@ export interface Environment {
   readonly allDevices?: () => Promise<readonly NamedLeg[]>;
   /** Has the log on an unused device say this of its mirror; default: writes it there. */
   readonly writeRecord?: (device: string, record: ImageRecord) => Promise<void>;
+  /** What the daemon has noted of mirrors; default: it is asked. */
+  readonly legNotes?: () => Promise<readonly LegNote[]>;
   /** What systemd says of a unit. */
   readonly unitProperties: UnitProperties;
   /** Roots of the kernel's trees. */

@@ -151,14 +151,14 @@ export function requireNothingLost(devices: MirrorDevices): void {
 }
 
 /**
- * Checks a new leg of the live mirror `name`. The kernel will overwrite it.
+ * Checks a new leg or log device of the live mirror `name`. It will be overwritten.
  *
  * @throws CommandFailure if the device has a signature.
  */
 export function requireEmpty(device: TypedDevice, name: string): void {
   const { word, holders, content } = device;
   if (holders.length > 0) throw refusal(`${word} is in use by ${holders.join(', ')}`);
-  if (content === 'unreadable') throw refusal(`${word} cannot be read: a leg has to work`);
+  if (content === 'unreadable') throw refusal(`${word} cannot be read: name a device that works`);
   if (content === 'forbidden')
     throw new CommandFailure(ExitCode.NO_RIGHTS, `you may not read ${word}: run this as root`);
   const names = [...new Set(signaturesOf(device).map(({ what }) => what))];

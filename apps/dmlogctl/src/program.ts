@@ -1,14 +1,16 @@
-import { addCompletion, COLUMNS, type ColumnName, LOG_EVENTS, LOG_LEVELS, manPage } from '@dmlog/daemon';
+import { addCompletion, COLUMNS, LOG_EVENTS, LOG_LEVELS, manPage } from '@dmlog/daemon';
 import { RequestType } from '@dmlog/protocol';
-import { Command, InvalidArgumentError, Option } from 'commander';
+import { Command, Option } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
 import { adjust } from './commands/adjust.js';
 import { fenced, flush, settings, trace, watch } from './commands/daemon-commands.js';
 import { doctor } from './commands/doctor.js';
 import { inspect, verify } from './commands/inspect.js';
 import { changeLegs, type LegChange } from './commands/leg.js';
+import { giveLog } from './commands/log-device.js';
 import { REGION_SIZE_DEFAULT, removeMirror } from './commands/mirror.js';
 import { attachMirror, handOverMirror } from './commands/mirror-log.js';
+import { monitor } from './commands/monitor.js';
 import { recover } from './commands/recover.js';
 import { refresh } from './commands/refresh.js';
 import { repair } from './commands/repair.js';
@@ -22,6 +24,7 @@ import { waitInSync } from './commands/wait.js';
 import { answering, Connection } from './connection.js';
 import type { Environment } from './environment.js';
 import { EXIT_CODE_TEXTS } from './exit-codes.js';
+import { columnNames, number, upperCase, wholeNumber } from './option-values.js';
 
 /** What a command does, with its arguments and options as commander gives them. */
 type Action = (
@@ -46,7 +49,7 @@ const MANUAL: Parameters<typeof manPage>[1] = {
 };
 
 /** The command line: help, manual and completion are made from it. `done` is told the exit code. */
-export function commandLine(environment: Environment, done: (exitCode: number) => void): Command {
+export function commandLine(surroundings: Environment, done: (exitCode: number) => void): Command {
   const program = new Command('dmlogctl')
     .description('Looks after device-mapper userspace dirty logs.')
     .version(manifest.version)
@@ -60,6 +63,7 @@ export function commandLine(environment: Environment, done: (exitCode: number) =
     )
     .addHelpText('after', EXIT_CODES_HELP);
   const connection = (): Connection => new Connection(program.opts());
+  const environment: Environment = { legNotes: () => connection().legNotes(), ...surroundings };
   const does = (command: Command, action: Action): Command =>
     command.allowExcessArguments(false).action(async (...given: unknown[]) => {
       const flags = given[given.length - 2];
@@ -275,6 +279,12 @@ function addDeclaredCommands(
     .option(...wait, number)
     .option(...force)
     .option(...dryRun);
+  add(
+    program,
+    'monitor',
+    'give declared mirrors their spares when a leg or a log device has failed, until interrupted',
+    (_args, flags, to) => monitor(flags, to, environment),
+  ).option('--once', 'look once and end');
   const leg = program.command('leg').description('change the legs of a mirror while it is in use');
   const change = (
     name: string,
@@ -357,34 +367,16 @@ function addMirrorCommands(
   ).option(...dryRun);
   add(
     mirror,
+    'log <name> <device>',
+    'give a log device to a live mirror whose own has failed',
+    ([name, device], flags, _to, environment) => giveLog(name, device ?? '', flags, environment),
+  )
+    .option('--force', 'overwrite what stands on the device')
+    .option(...dryRun);
+  add(
+    mirror,
     'remove <name>',
     'remove a mirror; its legs and log stay as they are',
     ([name], flags, _to, environment) => removeMirror(name, flags, environment),
   ).option(...dryRun);
-}
-
-function columnNames(text: string): ColumnName[] {
-  return text.split(',').map((word) => {
-    // As it is typed, or as the title has it.
-    const name = word.trim().toLowerCase().replaceAll(' ', '-');
-    if (Object.hasOwn(COLUMNS, name)) return name as ColumnName;
-    throw new InvalidArgumentError(`There is no column ${JSON.stringify(word)}.`);
-  });
-}
-
-function number(text: string): number {
-  if (/^[0-9]{1,12}(\.[0-9]+)?$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('It must be a number.');
-}
-
-function wholeNumber(text: string): number {
-  if (/^[0-9]{1,12}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('It must be a whole number.');
-}
-
-function upperCase(text: string, before: string[] | undefined): string[] {
-  const name = text.toUpperCase();
-  if (!Object.hasOwn(RequestType, name))
-    throw new InvalidArgumentError(`Known are ${Object.keys(RequestType).join(', ')}.`);
-  return [...(before ?? []), name];
 }

@@ -273,7 +273,7 @@ describe('the legs of a live mirror', () => {
     expect(replaced).toMatchObject({ code: 0, error: '' });
     expect(machine.legs).toBe('b c');
     expect(machine.tables.get('m')).toContain(' 1024 sync 2 ');
-    expect(machine.declared).toMatch(/^# mine\nlegs = \[\n {2}"\/dev\/c",\n {2}"\/dev\/b",\n\]\nlog/);
+    expect(machine.declared).toMatch(/^# mine\nlegs = \[\n {2}"\/dev\/b",\n {2}"\/dev\/c",\n\]\nlog/);
     // Once more, as after a power cut.
     expect(await machine.run('leg', 'replace', 'm', '/dev/a', '/dev/c', '--no-wait')).toMatchObject({
       code: 0,

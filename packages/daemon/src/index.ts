@@ -125,8 +125,17 @@ export type { Runs, WriteCallback } from './device/write-job.js';
 export type { ConfirmFenced } from './fencing/confirm.js';
 export { serveHttp } from './http/index.js';
 export { type HttpOptions, HttpServer } from './http/server.js';
+export { type Comebacks, legFailed, legSeen, NO_COMEBACKS } from './legs/comebacks.js';
 export { type LegStatus, missingOf, sinceWhen } from './legs/status.js';
-export { staleReason } from './legs/words.js';
+export { type DeviceTrouble, deviceTroubles } from './legs/troubles.js';
+export {
+  deadDiskAdvice,
+  LOG_IN_MEMORY,
+  missingAdvice,
+  OUTDATED_LOG,
+  staleReason,
+  UNREADABLE_LOG,
+} from './legs/words.js';
 export type { BugSource } from './lifecycle/bugs.js';
 export { endProcess, poolIsBusy } from './lifecycle/end.js';
 export { LifecycleError } from './lifecycle/errors.js';

@@ -6,7 +6,7 @@ import { monotonicMs } from './base/monotonic.js';
 import { Ticker } from './base/ticker.js';
 import { within } from './base/within.js';
 import { type ClusterService, openCluster } from './cluster/access.js';
-import { type DaemonConfig, STATE_DIR } from './config/schema.js';
+import type { DaemonConfig } from './config/schema.js';
 import { LiveSettings } from './control/live-settings.js';
 import type { Operable } from './control/operable.js';
 import { dmsetupOnThread } from './device/dmsetup-thread.js';
@@ -14,7 +14,7 @@ import { reason } from './device/errors.js';
 import { allocateImage, openStore } from './device/store.js';
 import { mirrorName } from './device/sysfs.js';
 import { type LegKeeper, openLegKeeper } from './legs/keeper.js';
-import { LegsDirectory } from './legs/memory-legs.js';
+import { type LegsDirectory, openLegsDirectory } from './legs/memory-legs.js';
 import { ExitCode } from './lifecycle/exit-codes.js';
 import { HandingOver } from './lifecycle/handing-over.js';
 import type { DaemonHandOver, RunningDaemon, ServeStart } from './lifecycle/running-daemon.js';
@@ -88,6 +88,7 @@ class Daemon implements RunningDaemon {
   readonly #cluster: ClusterService | null;
   readonly #reloads: LocalReloads;
   readonly #keeper: LegKeeper | null;
+  readonly #notes: LegsDirectory | null;
   readonly #startedAt = performance.now();
   readonly #ticker = new Ticker((nowMs) => this.#tick(nowMs));
   readonly #owed: OwedRequests;
@@ -164,6 +165,7 @@ class Daemon implements RunningDaemon {
     const run = reloads ? (parts.dmsetup ?? dmsetupOnThread) : null;
     this.#reloads = new LocalReloads(run, logger);
     this.#keeper = run === null || config.deadLegs === 'hold' ? null : openLegKeeper(parts.dmsetup, logger);
+    this.#notes = openLegsDirectory(config, this.#keeper !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;
     const logTypes: LogTypes = parts.logTypes ?? new Map();
     this.#making = new LogMaking({
@@ -176,7 +178,8 @@ class Daemon implements RunningDaemon {
         again,
         onTableNeeded: this.#reloads.want,
         keeper: this.#keeper,
-        legsDirectory: this.#keeper && new LegsDirectory(config.stateDir ?? STATE_DIR, logger),
+        legsDirectory: this.#notes,
+        tablesOf: (uuid) => logs.withUuid(uuid),
         logger,
       }),
       clustered: this.#cluster?.logs ?? null,
@@ -259,6 +262,7 @@ class Daemon implements RunningDaemon {
       await this.#restorer.prepare();
       this.#start.haste?.begin();
       const { owed, pausedAtMs } = await takeOver();
+      this.#notes?.readAgain();
       return { owedAround: owed ? (this.#state?.lastSeq[0] ?? null) : null, pausedAtMs };
     } catch (error) {
       this.#cluster?.close();
@@ -297,6 +301,7 @@ class Daemon implements RunningDaemon {
       },
       logs,
       refusals: [...this.#constructs.refusals.list],
+      ...(this.#notes?.notes.length ? { legNotes: this.#notes.notes } : {}),
     };
   }
 

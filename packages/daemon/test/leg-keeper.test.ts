@@ -3,59 +3,10 @@ import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { LOOK_MS } from '../src/legs/comebacks.js';
+import { EventPoll, POLL_MS } from '../src/legs/event-poll.js';
 import { type KeptMirror, LegKeeper } from '../src/legs/keeper.js';
+import { leg, Machine, mirror } from './helpers/mirror-machine.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
-
-const mirror = (legs: string, features = ' 1 handle_errors') =>
-  `0 16384 mirror userspace 4 LVM-m disk 254:3 1024 ${legs}${features}`;
-
-/** Answers as dmsetup does for one live mirror `m`, and remembers what it was told to change. */
-class Machine {
-  line = mirror('2 8:0 0 8:16 64');
-  letters = 'AA';
-  /** The mirror's device is open: it cannot be removed. */
-  isOpen = false;
-  isThere = true;
-  readonly did: string[] = [];
-  onLoad: () => void = () => {};
-  onResume: () => void = () => {};
-
-  readonly run = async (args: readonly string[], input = ''): Promise<string> => {
-    const [command, name] = args;
-    if (command === 'table') return args.length === 1 ? `m: ${this.line}\n` : `${this.line}\n`;
-    if (command === 'status') {
-      const legs = [...this.line.matchAll(/(?<= )(8:\d+)(?= )/g)].map(([number]) => number);
-      return `0 16384 mirror ${legs.length} ${legs.join(' ')} 15/16 1 ${this.letters} 3 disk 254:3 A\n`;
-    }
-    if (command === 'info') {
-      if (!this.isThere) throw new Error('Device does not exist.');
-      if (args.includes('major,minor')) return '254:9\n';
-      return args.includes('uuid') ? '\n' : 'L--w\n';
-    }
-    this.did.push([...args, input.trim()].join(' ').trim());
-    if (command === 'load') {
-      this.onLoad();
-      this.line = input.trim();
-    }
-    if (command === 'resume') this.onResume();
-    if (command === 'remove' && name === 'm') {
-      if (this.isOpen) throw new Error('Device or resource busy');
-      this.isThere = false;
-    }
-    return '';
-  };
-}
-
-const leg = (n: number, more: Partial<RecordedLeg> = {}): RecordedLeg => ({
-  identity: `${n + 1}`.repeat(32),
-  deviceNumber: `8:${16 * n}`,
-  sequence: n + 1,
-  offsetSectors: 64 * n,
-  name: `sd${'ab'[n]}`,
-  staleSince: null,
-  isNew: false,
-  ...more,
-});
 
 class FakeMirror implements KeptMirror {
   readonly uuid = 'LVM-m';
@@ -72,14 +23,16 @@ class FakeMirror implements KeptMirror {
   failuresNoted(): void {}
 }
 
-function setUp(find: () => string | null = () => null) {
+function setUp(find: () => string | null = () => null, unflushable = '') {
   const lines: string[] = [];
   const logger = pino({}, { write: (line: string) => void lines.push(JSON.parse(line).msg) });
   const machine = new Machine();
   const keeper = new LegKeeper(machine.run, logger, {
     find: async () => find(),
-    look: async (number) => ({ ...leg(number === '8:0' ? 0 : 1), isStandIn: false }),
-    flush: async () => {},
+    look: async (number) => ({ ...leg(number === '4008:0' ? 0 : 1), isStandIn: false }),
+    flush: async (legs) => {
+      if (legs.some(({ name }) => name === unflushable)) throw new Error('EIO');
+    },
   });
   return { machine, keeper, lines };
 }
@@ -102,7 +55,7 @@ describe('a mirror whose leg dies', () => {
     await vi.waitFor(() => expect(machine.did).toHaveLength(4));
     expect(machine.did).toEqual([
       'create m-missing --uuid DMLOG-missing-m --table 0 16384 error',
-      `load m ${mirror('2 8:16 64 254:9 0', '')}`,
+      `load m ${mirror('2 4008:16 64 254:9 0', '')}`,
       'resume --noflush m',
       'remove --deferred m-missing',
     ]);
@@ -113,9 +66,9 @@ describe('a mirror whose leg dies', () => {
     await vi.advanceTimersByTimeAsync(3 * LOOK_MS);
     expect(machine.did).toEqual([]);
     expect(otherwise).not.toHaveBeenCalled();
-    there = '8:48';
+    there = '4008:48';
     await vi.advanceTimersByTimeAsync(LOOK_MS);
-    expect(machine.did).toEqual([`load m ${mirror('2 8:16 64 8:48 0')}`, 'resume --noflush m']);
+    expect(machine.did).toEqual([`load m ${mirror('2 4008:16 64 4008:48 0')}`, 'resume --noflush m']);
     expect(lines.at(-1)).toMatch(/^leg sda of m is back/);
   });
 
@@ -134,6 +87,30 @@ describe('a mirror whose leg dies', () => {
   });
 });
 
+describe('an fsync that a leg fails', () => {
+  it('is noticed by its event, and the end of a resync is not taken for one', async () => {
+    const watched = { isLive: true, isInSync: false, failed: vi.fn() };
+    const device = { name: 'm', events: 7 };
+    const poll = new EventPoll(watched);
+    await poll.start(async () => async () => device);
+    watched.isInSync = true;
+    for (const failures of [0, 1]) {
+      device.events++;
+      await vi.advanceTimersByTimeAsync(2 * POLL_MS);
+      expect(watched.failed).toHaveBeenCalledTimes(failures);
+    }
+    poll.close();
+    await vi.advanceTimersByTimeAsync(POLL_MS);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it('costs that leg its place, though the kernel calls it alive again', async () => {
+    const { keeper, lines } = setUp(undefined, 'sda');
+    keeper.suspect(new FakeMirror([leg(0), leg(1)]));
+    await vi.waitFor(() => expect(lines).toEqual([expect.stringMatching(/^LEG sda IS DEAD: m goes on/)]));
+  });
+});
+
 describe('a mirror that is resumed with a stale leg first', () => {
   beforeEach(() => void vi.useRealTimers());
 
@@ -142,7 +119,7 @@ describe('a mirror that is resumed with a stale leg first', () => {
     await keeper.refuse(new FakeMirror([leg(0), leg(1)]), 'sda lacks writes', 1);
     expect(machine.did).toEqual(['remove m']);
     await vi.waitFor(() => expect(machine.did).toHaveLength(2));
-    expect(machine.did[1]).toBe(`create m ${mirror('2 8:16 64 8:0 0')}`);
+    expect(machine.did[1]).toBe(`create m ${mirror('2 4008:16 64 4008:0 0')}`);
     expect(lines).toEqual([
       expect.stringMatching(/^MIRROR m IS NOT STARTED AS ITS TABLE SAYS: sda lacks writes/),
     ]);
@@ -158,7 +135,7 @@ describe('a mirror that is resumed with a stale leg first', () => {
     await vi.waitFor(() =>
       expect(open.machine.did).toEqual([
         'remove m',
-        `load m ${mirror('2 8:16 64 8:0 0')}`,
+        `load m ${mirror('2 4008:16 64 4008:0 0')}`,
         'resume --noflush m',
       ]),
     );

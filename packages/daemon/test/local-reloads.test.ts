@@ -8,7 +8,7 @@ import { scratchDirectory } from './helpers/scratch.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 
 const A = log('LVM-aaaa', 0x1000);
-const TABLE = '0 16384 mirror userspace 4 LVM-aaaa disk 254:3 1024 2 7:0 0 7:1 0 1 handle_errors';
+const TABLE = '0 16384 mirror userspace 4 LVM-aaaa disk 254:3 1024 2 4007:0 0 4007:1 0 1 handle_errors';
 const GONE = /^THE STATE OF A LOG IN USE IS GONE: 16 of 16 regions .* first leg alone/;
 
 /** Answers as dmsetup does for one live mirror, and remembers what it was told to do. */

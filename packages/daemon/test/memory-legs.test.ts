@@ -27,9 +27,9 @@ it('the next daemon finds which leg is stale, and nothing once none is', async (
   const stale = legs(leg(0, { staleSince: 5 }), leg(1));
   expect(await new LegsDirectory(path, logger).of('U').record(stale)).toBe(true);
   const next = new LegsDirectory(path, logger);
-  expect(next.of('U').before).toEqual(stale);
-  expect(next.of('other').before).toBeNull();
-  await next.of('U').record(legs(leg(0), leg(1, { staleSince: 5, isNew: true })));
+  expect(next.of('U').note).toMatchObject(stale);
+  expect(next.of('other').note).toBeNull();
+  await next.of('U').record(legs(leg(0), leg(1)));
   expect(readdirSync(path)).toEqual([]);
 });
 

@@ -42,6 +42,7 @@ export {
   parseMirrorLine,
   type TableLog,
   withLegFirst,
+  withLogOn,
   withoutSyncMode,
 } from './mirror-line.js';
 export {

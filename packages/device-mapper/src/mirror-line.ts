@@ -90,6 +90,15 @@ export function logDeviceOf({ kind, type, args }: TableLog): string | null {
   return isOnDisk ? (args[0] ?? null) : null;
 }
 
+/** The line of a mirror with a local userspace log, with that log on `device`. Null: in memory. */
+export function withLogOn(line: string, device: string | null, options: readonly string[] = []): string {
+  const mirror = parseMirrorLine(line);
+  if (mirror === null) return line;
+  const rest = [...mirror.log.args.slice(logDeviceOf(mirror.log) === null ? 0 : 1), ...options];
+  const log = device === null ? { type: 'core', args: rest } : { type: 'disk', args: [device, ...rest] };
+  return formatMirrorLine({ ...mirror, log: { ...mirror.log, ...log } });
+}
+
 /** Whether several nodes have a mirror with this log at once. */
 export const isClustered = ({ kind, type }: TableLog): boolean =>
   kind === 'userspace' && /^clustered[-_]/.test(type ?? '');

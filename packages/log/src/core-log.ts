@@ -36,11 +36,10 @@ export class CoreLog implements DirtyLog {
   readonly regionCount: number;
   /** Bit set: all legs agree. Says nothing before RESUME. */
   protected inSync = NOTHING;
-  /**
-   * Bit set: no write is under way, and the image may say so. This is the image's bitmap, in the kernel's bit
-   * order. Says nothing before RESUME.
-   */
+  /** The image's bitmap. Bit set: no write is under way, and the image may say so. Void before RESUME. */
   protected clean = NOTHING;
+  /** False: the first leg must not be copied, or there is no leg to copy to. */
+  mayCopy = true;
   #state: LogState = 'constructed';
   readonly #work: ResyncWork;
   readonly #keeper: StateKeeper;
@@ -257,7 +256,7 @@ export class CoreLog implements DirtyLog {
 
   /** False: what is not in sync stays so. */
   protected get offersWork(): boolean {
-    return true;
+    return this.mayCopy;
   }
 
   protected statusText(): string {

@@ -181,7 +181,7 @@ export class DiskLog extends CoreLog {
   }
 
   protected override get offersWork(): boolean {
-    return !this.#core.doubts.withheld && !this.#core.doubts.oneLeg;
+    return this.mayCopy && !this.#core.doubts.withheld && !this.#core.doubts.oneLeg;
   }
 
   // Requests
@@ -260,7 +260,7 @@ export class DiskLog extends CoreLog {
    */
   imageRead(errno: number, effects: Effects, subject: ImageSubject | null = null): string | null {
     const core = this.#core;
-    if (errno === 0 && subject?.doubt?.copies === false) {
+    if (subject?.doubt?.copies === false) {
       core.doubts.withheld = true;
       core.doubts.notBelieved = subject.doubt.reason;
       this.imageRefused(Errno.EINVAL, effects);

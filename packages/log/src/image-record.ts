@@ -16,8 +16,8 @@
  * |     48 |    8 | boot          | bytes  | the boot in which the device numbers hold; zeros: unknown                     |
  * |     56 |    1 | in the table  | u8     | how many legs, from the first, are in the table; the others are missing       |
  * |     57 |    1 | –             |        | zero                                                                          |
- * |     58 |    2 | new           | u16    | bit n: leg n is stale because it is new, and copied whole                     |
- * |     60 |    4 | –             |        | zeros                                                                         |
+ * |     58 |    2 | new           | u16    | bit n: leg n is stale only until its resync has ended                         |
+ * |     60 |    4 | stamp         | u32    | tells this log from earlier logs of the mirror (`LegNote`); 0: none           |
  * |     64 | 48·n | leg           |        | the table's in its order, then those that are missing                         |
  *
  * | in a leg | size | field       | type   | note                                                                          |
@@ -60,6 +60,7 @@ const AT = {
   boot: 48,
   inTable: 56,
   isNew: 58,
+  stamp: 60,
   leg: 64,
 } as const;
 const LEG_AT = { identity: 0, device: 16, staleSince: 20, sequence: 24, offset: 28, name: 34 } as const;
@@ -85,7 +86,7 @@ export interface RecordedLeg extends FoundLeg {
   readonly name: string;
   /** Since when the leg lacks acknowledged writes, in seconds since 1970. Null: it lacks none. */
   readonly staleSince: number | null;
-  /** The leg is stale because it is new. It gets all writes since it was added, and is copied whole. */
+  /** The leg has not failed. It is stale because it is new, or because a resync has not ended. */
   readonly isNew: boolean;
 }
 
@@ -104,6 +105,8 @@ export interface ImageRecord extends RecordedLegs {
   readonly regionSizeSectors: number;
   readonly regionCount: number;
   readonly madeByNosync: boolean;
+  /** Tells this log from earlier logs of the mirror. Absent: the mirror has had no other. */
+  readonly stamp?: number | undefined;
   /** What identifies each of {@link devices}. */
   readonly legs: readonly LegIdentity[];
 }
@@ -120,7 +123,9 @@ export function readImageRecord(image: Uint8Array): ImageRecord | null {
   const count = data.getUint8(AT.legs);
   if (data.getUint32(AT.crc, true) !== crc32(image, AT.version, END) || count > RECORD_LEGS_MAX) return null;
   const devices = Array.from({ length: count }, (_, i) => legAt(image, i));
+  const stamp = data.getUint32(AT.stamp, true);
   return {
+    ...(stamp === 0 ? {} : { stamp }),
     targetSectors: Number(data.getBigUint64(AT.length, true)),
     regionSizeSectors: data.getUint32(AT.regionSize, true),
     regionCount: Number(data.getBigUint64(AT.regionCount, true)),
@@ -181,6 +186,7 @@ export function writeImageRecord(image: Uint8Array, record: Omit<ImageRecord, 'l
   data.setBigUint64(AT.regionCount, BigInt(record.regionCount), true);
   writeHex(image, AT.boot, BOOT_BYTES, record.boot);
   data.setUint8(AT.inTable, record.inTable);
+  data.setUint32(AT.stamp, record.stamp ?? 0, true);
   data.setUint16(
     AT.isNew,
     devices.reduce((bits, { isNew }, i) => bits | (isNew ? 1 << i : 0), 0),

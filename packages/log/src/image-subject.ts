@@ -24,6 +24,14 @@ export interface ImageDoubt {
   readonly rightFirst?: number | null;
 }
 
+/** What a new log says from its start. */
+export interface ImageRenewal {
+  readonly legs: RecordedLegs;
+  readonly stamp: number;
+  /** The legs are equal on stable media. Otherwise all regions are copied. */
+  readonly isInSync: boolean;
+}
+
 /** The mirror that resumes with an image, as far as the daemon could find out. */
 export interface ImageSubject {
   /** What identifies each leg, in the table's order. What only stands in for a missing leg is none. */
@@ -37,6 +45,13 @@ export interface ImageSubject {
   readonly hasStandIn?: boolean;
   /** See {@link ImageRecord.boot}. */
   readonly boot?: string | null;
+  /**
+   * Record all legs but the first as stale while regions are out of sync. The kernel writes such regions to
+   * the first leg alone, and acknowledges that (dm-raid1.c, do_writes).
+   */
+  readonly recordsResync?: boolean;
+  /** The image is outdated, and a new log begins on the device. */
+  readonly renewal?: ImageRenewal;
   /** Seconds since 1970. */
   readonly now?: number;
   /**
@@ -142,19 +157,22 @@ export function describeImage(
   belief: Belief,
 ): boolean {
   const before = readImageRecord(image);
-  const legs = subject === null ? before : legsOfTable(before, subject, parameters.syncMode, belief);
+  const { renewal } = subject ?? {};
+  const legs =
+    renewal?.legs ?? (subject === null ? before : legsOfTable(before, subject, parameters.syncMode, belief));
   if (legs === null || legs.devices.length > RECORD_LEGS_MAX) return false;
   const { syncMode, targetSectors, regionSizeSectors, regionCount } = parameters;
   const madeByNosync = syncMode === 'nosync' || (belief.isOld && (before?.madeByNosync ?? true));
   const { devices, inTable, boot } = legs;
   const geometry = { targetSectors, regionSizeSectors, regionCount };
-  return writeImageRecord(image, { ...geometry, madeByNosync, devices, inTable, boot });
+  const stamp = renewal?.stamp ?? before?.stamp;
+  return writeImageRecord(image, { ...geometry, stamp, madeByNosync, devices, inTable, boot });
 }
 
 /** The legs of the table, each as stale as it was, and behind them those that the mirror goes on without. */
 export function legsOfTable(
   before: RecordedLegs | null,
-  { legs, devices, hasStandIn = false, boot = null, now = 1 }: ImageSubject,
+  { legs, devices, hasStandIn = false, recordsResync = false, boot = null, now = 1 }: ImageSubject,
   syncMode: SyncMode,
   { isOld, isBelieved, isWhole }: Belief,
 ): RecordedLegs {
@@ -164,6 +182,8 @@ export function legsOfTable(
   const entries = before === null ? [] : matchLegs(before, found, boot);
   const inTable = found.map((leg, i): RecordedLeg => {
     const entry = entries[i] ?? null;
+    const wasStale = isBelieved && entry?.staleSince != null;
+    if (recordsResync && i > 0 && !wasStale) return { ...leg, staleSince: now, isNew: true };
     if (isBelieved && entry !== null) return { ...leg, staleSince: entry.staleSince, isNew: entry.isNew };
     // An older daemon, or the kernel's log, has kept what is believed and says nothing of legs.
     const isNew = i > 0 && syncMode !== 'nosync' && !(isBelieved && isOld && before === null);
@@ -176,24 +196,32 @@ export function legsOfTable(
     .filter(isMissed)
     .map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
   const all = { devices: [...inTable, ...missing], inTable: inTable.length, boot };
-  return isWhole && missing.length === 0 ? wholeLegs(all) : all;
+  return isWhole ? wholeLegs(all) : all;
 }
 
-/** The record of these legs after all were copied. */
+/** The record of these legs after those of the table were copied. */
 export function wholeLegs(legs: RecordedLegs): RecordedLegs {
-  return { ...legs, devices: legs.devices.map((leg) => ({ ...leg, staleSince: null, isNew: false })) };
+  const devices = legs.devices.map((leg, i) =>
+    i < legs.inTable ? { ...leg, staleSince: null, isNew: false } : leg,
+  );
+  return { ...legs, devices };
 }
+
+/** Whether a leg of the table lacks data. */
+export const isCopying = ({ devices, inTable }: RecordedLegs): boolean =>
+  devices.some(({ staleSince }, i) => i < inTable && staleSince !== null);
 
 /** Has an image that describes its mirror, or none, say something else of the legs. */
 export function changeLegs(image: Uint8Array, parameters: LogParameters, legs: RecordedLegs): void {
   const { targetSectors, regionSizeSectors, regionCount } = parameters;
-  const madeByNosync = readImageRecord(image)?.madeByNosync ?? true;
+  const { madeByNosync = true, stamp } = readImageRecord(image) ?? {};
   const { devices, inTable, boot } = legs;
   writeImageRecord(image, {
     targetSectors,
     regionSizeSectors,
     regionCount,
     madeByNosync,
+    stamp,
     devices,
     inTable,
     boot,

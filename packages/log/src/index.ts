@@ -67,7 +67,10 @@ export {
   believeOwn,
   changeLegs,
   describeImage,
+  type ImageDoubt,
+  type ImageRenewal,
   type ImageSubject,
+  isCopying,
   judgeRecord,
   legsOfTable,
   type RecordVerdict,
@@ -76,6 +79,7 @@ export {
 export { type KeptValues, keepValues, NOTES, NOTES_AT, readKeptValues } from './kept-record.js';
 export { LAZY_CLEAR_DEFAULT, type LazyClearOptions, LazyClearTimer } from './lazy-clear-timer.js';
 export { LazyClears } from './lazy-clears.js';
+export { findNote, isOutdated, type LegNote, type NotedMirror, notedLegs } from './leg-note.js';
 export { type LegOrder, type LegStanding, matchLegs, orderLegs } from './leg-order.js';
 export {
   bodyBytes,

@@ -4,6 +4,8 @@ import { DeclarationError } from './errors.js';
 
 /** How long a mirror waits for devices that are missing when it is started. */
 export const WAIT_SECONDS_DEFAULT = 30;
+/** How long a missing leg may take to come back before a spare takes its place. */
+export const SPARE_AFTER_SECONDS_DEFAULT = 60;
 /** One day. A longer wait is as bad as an endless wait. */
 const WAIT_SECONDS_MAX = 86_400;
 /** MAX_NR_MIRRORS of drivers/md/dm-raid1.c. */
@@ -17,6 +19,16 @@ const device = z
     /^(?!\/dev\/disk\/by-(uuid|label)\/)/,
     'that names a file system, which all legs have: write "/dev/disk/by-id/…" or "/dev/disk/by-partuuid/…"',
   );
+
+/** A name that the kernel gives anew at each boot. */
+export const isKernelName = (word: string): boolean => /^\/dev\/(sd|hd|vd|xvd|nvme|mmcblk)[^/]*$/.test(word);
+
+const spares = z.array(
+  device.refine(
+    (word) => !isKernelName(word),
+    'a spare is overwritten unasked, and this name may be another disk\'s after a boot: write "/dev/disk/by-id/…"',
+  ),
+);
 const size = z.union([z.string(), z.number().int().min(1)]).transform(String);
 
 /** Keys of a declaration. */
@@ -36,6 +48,9 @@ const Keys = z.strictObject({
   clustered: z.boolean().optional(),
   integratedFlush: z.boolean().optional(),
   waitSeconds: z.number().int().min(0).max(WAIT_SECONDS_MAX).optional(),
+  spares: spares.optional(),
+  spareLogs: spares.optional(),
+  spareAfterSeconds: z.number().int().min(0).max(WAIT_SECONDS_MAX).optional(),
   atBoot: z.boolean().optional(),
 });
 
@@ -48,6 +63,9 @@ const EXAMPLES = {
   clustered: 'true',
   integratedFlush: 'true',
   waitSeconds: '30',
+  spares: '["/dev/disk/by-id/…"]',
+  spareLogs: '["/dev/disk/by-id/…"]',
+  spareAfterSeconds: '60',
   atBoot: 'false',
 } satisfies Record<keyof z.infer<typeof Keys>, string>;
 
@@ -128,20 +146,31 @@ export function formatDeclaration({ name, ...keys }: Declaration): string {
 }
 
 const legsValue = (legs: readonly string[]): string =>
-  `[\n${legs.map((leg) => `  ${JSON.stringify(leg)},\n`).join('')}]`;
+  legs.length === 0 ? '[]' : `[\n${legs.map((leg) => `  ${JSON.stringify(leg)},\n`).join('')}]`;
 
 /** The same file with other legs. Everything else that the operator wrote stays. */
 export function withDeclaredLegs(text: string, source: string, legs: readonly string[]): string {
-  const start = /^[ \t]*["']?legs["']?[ \t]*=[ \t]*\[/m.exec(text);
-  const from = start === null ? -1 : start.index + start[0].length - 1;
-  const end = from < 0 ? -1 : endOfArray(text, from);
-  const changed = end < 0 ? text : `${text.slice(0, from)}${legsValue(legs)}${text.slice(end)}`;
-  const next = parseDeclaration(changed, source).legs;
-  if (next.length === legs.length && next.every((leg, i) => leg === legs[i])) return changed;
+  return withDeclared(text, source, 'legs', legs);
+}
+
+/** The same file with another value for a key that it has. */
+export function withDeclared(
+  text: string,
+  source: string,
+  key: 'legs' | 'spares' | 'spareLogs' | 'log',
+  value: string | readonly string[],
+): string {
+  const start = new RegExp(`^([ \\t]*["']?${key}["']?[ \\t]*=[ \\t]*)(\\[|"[^"]+"|'[^']+')`, 'm').exec(text);
+  const [, head = '', first = ''] = start ?? [];
+  const from = (start?.index ?? -1) + head.length;
+  const end = first === '[' ? endOfArray(text, from) : from + first.length;
+  const written = typeof value === 'string' ? JSON.stringify(value) : legsValue(value);
+  const changed = end < 0 ? text : `${text.slice(0, from)}${written}${text.slice(end)}`;
+  if (JSON.stringify(parseDeclaration(changed, source)[key]) === JSON.stringify(value)) return changed;
   throw new DeclarationError(
     source,
-    lineOf(text, 'legs'),
-    `its legs could not be changed here: write legs = ${JSON.stringify(legs)}`,
+    lineOf(text, key),
+    `its ${key} could not be changed here: write ${key} = ${JSON.stringify(value)}`,
   );
 }
 

@@ -8,8 +8,11 @@ export {
   type Declaration,
   declaredName,
   formatDeclaration,
+  isKernelName,
   parseDeclaration,
+  SPARE_AFTER_SECONDS_DEFAULT,
   WAIT_SECONDS_DEFAULT,
+  withDeclared,
   withDeclaredLegs,
 } from './declaration.js';
 export { DeclarationError } from './errors.js';

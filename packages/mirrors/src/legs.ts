@@ -16,7 +16,7 @@ export interface ChosenLegs<Leg extends FoundLeg> {
  * @param others all other devices of the machine.
  */
 export function chooseLegs<Leg extends FoundLeg>(
-  record: ImageRecord | null,
+  record: Pick<ImageRecord, 'legs'> | null,
   declared: readonly (Leg | null)[],
   others: readonly Leg[],
 ): ChosenLegs<Leg> {
@@ -52,7 +52,7 @@ export function recordWithout(
     if (!isMissing(leg)) return leg;
     // Another boot's number would be taken for one of this boot.
     const place = record.boot === boot ? leg : { ...leg, deviceNumber: null, sequence: null };
-    return leg.staleSince === null ? { ...place, staleSince: now, isNew: false } : place;
+    return { ...place, staleSince: leg.staleSince ?? now, isNew: false };
   });
   return { ...record, devices };
 }

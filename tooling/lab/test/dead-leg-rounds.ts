@@ -22,7 +22,8 @@ waitSeconds = 0
 
 /**
  * Boots of one machine with a declared mirror. In each boot a leg dies under verified writes, and the power is
- * cut. The next boot finds the disks under other names, and must read back every acknowledged write.
+ * cut. The next boot finds the disks under other names, and must read back every acknowledged write. In some
+ * boots the log device dies too.
  */
 export class DeadLegRounds {
   readonly #lab: Lab;
@@ -59,7 +60,8 @@ export class DeadLegRounds {
     const [first, second] = (await rig.look()).split(' ') as [Leg, Leg];
     // The first leg may die only if the other has all data.
     const victim = (await rig.isWhole()) && this.#random() < 0.5 ? first : second;
-    await rig.kill(victim);
+    const dying = this.#random() < 0.25 ? this.#shuffled([victim, 'log'] as const) : [victim];
+    for (const name of dying) await rig.kill(name);
     if (moment !== 'failing') {
       await rig.becomes('m-missing');
       await writer.more(between(this.#random, 20, 200));
@@ -70,7 +72,7 @@ export class DeadLegRounds {
     await sleep(this.#random() ** 2 * CUT_MS_MAX);
     expect(writer.process.running, writer.process.output()).toBe(true);
     await rig.machine.powerCut();
-    return `${victim} of ${first} ${second} was ${moment}; on record: ${inWords(this.#record)}`;
+    return `${dying.join(' and ')} of ${first} ${second}: ${moment}; on record: ${inWords(this.#record)}`;
   }
 
   /** A last boot, after which the legs must be equal. */
@@ -86,11 +88,13 @@ export class DeadLegRounds {
 
   async #boot(): Promise<Rig> {
     const disks = Object.fromEntries(this.#shuffled(Object.entries(this.#disks))) as Disks;
-    const known = this.#record?.devices ?? [];
-    // Now and then one leg comes late.
+    const rig = await Rig.boot(this.#lab, disks, []);
+    const note = (await rig.singled.status()).legNotes?.find(({ stamp }) => stamp === undefined);
+    const known = (note ?? this.#record)?.devices ?? [];
+    // Now and then one leg comes late, and a dead log device stays dead.
     const late = this.#random() < 0.3 ? this.#shuffled(known)[0] : undefined;
-    const early = this.#shuffled([...LEGS, 'log'] as const).filter((name) => name !== late?.name);
-    const rig = await Rig.boot(this.#lab, disks, early);
+    await rig.plug(...this.#shuffled([...LEGS, 'log'] as const).filter((name) => name !== late?.name));
+    if (note !== undefined && this.#random() < 0.4) await rig.kill('log');
     if (this.#writers.length === 0) await rig.declare(DECLARATION);
     const mayStart = late === undefined || known.some((leg) => leg !== late && leg.staleSince === null);
     const { code, stderr } = await rig.ctl('up m', false);
@@ -113,7 +117,8 @@ export class DeadLegRounds {
   }
 
   async #replace(rig: Rig, old: Leg): Promise<void> {
-    const fresh = LEGS.find((leg) => !this.#record?.devices.some(({ name }) => name === leg)) as Leg;
+    const [left] = (await rig.look()).split(' ');
+    const fresh = LEGS.find((leg) => leg !== left && leg !== old) as Leg;
     this.#disks[fresh].randomize(this.#turn);
     this.#replacing = `leg replace m /dev/mapper/${old} /dev/mapper/${fresh}`;
     await rig.machine.start(`${DMLOGCTL} ${this.#replacing}`);

@@ -39,7 +39,7 @@ export class Rig {
     lab: Lab,
     disks: Disks,
     plugged: readonly DiskName[],
-    needs: Needs = {},
+    needs: Needs & { readonly modules?: readonly string[] } = {},
     args: readonly string[] = [],
   ): Promise<Rig> {
     const machine = await lab.boot({ ...needs, disks });
@@ -104,6 +104,9 @@ export class Rig {
   }
 
   kill = (leg: DiskName) => this.#exchange(leg, `0 ${this.#disks[leg]?.sectors} error`);
+  /** Unlike {@link kill}, this fails flushes too. Needs the module dm-flakey. */
+  failWrites = (leg: DiskName) =>
+    this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 0 3600 1 error_writes`);
   heal = (leg: DiskName) => this.#exchange(leg, this.#good(leg));
 
   /** The mirror's legs by name, in the table's order, and whether all is in sync; `-`: there is no mirror. */
@@ -129,6 +132,12 @@ export class Rig {
   /** Waits until the mirror stands so. */
   async becomes(legs: string | RegExp): Promise<void> {
     await expect.poll(() => this.look(), SLOW).toMatch(legs);
+  }
+
+  /** Waits until the mirror has one table, with its log in memory (`core`) or on a device. */
+  async logBecomes(type: 'core' | 'disk'): Promise<void> {
+    const logs = async () => (await this.singled.status()).logs.map((log) => `${log.type} ${log.state}`);
+    await expect.poll(logs, SLOW).toEqual([`${type} live`]);
   }
 
   /** Whether the log device knows of no leg that lacks data. */

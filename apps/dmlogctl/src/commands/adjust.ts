@@ -14,18 +14,20 @@ import {
   type TableLog,
   withLegs,
 } from '@dmlog/device-mapper';
-import { type FoundLeg, type ImageRecord, orderLegs } from '@dmlog/log';
-import type { Declaration } from '@dmlog/mirrors';
+import { type FoundLeg, orderLegs } from '@dmlog/log';
+import { type Declaration, isKernelName } from '@dmlog/mirrors';
 import type { Connection } from '../connection.js';
 import { readDeclaration } from '../declarations.js';
 import { type DeclaredDevices, findDeclared } from '../declared-legs.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import type { KnownLegs } from '../known-legs.js';
 import { requireEmpty } from '../mirror-checks.js';
 import { commandLine, loadLine, shellWord } from '../shell-line.js';
 import { parseBytes } from '../sizes.js';
 import type { TypedDevice } from '../typed-device.js';
 import { nodeOf } from './live-mirrors.js';
+import { adjustLog } from './log-device.js';
 import { type DeclaredFlags, eachDeclared, isUp, leaveDown, start } from './up.js';
 
 const SECTOR_BYTES = 512;
@@ -43,7 +45,10 @@ export function adjust(
       return declaration.atBoot === false
         ? leaveDown(name, environment)
         : start(declaration, flags, connect, environment);
-    const changes = await adjustLive(declaration, flags, environment);
+    const changes = [
+      ...(await adjustLog(declaration, flags, environment)),
+      ...(await adjustLive(declaration, flags, environment)),
+    ];
     environment.out(
       changes.length === 0
         ? `${name} is as declared\n`
@@ -80,6 +85,7 @@ export async function adjustLive(
       .map(({ device: number }) => nodeOf(environment.sysfsRoot, number) ?? number)
       .filter((leg) => leg !== standInPath(name))
       .map((leg) => `${leg} is no leg any more`),
+    ...plan.forgotten.map((leg) => `${leg} is not waited for any more, and the first leg is copied whole`),
     ...(lengthSectors === Number(mirror.lengthSectors)
       ? []
       : [`it has ${lengthSectors} sectors instead of ${mirror.lengthSectors}`]),
@@ -98,11 +104,12 @@ export async function adjustLive(
     );
   for (const leg of [...plan.added, ...plan.returned]) requireRoom(leg, name, lengthSectors);
   if (flags.force !== true) for (const leg of plan.added) requireEmpty(leg, name);
-  // Whatever the log says of the others: a new leg has nothing.
-  const args = plan.added.length === 0 ? mirror.log.args : [...mirror.log.args, 'sync'];
+  // Whatever the log says of the others: a new leg has nothing. Only a new log forgets a missing leg.
+  const args =
+    plan.added.length + plan.forgotten.length === 0 ? mirror.log.args : [...mirror.log.args, 'sync'];
   const next = withLegs(
     formatMirrorLine({ ...mirror, lengthSectors: String(lengthSectors), log: { ...mirror.log, args } }),
-    inOrder(name, plan, found.record, await sourcesOf(name, environment)),
+    inOrder(name, plan, found.known, await sourcesOf(name, environment)),
     true,
   );
   if (flags.dryRun === true) {
@@ -127,10 +134,10 @@ function requireSameLog(
 ): void {
   const device = logDeviceOf(live);
   const liveRegion = Number(live.args[device === null ? 0 : 1]) * SECTOR_BYTES;
+  const isOther =
+    (log === undefined) !== (device === null) || (found.log !== null && found.log.number !== device);
   const changed = [
-    ...((log === undefined) !== (device === null) || (found.log !== null && found.log.number !== device)
-      ? ['log']
-      : []),
+    ...(isOther && found.note?.failedLog === undefined ? ['log'] : []),
     ...(uuid === undefined || uuid === live.uuid ? [] : ['uuid']),
     ...(regionSize === undefined || parseBytes(regionSize, 'regionSize') === liveRegion
       ? []
@@ -166,10 +173,9 @@ interface LegsPlan {
   /** The log knows them, and what they lack. */
   readonly returned: readonly TypedDevice[];
   readonly removed: readonly TableLeg[];
+  /** Names of missing legs that are not declared any more. */
+  readonly forgotten: readonly string[];
 }
-
-/** A name that the kernel gives anew at each boot: the disk that the log knows counts, wherever it is. */
-const isKernelName = (word: string): boolean => /^\/dev\/(sd|hd|vd|xvd|nvme|mmcblk)[^/]*$/.test(word);
 
 function planLegs(
   { name, legs: words }: Declaration,
@@ -179,6 +185,7 @@ function planLegs(
 ): LegsPlan {
   const declared = words.flatMap((word, i) => {
     const [named, known] = [found.named[i], found.legs[i]];
+    // For a name that changes at each boot, the disk that the log knows counts, wherever it is.
     return (isKernelName(word) && !typed.includes(word) ? (known ?? named) : (named ?? known)) ?? [];
   });
   const kept = live.flatMap((leg) => {
@@ -186,7 +193,7 @@ function planLegs(
     return its === undefined ? [] : { ...leg, found: its };
   });
   const others = declared.filter(({ number }) => !live.some(({ device }) => device === number));
-  const isKnown = ({ leg }: TypedDevice): boolean => leg !== undefined && knows(found.record, leg);
+  const isKnown = ({ leg }: TypedDevice): boolean => leg !== undefined && knows(found.known, leg);
   const returned = others.filter(isKnown);
   const added = others.filter((device) => !returned.includes(device));
   if (kept.length === 0) {
@@ -199,14 +206,16 @@ function planLegs(
   // A leg that is away keeps its place until another one is declared: the daemon takes it back.
   const isWaiting = others.length === 0 && declared.length < words.length;
   const removed = isWaiting ? [] : live.filter(({ device }) => !kept.some((leg) => leg.device === device));
-  return { kept, added, returned, removed };
+  const isComplete = kept.filter(({ found }) => found.leg?.isStandIn !== true).length === words.length;
+  const missing = isComplete ? (found.known?.devices.slice(found.known.inTable) ?? []) : [];
+  return { kept, added, returned, removed, forgotten: missing.map((leg) => leg.name) };
 }
 
 /**
  * Whether the log says what this very device lacks. One that nothing identifies is known by its number,
  * for one boot; a new disk must never be taken for an old one, as it would not be copied whole.
  */
-function knows(record: ImageRecord | null, { identity, deviceNumber, sequence }: FoundLeg): boolean {
+function knows(record: KnownLegs | null, { identity, deviceNumber, sequence }: FoundLeg): boolean {
   if (record === null) return false;
   if (identity !== null) return record.legs.includes(identity);
   const isSame = (leg: FoundLeg): boolean =>
@@ -231,7 +240,7 @@ async function sourcesOf(name: string, { dmsetup }: Environment): Promise<readon
 function inOrder(
   name: string,
   { kept, added, returned }: LegsPlan,
-  record: ImageRecord | null,
+  record: KnownLegs | null,
   sources: readonly string[],
 ): TableLeg[] {
   const able = kept.filter(({ device }) => sources.includes(device));

@@ -10,7 +10,11 @@ export async function legFindings(
   logs: readonly LogStatus[],
 ): Promise<ProcessFinding[]> {
   const missing = (mirrors: readonly MirrorView[]): ProcessFinding[] =>
-    missingTroubles(logs, mirrors).map(({ what, advice }) => ['problem', what, advice]);
+    missingTroubles(logs, mirrors).map(({ isBad, what, advice }) => [
+      isBad ? 'problem' : 'note',
+      what,
+      advice,
+    ]);
   try {
     const mirrors = await lookAtMirrors(environment.dmsetup, environment);
     const failed = mirrors.flatMap((mirror): ProcessFinding[] => {
@@ -22,7 +26,9 @@ export async function legFindings(
       ];
     });
     const found = [...missing(mirrors), ...failed];
-    return found.length > 0 ? found : [['ok', 'all legs are alive', '']];
+    return found.some(([level]) => level === 'problem')
+      ? found
+      : [['ok', 'all legs are alive', ''], ...found];
   } catch (error) {
     const what = `the kernel does not tell how the legs are: ${(error as Error).message}`;
     return [...missing([]), ['note', what, 'run this as root, with dmsetup installed']];

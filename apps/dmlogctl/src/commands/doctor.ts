@@ -6,6 +6,7 @@ import { ExitCode } from '../exit-codes.js';
 import { cacheFindings } from './doctor-caches.js';
 import { legFindings } from './doctor-legs.js';
 import { isInItsUnit, processFindings } from './doctor-process.js';
+import { spareFindings } from './doctor-spares.js';
 import { unitOrderFindings } from './doctor-unit.js';
 import { names, read } from './system-files.js';
 
@@ -46,6 +47,7 @@ export async function doctor(
     if (isInItsUnit(environment.procRoot, { pid, program }))
       found.push(...unitOrderFindings(program, await environment.unitProperties(`${program}.service`)));
     if (status.logs.length > 0) found.push(...(await legFindings(environment, status.logs)));
+    found.push(...(await spareFindings(environment)));
     if (status.logs.length > 0) found.push(...(await cacheFindings(environment)));
     for (const [level, what, advice] of found) findings.push({ level, what, advice });
   }

@@ -1,14 +1,8 @@
-import { legsIn, logDeviceOf, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
-import { type Declaration, withDeclaredLegs } from '@dmlog/mirrors';
+import { parseMirrorLine, readDevice } from '@dmlog/device-mapper';
+import type { Declaration } from '@dmlog/mirrors';
 import type { Connection } from '../connection.js';
-import {
-  declaredNames,
-  fileOf,
-  MIRRORS_DIRECTORY,
-  readDeclaration,
-  textOf,
-  writeDeclaration,
-} from '../declarations.js';
+import { declaredNames, MIRRORS_DIRECTORY, readDeclaration, redeclare } from '../declarations.js';
+import { liveDeclaration } from '../declared-legs.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { lastingName } from '../lasting-names.js';
@@ -58,26 +52,11 @@ export async function changeLegs(
   );
   if (flags.dryRun === true) return ExitCode.OK;
   environment.out(changes.map((text) => `${name}: ${text}\n`).join(''));
-  if (isDeclared && legs.join('\n') !== before.legs.join('\n')) {
-    const text = withDeclaredLegs(await textOf(directory, name), fileOf(directory, name), legs);
-    await writeDeclaration(directory, name, text);
-  }
+  if (isDeclared) await redeclare(directory, name, { legs }, change.new);
   if (change.new === undefined || !flags.wait) return ExitCode.OK;
   const { uuid = name } =
     parseMirrorLine((await readDevice(environment.dmsetup, name)).lines[0] ?? '')?.log ?? {};
   return waitInSync(connection(), [uuid], flags, environment);
-}
-
-/** A mirror that was made without a declaration, as one would say it. */
-async function liveDeclaration(name: string, { dmsetup }: Environment): Promise<Declaration> {
-  const { lines } = await readDevice(dmsetup, name);
-  const mirror = parseMirrorLine(lines[0] ?? '');
-  const log = mirror === null ? null : logDeviceOf(mirror.log);
-  return {
-    name,
-    legs: legsIn(lines[0] ?? '').map(({ device }) => device),
-    ...(log === null ? {} : { log }),
-  };
 }
 
 /** @throws CommandFailure where the old leg is none, or too few would be left. */
@@ -120,9 +99,9 @@ async function legsAfter(
       );
   }
   const next = legs.filter((_, i) => i !== at && i !== standIn);
-  // A new disk may have the name of the old one.
-  if (added !== null && (placeOfNew < 0 || placeOfNew === at))
-    next.splice(at < 0 ? next.length : at, 0, added);
+  // A new disk may have the name of the old one. It comes last: where nothing identifies the legs, the next
+  // boot copies from the first declared one.
+  if (added !== null && (placeOfNew < 0 || placeOfNew === at)) next.push(added);
   if (next.length >= 2) return next;
   throw new CommandFailure(
     ExitCode.USAGE,

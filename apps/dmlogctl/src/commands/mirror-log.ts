@@ -181,7 +181,7 @@ function withWhatIsInSync(
   return { next, notes };
 }
 
-function atWork(name: string): CommandFailure {
+export function atWork(name: string): CommandFailure {
   return new CommandFailure(
     ExitCode.NOT_DONE,
     `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(name)}): somebody is at work on it, or a command broke off. Nothing was changed; \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops what waits`,

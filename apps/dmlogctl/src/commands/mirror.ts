@@ -1,4 +1,5 @@
 import { createHash, randomUUID } from 'node:crypto';
+import { LOG_IN_MEMORY, UNREADABLE_LOG } from '@dmlog/daemon';
 import {
   dropStandIn,
   formatMirrorLine,
@@ -10,10 +11,11 @@ import {
   standInPath,
   type TableLog,
 } from '@dmlog/device-mapper';
-import { completeLegFirst } from '../complete-leg.js';
+import { completeLegFirst, unsafeStart } from '../complete-leg.js';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { knowledgeOf } from '../known-legs.js';
 import {
   legThatLogMistakes,
   requireApart,
@@ -53,7 +55,7 @@ export interface CreateFlags extends DryRun {
   readonly force?: boolean;
 }
 
-/** In the place of a leg: the mirror begins without it. */
+/** In the place of a leg or of the log device: the mirror begins without it. */
 export const MISSING = 'missing';
 
 /** `mirror create`: the table that current LVM can no longer make. */
@@ -72,7 +74,7 @@ export async function createMirror(
     throw new CommandFailure(ExitCode.USAGE, `"${MISSING}" takes the place of one of two legs`);
   if (flags.uuid !== undefined) requireUuid(flags.uuid);
   const regionSectors = regionSectorsOf(flags.regionSize);
-  const devices = await lookAt(flags, environment);
+  const devices = await lookAt(name, flags, environment);
   const lengthSectors = await lengthOf(flags, devices.legs, environment);
   if (lengthSectors < regionSectors) {
     throw new CommandFailure(
@@ -97,16 +99,18 @@ export async function createMirror(
   };
   requireShortArguments(line);
   const command = ['create', name, '--table', formatMirrorLine(line)];
+  const lacksLog = devices.log?.word === standInPath(logName(name));
+  const standIns = [...(isAlone ? [name] : []), ...(lacksLog ? [logName(name)] : [])];
   if (flags.dryRun === true) {
-    if (isAlone) environment.out(commandLine(standInCommand(name, lengthSectors)));
+    for (const absent of standIns) environment.out(commandLine(standInCommand(absent, lengthSectors)));
     environment.out(commandLine(command));
     return ExitCode.OK;
   }
-  if (isAlone) await makeStandIn(environment.dmsetup, name, lengthSectors);
+  for (const absent of standIns) await makeStandIn(environment.dmsetup, absent, lengthSectors);
   try {
     await change(environment, command, { connection, uuids: [log.uuid ?? ''] });
   } finally {
-    if (isAlone) await dropStandIn(environment.dmsetup, name);
+    for (const absent of standIns) await dropStandIn(environment.dmsetup, absent);
   }
   if (mistaken !== undefined)
     environment.out(
@@ -135,7 +139,8 @@ interface Places {
 }
 
 /** Looks at all devices, and refuses those that cannot be, or hold what would be lost. */
-async function lookAt(flags: CreateFlags, { lookAtDevice, error }: Environment): Promise<Places> {
+async function lookAt(name: string, flags: CreateFlags, environment: Environment): Promise<Places> {
+  const { lookAtDevice, error } = environment;
   const words = [...flags.leg, ...(flags.log === undefined ? [] : [flags.log])];
   for (const [i, word] of words.entries())
     if (word === '' || lookAtDevice === undefined)
@@ -146,11 +151,21 @@ async function lookAt(flags: CreateFlags, { lookAtDevice, error }: Environment):
   });
   if (lookAtDevice === undefined) return split(words.map((word) => ({ word })));
   const found: TypedDevice[] = [];
-  for (const word of words) found.push(await lookAtDevice(word));
+  for (const word of flags.leg) found.push(await lookAtDevice(word));
+  const mirror = { name, uuid: flags.uuid };
+  const { note } = await knowledgeOf(mirror, found, null, environment);
+  const hasLogFailed = note?.failedLog !== undefined && flags.clustered !== true;
+  const log = await lookAtLog(flags, hasLogFailed, lookAtDevice);
+  if (log !== null) found.push(log);
   const typed = split(found);
   requireApart(typed);
   const isTold = flags.sync !== undefined || flags.clustered === true;
-  const devices = { ...typed, legs: isTold ? typed.legs : completeLegFirst(typed) };
+  const devices = {
+    ...typed,
+    legs: isTold
+      ? typed.legs
+      : completeLegFirst(typed.legs, await knowledgeOf(mirror, typed.legs, log, environment)),
+  };
   if (devices.legs[0] !== typed.legs[0])
     error(`dmlogctl: ${devices.legs[0]?.word} comes first: the other legs lack data\n`);
   const unread = found.filter(({ content }) => content === 'forbidden').map(({ word }) => word);
@@ -168,8 +183,29 @@ async function lookAt(flags: CreateFlags, { lookAtDevice, error }: Environment):
     if (flags.sync === 'nosync') requireCopies(devices);
   }
   const mistaken = legThatLogMistakes(devices)?.word;
-  const places = { legs: devices.legs.map(placeOf), log: devices.log && placeOf(devices.log) };
+  if (log === null && flags.log !== undefined)
+    error(`dmlogctl: ${name} begins without its log device: ${LOG_IN_MEMORY}\n`);
+  // The daemon finds the stand-in dead, and notes that the mirror's log is outdated.
+  const standIn = flags.log === MISSING && !hasLogFailed ? { word: standInPath(logName(name)) } : null;
+  const places = { legs: devices.legs.map(placeOf), log: log === null ? standIn : placeOf(log) };
   return { ...places, ...(mistaken === undefined ? {} : { mistaken }) };
+}
+
+const logName = (mirror: string): string => `${mirror}-log`;
+
+/** The log device. Null: the mirror has none, or begins without it. */
+async function lookAtLog(
+  { log: word, sync, clustered }: CreateFlags,
+  hasFailed: boolean,
+  look: (word: string) => Promise<TypedDevice>,
+): Promise<TypedDevice | null> {
+  if (word === undefined) return null;
+  if (clustered === true) return look(word);
+  const log = word === MISSING ? null : await (hasFailed ? look(word).catch(() => null) : look(word));
+  if (log !== null && log.content !== 'unreadable') return log;
+  if (hasFailed) return null;
+  if (sync === undefined) throw unsafeStart(UNREADABLE_LOG);
+  return log;
 }
 
 /**

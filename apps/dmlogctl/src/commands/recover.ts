@@ -1,8 +1,8 @@
-import { knowsRegions, type LogStatus, missingOf, sinceWhen } from '@dmlog/daemon';
+import { knowsRegions, type LogStatus, missingAdvice, missingOf, sinceWhen } from '@dmlog/daemon';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
-import { missingAdvice } from './leg-advice.js';
+import { mirrorWord } from './leg-advice.js';
 import { failedLegs, legTrouble, lookAtMirrors, type MirrorView } from './live-mirrors.js';
 import type { DryRun } from './mirror.js';
 import { namedLogs, nameOf, requireQuorum } from './named-logs.js';
@@ -84,7 +84,7 @@ function requireLegs(logs: readonly LogStatus[]): void {
   );
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${what.join('; ')}; ${missingAdvice(logs.length === 1 ? first.dmName : null)}`,
+    `${what.join('; ')}; ${missingAdvice(mirrorWord(logs.length === 1 ? first.dmName : null))}`,
   );
 }
 

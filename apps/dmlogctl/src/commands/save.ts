@@ -28,7 +28,7 @@ export async function createAndSave(
       `${name} is declared already, in ${fileOf(directory, name)}: dmlogctl up ${name} makes it; nothing was made`,
     );
   }
-  if (isSaved && flags.leg.includes(MISSING)) {
+  if (isSaved && [...flags.leg, flags.log].includes(MISSING)) {
     throw new CommandFailure(
       ExitCode.USAGE,
       `a declaration names all legs: make the mirror without --save, or write ${fileOf(directory, name)} with the missing one in it; nothing was made`,

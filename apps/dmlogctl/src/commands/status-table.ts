@@ -110,8 +110,13 @@ const troubleLines = (what: string, ...steps: string[]): TroubleLines => [
 ];
 
 /** For each mirror with a missing or failed leg: what is wrong, and what to do. */
-function troublesOf({ status: { logs }, mirrors }: Pick<Seen, 'status' | 'mirrors'>): TroubleLines[] {
-  const missing = missingTroubles(logs, mirrors).map((trouble) => troubleLines(trouble.what, trouble.advice));
+function troublesOf(
+  { status: { logs }, mirrors }: Pick<Seen, 'status' | 'mirrors'>,
+  withCopies = false,
+): TroubleLines[] {
+  const missing = missingTroubles(logs, mirrors)
+    .filter(({ isBad }) => isBad || withCopies)
+    .map((trouble) => troubleLines(trouble.what, trouble.advice));
   const failed = mirrors.flatMap((mirror) => {
     const trouble = legTrouble(mirror);
     return trouble === null ? [] : [troubleLines(trouble.what, trouble.advice, replaceAdvice(mirror, logs))];
@@ -119,12 +124,15 @@ function troublesOf({ status: { logs }, mirrors }: Pick<Seen, 'status' | 'mirror
   return [...missing, ...failed];
 }
 
-function advice(seen: Seen, { columns }: Display): string[] {
-  const troubles = troublesOf(seen);
-  const lines = troubles.flatMap(([what, ...steps]) => [
+/** The troubles for a terminal, with the legs that are being copied. */
+export const troubleText = (seen: Pick<Seen, 'status' | 'mirrors'>, columns: number): string[] =>
+  troublesOf(seen, true).flatMap(([what, ...steps]) => [
     ...wrap(what, columns),
     ...steps.flatMap((step) => wrap(step, columns, '    ')),
   ]);
+
+function advice(seen: Seen, { columns }: Display): string[] {
+  const lines = troubleText(seen, columns);
   const bad = rowsOf(seen).filter((row) => conditionOfRow(row).level === 'bad');
-  return bad.length > troubles.length ? [...lines, '  → dmlogctl doctor says what to do'] : lines;
+  return bad.length > troublesOf(seen).length ? [...lines, '  → dmlogctl doctor says what to do'] : lines;
 }

@@ -1,5 +1,6 @@
 import { cut, formatTable, formatUptime, type LogRegions, type RequestTotals } from '@dmlog/daemon';
 import { cellCharacter } from '../region-picture.js';
+import { troubleText } from './status-table.js';
 import { logTable } from './top-logs.js';
 import type { Look } from './top-look.js';
 
@@ -49,14 +50,14 @@ export function frame(program: string, { now, before, earlier }: Looks, view: Vi
   const seconds = Math.max(0.001, (now.atMs - before.atMs) / 1000);
   const { version, uptimeSeconds, logs, pid } = now.status;
   const fit = (line: string): string => cut(line, columns);
-  const map = ['', ...mapLines(now.regions, columns)];
+  const selected = Math.min(view.selected, logs.length - 1);
+  const map = [...troublesOf(now, selected, columns), '', ...mapLines(now.regions, columns)];
   // Above the logs there are three lines, and their titles.
   const { notes = [] } = view;
   const room = Math.max(1, rows - 4 - notes.length);
   const logsMin = Math.min(LOGS_SHOWN_MIN, logs.length, room);
   const types = typesShown(now, room - logsMin - map.length - 2);
   const requests = types.length === 0 ? [] : ['', ...requestTable(types, { now, before, earlier }, seconds)];
-  const selected = Math.min(view.selected, logs.length - 1);
   const window = windowAround(selected, logs.length, Math.max(logsMin, room - requests.length - map.length));
   const shown = window.to - window.from < logs.length ? `, ${window.from + 1} to ${window.to} shown` : '';
   const [titles, ...logLines] = logTable(before, now, seconds, { columns, colours });
@@ -74,6 +75,14 @@ export function frame(program: string, { now, before, earlier }: Looks, view: Vi
     ...requests.map(fit),
     ...map,
   ].slice(0, rows);
+}
+
+/** What is wrong with the devices of the selected log. */
+function troublesOf({ status, mirrors }: Look, selected: number, columns: number): string[] {
+  const logs = status.logs.slice(selected, selected + 1);
+  const own = mirrors.filter(({ uuid }) => uuid === logs[0]?.uuid);
+  const lines = troubleText({ status: { ...status, logs }, mirrors: own }, columns);
+  return lines.length === 0 ? [] : ['', ...lines];
 }
 
 /** `shown` of `count` things, the selected one in their middle where that can be. */

@@ -1,4 +1,4 @@
-import { currentBoot, staleReason } from '@dmlog/daemon';
+import { currentBoot, OUTDATED_LOG, staleReason } from '@dmlog/daemon';
 import { parseLines, parseMirrorLine } from '@dmlog/device-mapper';
 import { orderLegs } from '@dmlog/log';
 import { type Declaration, recordWithout, WAIT_SECONDS_DEFAULT } from '@dmlog/mirrors';
@@ -111,7 +111,8 @@ export async function start(
   const { name } = declaration;
   const { error, signal } = environment;
   const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
-  const until = performance.now() + seconds * 1000;
+  // The daemon may know more of the legs than the log device does.
+  if (flags.dryRun !== true) await answering(connect, seconds, signal);
   const found = await whenThere(declaration, seconds, environment);
   for (const word of found.strangers)
     error(
@@ -126,12 +127,11 @@ export async function start(
     await createMirror(name, wanted, connect, environment);
     return;
   }
-  await answering(connect, Math.max(0, (until - performance.now()) / 1000), signal);
   if (away.length > 0) await recordMissing(found, legs, environment);
   await createMirror(name, wanted, connect, environment);
   if (away.length === 0) return;
   const then =
-    found.record === null
+    found.known === null
       ? `: when it is back, dmlogctl adjust ${name}`
       : ', and takes it back when it is there';
   error(`dmlogctl: ${name} begins without ${away.join(' and ')}${then}\n`);
@@ -139,7 +139,7 @@ export async function start(
 
 function wantedMirror(
   { log, uuid, clustered, integratedFlush, regionSize, size }: Declaration,
-  { legs, log: logDevice, record }: DeclaredDevices,
+  { legs, log: logDevice, known: record }: DeclaredDevices,
   { dryRun, force }: DeclaredFlags,
 ): CreateFlags {
   const there = legs.flatMap((leg) => leg?.word ?? []);
@@ -147,13 +147,13 @@ function wantedMirror(
   const known = legs.flatMap((device) => device?.leg ?? []);
   const hasSource = record !== null && orderLegs(record, known, currentBoot()).order !== null;
   // The length that the mirror had: a leg that is missing may be the smallest.
-  const length = size ?? (record === null ? undefined : `${record.targetSectors}s`);
+  const length = size ?? (record?.targetSectors === undefined ? undefined : `${record.targetSectors}s`);
   return {
     // The kernel wants two.
     leg: there.length === 1 ? [...there, MISSING] : there,
     regionSize: regionSize ?? REGION_SIZE_DEFAULT,
     handleErrors: true,
-    ...(log === undefined ? {} : { log: logDevice?.word ?? log }),
+    ...(log === undefined ? {} : { log: logDevice?.word ?? MISSING }),
     ...(uuid === undefined ? {} : { uuid }),
     ...(length === undefined ? {} : { size: length }),
     ...(clustered === undefined ? {} : { clustered }),
@@ -195,9 +195,16 @@ function requireStart(
       missing.length === 0 ? 'no leg is there' : `${missing.join(' and ')} is missing after ${seconds} s`;
     throw new CommandFailure(ExitCode.NOT_DONE, `${name} was not started: ${what}${why}`);
   };
-  if (log !== undefined && found.log === null)
+  const forced = `To copy the first declared leg that is there to the others, and lose what only they have: dmlogctl up ${name} --force`;
+  const isForced = force === true && clustered !== true;
+  if (found.hasLogMoved && !isForced)
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} was not started: ${OUTDATED_LOG}. Declare that device. ${forced}`,
+    );
+  if (log !== undefined && missing.includes(log) && !isForced)
     refuse(
-      `, and only the log device tells which leg has all data. Bring it back. With a new log instead: dmlogctl mirror create ${name} --log <device> --sync sync --leg <the leg with the data> <others>`,
+      `, and only the log device tells which leg has all data. Bring it back. ${clustered === true ? `With a new log instead: dmlogctl mirror create ${name} --clustered --log <device> --sync sync --leg <the leg with the data> <others>` : forced}`,
     );
   if (found.legs.every((leg) => leg === null)) refuse('');
   const isWhole = found.legs.every((leg) => leg !== null);
@@ -208,14 +215,14 @@ function requireStart(
   }
   if (force === true) return;
   const known = found.legs.flatMap((device) => device?.leg ?? []);
-  const order = orderLegs(found.record, known, currentBoot());
+  const order = orderLegs(found.known, known, currentBoot());
   if (order.order === null) {
     throw new CommandFailure(
       ExitCode.NOT_DONE,
       `${name} was not started: ${staleReason(known, order)}. Bring that disk back. To begin with what is there, and lose the rest for good: dmlogctl up ${name} --force`,
     );
   }
-  if (found.record !== null || isWhole) return;
+  if (found.known !== null || isWhole) return;
   const there = legs.filter((_, i) => found.legs[i] !== null).join(' and ');
   refuse(
     `, and nothing tells whether ${there} has all data. Bring the leg back. To begin all the same: dmlogctl up ${name} --force`,

@@ -29,6 +29,7 @@ function failureOf(log: LogStatus, legs: string): Condition | null {
   if (failed > 1) return bad(`${failed} legs failed`);
   if (failed === 1 || (legs === '' && log.legFailures > 0)) return bad('leg failed');
   if (log.deviceStatus === 'D' || log.deviceStatus === 'F') return bad('log failed');
+  if (log.failedLog !== undefined) return bad('log missing');
   if (cluster !== undefined && cluster.refusal !== null) return bad('refused');
   if (cluster !== undefined && !cluster.quorate) return bad('no quorum');
   if ((cluster?.unfenced?.length ?? 0) > 0) return bad('not fenced');

@@ -1,4 +1,6 @@
 import { missingOf, sinceWhen } from '../legs/status.js';
+import { withoutLog } from '../legs/troubles.js';
+import { logAdvice } from '../legs/words.js';
 import type { ClusterStatus, DaemonStatus, LogStatus } from '../status/schema.js';
 /** How often the status is compared with the previous status, while a client watches. */
 export const WATCH_MS = 250;
@@ -28,6 +30,7 @@ export const LOG_EVENTS = [
   'orphan',
   'recovered',
   'writer-changed',
+  'log-device-missing',
 ] as const;
 export type LogEventName = (typeof LOG_EVENTS)[number];
 
@@ -185,8 +188,17 @@ function* legChanges(before: LogStatus | null, now: LogStatus): Iterable<Change>
       message: `the mirror goes on without ${missing.map(sinceWhen).join(' and ')}. The leg is taken back when it works again, and gets the dirty regions; if the disk is dead: dmlogctl leg replace ${now.dmName ?? '<mirror>'} <old> <new>`,
     };
   }
+  if (now.failedLog !== undefined && before?.failedLog === undefined && now.logDevice === null) {
+    const message = `the mirror ${withoutLog(now.failedLog)}; ${logAdvice(now.dmName ?? '<mirror>')}`;
+    yield { event: 'log-device-missing', message };
+  }
   const back = (now.legs ?? []).filter(({ state }) => state === 'copying');
-  if (before === null && back.length > 0 && now.state === 'live') {
+  // The watch may have seen the table before its log knew the legs.
+  if (
+    (before?.legs === undefined || before.state === 'resuming') &&
+    back.length > 0 &&
+    now.state === 'live'
+  ) {
     yield {
       event: 'leg-returned',
       regions: now.regionCount - now.inSyncCount,

@@ -1,9 +1,9 @@
 /** Which devices the legs of a mirror are, and whether they hold the same. */
 import { acknowledgesWithout, parseMirrorLine } from '@dmlog/device-mapper';
-import type { LegIdentity } from '@dmlog/log';
+import type { ImageSubject, LegIdentity } from '@dmlog/log';
 import { alignedBuffer } from './aligned.js';
 import { closeDescriptor, O, openDescriptor, readDescriptor } from './descriptor.js';
-import { findLeg, type NamedLeg } from './found-legs.js';
+import { currentBoot, findLeg, type NamedLeg } from './found-legs.js';
 import { nodePathsOf, SECTOR_BYTES, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
 
 export interface SurveyedLeg extends Partial<NamedLeg> {
@@ -52,6 +52,29 @@ export async function surveyLegs(
     };
   });
   return legs.length === 0 ? null : Promise.all(legs);
+}
+
+/** The mirror that has these legs now. */
+export function subjectOf(
+  found: readonly SurveyedLeg[],
+): ImageSubject & Required<Pick<ImageSubject, 'devices' | 'boot'>> {
+  const devices = found
+    .filter(({ isStandIn }) => isStandIn !== true)
+    .map(({ identity, deviceNumber, offsetSectors, sequence = null, name = '' }) => ({
+      identity,
+      deviceNumber,
+      offsetSectors,
+      sequence,
+      name,
+    }));
+  return {
+    legs: devices.map(({ identity }) => identity),
+    devices,
+    hasStandIn: devices.length < found.length,
+    boot: currentBoot(),
+    now: Math.floor(Date.now() / 1000),
+    doubt: null,
+  };
 }
 
 /** Where legs are compared. */

@@ -1,3 +1,4 @@
+import { uuidsOf } from '@dmlog/device-mapper';
 import type { ImageStore, Legs } from '../logs/served.js';
 import { loadMappingBinding } from '../state/binding.js';
 import { alignedBuffer } from './aligned.js';
@@ -5,9 +6,9 @@ import { DmsetupShell } from './dmsetup-shell.js';
 import { compareLegs } from './leg-survey.js';
 import { LegFlusher } from './legs.js';
 import { LogDevice } from './log-device.js';
-import { MapperControl } from './mapper-control.js';
+import { MapperControl, type MapperDevice } from './mapper-control.js';
 import type { OpenedStore } from './opened-store.js';
-import { SYSTEM_ROOTS } from './sysfs.js';
+import { mapperHoldersOf, SYSTEM_ROOTS } from './sysfs.js';
 
 /** `LogDevice` says so of regular files, which have no device number. */
 const NO_DEVICE_NUMBER = '0:0';
@@ -59,6 +60,19 @@ export async function openStore(path: string, options: OpenStoreOptions): Promis
     blockBytes:
       physical <= BLOCK_BYTES_MAX ? Math.max(physical, device.logicalBlockBytes) : device.logicalBlockBytes,
   };
+}
+
+/**
+ * Finds the mirror that has this log and holds the device `below`. Returns a function that reads its event
+ * count with one ioctl. Null if there is no such mirror, or device-mapper cannot be asked.
+ */
+export async function findEvents(uuid: string, below: string): Promise<(() => Promise<MapperDevice>) | null> {
+  for (const holder of await mapperHoldersOf(below)) {
+    const mapper = mapperControl();
+    if (mapper !== null && uuidsOf(await mapper.table(holder)).includes(uuid))
+      return () => mapper.device(holder);
+  }
+  return null;
 }
 
 /** Memory for an image that direct I/O accepts. */

@@ -148,6 +148,10 @@ function draw() {
   element('host').textContent = host;
   document.body.classList.remove('silent');
   element('none').hidden = logs.length > 0;
+  const troubles = logs.flatMap((log) => log.troubles).map(({ what, advice }) => what + '\\n→ ' + advice).join('\\n');
+  // An unchanged text keeps what the reader has selected.
+  if (element('troubles').textContent !== troubles) element('troubles').textContent = troubles;
+  element('troubles').hidden = troubles === '';
   element('regions').hidden = logs.length === 0;
   element('daemon').textContent = 'dmlog ' + version + ', pid ' + pid + ', up ' + duration(uptimeSeconds) + ', transport ' + transport.name +
     (transport.overruns > 0 ? ', ' + transport.overruns + ' OVERRUNS' : '');

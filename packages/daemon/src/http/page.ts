@@ -18,6 +18,7 @@ export const PAGE_HTML = `<!doctype html>
 <h2 id="logs-title">Mirrors</h2>
 <p id="none" hidden>There is no mirror yet. This makes one of two devices and keeps its log on a third: <code>dmlogctl mirror create m --leg /dev/a /dev/b --log /dev/log</code></p>
 <div class="scroll"><table id="logs"><thead></thead><tbody></tbody></table></div>
+<p id="troubles" hidden></p>
 </section>
 <section id="regions" aria-labelledby="map-title">
 <h2 id="map-title">Regions</h2>
@@ -80,6 +81,7 @@ tbody tr[aria-selected="true"] { background: var(--chosen); }
 code { background: var(--empty); border: 1px solid var(--line); border-radius: 3px; padding: 0 .3em; overflow-wrap: anywhere; }
 button { min-width: 2.4rem; min-height: 2.2rem; margin-right: .3rem; border: 1px solid var(--line); border-radius: 4px; background: var(--empty); color: var(--ink); font: inherit; cursor: pointer; }
 :focus-visible { outline: 2px solid var(--focus); outline-offset: 2px; }
+#troubles { white-space: pre-line; overflow-wrap: anywhere; }
 .legend span { white-space: nowrap; margin-right: .8em; }
 .legend canvas { width: 13px; height: 13px; margin-right: .35em; vertical-align: -1px; }
 kbd { border: 1px solid var(--line); border-radius: 3px; padding: 0 .3em; font: inherit; }

@@ -10,6 +10,7 @@ import { MAP_CELLS_MAX } from '../control/region-map.js';
 import { bindPrivately, removeStale } from '../control/server.js';
 import { STREAM_BACKLOG_BYTES_MAX } from '../control/stream.js';
 import { reason, systemCode } from '../device/errors.js';
+import { deviceTroubles } from '../legs/troubles.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
 import type { DaemonStatus } from '../status/schema.js';
@@ -67,7 +68,11 @@ const ROUTES: Readonly<Record<string, Route>> = {
 
 /** A daemon's status, with what a person sees first. */
 function forPage(status: DaemonStatus, host: string): unknown {
-  return { ...status, host, logs: status.logs.map((log) => ({ ...log, condition: conditionOf(log) })) };
+  return {
+    ...status,
+    host,
+    logs: status.logs.map((log) => ({ ...log, condition: conditionOf(log), troubles: deviceTroubles(log) })),
+  };
 }
 
 /** A request that cannot be answered, with its HTTP status. */

@@ -1,17 +1,21 @@
-import { type Dmsetup, devicesOf, legsIn } from '@dmlog/device-mapper';
-import { legsOfTable, orderLegs, type RecordedLeg, type RecordedLegs, wholeLegs } from '@dmlog/log';
+import type { Dmsetup } from '@dmlog/device-mapper';
+import { isCopying, type RecordedLeg, type RecordedLegs, type SyncMode, wholeLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { DmsetupShell } from '../device/dmsetup-shell.js';
 import { dmsetupOnThread } from '../device/dmsetup-thread.js';
 import { reason } from '../device/errors.js';
 import { currentBoot, findLeg, type NamedLeg } from '../device/found-legs.js';
+import { subjectOf } from '../device/leg-survey.js';
 import { findMissing, flushDevices, isUsable } from '../device/missing-legs.js';
 import { type Comebacks, LOOK_MS, legFailed, legSeen, NO_COMEBACKS } from './comebacks.js';
+import { leaveLogDevice, withLogInMemory } from './failed-log.js';
+import { insist } from './insist.js';
 import type { MemoryLegs } from './memory-legs.js';
 import { missingLegs, planLoss } from './plan.js';
-import { refuseStart } from './refusal.js';
-import { deviceOf, exchangeLegs, lineOf, lookAtLegs } from './tables.js';
-import { staleReason } from './words.js';
+import { probeLegs } from './probe.js';
+import { stopStart } from './refusal.js';
+import { planStart } from './start-plan.js';
+import { deviceOf, exchangeLegs, lookAtLegs, surveyTable } from './tables.js';
 
 /** After an exchange that failed, the next attempt comes this much later. */
 export const RETRY_MS = 2000;
@@ -25,6 +29,14 @@ export interface KeptMirror {
   readonly recorded: RecordedLegs | null;
   /** The record of the legs, if the log is a core log. */
   readonly memory?: MemoryLegs | null;
+  /** The log device has failed, and the table still names it. */
+  readonly hasLeftLog?: boolean;
+  /** The legs are equal, but for writes that the kernel holds or has under way. Absent: unknown. */
+  readonly hasEqualLegs?: boolean;
+  /** The table lacks `handle_errors`. The keeper sets this for a core log. */
+  acknowledgesFailed?: boolean;
+  /** A core log must hand out no resync work. */
+  withhold?(): void;
   /** Resolves when that is on stable media; false where it cannot be. */
   record(legs: RecordedLegs): Promise<boolean>;
   /** The record of the failed legs is on stable media, or cannot be written. The kernel may go on. */
@@ -102,7 +114,8 @@ export class LegKeeper {
   /** A leg of the mirror may have failed. Cheap. Calls `otherwise` if the kernel shows no failed leg. */
   suspect(mirror: KeptMirror, otherwise: (() => void) | null = null): void {
     // A mirror cannot go on without its last leg.
-    if (this.#isClosed || mirror.recorded === null || mirror.recorded.inTable < 2) return otherwise?.();
+    const isFutile = (mirror.recorded?.inTable ?? 0) < 2 && mirror.hasLeftLog !== true;
+    if (this.#isClosed || isFutile) return otherwise?.();
     const care = this.#careOf(mirror);
     care.otherwise = otherwise ?? care.otherwise;
     if (!care.isSuspect && !care.isBusy) care.suspectSince = performance.now();
@@ -113,10 +126,7 @@ export class LegKeeper {
   /** The mirror has another table, or this process has found it again. */
   resumed(mirror: KeptMirror): void {
     if (this.#isClosed) return;
-    if (mirror.recorded === null) {
-      if (mirror.memory != null) void this.learn(mirror);
-      return;
-    }
+    if (mirror.recorded === null) return;
     for (const shell of this.#shells) shell.prepare();
     const known = this.#cares.get(mirror.uuid);
     if (known !== undefined) {
@@ -127,43 +137,34 @@ export class LegKeeper {
       known.otherwise = null;
     }
     if (missingLegs(mirror.recorded).length > 0) this.#later(this.#careOf(mirror), LOOK_MS);
+    if (mirror.hasLeftLog === true) this.suspect(mirror);
   }
 
   /**
    * Finds out the legs of a mirror with a core log, and whether the mirror may begin with them. Resolves when
    * RESUME may be answered; never rejects.
+   *
+   * @param start how the table begins. Null: it was in use before this process.
    */
-  async learn(mirror: KeptMirror): Promise<void> {
-    const { memory, uuid } = mirror;
-    if (memory == null || memory.legs !== null) return;
+  async learn(mirror: KeptMirror, start: SyncMode | null = null): Promise<void> {
+    const { memory, uuid, isInSync } = mirror;
+    if (memory == null || memory.legs !== null || this.#isClosed) return;
     try {
-      const [device] = devicesOf(uuid, await this.#beside.ask(['table']));
-      const line = device?.lines[lineOf(device.lines, uuid)] ?? '';
-      const all = await Promise.all(
-        legsIn(line).map(async ({ device: number, offsetSectors }) => ({
-          ...(await this.#search.look(number)),
-          offsetSectors,
-        })),
+      const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
+      if (found === null) return;
+      const subject = { ...subjectOf(found.legs), recordsResync: start !== null };
+      memory.identify(found.name, subject.devices);
+      const { note } = memory;
+      const plan = planStart(start === 'sync' || note?.stamp !== undefined ? null : note, subject, isInSync);
+      if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withhold?.();
+      if (plan.kind === 'refuse') return await this.refuse(mirror, plan.doubt.reason, plan.doubt.rightFirst);
+      await insist(
+        () => memory.record(plan.legs),
+        () => mirror.isLive,
       );
-      const devices = all.filter(({ isStandIn }) => !isStandIn).map(({ isStandIn: _, ...leg }) => leg);
-      const boot = currentBoot();
-      const order = orderLegs(memory.before, devices, boot);
-      const first = order.order?.[0] ?? null;
-      if (first !== 0) return await this.refuse(mirror, staleReason(devices, order), first);
-      const subject = {
-        legs: devices.map(({ identity }) => identity),
-        devices,
-        boot,
-        now: seconds(),
-        hasStandIn: devices.length < all.length,
-        doubt: null,
-      };
-      const belief = { isOld: false, isBelieved: true, isWhole: mirror.isInSync };
-      await memory.record(legsOfTable(memory.before, subject, 'default', belief));
+      mirror.acknowledgesFailed = found.legs.some(({ holdsWrites }) => holdsWrites === false);
       this.resumed(mirror);
-      // A leg may have failed meanwhile.
       if (mirror.isInSync) this.synced(mirror);
-      else this.suspect(mirror);
     } catch (error) {
       this.#logger.warn(
         { uuid, err: error },
@@ -175,12 +176,12 @@ export class LegKeeper {
   /** All is in sync in a mirror whose log is in memory. */
   synced(mirror: KeptMirror): void {
     const legs = mirror.recorded;
-    if (this.#isClosed || legs === null || legs.inTable < legs.devices.length) return;
-    if (legs.devices.every(({ staleSince }) => staleSince === null)) return;
+    if (this.#isClosed || legs === null || !isCopying(legs)) return;
     // What was copied may be in a cache.
-    this.#search.flush(legs.devices).then(
+    this.#search.flush(legs.devices.slice(0, legs.inTable)).then(
       async () => {
-        if (mirror.isLive && mirror.isInSync) await mirror.record(wholeLegs(legs));
+        const isUnchanged = mirror.recorded === legs && mirror.memory?.isWriting !== true;
+        if (mirror.isLive && mirror.isInSync && isUnchanged) await mirror.record(wholeLegs(legs));
       },
       (error: unknown) => this.#logger.debug({ uuid: mirror.uuid, err: error }, 'legs cannot be flushed'),
     );
@@ -192,33 +193,8 @@ export class LegKeeper {
    *
    * @param rightFirst the leg that has to be the first, 0-based; null: none of them can be.
    */
-  async refuse({ uuid }: KeptMirror, why: string, rightFirst: number | null): Promise<void> {
-    try {
-      const refused = await refuseStart(this.#beside, uuid, rightFirst);
-      if (refused === null) return;
-      const { kind, name, again } = refused;
-      const what =
-        kind === 'removed'
-          ? `MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS`
-          : `MIRROR ${name} HAS A TABLE THAT LOSES DATA`;
-      const next =
-        rightFirst !== null
-          ? 'it gets the same table with the right leg first'
-          : `to begin with what the first leg of a table has all the same, and lose the rest: dmlogctl mirror create ${name} --sync, that leg first`;
-      this.#logger.error({ uuid, mirror: name }, `${what}: ${why}; ${next}`);
-      // Not before RESUME was answered, which both wait for.
-      if (rightFirst !== null)
-        setImmediate(() => void again().catch((error: unknown) => this.#sayNotPutRight(uuid, name, error)));
-    } catch (error) {
-      this.#sayNotPutRight(uuid, uuid, error);
-    }
-  }
-
-  #sayNotPutRight(uuid: string, name: string, error: unknown): void {
-    this.#logger.error(
-      { uuid, err: error },
-      `the table of ${name} could not be put right: ${reason(error)}; do not use the mirror before it is: dmlogctl mirror create names the right leg first`,
-    );
+  refuse({ uuid }: KeptMirror, why: string, rightFirst: number | null): Promise<void> {
+    return stopStart(this.#beside, this.#logger, { uuid, why, rightFirst });
   }
 
   /** The kernel has given the log up. */
@@ -275,7 +251,7 @@ export class LegKeeper {
       .catch((error: unknown) => {
         this.#logger.error(
           { uuid: care.mirror.uuid, err: error },
-          `the table of a mirror with a failed leg could not be exchanged: ${reason(error)}; it is tried again`,
+          `the table of a mirror with a failed device could not be exchanged: ${reason(error)}; it is tried again`,
         );
         return RETRY_MS;
       })
@@ -297,14 +273,25 @@ export class LegKeeper {
     if (!mirror.isLive || recorded === null) return null;
     const found = await deviceOf(this.#run, uuid);
     if (found === null) return null;
-    const plan = planLoss(await lookAtLegs(this.#run, found, uuid), recorded, mirror.isInSync, seconds());
+    const seen = await lookAtLegs(this.#run, found, uuid);
+    let plan = planLoss(seen, recorded, mirror.isInSync, seconds());
+    if (plan.kind === 'none' && recorded.inTable > 1)
+      plan = planLoss(
+        await probeLegs(recorded, this.#search.flush),
+        mirror.recorded ?? recorded,
+        mirror.isInSync,
+        seconds(),
+      );
+    // Another table has come meanwhile.
+    if (care.mirror !== mirror) return null;
     const about = { uuid, mirror: found.name };
     const { otherwise } = care;
     care.otherwise = null;
     if (plan.kind !== 'leave') mirror.failuresNoted();
     if (plan.kind === 'none') {
       otherwise?.();
-      return null;
+      if (mirror.hasLeftLog !== true) return null;
+      return (await leaveLogDevice(this.#run, found, mirror)) ? null : RETRY_MS;
     }
     const dead = namesOf(plan.dead);
     if (plan.kind === 'stuck') {
@@ -324,7 +311,8 @@ export class LegKeeper {
         keyOf(leg),
         legFailed(care.comebacks.get(keyOf(leg)) ?? NO_COMEBACKS, performance.now()),
       );
-    if (!(await exchangeLegs(this.#run, found, uuid, plan.legs))) return RETRY_MS;
+    const device = mirror.hasLeftLog === true ? withLogInMemory(found, uuid) : found;
+    if (!(await exchangeLegs(this.#run, device, uuid, plan.legs))) return RETRY_MS;
     this.#logger.error(
       { ...about, dead, afterMs: Math.round(performance.now() - care.suspectSince) },
       `LEG ${dead} IS DEAD: ${found.name} goes on with ${namesOf(plan.legs)}${plan.legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${found.name} <old> <new>`,

@@ -1,144 +1,171 @@
 /**
- * Records the stale legs of mirrors with a core log. Each mirror has a file in a directory that outlives a
- * power cut. The file exists only while a leg is stale.
- *
- * `<SHA-256 of the log's uuid>.json`: `{ "version": 1, "uuid": …, "devices": […], "inTable": …, "boot": …
- * }`, as in the record on a log device (`RecordedLegs` of @dmlog/log).
+ * Records the stale legs of mirrors whose log is in memory, in notes that outlive a power cut. A mirror has a
+ * note while a leg is stale, and for ever once its log device has failed.
  */
 import { createHash } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
-import { open, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
-import type { RecordedLegs } from '@dmlog/log';
-import * as z from 'zod';
+import { findNote, type LegNote, matchLegs, type NotedMirror, type RecordedLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
-import { systemCode } from '../device/errors.js';
+import { type DaemonConfig, STATE_DIR } from '../config/schema.js';
+import { NoteFiles } from './note-files.js';
 
-const VERSION = 1;
+/** A daemon that exchanges no tables reads the notes too: it must not believe an outdated log either. */
+export function openLegsDirectory(
+  config: DaemonConfig,
+  hasKeeper: boolean,
+  logger: Logger,
+): LegsDirectory | null {
+  const path = config.stateDir ?? (hasKeeper ? STATE_DIR : null);
+  return path === null || config.unsafeAcceptUserRequests ? null : new LegsDirectory(path, logger);
+}
 
-const LegsFile = z.object({
-  version: z.literal(VERSION),
-  uuid: z.string(),
-  devices: z.array(
-    z.object({
-      identity: z.string().nullable(),
-      deviceNumber: z.string().nullable(),
-      sequence: z.number().nullable(),
-      offsetSectors: z.number(),
-      name: z.string(),
-      staleSince: z.number().nullable(),
-      isNew: z.boolean(),
-    }),
-  ),
-  inTable: z.number(),
-  boot: z.string().nullable(),
-});
-
-/** Legs that lack writes which were acknowledged; one that is only new does not. */
-const isStale = ({ devices }: RecordedLegs): boolean =>
-  devices.some(({ staleSince, isNew }) => staleSince !== null && !isNew);
-
-/** All such files. They are read once: nothing is opened while a mirror waits, but where a leg has died. */
+/** All notes. They are kept in memory too, so that no file is opened for a healthy mirror. */
 export class LegsDirectory {
-  readonly #path: string;
+  readonly #files: NoteFiles;
   readonly #logger: Logger;
-  readonly #found = new Map<string, RecordedLegs>();
+  #notes: Map<string, LegNote>;
+  #last: Promise<unknown> = Promise.resolve();
 
   constructor(path: string, logger: Logger) {
-    this.#path = path;
+    this.#files = new NoteFiles(path, logger);
     this.#logger = logger;
-    for (const name of this.#names()) {
-      try {
-        const {
-          uuid,
-          version: _version,
-          ...legs
-        } = LegsFile.parse(JSON.parse(readFileSync(join(path, name), 'utf8')));
-        this.#found.set(uuid, legs);
-      } catch (error) {
-        logger.error(
-          { err: error, path: join(path, name) },
-          'a file that says which leg of a mirror lacks data cannot be read: find out which leg was in use last before you start mirrors with their log in memory, and remove the file',
-        );
-      }
-    }
+    this.#notes = this.#files.read();
   }
 
-  of(uuid: string): MemoryLegs {
-    return new MemoryLegs(this.#found.get(uuid) ?? null, (legs) => this.#keep(uuid, legs));
+  /** Another daemon may have changed the files. */
+  readAgain(): void {
+    this.#notes = this.#files.read();
   }
 
-  #names(): string[] {
+  get notes(): LegNote[] {
+    return [...this.#notes.values()];
+  }
+
+  of(uuid: string, targetSectors?: number): MemoryLegs {
+    return new MemoryLegs({ uuid, targetSectors }, this);
+  }
+
+  /** Changes a mirror's note, after all earlier changes. False: the mirror must not be written yet. */
+  change(of: NotedMirror, next: (before: LegNote | null) => LegNote): Promise<boolean> {
+    const done = this.#last.then(() => {
+      const before = findNote(this.notes, of);
+      return this.#keep(before, next(before));
+    });
+    this.#last = done;
+    return done;
+  }
+
+  async #keep(before: LegNote | null, note: LegNote): Promise<boolean> {
+    const name = [...this.#notes].find(([, found]) => found === before)?.[0] ?? this.#freeName(note.uuid);
+    const isKept = isVital(note) || isResyncKnown(note);
     try {
-      return readdirSync(this.#path).filter((name) => name.endsWith('.json'));
+      if (isKept) await this.#files.write(name, note);
+      else if (before !== null) await this.#files.remove(name);
     } catch (error) {
-      if (systemCode(error) !== 'ENOENT')
-        this.#logger.warn({ err: error }, 'the directory for stale legs cannot be read');
-      return [];
-    }
-  }
-
-  async #keep(uuid: string, legs: RecordedLegs): Promise<boolean> {
-    const path = join(this.#path, `${createHash('sha256').update(uuid).digest('hex')}.json`);
-    try {
-      if (isStale(legs)) {
-        mkdirSync(this.#path, { recursive: true, mode: 0o700 });
-        await writeSafely(path, JSON.stringify({ version: VERSION, uuid, ...legs }));
-        this.#found.set(uuid, legs);
-      } else if (this.#found.delete(uuid)) {
-        await rm(path, { force: true });
-      }
-      return true;
-    } catch (error) {
-      this.#logger.error(
-        { uuid, err: error, path },
-        'it cannot be noted which leg of a mirror lacks data: writes to it wait',
+      const mayGoOn = before === null ? !isVital(note) : covers(before, note);
+      this.#logger[mayGoOn ? 'warn' : 'error'](
+        { uuid: note.uuid, err: error },
+        `it cannot be noted which leg of a mirror lacks data${mayGoOn ? '' : ': writes to it wait'}; make stateDir writable`,
       );
-      return false;
+      return mayGoOn;
     }
+    if (isKept) this.#notes.set(name, note);
+    else this.#notes.delete(name);
+    return true;
+  }
+
+  #freeName(text: string): string {
+    const name = `${createHash('sha256').update(text).digest('hex')}.json`;
+    return this.#notes.has(name) ? this.#freeName(name) : name;
   }
 }
 
-/** On stable media, whole, when it resolves; before that the old file is there. */
-async function writeSafely(path: string, text: string): Promise<void> {
-  const next = `${path}.next`;
-  const file = await open(next, 'w', 0o600);
-  try {
-    await file.writeFile(text);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await rename(next, path);
-  const directory = await open(join(path, '..'), 'r');
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
+/** A device has failed or is missing: no write may be acknowledged before the note is on stable media. */
+const isVital = ({ devices, inTable, failedLog, stamp }: LegNote): boolean =>
+  failedLog !== undefined ||
+  stamp !== undefined ||
+  inTable === 1 ||
+  devices.some(({ staleSince, isNew }) => staleSince !== null && !isNew);
+
+/** A leg is being copied, and the next boot could tell which. */
+const isResyncKnown = ({ devices }: LegNote): boolean =>
+  devices.some(({ isNew }) => isNew) && devices.every(({ identity }) => identity !== null);
+
+/** Whether the old note is as safe as the new one: it trusts no leg and no image that the new one does not. */
+function covers(before: LegNote, note: LegNote): boolean {
+  if (before.stamp !== undefined || note.stamp !== undefined) return before.stamp === note.stamp;
+  const entries = matchLegs(before, note.devices, note.boot);
+  const complete = entries.filter((_, i) => note.devices[i]?.staleSince === null);
+  return before.devices.every((leg) => leg.staleSince !== null || complete.includes(leg));
 }
 
-/** The record of the legs of one mirror with a core log. */
+type Table = Pick<LegNote, 'uuid' | 'targetSectors'>;
+
+/** The note of one table's mirror. */
 export class MemoryLegs {
-  /** The legs of the live table. Null until the daemon has read them. */
+  /** The legs of the live table. Null: the daemon has not read them, or a log device records them. */
   legs: RecordedLegs | null = null;
-  /** What was noted of the table before. */
-  readonly before: RecordedLegs | null;
-  readonly #keep: (legs: RecordedLegs) => Promise<boolean>;
+  #of: NotedMirror;
+  #writes = 0;
+  readonly #table: Table;
+  readonly #directory: LegsDirectory;
 
-  constructor(before: RecordedLegs | null, keep: (legs: RecordedLegs) => Promise<boolean>) {
-    this.before = before;
-    this.#keep = keep;
+  constructor(table: Table, directory: LegsDirectory) {
+    this.#table = table;
+    this.#of = { uuid: table.uuid, devices: [] };
+    this.#directory = directory;
   }
 
-  /** A leg may be stale: the table has to be looked at before it is used. */
+  /** Some mirror has a note. A table must be looked at before it is used, as it may be that mirror's. */
   get hasStale(): boolean {
-    return this.before !== null;
+    return this.#directory.notes.length > 0;
   }
 
-  async record(legs: RecordedLegs): Promise<boolean> {
-    const isKept = await this.#keep(legs);
+  /** Says which mirror this is, for a note from a start with another uuid. */
+  identify(mirror: string | null, devices: NotedMirror['devices']): void {
+    this.#of = { uuid: this.#table.uuid, mirror: mirror ?? undefined, devices };
+  }
+
+  get mirror(): string | null {
+    return this.#of.mirror ?? null;
+  }
+
+  get note(): LegNote | null {
+    return findNote(this.#directory.notes, this.#of);
+  }
+
+  get isWriting(): boolean {
+    return this.#writes > 0;
+  }
+
+  /** Notes the legs. From then on every image of the mirror is outdated. */
+  async record(legs: RecordedLegs, failedDevice?: string): Promise<boolean> {
+    const isKept = await this.#change(legs, (before) => {
+      // The note must stay while an outdated image exists.
+      const device = failedDevice ?? (before?.stamp === undefined ? undefined : '');
+      const since = Math.floor(Date.now() / 1000);
+      return { failedLog: before?.failedLog ?? (device === undefined ? undefined : { device, since }) };
+    });
     if (isKept) this.legs = legs;
+    return isKept;
+  }
+
+  /** Notes that the image with this stamp is the mirror's log, and records the legs from now on. */
+  async leaveTo(stamp: number, legs: RecordedLegs): Promise<boolean> {
+    const isKept = await this.#change(legs, () => ({ stamp }));
+    if (isKept) this.legs = null;
+    return isKept;
+  }
+
+  async #change(
+    { devices, inTable, boot }: RecordedLegs,
+    logOf: (before: LegNote | null) => Pick<LegNote, 'failedLog' | 'stamp'>,
+  ): Promise<boolean> {
+    this.#writes++;
+    const isKept = await this.#directory.change(this.#of, (before) => {
+      const mirror = this.#of.mirror ?? before?.mirror;
+      return { ...this.#table, mirror, devices, inTable, boot, ...logOf(before) };
+    });
+    this.#writes--;
     return isKept;
   }
 }

@@ -7,13 +7,15 @@ import {
   readDevice,
   withLegFirst,
 } from '@dmlog/device-mapper';
+import type { Logger } from '../base/logging.js';
+import { reason } from '../device/errors.js';
 
 /** Longer than a removal takes to begin; the kernel repeats RESUME after 15 s. */
 const REMOVAL_MS_MAX = 10_000;
 const POLL_MS = 20;
 
 /** What became of a mirror whose first leg is stale. */
-export interface RefusedStart {
+interface RefusedStart {
   /**
    * `removed`: the mirror went before any process could open it. `in-use`: it is open already, because the
    * table came by a reload.
@@ -24,6 +26,45 @@ export interface RefusedStart {
   readonly again: () => Promise<void>;
 }
 
+interface Beside {
+  readonly ask: Dmsetup;
+  readonly act: Dmsetup;
+}
+
+/** Stops a mirror that must not begin, tells the operator, and puts it right if it can. Never rejects. */
+export async function stopStart(
+  beside: Beside,
+  logger: Logger,
+  { uuid, why, rightFirst }: { uuid: string; why: string; rightFirst: number | null },
+): Promise<void> {
+  try {
+    const refused = await refuseStart(beside, uuid, rightFirst);
+    if (refused === null) return;
+    const { kind, name, again } = refused;
+    const what =
+      kind === 'removed'
+        ? `MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS`
+        : `MIRROR ${name} HAS A TABLE THAT LOSES DATA`;
+    const next =
+      rightFirst !== null
+        ? 'it gets the same table with the right leg first'
+        : `to begin with what the first leg of a table has all the same, and lose the rest: dmlogctl mirror create ${name} --sync sync, that leg first`;
+    logger.error({ uuid, mirror: name }, `${what}: ${why}; ${next}`);
+    // Not before RESUME was answered, which both wait for.
+    if (rightFirst !== null)
+      setImmediate(() => void again().catch((error: unknown) => sayNotPutRight(logger, uuid, name, error)));
+  } catch (error) {
+    sayNotPutRight(logger, uuid, uuid, error);
+  }
+}
+
+function sayNotPutRight(logger: Logger, uuid: string, name: string, error: unknown): void {
+  logger.error(
+    { uuid, err: error },
+    `the table of ${name} could not be put right: ${reason(error)}; do not use the mirror before it is: dmlogctl mirror create names the right leg first`,
+  );
+}
+
 /**
  * Stops a mirror before its RESUME is answered. While RESUME waits, the kernel allows the removal of a device
  * that is not open, and refuses to open it from then on. So no stale data is ever read. Null: no device has
@@ -31,8 +72,8 @@ export interface RefusedStart {
  *
  * @param ask for questions; must not wait for what `act` does, as that waits for RESUME.
  */
-export async function refuseStart(
-  { ask, act }: { readonly ask: Dmsetup; readonly act: Dmsetup },
+async function refuseStart(
+  { ask, act }: Beside,
   uuid: string,
   rightFirst: number | null,
 ): Promise<RefusedStart | null> {

@@ -1,15 +1,31 @@
-import { type DirtyLog, DiskLog, type Effects, type RecordedLegs, ReplyKind } from '@dmlog/log';
+import {
+  CoreLog,
+  type DirtyLog,
+  DiskLog,
+  type Effects,
+  type ImageSubject,
+  type RecordedLegs,
+  ReplyKind,
+  type SyncMode,
+} from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
+import { findEvents } from '../device/store.js';
 import type { LateReply } from '../logs/served.js';
+import { EventPoll } from './event-poll.js';
 import { HeldFailures } from './held-failures.js';
 import type { KeptMirror, LegKeeper } from './keeper.js';
+import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
 
 export interface ServedLegsInit {
   readonly uuid: string;
   readonly log: DirtyLog;
-  /** Where a core log's stale legs are recorded. Null: nowhere. */
+  /** `major:minor`, or null. */
+  readonly logDevice: string | null;
+  /** Records stale legs while no log device does. Null: nothing does. */
   readonly memory: MemoryLegs | null;
+  /** Of a disk log. */
+  readonly standby: LogStandby | null;
   readonly keeper: LegKeeper | null;
   readonly reply: LateReply;
   /** Whether this process may still do anything for the log. */
@@ -25,17 +41,23 @@ export class ServedLegs implements KeptMirror {
   readonly #init: ServedLegsInit;
   readonly #disk: DiskLog | null;
   readonly #held: HeldFailures;
-  /** The kernel acknowledges a write that a leg failed, with no other table. */
-  #acknowledgesFailed = false;
+  /** The kernel acknowledges a write that a leg failed, with no other table. True until that is known. */
+  acknowledgesFailed = true;
+  readonly #events = new EventPoll(this);
+  /** The legs when the keeper last had a failure on record. */
+  #noted: RecordedLegs | null = null;
+  /** How a core log began. Null: before this process. */
+  #start: SyncMode | null = null;
+  #hasLearnt = false;
   #learning: Promise<void> | null = null;
   /** Called when the write of the legs' record has ended. */
   #onRecorded: ((isRecorded: boolean) => void) | null = null;
 
   constructor(init: ServedLegsInit) {
     this.uuid = init.uuid;
-    this.memory = init.memory;
     this.#init = init;
     this.#disk = init.log instanceof DiskLog ? init.log : null;
+    this.memory = this.#disk === null ? init.memory : null;
     this.#held = new HeldFailures(init.reply);
   }
 
@@ -49,13 +71,27 @@ export class ServedLegs implements KeptMirror {
   }
 
   get recorded(): RecordedLegs | null {
-    return this.#disk?.legs ?? this.memory?.legs ?? null;
+    // The record of a refused table is not of its legs.
+    if (this.#disk?.needsTable === 'first-leg') return null;
+    return this.#init.memory?.legs ?? this.#disk?.legs ?? null;
+  }
+
+  get hasLeftLog(): boolean {
+    return this.#init.standby?.isLeft === true;
+  }
+
+  get hasEqualLegs(): boolean {
+    return this.isInSync && !this.acknowledgesFailed && this.#disk?.needsTable === null;
+  }
+
+  withhold(): void {
+    if (this.#init.log instanceof CoreLog) this.#init.log.mayCopy = false;
   }
 
   record(legs: RecordedLegs): Promise<boolean> {
     const disk = this.#disk;
     if (!this.isLive) return Promise.resolve(false);
-    if (disk === null) return this.memory?.record(legs) ?? Promise.resolve(false);
+    if (disk === null || this.hasLeftLog) return this.#init.memory?.record(legs) ?? Promise.resolve(false);
     this.#tell(false);
     return new Promise((resolve) => {
       this.#onRecorded = resolve;
@@ -63,9 +99,22 @@ export class ServedLegs implements KeptMirror {
     });
   }
 
+  /** Judges a disk log's table at its first RESUME, and stops a mirror that must not begin. Never rejects. */
+  async judge(isRead: boolean, check: () => Promise<ImageSubject | null>): Promise<ImageSubject | null> {
+    const { keeper, standby } = this.#init;
+    const subject = (standby === null ? null : await standby.judge(isRead)) ?? (await check());
+    if (keeper === null || subject === null) return subject;
+    const { doubt } = subject;
+    if (doubt?.rightFirst !== undefined) await keeper.refuse(this, doubt.reason, doubt.rightFirst);
+    return { ...subject, recordsResync: true };
+  }
+
   /** A write to the log device has ended. */
   written(): void {
-    if (this.#disk?.hasRecordedLegs === true) this.#tell(true);
+    const disk = this.#disk;
+    if (this.#onRecorded === null || disk?.hasRecordedLegs !== true) return;
+    if (!this.hasLeftLog) return this.#tell(true);
+    void this.record(disk.legs as RecordedLegs).then((isRecorded) => this.#tell(isRecorded));
   }
 
   #tell(isRecorded: boolean): void {
@@ -75,6 +124,7 @@ export class ServedLegs implements KeptMirror {
   }
 
   failuresNoted(): void {
+    this.#noted = this.recorded;
     this.#held.answer();
   }
 
@@ -92,27 +142,60 @@ export class ServedLegs implements KeptMirror {
     if (keeper === null || effects.reply !== ReplyKind.ACK) return;
     if (view.type === RequestType.SET_REGION_SYNC) {
       if (view.inSync()) {
+        this.#noted = null;
         if (this.memory !== null && this.isInSync) keeper.synced(this);
-      } else if (this.#acknowledgesFailed && (this.recorded?.inTable ?? 0) > 1) {
+      } else if (this.acknowledgesFailed && this.#mayLoseLeg) {
         effects.later();
         this.#held.hold(view.seq, port);
       }
-    } else if (view.type === RequestType.RESUME && this.memory?.hasStale === true) {
-      const { seq } = view;
-      effects.later();
-      // The kernel repeats it after 15 s.
-      this.#learning ??= keeper.learn(this);
-      void this.#learning.then(() => this.#init.reply(seq, port, 0));
-    }
+    } else if (view.type === RequestType.RESUME) this.#resumes(view.seq, port, effects);
+  }
+
+  /** Whether a failure could change the record. The last complete leg is never recorded as stale. */
+  get #mayLoseLeg(): boolean {
+    const { recorded } = this;
+    if (recorded === null) return this.memory !== null && !this.#hasLearnt;
+    const complete = this.#noted?.devices.filter(({ staleSince }) => staleSince === null);
+    return recorded.inTable > 1 && complete?.length !== 1;
+  }
+
+  #resumes(seq: number, port: number, effects: Effects): void {
+    if (this.memory === null) return;
+    const { log, reply } = this.#init;
+    // The `sync` of a table that was in use overrules nothing.
+    this.#start = log.summary().needsTable === 'reconnected' ? 'default' : log.parameters.syncMode;
+    if (!this.memory.hasStale) return;
+    effects.later();
+    void this.#learn().then(() => {
+      if (this.#init.isServed()) reply(seq, port, 0);
+    });
+  }
+
+  /** Once for a table, though the kernel repeats RESUME after 15 s. */
+  #learn(): Promise<void> {
+    this.#learning ??= this.#init.keeper?.learn(this, this.#start) ?? Promise.resolve();
+    return this.#learning;
   }
 
   /** The kernel has a table with this log, or this process has found it again. */
   resumed(acknowledgesFailed: Promise<boolean> | undefined): void {
     if (this.#init.keeper === null || !this.isLive) return;
     this.#init.keeper.resumed(this);
+    void this.#watch();
     void acknowledgesFailed?.then((found) => {
-      this.#acknowledgesFailed = found;
+      this.acknowledgesFailed = found;
     });
+  }
+
+  async #watch(): Promise<void> {
+    await this.#learn();
+    this.#hasLearnt = true;
+    const { recorded } = this;
+    const below = this.#init.logDevice ?? recorded?.devices[0]?.deviceNumber ?? null;
+    if (below === null || (recorded?.inTable ?? 0) < 2) return this.#held.answer();
+    await this.#events.start(() => findEvents(this.uuid, below));
+    // A leg may have failed before the first look. A disk log has counted events since its RESUME.
+    if (this.memory !== null && this.isLive) this.failed();
   }
 
   gone(): void {
@@ -122,5 +205,6 @@ export class ServedLegs implements KeptMirror {
   close(): void {
     this.#tell(false);
     this.#held.drop();
+    this.#events.close();
   }
 }

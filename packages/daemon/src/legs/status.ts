@@ -17,6 +17,30 @@ export const LegStatus = z.object({
 });
 export type LegStatus = z.infer<typeof LegStatus>;
 
+/** A `LegNote` of @dmlog/log, in its file and in a daemon's status. */
+export const LegNoteSchema = z.object({
+  uuid: z.string(),
+  mirror: z.string().optional(),
+  targetSectors: z.number().optional(),
+  devices: z
+    .array(
+      z.object({
+        identity: z.string().nullable(),
+        deviceNumber: z.string().nullable(),
+        sequence: z.number().nullable(),
+        offsetSectors: z.number(),
+        name: z.string(),
+        staleSince: z.number().nullable(),
+        isNew: z.boolean(),
+      }),
+    )
+    .readonly(),
+  inTable: z.number(),
+  boot: z.string().nullable(),
+  failedLog: z.object({ device: z.string(), since: z.number() }).optional(),
+  stamp: z.number().optional(),
+});
+
 export function legStatuses({ devices, inTable }: RecordedLegs): LegStatus[] {
   return devices.map(({ name, deviceNumber, staleSince }, i) => ({
     name,

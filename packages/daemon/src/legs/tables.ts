@@ -1,5 +1,6 @@
 /** What dmsetup is asked and told about the legs of a mirror. */
 import {
+  acknowledgesWithout,
   type Dmsetup,
   devicesOf,
   dropStandIn,
@@ -15,12 +16,33 @@ import {
   withLegs,
 } from '@dmlog/device-mapper';
 import type { RecordedLeg } from '@dmlog/log';
+import type { NamedLeg } from '../device/found-legs.js';
+import type { SurveyedLeg } from '../device/leg-survey.js';
 import type { SeenLeg } from './plan.js';
 
 /** The device whose table has the log of this uuid. */
 export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice | null> {
   const [device] = devicesOf(uuid, await run(['table']));
   return device === undefined ? null : readDevice(run, device.name, device.lines);
+}
+
+/** The name and the legs of the mirror with this log. Asks nothing that waits for a RESUME. */
+export async function surveyTable(
+  ask: Dmsetup,
+  uuid: string,
+  look: (deviceNumber: string) => Promise<NamedLeg>,
+): Promise<{ name: string; legs: SurveyedLeg[] } | null> {
+  const [found] = devicesOf(uuid, await ask(['table']));
+  if (found === undefined) return null;
+  const line = found.lines[lineOf(found.lines, uuid)] ?? '';
+  const mirror = parseMirrorLine(line);
+  const legs = legsIn(line).map(async ({ device, offsetSectors }) => ({
+    ...(await look(device)),
+    deviceNumber: device,
+    holdsWrites: mirror !== null && !acknowledgesWithout(mirror),
+    offsetSectors,
+  }));
+  return { name: found.name, legs: await Promise.all(legs) };
 }
 
 /** The legs of the live table, in its order. */

@@ -19,3 +19,27 @@ export function staleReason(
     return `the mirror went on without a leg, and nothing tells which of these disks that was: the one with all data was ${away} then`;
   return `${devices.map(nameOf).join(' and ')} lack${devices.length === 1 ? 's' : ''} writes that were acknowledged without ${devices.length === 1 ? 'it' : 'them'}; ${away || 'the leg that has them'} is missing`;
 }
+
+export const OUTDATED_LOG =
+  'the log device is outdated: the log has moved to another device, and only that one tells which leg has all data';
+export const UNREADABLE_LOG = 'the log device cannot be read, and only it tells which leg has all data';
+
+/** What a log in memory means for the operator. */
+export const LOG_IN_MEMORY =
+  'its log is in memory. After a power cut or a reboot no acknowledged write is lost, but all regions are copied';
+
+/** Says that an image is not believed, and what follows. */
+export const disbelief = (notBelieved: string, isWithheld: boolean): string =>
+  isWithheld
+    ? `THE FIRST LEG MAY BE WITHOUT THE DATA: ${notBelieved}. Nothing is copied, as that would destroy what the other legs hold; until then this mirror reads and writes its first leg alone. Stop using it, and load a table that names a leg with the data first; or, if the first leg is right, one with the argument sync`
+    : `THE LOG IS NOT OF THIS MIRROR AS IT IS NOW: ${notBelieved}. Nothing that it says is believed: the first leg is copied to the others`;
+
+export const logAdvice = (mirror: string): string =>
+  `to give it a log device again: dmlogctl mirror log ${mirror} <device>`;
+
+/** The operator fills in the old disk: by now its kernel name may belong to another device. */
+export const deadDiskAdvice = (mirror: string): string =>
+  `if the disk is dead: dmlogctl leg replace ${mirror} <old> <new>`;
+
+export const missingAdvice = (mirror: string): string =>
+  `the daemon takes the leg back when it reads and writes again, and copies what it missed; ${deadDiskAdvice(mirror)}`;

@@ -3,6 +3,7 @@ import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import { mayHaveLostWrites, reason } from '../device/errors.js';
 import type { MapperDevice } from '../device/mapper-control.js';
+import type { LogStandby } from '../legs/log-standby.js';
 import { checkImage } from './image-check.js';
 import { type ImageStore, type Legs, type ServedCounters, WRITTEN_AGAIN } from './served.js';
 
@@ -36,8 +37,10 @@ export interface ImageRead {
   readonly onMirror?: (mirror: MapperDevice) => void;
   /** The log whose image it has to be; null: that is not to be found out. */
   readonly subjectOf?: () => LogParameters | null;
-  /** Called with the image's subject before the log gets it. The log waits for the call. Never rejects. */
-  readonly onSubject?: (subject: ImageSubject) => Promise<void>;
+  /** Finds the subject in place of `check`, which it may call. The log waits for it. Never rejects. */
+  readonly judge?:
+    | ((isRead: boolean, check: () => Promise<ImageSubject | null>) => Promise<ImageSubject | null>)
+    | null;
 }
 
 export interface DeviceIoInit {
@@ -57,6 +60,8 @@ export interface DeviceIoInit {
    * it is logged at once.
    */
   readonly onLoss?: (say: () => void) => void;
+  /** Takes over when the log device fails. Absent or null: the log gets the error. */
+  readonly standby?: LogStandby | null;
   readonly logger: Logger;
 }
 
@@ -119,12 +124,16 @@ export class DeviceIo {
   write(find: () => ImageRuns | null, done: (errno: number) => void): void {
     this.#whenServing(() => {
       this.#writes++;
-      const end = (error: Error | null): void => {
+      const { standby = null } = this.#init;
+      const end = (error: Error | null, isSettled = standby === null): void => {
+        if (!isSettled && (error !== null || standby?.isRenewing))
+          return void standby?.settle(error).then((left) => end(left, true));
         this.#writes--;
         if (this.#closed) return;
         this.#noteWrite(error);
         done(error === null ? 0 : Errno.EIO);
       };
+      if (standby?.isLeft) return void setImmediate(end, null);
       const table = this.#init.table();
       const found = find();
       if (found === null || table === null || table.store === null) return noTable(end);
@@ -141,7 +150,7 @@ export class DeviceIo {
    */
   read(
     image: Uint8Array,
-    { cannotRead, onMirror, subjectOf, onSubject }: ImageRead,
+    { cannotRead, onMirror, subjectOf, judge }: ImageRead,
     done: (errno: number, subject: ImageSubject | null) => void,
   ): void {
     this.#whenServing(() => {
@@ -158,12 +167,12 @@ export class DeviceIo {
       if (store === null) return noTable(end);
       const read = (): void =>
         store.readImage(image, (error) => {
-          const parameters = error === null && legs !== null ? (subjectOf?.() ?? null) : null;
+          const isJudged = legs !== null && (error === null || judge != null);
+          const parameters = isJudged ? (subjectOf?.() ?? null) : null;
           if (parameters === null) return end(error);
-          void this.#check(image, parameters, legs as Legs).then(async (subject) => {
-            if (subject !== null) await onSubject?.(subject);
-            end(null, subject);
-          });
+          const check = () =>
+            error === null ? this.#check(image, parameters, legs as Legs) : Promise.resolve(null);
+          void (judge?.(error === null, check) ?? check()).then((subject) => end(error, subject));
         });
       if (onMirror === undefined || legs?.mirror === undefined) return read();
       legs.mirror((error, mirror) => {

@@ -7,8 +7,7 @@ import {
   orderLegs,
   readImageRecord,
 } from '@dmlog/log';
-import { currentBoot } from '../device/found-legs.js';
-import { type LegComparison, PLACE_BYTES, type Places } from '../device/leg-survey.js';
+import { type LegComparison, PLACE_BYTES, type Places, subjectOf } from '../device/leg-survey.js';
 import { SECTOR_BYTES } from '../device/sysfs.js';
 import { staleReason } from '../legs/words.js';
 import type { Legs } from './served.js';
@@ -32,22 +31,8 @@ export async function checkImage(
 ): Promise<ImageSubject | null> {
   const found = (await legs.survey?.(uuid)) ?? null;
   if (found === null) return null;
-  const legsFound = found.filter(({ isStandIn }) => isStandIn !== true);
-  const devices = legsFound.map(({ identity, deviceNumber, offsetSectors, sequence = null, name = '' }) => ({
-    identity,
-    deviceNumber,
-    offsetSectors,
-    sequence,
-    name,
-  }));
-  const subject = {
-    legs: legsFound.map(({ identity }) => identity),
-    devices,
-    hasStandIn: devices.length < found.length,
-    boot: currentBoot(),
-    now: Math.floor(Date.now() / 1000),
-    doubt: null,
-  };
+  const subject = subjectOf(found);
+  const { devices } = subject;
   // `sync` or `nosync` in the table overrules the image.
   const verdict =
     parameters.syncMode === 'default'
@@ -61,7 +46,7 @@ export async function checkImage(
       doubt: { reason: staleReason(devices, order), copies: false, rightFirst: order.order?.[0] ?? null },
     };
   // Nothing is there to be compared with.
-  if (legsFound.length === 1 && verdict.kind === 'unsure') return subject;
+  if (devices.length === 1 && verdict.kind === 'unsure') return subject;
   if (verdict.kind === 'same' || (verdict.kind === 'other' && !verdict.isFirstLeg)) return subject;
   const held = (await legs.compare?.(found, placesToCompare(image, parameters))) ?? 'unknown';
   onCompared(held);

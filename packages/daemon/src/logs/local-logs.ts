@@ -12,7 +12,7 @@ import type { Logger } from '../base/logging.js';
 import type { LegKeeper } from '../legs/keeper.js';
 import type { LegsDirectory } from '../legs/memory-legs.js';
 import type { FoundLogInit, LogInit, LogKind } from './kinds.js';
-import type { LateReply } from './served.js';
+import type { LateReply, Served } from './served.js';
 import { ServedLog } from './served-log.js';
 
 /**
@@ -40,6 +40,8 @@ export interface LocalLogsInit {
   readonly keeper: LegKeeper | null;
   /** Where it is noted which legs lack data, of logs in memory; null: nowhere. */
   readonly legsDirectory: LegsDirectory | null;
+  /** The logs of all tables with a uuid. */
+  readonly tablesOf: (uuid: string) => readonly Served[];
   readonly logger: Logger;
 }
 
@@ -107,7 +109,8 @@ export class LocalLogs implements LogKind {
       findName,
       onTableNeeded,
       keeper,
-      memoryLegs: opened === null ? (legsDirectory?.of(name.uuid) ?? null) : null,
+      memoryLegs: legsDirectory?.of(name.uuid, log.parameters.targetSectors) ?? null,
+      tables: () => this.#init.tablesOf(name.uuid),
     });
   }
 }

@@ -3,6 +3,7 @@ import {
   DiskLog,
   Effects,
   type ImageSubject,
+  type LegNote,
   type LogName,
   type LogParameters,
   type RecordedLegs,
@@ -13,8 +14,10 @@ import type { Logger } from '../base/logging.js';
 import type { MapperDevice } from '../device/mapper-control.js';
 import { firstEvents, judgeEvents, legFailure } from '../device/mirror-events.js';
 import type { LegKeeper } from '../legs/keeper.js';
+import { LogStandby } from '../legs/log-standby.js';
 import type { MemoryLegs } from '../legs/memory-legs.js';
 import { ServedLegs } from '../legs/served-legs.js';
+import { disbelief } from '../legs/words.js';
 import { Unanswered } from '../requests/unanswered.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { EventWatch } from './event-watch.js';
@@ -25,6 +28,28 @@ import { type ImageStore, type LateReply, type Legs, newServedCounters, type Ser
 export interface KeptLog {
   /** The log is gone: there is nothing to find again. */
   discard(): void;
+}
+
+interface ServedLogInit {
+  name: LogName;
+  log: DirtyLog;
+  store?: ImageStore;
+  legs?: Legs;
+  kept?: KeptLog | null;
+  reply: LateReply;
+  /** Asks for the repetition of a request that was left unanswered. */
+  again?: (seq: number, port: number) => void;
+  logger: Logger;
+  /** Looks the mirror's name up; asked at each RESUME. */
+  findName?: () => Promise<string | null>;
+  /** Called if the mirror needs another table: at each RESUME, and when a restored log becomes ready. */
+  onTableNeeded?: (served: ServedLog) => void;
+  /** Exchanges the table when a leg dies. Null: that is left to the operator. */
+  keeper?: LegKeeper | null;
+  /** Records stale legs while no log device does. */
+  memoryLegs?: MemoryLegs | null;
+  /** The logs of all tables with this uuid. */
+  tables?: () => readonly Served[];
 }
 
 /**
@@ -50,28 +75,12 @@ export class ServedLog implements Served, IoTable {
   readonly #onTableNeeded: (served: ServedLog) => void;
   readonly #keeper: LegKeeper | null;
   readonly #mirrorLegs: ServedLegs;
+  readonly #memory: MemoryLegs | null;
+  readonly #standby: LogStandby | null;
   readonly #events: EventWatch | null;
   #closed = false;
 
-  constructor(init: {
-    name: LogName;
-    log: DirtyLog;
-    store?: ImageStore;
-    legs?: Legs;
-    kept?: KeptLog | null;
-    reply: LateReply;
-    /** Asks for the repetition of a request that was left unanswered. */
-    again?: (seq: number, port: number) => void;
-    logger: Logger;
-    /** Looks the mirror's name up; asked at each RESUME. */
-    findName?: () => Promise<string | null>;
-    /** Called if the mirror needs another table: at each RESUME, and when a restored log becomes ready. */
-    onTableNeeded?: (served: ServedLog) => void;
-    /** Exchanges the table when a leg dies. Null: that is left to the operator. */
-    keeper?: LegKeeper | null;
-    /** Where a core log's stale legs are recorded. */
-    memoryLegs?: MemoryLegs | null;
-  }) {
+  constructor(init: ServedLogInit) {
     this.name = init.name;
     this.log = init.log;
     this.#disk = init.log instanceof DiskLog ? init.log : null;
@@ -85,19 +94,18 @@ export class ServedLog implements Served, IoTable {
     this.#onTableNeeded = init.onTableNeeded ?? (() => {});
     const keeper = init.keeper ?? null;
     this.#keeper = keeper;
+    this.#memory = init.memoryLegs ?? null;
+    this.#standby = this.#openStandby(init);
     this.#mirrorLegs = new ServedLegs({
       uuid: init.name.uuid,
       log: init.log,
-      memory: init.memoryLegs ?? null,
+      logDevice: this.device,
+      memory: this.#memory,
+      standby: this.#standby,
       keeper,
       reply: init.reply,
       isServed: () => !this.#closed && !this.#io.isPaused,
-      step: (change) => {
-        this.#effects.reset();
-        const isDone = change(this.#effects);
-        this.#perform(this.#effects);
-        return isDone;
-      },
+      step: (change) => this.#step(change),
     });
     this.#io = new DeviceIo({
       uuid: init.name.uuid,
@@ -109,6 +117,7 @@ export class ServedLog implements Served, IoTable {
       afterLoss: () =>
         `Regions written since stay dirty until another table has copied them, whatever the next flush says. Repair the leg, then exchange the table: dmlogctl refresh ${this.dmName ?? this.uuid}`,
       ...(keeper === null ? {} : { onLoss: (say) => keeper.suspect(this.#mirrorLegs, say) }),
+      standby: this.#standby,
       logger: init.logger,
     });
     this.#events = this.#disk === null ? null : this.#watch(this.#disk);
@@ -128,7 +137,7 @@ export class ServedLog implements Served, IoTable {
 
   /** A read counts, because a write may follow it. */
   get writing(): boolean {
-    return this.#io.isWriting || this.#io.isReading;
+    return this.#io.isWriting || this.#io.isReading || this.#memory?.isWriting === true;
   }
 
   get flushing(): boolean {
@@ -157,7 +166,11 @@ export class ServedLog implements Served, IoTable {
   }
 
   get dmName(): string | null {
-    return this.#lookup.name;
+    return this.#lookup.name ?? this.#memory?.mirror ?? null;
+  }
+
+  get failedLog(): LegNote['failedLog'] {
+    return this.#memory?.note?.failedLog;
   }
 
   request(view: FrameView, port: number, effects: Effects): void {
@@ -172,9 +185,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   tick(nowMs: number): void {
-    this.#effects.reset();
-    this.log.tick(nowMs, this.#effects);
-    this.#perform(this.#effects);
+    this.#step((effects) => this.log.tick(nowMs, effects));
   }
 
   /** See {@link DiskLog.distrust}. False: there is no image, and the next table copies everything. */
@@ -215,13 +226,12 @@ export class ServedLog implements Served, IoTable {
       this.#lookAtTable();
       return Promise.resolve();
     }
+    this.#standby?.restored();
     const cannotRead =
       'log device cannot be read: all of the log is written again before the next FLUSH is answered';
     return new Promise((resolve) => {
       this.#io.read(disk.image, { cannotRead }, (errno) => {
-        this.#effects.reset();
-        disk.imageRestored(errno, this.#effects);
-        this.#perform(this.#effects);
+        this.#step((effects) => disk.imageRestored(errno, effects));
         this.#lookAtTable();
         // A leg may have died just before the process that served this log.
         if (!this.#mirrorLegs.isInSync) this.legFailed();
@@ -231,10 +241,33 @@ export class ServedLog implements Served, IoTable {
   }
 
   giveUpImage(): boolean {
+    return this.#step((effects) => (this.#disk as DiskLog).giveUpImage(effects));
+  }
+
+  /** Has the log do something outside of a request, and performs what it asks for. */
+  #step<Result>(change: (effects: Effects) => Result): Result {
     this.#effects.reset();
-    const given = (this.#disk as DiskLog).giveUpImage(this.#effects);
+    const result = change(this.#effects);
     this.#perform(this.#effects);
-    return given;
+    return result;
+  }
+
+  #openStandby({ findName, tables }: ServedLogInit): LogStandby | null {
+    const { uuid, legs } = this;
+    if (this.#disk === null || legs === null || this.#memory === null) return null;
+    return new LogStandby({
+      uuid,
+      legs,
+      disk: this.#disk,
+      memory: this.#memory,
+      mayLeave: this.#keeper !== null,
+      findName: async () => (await findName?.().catch(() => null)) ?? this.dmName,
+      others: () => tables?.().filter((served) => served !== this) ?? [],
+      isOpen: () => !this.#closed,
+      acknowledgesFailed: () => this.#mirrorLegs.acknowledgesFailed,
+      onLeft: () => this.legFailed(),
+      logger: this.#logger,
+    });
   }
 
   #perform(effects: Effects): void {
@@ -263,11 +296,7 @@ export class ServedLog implements Served, IoTable {
           ? disk.notes
           : null,
       isBusy: () => this.#io.isPaused || this.#io.isFlushing,
-      check: () => {
-        this.#effects.reset();
-        disk.checkLegs(this.#effects);
-        this.#perform(this.#effects);
-      },
+      check: () => this.#step((effects) => disk.checkLegs(effects)),
     });
   }
 
@@ -292,6 +321,7 @@ export class ServedLog implements Served, IoTable {
     this.#io.write(
       () => disk,
       (errno) => {
+        // A FLUSH waits for this: no closure, as `#step` would need.
         this.#effects.reset();
         disk.written(errno, this.#effects);
         this.#perform(this.#effects);
@@ -303,10 +333,11 @@ export class ServedLog implements Served, IoTable {
   #flushLegs(): void {
     const disk = this.#disk as DiskLog;
     this.#io.flushLegs((outcome) => {
-      this.#effects.reset();
-      if (outcome === 'missed') disk.legsNotFlushed(this.#effects);
-      else disk.legsFlushed(outcome === 'flushed', this.#effects);
-      this.#perform(this.#effects);
+      this.#step((effects) =>
+        outcome === 'missed'
+          ? disk.legsNotFlushed(effects)
+          : disk.legsFlushed(outcome === 'flushed', effects),
+      );
     });
   }
 
@@ -318,39 +349,28 @@ export class ServedLog implements Served, IoTable {
       onMirror: (mirror) => disk.note(firstEvents(mirror)),
       // A kernel that reconnects has been using these legs.
       subjectOf: () => (disk.needsTable === 'reconnected' ? null : disk.parameters),
-      onSubject: async ({ doubt }) => {
-        if (doubt?.rightFirst !== undefined)
-          await this.#keeper?.refuse(this.#mirrorLegs, doubt.reason, doubt.rightFirst);
-      },
+      judge:
+        this.#memory === null && this.#keeper === null
+          ? null
+          : (...given) => this.#mirrorLegs.judge(...given),
     };
     this.#io.read(disk.image, read, (errno, subject) => this.#imageRead(disk, errno, subject));
   }
 
-  #sayNotBelieved(disk: DiskLog): void {
-    const { notBelieved, needsTable } = disk.summary();
-    if (notBelieved == null) return;
-    this.#logger.error(
-      { uuid: this.uuid, device: this.device, reason: notBelieved },
-      needsTable === 'first-leg'
-        ? `THE FIRST LEG MAY BE WITHOUT THE DATA: ${notBelieved}. Nothing is copied, as that would destroy what the other legs hold; until then this mirror reads and writes its first leg alone. Stop using it, and load a table that names a leg with the data first; or, if the first leg is right, one with the argument sync`
-        : `THE LOG IS NOT OF THIS MIRROR AS IT IS NOW: ${notBelieved}. Nothing that it says is believed: the first leg is copied to the others`,
-    );
-  }
-
   #imageRead(disk: DiskLog, errno: number, subject: ImageSubject | null): void {
     const about = { uuid: this.uuid, device: this.device };
-    this.#effects.reset();
-    const refused = disk.imageRead(errno, this.#effects, subject);
+    const refused = this.#step((effects) => disk.imageRead(errno, effects, subject));
     if (refused !== null) this.#logger.error(about, refused);
     else if (errno === 0) {
+      const { notBelieved: reason, needsTable } = disk.summary();
       // The keeper has already reported a wrong first leg.
-      if (this.#keeper === null || subject?.doubt?.rightFirst === undefined) this.#sayNotBelieved(disk);
+      if (reason != null && (this.#keeper === null || subject?.doubt?.rightFirst === undefined))
+        this.#logger.error({ ...about, reason }, disbelief(reason, needsTable === 'first-leg'));
       this.#logger.info(
         { ...about, inSync: disk.inSyncCount, regions: disk.regionCount },
         'log resumed from its image',
       );
     }
-    this.#perform(this.#effects);
     this.#unanswered.askAgain();
     this.#lookAtTable();
   }

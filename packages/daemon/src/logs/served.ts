@@ -1,4 +1,4 @@
-import type { DirtyLog, Effects, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
+import type { DirtyLog, Effects, LegNote, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import type { FrameView } from '@dmlog/protocol';
 import type { LegComparison, Places, SurveyedLeg } from '../device/leg-survey.js';
 import type { MapperDevice } from '../device/mapper-control.js';
@@ -105,6 +105,8 @@ export interface Served {
   reconnects?(): void;
   /** What its log device says of the legs. Absent or null: nothing. */
   readonly recordedLegs?: RecordedLegs | null;
+  /** The log device that the mirror goes on without. */
+  readonly failedLog?: LegNote['failedLog'];
   /**
    * A region could not be written, or copied, to all legs. True if the daemon handles the failure. Absent: it
    * does not.

@@ -80,6 +80,7 @@ export function daemonMetrics(status: () => DaemonStatus, operable: Operable | n
     metrics.labelledGauge(name, help, LOG_LABELS, () => ofClusters(known(), read));
   for (const [name, help, read] of LOG_TOTALS) metrics.labelledCounter(name, help, LOG_LABELS, ofLogs(read));
   clusterDetails(metrics, take);
+  legDetails(metrics, take);
   return metrics;
 }
 
@@ -144,6 +145,21 @@ function requestMetrics(metrics: Metrics, operable: Operable): void {
     'dmlog_silent_total',
     'Requests left unanswered because no answer would be true: the kernel repeats them after 15 s.',
     () => counters.silent,
+  );
+}
+
+function legDetails(metrics: Metrics, take: () => DaemonStatus): void {
+  metrics.labelledGauge(
+    'dmlog_leg_stale_since_seconds',
+    'Since when a leg is missing or being copied, in seconds since 1970. A complete leg has no sample.',
+    ['uuid', 'luid', 'name', 'leg', 'index', 'state'],
+    () =>
+      take().logs.flatMap(({ uuid, luid, dmName, legs = [] }) =>
+        legs.flatMap(({ name: leg, state, staleSince }, index) => {
+          const labels = { uuid, luid, name: dmName ?? '', leg, index: String(index), state };
+          return staleSince === null ? [] : [{ labels, value: Date.parse(staleSince) / 1000 }];
+        }),
+      ),
   );
 }
 

@@ -67,6 +67,11 @@ export const REGION_GAUGES: readonly LogMetric[] = [
     'Legs that the mirror goes on without. What they lack is among the dirty regions.',
     (log) => missingOf(log).length,
   ],
+  [
+    'dmlog_log_device_missing',
+    '1 where the log device has failed, and the mirror goes on with its log in memory.',
+    (log) => (log.failedLog === undefined ? 0 : 1),
+  ],
 ];
 
 type ClusterMetric = readonly [name: string, help: string, read: (cluster: ClusterStatus) => number];

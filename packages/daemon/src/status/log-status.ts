@@ -6,7 +6,7 @@ import { clusterStatusOf } from './cluster-status.js';
 import type { LogStatus } from './schema.js';
 /** What a daemon tells of one of its logs. */
 export function statusOf(served: Served): LogStatus {
-  const { log, name, counters } = served;
+  const { log, name, counters, failedLog } = served;
   const summary = log.summary();
   const hex = (word: number) => word.toString(16).padStart(8, '0');
   return {
@@ -27,6 +27,9 @@ export function statusOf(served: Served): LogStatus {
     needsTable: summary.needsTable ?? null,
     notBelieved: summary.notBelieved ?? null,
     ...(served.recordedLegs == null ? {} : { legs: legStatuses(served.recordedLegs) }),
+    ...(failedLog === undefined
+      ? {}
+      : { failedLog: { ...failedLog, since: new Date(failedLog.since * 1000).toISOString() } }),
     requests: counters.requests,
     writes: counters.writes,
     bytesWritten: counters.bytesWritten,

@@ -5,7 +5,7 @@
 
 import * as z from 'zod';
 
-import { LegStatus } from '../legs/status.js';
+import { LegNoteSchema, LegStatus } from '../legs/status.js';
 
 const Count = z.number().int().min(0);
 /** Runs of regions, first and last region of each. */
@@ -126,6 +126,8 @@ export const LogStatus = z.object({
    * lacks.
    */
   legs: z.array(LegStatus).optional(),
+  /** The log device that the mirror goes on without (empty: unknown), and since when, ISO 8601. */
+  failedLog: z.object({ device: z.string(), since: z.string() }).optional(),
   /** Regions that the kernel has cleared and lazy clear keeps dirty. */
   lazyCount: Count,
   /** Totals since the log was created. */
@@ -183,5 +185,7 @@ export const DaemonStatus = z.object({
   logs: z.array(LogStatus),
   /** The last logs that were refused, oldest first. Absent: an older daemon. */
   refusals: z.array(Refusal).optional(),
+  /** What `stateDir` says of mirrors, whether they are up or not. Absent: nothing. */
+  legNotes: z.array(LegNoteSchema).optional(),
 });
 export type DaemonStatus = z.infer<typeof DaemonStatus>;

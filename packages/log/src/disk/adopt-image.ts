@@ -14,7 +14,8 @@ export function adoptImage(
   const mode = reconnected ? 'default' : parameters.syncMode;
   const refusal = adoptBits(image, core.log.regionCount, mode, core.clean);
   if (refusal !== null) return refusal;
-  if (mode === 'default' && !reconnected)
+  if (subject?.renewal !== undefined) core.clean.fill(subject.renewal.isInSync);
+  else if (mode === 'default' && !reconnected)
     core.doubts.notBelieved = believeOwn(image, parameters, subject, core.clean);
   core.inSync.copyFrom(core.clean);
   if (reconnected) {

@@ -1,5 +1,5 @@
 import { type RecordedLegs, readImageRecord } from '../image-record.js';
-import { changeLegs, wholeLegs } from '../image-subject.js';
+import { changeLegs, isCopying, wholeLegs } from '../image-subject.js';
 import type { DiskCore } from './disk-core.js';
 
 /**
@@ -49,13 +49,12 @@ export class LegRecord {
   }
 
   get hasStaleLegs(): boolean {
-    return (
-      !this.#core.doubts.staysDirty &&
-      this.legs?.devices.some(({ staleSince }) => staleSince !== null) === true
-    );
+    const { flushFailed, writesLost } = this.#core.doubts;
+    const { legs } = this;
+    return !flushFailed && !writesLost && legs !== null && isCopying(legs);
   }
 
-  /** All legs have all data, on stable media: none is stale any more. */
+  /** The table's legs have all data, on stable media: none is stale any more. */
   endCopy(): void {
     if (!this.hasStaleLegs || !this.#core.isAllInSync) return;
     this.#newLegs = wholeLegs(this.legs as RecordedLegs);

@@ -5,7 +5,13 @@
 import { basename, dirname } from 'node:path';
 import { caller, NO_ENTRY } from './system.js';
 
-export function mkdirSync(): void {}
+export async function mkdir(): Promise<void> {}
+
+/** There is one file system. */
+export async function stat(path: string): Promise<{ dev: number }> {
+  if (path !== '/' && !caller().system.files.has(path)) throw NO_ENTRY;
+  return { dev: 1 };
+}
 
 export function readdirSync(directory: string): string[] {
   return [...caller().system.files.keys()]

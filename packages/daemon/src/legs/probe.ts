@@ -1,0 +1,22 @@
+import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import type { SeenLeg } from './plan.js';
+
+/**
+ * Flushes each leg of the table, to find a dead one that the kernel's letters do not show. After a failed
+ * flush the kernel sets them back to `A` with its next I/O (dm-raid1.c, reset_ms_flags).
+ */
+export async function probeLegs(
+  { devices, inTable }: RecordedLegs,
+  flush: (legs: readonly RecordedLeg[]) => Promise<void>,
+): Promise<SeenLeg[]> {
+  const probe = async (leg: RecordedLeg): Promise<SeenLeg> => ({
+    deviceNumber: leg.deviceNumber ?? '',
+    health: await flush([leg]).then(
+      () => 'A' as const,
+      () => 'F' as const,
+    ),
+  });
+  const seen = await Promise.all(devices.slice(0, inTable).map(probe));
+  // If all fail, the fault may be this process's.
+  return seen.some(({ health }) => health === 'A') ? seen : [];
+}

@@ -1,0 +1,31 @@
+/** Decides whether a table may begin where no log device knows its legs. Pure. */
+import {
+  type ImageDoubt,
+  type ImageSubject,
+  legsOfTable,
+  notedLegs,
+  orderLegs,
+  type RecordedLegs,
+} from '@dmlog/log';
+import { staleReason } from './words.js';
+
+export type StartPlan =
+  | { readonly kind: 'refuse'; readonly doubt: Required<ImageDoubt> }
+  /** The legs must be on stable media before the first write. */
+  | { readonly kind: 'begin'; readonly legs: RecordedLegs };
+
+/**
+ * @param before what is known of the legs. Null: nothing, or the operator has overruled it with `sync`.
+ * @param isWhole all regions are in sync.
+ */
+export function planStart(before: RecordedLegs | null, subject: ImageSubject, isWhole: boolean): StartPlan {
+  const { devices = [], boot = null } = subject;
+  const order = orderLegs(before && notedLegs(before, devices), devices, boot);
+  const rightFirst = order.order?.[0] ?? null;
+  if (rightFirst !== 0)
+    return { kind: 'refuse', doubt: { reason: staleReason(devices, order), copies: false, rightFirst } };
+  // A leg that is absent at a boot is missing. Nobody has removed it.
+  const hasStandIn = subject.hasStandIn === true || before?.boot !== boot;
+  const belief = { isOld: false, isBelieved: true, isWhole };
+  return { kind: 'begin', legs: legsOfTable(before, { ...subject, hasStandIn }, 'default', belief) };
+}

@@ -1,0 +1,43 @@
+/** What a mirror lacks, in the words that status, top, the page and doctor share. */
+import { formatBytes } from '../command/format.js';
+import { SECTOR_BYTES } from '../device/sysfs.js';
+import type { LogStatus } from '../status/schema.js';
+import { missingOf, sinceWhen } from './status.js';
+import { LOG_IN_MEMORY, logAdvice, missingAdvice } from './words.js';
+
+export interface DeviceTrouble {
+  /** False: the trouble passes by itself. */
+  readonly isBad: boolean;
+  readonly what: string;
+  readonly advice: string;
+}
+
+/** @param word the mirror as the operator types it. */
+export function deviceTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): DeviceTrouble[] {
+  if (log.state !== 'live') return [];
+  const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
+  const sizeOf = (regions: number): string => formatBytes(regions * log.regionSizeSectors * SECTOR_BYTES);
+  const missing = missingOf(log).map(sinceWhen).join(' and ');
+  const copying = (log.legs ?? []).filter(({ state }) => state === 'copying');
+  const found: DeviceTrouble[] = [];
+  if (missing !== '') {
+    // A log in memory does not remember what was written.
+    const lacks = sizeOf(log.logDevice === null ? log.regionCount : log.dirtyCount);
+    const what = `${name} goes on without ${missing}, which lacks up to ${lacks}`;
+    found.push({ isBad: true, what, advice: missingAdvice(word) });
+  }
+  if (log.failedLog !== undefined)
+    found.push({ isBad: true, what: `${name} ${withoutLog(log.failedLog)}`, advice: logAdvice(word) });
+  if (copying.length > 0 && log.inSyncCount < log.regionCount && log.legFailures === 0)
+    found.push({
+      isBad: false,
+      what: `${name} copies ${sizeOf(log.regionCount - log.inSyncCount)} more to what is stale: ${copying.map(sinceWhen).join(' and ')}`,
+      advice: `keep the first leg in place until then: dmlogctl wait ${word}`,
+    });
+  return found;
+}
+
+export function withoutLog({ device, since }: NonNullable<LogStatus['failedLog']>): string {
+  const name = `its log device ${device}`.trim();
+  return `goes on without ${sinceWhen({ name, deviceNumber: null, state: 'missing', staleSince: since })}: ${LOG_IN_MEMORY}`;
+}
