@@ -15,7 +15,7 @@ import type { Device } from './device.js';
 import { configOf, type Ground } from './ground.js';
 import { joinGroup } from './group-seat.js';
 import { mapping } from './memory-fs.js';
-import { putAll, type StoreIo, type StoreWrite } from './store-io.js';
+import { putAll, type StoreIo, type StoreWrite, tear } from './store-io.js';
 import { storyLogger } from './story-logger.js';
 import type { System, SystemUser } from './system/system.js';
 import { TimerQueue } from './timer-queue.js';
@@ -312,7 +312,7 @@ export class DaemonProcess implements SystemUser {
     for (const member of this.members) member.close();
     for (const write of this.#writes.splice(0)) {
       if (!withMachine) putAll(write);
-      else if (write.disk.tear(write.blocks, random)) coverage.saw('log device write torn');
+      else if (tear(write, random)) coverage.saw('log device write torn');
     }
     this.#jobs.length = 0;
     this.#asyncJobs.length = 0;

@@ -1,5 +1,4 @@
 import { IMAGE_MAGIC, readHeader, writeHeader } from '@dmlog/log';
-import type { Random } from './random.js';
 
 /** Logical block: written whole or not at all. */
 export const LOG_BLOCK_BYTES = 512;
@@ -65,20 +64,6 @@ export class LogDisk {
   #readHeader(): void {
     const header = readHeader(this.media);
     this.regionCount = header.magic === IMAGE_MAGIC ? header.regionCount : 0;
-  }
-
-  /**
-   * What a crash leaves of blocks that were on their way: any of them. True if some got there and others did
-   * not.
-   */
-  tear(blocks: readonly BlockWrite[], random: Random): boolean {
-    let put = 0;
-    for (const block of blocks) {
-      if (!random.chance(0.5)) continue;
-      this.put(block);
-      put++;
-    }
-    return put > 0 && put < blocks.length;
   }
 
   isClean(region: number): boolean {

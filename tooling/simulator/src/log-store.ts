@@ -17,9 +17,10 @@ export function openStore(devices: readonly Device[], path: string, io: StoreIo)
   const { legs, readFails, onImageWritten, parameters } = device.volume;
   const { later } = io;
   const { story } = device.machine.around;
-  const onPut = ({ offset }: BlockWrite): void => {
+  const onPut = ({ offset }: BlockWrite, isTorn: boolean): void => {
     story?.(`node ${device.nodeId}  daemon writes the log device${device.label} at byte ${offset}`);
-    onImageWritten(device, offset);
+    // Only a fence kills a machine in the middle of a late write.
+    if (!isTorn || device.machine.around.parameters.fencing !== undefined) onImageWritten(device, offset);
   };
   return {
     store: {

@@ -3,8 +3,8 @@ import type { Random } from './random.js';
 
 /** A write that is on its way to a log device: blocks that it has not come to. */
 export interface StoreWrite {
-  /** Called for each block that has reached the medium. */
-  readonly onPut: (block: BlockWrite) => void;
+  /** Called for each block that has reached the medium. `isTorn`: as its machine died. */
+  readonly onPut: (block: BlockWrite, isTorn: boolean) => void;
   readonly disk: LogDisk;
   readonly blocks: BlockWrite[];
 }
@@ -49,9 +49,16 @@ export function writeBlocks(
 }
 
 /** Puts the blocks on the medium at once. */
-export function putAll({ disk, blocks, onPut }: StoreWrite): void {
+export function putAll({ disk, blocks, onPut }: StoreWrite, isTorn = false): void {
   for (const block of blocks) {
     disk.put(block);
-    onPut(block);
+    onPut(block, isTorn);
   }
+}
+
+/** What a crash leaves of the blocks: any of them. True if some got there and others did not. */
+export function tear(write: StoreWrite, random: Random): boolean {
+  const blocks = write.blocks.filter(() => random.chance(0.5));
+  putAll({ ...write, blocks }, true);
+  return blocks.length > 0 && blocks.length < write.blocks.length;
 }
