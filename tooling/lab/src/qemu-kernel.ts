@@ -17,7 +17,7 @@ export interface QemuKernel extends GuestKernel {
 
 /** Of 4,000 modules these are kept. */
 const MODULES =
-  '/kernel/(drivers/(md|connector|virtio|dax)/|fs/(9p|netfs|fscache|overlayfs|ext4|jbd2|autofs)/|net/9p/|lib/|.*/(brd|loop|virtio_(blk|console|net)|(net_)?failover|mbcache|crc32c?_generic)[.])';
+  '/kernel/(drivers/(md|connector|virtio|dax)/|fs/(9p|netfs|fscache|overlayfs|ext4|jbd2|autofs)/|net/9p/|lib/|.*/(brd|loop|nbd|virtio_(blk|console|net)|(net_)?failover|mbcache|crc32c?_generic)[.])';
 const INITRD_MODULES = ['virtio_pci', '9pnet_virtio', '9p', 'virtio_console', 'virtio_blk', 'virtio_net'];
 const INIT = `${GUEST_DIRECTORY}/initrd.sh`;
 

@@ -54,7 +54,8 @@ export async function openQemu(needs: Needs, tools: GuestTools): Promise<Engine>
       const run = runDirectory().path;
       copyFileSync(`${GUEST_DIRECTORY}/init.pl`, `${share}/init.pl`);
       const words = [
-        `console=${console} loglevel=5 panic=-1`,
+        // A quiet boot is faster. From init on the console reads as that of User-Mode Linux.
+        `console=${console} loglevel=5 sysctl.kernel.printk=7 printk.time=0 panic=-1`,
         HASTE,
         `dmlog_share=/mnt/${relative(run, share)}`,
       ];
