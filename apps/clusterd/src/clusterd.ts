@@ -1,5 +1,5 @@
 import { corosyncGroup } from '@dmlog/cluster';
-import { type Program, serve } from '@dmlog/daemon';
+import { openLegSite, type Program, serve } from '@dmlog/daemon';
 import manifest from '../package.json';
 import { checkCorosync } from './check-corosync.js';
 
@@ -11,6 +11,7 @@ export const clusterd: Program = {
   serve: (config, logger, start) => {
     const { pollMicroseconds } = config;
     const joinGroup = corosyncGroup(pollMicroseconds === undefined ? {} : { pollMicroseconds });
-    return serve(config, logger, { cluster: { joinGroup, check: checkCorosync } }, start);
+    const cluster = { joinGroup, check: checkCorosync, legSite: openLegSite() };
+    return serve(config, logger, { cluster }, start);
   },
 };

@@ -298,6 +298,7 @@ function addDeclaredCommands(
       .option('--no-wait', 'end at once, and not when the new leg has all data')
       .option('--timeout <seconds>', 'wait so long at most', number, 7 * 86_400)
       .option('--force', 'overwrite what stands on the new leg')
+      .option('--lose-writes', 'in a cluster: give up the old leg although no other has all data')
       .option(...dryRun);
   };
   change(

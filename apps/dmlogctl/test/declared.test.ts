@@ -227,12 +227,15 @@ describe('up and down', () => {
     expect(machine.calls).toEqual([]);
   });
 
-  it('leave a clustered mirror alone whose legs are not all there', async () => {
+  it('leave a clustered mirror alone that lacks a leg, unless the daemon guards the legs', async () => {
     machine.declare(['a', 'b'], 'waitSeconds = 0\nclustered = true\n');
     machine.record(['a', 'b']);
     machine.away.add('b');
     const refused = await machine.run('up', 'm', '--force');
-    expect(refused).toMatchObject({ code: 75, error: expect.stringContaining('same legs on all nodes') });
+    expect(refused).toMatchObject({
+      code: 75,
+      error: expect.stringContaining('does not look after the legs'),
+    });
     expect({ calls: machine.calls, written: machine.written }).toEqual({ calls: [], written: null });
   });
 

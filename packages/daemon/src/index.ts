@@ -34,6 +34,8 @@ export {
 } from './base/logging.js';
 export { TICK_MS } from './base/ticker.js';
 export type { ClusterAccess } from './cluster/access.js';
+export { type LegSite, openLegSite } from './cluster-legs/site.js';
+export { WISH_MS_MAX } from './cluster-legs/wish.js';
 export { briefTable, chosenTable, cut, fittingTable, wrap } from './command/brief-table.js';
 export {
   COLUMNS,

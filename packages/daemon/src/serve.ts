@@ -300,6 +300,7 @@ class Daemon implements RunningDaemon {
         receiveBufferGrantedBytes: Math.floor(this.#transport.receiveBufferBytes / 2),
       },
       logs,
+      ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
       refusals: [...this.#constructs.refusals.list],
       ...(this.#notes?.notes.length ? { legNotes: this.#notes.notes } : {}),
     };

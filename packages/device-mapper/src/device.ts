@@ -87,7 +87,8 @@ function typedLogDevice(line: string): string | null {
   return mirror === null ? null : logDeviceOf(mirror.log);
 }
 
-function withLogDevice(line: string, device: string): string {
+/** The mirror's line with this log device. Its log must have one. */
+export function withLogDevice(line: string, device: string): string {
   const mirror = parseMirrorLine(line);
   if (mirror === null) return line;
   return formatMirrorLine({ ...mirror, log: { ...mirror.log, args: [device, ...mirror.log.args.slice(1)] } });

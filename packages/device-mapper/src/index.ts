@@ -12,7 +12,7 @@
  *
  * @packageDocumentation
  */
-export { type DeviceState, type LiveDevice, readDevice, TableError } from './device.js';
+export { type DeviceState, type LiveDevice, readDevice, TableError, withLogDevice } from './device.js';
 export {
   type DeviceLines,
   isNumber,
@@ -35,6 +35,7 @@ export {
   acknowledgesWithout,
   asOldLog,
   formatMirrorLine,
+  isClustered,
   LOG_ARGUMENT_BYTES_MAX,
   logArguments,
   logDeviceOf,

@@ -1,9 +1,10 @@
 import { expect } from 'vitest';
+import { startClusterd } from '../src/clusterd.js';
 import { guestProgram } from '../src/guest-program.js';
 import { type Disk, type Lab, type Machine, type Needs, parseMirrorStatus } from '../src/index.js';
 import { programPath } from '../src/programs.js';
 import { type Daemon, startSingled } from '../src/singled.js';
-import { BLOCK_BYTES, interleaved, Writer } from './block-writer.js';
+import { BLOCK_BYTES, interleaved, type Share, Writer } from './block-writer.js';
 
 export const DMLOGCTL = `node ${programPath('dmlogctl')}`;
 export const SLOW = { timeout: 120_000, interval: 700 };
@@ -53,6 +54,19 @@ export class Rig {
     return rig;
   }
 
+  /** A node of a cluster. Its daemon is clusterd, with this configuration. */
+  static async ofNode(
+    machine: Machine,
+    disks: Disks,
+    plugged: readonly DiskName[],
+    config: string,
+  ): Promise<Rig> {
+    await machine.run('mkdir -p /etc/dmlog/mirrors.d && cat >/etc/dmlog/clusterd.toml', { input: config });
+    const rig = new Rig(machine, await startClusterd(machine, { args: ['--log-level', 'info'] }), disks);
+    await rig.plug(...plugged);
+    return rig;
+  }
+
   /** Makes /dev/mapper/<name> of each disk. */
   async plug(...names: DiskName[]): Promise<void> {
     for (const name of names)
@@ -75,10 +89,14 @@ export class Rig {
    * Writes all over the first `bytes` of the mirror until it is ended, with numbers above those of all writers
    * before. Returns when the writer is at work.
    */
-  async write(writers: Writer[], bytes = this.#disks.a.sizeBytes): Promise<Writer> {
+  write(writers: Writer[], bytes = this.#disks.a.sizeBytes): Promise<Writer> {
+    return this.writeShare(writers, interleaved(bytes / BLOCK_BYTES, 1, 1), 1);
+  }
+
+  /** The same for one node's share of the blocks. */
+  async writeShare(writers: Writer[], share: Share, nodeId: number): Promise<Writer> {
     const first = 1 + Math.max(0, ...writers.map(({ reached }) => reached));
-    const share = interleaved(bytes / BLOCK_BYTES, 1, 1);
-    const init = { mirror: 'm', device: '/dev/mapper/m', nodeId: 1, first, share, writes: 0 };
+    const init = { mirror: 'm', device: '/dev/mapper/m', nodeId, first, share, writes: 0 };
     const writer = await Writer.start(this.machine, await guestProgram('block-writer'), init);
     writers.push(writer);
     await writer.more(20);

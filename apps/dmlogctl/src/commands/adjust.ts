@@ -94,7 +94,7 @@ export async function adjustLive(
   if (mirror.log.type?.startsWith('clustered') === true) {
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${name} is clustered, and must have the same legs on all nodes at any time: take it down everywhere, change its declaration, and bring it up again; nothing was changed`,
+      `${name} is clustered, and must have the same legs on all nodes at any time: dmlogctl leg replace|add|remove changes them everywhere. For other changes take it down everywhere, change its declaration, and bring it up again; nothing was changed`,
     );
   }
   if (plan.kept.length + plan.added.length + plan.returned.length < 2)
@@ -159,7 +159,8 @@ function lengthOf({ name, size }: Declaration, liveSectors: number): number {
   );
 }
 
-function requireRoom({ word, sizeBytes }: TypedDevice, name: string, sectors: number): void {
+/** @throws CommandFailure where the device is too small for a leg. */
+export function requireRoom({ word, sizeBytes }: TypedDevice, name: string, sectors: number): void {
   if (sizeBytes >= sectors * SECTOR_BYTES) return;
   throw new CommandFailure(
     ExitCode.USAGE,

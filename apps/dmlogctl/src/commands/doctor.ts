@@ -223,6 +223,13 @@ function cluster(_environment: Environment, status: DaemonStatus | null): Findin
     else if (phase !== 'active') found.push(note(`${who}: not caught up yet (${phase})`, 'wait'));
     if (refusal !== null)
       found.push(problem(`${who}: refused by the group: ${refusal}`, 'give all nodes the same table'));
+    if (log.cluster.legsOff != null)
+      found.push(
+        note(
+          `${who}: writes will wait when a leg dies: ${log.cluster.legsOff}`,
+          'to go on it takes a log device, legs with a WWID or device-mapper uuid, handle_errors, and an upgraded clusterd with deadLegs = "leave" on all nodes',
+        ),
+      );
     if (needReload.length > 0)
       found.push(
         note(`${who}: regions in doubt`, `dmlogctl refresh ${log.uuid} on nodes ${needReload.join(', ')}`),

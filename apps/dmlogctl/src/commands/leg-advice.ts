@@ -2,10 +2,12 @@ import { type DeviceTrouble, deadDiskAdvice, deviceTroubles, type LogStatus } fr
 import { shellWord } from '../shell-line.js';
 import type { MirrorView } from './live-mirrors.js';
 
-/** How to replace a dead disk of this mirror. `leg replace` refuses clustered mirrors. */
+/** How to replace a dead disk of this mirror. `leg replace` refuses some clustered mirrors. */
 export function replaceAdvice({ name, uuid }: MirrorView, logs: readonly LogStatus[]): string {
-  const isClustered = logs.some((log) => log.uuid === uuid && log.cluster !== undefined);
-  return isClustered
+  const isByHand = logs.some(
+    (log) => log.uuid === uuid && log.cluster !== undefined && log.cluster.legsOff !== null,
+  );
+  return isByHand
     ? 'if the disk is dead: take the mirror down on all nodes, and bring it up with a new disk as its last leg'
     : deadDiskAdvice(shellWord(name));
 }

@@ -1,7 +1,7 @@
-import { parseMirrorLine, readDevice } from '@dmlog/device-mapper';
+import { isClustered, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
 import type { Declaration } from '@dmlog/mirrors';
 import type { Connection } from '../connection.js';
-import { declaredNames, MIRRORS_DIRECTORY, readDeclaration, redeclare } from '../declarations.js';
+import { declaredNames, fileOf, MIRRORS_DIRECTORY, readDeclaration, redeclare } from '../declarations.js';
 import { liveDeclaration } from '../declared-legs.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
@@ -9,11 +9,14 @@ import { lastingName } from '../lasting-names.js';
 import { lookAtDevice, type TypedDevice } from '../typed-device.js';
 import { adjustLive } from './adjust.js';
 import type { DryRun } from './mirror.js';
+import { changeSharedLegs } from './shared-legs.js';
 import { isUp } from './up.js';
 import { waitInSync } from './wait.js';
 
 export interface LegFlags extends DryRun {
   readonly force?: boolean;
+  /** A clustered mirror may give up its only complete leg. */
+  readonly loseWrites?: boolean;
   /** False: end while the new leg is being copied. */
   readonly wait: boolean;
   readonly timeout: number;
@@ -43,20 +46,34 @@ export async function changeLegs(
   const before = isDeclared
     ? await readDeclaration(directory, name)
     : await liveDeclaration(name, environment);
-  const legs = await legsAfter(before, change, environment);
-  const changes = await adjustLive(
-    { ...before, legs },
-    flags,
-    environment,
-    legs.filter((leg) => !before.legs.includes(leg)),
-  );
+  const log = parseMirrorLine((await readDevice(environment.dmsetup, name)).lines[0] ?? '')?.log;
+  const uuid = log?.uuid ?? name;
+  const isShared = log !== undefined && isClustered(log);
+  const legs = isShared
+    ? await changeSharedLegs(before, uuid, { ...change, ...flags }, connection, environment)
+    : await changeOwnLegs(before, change, flags, environment);
   if (flags.dryRun === true) return ExitCode.OK;
-  environment.out(changes.map((text) => `${name}: ${text}\n`).join(''));
   if (isDeclared) await redeclare(directory, name, { legs }, change.new);
+  if (isShared)
+    environment.out(
+      `${name}: all nodes have changed the legs${isDeclared ? `; copy ${fileOf(directory, name)} to the others` : ''}\n`,
+    );
   if (change.new === undefined || !flags.wait) return ExitCode.OK;
-  const { uuid = name } =
-    parseMirrorLine((await readDevice(environment.dmsetup, name)).lines[0] ?? '')?.log ?? {};
   return waitInSync(connection(), [uuid], flags, environment);
+}
+
+/** For a mirror of this machine alone. Returns the legs to declare. */
+async function changeOwnLegs(
+  before: Declaration,
+  change: LegChange,
+  flags: LegFlags,
+  environment: Environment,
+): Promise<string[]> {
+  const legs = await legsAfter(before, change, environment);
+  const typed = legs.filter((leg) => !before.legs.includes(leg));
+  const changes = await adjustLive({ ...before, legs }, flags, environment, typed);
+  environment.out(changes.map((text) => `${before.name}: ${text}\n`).join(''));
+  return legs;
 }
 
 /** @throws CommandFailure where the old leg is none, or too few would be left. */

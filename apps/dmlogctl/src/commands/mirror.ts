@@ -27,6 +27,7 @@ import {
   requireWord,
 } from '../mirror-checks.js';
 import { refusalOf } from '../refusal.js';
+import { requireAdmitted, requireGuard, sharedLegs } from '../shared-start.js';
 import { commandLine } from '../shell-line.js';
 import { parseBytes } from '../sizes.js';
 import type { TypedDevice } from '../typed-device.js';
@@ -51,6 +52,8 @@ export interface CreateFlags extends DryRun {
   readonly clustered?: boolean;
   readonly integratedFlush?: boolean;
   readonly handleErrors: boolean;
+  /** The mirror has more legs, which are not there. */
+  readonly lacksLeg?: boolean;
   /** Overwrite existing data on the devices. */
   readonly force?: boolean;
 }
@@ -69,12 +72,12 @@ export async function createMirror(
   if (typed.leg.length < 2)
     throw new CommandFailure(ExitCode.USAGE, 'a mirror has at least two legs: give --leg twice');
   const flags = { ...typed, leg: typed.leg.filter((leg) => leg !== MISSING) };
-  const isAlone = flags.leg.length === 1;
-  if (flags.leg.length < typed.leg.length && !(isAlone && typed.leg.length === 2))
+  if (flags.leg.length < typed.leg.length && !(flags.leg.length === 1 && typed.leg.length === 2))
     throw new CommandFailure(ExitCode.USAGE, `"${MISSING}" takes the place of one of two legs`);
   if (flags.uuid !== undefined) requireUuid(flags.uuid);
   const regionSectors = regionSectorsOf(flags.regionSize);
   const devices = await lookAt(name, flags, environment);
+  const isAlone = devices.legs.length === 1;
   const lengthSectors = await lengthOf(flags, devices.legs, environment);
   if (lengthSectors < regionSectors) {
     throw new CommandFailure(
@@ -91,7 +94,7 @@ export async function createMirror(
     lengthSectors: String(lengthSectors),
     log,
     rest: [
-      String(typed.leg.length),
+      String(Math.max(2, devices.legs.length)),
       ...devices.legs.flatMap((leg) => [leg.word, '0']),
       // Every write fails on the missing one.
       ...(isAlone ? [standInPath(name), '0'] : flags.handleErrors ? ['1', 'handle_errors'] : []),
@@ -106,12 +109,15 @@ export async function createMirror(
     environment.out(commandLine(command));
     return ExitCode.OK;
   }
+  const repeatsLeg = new Set(devices.legs.map(({ word }) => word)).size < devices.legs.length;
+  if (devices.isShared === true && repeatsLeg) await requireGuard(name, connection());
   for (const absent of standIns) await makeStandIn(environment.dmsetup, absent, lengthSectors);
   try {
     await change(environment, command, { connection, uuids: [log.uuid ?? ''] });
   } finally {
     for (const absent of standIns) await dropStandIn(environment.dmsetup, absent);
   }
+  if (devices.isShared === true) await requireAdmitted(name, environment);
   if (mistaken !== undefined)
     environment.out(
       `${mistaken} is no copy of the first leg, whatever the log says: all regions are copied\n`,
@@ -136,6 +142,8 @@ interface Places {
   readonly log: Place | null;
   /** A leg that the log takes for a copy of the first one, and that is none. */
   readonly mistaken?: string;
+  /** The legs are those that the log device of a clustered mirror names. */
+  readonly isShared?: boolean;
 }
 
 /** Looks at all devices, and refuses those that cannot be, or hold what would be lost. */
@@ -160,13 +168,15 @@ async function lookAt(name: string, flags: CreateFlags, environment: Environment
   const typed = split(found);
   requireApart(typed);
   const isTold = flags.sync !== undefined || flags.clustered === true;
+  const lacksLeg = flags.lacksLeg === true || flags.leg.length === 1;
+  const shared = flags.clustered === true && flags.sync === undefined ? sharedLegs(typed, lacksLeg) : null;
   const devices = {
     ...typed,
     legs: isTold
-      ? typed.legs
+      ? (shared ?? typed.legs)
       : completeLegFirst(typed.legs, await knowledgeOf(mirror, typed.legs, log, environment)),
   };
-  if (devices.legs[0] !== typed.legs[0])
+  if (shared === null && devices.legs[0] !== typed.legs[0])
     error(`dmlogctl: ${devices.legs[0]?.word} comes first: the other legs lack data\n`);
   const unread = found.filter(({ content }) => content === 'forbidden').map(({ word }) => word);
   if (unread.length > 0) {
@@ -188,7 +198,7 @@ async function lookAt(name: string, flags: CreateFlags, environment: Environment
   // The daemon finds the stand-in dead, and notes that the mirror's log is outdated.
   const standIn = flags.log === MISSING && !hasLogFailed ? { word: standInPath(logName(name)) } : null;
   const places = { legs: devices.legs.map(placeOf), log: log === null ? standIn : placeOf(log) };
-  return { ...places, ...(mistaken === undefined ? {} : { mistaken }) };
+  return { ...places, isShared: shared !== null, ...(mistaken === undefined ? {} : { mistaken }) };
 }
 
 const logName = (mirror: string): string => `${mirror}-log`;

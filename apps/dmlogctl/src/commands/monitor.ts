@@ -53,7 +53,8 @@ class Monitor {
       const { logs } = (await this.#connect().status()).status;
       for (const name of await declaredNames(directory)) {
         const log = logs.find(({ dmName, state }) => dmName === name && state === 'live');
-        if (log === undefined || log.cluster !== undefined) continue;
+        // In a cluster one node acts for all.
+        if (log === undefined || log.cluster?.writer !== log.cluster?.nodeId) continue;
         await this.#attempt(name, async () => this.#tend(await readDeclaration(directory, name), log));
       }
     });

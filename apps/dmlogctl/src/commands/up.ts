@@ -8,6 +8,7 @@ import { type DeclaredDevices, findDeclared } from '../declared-legs.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode, exitCodeFor } from '../exit-codes.js';
 import { writeRecord } from '../log-head.js';
+import { namesEachLeg } from '../shared-start.js';
 import type { TypedDevice } from '../typed-device.js';
 import {
   type CreateFlags,
@@ -127,7 +128,8 @@ export async function start(
     await createMirror(name, wanted, connect, environment);
     return;
   }
-  if (away.length > 0) await recordMissing(found, legs, environment);
+  // Other nodes may be using the log device. clusterd records the missing legs.
+  if (away.length > 0 && declaration.clustered !== true) await recordMissing(found, legs, environment);
   await createMirror(name, wanted, connect, environment);
   if (away.length === 0) return;
   const then =
@@ -153,13 +155,16 @@ function wantedMirror(
     leg: there.length === 1 ? [...there, MISSING] : there,
     regionSize: regionSize ?? REGION_SIZE_DEFAULT,
     handleErrors: true,
+    lacksLeg: there.length < legs.length,
     ...(log === undefined ? {} : { log: logDevice?.word ?? MISSING }),
     ...(uuid === undefined ? {} : { uuid }),
     ...(length === undefined ? {} : { size: length }),
     ...(clustered === undefined ? {} : { clustered }),
     ...(integratedFlush === undefined ? {} : { integratedFlush }),
     ...(dryRun === undefined ? {} : { dryRun }),
-    ...(force === true && !hasSource ? { sync: 'sync' } : {}),
+    ...(force === true && !hasSource && (clustered !== true || there.length === legs.length)
+      ? { sync: 'sync' }
+      : {}),
   };
 }
 
@@ -209,8 +214,8 @@ function requireStart(
   if (found.legs.every((leg) => leg === null)) refuse('');
   const isWhole = found.legs.every((leg) => leg !== null);
   if (clustered === true) {
-    // Other nodes may be using it, and the log on the log device is theirs as well.
-    if (!isWhole) refuse(', and a clustered mirror has the same legs on all nodes. Bring the leg back');
+    if (!isWhole && !namesEachLeg(found.record))
+      refuse(', and a clustered mirror has the same legs on all nodes. Bring the leg back');
     return;
   }
   if (force === true) return;

@@ -8,7 +8,8 @@ import { ShadowImage } from '@dmlog/log';
  */
 export class ImageKeeper {
   readonly #shadow: ShadowImage;
-  readonly #clean: RegionBitmap;
+  #clean: RegionBitmap;
+  #hasRecord: boolean;
   /**
    * Position of the state when the write under way was begun; 0 if it does not have all marks up to there.
    */
@@ -22,6 +23,7 @@ export class ImageKeeper {
    */
   constructor(image: Uint8Array, blockBytes: number, clean: RegionBitmap, hasNewHeader = false) {
     this.#clean = clean;
+    this.#hasRecord = !hasNewHeader;
     this.#shadow = new ShadowImage(image, clean.regionCount, blockBytes);
     this.#shadow.adopt(clean, hasNewHeader);
   }
@@ -70,7 +72,7 @@ export class ImageKeeper {
   }
 
   cleaned(region: number): void {
-    this.#shadow.cleaned(region);
+    if (this.#clean.get(region)) this.#shadow.cleaned(region);
   }
 
   /** The device has the header as it is in {@link image}. */
@@ -80,10 +82,22 @@ export class ImageKeeper {
 
   /**
    * The header in {@link image} was changed. Call it only while no write is under way. The header's write can
-   * wait, as clears can.
+   * wait, as clears can, unless it `isUrgent`.
    */
-  hasNewHeader(): void {
-    this.#shadow.headerChanged(false);
+  hasNewHeader(isUrgent = false): void {
+    this.#hasRecord = false;
+    this.#shadow.headerChanged(isUrgent);
+  }
+
+  /** The last change of the header is on stable media. */
+  get hasRecord(): boolean {
+    return this.#hasRecord;
+  }
+
+  /** The image shows this bitmap from now on. It must call clean at least what the image does. */
+  follow(clean: RegionBitmap): void {
+    this.#clean = clean;
+    this.#shadow.cleanedMany(clean);
   }
 
   /** Moves the positions on where nothing stands in their way. Call after the state has changed. */
@@ -107,6 +121,7 @@ export class ImageKeeper {
 
   /** The write has ended, on stable media or not; what failed is to be written again. */
   written(done: boolean, position: number): void {
+    this.#hasRecord ||= done && this.#shadow.isInWrite(0);
     this.#shadow.written(done);
     if (done) this.#marks = Math.max(this.#marks, this.#positionOfWrite);
     this.advance(position);

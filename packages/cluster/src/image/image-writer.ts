@@ -3,7 +3,7 @@ import { adoptBits, BITMAP_OFFSET, type ImageSubject, imageBytes } from '@dmlog/
 import { type Entry, EntryType, runEntries } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Member } from '../membership/member.js';
-import { ImageKeeper } from './image-keeper.js';
+import type { ImageKeeper } from './image-keeper.js';
 import { MirrorRecord } from './mirror-record.js';
 import { UnwrittenClears } from './unwritten-clears.js';
 import { type ImageWriterInit, type PlainImageInit, parametersOf } from './writer-init.js';
@@ -44,7 +44,7 @@ export class ImageWriter {
   paused = false;
   readonly #init: ImageWriterInit;
   #reading: Reading = 'no';
-  readonly #record: MirrorRecord;
+  readonly record: MirrorRecord;
   readonly #clears: UnwrittenClears;
   /** The image may have been written by another node since this read began: it is read again. */
   #readIsVoid = false;
@@ -70,7 +70,7 @@ export class ImageWriter {
   constructor(given: ImageWriterInit | PlainImageInit) {
     const init = 'parameters' in given ? given : { ...given, parameters: parametersOf(given) };
     this.#init = init;
-    this.#record = new MirrorRecord(init.parameters);
+    this.record = new MirrorRecord(init.parameters);
     this.#clears = new UnwrittenClears(init.parameters.regionCount, init.kept);
   }
 
@@ -108,6 +108,7 @@ export class ImageWriter {
   }
 
   dirtied(region: number): void {
+    this.record.dirtied(region);
     this.keeper?.dirtied(region);
     this.#clears.dirtied(region);
   }
@@ -135,7 +136,7 @@ export class ImageWriter {
     const image = this.#image;
     this.#leave();
     if (founded) this.#image = image;
-    else this.#record.forget();
+    else this.record.forget();
     this.#clears.replace(pendingClears);
   }
 
@@ -153,7 +154,7 @@ export class ImageWriter {
   /** The group is gone; the state may be found again. */
   letGo(): void {
     this.#leave();
-    this.#record.forget();
+    this.record.forget();
   }
 
   #leave(): void {
@@ -187,6 +188,7 @@ export class ImageWriter {
       this.#image = null;
       this.#knowsAll = false;
       this.#lookAtMs = 0;
+      this.record.leave();
       this.#deviceWorks();
       return;
     }
@@ -198,7 +200,7 @@ export class ImageWriter {
     }
     const { keeper } = this;
     keeper?.advance(state.position);
-    if (keeper?.idle === true && this.#record.written(keeper.image, state.clean)) keeper.hasNewHeader();
+    if (keeper !== null) this.record.step(keeper, state.clean);
     this.#write(state.position, effects);
     this.#tell(member);
   }
@@ -338,7 +340,7 @@ export class ImageWriter {
       return { found: null, problem: refusal };
     }
     this.#image = image;
-    const reason = this.#record.judge(image, subject, clean);
+    const reason = this.record.judge(image, subject, clean);
     if (reason === null) return { found: clean };
     const problem = `THE LOG IS NOT OF THIS MIRROR AS IT IS NOW: ${reason}. Nothing that it says is believed: the first leg is copied to the others`;
     return { found: clean, problem };
@@ -347,8 +349,7 @@ export class ImageWriter {
   #keep(member: Member): void {
     const { state } = member;
     if (state === null || this.#image === null) return;
-    const hasNewHeader = this.#record.adopt(this.#image);
-    this.keeper = new ImageKeeper(this.#image, this.#init.blockBytes, state.clean, hasNewHeader);
+    this.keeper = this.record.adopt(this.#image, this.#init.blockBytes, state.clean);
     this.#image = null;
   }
 

@@ -1,31 +1,43 @@
-import type { RegionBitmap } from '@dmlog/bitmap';
+import { RegionBitmap } from '@dmlog/bitmap';
 import {
   type Belief,
+  BITMAP_OFFSET,
   believeOwn,
   changeLegs,
   describeImage,
   type ImageSubject,
   type LogParameters,
   type RecordedLeg,
+  type RecordedLegs,
   readImageRecord,
   wholeLegs,
 } from '@dmlog/log';
+import { ImageKeeper } from './image-keeper.js';
 
 const isStale = ({ staleSince }: RecordedLeg): boolean => staleSince !== null;
+const lacksLeg = (legs: RecordedLegs | null): boolean => legs !== null && legs.inTable < legs.devices.length;
 
 /**
  * What the image says of the mirror that it belongs to. The member that founds the log judges and writes the
- * record. Later writers keep it.
+ * record. Later writers keep it, and change its legs.
+ *
+ * While a leg is missing no region becomes clean on the image: its dirty regions are what the leg lacks.
  */
 export class MirrorRecord {
+  /** The daemon takes missing legs back. Otherwise a founder forgets them. */
+  keepsMissing = false;
   readonly #parameters: LogParameters;
   /**
    * The mirror for which this member founded the log, until the image names it. Null: the record stays as it
    * is.
    */
   #subject: { readonly of: ImageSubject | null; readonly belief: Belief } | null = null;
-  /** The image says of some leg that it lacks data. */
-  #hasStaleLegs = false;
+  #legs: RecordedLegs | null = null;
+  #wanted: RecordedLegs | null = null;
+  /** Some leg of the table lacks data, and none is missing. */
+  #isCopying = false;
+  /** Regions that were clean ever since a leg went missing. Null: none is missing. */
+  #untouched: RegionBitmap | null = null;
 
   constructor(parameters: LogParameters) {
     this.#parameters = parameters;
@@ -52,37 +64,91 @@ export class MirrorRecord {
     this.#subject = null;
   }
 
-  /**
-   * This member is the writer from now on. Names the mirror in the image, if it founded the log; true if the
-   * header has changed.
-   */
-  adopt(image: Uint8Array): boolean {
+  /** The legs in the writer's image. They are on the device if its keeper `hasRecord`. */
+  get legs(): RecordedLegs | null {
+    return this.#legs;
+  }
+
+  /** {@link change} was called, and the image does not have the change yet. */
+  get isToChange(): boolean {
+    return this.#wanted !== null;
+  }
+
+  /** Regions that no missing leg lacks. Null: no leg is missing. */
+  get untouched(): RegionBitmap | null {
+    return this.#untouched;
+  }
+
+  /** The next write has these legs. The change is dropped if the image has to be read again before that. */
+  change(legs: RecordedLegs): void {
+    this.#wanted = legs;
+  }
+
+  /** This member is the writer from now on. Names the mirror in the image, if it founded the log. */
+  adopt(image: Uint8Array, blockBytes: number, clean: RegionBitmap): ImageKeeper {
     const isNew = this.#subject !== null && this.#describe(image, this.#subject);
-    this.#hasStaleLegs = readImageRecord(image)?.devices.some(isStale) === true;
-    return isNew;
+    this.#wanted = null;
+    this.#read(image);
+    this.#untouched = lacksLeg(this.#legs) ? this.#cleanInAll(image, clean) : null;
+    return new ImageKeeper(image, blockBytes, this.#untouched ?? clean, isNew);
+  }
+
+  /** Another member is the writer. */
+  leave(): void {
+    this.#untouched = null;
+  }
+
+  dirtied(region: number): void {
+    this.#untouched?.clear(region);
   }
 
   #describe(image: Uint8Array, { of, belief }: { of: ImageSubject | null; belief: Belief }): boolean {
     const isNew = describeImage(image, this.#parameters, of, belief);
     const record = readImageRecord(image);
-    if (record === null || record.devices.length === record.inTable) return isNew;
-    // In a cluster regions become clean although a leg is missing. So the record forgets the missing leg:
-    // when it is back, it counts as new, and is copied whole.
+    if (record === null || !lacksLeg(record) || this.keepsMissing) return isNew;
+    // When the leg is back, it counts as new, and is copied whole.
     changeLegs(image, this.#parameters, { ...record, devices: record.devices.slice(0, record.inTable) });
     return true;
   }
 
-  /**
-   * The device has the whole image, with the record. Once all regions are clean, no leg lacks data: true if
-   * the header has changed to say so.
-   */
-  written(image: Uint8Array, clean: RegionBitmap): boolean {
+  /** Call it before the keeper begins a write. */
+  step(keeper: ImageKeeper, clean: RegionBitmap): void {
+    if (keeper.writing) return;
+    if (this.#wanted !== null) {
+      this.#write(keeper, this.#wanted, true);
+      if (!lacksLeg(this.#legs)) return;
+      this.#untouched = this.#cleanInAll(keeper.image, clean);
+      keeper.follow(this.#untouched);
+    } else if (this.#untouched !== null && keeper.hasRecord && !lacksLeg(this.#legs)) {
+      // Not earlier: a power cut would leave clean regions beside a record that still misses the leg.
+      this.#untouched = null;
+      keeper.follow(clean);
+    } else if (keeper.idle) {
+      this.#subject = null;
+      if (this.#isCopying && clean.count === clean.regionCount)
+        this.#write(keeper, wholeLegs(this.#legs as RecordedLegs), false);
+    }
+  }
+
+  #write(keeper: ImageKeeper, legs: RecordedLegs, isUrgent: boolean): void {
     this.#subject = null;
-    if (!this.#hasStaleLegs || clean.count < clean.regionCount) return false;
-    this.#hasStaleLegs = false;
-    const record = readImageRecord(image);
-    if (record === null) return false;
-    changeLegs(image, this.#parameters, wholeLegs(record));
-    return true;
+    this.#wanted = null;
+    changeLegs(keeper.image, this.#parameters, legs);
+    this.#read(keeper.image);
+    keeper.hasNewHeader(isUrgent);
+  }
+
+  #read(image: Uint8Array): void {
+    this.#legs = readImageRecord(image);
+    this.#isCopying = !lacksLeg(this.#legs) && this.#legs?.devices.some(isStale) === true;
+  }
+
+  /** What this member knew before counts, too: a late write of another node may have cleaned the image. */
+  #cleanInAll(image: Uint8Array, clean: RegionBitmap): RegionBitmap {
+    const all = new RegionBitmap(clean.regionCount);
+    all.load(image.subarray(BITMAP_OFFSET));
+    all.and(clean);
+    if (this.#untouched !== null) all.and(this.#untouched);
+    return all;
   }
 }

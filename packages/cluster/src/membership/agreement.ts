@@ -94,7 +94,7 @@ export class Agreement {
     }
     const waiting = { nodeId, nonce, bootId: hello.bootId };
     core.transfers.waiting.set(nodeId, waiting);
-    if (core.isDonor()) core.transfers.begin(waiting);
+    if (core.isDonor()) core.offer(waiting);
   }
 
   decide(): void {

@@ -1,4 +1,5 @@
 import type { Entry } from '../agreed/entries.js';
+import type { Waiting } from '../agreed/snapshot.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember, RingId } from '../group/contract.js';
 import { Evidence } from './evidence.js';
@@ -107,7 +108,13 @@ export class MemberCore {
 
   offerSnapshots(): void {
     if (!this.isDonor()) return;
-    for (const waiting of this.transfers.waiting.values()) this.transfers.begin(waiting);
+    for (const waiting of this.transfers.waiting.values()) this.offer(waiting);
+  }
+
+  offer(waiting: Waiting): void {
+    const objection = this.listener.objection?.(waiting.nodeId) ?? null;
+    if (objection === null) this.transfers.begin(waiting);
+    else this.transfers.refuse(waiting.nodeId, waiting.nonce, objection);
   }
 
   /** See `Member.submit`. */

@@ -56,6 +56,8 @@ export interface MemberListener {
   refused(reason: string): void;
   /** The ring goes on without these nodes. They are taken for dead, and may be only cut off. */
   lost?(nodeIds: readonly number[]): void;
+  /** Why this donor refuses a joining node; null: it does not. */
+  objection?(nodeId: number): string | null;
 }
 
 /** How a member came to its state. */

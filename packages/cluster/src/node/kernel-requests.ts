@@ -76,6 +76,7 @@ export class KernelRequests {
     // 15 s.
     if (this.#group.refusal !== null) return effects.pair(0, 0);
     if (state === null || !core.operational || this.#life.standing !== 'live') return;
+    if (core.steering.defersWork) return;
     patience.asksForWork(nowMs);
     core.steering.wasDeniedWork = core.steering.recoveryHolds.size > 0 && state.work.count > 0;
     core.recovery.ask(state, nodeId, seq, port, effects, (entries) => core.submit(entries));

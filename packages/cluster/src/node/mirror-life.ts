@@ -314,6 +314,7 @@ export class MirrorLife {
     const { commits, image, nodeId } = this.#core;
     const here = state.nodes.get(nodeId);
     if (this.#standing !== 'resuming' || here?.presence !== Presence.LIVE || !commits.isEmpty) return;
+    if (this.#core.steering.holdsResume && !this.#reconnected) return;
     const errno = image?.deviceStatus === 'D' ? Errno.EIO : 0;
     if (errno === 0 && image !== null && member.writer === nodeId && member.disk.marks === 0) return;
     this.#standing = 'live';

@@ -146,6 +146,7 @@ export class Participation {
       pendingClears: () => image?.pendingClears() ?? null,
       refused: (reason) => this.#refused(reason),
       lost: (nodeIds) => steering.onRing(nodeIds),
+      objection: (nodeId) => steering.objection(nodeId),
     };
     const [geometry, { notes }] = [this.#geometry, steering];
     this.#core.begin(new Member({ self, nonce, bootId, geometry, listener, notes, former: this.#former }));

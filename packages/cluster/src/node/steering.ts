@@ -13,8 +13,14 @@ export class Steering {
   onRing: (lost: readonly number[]) => void = () => {};
   /** While there is a reason here, this node's kernel gets no region to recover. */
   readonly recoveryHolds = new Set<string>();
+  /** A question for work is left unanswered, for a hold that ends in a moment. */
+  defersWork = false;
   /** A FLUSH of new marks is not answered. */
   holdsMarks = false;
-  /** The kernel's last question for work met a hold. An idle kernel does not ask again. */
+  /** RESUME is not answered, so no I/O of that table begins. */
+  holdsResume = false;
+  /** Why this node gives a joining node no state; null: it does. */
+  objection: (nodeId: number) => string | null = () => null;
+  /** The kernel's last question for work met a hold. It does not ask again before a reload. */
   wasDeniedWork = false;
 }

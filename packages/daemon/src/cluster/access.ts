@@ -4,7 +4,9 @@ import { type Dmsetup, dmsetup } from '@dmlog/device-mapper';
 import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { within } from '../base/within.js';
-import type { DaemonConfig } from '../config/schema.js';
+import { LegCare } from '../cluster-legs/care.js';
+import type { LegSite } from '../cluster-legs/site.js';
+import { type DaemonConfig, LEG_GRACE_SECONDS_DEFAULT } from '../config/schema.js';
 import { type ConfirmFenced, confirmationOf } from '../fencing/confirm.js';
 import { Fencing } from '../fencing/fencing.js';
 import { collectsAlone, lockFilePages } from '../lifecycle/io-path.js';
@@ -36,6 +38,8 @@ export interface ClusterAccess {
   readonly dmsetup?: Dmsetup;
   /** Asked unless fencing is off. Default: what the configuration names. */
   readonly confirmFenced?: ConfirmFenced;
+  /** `openLegSite()`. Absent: a dead leg is left to the operator. */
+  readonly legSite?: LegSite;
 }
 
 /** What clustered logs use of their daemon. */
@@ -57,6 +61,8 @@ export interface ClusterDaemon {
 /** What serves the clustered logs of a daemon. */
 export interface ClusterService {
   readonly logs: ClusteredLogs;
+  /** The nodes go on by themselves when a leg dies. */
+  readonly tendsLegs: boolean;
   /** Null: fencing is off. */
   readonly fencing: Fencing | null;
   /**
@@ -85,6 +91,9 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
   const reloader = config.cluster.reload === 'off' ? null : new Reloader(access.dmsetup ?? dmsetup, logger);
   const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
   const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
+  // Requests of users come from no mirror.
+  const tendsLegs = reloader !== null && config.deadLegs !== 'hold' && !config.unsafeAcceptUserRequests;
+  const site = tendsLegs ? (access.legSite ?? null) : null;
   const logs = new ClusteredLogs({
     joinGroup: keepingLibraries(access.joinGroup),
     bootId: access.bootId ?? readFileSync(BOOT_ID, 'latin1').trim().replaceAll('-', ''),
@@ -98,6 +107,18 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
     onReloadNeeded: (host) => reloader?.want(host),
     onReloadUrgent: (host) => reloader?.hurry(host),
     fencing,
+    careOf: (host, logDevice) =>
+      site &&
+      new LegCare({
+        host,
+        logDevice,
+        site,
+        kept: state?.note(host.uuid, 'legs') ?? null,
+        graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
+        unfenced: () => host.fence?.open.map(({ nodeId }) => nodeId) ?? [],
+        isReloading: () => reloader?.isAt(host) === true,
+        logger,
+      }),
     logger,
   });
   let giveBack: Promise<() => void> | null = null;
@@ -107,10 +128,12 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
   };
   const close = () => {
     reloader?.close();
+    access.legSite?.close?.();
     joining();
   };
   return {
     logs,
+    tendsLegs: site !== null,
     fencing,
     // The table of an existing mirror may be exchanged at any time: the mirror waits for quorum already, or
     // goes on.

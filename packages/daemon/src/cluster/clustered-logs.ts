@@ -108,7 +108,7 @@ export class ClusteredLogs implements LogKind {
       legs: opened?.legs ?? null,
       lookup: new NameLookup(name.uuid, init.findName, this.#parts.logger),
       onDiscard: () => {
-        if (host.logCount === 0) this.#forget(host);
+        if (host.logCount === 0) this.#forget(host, true);
       },
     });
   }
@@ -172,8 +172,8 @@ export class ClusteredLogs implements LogKind {
     return host;
   }
 
-  #forget(host: ReplicaHost): void {
-    host.dispose();
+  #forget(host: ReplicaHost, isGone = false): void {
+    host.dispose(isGone);
     this.#files.get(host)?.discard();
     this.#files.delete(host);
     const hosts = this.#hosts.get(host.uuid);

@@ -1,7 +1,9 @@
 import type { ClusteredLog } from '@dmlog/cluster';
 import type { MapperDevice } from '../device/mapper-control.js';
 import { judgeEvents, legFailure } from '../device/mirror-events.js';
+import { EventPoll } from '../legs/event-poll.js';
 import type { Legs } from '../logs/served.js';
+import type { ReplicaHost } from './replica-host.js';
 
 /**
  * Begins to count the mirror's events at the first RESUME of a table, before the group hears of it. `isOver`:
@@ -29,6 +31,30 @@ export function failureOf(log: ClusteredLog, mirror: MapperDevice): Error | null
   if (!hasFailed || replica.hasFailedFlush) return null;
   log.noteOneLegSomewhere();
   return legFailure(mirror);
+}
+
+/** Finds a dead leg that only an fsync has met. Null: the legs are left to the operator. */
+export function pollEvents(log: ClusteredLog, legs: Legs | null, host: ReplicaHost): EventPoll | null {
+  const { care } = host;
+  if (care === null || legs?.mirror === undefined) return null;
+  const poll = new EventPoll({
+    get isLive() {
+      return log.state === 'live' && care.isOn;
+    },
+    get isInSync() {
+      return log.toldAll;
+    },
+    failed: () => {
+      care.suspect();
+      host.wake();
+    },
+  });
+  const read = (): Promise<MapperDevice> =>
+    new Promise((resolve, reject) =>
+      legs.mirror?.((error, found) => (found === null ? reject(error) : resolve(found))),
+    );
+  void poll.start(async () => read);
+  return poll;
 }
 
 const isKnown = ({ notes }: ClusteredLog): boolean => notes[1] !== 0;

@@ -1,7 +1,10 @@
 import type { ClusteredLog, JoinGroup } from '@dmlog/cluster';
 import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
+import type { LegCare } from '../cluster-legs/care.js';
+import type { LegHost } from '../cluster-legs/follower.js';
 import type { Fencing } from '../fencing/fencing.js';
+import type { FenceGate } from '../fencing/gate.js';
 import type { IoTable } from '../logs/device-io.js';
 import type { Reloadable } from '../logs/reloader.js';
 import type { LateReply } from '../logs/served.js';
@@ -32,6 +35,11 @@ export interface ClusterParts {
   readonly onReloadUrgent: (host: Reloadable) => void;
   /** Null: recovery does not wait for fencing. */
   readonly fencing: Fencing | null;
+  /** For a replica with a log device. Null: its legs are left to the operator. */
+  readonly careOf: (
+    host: LegHost & Reloadable & { readonly fence: FenceGate | null },
+    logDevice: string,
+  ) => LegCare | null;
   readonly logger: Logger;
 }
 

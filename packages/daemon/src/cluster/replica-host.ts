@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import { ClusterEffects, type ClusteredLog, type KeptReplica, Replica } from '@dmlog/cluster';
 import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
 import type { FrameView } from '@dmlog/protocol';
+import type { LegCare } from '../cluster-legs/care.js';
 import type { FenceGate } from '../fencing/gate.js';
 import { DeviceIo } from '../logs/device-io.js';
 import { Unanswered } from '../requests/unanswered.js';
@@ -30,6 +31,8 @@ export class ReplicaHost {
   readonly seat: GroupSeat;
   /** Null: fencing is off. */
   readonly fence: FenceGate | null;
+  /** Null: the legs are left to the operator. */
+  readonly care: LegCare | null;
   readonly times = new JoinTimes();
   readonly #logs = new Set<HostedLog>();
   readonly #effects = new ClusterEffects();
@@ -95,6 +98,7 @@ export class ReplicaHost {
     this.#rivals = image === null ? null : new RivalCheck(parts.allocateImage, image.imageBytes);
     this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
     this.fence = parts.fencing?.gateOf(this) ?? null;
+    this.care = deviceNumber === null ? null : parts.careOf(this, deviceNumber);
   }
 
   get logCount(): number {
@@ -135,6 +139,7 @@ export class ReplicaHost {
    * before and marked regions that this daemon does not know.
    */
   use(log: HostedLog, reconnected: boolean): void {
+    if (this.#current !== log) this.care?.exchanged();
     this.#current = log;
     log.legs?.invalidate();
     if (reconnected && !this.#marksUnknown) {
@@ -148,15 +153,16 @@ export class ReplicaHost {
 
   /**
    * Whether this node's table should be reloaded: the group waits for that, the daemon does not know what
-   * the kernel has marked, or an idle kernel has to ask for work again.
+   * the kernel has marked, or the kernel has to ask for work again.
    */
   get wantsReload(): boolean {
     const { member, state, mirror, operational, steering } = this.replica;
     if (member === null || state === null || !operational || mirror !== 'live') return false;
     // The suspend would wait for the writes that are held.
     if (steering.holdsMarks) return false;
-    if (steering.wasDeniedWork && steering.recoveryHolds.size === 0 && state.hasWork()) return true;
-    return this.#marksUnknown || state.needReload.has(member.self.nodeId);
+    const isIdle = steering.wasDeniedWork && steering.recoveryHolds.size === 0 && state.hasWork();
+    const isWanted = isIdle || this.#marksUnknown || state.needReload.has(member.self.nodeId);
+    return isWanted && this.care?.holdsReload !== true;
   }
 
   /** A table of the log is gone. With the last one this node gives the log up. */
@@ -186,11 +192,12 @@ export class ReplicaHost {
     this.#step((effects) => this.replica.abandon(effects));
   }
 
-  /** The log is given up, and no event of it counts any more. */
-  dispose(): void {
+  /** The log is given up, and no event of it counts any more. `isGone`: by the kernel, too. */
+  dispose(isGone = false): void {
     this.#closed = true;
     this.#io.close();
     this.fence?.close();
+    this.care?.close(isGone);
   }
 
   /**
@@ -246,6 +253,10 @@ export class ReplicaHost {
 
   wake(): void {
     this.#step((effects) => this.replica.tick(performance.now(), effects));
+  }
+
+  losesWrites(): void {
+    this.#step((effects) => this.replica.legsSeen(true, effects));
   }
 
   hurryReload(): void {
@@ -307,13 +318,18 @@ export class ReplicaHost {
   /** Whatever its kernel asks has a true answer. */
   get #canAnswer(): boolean {
     const { replica } = this;
-    return replica.operational && replica.imageShowsGivenUp && !replica.isReturning;
+    return (
+      replica.operational && replica.imageShowsGivenUp && !replica.isReturning && !replica.steering.defersWork
+    );
   }
 
   /** What follows from where the replica stands now. */
   #look(): void {
     const { replica } = this;
-    if (!this.#closed) this.fence?.look();
+    if (!this.#closed) {
+      this.fence?.look();
+      this.care?.look();
+    }
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
     const joinMs = this.times.look(replica.member);
     if (joinMs !== null) {

@@ -1,11 +1,12 @@
 import { ClusteredLog } from '@dmlog/cluster';
-import type { Effects, LogMemory, LogName, LogParameters } from '@dmlog/log';
+import type { Effects, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../device/mapper-control.js';
+import type { EventPoll } from '../legs/event-poll.js';
 import { EventWatch } from '../logs/event-watch.js';
 import type { NameLookup } from '../logs/name-lookup.js';
 import { type ImageStore, type Legs, newServedCounters, type Served } from '../logs/served.js';
-import { beginEvents, failureOf } from './leg-events.js';
+import { beginEvents, failureOf, pollEvents } from './leg-events.js';
 import type { HostedLog } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
 
@@ -22,6 +23,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly #onDiscard: () => void;
   readonly #file: { discard(): void } | null;
   readonly #events: EventWatch;
+  readonly #poll: EventPoll | null;
   #closed = false;
 
   constructor(init: {
@@ -55,6 +57,7 @@ export class ServedClusteredLog implements Served, HostedLog {
       isBusy: () => host.isFlushing,
       check: () => host.lookAtLegs(),
     });
+    this.#poll = pollEvents(log, legs, host);
     host.add(this);
   }
 
@@ -82,6 +85,14 @@ export class ServedClusteredLog implements Served, HostedLog {
     return this.host.owes;
   }
 
+  get recordedLegs(): RecordedLegs | null {
+    return this.host.care?.recorded ?? null;
+  }
+
+  legFailed(): boolean {
+    return this.host.care?.isOn === true;
+  }
+
   failureOf(mirror: MapperDevice): Error | null {
     return failureOf(this.log, mirror);
   }
@@ -93,6 +104,7 @@ export class ServedClusteredLog implements Served, HostedLog {
       this.host.use(this, this.log.marksUnknown);
       if (this.legs !== null) beginEvents(this.log, this.legs, () => this.#closed);
     } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events.lookSoon();
+    else if (view.type === RequestType.SET_REGION_SYNC && !view.inSync()) this.host.care?.suspect();
     this.host.request(this.log, view, port, effects);
     if (effects.destroyed) this.discard();
   }
@@ -146,6 +158,7 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   #closeDevice(): void {
     this.#events.close();
+    this.#poll?.close();
     this.store?.close();
     this.legs?.close();
   }

@@ -24,6 +24,7 @@ export function conditionOf(log: LogStatus, legs = ''): Condition {
 
 function failureOf(log: LogStatus, legs: string): Condition | null {
   const { cluster, needsTable } = log;
+  if (cluster?.legTrouble != null) return bad('I/O waits');
   if (missingOf(log).length > 0) return bad('leg missing');
   const failed = [...legs].filter((letter) => letter !== 'A').length;
   if (failed > 1) return bad(`${failed} legs failed`);

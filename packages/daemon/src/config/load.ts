@@ -75,11 +75,12 @@ export function loadConfig(sources: ConfigSources = {}): DaemonConfig {
 }
 
 function clusterOf({ cluster = {} }: FileConfig): ClusterConfig {
-  const { reload = CLUSTER_RELOAD_DEFAULT, fencing = 'off', fenceCommand } = cluster;
+  const { reload = CLUSTER_RELOAD_DEFAULT, fencing = 'off', fenceCommand, legGraceSeconds } = cluster;
   return {
     reload,
     ...(fencing === 'off' ? {} : { fencing }),
     ...(fenceCommand === undefined ? {} : { fenceCommand }),
+    ...(legGraceSeconds === undefined ? {} : { legGraceSeconds }),
   };
 }
 

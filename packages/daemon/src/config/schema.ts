@@ -60,7 +60,11 @@ export interface ClusterConfig {
   readonly fencing?: FencingChoice;
   /** For `command`: a program that gets the node's id and the time of its loss, and confirms by exit code 0. */
   readonly fenceCommand?: string;
+  /** How long a leg stays out that some nodes reach and others do not. Absent: `LEG_GRACE_SECONDS_DEFAULT`. */
+  readonly legGraceSeconds?: number;
 }
+
+export const LEG_GRACE_SECONDS_DEFAULT = 60;
 
 export const FENCING_CHOICES = ['off', 'pacemaker', 'command', 'manual'] as const;
 export type FencingChoice = (typeof FENCING_CHOICES)[number];
@@ -125,6 +129,7 @@ export const FileSchema = z.strictObject({
       reload: z.enum(CLUSTER_RELOAD_CHOICES).optional(),
       fencing: z.enum(FENCING_CHOICES).optional(),
       fenceCommand: absolutePath.optional(),
+      legGraceSeconds: z.number().int().min(0).max(31_536_000).optional(),
     })
     .refine(({ fencing, fenceCommand }) => (fencing === 'command') === (fenceCommand !== undefined), {
       path: ['fenceCommand'],

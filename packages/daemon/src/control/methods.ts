@@ -1,6 +1,8 @@
 import { type DirtyLog, DiskLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import * as z from 'zod';
+import { ServedClusteredLog } from '../cluster/served-clustered-log.js';
+import { changeSharedLegs, LegChange } from '../cluster-legs/wish.js';
 import { lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
 import type { Served } from '../logs/served.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
@@ -42,6 +44,7 @@ const DistrustParams = z.strictObject({
     .max(1024),
 });
 const FencedParams = z.strictObject({ node: z.number().int().min(1) });
+const LegsParams = LegChange.extend({ log: LogRef });
 const TypeName = z.enum(Object.keys(RequestType) as [keyof typeof RequestType]);
 const TraceParams = z.strictObject({ log: LogRef.optional(), types: z.array(TypeName).min(1).optional() });
 
@@ -67,6 +70,7 @@ export function operatorMethods(daemon: Operable, status: () => DaemonStatus): R
     flush: (params) => flush(daemon, checked(FlushParams, params ?? {})),
     distrust: (params) => distrust(daemon, checked(DistrustParams, params)),
     fenced: (params) => fenced(daemon, checked(FencedParams, params).node),
+    legs: (params) => changeLegs(daemon, checked(LegsParams, params)),
     watch: () => new ControlStream((emit) => new EventWatch(status, emit).start()),
     trace: (params) => trace(daemon, checked(TraceParams, params ?? {})),
   };
@@ -203,6 +207,24 @@ function fenced({ fencing, logger }: Operable, nodeId: number): unknown {
   }
   logger.warn({ nodeId }, `an operator says that node ${nodeId} cannot write any more`);
   return { logs };
+}
+
+/** Changes the legs of a clustered mirror on all nodes. */
+async function changeLegs(
+  daemon: Operable,
+  { log, ...change }: z.infer<typeof LegsParams>,
+): Promise<unknown> {
+  const served = theLog(daemon, log);
+  const care = served instanceof ServedClusteredLog ? served.host.care : null;
+  const problem =
+    care === null
+      ? 'that takes a clustered-disk log, and the defaults of deadLegs and cluster.reload'
+      : await changeSharedLegs(care, change);
+  if (problem === null) return {};
+  throw new ControlError(
+    'ERR_CONTROL_NOT_DONE',
+    `the legs of ${namesOf([served])} were not changed: ${problem}`,
+  );
 }
 
 function trace(daemon: Operable, { log, types }: z.infer<typeof TraceParams>): ControlStream {

@@ -58,8 +58,11 @@ export async function surveyLegs(
 export function subjectOf(
   found: readonly SurveyedLeg[],
 ): ImageSubject & Required<Pick<ImageSubject, 'devices' | 'boot'>> {
+  // A clustered mirror names a leg twice in the place of a missing one.
+  const firstOf = ({ deviceNumber, offsetSectors }: SurveyedLeg) =>
+    found.find((leg) => leg.deviceNumber === deviceNumber && leg.offsetSectors === offsetSectors);
   const devices = found
-    .filter(({ isStandIn }) => isStandIn !== true)
+    .filter((leg) => leg.isStandIn !== true && firstOf(leg) === leg)
     .map(({ identity, deviceNumber, offsetSectors, sequence = null, name = '' }) => ({
       identity,
       deviceNumber,

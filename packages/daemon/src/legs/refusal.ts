@@ -22,8 +22,8 @@ interface RefusedStart {
    */
   readonly kind: 'removed' | 'in-use';
   readonly name: string;
-  /** Makes it anew, or gives it another table, with the right leg first. */
-  readonly again: () => Promise<void>;
+  /** Makes it anew, or gives it another table, with the right leg first or with another change. */
+  readonly again: (change?: (lines: readonly string[]) => string[]) => Promise<void>;
 }
 
 interface Beside {
@@ -72,7 +72,7 @@ function sayNotPutRight(logger: Logger, uuid: string, name: string, error: unkno
  *
  * @param ask for questions; must not wait for what `act` does, as that waits for RESUME.
  */
-async function refuseStart(
+export async function refuseStart(
   { ask, act }: Beside,
   uuid: string,
   rightFirst: number | null,
@@ -80,7 +80,7 @@ async function refuseStart(
   const [found] = devicesOf(uuid, await ask(['table']));
   if (found === undefined) return null;
   const { name } = found;
-  const change = (lines: readonly string[]): string[] =>
+  const reorder = (lines: readonly string[]): string[] =>
     lines.map((line) =>
       rightFirst !== null && parseMirrorLine(line)?.log.uuid === uuid ? withLegFirst(line, rightFirst) : line,
     );
@@ -92,7 +92,7 @@ async function refuseStart(
     () => false,
   );
   const kind = (await isGoing(ask, name, removal)) ? 'removed' : 'in-use';
-  const again = async (): Promise<void> => {
+  const again = async (change = reorder): Promise<void> => {
     if (!(await removal)) {
       await exchangeTable(act, await readDevice(ask, name), change);
       return;

@@ -14,12 +14,15 @@ export interface DeviceTrouble {
 
 /** @param word the mirror as the operator types it. */
 export function deviceTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): DeviceTrouble[] {
-  if (log.state !== 'live') return [];
   const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
+  const waits = log.cluster?.legTrouble ?? null;
+  const advice = 'repair the leg, or the path to it: I/O then goes on by itself';
+  const found: DeviceTrouble[] =
+    waits === null ? [] : [{ isBad: true, what: `I/O of ${name} waits: ${waits}`, advice }];
+  if (log.state !== 'live') return found;
   const sizeOf = (regions: number): string => formatBytes(regions * log.regionSizeSectors * SECTOR_BYTES);
   const missing = missingOf(log).map(sinceWhen).join(' and ');
   const copying = (log.legs ?? []).filter(({ state }) => state === 'copying');
-  const found: DeviceTrouble[] = [];
   if (missing !== '') {
     // A log in memory does not remember what was written.
     const lacks = sizeOf(log.logDevice === null ? log.regionCount : log.dirtyCount);

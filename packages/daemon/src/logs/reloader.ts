@@ -40,6 +40,7 @@ export class Reloader {
   readonly #wanted = new Set<Reloadable>();
   #timer: NodeJS.Timeout | null = null;
   #busy = false;
+  #current: Reloadable | null = null;
   #closed = false;
 
   constructor(run: Dmsetup, logger: Logger) {
@@ -57,6 +58,11 @@ export class Reloader {
   /** There is a new reason for a reload: an earlier one does not put it off. */
   hurry(host: Reloadable): void {
     this.#notBefore.delete(host);
+  }
+
+  /** Whether this log's table is being reloaded. */
+  isAt(host: Reloadable): boolean {
+    return this.#current === host;
   }
 
   close(): void {
@@ -87,7 +93,9 @@ export class Reloader {
       if (performance.now() < (this.#notBefore.get(host) ?? 0)) continue;
       this.#wanted.delete(host);
       this.#notBefore.set(host, performance.now() + RELOAD_RETRY_MS);
+      this.#current = host;
       await this.#reload(host);
+      this.#current = null;
       if (isTurnOf(host)) this.#wanted.add(host);
     }
   }

@@ -9,7 +9,7 @@ const PRESENCE_NAMES = {
 } as const;
 
 /** What an operator sees of a node's share in a clustered log. */
-export function clusterStatusOf({ replica, seat, times, fence }: ReplicaHost): ClusterStatus {
+export function clusterStatusOf({ replica, seat, times, fence, care }: ReplicaHost): ClusterStatus {
   const { member, state, image } = replica;
   const nodes = [...(state?.nodes.values() ?? [])].sort((a, b) => a.nodeId - b.nodeId);
   return {
@@ -41,6 +41,9 @@ export function clusterStatusOf({ replica, seat, times, fence }: ReplicaHost): C
     joinSeconds: times.joinSeconds,
     snapshotSeconds: times.snapshotSeconds,
     vanished: seat.vanished,
+    legsOff:
+      care === null ? 'its log is in memory, or this daemon is configured so' : (care.order?.off ?? null),
+    legTrouble: care?.trouble ?? null,
     fencing: fence !== null,
     unfenced: fence?.open.map(({ nodeId }) => nodeId) ?? [],
     counters: { ...(member?.counters ?? {}) },

@@ -8,6 +8,8 @@ import type { LogStatus } from './schema.js';
 export function statusOf(served: Served): LogStatus {
   const { log, name, counters, failedLog } = served;
   const summary = log.summary();
+  // In a cluster only the image knows what a missing leg lacks.
+  const missed = served instanceof ServedClusteredLog ? (served.host.care?.order?.missed ?? 0) : 0;
   const hex = (word: number) => word.toString(16).padStart(8, '0');
   return {
     uuid: name.uuid,
@@ -19,7 +21,7 @@ export function statusOf(served: Served): LogStatus {
     regionSizeSectors: summary.regionSizeSectors,
     regionCount: summary.regionCount,
     inSyncCount: summary.inSyncCount,
-    dirtyCount: summary.dirtyCount,
+    dirtyCount: Math.max(summary.dirtyCount, missed),
     lazyCount: lazyCountOf(log),
     recovering: summary.recovering,
     logDevice: served.device,

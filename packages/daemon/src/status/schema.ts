@@ -73,6 +73,10 @@ export const ClusterStatus = z.object({
   snapshotSeconds: z.number().min(0).nullable().default(null),
   /** Nodes that went from the group without leaving it: dead, or not to be heard. Since this node joined. */
   vanished: z.array(Count).default([]),
+  /** Why the nodes do not go on by themselves when a leg dies. Null: they do. */
+  legsOff: z.string().nullable().optional(),
+  /** Why I/O of this node waits for the sake of a leg. */
+  legTrouble: z.string().nullable().optional(),
   /** Whether recovery waits until a lost node is fenced. Absent: an older daemon, which does not wait. */
   fencing: z.boolean().optional(),
   /** Lost nodes that may still write. No region is recovered meanwhile. */
@@ -183,6 +187,8 @@ export const DaemonStatus = z.object({
   handOverGapMs: z.number().optional(),
   transport: TransportStatus,
   logs: z.array(LogStatus),
+  /** True: the daemon lets a clustered mirror begin only with the legs that the other nodes use. */
+  tendsSharedLegs: z.boolean().optional(),
   /** The last logs that were refused, oldest first. Absent: an older daemon. */
   refusals: z.array(Refusal).optional(),
   /** What `stateDir` says of mirrors, whether they are up or not. Absent: nothing. */

@@ -1,0 +1,64 @@
+/** How a clustered mirror begins: with the legs that its log device names, as on all other nodes. */
+import { currentBoot, staleReason } from '@dmlog/daemon';
+import { type ImageRecord, orderLegs } from '@dmlog/log';
+import { pause } from './commands/status.js';
+import { unsafeStart } from './complete-leg.js';
+import type { Connection } from './connection.js';
+import type { Environment } from './environment.js';
+import { CommandFailure, ExitCode } from './exit-codes.js';
+import type { MirrorDevices } from './mirror-checks.js';
+import type { TypedDevice } from './typed-device.js';
+
+/** clusterd makes a mirror again within this time, if its table had other legs than the group's. */
+const REMADE_MS_MAX = 5000;
+const POLL_MS = 200;
+
+/** Whether all nodes can tell the recorded legs apart. */
+export const namesEachLeg = (record: ImageRecord | null): record is ImageRecord =>
+  record !== null && record.legs.length > 0 && !record.legs.includes(null);
+
+/**
+ * The legs for the table, in the recorded order. If a leg is missing, the last is named twice in its place.
+ * Null: the log device does not know these legs, or the operator has left one out.
+ *
+ * @param lacksLeg the operator has named a leg as missing.
+ * @throws CommandFailure if no leg has all data.
+ */
+export function sharedLegs({ legs, log }: MirrorDevices, lacksLeg: boolean): TypedDevice[] | null {
+  const record = typeof log?.content === 'object' ? (log.content.record ?? null) : null;
+  if (!namesEachLeg(record) || legs.some(({ leg }) => !record.legs.includes(leg?.identity ?? null)))
+    return null;
+  if (!lacksLeg && legs.length < record.legs.length) return null;
+  const alive = legs.filter(({ content }) => content !== 'unreadable');
+  const used = record.legs
+    .slice(0, record.inTable)
+    .flatMap((identity) => alive.find(({ leg }) => leg?.identity === identity) ?? []);
+  const known = (devices: readonly TypedDevice[]) => devices.flatMap(({ leg }) => leg ?? []);
+  const ordered = orderLegs(record, known(used), currentBoot()).order?.flatMap((i) => used[i] ?? []) ?? [];
+  if (ordered.length === 0)
+    throw unsafeStart(staleReason(known(alive), orderLegs(record, known(alive), currentBoot())));
+  return ordered.length === 1 || ordered.length < record.inTable
+    ? [...ordered, ...ordered.slice(-1)]
+    : ordered;
+}
+
+/** @throws CommandFailure unless the daemon keeps a table without some leg away from nodes that use it. */
+export async function requireGuard(name: string, connection: Connection): Promise<void> {
+  if ((await connection.status()).status.tendsSharedLegs === true) return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} was not started: it lacks a leg, and this daemon does not look after the legs of clustered mirrors (deadLegs, cluster.reload). Bring the leg back`,
+  );
+}
+
+/** @throws CommandFailure if clusterd has removed the mirror that was just made. */
+export async function requireAdmitted(name: string, { dmsetup, signal }: Environment): Promise<void> {
+  for (let waited = 0; waited <= REMADE_MS_MAX; waited += POLL_MS) {
+    if ((await dmsetup(['table', name]).catch(() => '')).trim() !== '') return;
+    await pause(POLL_MS, signal);
+  }
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} was not started: the other nodes use a leg that this node cannot reach; clusterd's log names it. Repair the path, and try again`,
+  );
+}

@@ -1,0 +1,339 @@
+import { type ReplicatedState, Topic } from '@dmlog/cluster';
+import type { RecordedLegs } from '@dmlog/log';
+import type { Logger } from '../base/logging.js';
+import { parseJson } from '../base/parse-json.js';
+import { reason } from '../device/errors.js';
+import { type Comebacks, LOOK_MS } from '../legs/comebacks.js';
+import type { KeptNote } from '../state/kept-note.js';
+import { LegFollower, type LegHost } from './follower.js';
+import { LegLeader } from './leader.js';
+import { sayNews } from './news.js';
+import { keyOf, LegsNote, type Order, type Report, recordedOf, type SharedLegs, type Wish } from './notes.js';
+import { OwnTable } from './own-table.js';
+import type { LegSite } from './site.js';
+
+const HOLD = 'legs';
+/** While something is not as it should be, it is looked at this often. A failed command is repeated then. */
+const TICK_MS = 1000;
+
+export interface LegCareInit {
+  readonly host: LegHost;
+  readonly logDevice: string;
+  readonly site: LegSite;
+  readonly kept: KeptNote | null;
+  /** How long a leg stays out that only some nodes reach. */
+  readonly graceMs: number;
+  readonly unfenced: () => readonly number[];
+  /** Whether clusterd is reloading this table. */
+  readonly isReloading: () => boolean;
+  readonly logger: Logger;
+}
+
+/**
+ * Keeps one clustered mirror going when a leg dies (docs/cluster-legs.md). Each node runs a `LegFollower`, and
+ * the writer of the image a `LegLeader` as well. This class connects them with the group, the replica and time.
+ */
+export class LegCare {
+  /** Null while this node has no order that counts. */
+  order: Order | null = null;
+  /** By node. */
+  readonly reports = new Map<number, Report>();
+  readonly site: LegSite;
+  readonly #init: LegCareInit;
+  readonly #table: OwnTable;
+  readonly #follower: LegFollower;
+  readonly #comebacks = new Map<string, Comebacks>();
+  readonly #orders = new Map<number, Order | null>();
+  /** Tasks under way, or put off until the next tick. */
+  readonly #tasks = new Map<'table' | 'probe' | 'flush', 'running' | 'later'>();
+  #leader: LegLeader | null = null;
+  #lastOrder: Order | null = null;
+  #isFirstAhead = false;
+  #probeAtMs = 0;
+  #timer: NodeJS.Timeout | null = null;
+  #lastProblem = '';
+  #isClosed = false;
+  /** What the last update saw. */
+  readonly #seen = { revision: -1, writer: -1, nodes: 0, mirror: '', hasLost: false, isFirstAhead: false };
+
+  constructor(init: LegCareInit) {
+    const { host, site } = init;
+    const { steering, image } = host.replica;
+    this.#init = init;
+    this.site = site;
+    this.#table = new OwnTable(site, host.uuid, init.logDevice);
+    const onChange = (): void => {
+      if (this.#isClosed) throw new Error('the log was given up');
+      this.#wake();
+    };
+    this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
+    if (image !== null) image.record.keepsMissing = true;
+    steering.objection = (nodeId) => this.#objection(nodeId);
+    this.#update();
+  }
+
+  /** The legs as the group had them last. */
+  get recorded(): RecordedLegs | null {
+    const legs = this.#lastOrder?.legs;
+    return legs == null ? null : recordedOf(legs, this.#table.numbers);
+  }
+
+  /** The nodes go on by themselves when a leg dies. */
+  get isOn(): boolean {
+    return this.order?.off === null;
+  }
+
+  /** Why I/O of this node waits for the sake of a leg. */
+  get trouble(): string | null {
+    const { aside, report } = this.#follower;
+    return aside ?? (report.failed.length > 0 ? (this.order?.obstacle?.why ?? null) : null);
+  }
+
+  /** A reload with the dead leg would get in the way of the change, and have its regions given up. */
+  get holdsReload(): boolean {
+    const { order } = this;
+    if (order === null) return true;
+    if (!this.isOn) return false;
+    if (order.halt !== null || this.#tasks.get('table') === 'running') return true;
+    return order.obstacle?.isLasting !== true && this.#hasFailure;
+  }
+
+  get #hasFailure(): boolean {
+    return [this.#follower.report, ...this.reports.values()].some(({ failed }) => failed.length > 0);
+  }
+
+  /** A leg may have failed. */
+  suspect(): void {
+    this.#follower.isSuspect = true;
+    this.#seen.writer = -1;
+  }
+
+  /** The mirror has another table. */
+  exchanged(): void {
+    this.#follower.exchanged();
+    this.#seen.writer = -1;
+  }
+
+  /** Tells the group what an operator wants; null takes it back. */
+  wish(wish: Wish | null): void {
+    this.#follower.report.wish = wish;
+    this.#wake();
+  }
+
+  /** Call it after each step of the replica. It costs a few comparisons unless something has changed. */
+  look(): void {
+    const { replica } = this.#init.host;
+    const { state, mirror, mayHaveLostWrites: hasLost } = replica;
+    const seen = this.#seen;
+    const writer = state !== null && replica.operational ? state.writer : 0;
+    const nodes = state?.nodes.size ?? 0;
+    if (state !== null)
+      this.#isFirstAhead = state.givenUp.count > 0 || (this.#isFirstAhead && state.work.count > 0);
+    const isSame =
+      seen.revision === replica.steering.notes.revision &&
+      seen.writer === writer &&
+      seen.nodes === nodes &&
+      seen.mirror === mirror &&
+      seen.hasLost === hasLost &&
+      seen.isFirstAhead === this.#isFirstAhead;
+    if (isSame && this.#leader?.isBusy !== true) return;
+    if (hasLost && !seen.hasLost) this.#follower.isSuspect = true;
+    Object.assign(seen, { writer, nodes, mirror, hasLost, isFirstAhead: this.#isFirstAhead });
+    if (this.#update()) queueMicrotask(() => this.#init.host.wake());
+  }
+
+  /** `isGone`: the kernel has no table of the log any more. */
+  close(isGone: boolean): void {
+    this.#isClosed = true;
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    if (isGone) this.#init.kept?.write(null);
+  }
+
+  #wake(): void {
+    if (this.#isClosed) return;
+    this.#update();
+    this.#init.host.wake();
+  }
+
+  /** True if the replica has to run a step for what has changed. */
+  #update(): boolean {
+    const { steering } = this.#init.host.replica;
+    const follower = this.#follower;
+    const order = this.#hear();
+    const own = this.#lead();
+    if (order?.legs != null) this.#act(order, order.legs);
+    steering.notes.say(Topic.LEGS, { report: follower.report, order: own });
+
+    const key = order?.legs == null || order.off !== null ? null : keyOf(order.legs);
+    const held = steering.holdsResume;
+    const mayBegin = order !== null && (key === null ? this.#isScreened() : follower.admitted === key);
+    steering.holdsResume = !mayBegin && !follower.isTurnedAway;
+    // A table with other legs would copy in another direction, or leave a leg out.
+    steering.defersWork = order === null && follower.followed !== null;
+    if (follower.isTurnedAway || (key !== null && (follower.followed ?? key) !== key))
+      steering.recoveryHolds.add(HOLD);
+    else steering.recoveryHolds.delete(HOLD);
+    this.#keepTicking();
+    const wantsStep = this.#leader?.wantsStep === true;
+    if (this.#leader !== null) this.#leader.wantsStep = false;
+    return wantsStep || (held && !steering.holdsResume);
+  }
+
+  /** Where no order counts, the first table of a joining node is looked at all the same. */
+  #isScreened(): boolean {
+    const { mirror, state, isReturning } = this.#init.host.replica;
+    const follower = this.#follower;
+    follower.isScreened ||= mirror === 'live' || isReturning || state?.nodes.size === 1;
+    if (!follower.isScreened && mirror === 'resuming') this.#run('table', () => follower.screen());
+    return follower.isScreened;
+  }
+
+  #hear(): Order | null {
+    const { host, logger } = this.#init;
+    const { steering, member, operational } = host.replica;
+    if (this.#seen.revision !== steering.notes.revision) {
+      this.#seen.revision = steering.notes.revision;
+      this.reports.clear();
+      this.#orders.clear();
+      for (const [nodeId, text] of steering.notes.heard(Topic.LEGS)) {
+        const note = parseJson(LegsNote, text);
+        if (note === null) continue;
+        this.reports.set(nodeId, note.report);
+        this.#orders.set(nodeId, note.order);
+      }
+    }
+    this.order = member !== null && operational ? this.#orderOf(member.writer, member.ring.seq) : null;
+    if (this.order === null) return null;
+    sayNews(this.#lastOrder, this.order, host.uuid, logger);
+    this.#lastOrder = this.order;
+    return this.order;
+  }
+
+  /** A node's first note comes before it takes part. So a writer without a note will never have one. */
+  #orderOf(writer: number, ring: number): Order | null {
+    const order = this.#orders.get(writer);
+    if (order !== undefined) return order?.ring === ring ? order : null;
+    const off = `clusterd of node ${writer} is older, or is configured not to exchange tables`;
+    return { ring, legs: null, off, halt: null, obstacle: null, missed: 0 };
+  }
+
+  /** This node's own order, if it is the writer. */
+  #lead(): Order | null {
+    const { host, graceMs, unfenced } = this.#init;
+    const { member, state, operational } = host.replica;
+    if (member === null || state === null || !operational || state.writer !== member.self.nodeId) {
+      this.#leader = null;
+      return null;
+    }
+    if (this.#leader?.ring !== member.ring.seq)
+      this.#leader = new LegLeader(host.replica, graceMs, this.#comebacks);
+    const leader = this.#leader;
+    const order = leader.decide({
+      state,
+      reports: this.reports,
+      unfenced: unfenced(),
+      isFirstAhead: this.#isFirstAhead,
+      nowMs: performance.now(),
+      seconds: Math.floor(Date.now() / 1000),
+    });
+    if (order?.legs != null && order.halt === null) this.#completeCopy(leader, order.legs, state);
+    return order;
+  }
+
+  /** Under load some region is always dirty. What was copied is safe once all is in sync, and flushed. */
+  #completeCopy(leader: LegLeader, legs: SharedLegs, state: ReplicatedState): void {
+    const isCopied = (): boolean => state.inSyncCount === state.regionCount && !this.#hasFailure;
+    if (!isCopying(legs) || !isCopied()) return;
+    this.#run('flush', async () => {
+      await this.#table.flush(legs.used).catch((error: unknown) => {
+        // A leg tells of lost writes once.
+        if ((error as { code?: string }).code === 'EIO') this.#init.host.losesWrites();
+        throw error;
+      });
+      if (leader === this.#leader && isCopied() && !this.#seen.hasLost) leader.copied(keyOf(legs));
+      return 'later';
+    });
+  }
+
+  #act(order: Order, legs: SharedLegs): void {
+    const follower = this.#follower;
+    if (follower.hear(legs)) {
+      this.#probeAtMs = performance.now() + LOOK_MS;
+      this.#init.host.hurryReload();
+    }
+    if (follower.next(order, legs) !== null) this.#run('table', () => this.#tendTable());
+    const wished = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
+    const { reaches } = follower.report;
+    // What was found for a wish that is over says nothing for the next one.
+    const known = [...legs.used, ...legs.missing, ...wished].map(({ identity }) => identity);
+    for (const identity of Object.keys(reaches)) if (!known.includes(identity)) delete reaches[identity];
+    const due = performance.now() >= this.#probeAtMs ? legs.missing : [];
+    const sought = [...due, ...wished.filter(({ identity }) => reaches[identity] === undefined)];
+    if (sought.length === 0) return;
+    this.#run('probe', async () => {
+      await follower.probe(sought);
+      this.#probeAtMs = performance.now() + LOOK_MS;
+      return undefined;
+    });
+  }
+
+  async #tendTable(): Promise<'later' | undefined> {
+    // A reload that waits in RESUME waits for this task.
+    if (this.#init.host.replica.mirror !== 'resuming' && this.#init.isReloading()) return 'later';
+    const table = await this.#table.see();
+    const { order } = this;
+    if (this.#isClosed || order?.legs == null) return;
+    if (table !== null) return void (await this.#follower.next(order, order.legs)?.(table));
+    // The device is being removed, which waits for its RESUME.
+    this.#follower.admitted = keyOf(order.legs);
+    return 'later';
+  }
+
+  /** Runs a task unless it is under way. One that fails, or returns `later`, rests until the next tick. */
+  #run(name: 'table' | 'probe' | 'flush', task: () => Promise<'later' | undefined>): void {
+    if (this.#tasks.has(name) || this.#isClosed) return;
+    this.#tasks.set(name, 'running');
+    void task()
+      .catch((error: unknown) => this.#complain(error))
+      .then((outcome) => {
+        if (outcome === 'later') this.#tasks.set(name, outcome);
+        else this.#tasks.delete(name);
+        this.#wake();
+      });
+  }
+
+  #complain(error: unknown): 'later' {
+    const problem = reason(error);
+    this.#init.logger[this.#isClosed || problem === this.#lastProblem ? 'debug' : 'error'](
+      { uuid: this.#init.host.uuid, err: error },
+      `the legs of a clustered mirror cannot be looked after: ${problem}; it is tried again every second`,
+    );
+    this.#lastProblem = problem;
+    return 'later';
+  }
+
+  #keepTicking(): void {
+    const { order } = this;
+    if (this.#timer !== null || this.#isClosed || order?.legs == null) return;
+    const { legs } = order;
+    const isWell =
+      legs.missing.length === 0 && !isCopying(legs) && !this.#isFirstAhead && order.obstacle === null;
+    if (isWell && order.halt === null && this.#tasks.size === 0 && this.#follower.aside === null) return;
+    this.#timer = setTimeout(() => {
+      this.#timer = null;
+      for (const [name, standing] of this.#tasks) if (standing === 'later') this.#tasks.delete(name);
+      this.#wake();
+    }, TICK_MS);
+    this.#timer.unref();
+  }
+
+  /** A daemon that follows no orders would use a missing leg, and as the writer clean what the leg lacks. */
+  #objection(nodeId: number): string | null {
+    const order = this.#lastOrder;
+    const isDelicate = order !== null && (order.halt !== null || (order.legs?.missing.length ?? 0) > 0);
+    if (!isDelicate || this.reports.has(nodeId)) return null;
+    return 'the mirror goes on without a leg: upgrade this clusterd, and leave deadLegs and cluster.reload at their defaults';
+  }
+}
+
+const isCopying = ({ used }: SharedLegs): boolean => used.some(({ staleSince }) => staleSince !== null);

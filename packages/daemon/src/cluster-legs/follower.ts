@@ -1,0 +1,227 @@
+import { retireTable } from '@dmlog/cluster';
+import * as z from 'zod';
+import type { Logger } from '../base/logging.js';
+import { parseJson } from '../base/parse-json.js';
+import { reason } from '../device/errors.js';
+import type { Steered } from '../fencing/gate.js';
+import { LOOK_MS } from '../legs/comebacks.js';
+import type { KeptNote } from '../state/kept-note.js';
+import { keyOf, namesOf, type Order, type Report, type SharedLeg, type SharedLegs } from './notes.js';
+import { fitOf, type OwnTable, type SeenTable } from './own-table.js';
+
+/** In place of a key: the table has to be exchanged, whatever is ordered. */
+const WRONG = 'wrong';
+
+/** What the next daemon has to know. */
+const Kept = z.object({
+  /** The key of the legs that this node's table was last found, or made, to have. */
+  followed: z.string().nullable(),
+  /** clusterd has suspended the mirror, and has to resume it. */
+  isHalted: z.boolean(),
+});
+
+/** A replica whose legs are cared for. */
+export interface LegHost extends Steered {
+  /** What this node has marked stays dirty, and is in doubt after its next suspend. */
+  losesWrites(): void;
+}
+
+interface FollowerInit {
+  readonly host: LegHost;
+  readonly table: OwnTable;
+  readonly kept: KeptNote | null;
+  /** Called when the report or {@link LegFollower.admitted} has changed. Throws once the log is given up. */
+  readonly onChange: () => void;
+  readonly logger: Logger;
+}
+
+/** Makes this node's table what the writer orders, and reports what this node sees of the legs. */
+export class LegFollower {
+  readonly report: Report = { key: '', failed: [], reaches: {}, halted: null, foreign: null, wish: null };
+  /** The key of the legs under which a RESUME may be answered. */
+  admitted: string | null = null;
+  /** A leg may have failed. */
+  isSuspect = false;
+  /** This node's first table was looked at, or need not be. */
+  isScreened = false;
+  /** The device is being removed, as its table has the wrong legs. */
+  isTurnedAway = false;
+  /** Why the mirror stays suspended on this node. */
+  aside: string | null = null;
+  readonly #init: FollowerInit;
+  #kept: z.infer<typeof Kept>;
+  #isSeen = false;
+  #retryAtMs = 0;
+
+  constructor(init: FollowerInit) {
+    this.#init = init;
+    this.#kept = parseJson(Kept, init.kept?.read()) ?? { followed: null, isHalted: false };
+  }
+
+  get followed(): string | null {
+    return this.#kept.followed;
+  }
+
+  get isHalted(): boolean {
+    return this.#kept.isHalted;
+  }
+
+  /** The mirror has another table. */
+  exchanged(): void {
+    this.#isSeen = false;
+    this.report.failed = [];
+  }
+
+  /** Takes note of the legs that are ordered. True if they make another table than those before. */
+  hear(legs: SharedLegs): boolean {
+    const { report } = this;
+    if (report.key === keyOf(legs)) return false;
+    report.key = keyOf(legs);
+    report.reaches = {};
+    report.failed = report.failed.filter((failed) => legs.used.some(({ identity }) => identity === failed));
+    this.#retryAtMs = 0;
+    return true;
+  }
+
+  /** What has to be done next; null: nothing. The caller runs one task at a time. */
+  next({ halt, off }: Order, legs: SharedLegs): ((table: SeenTable) => Promise<void>) | null {
+    const { mirror, isReturning, member } = this.#init.host.replica;
+    if (this.isTurnedAway) return null;
+    const key = keyOf(legs);
+    const isAwaited = halt !== null && this.report.halted !== halt.id;
+    if (mirror === 'resuming') {
+      // The legs do not change before each node that the writer waits for has halted.
+      const areFirm = halt === null || (isAwaited && halt.nodes.includes(member?.self.nodeId ?? 0));
+      if (isReturning || off !== null || this.admitted === key || !areFirm) return null;
+      return (table) => this.#admit(table, legs);
+    }
+    if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id) : null;
+    const { followed, isHalted } = this.#kept;
+    if (isHalted || (followed !== null && followed !== key))
+      return performance.now() < this.#retryAtMs ? null : (table) => this.#follow(table, legs);
+    if (mirror !== 'live') return null;
+    if (!this.#isSeen) return (table) => this.#check(table, legs);
+    return this.isSuspect && off === null ? (table) => this.#diagnose(table, legs) : null;
+  }
+
+  /** Tries these legs, and reports the result. Returns those that are out of reach. */
+  async probe(legs: readonly SharedLeg[]): Promise<SharedLeg[]> {
+    const { reaches } = this.report;
+    const reached = await Promise.all(legs.map((leg) => this.#init.table.reaches(leg)));
+    for (const [i, { identity }] of legs.entries()) reaches[identity] = reached[i] === true;
+    return legs.filter((_, i) => !reached[i]);
+  }
+
+  /** The other nodes follow no orders, so they have all legs. A table that lacks one must not join them. */
+  async screen(): Promise<undefined> {
+    const { table: own } = this.#init;
+    const table = await own.see().catch(() => null);
+    if (table?.repeatsLeg === true) {
+      this.isTurnedAway = (await own.turnAway().catch(() => null)) !== null;
+      this.#say(`MIRROR ${table.device.name} MUST NOT START: it lacks a leg that the other nodes use`);
+    }
+    this.isScreened = true;
+  }
+
+  /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
+  async #admit(table: SeenTable, legs: SharedLegs): Promise<void> {
+    const fit = fitOf(table, legs);
+    if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
+    else if (fit === 'other' || legs.missing.length > 0) await this.#turnAway(table, legs);
+    this.admitted = keyOf(legs);
+    this.isScreened = true;
+    this.aside = null;
+  }
+
+  async #turnAway({ device: { name } }: SeenTable, legs: SharedLegs): Promise<void> {
+    const away = await this.probe(legs.used);
+    const again = await this.#init.table.turnAway();
+    const what = `the other nodes use ${namesOf(legs.used)}, in this order`;
+    if (again === null) {
+      this.#keep(WRONG, false);
+      return this.#say(`MIRROR ${name} HAS A TABLE THAT MAY READ STALE DATA: ${what}; it gets their table`);
+    }
+    const next = away.length > 0 ? `this node cannot reach ${namesOf(away)}` : 'it is made again with those';
+    this.#say(`MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS: ${what}; ${next}`);
+    this.isTurnedAway = true;
+    if (away.length === 0)
+      again(legs).catch((error: unknown) => this.#say(`${name} was not made: ${reason(error)}`));
+  }
+
+  async #halt(table: SeenTable, id: string): Promise<void> {
+    await this.#suspend(table);
+    this.#retryAtMs = 0;
+    this.report.halted = id;
+  }
+
+  /** A mirror that somebody else has suspended is theirs to resume. */
+  async #suspend(table: SeenTable): Promise<void> {
+    this.#keep(this.followed, this.isHalted || table.device.state !== 'busy');
+    await this.#init.table.suspend(table);
+    this.admitted = null;
+  }
+
+  async #follow(table: SeenTable, legs: SharedLegs): Promise<void> {
+    const { host, table: own } = this.#init;
+    if (table.device.state !== 'busy') {
+      // This node has missed the halt, so its last writes may have missed a leg.
+      if (fitOf(table, legs) === 'other') host.losesWrites();
+      await this.#suspend(table);
+    }
+    const away = await this.probe(legs.used);
+    if (away.length > 0) return this.#stepAside(table, away);
+    this.#init.onChange();
+    await own.load(table, legs);
+    this.aside = null;
+    this.isSuspect = false;
+    this.report.failed = [];
+    this.#keep(keyOf(legs), this.isHalted);
+    if (!this.isHalted) return;
+    this.admitted = keyOf(legs);
+    this.#init.onChange();
+    await own.resume(table);
+    this.#keep(keyOf(legs), false);
+  }
+
+  #stepAside({ device: { name } }: SeenTable, away: readonly SharedLeg[]): void {
+    const why = `this node cannot reach leg ${namesOf(away)}, which the mirror uses`;
+    if (this.aside !== why) this.#say(`I/O OF ${name} WAITS: ${why}. It goes on when the path is repaired`);
+    this.aside = why;
+    this.#retryAtMs = performance.now() + LOOK_MS;
+    retireTable(this.#init.host.replica);
+  }
+
+  /** Looks at a live table that this daemon has not made. An operator's own choice of legs stands. */
+  async #check(table: SeenTable, legs: SharedLegs): Promise<void> {
+    const fit = fitOf(table, legs);
+    const isOthers = fit === 'other' || fit === 'unrelated';
+    this.#isSeen = true;
+    this.admitted = keyOf(legs);
+    const isOwnChoice = isOthers && legs.missing.length === 0;
+    this.report.foreign = isOwnChoice ? 'has other legs than the log device names' : table.oddity;
+    this.#keep(fit === 'same' || isOwnChoice ? keyOf(legs) : WRONG, false);
+    // A leg may have failed while no daemon ran, or before its events were counted.
+    this.isSuspect = true;
+  }
+
+  async #diagnose(table: SeenTable, legs: SharedLegs): Promise<void> {
+    this.isSuspect = false;
+    const failed = await this.#init.table.failed(table, legs.used).catch((error: unknown) => {
+      this.isSuspect = true;
+      throw error;
+    });
+    this.report.failed = [...new Set([...this.report.failed, ...failed.map(({ identity }) => identity)])];
+    // A leg that dies takes its cache along.
+    if (failed.length > 0) this.#init.host.losesWrites();
+  }
+
+  #keep(followed: string | null, isHalted: boolean): void {
+    this.#init.onChange();
+    this.#kept = { followed, isHalted };
+    this.#init.kept?.write(this.#kept);
+  }
+
+  #say(message: string): void {
+    this.#init.logger.error({ uuid: this.#init.host.uuid }, message);
+  }
+}

@@ -1,0 +1,168 @@
+import {
+  acknowledgesWithout,
+  type LiveDevice,
+  legsIn,
+  loadCommand,
+  parseMirrorLine,
+  resumeCommand,
+  type TableLeg,
+  withLegs,
+  withLogDevice,
+} from '@dmlog/device-mapper';
+import { within } from '../base/within.js';
+import type { NamedLeg } from '../device/found-legs.js';
+import { refuseStart } from '../legs/refusal.js';
+import { deviceOf, lineOf, lookAtLegs } from '../legs/tables.js';
+import { keyOf, recordedOf, type SharedLeg, type SharedLegs } from './notes.js';
+import type { LegSite } from './site.js';
+
+/** A leg that does not answer a read for so long is out of reach. */
+const PROBE_MS_MAX = 10_000;
+
+/** This node's table of a mirror. */
+export interface SeenTable {
+  readonly device: LiveDevice;
+  readonly legs: readonly NamedLeg[];
+  /** A leg is named twice, in the place of a missing one. */
+  readonly repeatsLeg: boolean;
+  /** Why clusterd cannot exchange such a table safely. */
+  readonly oddity: string | null;
+}
+
+/**
+ * `padded`: the right legs, and something in the place of a missing one that is not needed, or fails writes.
+ * `unrelated`: none of the legs is known, as when this node sees the disks through another kind of device.
+ */
+export function fitOf(table: SeenTable, legs: SharedLegs): 'same' | 'padded' | 'unrelated' | 'other' {
+  const real = table.legs.filter(({ isStandIn }) => !isStandIn).map(({ identity }) => identity);
+  if ([...new Set(real)].join() === keyOf(legs) && table.legs[0]?.isStandIn === false)
+    return real.length === table.legs.length && real.length === Math.max(2, legs.used.length)
+      ? 'same'
+      : 'padded';
+  return [...legs.used, ...legs.missing].some(({ identity }) => real.includes(identity))
+    ? 'other'
+    : 'unrelated';
+}
+
+/** Looks at, suspends and exchanges this node's table of one clustered mirror, and finds its legs. */
+export class OwnTable {
+  /** `major:minor` by identity, as last seen. */
+  readonly numbers = new Map<string, string>();
+  readonly #site: LegSite;
+  readonly #uuid: string;
+  readonly #logDevice: string;
+  /** A read that hangs keeps its thread, so a leg gets one at a time. */
+  readonly #probes = new Map<string, Promise<string | null>>();
+
+  constructor(site: LegSite, uuid: string, logDevice: string) {
+    this.#site = site;
+    this.#uuid = uuid;
+    this.#logDevice = logDevice;
+  }
+
+  /** Null: no device has this log in its live table. */
+  async see(): Promise<SeenTable | null> {
+    const { ask, search } = this.#site;
+    this.#site.prepare?.();
+    const device = await deviceOf(ask, this.#uuid);
+    if (device === null) return null;
+    const line = device.lines[lineOf(device.lines, this.#uuid)] ?? '';
+    const legs = await Promise.all(
+      legsIn(line).map(({ device: number }) => search.look(number).catch(() => this.#unplugged(number))),
+    );
+    for (const { identity, deviceNumber } of legs)
+      if (identity !== null && deviceNumber !== null) this.numbers.set(identity, deviceNumber);
+    const mirror = parseMirrorLine(line);
+    const isCareless = mirror !== null && acknowledgesWithout(mirror) && !legs.some((leg) => leg.isStandIn);
+    const oddity =
+      device.lines.length > 1 ? 'has several segments' : isCareless ? 'lacks handle_errors' : null;
+    const places = new Set(legsIn(line).map((leg) => `${leg.device} ${leg.offsetSectors}`));
+    return { device, legs, repeatsLeg: places.size < legs.length, oddity };
+  }
+
+  /** A disk that was pulled has left sysfs. Its number stays taken while the table holds it. */
+  #unplugged(deviceNumber: string): NamedLeg {
+    const identity = [...this.numbers].find(([, number]) => number === deviceNumber)?.[0] ?? null;
+    return { identity, deviceNumber, sequence: null, name: '', isStandIn: false };
+  }
+
+  /** The legs that lost a write, by the kernel's letters; else those that cannot be read or flushed. */
+  async failed({ device, legs }: SeenTable, used: readonly SharedLeg[]): Promise<SharedLeg[]> {
+    const letters = await lookAtLegs(this.#site.ask, device, this.#uuid);
+    const dead = legs.filter((_, i) => !'AR'.includes(letters[i]?.health ?? 'A'));
+    const named = used.filter(({ identity }) => dead.some((leg) => leg.identity === identity));
+    if (named.length > 0) return named;
+    const works = async (leg: SharedLeg): Promise<boolean> =>
+      (await this.reaches(leg)) &&
+      this.flush([leg]).then(
+        () => true,
+        () => false,
+      );
+    const reached = await Promise.all(used.map(works));
+    return used.filter((_, i) => !reached[i]);
+  }
+
+  /** Whether the leg is there, and can be read. Never rejects. */
+  async reaches(leg: SharedLeg): Promise<boolean> {
+    const { identity } = leg;
+    const deviceNumber = this.numbers.get(identity) ?? null;
+    const probe =
+      this.#probes.get(identity) ??
+      this.#site.search
+        .find({ ...leg, deviceNumber, sequence: null }, null)
+        .catch(() => null)
+        .finally(() => this.#probes.delete(identity));
+    this.#probes.set(identity, probe);
+    let isReached = false;
+    const noted = probe.then((number) => {
+      isReached = number !== null;
+      if (number !== null) this.numbers.set(identity, number);
+    });
+    await within(noted, PROBE_MS_MAX);
+    return isReached;
+  }
+
+  flush(used: SharedLeg[]): Promise<void> {
+    return this.#site.search.flush(recordedOf({ used, missing: [] }, this.numbers).devices);
+  }
+
+  /** Writes that the kernel holds go to the next table. */
+  async suspend({ device }: SeenTable): Promise<void> {
+    await this.#site.act(['suspend', '--noflush', '--nolockfs', device.name]);
+  }
+
+  /** All legs must have been {@link reaches | reached}. */
+  async load({ device }: SeenTable, legs: SharedLegs): Promise<void> {
+    await this.#site.act(loadCommand(device), `${this.#lines(device.lines, legs).join('\n')}\n`);
+  }
+
+  async resume({ device }: SeenTable): Promise<void> {
+    await this.#site.act(resumeCommand(device.name));
+  }
+
+  /**
+   * Removes the device while its RESUME waits. Returns what makes it anew with other legs, once RESUME was
+   * answered. Null: the device is open, and stays.
+   */
+  async turnAway(): Promise<((legs: SharedLegs) => Promise<void>) | null> {
+    const refused = await refuseStart({ ask: this.#site.ask, act: this.#site.actAlone }, this.#uuid, null);
+    return refused?.kind === 'removed' ? (legs) => refused.again((lines) => this.#lines(lines, legs)) : null;
+  }
+
+  /**
+   * The kernel wants two legs, so a lone leg is named twice. A stand-in that fails would put each written
+   * region in doubt for all nodes.
+   */
+  #lines(lines: readonly string[], { used }: SharedLegs): string[] {
+    const places = (used.length === 1 ? [...used, ...used] : used).map(
+      ({ identity, offsetSectors }): TableLeg => ({
+        device: this.numbers.get(identity) as string,
+        offsetSectors,
+      }),
+    );
+    const own = lineOf(lines, this.#uuid);
+    return lines.map((line, i) =>
+      i === own ? withLogDevice(withLegs(line, places, true), this.#logDevice) : line,
+    );
+  }
+}

@@ -1,0 +1,98 @@
+/** Which legs a clustered mirror gets next, from what its nodes report. Pure. A string says why it gets none. */
+import { RECORD_LEGS_MAX } from '@dmlog/log';
+import { keyOf, namesOf, type Report, type SharedLeg, type SharedLegs, type Wish } from './notes.js';
+
+const has = (legs: readonly SharedLeg[], identity: string | null): boolean =>
+  legs.some((leg) => leg.identity === identity);
+
+/** Undefined: the node has not tried since the legs changed. */
+export const reachOf = (report: Report, legs: SharedLegs, { identity }: SharedLeg): boolean | undefined =>
+  report.key === keyOf(legs) ? report.reaches[identity] : undefined;
+
+/** With a leg first that has all data; null if there is none. */
+function completeFirst(used: readonly SharedLeg[]): SharedLeg[] | null {
+  const first = used.find(({ staleSince }) => staleSince === null);
+  return first === undefined ? null : [first, ...used.filter((leg) => leg !== first)];
+}
+
+/** Kernels may write some region on the first leg alone. `now`: seconds since 1970. */
+export function withFirstAhead(legs: SharedLegs, now: number): SharedLegs {
+  const used = legs.used.map((leg, i) =>
+    i > 0 && leg.staleSince === null ? { ...leg, staleSince: now, isNew: true } : leg,
+  );
+  return { ...legs, used };
+}
+
+export const withAllCopied = (legs: SharedLegs): SharedLegs => ({
+  ...legs,
+  used: legs.used.map((leg) => ({ ...leg, staleSince: null, isNew: false })),
+});
+
+/**
+ * Drops the legs that have failed on one node, or that most nodes cannot reach. Reports are not added up: two
+ * nodes may each have lost another leg. Null: no leg has failed.
+ */
+export function planDrop(
+  legs: SharedLegs,
+  reports: readonly Report[],
+  now: number,
+): SharedLegs | string | null {
+  const isOutOfReach = (leg: SharedLeg): boolean =>
+    2 * reports.filter((report) => reachOf(report, legs, leg) === false).length > reports.length;
+  const losses = [
+    ...reports.map(({ failed }) => legs.used.filter(({ identity }) => failed.includes(identity))),
+    legs.used.filter(isOutOfReach),
+  ].filter((dead) => dead.length > 0);
+  for (const dead of losses) {
+    const used = completeFirst(legs.used.filter((leg) => !dead.includes(leg)));
+    const gone = dead.map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
+    if (used !== null) return { used, missing: [...legs.missing, ...gone] };
+  }
+  return losses[0] === undefined
+    ? null
+    : `leg ${namesOf(losses[0])} has failed, and no other leg has all data`;
+}
+
+/** How many nodes could go on if this missing leg were taken back. */
+export function supportOf(
+  legs: SharedLegs,
+  leg: SharedLeg,
+  reports: readonly Report[],
+): 'all' | 'half' | 'few' {
+  const { length } = reports.filter(
+    (report) =>
+      reachOf(report, legs, leg) === true && legs.used.every((used) => reachOf(report, legs, used) !== false),
+  );
+  if (2 * length < reports.length) return 'few';
+  return length === reports.length ? 'all' : 'half';
+}
+
+export const withLegsBack = (legs: SharedLegs, back: readonly SharedLeg[]): SharedLegs => ({
+  used: [...legs.used, ...back],
+  missing: legs.missing.filter(({ identity }) => !has(back, identity)),
+});
+
+/** Null: the legs are as wished. A missing leg that is added comes back; any other is new. */
+export function planWish(legs: SharedLegs, { add, remove, force }: Wish): SharedLegs | string | null {
+  const isToAdd = add !== null && !has(legs.used, add.identity);
+  if (!isToAdd && !has([...legs.used, ...legs.missing], remove)) return null;
+  const [first, ...rest] = legs.used.filter(({ identity }) => identity !== remove);
+  if (first === undefined) return 'that is the only leg in use';
+  const used =
+    completeFirst([first, ...rest]) ??
+    (force ? [{ ...first, staleSince: null, isNew: false }, ...rest] : null);
+  if (used === null)
+    return 'no leg that would stay has all data: wait until the mirror is in sync, or give --lose-writes';
+  const missing = legs.missing.filter(({ identity }) => identity !== remove);
+  const added = isToAdd ? [missing.find(({ identity }) => identity === add.identity) ?? add] : [];
+  const next = withLegsBack({ used, missing }, added);
+  const count = next.used.length + next.missing.length;
+  return count < 2 || count > RECORD_LEGS_MAX ? `a mirror has 2 to ${RECORD_LEGS_MAX} legs` : next;
+}
+
+/** What has to be copied before `next` is in sync, beyond what has to be now. */
+export function copyOf(before: SharedLegs, next: SharedLegs): 'all' | 'missed' | null {
+  const added = next.used.filter(({ identity }) => !has(before.used, identity));
+  if (added.length === 0) return null;
+  return added.every(({ identity }) => has(before.missing, identity)) ? 'missed' : 'all';
+}

@@ -1,0 +1,54 @@
+import type { Dmsetup } from '@dmlog/device-mapper';
+import { alignedBuffer } from '../device/aligned.js';
+import { closeDescriptor, O, openDescriptor, readDescriptor } from '../device/descriptor.js';
+import { DmsetupShell } from '../device/dmsetup-shell.js';
+import { dmsetupOnThread } from '../device/dmsetup-thread.js';
+import { findLeg } from '../device/found-legs.js';
+import { PLACE_BYTES } from '../device/leg-survey.js';
+import { findMissing, flushDevices } from '../device/missing-legs.js';
+import { nodePathsOf, SECTOR_BYTES } from '../device/sysfs.js';
+import type { LegSearch } from '../legs/keeper.js';
+
+/** The devices of one node, as the care for the legs of clustered mirrors uses them. */
+export interface LegSite {
+  /** For questions. It must not wait for the other two. */
+  readonly ask: Dmsetup;
+  /** For commands that wait for this daemon's answers to the kernel. */
+  readonly act: Dmsetup;
+  /** The same, for a command that must not wait for those of other mirrors. */
+  readonly actAlone: Dmsetup;
+  /** Its `find` must not write: other nodes may be using the leg. */
+  readonly search: LegSearch;
+  /** Gets ready to act quickly. */
+  prepare?(): void;
+  close?(): void;
+}
+
+/** This machine. */
+export function openLegSite(): LegSite {
+  const shells = [new DmsetupShell(), new DmsetupShell()] as const;
+  const find: LegSearch['find'] = async (leg, boot) => {
+    const found = await findMissing(leg, boot);
+    return found !== null && (await canRead(found, leg.offsetSectors).catch(() => false)) ? found : null;
+  };
+  return {
+    ask: shells[0].run,
+    act: shells[1].run,
+    actAlone: dmsetupOnThread,
+    search: { look: findLeg, flush: flushDevices, find },
+    prepare: () => shells[1].prepare(),
+    close: () => {
+      for (const shell of shells) shell.close();
+    },
+  };
+}
+
+async function canRead(deviceNumber: string, offsetSectors: number): Promise<boolean> {
+  const [path] = await nodePathsOf(deviceNumber);
+  const fd = await openDescriptor(path as string, O.O_RDONLY | O.O_DIRECT | O.O_NONBLOCK);
+  const at = Math.floor((offsetSectors * SECTOR_BYTES) / PLACE_BYTES) * PLACE_BYTES;
+  const count = await readDescriptor(fd, alignedBuffer(PLACE_BYTES), 0, PLACE_BYTES, at).finally(() =>
+    closeDescriptor(fd),
+  );
+  return count === PLACE_BYTES;
+}

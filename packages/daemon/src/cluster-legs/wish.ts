@@ -1,0 +1,60 @@
+import * as z from 'zod';
+import type { LegCare } from './care.js';
+import { HALT_MS_MAX } from './leader.js';
+import { Identity, type Wish } from './notes.js';
+import { planWish, reachOf } from './plan.js';
+
+/** How long a change of legs may take. */
+export const WISH_MS_MAX = HALT_MS_MAX + 15_000;
+const POLL_MS = 50;
+
+/** `add`: `major:minor` on this node. `remove`: a leg's identity. */
+export const LegChange = z.strictObject({
+  add: z
+    .string()
+    .regex(/^\d+:\d+$/)
+    .optional(),
+  remove: Identity.optional(),
+  loseWrites: z.boolean().default(false),
+});
+
+/** Has all nodes change the legs of a mirror. Resolves with null when the log device says so, or with why not. */
+export async function changeSharedLegs(
+  care: LegCare,
+  change: z.infer<typeof LegChange>,
+): Promise<string | null> {
+  const { add, remove = null, loseWrites: force } = change;
+  const { identity, name = '' } = add === undefined ? {} : await care.site.search.look(add);
+  if (identity === null)
+    return `${name} has no identity (WWID, device-mapper uuid) by which other nodes find it`;
+  if (identity === remove) return 'the old and the new leg are the same disk';
+  if ([...care.reports.values()].some(({ wish }) => wish !== null)) return 'another change is under way';
+  const staleSince = Math.floor(Date.now() / 1000);
+  const leg = identity === undefined ? null : { identity, name, offsetSectors: 0, staleSince, isNew: true };
+  const wish = { add: leg, remove, force };
+  const untilMs = performance.now() + WISH_MS_MAX;
+  try {
+    for (care.wish(wish); performance.now() < untilMs; ) {
+      const outcome = outcomeOf(care, wish);
+      if (outcome !== undefined) return outcome;
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
+    return care.order?.obstacle?.why ?? 'the nodes did not agree in time; dmlogctl status shows the legs';
+  } finally {
+    care.wish(null);
+  }
+}
+
+/** Undefined: it is open. */
+function outcomeOf({ order, reports }: LegCare, wish: Wish): string | null | undefined {
+  if (order === null || order.halt !== null) return undefined;
+  const { legs, off, obstacle } = order;
+  if (legs === null || off !== null)
+    return `${off}. Take the mirror down on all nodes, and bring it up with other legs`;
+  const next = planWish(legs, wish);
+  if (next === null || typeof next === 'string') return next;
+  for (const [nodeId, report] of reports)
+    if (wish.add !== null && reachOf(report, legs, wish.add) === false)
+      return `node ${nodeId} cannot reach ${wish.add.name}`;
+  return obstacle?.isLasting === false ? obstacle.why : undefined;
+}

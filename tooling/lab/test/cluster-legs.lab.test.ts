@@ -1,0 +1,191 @@
+import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
+import { startClusterd } from '../src/clusterd.js';
+import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
+import { dirtyRegions, readImageState } from '../src/region-map.js';
+import { BLOCK_BYTES, interleaved, lostWrites, type Writer } from './block-writer.js';
+import { WAIT } from './cluster-rig.js';
+import { type Leg, Rig } from './legs-rig.js';
+import { useLab } from './support.js';
+
+/** Legs of a clustered mirror die, for all nodes or for one, while all nodes write. Each case builds on the last. */
+const lab = useLab();
+
+const NODES = Number(process.env['DMLOG_CLUSTER_LEGS_NODES'] ?? 2);
+const ROUNDS = Number(process.env['DMLOG_CLUSTER_LEGS'] ?? 1);
+const REGION_BYTES = 64 * 1024;
+/** Only these regions are written. */
+const WRITTEN = 16;
+const CONFIG = 'markAheadBytes = 0\n[cluster]\nlegGraceSeconds = 1\n';
+const DECLARATION = `legs = ["/dev/mapper/a", "/dev/mapper/b"]
+log = "/dev/mapper/log"
+regionSize = "64K"
+uuid = "LVM-m"
+clustered = true
+waitSeconds = 0
+spares = ["/dev/mapper/c"]
+spareAfterSeconds = 0
+`;
+
+describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirror, round %i', () => {
+  const shared = (size: string) => disk(size, { shared: true });
+  const disks = { a: shared('4M'), b: shared('4M'), c: shared('4M'), log: shared('1M') };
+  const writers: Writer[] = [];
+  let cluster: Cluster;
+  let nodes: Rig[];
+  let busy: Writer[] = [];
+
+  const node = (id: number) => nodes[id - 1] as Rig;
+  const onAll = <T>(act: (rig: Rig) => Promise<T>) => Promise.all(nodes.map(act));
+  const goOn = (some = busy) => Promise.all(some.map((writer) => writer.more(20)));
+  const tell = () =>
+    onTestFailed(() => {
+      for (const rig of nodes) console.log(rig.singled.process.output().slice(-6000));
+    });
+
+  async function start(): Promise<void> {
+    // Each node numbers the disks in another way.
+    const plugged = (id: number) =>
+      id === 1 ? (['a', 'b', 'c', 'log'] as const) : (['log', 'c', 'b', 'a'] as const);
+    nodes = await Promise.all(
+      cluster.nodes.map(({ id, machine }) => Rig.ofNode(machine, disks, plugged(id), CONFIG)),
+    );
+    await onAll((rig) => rig.declare(DECLARATION));
+  }
+
+  async function write(): Promise<void> {
+    busy = [];
+    for (const [i, rig] of nodes.entries())
+      busy.push(
+        await rig.writeShare(
+          writers,
+          interleaved((WRITTEN * REGION_BYTES) / BLOCK_BYTES, NODES, i + 1),
+          i + 1,
+        ),
+      );
+  }
+
+  async function whole(legs: string, some = nodes): Promise<void> {
+    for (const rig of some) await rig.becomes(legs);
+    await expect.poll(() => some[0]?.isWhole(), WAIT).toBe(true);
+  }
+
+  async function check(first: Leg, second: Leg): Promise<void> {
+    await Promise.all(busy.map((writer) => writer.end()));
+    console.log(`the longest write: ${Math.max(...busy.map(({ slowestMs }) => slowestMs))} ms`);
+    await expect.poll(() => dirtyRegions(readImageState(disks.log)), WAIT).toEqual([]);
+    expect(lostWrites(disks[first], writers)).toEqual([]);
+    expect(legsEqual(disks[first], disks[second])).toBe(true);
+  }
+
+  beforeAll(async () => {
+    cluster = await bootCluster(lab(), { machines: NODES, disks, modules: ['dm-flakey'] });
+    await start();
+    for (const rig of nodes) await rig.ctl('up m');
+  });
+  afterAll(() => cluster?.powerCut());
+
+  it('drops a first leg that is dead for all, and copies only what it missed when it is back', async () => {
+    tell();
+    await whole('a b');
+    await write();
+    await onAll((rig) => rig.kill('a'));
+    await onAll((rig) => rig.becomes('b b'));
+    await goOn();
+    expect((await node(2).ctl('status --no-rate')).stdout).toMatch(
+      /goes on without a since .* lacks up to 1(.0)? MiB/,
+    );
+    // A copy of all regions would remove this.
+    const witness = 2 * WRITTEN * REGION_BYTES;
+    disks.a.write(witness, Buffer.from('x'));
+    await onAll((rig) => rig.heal('a'));
+    await whole('b a');
+    expect(disks.a.read().toString('latin1', witness, witness + 1)).toBe('x');
+    disks.a.write(witness, Buffer.alloc(1));
+    await check('b', 'a');
+  });
+
+  it('gives the others their leg back where one node has lost its cable, and holds that node', async () => {
+    tell();
+    await write();
+    const [cut, others] = [node(NODES), nodes.slice(0, -1)];
+    await cut.kill('b');
+    await onAll((rig) => rig.becomes('a a'));
+    await whole('a b', others);
+    const held = busy.at(-1) as Writer;
+    const { count } = held;
+    await goOn(busy.slice(0, -1));
+    expect((await cut.ctl('doctor', false)).stdout).toContain('this node cannot reach leg b');
+    expect(held.count).toBe(count);
+    await cut.heal('b');
+    await whole('a b');
+    await goOn();
+    await check('a', 'b');
+  });
+
+  it('lets no stale leg win after a power cut, and takes a spare on all nodes', async () => {
+    tell();
+    await write();
+    await onAll((rig) => rig.kill('a'));
+    await onAll((rig) => rig.becomes('b b'));
+    await goOn();
+    await cluster.powerCut();
+    await Promise.all(cluster.nodes.map((one) => one.boot()));
+    await Promise.all([cluster.waitQuorate(), start()]);
+    await node(1).kill('b');
+    expect((await node(1).ctl('up m', false)).stderr).toContain('Bring that disk back');
+    await node(1).heal('b');
+    await node(1).machine.run('dmsetup remove a');
+    await node(1).ctl('up m');
+    // A script names the stale leg first.
+    await node(2).kill('a');
+    const table = node(2)
+      .table('a', 'b')
+      .replace(/disk \S+ 1024/, 'clustered-disk /dev/mapper/log 128');
+    await node(2).machine.run(`dmsetup create m --table "${table}"`, { check: false });
+    await node(2).becomes('b b');
+    expect(node(2).errors().join()).toContain('IS NOT STARTED AS ITS TABLE SAYS');
+    for (const rig of nodes.slice(2)) await rig.ctl('up m');
+    expect(lostWrites(disks.b, writers)).toEqual([]);
+
+    disks.c.write(3 * WRITTEN * REGION_BYTES, Buffer.from('what the spare held before'));
+    await write();
+    await node(2).kill('c');
+    expect((await node(1).ctl('leg replace m /dev/mapper/a /dev/mapper/c', false)).stderr).toContain(
+      'node 2 cannot reach c',
+    );
+    await node(2).heal('c');
+    await node(1).ctl('monitor --once');
+    await whole('b c');
+    await check('b', 'c');
+  });
+
+  it('does not start on a node that lacks a leg of the others, and finds a leg that it has not declared', async () => {
+    tell();
+    await node(2).ctl('down m');
+    await node(2).kill('b');
+    expect((await node(2).ctl('up m', false)).stderr).toContain(
+      'the other nodes use a leg that this node cannot reach',
+    );
+    await node(2).heal('b');
+    await node(2).ctl('up m');
+    await whole('b c');
+  });
+
+  it('drops a leg that only an fsync meets, also if a daemon dies while its mirror is halted', async () => {
+    tell();
+    const [writer, other] = [node(1), node(2)];
+    // The record cannot be written, so the halt lasts.
+    await writer.machine.run('dmsetup suspend --noflush --nolockfs log');
+    await onAll((rig) => rig.failWrites('c'));
+    const fsync = await other.machine.start('sync /dev/mapper/m');
+    await expect
+      .poll(async () => (await other.machine.run('dmsetup info m')).stdout, WAIT)
+      .toContain('SUSPENDED');
+    await other.singled.stop('SIGKILL');
+    await writer.machine.run('dmsetup resume log');
+    other.singled = await startClusterd(other.machine);
+    expect(await fsync.exited, fsync.output()).toBe(0);
+    await onAll((rig) => rig.becomes('b b'));
+    expect(lostWrites(disks.b, writers)).toEqual([]);
+  });
+});
