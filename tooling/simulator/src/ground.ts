@@ -44,7 +44,8 @@ export function configOf(ground: Ground): DaemonConfig {
     lazyClear: ground.lazyClear,
     markAheadBytes: ground.markAheadBytes,
     cluster: { reload: ground.reload, fencing: ground.askFence === undefined ? 'off' : 'manual' },
-    stateDir: `/var/${ground.nodeId}`,
+    // No real directory can have this path, should a module ever lack its stand-in.
+    stateDir: '/dev/null/state',
     // Without a system, tables name no legs.
     ...('system' in ground.storage ? {} : { deadLegs: 'hold' }),
     transport: 'auto',
