@@ -91,9 +91,9 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await onAll((rig) => rig.kill('a'));
     await onAll((rig) => rig.becomes('b b'));
     await goOn();
-    expect((await node(2).ctl('status --no-rate')).stdout).toMatch(
-      /goes on without a since .* lacks up to 1(.0)? MiB/,
-    );
+    await expect
+      .poll(async () => (await node(2).ctl('status --no-rate')).stdout, WAIT)
+      .toMatch(/goes on without a since .* lacks up to 1(.0)? MiB/);
     // A copy of all regions would remove this.
     const witness = 2 * WRITTEN * REGION_BYTES;
     disks.a.write(witness, Buffer.from('x'));

@@ -83,10 +83,11 @@ export class LegCare {
     return this.order?.off === null;
   }
 
-  /** Why I/O of this node waits for the sake of a leg. */
+  /** Why I/O of this node waits for the sake of a leg, until somebody repairs it. */
   get trouble(): string | null {
     const { aside, report } = this.#follower;
-    return aside ?? (report.failed.length > 0 ? (this.order?.obstacle?.why ?? null) : null);
+    const obstacle = this.order?.obstacle;
+    return aside ?? (report.failed.length > 0 && obstacle?.isLasting === true ? obstacle.why : null);
   }
 
   /** A reload with the dead leg would get in the way of the change, and have its regions given up. */
