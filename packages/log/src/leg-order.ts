@@ -57,7 +57,8 @@ export function orderLegs(
 /**
  * Finds the recorded leg for each device, or null. A device is matched by its identity. Without one it is
  * matched by its number, which holds for one boot. After that, legs without identity are taken to be in the
- * mirror's original order, unless the mirror has gone on without one of them.
+ * mirror's original order, unless the mirror has gone on without one of them, or one is absent while
+ * one was being copied.
  */
 export function matchLegs(
   record: RecordedLegs,
@@ -74,6 +75,8 @@ export function matchLegs(
       : device.identity !== null && leg.identity === device.identity;
   const found = devices.map((device) => record.devices.find((leg) => isSame(leg, device)) ?? null);
   const left = record.devices.filter((leg) => leg.identity === null && !found.includes(leg));
-  if (left.some(({ staleSince, isNew }) => staleSince !== null && !isNew)) return found;
+  const areAllThere =
+    devices.filter(({ identity }, i) => identity === null && found[i] === null).length >= left.length;
+  if (left.some(({ staleSince, isNew }) => staleSince !== null && !(isNew && areAllThere))) return found;
   return found.map((leg, i) => leg ?? (devices[i]?.identity === null ? (left.shift() ?? null) : null));
 }

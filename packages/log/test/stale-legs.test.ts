@@ -111,6 +111,16 @@ describe('a mirror that goes on without a leg', () => {
     expect(staleOn(back)).toEqual([]);
   });
 
+  it('has two complete legs again after their resync, while the third is missing', () => {
+    const before = resume(subject(A, B), withoutLast(A, B, C).media);
+    write(before, 5);
+    const two = resume({ ...subject(A, B), recordsResync: true }, before.media);
+    expect(staleOn(two)).toEqual([B, C]);
+    expect(copyAll(two)).toEqual([5]);
+    expect(staleOn(two)).toEqual([C]);
+    expect(two.cleanOnMedia()).not.toContain(5);
+  });
+
   it('has nothing to copy where nothing was written meanwhile', () => {
     const alone = resume(subject(A), withoutLast(A, B).media);
     alone.later(R.POSTSUSPEND);
@@ -194,4 +204,10 @@ describe('the order of legs', () => {
       missing: [{ name: 'sdb' }],
     });
   });
+});
+
+it('one of two legs without identity is not taken for the complete one after a copy was cut short', () => {
+  const record = readImageRecord(resume(subject(null, null)).media);
+  expect(orderLegs(record, [device(null, 0), device(null, 1)], NEXT_BOOT).order).toEqual([0, 1]);
+  expect(orderLegs(record, [device(null, 0)], NEXT_BOOT).order).toBeNull();
 });
