@@ -1,142 +1,7 @@
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ImageRecord } from '@dmlog/log';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { CommandFailure, ExitCode } from '../src/exit-codes.js';
-import type { TypedDevice } from '../src/index.js';
-import { scratch, TestDaemon } from './helpers/daemon.js';
-
-const MIB = 1 << 20;
-const NOTHING = { isLog: false, signatures: [] };
-
-/** A machine with disks a to d, each with a worldwide name, a log device, and a device-mapper of its own. */
-class Computer {
-  readonly directory = join(scratch(), 'mirrors.d');
-  readonly away = new Set<string>();
-  readonly contents: Record<string, TypedDevice['content']> = {};
-  readonly numbers: Record<string, string> = {
-    sde: '8:80',
-    a: '8:0',
-    b: '8:16',
-    c: '8:32',
-    d: '8:48',
-    log: '8:64',
-  };
-  /** Loaded tables, by device. */
-  readonly tables = new Map<string, string>();
-  readonly calls: string[] = [];
-  inSync = 16;
-  /** As disks of virtual machines are: nothing identifies them. */
-  areNameless = false;
-  written: ImageRecord | null = null;
-  daemon!: TestDaemon;
-
-  async start(): Promise<this> {
-    this.daemon = await TestDaemon.start();
-    return this;
-  }
-
-  declare(legs: readonly string[], more = 'waitSeconds = 0\n'): void {
-    mkdirSync(this.directory, { recursive: true });
-    const text = `# mine\nlegs = ${JSON.stringify(legs.map((leg) => `/dev/${leg}`))}\nlog = "/dev/log"\n${more}`;
-    writeFileSync(join(this.directory, 'm.toml'), text);
-  }
-
-  get declared(): string {
-    return readFileSync(join(this.directory, 'm.toml'), 'utf8');
-  }
-
-  /** The log is of these legs; `stale` lack data. */
-  record(legs: readonly string[], stale: readonly string[] = []): void {
-    const devices = legs.map((name) => ({
-      identity: this.areNameless ? null : name.repeat(32),
-      deviceNumber: null,
-      sequence: null,
-      offsetSectors: 0,
-      name,
-      staleSince: stale.includes(name) ? 1000 : null,
-      isNew: false,
-    }));
-    const record = {
-      targetSectors: 16_384,
-      regionSizeSectors: 1024,
-      regionCount: 16,
-      madeByNosync: false,
-      legs: devices.map(({ identity }) => identity),
-      devices,
-      inTable: devices.length,
-      boot: null,
-    };
-    this.contents['log'] = { isLog: true, signatures: [], record };
-  }
-
-  #device(name: string, word: string): TypedDevice {
-    const number = this.numbers[name] as string;
-    const identity = this.areNameless ? null : name.repeat(32);
-    const leg = { identity, deviceNumber: number, sequence: 1, name, isStandIn: false };
-    const holders = [...this.tables].flatMap(([holder, line]) =>
-      line.includes(` ${number} `) ? holder : [],
-    );
-    const content = this.contents[name] ?? NOTHING;
-    return { word, number, sizeBytes: 16 * MIB, holders, below: [], content, leg };
-  }
-
-  readonly #look = async (word: string): Promise<TypedDevice> => {
-    const name = Object.keys(this.numbers).find(
-      (one) => word === `/dev/${one}` || word === this.numbers[one],
-    );
-    if (name === undefined || this.away.has(name)) throw new CommandFailure(ExitCode.NO_INPUT, `no ${word}`);
-    return this.#device(name, word);
-  };
-
-  readonly #dmsetup = async (args: readonly string[], input = ''): Promise<string> => {
-    const [command = '', name = ''] = args;
-    const last = args.at(-1) as string;
-    if (!['table', 'status', 'info'].includes(command))
-      this.calls.push(`${args.join(' ')}${input === '' ? '' : ` < ${input.trim()}`}`);
-    if (command === 'create') this.tables.set(name, this.#numbered(last));
-    if (command === 'load') this.tables.set(name, this.#numbered(input.trim()));
-    if (command === 'remove') this.tables.delete(last);
-    if (command === 'info') return 'L--w';
-    if (command === 'status') {
-      const [, n = '0', legs = ''] = / (\d) ((?:\d+:\d+ 0 )+)/.exec(this.tables.get(last) ?? '') ?? [];
-      return `0 16384 mirror ${n} ${legs.replaceAll(' 0 ', ' ')}${this.inSync}/16 1 ${'A'.repeat(Number(n))} 3 disk 8:64 A`;
-    }
-    const table = this.tables.get(last);
-    if (command === 'table' && table === undefined) throw new Error(`no device ${last}`);
-    return table ?? '';
-  };
-
-  /** As the kernel shows it. */
-  #numbered(line: string): string {
-    return line.replace(/\/dev\/(\w+) /g, (_, name: string) => `${this.numbers[name]} `);
-  }
-
-  run(...args: string[]) {
-    return this.daemon.ctl(args, {
-      dmsetup: this.#dmsetup,
-      lookAtDevice: this.#look,
-      mirrorsDirectory: this.directory,
-      allDevices: async () =>
-        Object.keys(this.numbers).flatMap((name) =>
-          this.away.has(name) ? [] : (this.#device(name, name).leg as NonNullable<TypedDevice['leg']>),
-        ),
-      writeRecord: async (_, record) => {
-        this.written = record;
-      },
-    });
-  }
-
-  /** The legs of the live mirror, by name. */
-  get legs(): string {
-    const [, legs = ''] = / \d ((?:\d+:\d+ 0 )+)/.exec(`${this.tables.get('m')} `) ?? [];
-    return legs
-      .split(' 0 ')
-      .map((number) => Object.keys(this.numbers).find((name) => this.numbers[name] === number) ?? number)
-      .join(' ')
-      .trim();
-  }
-}
+import { Computer } from './helpers/computer.js';
 
 let machine: Computer;
 beforeEach(async () => {
@@ -304,7 +169,7 @@ describe('the legs of a live mirror', () => {
 
   it('keep the one that the others are being copied from', async () => {
     machine.inSync = 15;
-    machine.contents['log'] = NOTHING;
+    delete machine.contents['log'];
     const refused = await machine.run('leg', 'replace', 'm', '/dev/a', '/dev/c', '--no-wait');
     expect(refused).toMatchObject({ code: 75, error: expect.stringContaining('dmlogctl wait m') });
     expect(await machine.run('leg', 'replace', 'm', '/dev/b', '/dev/c', '--no-wait')).toMatchObject({

@@ -1,9 +1,7 @@
-import path from 'node:path';
-import { ControlServer, type Dmsetup, type LogStatus } from '@dmlog/daemon';
-import pino from 'pino';
-import { describe, expect, it, onTestFinished } from 'vitest';
-import { run, scratch } from './helpers/daemon.js';
-import { CLUSTER, daemonStatus, logStatus } from './helpers/status.js';
+import type { Dmsetup, LogStatus } from '@dmlog/daemon';
+import { describe, expect, it } from 'vitest';
+import { run } from './helpers/daemon.js';
+import { CLUSTER, logStatus, serveStatus } from './helpers/status.js';
 
 const REPLACE = 'dmlogctl leg replace m <old> <new>';
 const WITHOUT_SDB: LogStatus['legs'] = [
@@ -18,11 +16,7 @@ async function printed(
   letters: string,
   columns?: number,
 ): Promise<string> {
-  const socket = path.join(scratch(), 'c.sock');
-  const methods = { status: () => daemonStatus([logStatus('U', { dmName: 'm', ...log })]) };
-  const server = new ControlServer({ path: socket, methods, logger: pino({ level: 'silent' }) });
-  await server.listen();
-  onTestFinished(() => server.close());
+  const socket = await serveStatus(() => [logStatus('U', { dmName: 'm', ...log })]);
   const dmsetup: Dmsetup = async ([verb]) =>
     verb === 'table'
       ? 'm: 0 16384 mirror userspace 3 U core 1024 2 8:0 0 8:16 0\n'

@@ -143,13 +143,14 @@ describeUnless(browserObstacle())('the status page', () => {
     await page.close();
   });
 
-  it('shows which regions each node of a clustered log has marked, and recovers', async () => {
+  it('shows which regions each node of a clustered log has marked, and recovers, and what is wrong', async () => {
     const { page, errors } = await open();
     // What a clusterd says; the rest of the page is as it is.
     await page.route('**/api/status', async (route) => {
       const response = await route.fetch();
       const status = await response.json();
       for (const log of status.logs) log.cluster = CLUSTER;
+      status.logs[0].troubles.push({ what: 'm goes on without sdb', advice: 'replace <old>' });
       await route.fulfill({ response, json: status });
     });
     await page.waitForFunction(() => document.querySelectorAll('#members tbody tr').length === 2);
@@ -162,6 +163,7 @@ describeUnless(browserObstacle())('the status page', () => {
       ['0–3  7  …', '–'],
       ['9', '12–14'],
     ]);
+    expect(await page.textContent('#troubles:visible')).toBe('m goes on without sdb\n→ replace <old>');
     expect(errors).toEqual([]);
     await page.close();
   });

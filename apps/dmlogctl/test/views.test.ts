@@ -100,3 +100,16 @@ describe('many logs in top', () => {
       expect(shown(77, rows)).toMatchObject({ chosen: '77', lines: rows });
   });
 });
+
+it.each([
+  ['missing', /goes on without sdb since 2026-01-31 12:00 UTC, which lacks up to 2 MiB\n.*leg replace m/],
+  ['copying', /copies 2 MiB more to what is stale: sdb since 2026-01-31 12:00 UTC\n.*dmlogctl wait m/],
+] as const)('top says which leg is %s, since when, what it lacks and what to do', (state, words) => {
+  const legs = [{ name: 'sdb', deviceNumber: '8:16', state, staleSince: '2026-01-31T12:00:00.000Z' }];
+  const log = logStatus('U', { dmName: 'm', logDevice: '8:32', dirtyCount: 4, inSyncCount: 12, legs });
+  const lines = frame('singled', still(look({ status: daemonStatus([log]) })), VIEW, {
+    columns: 200,
+    rows: 30,
+  });
+  expect(lines.join('\n')).toMatch(words);
+});

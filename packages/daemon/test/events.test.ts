@@ -40,6 +40,19 @@ describe('a watcher hears', () => {
     },
   );
 
+  it('of a leg that is back, also if it saw the table before its RESUME', () => {
+    const legs = [{ name: 'sdb', deviceNumber: null, state: 'copying', staleSince: null } as const];
+    const events = heard({ state: 'constructed' }, { legs }, { legs });
+    expect(events.filter((event) => event.startsWith('leg-returned: sdb'))).toHaveLength(1);
+  });
+
+  it('of a log in memory, and what that means for a power cut', () => {
+    const now = { logDevice: null, failedLog: { device: 'sdc', since: '2026-01-31T12:00:00.000Z' } };
+    expect(heard(now, now).slice(1)).toEqual([
+      expect.stringMatching(/^log-device-missing: .*sdc since.*power cut/),
+    ]);
+  });
+
   it('of a leg that may have lost writes', () => {
     expect(heard({}, { needsTable: 'lost-writes', legFlushFailures: 1 })).toEqual([
       expect.stringMatching(/^present/),

@@ -165,7 +165,10 @@ describe('metrics', () => {
   });
 
   it('show transport and logs; a destroyed log is gone, and one scrape takes one snapshot', async () => {
-    let logs: LogStatus[] = [LOG, { ...LOG, luid: '0x2', deviceStatus: 'F', recovering: 0 }];
+    const since = '1970-01-01T00:01:00.000Z';
+    const legs = [{ name: 'sdb', deviceNumber: null, state: 'missing', staleSince: since } as const];
+    const failedLog = { device: 'sdc', since };
+    let logs: LogStatus[] = [LOG, { ...LOG, luid: '0x2', deviceStatus: 'F', recovering: 0, legs, failedLog }];
     let snapshots = 0;
     const metrics = daemonMetrics((): DaemonStatus => {
       snapshots++;
@@ -188,6 +191,8 @@ describe('metrics', () => {
     expect(text).toContain(`dmlog_log_healthy${labels(LOG.luid)} 1`);
     expect(text).toContain(`dmlog_log_healthy${labels('0x2')} 0`);
     expect(text).toContain(`dmlog_log_recovering${labels('0x2')} 1`);
+    expect(text).toContain(`dmlog_log_device_missing${labels('0x2')} 1`);
+    expect(text).toMatch(/^dmlog_leg_stale_since_seconds{.*leg="sdb".*state="missing"} 60$/m);
     expect(text).toContain(`dmlog_log_requests_total${labels(LOG.luid)} 40`);
     expect(text).toContain(`dmlog_log_lazy_hits_total${labels(LOG.luid)} 5`);
     expect(text).toContain('# TYPE dmlog_log_leg_flush_failures_total counter');

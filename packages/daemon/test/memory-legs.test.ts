@@ -5,6 +5,7 @@ import pino from 'pino';
 import { describe, expect, it } from 'vitest';
 import { type KeptMirror, LegKeeper } from '../src/legs/keeper.js';
 import { LegsDirectory, type MemoryLegs } from '../src/legs/memory-legs.js';
+import { NoteFiles } from '../src/legs/note-files.js';
 import { scratchDirectory } from './helpers/scratch.js';
 
 /** Mirrors with their log in memory: which legs lack data stands in a file, as long as one does. */
@@ -45,9 +46,36 @@ it('a file that cannot be read is told of, and one that cannot be written holds 
   );
 });
 
+it('a note is kept where the next boot sees it before /var is mounted', async () => {
+  // Stands for /var: another file system than that of the scratch directory.
+  const late = '/proc/no-such-directory';
+  const early = join(scratchDirectory(), 'etc');
+  const note = { uuid: 'U', ...legs(leg(0, { staleSince: 5 }), leg(1)) };
+  await new NoteFiles(late, logger, early).write('u.json', note);
+  expect(new NoteFiles(late, logger, early).read().get('u.json')).toEqual(note);
+});
+
+it('a note is found by a leg, and for legs without identity by the name of the mirror', async () => {
+  const directory = new LegsDirectory(scratchDirectory(), logger);
+  const memoryOf = (uuid: string, name: string, found: RecordedLeg): MemoryLegs => {
+    const memory = directory.of(uuid);
+    memory.identify(name, [found]);
+    return memory;
+  };
+  const nameless = leg(1, { identity: null });
+  await memoryOf('U', 'm', leg(0)).record(legs(leg(0, { staleSince: 5 }), nameless));
+  expect(memoryOf('V', 'renamed', leg(0)).note?.uuid).toBe('U');
+  expect(memoryOf('V', 'm', nameless).note?.uuid).toBe('U');
+  expect(memoryOf('V', 'other', nameless).note).toBeNull();
+  expect(memoryOf('V', 'other', leg(0, { offsetSectors: 2048 })).note).toBeNull();
+});
+
 describe('a mirror that begins', () => {
   /** With legs a and b in its table, and `before` noted. */
-  async function begun(before: RecordedLegs | null): Promise<{ did: string[]; memory: MemoryLegs }> {
+  async function begun(
+    before: RecordedLegs | null,
+    start: 'default' | 'sync' = 'default',
+  ): Promise<{ did: string[]; memory: MemoryLegs }> {
     const directory = new LegsDirectory(scratchDirectory(), logger);
     if (before !== null) await directory.of('U').record(before);
     const memory = directory.of('U');
@@ -78,9 +106,9 @@ describe('a mirror that begins', () => {
       },
       record: (next) => memory.record(next),
       failuresNoted: () => {},
+      withhold: () => void did.push('withhold'),
     };
-    await keeper.learn(mirror);
-    mirror satisfies KeptMirror;
+    await keeper.learn(mirror, start);
     if (memory.legs !== null) {
       Object.assign(mirror, { isInSync: true });
       keeper.synced(mirror);
@@ -97,7 +125,11 @@ describe('a mirror that begins', () => {
   });
 
   it('is refused with a stale leg first, and not with a stale one behind', async () => {
-    expect((await begun(legs(leg(0, { staleSince: 5 }), leg(1)))).did[0]).toBe('remove m');
+    expect((await begun(legs(leg(0, { staleSince: 5 }), leg(1)))).did.slice(0, 2)).toEqual([
+      'withhold',
+      'remove m',
+    ]);
+    expect((await begun(legs(leg(0, { staleSince: 5 }), leg(1)), 'sync')).did).toEqual([]);
     expect((await begun(legs(leg(0), leg(1, { staleSince: 5 })))).did).toEqual([]);
   });
 });

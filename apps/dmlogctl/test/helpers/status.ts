@@ -1,4 +1,9 @@
+import path from 'node:path';
 import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/daemon';
+import { ControlServer } from '@dmlog/daemon';
+import pino from 'pino';
+import { onTestFinished } from 'vitest';
+import { scratch } from './daemon.js';
 
 /** A log of 16 regions, all of them in sync and clean. */
 export function logStatus(uuid: string, parts: Partial<LogStatus> = {}): LogStatus {
@@ -68,3 +73,13 @@ export const CLUSTER: ClusterStatus = {
   vanished: [],
   counters: {},
 };
+
+/** A control socket that answers `status` with these logs, until the test ends. */
+export async function serveStatus(logs: () => LogStatus[]): Promise<string> {
+  const socket = path.join(scratch(), 'c.sock');
+  const methods = { status: () => daemonStatus(logs()) };
+  const server = new ControlServer({ path: socket, methods, logger: pino({ level: 'silent' }) });
+  await server.listen();
+  onTestFinished(() => server.close());
+  return socket;
+}

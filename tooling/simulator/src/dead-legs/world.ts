@@ -138,7 +138,8 @@ export class LegWorld implements FaultSite {
       );
     this.operator.noteNewLegs(hosts[0] as Host);
     if (this.#failure !== null) throw this.#failure;
-    if (!moved && this.stepNumber % 8 === 0 && this.ledger.faultCount > 0 && this.#unfinished() === null) this.ledger.sawWhole(this.disks);
+    if (!moved && this.stepNumber % 8 === 0 && this.ledger.faultCount > 0 && this.#unfinished() === null)
+      this.ledger.sawWhole(this.disks);
   }
 
   /** A machine starts its daemon and its mirror. Then it opens the mirror, and reads all of it. */
