@@ -1,4 +1,4 @@
-import type { GroupHandlers, GroupMember, SimulatedMember } from '@dmlog/cluster';
+import type { GroupMember, SimulatedMember } from '@dmlog/cluster';
 import { emptyStats, type FrameHandler, SLOT_BYTES, type Transport } from '@dmlog/connector';
 import {
   type PreviousDaemon,
@@ -13,7 +13,7 @@ import type { DirtyLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';
 import { configOf, type Ground } from './ground.js';
-import { joinGroup } from './group-seat.js';
+import { clusterAccess } from './group-seat.js';
 import { mapping } from './memory-fs.js';
 import { putAll, type StoreIo, type StoreWrite, tear } from './store-io.js';
 import { storyLogger } from './story-logger.js';
@@ -53,7 +53,7 @@ export class DaemonProcess implements SystemUser {
   /** Flushes of legs that it waits for: each ends when it is called. */
   readonly #flushes = new Set<() => void>();
   #handler: FrameHandler | null = null;
-  #running: RunningDaemon | null = null;
+  running: RunningDaemon | null = null;
   /** It reads nothing: another one is to take its place. */
   #paused = false;
   #received: { bytes: Uint8Array; lost: boolean }[] = [];
@@ -191,7 +191,7 @@ export class DaemonProcess implements SystemUser {
   #giveWay(done: (paused: PreviousDaemon | null) => void): void {
     const fail = (error: unknown) => this.#ground.fail(error);
     this.#addJob(this.#asyncJobs, () => {
-      const handOver = this.#running?.handOver;
+      const handOver = this.running?.handOver;
       if (handOver == null) return done(null);
       const offer = async () => {
         const paused = await handOver.pause();
@@ -208,7 +208,7 @@ export class DaemonProcess implements SystemUser {
   }
 
   #release(): void {
-    this.#running?.handOver
+    this.running?.handOver
       ?.release()
       .then(() => this.kill(false))
       .catch((error: unknown) => this.#ground.fail(error));
@@ -230,21 +230,10 @@ export class DaemonProcess implements SystemUser {
       inspect: (logs) => {
         this.logs = logs;
       },
-      ...(ground.clusterNetwork === null
-        ? {}
-        : {
-            cluster: {
-              joinGroup: (name: string, handlers: GroupHandlers) =>
-                joinGroup(this, ground, { name, handlers, later: (make) => this.later(make) }),
-              confirmFenced: ({ nodeId }) => this.#confirmFenced(nodeId),
-              check: async () => {},
-              bootId: ground.bootId,
-              dmsetup: (args: readonly string[], input = '') => this.dmsetup(args, input),
-            },
-          }),
+      ...(ground.clusterNetwork === null ? {} : { cluster: clusterAccess(this, ground) }),
     };
     serve(configOf(ground), logger, parts, start).then((running) => {
-      this.#running = running;
+      this.running = running;
     }, onFailed);
   }
 
@@ -378,14 +367,6 @@ export class DaemonProcess implements SystemUser {
   get system(): System | null {
     const { storage } = this.#ground;
     return 'system' in storage ? storage.system : null;
-  }
-
-  #confirmFenced(nodeId: number): Promise<void> {
-    return new Promise((resolve, reject) =>
-      this.#ground.askFence?.(nodeId, (error) =>
-        this.#addJob(this.#asyncJobs, () => (error ? reject(error) : resolve())),
-      ),
-    );
   }
 
   dmsetup(args: readonly string[], input: string): Promise<string> {

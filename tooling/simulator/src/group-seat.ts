@@ -5,20 +5,41 @@ import {
   type SimulatedMember,
   type SimulatedNetwork,
 } from '@dmlog/cluster';
+import { type ClusterAccess, type Dmsetup, openLegSite } from '@dmlog/daemon';
 import type { Ground } from './ground.js';
-import { inNameOf, type TimeOwner } from './virtual-time.js';
+import type { SystemUser } from './system/system.js';
+import { inNameOf } from './virtual-time.js';
 
-interface JoiningProcess extends TimeOwner {
+interface JoiningProcess extends SystemUser {
   readonly dead: boolean;
   readonly members: Set<SimulatedMember>;
   needsSettling: boolean;
+}
+
+/** How a process reaches the simulated groups, the fence device and its tables. */
+export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAccess {
+  const dmsetup: Dmsetup = (args, input = '') => daemon.dmsetup(args, input);
+  return {
+    joinGroup: (name, handlers) =>
+      joinGroup(daemon, ground, { name, handlers, later: (make) => daemon.later(make) }),
+    confirmFenced: ({ nodeId }) =>
+      new Promise((resolve, reject) =>
+        ground.askFence?.(nodeId, (error) => void daemon.later(() => (error ? reject(error) : resolve()))),
+      ),
+    check: async () => {},
+    bootId: ground.bootId,
+    dmsetup,
+    ...(daemon.system === null
+      ? {}
+      : { legSite: { search: openLegSite().search, ask: dmsetup, act: dmsetup, actAlone: dmsetup } }),
+  };
 }
 
 /**
  * The process joins a group of the simulated network. What the group says, it says in the name of the
  * process, and not to a dead one.
  */
-export function joinGroup(
+function joinGroup(
   daemon: JoiningProcess,
   { clusterNetwork, nodeId, coverage, fail, onJoin }: Ground,
   {

@@ -33,7 +33,9 @@ export class LegFaults {
   /** The fault of this step, if it has one. */
   draw(): LegFault | null {
     const { random, parameters, hosts } = this.#site;
-    const factor = hosts.some(({ mapper }) => mapper.isOpen && mapper.isBusy) ? EXCHANGE_FACTOR : 1;
+    const factor = hosts.some(({ mapper }) => mapper.isOpen && (mapper.isBusy || mapper.kernel.suspended))
+      ? EXCHANGE_FACTOR
+      : 1;
     return random.chance(parameters.faultRate * factor) ? random.pick(parameters.faults) : null;
   }
 
@@ -52,13 +54,14 @@ export class LegFaults {
       case 'repair':
         return broken && this.repair(broken);
       case 'replace':
-        if (parameters.clustered || !host.mapper.isOpen || !this.#isDispensable(broken ?? disk)) return;
+        if (!host.mapper.isOpen || !this.#isDispensable(broken ?? disk)) return;
         site.ledger.faultCount++;
+        if (parameters.clustered) return operator.replaceShared(host, broken ?? disk, hosts);
         return operator.replace(host, [broken ?? disk], parameters.startsByHand && parameters.haveIdentities);
       case 'powerCut':
         return this.#powerCut();
       case 'killDaemon':
-        if (host.kernel.wide.reconnecting > 0) return;
+        if (host.daemon === null || host.kernel.wide.reconnecting > 0) return;
         this.#count(`node ${host.nodeId}: the daemon dies`);
         host.killDaemon(false);
         return host.startDaemon();
@@ -69,8 +72,18 @@ export class LegFaults {
         if (!host.mapper.isOpen) return;
         site.ledger.faultCount++;
         return operator.reload(host);
+      case 'crash':
+        return this.#crash(host, 'crashes');
+      case 'cutOff':
+        return this.#cutOff(host);
+      case 'leave':
+        site.ledger.faultCount++;
+        return operator.stop(host);
       case 'wait':
-        if (hosts.every(({ kernel, daemon }) => kernel.isQuiet && daemon?.hasJobs === false))
+        if (
+          !parameters.clustered &&
+          hosts.every(({ kernel, daemon }) => kernel.isQuiet && daemon?.hasJobs === false)
+        )
           site.nowMs += WAIT_MS;
     }
   }
@@ -86,6 +99,28 @@ export class LegFaults {
     for (const { mapper } of hosts) mapper.plug(disk);
   }
 
+  /** Cuts the power of the node that is cut off, if there is one. */
+  fence(): void {
+    for (const host of this.#site.hosts) if (host.isCutOff) this.#crash(host, 'is fenced');
+  }
+
+  #cutOff(host: Host): void {
+    const { hosts, network } = this.#site;
+    if (hosts.length < 3 || hosts.some(({ isCutOff, mapper }) => isCutOff || !mapper.isOpen)) return;
+    this.#count(`node ${host.nodeId} is cut off`);
+    host.isCutOff = true;
+    network?.partition([[host.nodeId]]);
+  }
+
+  #crash(host: Host, how: string): void {
+    const site = this.#site;
+    this.#count(`node ${host.nodeId} ${how}`);
+    if (host.mapper.isOpen && host.kernel.suspended)
+      site.coverage.saw('node died while the mirror stood still');
+    host.crash();
+    site.boot(host);
+  }
+
   #count(what: string): void {
     this.#site.story?.(`*** ${what}`);
     this.#site.ledger.faultCount++;
@@ -95,7 +130,9 @@ export class LegFaults {
     // A mirror without a working source does little, so that is rare.
     if (!this.#isDispensable(disk) && !this.#site.random.chance(0.2)) return;
     this.#count(`${disk.name} fails for node ${hosts.map(({ nodeId }) => nodeId).join(', ')}`);
-    this.#site.coverage.saw('leg failed');
+    this.#site.coverage.saw(
+      hosts.length < this.#site.hosts.length ? 'leg failed for one node of several' : 'leg failed',
+    );
     for (const { nodeId } of hosts) disk.cutFor.add(nodeId);
   }
 
@@ -140,7 +177,7 @@ export class LegFaults {
     if (hosts.some(({ mapper }) => mapper.isOpen && mapper.isBusy))
       coverage.saw('power cut while a table is exchanged');
     for (const host of hosts) host.crash();
-    site.operator.noteNewLegs(hosts[0] as Host);
+    site.operator.noteNewLegs(hosts);
     for (const disk of disks) disk.losePower(random);
     ledger.powerCut();
     for (const disk of disks) {

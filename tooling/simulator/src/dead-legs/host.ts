@@ -29,6 +29,8 @@ export class Host implements System, MirrorIo {
   readonly mapper: Mapper;
   readonly turns: Turns;
   daemon: DaemonProcess | null = null;
+  /** The other nodes do not hear this one. It runs on until it is fenced. */
+  isCutOff = false;
   /** The other one of two while a daemon hands over its place. */
   #other: DaemonProcess | null = null;
   /** Reads and writes that have not ended. */
@@ -195,6 +197,7 @@ export class Host implements System, MirrorIo {
         proxy.receive(bytes);
       },
       dmsetup: this.turns.dmsetup,
+      askFence: this.#site.askFence,
       onJoin: () => {},
       story: story === null ? null : (line) => story(`node ${nodeId}${line}`),
       fail,

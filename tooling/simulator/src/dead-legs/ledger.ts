@@ -16,6 +16,7 @@ export class Ledger {
   readonly busy = new Set<number>();
   /** Faults since the mirror was last seen whole. It hides a single one from its users. */
   faultCount = Number.POSITIVE_INFINITY;
+  wasWhole = false;
   /** Disks that have every region which is never written. Empty while a copy of everything is due. */
   readonly #settled = new Set<Disk>();
   readonly #parameters: LegParameters;
@@ -58,10 +59,11 @@ export class Ledger {
   /** All these disks work, are in every table, and are in sync on the log device. */
   sawWhole(disks: readonly Disk[]): void {
     this.faultCount = 0;
+    this.wasWhole = true;
     if (this.#parameters.kind === 'disk') for (const disk of disks) this.#settled.add(disk);
   }
 
-  /** The operator has asked for a copy of everything. */
+  /** There is a reason to copy everything. */
   copyAll(): void {
     this.#settled.clear();
   }

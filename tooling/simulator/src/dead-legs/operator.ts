@@ -1,4 +1,4 @@
-import { currentBoot, findLeg, type NamedLeg } from '@dmlog/daemon';
+import { ControlError, currentBoot, findLeg, operatorMethods } from '@dmlog/daemon';
 import {
   completeLegsFirst,
   dropStandIn,
@@ -10,8 +10,7 @@ import {
   reloadMirrors,
   withLegs,
 } from '@dmlog/device-mapper';
-import { type ImageRecord, orderLegs, readImageRecord, writeImageRecord } from '@dmlog/log';
-import { chooseLegs, recordWithout } from '@dmlog/mirrors';
+import { orderLegs, readImageRecord } from '@dmlog/log';
 import { EMPTY } from '../legs.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { LOG_NUMBER } from '../system/system.js';
@@ -20,16 +19,9 @@ import { Disk, type DiskPath } from './disk.js';
 import type { Host } from './host.js';
 import { DmsetupError, MIRROR_NAME } from './mapper.js';
 import type { Site } from './site.js';
+import { prepareStart, type Start, type Survey } from './start.js';
 
 const UUID = 'simulated';
-
-/** What a command knows when it begins. */
-interface Survey {
-  readonly boot: string;
-  readonly record: ImageRecord | null;
-  /** The declared legs that are there, in the declared order. */
-  readonly legs: readonly (NamedLeg & { readonly path: DiskPath })[];
-}
 
 /**
  * Starts the mirror, replaces legs and reloads tables, one command at a time on each machine. The steps are
@@ -46,14 +38,16 @@ export class LegOperator {
   }
 
   /** A new disk counts as declared once the mirror knows it: `dmlogctl up` would find it by the record. */
-  noteNewLegs({ mapper }: Host): void {
+  noteNewLegs(hosts: readonly Host[]): void {
     const { disks, logDisk, coverage } = this.#site;
     for (const [old, disk] of this.#successors) {
-      const legs = readImageRecord(logDisk.media)?.devices ?? mapper.table?.paths ?? [];
+      const legs = readImageRecord(logDisk.media)?.devices ?? hosts[0]?.mapper.table?.paths ?? [];
       if (!legs.some(({ name }) => name === disk.name)) continue;
       coverage.saw('leg replaced');
       disks[disks.indexOf(old)] = disk;
       this.#successors.delete(old);
+      this.#site.ledger.copyAll();
+      for (const { mapper } of hosts) mapper.plug(disk);
     }
   }
 
@@ -64,53 +58,43 @@ export class LegOperator {
 
   /** `dmlogctl up`, or a script's `dmsetup create`. The mirror may be refused. */
   start(host: Host): Promise<void> {
-    const { parameters, disks, random, coverage, logDisk, ledger } = this.#site;
-    return this.#command(host, async ({ legs: present, record, boot }) => {
-      const legs = chooseLegs(record, present, []).legs.filter((leg) => leg !== null);
-      const isWhole = legs.length === disks.length;
-      const { order, standings } = orderLegs(record, legs, boot);
-      if (parameters.clustered && !isWhole) return;
-      if (
-        record === null ||
-        standings.includes('unknown') ||
-        (!parameters.haveIdentities && record.legs.length !== disks.length)
-      ) {
-        // Nothing tells: the operator finds out which disk was in use last.
-        const first = legs.find(({ path }) => ledger.hasAllData(path.disk as Disk));
-        if (first === undefined) return;
-        ledger.copyAll();
-        const others = legs.filter((leg) => leg !== first);
-        return this.#create(
-          host,
-          [first, ...others],
-          !parameters.clustered && (record !== null || !parameters.haveIdentities),
-        );
-      }
-      if (
-        parameters.startsByHand &&
-        parameters.haveIdentities &&
-        legs.length > 0 &&
-        (isWhole || legs.length === 1)
-      ) {
-        const named = random.shuffled(legs);
-        if (orderLegs(record, named, boot).order?.[0] !== 0) coverage.saw('boot with a stale leg first');
-        return this.#create(host, named, false);
-      }
-      if (order === null || legs.length === 0) return coverage.saw('boot without a complete leg');
-      const next = isWhole ? null : recordWithout(record, legs, boot, Math.floor(Date.now() / 1000));
-      if (next !== null) {
-        coverage.saw('boot with a leg missing');
-        writeImageRecord(logDisk.media, next);
-      }
-      await this.#create(
-        host,
-        order.map((i) => legs[i] as NamedLeg),
-        false,
-      );
+    return this.#command(host, (survey) => this.#create(host, prepareStart(this.#site, survey)));
+  }
+
+  /** `dmlogctl down`, once the file system is at rest. */
+  stop(host: Host): Promise<void> {
+    return this.#command(host, async () => {
+      if (host.bios.size > 0 || !host.mapper.isOpen) return;
+      host.mapper.isOpen = false;
+      await host.mapper.dmsetup(['remove', MIRROR_NAME]);
     });
   }
 
-  async #create({ mapper: { dmsetup } }: Host, legs: readonly NamedLeg[], copiesAll: boolean): Promise<void> {
+  /** `dmlogctl leg replace` in a cluster: the daemon does the work, and may refuse. */
+  async replaceShared({ daemon, mapper }: Host, old: Disk, hosts: readonly Host[]): Promise<void> {
+    const { logDisk, ledger, story, fail } = this.#site;
+    const remove = readImageRecord(logDisk.media)?.devices.find(({ name }) => name === old.name)?.identity;
+    const running = daemon?.running;
+    if (running?.operable === undefined) return;
+    const { operable } = running;
+    const disk = this.#successors.get(old) ?? this.newDisk();
+    story?.(`*** node ${mapper.nodeId}: the operator replaces ${old.name} by ${disk.name}`);
+    this.#successors.set(old, disk);
+    for (const host of hosts) host.mapper.plug(disk);
+    const change = async (): Promise<unknown> =>
+      operatorMethods(operable, () => running.status())['legs']?.({
+        log: UUID,
+        add: mapper.pathTo(disk)?.number,
+        remove,
+      });
+    ledger.copyAll();
+    const failed = (error: unknown): void =>
+      error instanceof ControlError ? story?.(error.message) : fail(error);
+    await settleInNameOf(daemon, () => void change().catch(failed));
+  }
+
+  async #create({ mapper: { dmsetup } }: Host, { legs, copiesAll = false }: Start): Promise<void> {
+    if (legs.length === 0) return;
     const { regionCount, handlesErrors } = this.#site.parameters;
     const numbers = legs.map(({ deviceNumber }) => deviceNumber as string);
     const isAlone = legs.length === 1;
@@ -157,10 +141,13 @@ export class LegOperator {
   }
 
   /** Does what no daemon can: replaces dead disks, adds unknown ones, and retries a leg that was repaired. */
-  mend(host: Host): Promise<void> {
+  async mend(host: Host, hosts: readonly Host[]): Promise<void> {
     const { disks, logDisk, parameters, random } = this.#site;
     const { kernel, mapper } = host;
     const dead = disks.filter(({ state }) => state === 'dead');
+    // Kernels of a cluster look for work only when there is I/O.
+    if (parameters.clustered)
+      return dead[0] ? this.replaceShared(host, dead[0], hosts) : host.submit(0, false);
     const known = parameters.haveIdentities ? (readImageRecord(logDisk.media)?.devices ?? []) : [];
     const isUnknown = (disk: Disk): boolean =>
       !known.some(({ name }) => name === disk.name) &&

@@ -1,7 +1,7 @@
 import { familyOf } from '../families.js';
 import { Random } from '../random.js';
 
-export const LEG_FAULTS = [
+const LEG_FAULTS = [
   'cutPath',
   'unplug',
   'destroy',
@@ -13,7 +13,8 @@ export const LEG_FAULTS = [
   'reload',
   'wait',
 ] as const;
-export type LegFault = (typeof LEG_FAULTS)[number];
+const NODE_FAULTS = ['crash', 'cutOff', 'leave'] as const;
+export type LegFault = (typeof LEG_FAULTS | typeof NODE_FAULTS)[number];
 
 /** What a seed decides once of a world in which legs die. */
 export interface LegParameters {
@@ -53,7 +54,7 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
   const regionCount = random.pick([3, 6, 12]);
   const drawnSteps = random.pick([1500, 3000, 6000]);
   return {
-    kind: random.chance(0.8) ? 'disk' : 'core',
+    kind: random.chance(0.8) || clustered ? 'disk' : 'core',
     clustered,
     unmended,
     nodeIds: clustered
@@ -65,11 +66,11 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
     legCount: random.pick([2, 2, 3]),
     regionCount,
     hotRegions: [...new Set(Array.from({ length: regionCount - 1 }, () => random.below(regionCount)))],
-    haveIdentities: random.chance(0.8),
+    haveIdentities: random.chance(0.8) || clustered,
     haveCaches: random.chance(0.5),
     handlesErrors: random.chance(0.85) || clustered,
     integratedFlush: random.chance(0.5),
-    startsByHand: random.chance(0.3) && !clustered,
+    startsByHand: random.chance(0.3),
     lazyClear: { milliseconds: random.pick([0, 100, 3000]), regionsMax: random.pick([1, 1000]) },
     steps: steps ?? drawnSteps * (clustered ? 3 : 1),
     load: random.pick([0.01, 0.03, 0.1]),
@@ -77,7 +78,9 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
     faults: [
       'cutPath',
       'repair',
-      ...LEG_FAULTS.flatMap((name) => Array<LegFault>(random.pick([0, 0, 1, 2])).fill(name)),
+      ...[...LEG_FAULTS, ...(clustered ? NODE_FAULTS : [])].flatMap((name) =>
+        Array<LegFault>(random.pick([0, 0, 1, 2])).fill(name),
+      ),
     ],
   };
 }

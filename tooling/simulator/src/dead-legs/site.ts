@@ -19,5 +19,7 @@ export interface Site {
   readonly nowMs: number;
   /** Null where nobody listens. */
   readonly story: ((line: string) => void) | null;
+  /** Answers a daemon that has lost a node. */
+  readonly askFence: (nodeId: number, answer: (error: Error | null) => void) => void;
   readonly fail: (error: unknown) => void;
 }

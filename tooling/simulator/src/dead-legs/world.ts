@@ -28,6 +28,8 @@ const SLEEP_MS_MAX = 1000;
 const BIOS_MAX = 8;
 /** Chance per step that a mirror which is not there is started. */
 const START_CHANCE = 0.05;
+/** Chance per step that a node which is off boots, and that one which is cut off is fenced. */
+const BOOT_CHANCE = 0.005;
 
 /** One run in which legs die, come back and are replaced. The checks know nothing of a daemon's state. */
 export class LegWorld implements FaultSite {
@@ -81,11 +83,14 @@ export class LegWorld implements FaultSite {
     this.#failure ??= asFailure(error);
   };
 
+  readonly askFence: FaultSite['askFence'] = (nodeId, answer) =>
+    answer(this.hosts[nodeId - 1]?.isCutOff === true ? new Error('it is not fenced yet') : null);
+
   boot(before: Host): void {
     const { nodeId, files, kernel } = before;
     this.#requests += kernel.proxy.seq;
     this.network?.crashNode(nodeId);
-    this.network?.restartNode(nodeId);
+    if (before.isCutOff) this.network?.partition([[]]);
     this.hosts[this.hosts.indexOf(before)] = new Host(this, nodeId, ++this.#boots, files);
   }
 
@@ -123,6 +128,7 @@ export class LegWorld implements FaultSite {
   async #step(): Promise<void> {
     const { random, hosts } = this;
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
+    if (this.network !== null && random.chance(BOOT_CHANCE)) this.#faults.fence();
     this.nowMs += random.next() * 2;
     lastActor.owner = null;
     const stepNetwork = (): boolean => this.network?.step() === true;
@@ -136,7 +142,7 @@ export class LegWorld implements FaultSite {
         this.nowMs,
         Math.min(this.nowMs + SLEEP_MS_MAX, ...hosts.map(({ nextMs }) => nextMs)),
       );
-    this.operator.noteNewLegs(hosts[0] as Host);
+    this.operator.noteNewLegs(hosts);
     if (this.#failure !== null) throw this.#failure;
     if (!moved && this.stepNumber % 8 === 0 && this.ledger.faultCount > 0 && this.#unfinished() === null)
       this.ledger.sawWhole(this.disks);
@@ -145,7 +151,13 @@ export class LegWorld implements FaultSite {
   /** A machine starts its daemon and its mirror. Then it opens the mirror, and reads all of it. */
   async #bringUp(host: Host): Promise<void> {
     const { mapper, kernel } = host;
+    if (this.network?.nodeState(host.nodeId) === 'down') {
+      if (!this.random.chance(BOOT_CHANCE)) return;
+      this.network.restartNode(host.nodeId);
+    }
     if (host.daemon === null) return host.startDaemon();
+    // A cluster manager starts nothing before a lost node is fenced.
+    if (!mapper.exists && this.hosts.some(({ isCutOff }) => isCutOff)) return;
     if (mapper.isBusy) return;
     if (mapper.exists && !kernel.suspended) {
       mapper.isOpen = true;
@@ -163,10 +175,14 @@ export class LegWorld implements FaultSite {
     const waiting = (): string | null =>
       hosts.some(({ bios }) => bios.size > 0) ? 'reads or writes wait' : null;
     this.story?.('no more faults');
+    // A node that alone lacks a path may have to wait for it.
+    for (const disk of disks)
+      if (disk.cutFor.size > 0 && disk.cutFor.size < hosts.length) this.#faults.repair(disk);
     if (this.#faults.hasSource) await this.#reach(waiting, false);
     for (const disk of disks) this.#faults.repair(disk);
     await this.#reach(() => this.#unfinished() ?? waiting(), true);
     for (const disk of disks) {
+      hosts[0]?.mapper.pathTo(disk)?.flush();
       if (ledger.hasAllData(disk) && disk.visible.join() === disks[0]?.visible.join()) continue;
       throw new SimulationFailure(
         'I1',
@@ -194,7 +210,7 @@ export class LegWorld implements FaultSite {
     // Only I/O shows that a device of the table is gone.
     if (this.random.chance(0.3) && !this.ledger.busy.has(region)) host.submit(region, true);
     else if (this.random.chance(0.3)) this.nowMs += DAY_MS;
-    else await this.operator.mend(host);
+    else await this.operator.mend(host, this.hosts);
   }
 
   /** Why the mirror is not whole, or null. */
