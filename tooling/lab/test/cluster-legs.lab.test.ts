@@ -15,7 +15,7 @@ const ROUNDS = Number(process.env['DMLOG_CLUSTER_LEGS'] ?? 1);
 const REGION_BYTES = 64 * 1024;
 /** Only these regions are written. */
 const WRITTEN = 16;
-const CONFIG = 'markAheadBytes = 0\n[cluster]\nlegGraceSeconds = 1\n';
+const CONFIG = 'markAheadBytes = 0\n[lazyClear]\nmilliseconds = 300\n[cluster]\nlegGraceSeconds = 1\n';
 const DECLARATION = `legs = ["/dev/mapper/a", "/dev/mapper/b"]
 log = "/dev/mapper/log"
 regionSize = "64K"
@@ -37,6 +37,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
   const node = (id: number) => nodes[id - 1] as Rig;
   const onAll = <T>(act: (rig: Rig) => Promise<T>) => Promise.all(nodes.map(act));
   const goOn = (some = busy) => Promise.all(some.map((writer) => writer.more(20)));
+  const allClean = () => expect.poll(() => dirtyRegions(readImageState(disks.log)), WAIT).toEqual([]);
   const tell = () =>
     onTestFailed(() => {
       for (const rig of nodes) console.log(rig.singled.process.output().slice(-6000));
@@ -72,7 +73,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
   async function check(first: Leg, second: Leg): Promise<void> {
     await Promise.all(busy.map((writer) => writer.end()));
     console.log(`the longest write: ${Math.max(...busy.map(({ slowestMs }) => slowestMs))} ms`);
-    await expect.poll(() => dirtyRegions(readImageState(disks.log)), WAIT).toEqual([]);
+    await allClean();
     expect(lostWrites(disks[first], writers)).toEqual([]);
     expect(legsEqual(disks[first], disks[second])).toBe(true);
   }
@@ -80,12 +81,15 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
   beforeAll(async () => {
     cluster = await bootCluster(lab(), { machines: NODES, disks, modules: ['dm-flakey'] });
     await start();
-    for (const rig of nodes) await rig.ctl('up m');
+    await node(1).ctl('up m');
   });
   afterAll(() => cluster?.powerCut());
 
   it('drops a first leg that is dead for all, and copies only what it missed when it is back', async () => {
     tell();
+    // A node that sees the first copy end would doubt all of it when the leg dies.
+    await allClean();
+    for (const rig of nodes.slice(1)) await rig.ctl('up m');
     await whole('a b');
     await write();
     await onAll((rig) => rig.kill('a'));

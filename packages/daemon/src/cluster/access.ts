@@ -113,7 +113,7 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
         host,
         logDevice,
         site,
-        kept: state?.note(host.uuid, 'legs') ?? null,
+        kept: state?.note?.(host.uuid, 'legs') ?? null,
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.open.map(({ nodeId }) => nodeId) ?? [],
         isReloading: () => reloader?.isAt(host) === true,

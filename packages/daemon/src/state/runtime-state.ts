@@ -160,8 +160,8 @@ export class RuntimeState {
     }
   }
 
-  /** What a clustered log keeps about `topic`, for all its tables. */
-  note(uuid: string, topic: 'fencing' | 'legs'): KeptNote {
+  /** What a clustered log keeps about `topic`, for all its tables. A program's own state may lack this. */
+  note?(uuid: string, topic: 'fencing' | 'legs'): KeptNote {
     return new KeptNote(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
   }
 
