@@ -89,7 +89,11 @@ export class Participation {
   get needsTick(): boolean {
     const { member } = this.#core;
     if (this.#asksAgain || member?.waits === true) return true;
-    return member === null && this.#life.standing !== 'suspended';
+    return member === null && this.#needsGroup;
+  }
+
+  get #needsGroup(): boolean {
+    return this.#life.standing !== 'suspended' || this.#core.steering.joinsSuspended;
   }
 
   /** The mirror was refused from the start, and is still there. */
@@ -219,7 +223,7 @@ export class Participation {
   tick(effects: ClusterEffects): void {
     if (this.#core.nowMs < this.#retryAtMs) return;
     if (this.#asksAgain) this.#life.resumeAgain();
-    if (this.#life.standing !== 'suspended') this.join(effects);
+    if (this.#needsGroup) this.join(effects);
   }
 
   /** Call it inside {@link during}. */

@@ -19,6 +19,8 @@ export class Steering {
   holdsMarks = false;
   /** RESUME is not answered, so no I/O of that table begins. */
   holdsResume = false;
+  /** This node joins the group though its mirror is suspended: the daemon needs the group to resume it. */
+  joinsSuspended = false;
   /** Why this node gives a joining node no state; null: it does. */
   objection: (nodeId: number) => string | null = () => null;
   /** The kernel's last question for work met a hold. It does not ask again before a reload. */

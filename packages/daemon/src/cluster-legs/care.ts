@@ -1,9 +1,10 @@
 import { type ReplicatedState, Topic } from '@dmlog/cluster';
-import type { RecordedLegs } from '@dmlog/log';
+import type { ImageSubject, RecordedLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { parseJson } from '../base/parse-json.js';
 import { reason } from '../device/errors.js';
 import { type Comebacks, LOOK_MS } from '../legs/comebacks.js';
+import { stopStart } from '../legs/refusal.js';
 import type { KeptNote } from '../state/kept-note.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
@@ -115,6 +116,24 @@ export class LegCare {
     this.#seen.writer = -1;
   }
 
+  /** Looks at the table with which this node founds the log, and stops it if its first leg is stale. */
+  readonly judge = async (
+    isRead: boolean,
+    check: () => Promise<ImageSubject | null>,
+  ): Promise<ImageSubject | null> => {
+    const { host, site, logger } = this.#init;
+    // A halted table may be older than the record, and is never resumed.
+    const subject = isRead && host.replica.mirror !== 'suspended' ? await check() : null;
+    const doubt = subject?.doubt;
+    if (doubt?.rightFirst !== undefined)
+      await stopStart({ ask: site.ask, act: site.actAlone }, logger, {
+        uuid: host.uuid,
+        why: doubt.reason,
+        rightFirst: doubt.rightFirst,
+      });
+    return subject;
+  };
+
   /** Tells the group what an operator wants; null takes it back. */
   wish(wish: Wish | null): void {
     this.#follower.report.wish = wish;
@@ -160,6 +179,7 @@ export class LegCare {
   #update(): boolean {
     const { steering } = this.#init.host.replica;
     const follower = this.#follower;
+    follower.look();
     const order = this.#hear();
     const own = this.#lead();
     if (order?.legs != null) this.#act(order, order.legs);
@@ -281,7 +301,7 @@ export class LegCare {
   async #tendTable(): Promise<'later' | undefined> {
     // A reload that waits in RESUME waits for this task.
     if (this.#init.host.replica.mirror !== 'resuming' && this.#init.isReloading()) return 'later';
-    const table = await this.#table.see();
+    const table = await this.#table.see(this.#follower.expected);
     const { order } = this;
     if (this.#isClosed || order?.legs == null) return;
     if (table !== null) return void (await this.#follower.next(order, order.legs)?.(table));

@@ -51,6 +51,7 @@ export class LegFollower {
   readonly #init: FollowerInit;
   #kept: z.infer<typeof Kept>;
   #isSeen = false;
+  #isSuspending = false;
   #retryAtMs = 0;
 
   constructor(init: FollowerInit) {
@@ -60,6 +61,20 @@ export class LegFollower {
 
   get followed(): string | null {
     return this.#kept.followed;
+  }
+
+  /** The identities of the legs that this node's table should have, in its order. */
+  get expected(): string[] {
+    const { followed } = this.#kept;
+    return (followed === null || followed === WRONG ? this.report.key : followed).split(',');
+  }
+
+  /** Call it when the mirror's state has changed. */
+  look(): void {
+    const { mirror, steering } = this.#init.host.replica;
+    // The device looks suspended, too, while a resume is ending. Then the suspend that follows is clusterd's.
+    if (this.#isSuspending && mirror !== 'suspended' && !this.isHalted) this.#store(this.followed, true);
+    steering.joinsSuspended = this.isHalted;
   }
 
   get isHalted(): boolean {
@@ -157,13 +172,17 @@ export class LegFollower {
   /** A mirror that somebody else has suspended is theirs to resume. */
   async #suspend(table: SeenTable): Promise<void> {
     this.#keep(this.followed, this.isHalted || table.device.state !== 'busy');
-    await this.#init.table.suspend(table);
+    this.#isSuspending = true;
+    this.look();
+    await this.#init.table.suspend(table).finally(() => {
+      this.#isSuspending = false;
+    });
     this.admitted = null;
   }
 
   async #follow(table: SeenTable, legs: SharedLegs): Promise<void> {
     const { host, table: own } = this.#init;
-    if (table.device.state !== 'busy') {
+    if (table.device.state !== 'busy' || host.replica.mirror !== 'suspended') {
       // This node has missed the halt, so its last writes may have missed a leg.
       if (fitOf(table, legs) === 'other') host.losesWrites();
       await this.#suspend(table);
@@ -217,6 +236,10 @@ export class LegFollower {
 
   #keep(followed: string | null, isHalted: boolean): void {
     this.#init.onChange();
+    this.#store(followed, isHalted);
+  }
+
+  #store(followed: string | null, isHalted: boolean): void {
     this.#kept = { followed, isHalted };
     this.#init.kept?.write(this.#kept);
   }

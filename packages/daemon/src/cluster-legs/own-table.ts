@@ -60,15 +60,21 @@ export class OwnTable {
     this.#logDevice = logDevice;
   }
 
-  /** Null: no device has this log in its live table. */
-  async see(): Promise<SeenTable | null> {
+  /**
+   * Null: no device has this log in its live table.
+   *
+   * @param expected identities, by place in the table, for disks that were pulled before this process saw them.
+   */
+  async see(expected: readonly string[] = []): Promise<SeenTable | null> {
     const { ask, search } = this.#site;
     this.#site.prepare?.();
     const device = await deviceOf(ask, this.#uuid);
     if (device === null) return null;
     const line = device.lines[lineOf(device.lines, this.#uuid)] ?? '';
     const legs = await Promise.all(
-      legsIn(line).map(({ device: number }) => search.look(number).catch(() => this.#unplugged(number))),
+      legsIn(line).map(({ device: number }, i) =>
+        search.look(number).catch(() => this.#unplugged(number, expected[i] ?? expected.at(-1))),
+      ),
     );
     for (const { identity, deviceNumber } of legs)
       if (identity !== null && deviceNumber !== null) this.numbers.set(identity, deviceNumber);
@@ -81,8 +87,8 @@ export class OwnTable {
   }
 
   /** A disk that was pulled has left sysfs. Its number stays taken while the table holds it. */
-  #unplugged(deviceNumber: string): NamedLeg {
-    const identity = [...this.numbers].find(([, number]) => number === deviceNumber)?.[0] ?? null;
+  #unplugged(deviceNumber: string, expected: string | undefined): NamedLeg {
+    const identity = [...this.numbers].find(([, number]) => number === deviceNumber)?.[0] ?? expected ?? null;
     return { identity, deviceNumber, sequence: null, name: '', isStandIn: false };
   }
 

@@ -92,6 +92,7 @@ export class ReplicaHost {
       allocateImage: parts.allocateImage,
       table: () => this.#current,
       step: (run) => this.#step(run),
+      judge: () => this.care?.judge ?? null,
       cannotRead:
         'log device cannot be read: what only it knows of is taken to be out of sync, and is copied; repair the device, then reload the tables',
     });
