@@ -1,8 +1,9 @@
 /** Which devices the legs of a mirror are, and whether they hold the same. */
 import { acknowledgesWithout, parseMirrorLine } from '@dmlog/device-mapper';
-import type { ImageSubject, LegIdentity } from '@dmlog/log';
+import type { FoundLeg, ImageSubject, LegIdentity, RecordedLegs } from '@dmlog/log';
 import { alignedBuffer } from './aligned.js';
 import { closeDescriptor, O, openDescriptor, readDescriptor } from './descriptor.js';
+import { systemCode } from './errors.js';
 import { currentBoot, findLeg, type NamedLeg } from './found-legs.js';
 import { nodePathsOf, SECTOR_BYTES, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
 
@@ -11,6 +12,8 @@ export interface SurveyedLeg extends Partial<NamedLeg> {
   readonly deviceNumber: string;
   /** Whether the kernel holds writes that this leg fails, until another table is there. Absent: it does. */
   readonly holdsWrites?: boolean;
+  /** The disk was pulled. It fails all I/O, and nothing is known of it but its number. */
+  readonly isPulled?: boolean;
   /** Where the mirror begins on it. */
   readonly offsetSectors: number;
   readonly identity: LegIdentity;
@@ -45,7 +48,7 @@ export async function surveyLegs(
   const legs = Array.from({ length: Number(count) }, async (_, i) => {
     const deviceNumber = words[2 * i] as string;
     return {
-      ...(await findLeg(deviceNumber, roots)),
+      ...(await findLeg(deviceNumber, roots).catch(asPulled)),
       holdsWrites,
       deviceNumber,
       offsetSectors: Number(words[2 * i + 1]),
@@ -54,22 +57,48 @@ export async function surveyLegs(
   return legs.length === 0 ? null : Promise.all(legs);
 }
 
-/** The mirror that has these legs now. */
+/** For a failed look at a leg. Throws the error again, unless the leg has left sysfs. */
+export function asPulled(error: unknown): Pick<SurveyedLeg, 'identity' | 'isPulled'> {
+  if (systemCode((error as Error).cause) !== 'ENOENT') throw error;
+  return { identity: null, isPulled: true };
+}
+
+/**
+ * Takes each pulled disk for a recorded leg that is not there otherwise, so that the leg is looked for.
+ * Nothing is read from a pulled disk, or copied to it. But the first leg of a table counts as complete, so a
+ * stale leg is never taken for that.
+ */
+function withPulledNamed(found: readonly SurveyedLeg[], before: RecordedLegs | null): SurveyedLeg[] {
+  const keyOf = (leg: Omit<FoundLeg, 'sequence'>): string | null => leg.identity ?? leg.deviceNumber;
+  const present = found.filter(({ isPulled }) => isPulled !== true).map(keyOf);
+  let absent = (before?.devices ?? []).filter((leg) => !present.includes(keyOf(leg)));
+  return found.map((leg, i) => {
+    if (leg.isPulled !== true) return leg;
+    const possible = absent.filter(({ staleSince }) => i > 0 || staleSince === null);
+    const known = possible.find(({ deviceNumber }) => deviceNumber === leg.deviceNumber) ?? possible[0];
+    absent = absent.filter((other) => other !== known);
+    return known ? { ...leg, identity: known.identity, sequence: known.sequence, name: known.name } : leg;
+  });
+}
+
+/** The mirror that has these legs now. `before`: what was recorded of its legs. */
 export function subjectOf(
   found: readonly SurveyedLeg[],
+  before: RecordedLegs | null,
 ): ImageSubject & Required<Pick<ImageSubject, 'devices' | 'boot'>> {
   // A clustered mirror names a leg twice in the place of a missing one.
   const firstOf = ({ deviceNumber, offsetSectors }: SurveyedLeg) =>
     found.find((leg) => leg.deviceNumber === deviceNumber && leg.offsetSectors === offsetSectors);
-  const devices = found
-    .filter((leg) => leg.isStandIn !== true && firstOf(leg) === leg)
-    .map(({ identity, deviceNumber, offsetSectors, sequence = null, name = '' }) => ({
+  const real = found.filter((leg) => leg.isStandIn !== true && firstOf(leg) === leg);
+  const devices = withPulledNamed(real, before).map(
+    ({ identity, deviceNumber, offsetSectors, sequence = null, name = '' }) => ({
       identity,
       deviceNumber,
       offsetSectors,
       sequence,
       name,
-    }));
+    }),
+  );
   return {
     legs: devices.map(({ identity }) => identity),
     devices,

@@ -10,12 +10,13 @@ import { findMissing, flushDevices, isUsable } from '../device/missing-legs.js';
 import { type Comebacks, LOOK_MS, legFailed, legSeen, NO_COMEBACKS } from './comebacks.js';
 import { leaveLogDevice, withLogInMemory } from './failed-log.js';
 import { insist } from './insist.js';
+import { LeftTable } from './left-table.js';
 import type { MemoryLegs } from './memory-legs.js';
-import { missingLegs, planLoss } from './plan.js';
+import { describes, missingLegs, planLoss } from './plan.js';
 import { probeLegs } from './probe.js';
 import { stopStart } from './refusal.js';
 import { planStart } from './start-plan.js';
-import { deviceOf, exchangeLegs, lookAtLegs, surveyTable } from './tables.js';
+import { exchangeLegs, lookAtLegs, surveyTable } from './tables.js';
 
 /** After an exchange that failed, the next attempt comes this much later. */
 export const RETRY_MS = 2000;
@@ -76,6 +77,7 @@ interface Care {
   /** By what tells the leg from others. */
   readonly comebacks: Map<string, Comebacks>;
   isStuck: boolean;
+  readonly left: LeftTable;
 }
 
 /**
@@ -152,7 +154,7 @@ export class LegKeeper {
     try {
       const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
       if (found === null) return;
-      const subject = { ...subjectOf(found.legs), recordsResync: start !== null };
+      const subject = { ...subjectOf(found.legs, memory.note), recordsResync: start !== null };
       memory.identify(found.name, subject.devices);
       const { note } = memory;
       const plan = planStart(start === 'sync' || note?.stamp !== undefined ? null : note, subject, isInSync);
@@ -227,6 +229,7 @@ export class LegKeeper {
       timer: null,
       comebacks: new Map(),
       isStuck: false,
+      left: new LeftTable(),
     };
     this.#cares.set(mirror.uuid, care);
     return care;
@@ -253,6 +256,7 @@ export class LegKeeper {
           { uuid: care.mirror.uuid, err: error },
           `the table of a mirror with a failed device could not be exchanged: ${reason(error)}; it is tried again`,
         );
+        care.left.isRuledOut = false;
         return RETRY_MS;
       })
       .then((nextMs) => {
@@ -271,11 +275,11 @@ export class LegKeeper {
     const { mirror } = care;
     const { recorded, uuid } = mirror;
     if (!mirror.isLive || recorded === null) return null;
-    const found = await deviceOf(this.#run, uuid);
+    const found = await care.left.deviceOf(this.#run, uuid, true);
     if (found === null) return null;
     const seen = await lookAtLegs(this.#run, found, uuid);
     let plan = planLoss(seen, recorded, mirror.isInSync, seconds());
-    if (plan.kind === 'none' && recorded.inTable > 1)
+    if (plan.kind === 'none' && describes(recorded, seen))
       plan = planLoss(
         await probeLegs(recorded, this.#search.flush),
         mirror.recorded ?? recorded,
@@ -327,6 +331,7 @@ export class LegKeeper {
     if (!mirror.isLive || recorded === null) return null;
     const missing = missingLegs(recorded);
     if (missing.length === 0) return null;
+    if (!care.left.isRuledOut) await care.left.deviceOf(this.#run, uuid, false);
     const back: RecordedLeg[] = [];
     for (const leg of missing) {
       const deviceNumber = await this.#search.find(leg, recorded.boot);
@@ -340,8 +345,12 @@ export class LegKeeper {
           `leg ${nameOf(leg)} is there again, and has failed ${next.failedAt.length} times: it is not taken back. Replace it`,
         );
     }
-    const found = back.length === 0 ? null : await deviceOf(this.#run, uuid);
-    if (found === null) return LOOK_MS;
+    if (back.length === 0) return LOOK_MS;
+    // The next table copies from its first leg, and calls all others stale. That leg may have died unseen.
+    const probed = await probeLegs(recorded, this.#search.flush);
+    if (probed.some(({ health }) => health !== 'A')) care.isSuspect = true;
+    const found = await care.left.deviceOf(this.#run, uuid, false);
+    if (found === null || care.isSuspect || care.mirror !== mirror) return null;
     const staying = recorded.devices.slice(0, recorded.inTable);
     if (!(await exchangeLegs(this.#run, found, uuid, [...staying, ...back]))) return RETRY_MS;
     this.#logger.warn(

@@ -113,7 +113,7 @@ export class LogStandby {
     if (isRead && !memory.hasStale) return null;
     const found = await legs.survey?.(uuid).catch(() => null);
     if (found == null) return null;
-    const subject = { ...subjectOf(found), recordsResync: true };
+    const subject = { ...subjectOf(found, memory.note), recordsResync: true };
     memory.identify(await findName(), subject.devices);
     const { note } = memory;
     const record = isRead ? readImageRecord(disk.image) : null;

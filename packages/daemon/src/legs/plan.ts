@@ -59,6 +59,16 @@ export function planLoss(
   };
 }
 
+/** Whether the record is that of a table with these legs. */
+export function describes(
+  { devices, inTable }: RecordedLegs,
+  legs: readonly { deviceNumber: string | null }[],
+): boolean {
+  return (
+    legs.length === inTable && legs.every(({ deviceNumber }, i) => deviceNumber === devices[i]?.deviceNumber)
+  );
+}
+
 /** Legs that the mirror goes on without, and that are to come back. */
 export function missingLegs({ devices, inTable }: RecordedLegs): readonly RecordedLeg[] {
   return devices.slice(inTable);

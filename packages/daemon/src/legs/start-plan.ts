@@ -7,6 +7,7 @@ import {
   orderLegs,
   type RecordedLegs,
 } from '@dmlog/log';
+import { describes } from './plan.js';
 import { staleReason } from './words.js';
 
 export type StartPlan =
@@ -20,6 +21,9 @@ export type StartPlan =
  */
 export function planStart(before: RecordedLegs | null, subject: ImageSubject, isWhole: boolean): StartPlan {
   const { devices = [], boot = null } = subject;
+  // The daemon before this one may have recorded a dead first leg, and ended before the next table.
+  if (subject.recordsResync === false && before?.boot === boot && describes(before, devices))
+    return { kind: 'begin', legs: before };
   const order = orderLegs(before && notedLegs(before, devices), devices, boot);
   const rightFirst = order.order?.[0] ?? null;
   if (rightFirst !== 0)

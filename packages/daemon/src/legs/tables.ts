@@ -17,7 +17,7 @@ import {
 } from '@dmlog/device-mapper';
 import type { RecordedLeg } from '@dmlog/log';
 import type { NamedLeg } from '../device/found-legs.js';
-import type { SurveyedLeg } from '../device/leg-survey.js';
+import { asPulled, type SurveyedLeg } from '../device/leg-survey.js';
 import type { SeenLeg } from './plan.js';
 
 /** The device whose table has the log of this uuid. */
@@ -37,7 +37,7 @@ export async function surveyTable(
   const line = found.lines[lineOf(found.lines, uuid)] ?? '';
   const mirror = parseMirrorLine(line);
   const legs = legsIn(line).map(async ({ device, offsetSectors }) => ({
-    ...(await look(device)),
+    ...(await look(device).catch(asPulled)),
     deviceNumber: device,
     holdsWrites: mirror !== null && !acknowledgesWithout(mirror),
     offsetSectors,

@@ -31,7 +31,7 @@ export async function checkImage(
 ): Promise<ImageSubject | null> {
   const found = (await legs.survey?.(uuid)) ?? null;
   if (found === null) return null;
-  const subject = subjectOf(found);
+  const subject = subjectOf(found, readImageRecord(image));
   const { devices } = subject;
   // `sync` or `nosync` in the table overrules the image.
   const verdict =

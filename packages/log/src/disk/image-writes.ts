@@ -80,7 +80,9 @@ export class ImageWrites {
     this.#waitCurrent.answer(errno, effects.late);
     // Flushes that waited for the header fail, too.
     if (shadow.isHeaderLast) this.#waitNext.answer(errno, effects.late);
-    return this.#waitNext.count > 0 || headerNext;
+    // The kernel may hold all writes until the record is written, and then sends no FLUSH.
+    const isRecordDue = errno === 0 && !this.#legRecord.isWritten && shadow.hasMarks;
+    return this.#waitNext.count > 0 || headerNext || isRecordDue;
   }
 
   failWaiters(effects: Effects): void {
