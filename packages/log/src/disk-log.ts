@@ -173,6 +173,7 @@ export class DiskLog extends CoreLog {
    * answer waits for.
    */
   protected override get keptState(): LogState {
+    if (this.#core.awaitsRecord) return 'resuming';
     return this.#core.draining ? 'live' : this.state;
   }
 

@@ -4,6 +4,7 @@ import {
   DiskLog,
   type Effects,
   type ImageSubject,
+  isCopying,
   type RecordedLegs,
   ReplyKind,
   type SyncMode,
@@ -91,6 +92,7 @@ export class ServedLegs implements KeptMirror {
   record(legs: RecordedLegs): Promise<boolean> {
     const disk = this.#disk;
     if (!this.isLive) return Promise.resolve(false);
+    if (!hasOneComplete(this.recorded)) this.#noted = null;
     if (disk === null || this.hasLeftLog) return this.#init.memory?.record(legs) ?? Promise.resolve(false);
     this.#tell(false);
     return new Promise((resolve) => {
@@ -155,8 +157,7 @@ export class ServedLegs implements KeptMirror {
   get #mayLoseLeg(): boolean {
     const { recorded } = this;
     if (recorded === null) return this.memory !== null && !this.#hasLearnt;
-    const complete = this.#noted?.devices.filter(({ staleSince }) => staleSince === null);
-    return recorded.inTable > 1 && complete?.length !== 1;
+    return recorded.inTable > 1 && !(hasOneComplete(this.#noted) && hasOneComplete(recorded));
   }
 
   #resumes(seq: number, port: number, effects: Effects): void {
@@ -194,8 +195,11 @@ export class ServedLegs implements KeptMirror {
     const below = this.#init.logDevice ?? recorded?.devices[0]?.deviceNumber ?? null;
     if (below === null || (recorded?.inTable ?? 0) < 2) return this.#held.answer();
     await this.#events.start(() => findEvents(this.uuid, below));
-    // A leg may have failed before the first look. A disk log has counted events since its RESUME.
-    if (this.memory !== null && this.isLive) this.failed();
+    // A leg may have failed before the first look. A disk log has counted events since its RESUME, but
+    // the daemon before this one may have ended between a failure and the next table.
+    const isLeftOver =
+      this.#disk?.needsTable === 'lost-writes' || (recorded !== null && isCopying(recorded) && this.isInSync);
+    if ((this.memory !== null || isLeftOver) && this.isLive) this.failed();
   }
 
   gone(): void {
@@ -208,3 +212,6 @@ export class ServedLegs implements KeptMirror {
     this.#events.close();
   }
 }
+
+const hasOneComplete = (legs: RecordedLegs | null): boolean =>
+  legs?.devices.filter(({ staleSince }) => staleSince === null).length === 1;

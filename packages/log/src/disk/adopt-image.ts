@@ -28,6 +28,7 @@ export function adoptImage(
   const isWhole = core.isAllInSync;
   const isNewRecord =
     !reconnected && describeImage(image, parameters, subject, { isOld, isBelieved, isWhole });
+  core.awaitsRecord = isNewRecord && subject?.recordsResync === true;
   const record = readImageRecord(image);
   core.doubts.legMissing = record !== null && record.devices.length > record.inTable;
   core.doubts.oneLeg = record?.inTable === 1;

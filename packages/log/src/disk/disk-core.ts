@@ -24,6 +24,11 @@ export class DiskCore {
   retryAtMs = 0;
   /** POSTSUSPEND has come and is not answered yet: see `Drain`. */
   draining = false;
+  /**
+   * RESUME waits for the write of a record that a keeper of legs relies on. The next process would find the
+   * old record, so it has to begin the RESUME anew.
+   */
+  awaitsRecord = false;
   /** The log's own bitmaps, once it has taken them. */
   inSync = new RegionBitmap(0);
   clean = new RegionBitmap(0);

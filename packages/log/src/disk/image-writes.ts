@@ -76,6 +76,10 @@ export class ImageWrites {
       core.commit();
       core.retryLater();
     }
+    if (core.awaitsRecord && !headerNext) {
+      core.awaitsRecord = false;
+      core.commit();
+    }
     shadow.written(errno === 0);
     this.#waitCurrent.answer(errno, effects.late);
     // Flushes that waited for the header fail, too.
