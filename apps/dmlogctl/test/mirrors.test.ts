@@ -250,5 +250,15 @@ describe('refresh and recover', () => {
     }
     const { out } = await run(['--runtime-dir', directory, 'status', '--json']);
     expect(JSON.parse(out).logs).toMatchObject([{ regionsKnown: false, resyncSecondsLeft: null }]);
+
+    // `dmsetup status` does not return on such a node.
+    const dmsetup = async ([verb]: readonly string[]) =>
+      verb === 'status'
+        ? new Promise<string>(() => {})
+        : 'm: 0 16384 mirror userspace 3 u-1 clustered-core 1024 2 8:0 0 8:16 0\n';
+    for (const command of [['status', '--wide'], ['doctor'], ['recover'], ['wait', '--timeout', '1']]) {
+      const said = await run(['--runtime-dir', directory, ...command], { dmsetup });
+      expect(said.out + said.error).toContain('no quorum');
+    }
   });
 });

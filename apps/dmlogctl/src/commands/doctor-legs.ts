@@ -16,7 +16,7 @@ export async function legFindings(
       advice,
     ]);
   try {
-    const mirrors = await lookAtMirrors(environment.dmsetup, environment);
+    const mirrors = await lookAtMirrors(environment, logs);
     const failed = mirrors.flatMap((mirror): ProcessFinding[] => {
       const trouble = legTrouble(mirror);
       if (trouble === null) return [];
@@ -31,6 +31,9 @@ export async function legFindings(
       : [['ok', 'all legs are alive', ''], ...found];
   } catch (error) {
     const what = `the kernel does not tell how the legs are: ${(error as Error).message}`;
-    return [...missing([]), ['note', what, 'run this as root, with dmsetup installed']];
+    return [
+      ...missing([]),
+      ['note', what, 'run this as root, with dmsetup installed and, in a cluster, with quorum'],
+    ];
   }
 }

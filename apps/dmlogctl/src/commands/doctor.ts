@@ -48,7 +48,7 @@ export async function doctor(
       found.push(...unitOrderFindings(program, await environment.unitProperties(`${program}.service`)));
     if (status.logs.length > 0) found.push(...(await legFindings(environment, status.logs)));
     found.push(...(await spareFindings(environment)));
-    if (status.logs.length > 0) found.push(...(await cacheFindings(environment)));
+    if (status.logs.length > 0) found.push(...(await cacheFindings(environment, status.logs)));
     for (const [level, what, advice] of found) findings.push({ level, what, advice });
   }
   for (const check of CHECKS) findings.push(...check(environment, status));

@@ -1,7 +1,7 @@
 import { basename } from 'node:path';
+import { knowsRegions, type LogStatus } from '@dmlog/daemon';
 import {
   acknowledgesWithout,
-  type Dmsetup,
   LEG_HEALTH_TEXTS,
   type LegHealth,
   type LiveMirror,
@@ -31,11 +31,20 @@ export interface MirrorView {
   readonly holdsWrites: boolean;
 }
 
-/** The mirrors with logs of a daemon. Rejects where dmsetup cannot tell. */
+/**
+ * The mirrors with logs of a daemon. Rejects where dmsetup cannot tell.
+ *
+ * @param logs all logs of the daemon. A live log that knows no regions leaves the kernel's question for the
+ *   sync count open, and `dmsetup status` would wait as long.
+ */
 export async function lookAtMirrors(
-  dmsetup: Dmsetup,
-  { sysfsRoot }: Pick<Environment, 'sysfsRoot'>,
+  { dmsetup, sysfsRoot }: Pick<Environment, 'dmsetup' | 'sysfsRoot'>,
+  logs: readonly LogStatus[],
 ): Promise<MirrorView[]> {
+  const silent = logs.find(
+    (log) => log.state === 'live' && !knowsRegions(log) && log.cluster?.refusal === null,
+  );
+  if (silent !== undefined) throw new Error(`${silent.dmName ?? silent.uuid} waits for its cluster`);
   return (await readMirrors(dmsetup)).flatMap((mirror) => viewOf(mirror, sysfsRoot));
 }
 

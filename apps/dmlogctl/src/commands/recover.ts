@@ -32,7 +32,9 @@ export async function recover(
   for (const log of chosen) requireQuorum(log);
   const uuids = new Set(chosen.map(({ uuid }) => uuid));
   const failing = async (): Promise<MirrorView[]> =>
-    uuids.size === 0 ? [] : (await failingMirrors(environment)).filter((mirror) => uuids.has(mirror.uuid));
+    uuids.size === 0
+      ? []
+      : (await failingMirrors(environment, logs)).filter((mirror) => uuids.has(mirror.uuid));
   const failed = new Set((await failing()).map(({ uuid }) => uuid));
   const broken = chosen.filter((log) => log.state === 'live' && (failed.has(log.uuid) || needsReload(log)));
   if (broken.length === 0) out('no log needs a reload\n');
@@ -65,9 +67,9 @@ export async function recover(
 }
 
 /** Mirrors with a failed leg. */
-async function failingMirrors(environment: Environment): Promise<MirrorView[]> {
+async function failingMirrors(environment: Environment, logs: readonly LogStatus[]): Promise<MirrorView[]> {
   try {
-    const mirrors = await lookAtMirrors(environment.dmsetup, environment);
+    const mirrors = await lookAtMirrors(environment, logs);
     return mirrors.filter((mirror) => failedLegs(mirror).length > 0);
   } catch (cause) {
     const message = `the kernel does not tell how the legs are: ${(cause as Error).message}`;

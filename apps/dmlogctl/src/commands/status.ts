@@ -43,8 +43,7 @@ export async function status(
     progress = progressOf(first.status, now, (performance.now() - firstAt) / 1000);
   }
   // The daemon's status is shown even if dmsetup fails. Null, or a missing column, then means "not known".
-  const mirrors =
-    now.logs.length === 0 ? [] : await lookAtMirrors(environment.dmsetup, environment).catch(() => null);
+  const mirrors = now.logs.length === 0 ? [] : await lookAtMirrors(environment, now.logs).catch(() => null);
   out(
     flags.json === true
       ? toJson(raw, progress, mirrors)

@@ -93,9 +93,7 @@ async function look(
 ): Promise<Look> {
   const status = byName((await connection.status()).status);
   const mirrors =
-    last !== null && !withLegs
-      ? last.mirrors
-      : await lookAtMirrors(environment.dmsetup, environment).catch(() => []);
+    last !== null && !withLegs ? last.mirrors : await lookAtMirrors(environment, status.logs).catch(() => []);
   const requests = (await connection.request('requests')) as Look['requests'];
   const log = status.logs[Math.min(view.selected, status.logs.length - 1)];
   const cells = mapCells(terminal);

@@ -33,11 +33,12 @@ export async function waitInSync(
   const line = new ProgressLine(out, display);
   try {
     for (let look = 0; ; look++) {
-      const logs = (await connection.status()).status.logs.filter(({ uuid }) => uuids.has(uuid));
+      const all = (await connection.status()).status.logs;
+      const logs = all.filter(({ uuid }) => uuids.has(uuid));
       requireAll(uuids, logs);
       const waiting = logs.filter((log) => !isInSync(log));
       if (look % LOOKS_PER_LEG_LOOK === 0 || waiting.length === 0) {
-        requireLegs(await mirrorsOf(environment, uuids));
+        requireLegs(await mirrorsOf(environment, all, uuids));
       }
       if (waiting.length === 0) break;
       const what = waiting.map(stateOf).join('; ');
@@ -78,8 +79,12 @@ function idleAdvice(waiting: readonly LogStatus[]): string {
 }
 
 /** Where the kernel cannot be asked the log's own words have to do. */
-async function mirrorsOf(environment: Environment, uuids: ReadonlySet<string>): Promise<MirrorView[]> {
-  const mirrors = await lookAtMirrors(environment.dmsetup, environment).catch(() => []);
+async function mirrorsOf(
+  environment: Environment,
+  logs: readonly LogStatus[],
+  uuids: ReadonlySet<string>,
+): Promise<MirrorView[]> {
+  const mirrors = await lookAtMirrors(environment, logs).catch(() => []);
   return mirrors.filter(({ uuid }) => uuids.has(uuid));
 }
 
