@@ -6,12 +6,37 @@ import { Worker } from 'node:worker_threads';
  */
 const THREAD = `
 const { execFile } = require('node:child_process');
-const { parentPort, workerData: { program, args, input, timeout } } = require('node:worker_threads');
-const child = execFile(program, args, { timeout, killSignal: 'SIGKILL' }, (error, stdout, stderr) =>
-  parentPort.postMessage({ stdout, problem: error === null ? null : stderr.trim() || error.message }));
-child.stdin?.on('error', () => {});
-child.stdin?.end(input);
+const { parentPort } = require('node:worker_threads');
+parentPort.on('message', ({ program, args, input, timeout }) => {
+  const child = execFile(program, args, { timeout, killSignal: 'SIGKILL' }, (error, stdout, stderr) =>
+    parentPort.postMessage({ stdout, problem: error === null ? null : stderr.trim() || error.message }));
+  child.stdin?.on('error', () => {});
+  child.stdin?.end(input);
+});
 `;
+
+/** A thread costs more than most commands, and commands come in series. It waits this long for the next. */
+const IDLE_MS = 10_000;
+/** Threads without a command, and the timers that end them. */
+const idle = new Map<Worker, NodeJS.Timeout>();
+
+function takeThread(): Worker {
+  for (const [thread, timer] of idle) {
+    clearTimeout(timer);
+    idle.delete(thread);
+    return thread;
+  }
+  const thread = new Worker(THREAD, { eval: true });
+  return thread.on('error', () => idle.delete(thread));
+}
+
+function keepThread(thread: Worker): void {
+  const end = (): void => {
+    idle.delete(thread);
+    void thread.terminate();
+  };
+  idle.set(thread, setTimeout(end, IDLE_MS).unref());
+}
 
 /** Runs a program, and resolves with its output. Rejects with what it said if it fails or is too slow. */
 export const runOnThread = (
@@ -22,14 +47,15 @@ export const runOnThread = (
 ): Promise<string> =>
   new Promise((resolve, reject) => {
     const fail = (problem: string) => reject(new Error(`${program} ${args.join(' ')}: ${problem}`));
-    const workerData = { program, args: [...args], input, timeout: timeoutMs };
-    const thread = new Worker(THREAD, { eval: true, workerData });
+    const onError = ({ message }: Error) => fail(message);
+    const onExit = (code: number) => fail(`its thread ended with ${code}`);
+    const thread = takeThread().once('error', onError).once('exit', onExit);
     thread.once('message', ({ stdout, problem }: { stdout: string; problem: string | null }) => {
+      keepThread(thread.off('error', onError).off('exit', onExit));
       if (problem === null) resolve(stdout);
       else fail(problem);
     });
-    thread.once('error', ({ message }) => fail(message));
-    thread.once('exit', (code) => fail(`its thread ended with ${code}`));
+    thread.postMessage({ program, args: [...args], input, timeout: timeoutMs });
     // An orderly end of the daemon does not wait for a mirror.
     thread.unref();
   });
