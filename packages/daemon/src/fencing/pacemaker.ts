@@ -27,6 +27,8 @@ export async function askPacemaker(
   run: Run,
 ): Promise<void> {
   const { nodeId, lostAtMs } = lost;
+  // Slow commands must not use up the head start: another survivor may confirm the fencing meanwhile.
+  const askedMs = Date.now();
   const keys = await run('corosync-cmapctl', ['nodelist.node', 'runtime.members']);
   const { name, isMember } = parseCorosyncNode(keys, nodeId);
   if (name === undefined)
@@ -35,7 +37,7 @@ export async function askPacemaker(
   if (isFenced(history, lostAtMs)) return;
   if (isMember)
     throw new Error(`${name} is back in the cluster, unfenced: bring the mirror up there, or fence it`);
-  const reason = reasonToWait(history, lostAtMs);
+  const reason = reasonToWait(history, lostAtMs, askedMs);
   if (reason !== undefined) throw new Error(`${name} is not fenced: ${reason}`);
 
   // The fencer does nothing if another survivor's request has succeeded within the tolerance.
@@ -65,8 +67,7 @@ function isFenced(history: readonly FenceEvent[], lostAtMs: number): boolean {
   return fencedMs >= lostAtMs - EARLY_MS_MAX && fencedMs > lastMs(history, 'success', ['on']);
 }
 
-function reasonToWait(history: readonly FenceEvent[], lostAtMs: number): string | undefined {
-  const nowMs = Date.now();
+function reasonToWait(history: readonly FenceEvent[], lostAtMs: number, nowMs: number): string | undefined {
   if (history.some(({ status }) => status === 'pending') && nowMs < lostAtMs + PENDING_MS_MAX)
     return 'Pacemaker is fencing it';
   if (nowMs < lastMs(history, 'failed') + HEAD_START_MS) return 'the fencing failed; check the fence device';
