@@ -93,13 +93,13 @@ export async function unpackPackages(packages: readonly string[], root: string):
 }
 
 /**
- * Library packages that `name` needs and the host lacks, by apt's dependency graph. Only `lib…` packages are
+ * Library packages that `names` need and the host lacks, by apt's dependency graph. Only `lib…` packages are
  * followed: programs, scripts and data that a package also recommends are not what a single binary needs to
  * start.
  */
-export async function missingLibraryPackages(name: string): Promise<string[]> {
+export async function missingLibraryPackages(...names: string[]): Promise<string[]> {
   const wanted = new Set<string>();
-  let level = [name];
+  let level = names;
   while (level.length > 0) {
     const result = await hostCommand('apt-cache', [
       'depends',

@@ -16,6 +16,8 @@ import { must } from './run.js';
 
 /** Where the packages stand. Not in /usr/lib/node_modules: that is npm's, and the administrator's. */
 const LIBRARY = 'usr/lib/dmlog/node_modules';
+/** Where Pacemaker looks for `ocf:dmlog:…`. */
+const RESOURCE_AGENTS = 'usr/lib/ocf/resource.d/dmlog';
 /** Debian's names of architectures, by `process.arch`. */
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' };
 
@@ -57,7 +59,7 @@ Maintainer: the dmlog maintainers <dmlog@localhost>
 Installed-Size: ${installedKiB}
 Depends: nodejs (>= 20.19)
 Recommends: dmsetup
-Suggests: corosync, libcpg4, libquorum5
+Suggests: corosync, libcpg4, libquorum5, pacemaker, pacemaker-cli-utils
 Section: admin
 Priority: optional
 Description: dirty logs of device-mapper mirrors in userspace
@@ -197,6 +199,7 @@ export async function buildDeb({ nodeModules, directory, arch = process.arch }: 
   }
   installUnits(root);
   installSysctls(root);
+  cpSync(join(REPOSITORY, 'packaging', 'ocf'), join(root, RESOURCE_AGENTS), { recursive: true });
   const documents = join(root, 'usr/share/doc/dmlog');
   cpSync(join(REPOSITORY, 'docs'), documents, { recursive: true });
   await linkRunbooks(join(documents, 'monitoring/alerts.yml'));

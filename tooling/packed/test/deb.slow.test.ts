@@ -67,7 +67,8 @@ describe('the Debian package', () => {
       expect(existsSync(join(root, command ?? 'nothing')), `${service}: ${command}`).toBe(true);
     }
     const generator = join(root, 'usr/lib/systemd/system-generators/dmlog-mirrors');
-    expect(statSync(generator).mode & 0o111).toBe(0o111);
+    for (const script of [generator, join(root, 'usr/lib/ocf/resource.d/dmlog/mirror')])
+      expect(statSync(script).mode & 0o111).toBe(0o111);
     expect(readdirSync(join(root, 'etc'))).toEqual(['dmlog']);
     expect(readFileSync(join(root, 'usr/lib/sysctl.d/50-dmlog.conf'), 'utf8')).toMatch(
       /^vm\.watermark_boost_factor = 0$/m,
