@@ -100,6 +100,11 @@ export class LegCare {
     return order.obstacle?.isLasting !== true && this.#hasFailure;
   }
 
+  /** A leg that cannot be dropped has failed here. Only another table tries it again. */
+  get wantsRetry(): boolean {
+    return this.isOn && this.order?.obstacle?.isLasting === true && this.#follower.report.failed.length > 0;
+  }
+
   get #hasFailure(): boolean {
     return [this.#follower.report, ...this.reports.values()].some(({ failed }) => failed.length > 0);
   }
@@ -292,7 +297,8 @@ export class LegCare {
     const sought = [...due, ...wished.filter(({ identity }) => reaches[identity] === undefined)];
     if (sought.length === 0) return;
     this.#run('probe', async () => {
-      await follower.probe(sought);
+      // A leg that reads and fails writes would flap.
+      await follower.probe(sought, 'works');
       this.#probeAtMs = performance.now() + LOOK_MS;
       return undefined;
     });

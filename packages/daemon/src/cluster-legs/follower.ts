@@ -120,9 +120,9 @@ export class LegFollower {
   }
 
   /** Tries these legs, and reports the result. Returns those that are out of reach. */
-  async probe(legs: readonly SharedLeg[]): Promise<SharedLeg[]> {
+  async probe(legs: readonly SharedLeg[], test: 'reaches' | 'works' = 'reaches'): Promise<SharedLeg[]> {
     const { reaches } = this.report;
-    const reached = await Promise.all(legs.map((leg) => this.#init.table.reaches(leg)));
+    const reached = await Promise.all(legs.map((leg) => this.#init.table[test](leg)));
     for (const [i, { identity }] of legs.entries()) reaches[identity] = reached[i] === true;
     return legs.filter((_, i) => !reached[i]);
   }

@@ -121,9 +121,10 @@ export class LegLeader {
     }
     const legs = now.isFirstAhead ? withFirstAhead(recorded, now.seconds) : recorded;
     const next = this.#plan(legs, now);
-    if (next !== null) return this.#halt(legs, next, now, isRecorded);
-    this.#change = null;
+    // A halt does not put this off: kernels write until they have followed it.
     if (isRecorded && legs.used.some((leg, i) => leg !== recorded.used[i])) this.#record(legs);
+    if (next === null) this.#change = null;
+    else this.#halt(legs, next, now, this.#isRecorded);
   }
 
   /** The legs to change to, if that can be done now. */

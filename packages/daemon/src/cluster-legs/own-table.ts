@@ -98,14 +98,17 @@ export class OwnTable {
     const dead = legs.filter((_, i) => !'AR'.includes(letters[i]?.health ?? 'A'));
     const named = used.filter(({ identity }) => dead.some((leg) => leg.identity === identity));
     if (named.length > 0) return named;
-    const works = async (leg: SharedLeg): Promise<boolean> =>
-      (await this.reaches(leg)) &&
-      this.flush([leg]).then(
-        () => true,
-        () => false,
-      );
-    const reached = await Promise.all(used.map(works));
+    const reached = await Promise.all(used.map((leg) => this.works(leg)));
     return used.filter((_, i) => !reached[i]);
+  }
+
+  /** Whether the leg can be read and flushed. Never rejects. */
+  async works(leg: SharedLeg): Promise<boolean> {
+    if (!(await this.reaches(leg))) return false;
+    return this.flush([leg]).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Whether the leg is there, and can be read. Never rejects. */

@@ -163,7 +163,7 @@ export class ReplicaHost {
     if (steering.holdsMarks) return false;
     const isIdle = steering.wasDeniedWork && steering.recoveryHolds.size === 0 && state.hasWork();
     const isWanted = isIdle || this.#marksUnknown || state.needReload.has(member.self.nodeId);
-    return isWanted && this.care?.holdsReload !== true;
+    return (isWanted || this.care?.wantsRetry === true) && this.care?.holdsReload !== true;
   }
 
   /** A table of the log is gone. With the last one this node gives the log up. */

@@ -48,7 +48,7 @@ export async function legsOf(deviceNumber: string, roots: SystemRoots = SYSTEM_R
   if (legs.length > 0 && legs.length <= LEGS_MAX) return legs;
   const why =
     legs.length === 0
-      ? 'no mirror holds it (yet)'
+      ? 'no mirror holds it (yet), or one of its disks was pulled'
       : `its holders stand on ${legs.length} devices, more than ${LEGS_MAX}`;
   throw new DeviceError(
     'ERR_LEGS_UNKNOWN',

@@ -160,7 +160,10 @@ export async function mirrorName(
   return null;
 }
 
-/** Device numbers of all that the device's holders stand on, without the device itself. */
+/**
+ * Device numbers of all that the device's holders stand on, without the device itself. Rejects if one of
+ * them has left sysfs.
+ */
 export async function siblingsOf(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<string[]> {
   const directory = await blockDirectory(deviceNumber, roots);
   const found = new Set<string>();
@@ -170,6 +173,8 @@ export async function siblingsOf(deviceNumber: string, roots: SystemRoots = SYST
     for (const slave of await readNames(slaves)) {
       const number = await readTrimmed(`${slaves}/${slave}/dev`);
       if (number !== null && isDeviceNumber(number)) found.add(number);
+      // The link of a pulled disk stays while a table holds it. Its cache is gone, and nothing can flush it.
+      else if ((await readNames(slaves)).includes(slave)) throw new Error(`${slave} was pulled`);
     }
   }
   found.delete(deviceNumber);
