@@ -4,6 +4,7 @@ import { availableParallelism } from 'node:os';
 import { Command, InvalidArgumentError } from 'commander';
 import { bundle, ROOT } from './bundle.js';
 import { Coverage } from './coverage.js';
+import { seedsOfRound } from './families.js';
 import { huntAll } from './hunt.js';
 import type { Order, Report } from './orders.js';
 import { PLANTED_BUGS } from './planted-bugs.js';
@@ -49,7 +50,12 @@ const program = new Command('simulate')
     'Plays stories of kernels, daemons, disks and networks that fail, one for each seed, and checks what must hold.',
   )
   .option('--seed <n>', 'one run, bit for bit as it was', whole)
-  .option('--from <n>', 'first seed', whole, 1)
+  .option(
+    '--from <n>',
+    'first seed; 1000001: only dead legs, 2000001: only fencing, 3000001: only dead legs in clusters',
+    whole,
+    1,
+  )
   .option('--seeds <n>', `how many; default ${SEEDS_DEFAULT}`, whole)
   .option('--steps <n>', 'steps with faults, instead of as many as the seed has', whole)
   .option('--only <list>', 'of those only these: 1-5,9')
@@ -130,7 +136,8 @@ function* orders(totals: { readonly steps: number }): Generator<Order, void> {
   const { from, long } = options;
   const untilLong = long === true && options.seeds === undefined;
   const least = options.seeds ?? (untilLong ? LONG_SEEDS : SEEDS_DEFAULT);
-  for (let i = 0; i < least || (untilLong && totals.steps < LONG_STEPS); i++) yield orderOf(from + i, false);
+  for (let i = 0; i < least || (untilLong && totals.steps < LONG_STEPS); i++)
+    for (const seed of seedsOfRound(from + i)) yield orderOf(seed, false);
 }
 
 /** What is told while seeds are played: on a terminal in place, else now and then. */

@@ -10,3 +10,9 @@ export type Family = keyof typeof FAMILIES;
 export function familyOf(seed: number): Family {
   return (Object.keys(FAMILIES) as Family[]).findLast((name) => seed > FAMILIES[name]) ?? 'logs';
 }
+
+/** Seed `n` of the first family, and the seeds that go with it: each other family plays a quarter as many. */
+export function seedsOfRound(n: number): number[] {
+  const others = n % 4 === 0 && familyOf(n) === 'logs' ? Object.values(FAMILIES).slice(1) : [];
+  return [n, ...others.map((before) => before + n / 4)];
+}

@@ -1,3 +1,4 @@
+import { LEG_BUGS } from './dead-legs/bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
 import type { Mutation } from './mutate.js';
 
@@ -307,5 +308,6 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     find: 'if (this.remove(region)) this.#hits++;',
     replace: 'if (!this.isAhead(region) && this.remove(region)) this.#hits++;',
   },
+  ...LEG_BUGS,
   ...FENCE_BUGS,
 ];

@@ -1,4 +1,4 @@
-import { readImageRecord } from '@dmlog/log';
+import { FLUSH } from '../kernel/bio.js';
 import type { Disk } from './disk.js';
 import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';
@@ -45,6 +45,7 @@ export class LegFaults {
     const host = random.pick(hosts);
     const disk = random.pick(disks);
     const broken = random.shuffled(disks).find(({ worksForAll }) => !worksForAll);
+    if (!parameters.unmended && this.#isUnmended(name, host)) return;
     switch (name) {
       case 'cutPath':
         return this.#cutPath(disk, random.chance(0.5) ? hosts : [host]);
@@ -52,7 +53,9 @@ export class LegFaults {
       case 'destroy':
         return this.#lose(disk, name === 'destroy');
       case 'repair':
-        return broken && this.repair(broken);
+        return broken && (parameters.unmended || !this.#hidesFailedFsync(broken))
+          ? this.repair(broken)
+          : undefined;
       case 'replace':
         if (!host.mapper.isOpen || !this.#isDispensable(broken ?? disk)) return;
         site.ledger.faultCount++;
@@ -121,6 +124,27 @@ export class LegFaults {
     site.boot(host);
   }
 
+  /** The daemons are known not to survive this fault now: README.md. */
+  #isUnmended(name: LegFault, { mapper }: Host): boolean {
+    const { parameters, ledger } = this.#site;
+    if (name === 'reload')
+      return (
+        mapper.table?.paths.some((path, i) => !path.works && (i === 0 || !parameters.handlesErrors)) === true
+      );
+    return (
+      !parameters.handlesErrors && ledger.faultCount > 0 && ['cutPath', 'unplug', 'destroy'].includes(name)
+    );
+  }
+
+  /** The disk may have failed an fsync that waits. If it worked again now, nothing would tell which leg did. */
+  #hidesFailedFsync(disk: Disk): boolean {
+    return this.#site.hosts.some(
+      ({ mapper, bios }) =>
+        mapper.table?.paths.some((path) => path.disk === disk) &&
+        [...bios].some(({ region }) => region === FLUSH),
+    );
+  }
+
   #count(what: string): void {
     this.#site.story?.(`*** ${what}`);
     this.#site.ledger.faultCount++;
@@ -153,11 +177,14 @@ export class LegFaults {
 
   /** Another disk works, has all data, is in every table, and the mirror knows that. */
   #isDispensable(disk: Disk | null): boolean {
-    const { disks, ledger, hosts, logDisk } = this.#site;
-    const record = readImageRecord(logDisk.media);
-    const isSource = (other: Disk, { kernel: { live }, mapper }: Host): boolean => {
+    const { disks, ledger, hosts } = this.#site;
+    const record = hosts[0]?.record;
+    const isSource = (other: Disk, { kernel: { live }, mapper, turns }: Host): boolean => {
       const at = mapper.table?.paths.findIndex((path) => path.disk === other) ?? -1;
-      return live?.letters[at] === 'A' && (at === live.defaultLeg || (live.inSync && !mapper.isBusy));
+      return (
+        live?.letters[at] === 'A' &&
+        ((at === live.defaultLeg && mapper.nextSource?.disk === other) || (live.inSync && turns.isQuiet))
+      );
     };
     return disks.some(
       (other) =>
@@ -165,7 +192,8 @@ export class LegFaults {
         other.worksForAll &&
         ledger.hasAllData(other) &&
         hosts.every((host) => isSource(other, host)) &&
-        (record?.devices.some(({ name, staleSince }) => name === other.name && staleSince === null) ?? true),
+        (record?.devices.some(({ name, staleSince }) => name === other.name && staleSince === null) ??
+          this.#site.parameters.kind === 'core'),
     );
   }
 

@@ -1,4 +1,4 @@
-import { readImageRecord } from '@dmlog/log';
+import { type RecordedLegs, readImageRecord } from '@dmlog/log';
 import type { Coverage } from '../coverage.js';
 import { DaemonProcess } from '../daemon-process.js';
 import { SimulationFailure } from '../failure.js';
@@ -62,6 +62,10 @@ export class Host implements System, MirrorIo {
     return this.#site.nowMs;
   }
 
+  get logWriteMsMax(): number {
+    return this.#site.parameters.logWriteMsMax;
+  }
+
   get devices(): System['devices'] {
     return this.mapper.devices;
   }
@@ -75,6 +79,12 @@ export class Host implements System, MirrorIo {
     return exists && table !== null
       ? { name: MIRROR_NAME, events: this.kernel.events, line: table.line }
       : null;
+  }
+
+  /** What stable media say of the legs: the log device, or the note of a core log. Null: nothing. */
+  get record(): RecordedLegs | null {
+    const note = [...this.files].find(([path]) => path.endsWith('.json'));
+    return note === undefined ? readImageRecord(this.logDisk.media) : (JSON.parse(note[1]) as RecordedLegs);
   }
 
   onLogWritten({ offset }: BlockWrite): void {
@@ -118,7 +128,7 @@ export class Host implements System, MirrorIo {
   // Steps
 
   readonly #moves: readonly (() => boolean)[] = [
-    () => this.mapper.step() || this.kernel.step(this.nowMs),
+    () => this.turns.step() || this.mapper.step() || this.kernel.step(this.nowMs),
     () => {
       const { transfers } = this.mapper;
       const [one] = transfers.splice(this.random.below(transfers.length), 1);

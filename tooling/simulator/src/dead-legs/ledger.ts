@@ -60,7 +60,9 @@ export class Ledger {
   sawWhole(disks: readonly Disk[]): void {
     this.faultCount = 0;
     this.wasWhole = true;
-    if (this.#parameters.kind === 'disk') for (const disk of disks) this.#settled.add(disk);
+    const { kind, clustered } = this.#parameters;
+    // A core log is copied whole. A cluster doubts what was copied before a failed flush, or a node's death.
+    if (kind === 'disk' && !clustered) for (const disk of disks) this.#settled.add(disk);
   }
 
   /** There is a reason to copy everything. */

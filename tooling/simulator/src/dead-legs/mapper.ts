@@ -39,6 +39,8 @@ export class Mapper {
   exists = false;
   /** The file system has the mirror open. */
   isOpen = false;
+  /** The first leg of the table that was given to dmsetup last. */
+  nextSource: DiskPath | undefined;
   /** Commands that change the mirror wait for each other. */
   readonly #commands: { readonly body: Body<number>; readonly done: Done }[] = [];
   /** `remove --deferred` */
@@ -150,6 +152,7 @@ export class Mapper {
     const queue = (body: Body<number>): void => void this.#commands.push({ body, done });
     if (this.exists === (verb === 'create'))
       return done(new DmsetupError(this.exists ? 'it exists' : 'no such device'));
+    if (input !== '') this.nextSource = this.devices.get(legsIn(input)[0]?.device ?? '');
     switch (verb) {
       case 'table':
         return done((args.includes('--inactive') ? tableOf(kernel.inactive) : this.table)?.line ?? '');

@@ -44,7 +44,8 @@ export class LegOperator {
       const legs = readImageRecord(logDisk.media)?.devices ?? hosts[0]?.mapper.table?.paths ?? [];
       if (!legs.some(({ name }) => name === disk.name)) continue;
       coverage.saw('leg replaced');
-      disks[disks.indexOf(old)] = disk;
+      disks.splice(disks.indexOf(old), 1);
+      disks.push(disk);
       this.#successors.delete(old);
       this.#site.ledger.copyAll();
       for (const { mapper } of hosts) mapper.plug(disk);
@@ -142,19 +143,25 @@ export class LegOperator {
 
   /** Does what no daemon can: replaces dead disks, adds unknown ones, and retries a leg that was repaired. */
   async mend(host: Host, hosts: readonly Host[]): Promise<void> {
-    const { disks, logDisk, parameters, random } = this.#site;
+    const { disks, parameters, random } = this.#site;
     const { kernel, mapper } = host;
     const dead = disks.filter(({ state }) => state === 'dead');
+    if (kernel.live?.hash.flushFailure === true && random.chance(0.5)) return this.reload(host);
     // Kernels of a cluster look for work only when there is I/O.
     if (parameters.clustered)
       return dead[0] ? this.replaceShared(host, dead[0], hosts) : host.submit(0, false);
-    const known = parameters.haveIdentities ? (readImageRecord(logDisk.media)?.devices ?? []) : [];
+    const recorded = host.record?.devices ?? [];
+    const known = parameters.haveIdentities ? recorded : [];
     const isUnknown = (disk: Disk): boolean =>
       !known.some(({ name }) => name === disk.name) &&
       !mapper.table?.paths.some((path) => path.disk === disk);
     const isGone = ({ name }: { name: string }): boolean => !disks.some((disk) => disk.name === name);
+    // No command exchanges a table whose legs have all failed, once one of them was pulled.
+    if (kernel.live?.letters.includes('A') === false && random.chance(0.5)) return this.stop(host);
+    if (kernel.hasInactive && kernel.live?.letters[0] !== 'A')
+      return this.#command(host, async () => void (await mapper.dmsetup(['clear', MIRROR_NAME])));
     if (kernel.live?.letters[0] !== 'A' && random.chance(0.5)) return this.reload(host);
-    if (dead.length > 0 || disks.some(isUnknown) || known.some(isGone))
+    if (dead.length > 0 || disks.some(isUnknown) || recorded.some(isGone) || recorded.length > disks.length)
       return this.replace(host, dead, false);
     return this.reload(host);
   }

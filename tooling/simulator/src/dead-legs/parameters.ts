@@ -37,6 +37,7 @@ export interface LegParameters {
   /** A script starts the mirror by dmsetup, with its legs in any order. Else `dmlogctl up` does. */
   readonly startsByHand: boolean;
   readonly lazyClear: { readonly milliseconds: number; readonly regionsMax: number };
+  readonly logWriteMsMax: number;
   readonly steps: number;
   /** Chance per step of a read, a write or an fsync. */
   readonly load: number;
@@ -53,7 +54,7 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
   const clustered = familyOf(seed) === 'shared dead legs';
   const regionCount = random.pick([3, 6, 12]);
   const drawnSteps = random.pick([1500, 3000, 6000]);
-  return {
+  const drawn: LegParameters = {
     kind: random.chance(0.8) || clustered ? 'disk' : 'core',
     clustered,
     unmended,
@@ -82,7 +83,9 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
         Array<LegFault>(random.pick([0, 0, 1, 2])).fill(name),
       ),
     ],
+    logWriteMsMax: random.pick([1, 10, 60]),
   };
+  return drawn.handlesErrors || unmended ? drawn : { ...drawn, legCount: 2, haveCaches: false };
 }
 
 export function describeLegWorld(one: LegParameters): string {

@@ -17,26 +17,40 @@ export class Turns {
     this.#mapper = mapper;
   }
 
+  /** Nobody is about to exchange the table. */
+  get isQuiet(): boolean {
+    const { site, isBusy } = this.#mapper;
+    return !isBusy && !this.isOperatorAtWork && site.nowMs > this.#daemonAtMs + QUIET_MS;
+  }
+
   /** False: the operator must not begin now. */
   begin(): boolean {
-    const { site, isBusy } = this.#mapper;
-    const isQuiet = !isBusy && site.nowMs > this.#daemonAtMs + QUIET_MS;
-    if (this.isOperatorAtWork || !(isQuiet || site.parameters.unmended)) return false;
+    if (this.isOperatorAtWork || !(this.isQuiet || this.#mapper.site.parameters.unmended)) return false;
     this.isOperatorAtWork = true;
     return true;
   }
 
   end(): void {
     this.isOperatorAtWork = false;
-    for (const go of this.#waiting.splice(0)) go();
   }
 
-  /** The daemon's dmsetup. It is slow until the operator's table is being resumed. */
+  /** Lets a command of the daemon go on. False: none waits, or may go. */
+  step(): boolean {
+    const go = this.#holdsDaemon ? undefined : this.#waiting.shift();
+    go?.();
+    return go !== undefined;
+  }
+
+  /** Until the operator's table is being resumed. */
+  get #holdsDaemon(): boolean {
+    const { site, kernel } = this.#mapper;
+    return this.isOperatorAtWork && (!kernel.suspended || kernel.hasInactive) && !site.parameters.unmended;
+  }
+
+  /** The daemon's dmsetup. */
   readonly dmsetup = async (args: readonly string[], input: string): Promise<string> => {
-    const { site, dmsetup, kernel } = this.#mapper;
-    const isResuming = kernel.suspended && !kernel.hasInactive;
-    if (this.isOperatorAtWork && args[0] === 'table' && !isResuming && !site.parameters.unmended)
-      await new Promise<void>((go) => this.#waiting.push(go));
+    const { site, dmsetup } = this.#mapper;
+    if (args[0] === 'table' && this.#holdsDaemon) await new Promise<void>((go) => this.#waiting.push(go));
     this.#daemonAtMs = site.nowMs;
     return dmsetup(args, input);
   };

@@ -1,5 +1,5 @@
 import { SimulatedNetwork, TAME_NETWORK } from '@dmlog/cluster';
-import { imageBytes, readImageRecord } from '@dmlog/log';
+import { imageBytes } from '@dmlog/log';
 import { Coverage } from '../coverage.js';
 import { drawFrom } from '../drawn-crypto.js';
 import { asFailure, SimulationFailure } from '../failure.js';
@@ -172,13 +172,16 @@ export class LegWorld implements FaultSite {
   /** I3: the mirror goes on by itself. After the repairs it becomes whole, and every leg has all data. */
   async #heal(): Promise<void> {
     const { disks, hosts, ledger } = this;
-    const waiting = (): string | null =>
-      hosts.some(({ bios }) => bios.size > 0) ? 'reads or writes wait' : null;
+    // A node may have to wait for a path that other nodes have.
+    const isAside = ({ nodeId }: Host): boolean =>
+      disks.some(({ cutFor }) => cutFor.has(nodeId) && cutFor.size < hosts.length);
+    const waiting = (): string | null => {
+      const host = hosts.find((one) => one.bios.size > 0 && !isAside(one));
+      return host === undefined ? null : `reads or writes of node ${host.nodeId} wait`;
+    };
     this.story?.('no more faults');
-    // A node that alone lacks a path may have to wait for it.
-    for (const disk of disks)
-      if (disk.cutFor.size > 0 && disk.cutFor.size < hosts.length) this.#faults.repair(disk);
     if (this.#faults.hasSource) await this.#reach(waiting, false);
+    this.story?.('the operator repairs');
     for (const disk of disks) this.#faults.repair(disk);
     await this.#reach(() => this.#unfinished() ?? waiting(), true);
     for (const disk of disks) {
@@ -227,12 +230,9 @@ export class LegWorld implements FaultSite {
       if (out !== undefined) return `node ${nodeId} goes on without ${out.name}`;
       if (kernel.live?.inSync !== true || kernel.live.legFailure) return `node ${nodeId} is not in sync`;
     }
-    if (parameters.kind === 'core')
-      return this.hosts.some(({ files }) => [...files.keys()].some((path) => path.endsWith('.json')))
-        ? 'a file calls a leg stale'
-        : null;
-    const stale = readImageRecord(logDisk.media)?.devices.find(({ staleSince }) => staleSince !== null);
-    if (stale !== undefined) return `the log device calls ${stale.name} stale`;
+    const stale = this.hosts[0]?.record?.devices.find(({ staleSince }) => staleSince !== null);
+    if (stale !== undefined) return `${stale.name} is recorded as stale`;
+    if (parameters.kind === 'core') return null;
     for (let region = 0; region < parameters.regionCount; region++)
       if (!logDisk.isClean(region) && !parameters.hotRegions.includes(region))
         return `region ${region} stays dirty`;

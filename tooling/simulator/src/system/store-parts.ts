@@ -62,7 +62,7 @@ export class LogDevice {
     const blocks = this.#disk.blocksOf(image, runs, count);
     writeBlocks(
       { disk: this.#disk, blocks, onPut: (block) => system.onLogWritten(block) },
-      io,
+      { ...io, later: (job) => io.after(system.random.below(system.logWriteMsMax), job) },
       system.random,
       done,
     );

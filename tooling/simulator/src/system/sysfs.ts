@@ -23,6 +23,7 @@ export async function readFile(path: string): Promise<string> {
   const { number, file } = split(path);
   if (file === 'holders/dm-0/dev') return MIRROR_NUMBER;
   const slave = /^holders\/dm-0\/slaves\/(.*)\/dev$/.exec(file)?.[1];
+  if (slave === LOG_NUMBER) return slave;
   const device = caller().system.devices.get(slave ?? number);
   const text = slave === undefined ? device?.attributes[file] : device?.number;
   if (text === undefined) throw NO_ENTRY;

@@ -26,6 +26,8 @@ export interface System {
   readonly bootId: string;
   readonly random: Random;
   readonly logDisk: LogDisk;
+  /** A block takes up to so long to reach the log device. */
+  readonly logWriteMsMax: number;
   /** Files on a disk that outlives a power cut, by path. */
   readonly files: Map<string, string>;
   readonly devices: ReadonlyMap<string, BlockDevice>;
