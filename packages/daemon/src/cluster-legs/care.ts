@@ -50,6 +50,8 @@ export class LegCare {
   #leader: LegLeader | null = null;
   #lastOrder: Order | null = null;
   #isFirstAhead = false;
+  /** The device was removed before its RESUME was answered. Nobody can tell which legs it has. */
+  #isRemoved = false;
   #probeAtMs = 0;
   #timer: NodeJS.Timeout | null = null;
   #lastProblem = '';
@@ -196,7 +198,7 @@ export class LegCare {
     steering.holdsResume = !mayBegin && !follower.isTurnedAway;
     // A table with other legs would copy in another direction, or leave a leg out.
     steering.defersWork = order === null && follower.followed !== null;
-    if (follower.isTurnedAway || (key !== null && (follower.followed ?? key) !== key))
+    if (follower.isTurnedAway || this.#isRemoved || (key !== null && (follower.followed ?? key) !== key))
       steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
     this.#keepTicking();
@@ -310,6 +312,7 @@ export class LegCare {
     const table = await this.#table.see(this.#follower.expected);
     const { order } = this;
     if (this.#isClosed || order?.legs == null) return;
+    this.#isRemoved = table === null && (this.#isRemoved || this.#init.host.replica.mirror === 'resuming');
     if (table !== null) return void (await this.#follower.next(order, order.legs)?.(table));
     // The device is being removed, which waits for its RESUME.
     this.#follower.admitted = keyOf(order.legs);
