@@ -211,3 +211,35 @@ it('one of two legs without identity is not taken for the complete one after a c
   expect(orderLegs(record, [device(null, 0), device(null, 1)], NEXT_BOOT).order).toEqual([0, 1]);
   expect(orderLegs(record, [device(null, 0)], NEXT_BOOT).order).toBeNull();
 });
+
+describe('the record of legs', () => {
+  it('is written after the write that is under way, though no FLUSH follows', () => {
+    const host = resume(subject(A, B));
+    copyAll(host);
+    const known = readImageRecord(host.media) as ImageRecord;
+    host.auto = false;
+    host.ask(R.MARK_REGION, 3);
+    host.later(R.FLUSH);
+    host.recordLegs({
+      ...known,
+      devices: known.devices.map((leg, i) => ({ ...leg, staleSince: i || null })),
+    });
+    host.endWrite();
+    host.endWrite();
+    expect(staleOn(host)).toEqual([B]);
+  });
+
+  it('is that of the new table, though a daemon dies before RESUME has written it', () => {
+    const host = new TestHost(TEXT, { media: withoutLast(A, B).media, keeps: true });
+    host.subject = { ...subject(A, C), recordsResync: true };
+    host.auto = false;
+    host.later(R.RESUME);
+    expect(host.write).not.toBeNull();
+    host.auto = true;
+    expect(host.restart()).toBeNull();
+    expect(host.later(R.RESUME).errno).toBe(0);
+    expect(staleOn(host)).toEqual([C]);
+    expect(host.restart()).toBeNull();
+    expect(host.log.state).toBe('live');
+  });
+});

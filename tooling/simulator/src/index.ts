@@ -11,6 +11,7 @@
  */
 export { bundle, ROOT } from './bundle.js';
 export { Coverage, SITUATIONS, type Situation } from './coverage.js';
+export { seedsOfRound } from './families.js';
 export { type Found, hunt, huntAll } from './hunt.js';
 export { type Mutation, mutate, mutatedFile } from './mutate.js';
 export type { FailureReport, Order, Report } from './orders.js';

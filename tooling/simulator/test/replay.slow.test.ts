@@ -18,7 +18,7 @@ afterAll(async () => {
 });
 
 describe('a replay', () => {
-  it.each([1, 3, 5])(
+  it.each([1, 3, 5, 1_000_020, 3_000_002])(
     'of seed %i is the same, bit for bit, on another thread and with its story told',
     async (seed) => {
       const first = await simulator.run(orderOf(seed));

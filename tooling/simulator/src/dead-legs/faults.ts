@@ -109,7 +109,7 @@ export class LegFaults {
 
   #cutOff(host: Host): void {
     const { hosts, network } = this.#site;
-    if (hosts.length < 3 || hosts.some(({ isCutOff, mapper }) => isCutOff || !mapper.isOpen)) return;
+    if (hosts.some(({ isCutOff, mapper }) => isCutOff || !mapper.isOpen)) return;
     this.#count(`node ${host.nodeId} is cut off`);
     host.isCutOff = true;
     network?.partition([[host.nodeId]]);
@@ -125,8 +125,10 @@ export class LegFaults {
   }
 
   /** The daemons are known not to survive this fault now: README.md. */
-  #isUnmended(name: LegFault, { mapper }: Host): boolean {
+  #isUnmended(name: LegFault, { mapper, kernel }: Host): boolean {
     const { parameters, ledger } = this.#site;
+    if (name === 'repair') return !parameters.handlesErrors && kernel.live?.letters.startsWith('A') === false;
+    if (name === 'cutPath' && mapper.table?.paths[0]?.disk?.state === 'dead') return true;
     if (name === 'reload')
       return (
         mapper.table?.paths.some((path, i) => !path.works && (i === 0 || !parameters.handlesErrors)) === true

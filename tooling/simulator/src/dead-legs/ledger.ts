@@ -16,6 +16,7 @@ export class Ledger {
   readonly busy = new Set<number>();
   /** Faults since the mirror was last seen whole. It hides a single one from its users. */
   faultCount = Number.POSITIVE_INFINITY;
+  /** The daemon has seen all legs in sync, and so can tell which of them falls behind. */
   wasWhole = false;
   /** Disks that have every region which is never written. Empty while a copy of everything is due. */
   readonly #settled = new Set<Disk>();

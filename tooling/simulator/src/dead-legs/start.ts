@@ -54,6 +54,8 @@ export function prepareStart(site: Site, survey: Survey): Start {
     const first = legs.find(({ path }) => ledger.hasAllData(path.disk as Disk));
     if (first === undefined) return { legs: [] };
     ledger.copyAll();
+    // No note of a core log will name the leg that is left out.
+    if (!isWhole) ledger.wasWhole = false;
     return { legs: [first, ...legs.filter((leg) => leg !== first)], copiesAll: !parameters.haveIdentities };
   }
   if (order === null || legs.length === 0) {

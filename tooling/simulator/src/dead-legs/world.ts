@@ -48,6 +48,8 @@ export class LegWorld implements FaultSite {
   nowMs = 1000;
   stepNumber = 0;
   #boots = 0;
+  /** `wait_for_all`: no mirror is started while a node that has booted may be in a ring of its own. */
+  #isRingForming = false;
   /** Of earlier boots. */
   #requests = 0;
   #failure: SimulationFailure | null = null;
@@ -61,9 +63,17 @@ export class LegWorld implements FaultSite {
     drawFrom(this.random.next);
     setWorldClock(() => this.nowMs);
     memoryFiles.reset();
+    // `two_node`: each half keeps its quorum.
+    const expectedVotes = nodeIds.length === 2 ? 1 : nodeIds.length;
     this.network = clustered
-      ? new SimulatedNetwork({ nodes: nodeIds, random: this.random.next, chances: TAME_NETWORK })
+      ? new SimulatedNetwork({
+          nodes: nodeIds,
+          random: this.random.next,
+          chances: TAME_NETWORK,
+          expectedVotes,
+        })
       : null;
+    this.#isRingForming = clustered;
     this.logDisk = new LogDisk(imageBytes(regionCount, LOG_BLOCK_BYTES));
     this.ledger = new Ledger(this.parameters);
     this.disks = Array.from({ length: legCount }, (_, i) => this.operator.newDisk(i === 0 ? 0 : EMPTY));
@@ -83,8 +93,8 @@ export class LegWorld implements FaultSite {
     this.#failure ??= asFailure(error);
   };
 
-  readonly askFence: FaultSite['askFence'] = (nodeId, answer) =>
-    answer(this.hosts[nodeId - 1]?.isCutOff === true ? new Error('it is not fenced yet') : null);
+  readonly askFence: FaultSite['askFence'] = (_, answer) =>
+    answer(this.hosts.some(({ isCutOff }) => isCutOff) ? new Error('it is not fenced yet') : null);
 
   boot(before: Host): void {
     const { nodeId, files, kernel } = before;
@@ -131,7 +141,11 @@ export class LegWorld implements FaultSite {
     if (this.network !== null && random.chance(BOOT_CHANCE)) this.#faults.fence();
     this.nowMs += random.next() * 2;
     lastActor.owner = null;
-    const stepNetwork = (): boolean => this.network?.step() === true;
+    const stepNetwork = (): boolean => {
+      const hasMoved = this.network?.step() === true;
+      this.#isRingForming &&= hasMoved;
+      return hasMoved;
+    };
     const moved =
       (random.chance(0.5) && stepNetwork()) ||
       random.shuffled(hosts).some((host) => host.step()) ||
@@ -154,10 +168,11 @@ export class LegWorld implements FaultSite {
     if (this.network?.nodeState(host.nodeId) === 'down') {
       if (!this.random.chance(BOOT_CHANCE)) return;
       this.network.restartNode(host.nodeId);
+      this.#isRingForming = true;
     }
     if (host.daemon === null) return host.startDaemon();
     // A cluster manager starts nothing before a lost node is fenced.
-    if (!mapper.exists && this.hosts.some(({ isCutOff }) => isCutOff)) return;
+    if (!mapper.exists && (this.#isRingForming || this.hosts.some(({ isCutOff }) => isCutOff))) return;
     if (mapper.isBusy) return;
     if (mapper.exists && !kernel.suspended) {
       mapper.isOpen = true;

@@ -1,0 +1,78 @@
+import { rmSync } from 'node:fs';
+import type { Dmsetup } from '@dmlog/device-mapper';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { subjectOf, surveyLegs } from '../src/device/leg-survey.js';
+import { legsOf } from '../src/device/legs.js';
+import { LeftTable } from '../src/legs/left-table.js';
+import { planStart } from '../src/legs/start-plan.js';
+import { leg, Machine, mirror } from './helpers/mirror-machine.js';
+import { SysfsTree } from './helpers/sysfs-tree.js';
+
+afterEach(() => void vi.useRealTimers());
+
+describe('a disk that was pulled from a table', () => {
+  function withoutSdb(): SysfsTree {
+    const tree = new SysfsTree();
+    tree.add('dm-0', '254:0');
+    for (const [name, number] of Object.entries({ log: '254:3', sda: '4008:0', sdb: '4008:16' })) {
+      tree.add(name, number);
+      tree.stack('dm-0', name);
+    }
+    rmSync(tree.directory('sdb'), { recursive: true });
+    return tree;
+  }
+
+  it('keeps a flush of the legs from counting', async () => {
+    await expect(legsOf('254:3', withoutSdb())).rejects.toMatchObject({ code: 'ERR_LEGS_UNKNOWN' });
+  });
+
+  it.each([
+    ['is taken for the recorded leg that is absent', '2 4008:0 0 4008:16 0', ['sda', 'sdb']],
+    ['is not taken for a stale leg where it is the first', '2 4008:16 0 4008:0 0', ['', 'sda']],
+  ])('%s', async (_, legs, names) => {
+    const before = {
+      devices: [leg(0, { identity: null }), leg(1, { staleSince: 1 })],
+      inTable: 1,
+      boot: null,
+    };
+    const found = (await surveyLegs([mirror(legs)], 'LVM-m', withoutSdb())) ?? [];
+    expect(subjectOf(found, before).devices.map(({ name }) => name)).toEqual(names);
+  });
+});
+
+describe('after a daemon has ended in the middle of an exchange', () => {
+  const otherLegs = mirror('2 4008:0 0 4008:32 0');
+  const longer = otherLegs.replace('16384', '32768');
+
+  it.each([
+    ['a table with other legs is cleared', otherLegs, false, ['clear m']],
+    ['a longer table stays', longer, false, []],
+    ['a longer table is cleared if writes wait', longer, true, ['clear m']],
+  ])('%s', async (_, waiting, isUrgent, did) => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    const machine = new Machine();
+    const run: Dmsetup = async (args) => {
+      if (args.includes('--inactive')) return waiting;
+      return args.includes('attr') ? 'LI-w' : machine.run(args);
+    };
+    const left = new LeftTable();
+    await left.deviceOf(run, 'LVM-m', isUrgent);
+    expect(machine.did).toEqual([]);
+    vi.advanceTimersByTime(5000);
+    await left.deviceOf(run, 'LVM-m', isUrgent);
+    expect(machine.did).toEqual(did);
+  });
+
+  it('a live table whose first leg has died is taken over, and a new one is refused', () => {
+    const subject = subjectOf(
+      [0, 1].map((n) => ({ ...leg(n), deviceNumber: `4008:${16 * n}` })),
+      null,
+    );
+    const before = { devices: [leg(0, { staleSince: 1 }), leg(1)], inTable: 2, boot: subject.boot };
+    expect(planStart(before, { ...subject, recordsResync: false }, false)).toEqual({
+      kind: 'begin',
+      legs: before,
+    });
+    expect(planStart(before, { ...subject, recordsResync: true }, false).kind).toBe('refuse');
+  });
+});
