@@ -163,14 +163,18 @@ it.each([
   await kernel.resume(A, '16384 disk /dev/log 1024 nosync');
   await new Promise((resolve) => setImmediate(resolve));
   machine.letters = 'DA';
-  device.beforeWrite = () => new Promise((resolve) => setTimeout(resolve, 30));
+  let letWrite = (): void => {};
+  const mayWrite = new Promise<void>((resolve) => {
+    letWrite = resolve;
+  });
+  device.beforeWrite = () => mayWrite;
   const answer = kernel.ask(A, R.SET_REGION_SYNC, 3, 0);
   if (holdsWrites) expect(errnoOf(await answer)).toBe(0);
   else {
-    // Many turns of the event loop, and the write takes longer.
     expect(await answer).toBeNull();
     expect(stale()).toEqual([false, false]);
   }
+  letWrite();
   await vi.waitFor(() => expect(staleAtLoad).toEqual([[true, false]]));
   expect(kernel.daemon.status().logs[0]?.legs).toMatchObject([
     { name: 'sda', state: 'copying', staleSince: expect.stringMatching(/Z$/) },

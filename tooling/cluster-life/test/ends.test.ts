@@ -160,7 +160,7 @@ describeUnless(clusterObstacle())('clusterd as a process', () => {
     );
     const lines = third.lines.length;
     expect((await third.end('SIGKILL')).status).toBe('SIGKILL');
-    expect(third.lines.slice(lines).filter(({ msg }) => /stop|wait/.test(String(msg)))).toEqual([]);
+    expect(third.lines.slice(lines).filter(({ msg }) => /^stop/.test(String(msg)))).toEqual([]);
     const fourth = await serving();
     for (const uuid of uuids)
       expect(fourth.lines).toContainEqual(

@@ -5,8 +5,12 @@ import { REPOSITORY, readManifest } from '../src/packages.js';
 import { must } from '../src/run.js';
 
 const { directory } = inject('packed');
+/** Two installations, each with a build, beside the scenarios. */
+const TIMEOUT_MS = 600_000;
 
-it('npm installs the programs from the address of the repository, and again over themselves', async () => {
+it('npm installs the programs from the address of the repository, and again over themselves', {
+  timeout: TIMEOUT_MS,
+}, async () => {
   // A repository of what is here now, committed or not.
   const clone = join(directory, 'repository');
   const tracked = await must('git', ['ls-files', '-z'], { cwd: REPOSITORY });
