@@ -158,9 +158,10 @@ describeUnless(clusterObstacle())('clusterd as a process', () => {
     await third.until(
       /^NO CLUSTER: only logs of this machine are served until there is one.*corosync is not running/,
     );
+    await third.until(/^this node is out of the log's group/);
     const lines = third.lines.length;
     expect((await third.end('SIGKILL')).status).toBe('SIGKILL');
-    expect(third.lines.slice(lines).filter(({ msg }) => /^stop/.test(String(msg)))).toEqual([]);
+    expect(third.lines.slice(lines).filter(({ msg }) => /stop|wait/.test(String(msg)))).toEqual([]);
     const fourth = await serving();
     for (const uuid of uuids)
       expect(fourth.lines).toContainEqual(
