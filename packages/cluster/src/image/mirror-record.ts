@@ -6,15 +6,14 @@ import {
   changeLegs,
   describeImage,
   type ImageSubject,
+  isCopying,
   type LogParameters,
-  type RecordedLeg,
   type RecordedLegs,
   readImageRecord,
   wholeLegs,
 } from '@dmlog/log';
 import { ImageKeeper } from './image-keeper.js';
 
-const isStale = ({ staleSince }: RecordedLeg): boolean => staleSince !== null;
 const lacksLeg = (legs: RecordedLegs | null): boolean => legs !== null && legs.inTable < legs.devices.length;
 
 /**
@@ -140,7 +139,7 @@ export class MirrorRecord {
 
   #read(image: Uint8Array): void {
     this.#legs = readImageRecord(image);
-    this.#isCopying = !lacksLeg(this.#legs) && this.#legs?.devices.some(isStale) === true;
+    this.#isCopying = this.#legs !== null && !lacksLeg(this.#legs) && isCopying(this.#legs);
   }
 
   /** What this member knew before counts, too: a late write of another node may have cleaned the image. */

@@ -115,7 +115,7 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
         site,
         kept: state?.note?.(host.uuid, 'legs') ?? null,
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
-        unfenced: () => host.fence?.open.map(({ nodeId }) => nodeId) ?? [],
+        unfenced: () => host.fence?.unfenced ?? [],
         isReloading: () => reloader?.isAt(host) === true,
         logger,
       }),

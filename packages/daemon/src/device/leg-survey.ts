@@ -1,5 +1,5 @@
 /** Which devices the legs of a mirror are, and whether they hold the same. */
-import { acknowledgesWithout, parseMirrorLine } from '@dmlog/device-mapper';
+import { acknowledgesWithout, legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import type { FoundLeg, ImageSubject, LegIdentity, RecordedLegs } from '@dmlog/log';
 import { alignedBuffer } from './aligned.js';
 import { closeDescriptor, O, openDescriptor, readDescriptor } from './descriptor.js';
@@ -42,23 +42,29 @@ export async function surveyLegs(
   uuid: string,
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<SurveyedLeg[] | null> {
-  const mirror = lines.map(parseMirrorLine).find((found) => found?.log.uuid === uuid) ?? null;
-  const [count = '0', ...words] = mirror?.rest ?? [];
+  const line = lines.find((text) => parseMirrorLine(text)?.log.uuid === uuid) ?? '';
+  const legs = await surveyLine(line, (deviceNumber) => findLeg(deviceNumber, roots));
+  return legs.length === 0 ? null : legs;
+}
+
+/** The legs of a mirror's line, in its order; none for another target's. */
+export function surveyLine(
+  line: string,
+  look: (deviceNumber: string) => Promise<NamedLeg>,
+): Promise<SurveyedLeg[]> {
+  const mirror = parseMirrorLine(line);
   const holdsWrites = mirror !== null && !acknowledgesWithout(mirror);
-  const legs = Array.from({ length: Number(count) }, async (_, i) => {
-    const deviceNumber = words[2 * i] as string;
-    return {
-      ...(await findLeg(deviceNumber, roots).catch(asPulled)),
-      holdsWrites,
-      deviceNumber,
-      offsetSectors: Number(words[2 * i + 1]),
-    };
-  });
-  return legs.length === 0 ? null : Promise.all(legs);
+  const legs = legsIn(line).map(async ({ device, offsetSectors }) => ({
+    ...(await look(device).catch(asPulled)),
+    holdsWrites,
+    deviceNumber: device,
+    offsetSectors,
+  }));
+  return Promise.all(legs);
 }
 
 /** For a failed look at a leg. Throws the error again, unless the leg has left sysfs. */
-export function asPulled(error: unknown): Pick<SurveyedLeg, 'identity' | 'isPulled'> {
+function asPulled(error: unknown): Pick<SurveyedLeg, 'identity' | 'isPulled'> {
   if (systemCode((error as Error).cause) !== 'ENOENT') throw error;
   return { identity: null, isPulled: true };
 }

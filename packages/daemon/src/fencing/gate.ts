@@ -54,6 +54,11 @@ export class FenceGate {
     return this.#open;
   }
 
+  /** The lost nodes that may still write. */
+  get unfenced(): number[] {
+    return this.#open.map(({ nodeId }) => nodeId);
+  }
+
   /** Only the side with quorum may have a node fenced. */
   get mayAsk(): boolean {
     return this.#init.host.replica.operational;

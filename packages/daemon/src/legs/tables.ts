@@ -1,6 +1,5 @@
 /** What dmsetup is asked and told about the legs of a mirror. */
 import {
-  acknowledgesWithout,
   type Dmsetup,
   devicesOf,
   dropStandIn,
@@ -17,7 +16,7 @@ import {
 } from '@dmlog/device-mapper';
 import type { RecordedLeg } from '@dmlog/log';
 import type { NamedLeg } from '../device/found-legs.js';
-import { asPulled, type SurveyedLeg } from '../device/leg-survey.js';
+import { type SurveyedLeg, surveyLine } from '../device/leg-survey.js';
 import type { SeenLeg } from './plan.js';
 
 /** The device whose table has the log of this uuid. */
@@ -35,14 +34,7 @@ export async function surveyTable(
   const [found] = devicesOf(uuid, await ask(['table']));
   if (found === undefined) return null;
   const line = found.lines[lineOf(found.lines, uuid)] ?? '';
-  const mirror = parseMirrorLine(line);
-  const legs = legsIn(line).map(async ({ device, offsetSectors }) => ({
-    ...(await look(device).catch(asPulled)),
-    deviceNumber: device,
-    holdsWrites: mirror !== null && !acknowledgesWithout(mirror),
-    offsetSectors,
-  }));
-  return { name: found.name, legs: await Promise.all(legs) };
+  return { name: found.name, legs: await surveyLine(line, look) };
 }
 
 /** The legs of the live table, in its order. */

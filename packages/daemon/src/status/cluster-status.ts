@@ -45,7 +45,7 @@ export function clusterStatusOf({ replica, seat, times, fence, care }: ReplicaHo
       care === null ? 'its log is in memory, or this daemon is configured so' : (care.order?.off ?? null),
     legTrouble: care?.trouble ?? null,
     fencing: fence !== null,
-    unfenced: fence?.open.map(({ nodeId }) => nodeId) ?? [],
+    unfenced: fence?.unfenced ?? [],
     counters: { ...(member?.counters ?? {}) },
   };
 }
