@@ -110,6 +110,7 @@ if [ "$1" = remove ] && [ -d /run/systemd/system ]; then
       exit 1
     fi
   done
+  systemctl --quiet stop dmlog-monitor.service || true
   systemctl --quiet disable singled.service clusterd.service || true
 fi
 `;
