@@ -124,6 +124,6 @@ export function howEnded(
  */
 function withoutTrace(text: string): string {
   const panic = text.indexOf('Kernel panic');
-  const trace = panic < 0 ? -1 : text.indexOf('\nStack:', panic);
-  return trace < 0 ? text : `${text.slice(0, trace)}\n(trace left out)`;
+  const trace = panic < 0 ? -1 : text.slice(panic).search(/\n(Stack|Call [Tt]race):/);
+  return trace < 0 ? text : `${text.slice(0, panic + trace)}\n(trace left out)`;
 }

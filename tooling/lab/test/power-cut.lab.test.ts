@@ -198,6 +198,8 @@ describe('a power cut during writes', () => {
       if (differ > 0) cutsWithDifferences++;
     }
     const last = await recover(disks, 'prompt');
+    // Without handle_errors a removal cleans nothing: the legs' letters cannot be read any more.
+    await expect.poll(() => dirtyInImage(disks)).toEqual([]);
     await last.dmRemove('m');
     await last.halt();
     expect(legsEqual(disks.leg0, disks.leg1)).toBe(true);
