@@ -1,4 +1,4 @@
-import { dmsetup, reason, standardDisplay, writeAll } from '@dmlog/daemon';
+import { dmsetup, openTableLock, reason, standardDisplay, writeAll } from '@dmlog/daemon';
 import { type Command, CommanderError } from 'commander';
 import { unitProperties } from './commands/doctor-unit.js';
 import { deviceBytes, type Environment } from './environment.js';
@@ -48,6 +48,7 @@ export function systemEnvironment(signal: AbortSignal): Environment {
     out: (text) => writeAll(1, text),
     error: (text) => writeAll(2, text),
     dmsetup,
+    tableLock: openTableLock(),
     deviceBytes,
     lookAtDevice,
     unitProperties,

@@ -6,6 +6,7 @@ import {
   deviceNumberOf,
   type NamedLeg,
   SYSTEM_ROOTS,
+  type TableLock,
 } from '@dmlog/daemon';
 import type { ImageRecord, LegNote } from '@dmlog/log';
 import type { UnitProperties } from './commands/doctor-unit.js';
@@ -17,6 +18,8 @@ export interface Environment {
   readonly out: (text: string | Uint8Array) => void;
   readonly error: (text: string) => void;
   readonly dmsetup: Dmsetup;
+  /** Taken while a live table is changed; default: none. */
+  readonly tableLock?: TableLock;
   /** Size in bytes of the block device at this path. */
   readonly deviceBytes: (path: string) => Promise<number>;
   /**

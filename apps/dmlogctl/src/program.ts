@@ -347,7 +347,10 @@ function addMirrorCommands(
     )
     .option('--clustered', 'a log of clusterd, the same on all nodes')
     .option('--integrated-flush', 'marks ride in flushes')
-    .option('--no-handle-errors', 'a failed leg or log lets writes through instead of holding them')
+    .option(
+      '--no-handle-errors',
+      'a failed leg or log lets writes through instead of holding them, and can lose them',
+    )
     .option('--force', 'overwrite what stands on the log device or on further legs')
     .option('--save', 'declare it in /etc/dmlog/mirrors.d, so that it is made at each boot')
     .option(...dryRun);

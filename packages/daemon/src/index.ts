@@ -123,6 +123,7 @@ export {
   SYSTEM_ROOTS,
   type SystemRoots,
 } from './device/sysfs.js';
+export { openTableLock, TABLE_LOCK_PATH, type TableLock, withTableLock } from './device/table-lock.js';
 export type { Runs, WriteCallback } from './device/write-job.js';
 export type { ConfirmFenced } from './fencing/confirm.js';
 export { serveHttp } from './http/index.js';

@@ -13,8 +13,9 @@ import { dmsetupOnThread } from './device/dmsetup-thread.js';
 import { reason } from './device/errors.js';
 import { allocateImage, openStore } from './device/store.js';
 import { mirrorName } from './device/sysfs.js';
-import { type LegKeeper, openLegKeeper } from './legs/keeper.js';
+import type { LegKeeper } from './legs/keeper.js';
 import { type LegsDirectory, openLegsDirectory } from './legs/memory-legs.js';
+import { openLegKeeper } from './legs/open-keeper.js';
 import { ExitCode } from './lifecycle/exit-codes.js';
 import { HandingOver } from './lifecycle/handing-over.js';
 import type { DaemonHandOver, RunningDaemon, ServeStart } from './lifecycle/running-daemon.js';
@@ -28,6 +29,7 @@ import { LogRestorer } from './logs/restore.js';
 import { legsAnswer } from './logs/under-way.js';
 import { askAgain } from './requests/ask-again.js';
 import { Dispatcher } from './requests/dispatcher.js';
+import { lateCounts } from './requests/late-values.js';
 import { OwedRequests } from './requests/owed-requests.js';
 import { RequestObserver } from './requests/request-observer.js';
 import { RuntimeState } from './state/runtime-state.js';
@@ -164,7 +166,7 @@ class Daemon implements RunningDaemon {
     const reloads = config.cluster.reload !== 'off' && !config.unsafeAcceptUserRequests;
     const run = reloads ? (parts.dmsetup ?? dmsetupOnThread) : null;
     this.#reloads = new LocalReloads(run, logger);
-    this.#keeper = run === null || config.deadLegs === 'hold' ? null : openLegKeeper(parts.dmsetup, logger);
+    this.#keeper = run === null || config.deadLegs === 'hold' ? null : openLegKeeper(parts, logger);
     this.#notes = openLegsDirectory(config, this.#keeper !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;
     const logTypes: LogTypes = parts.logTypes ?? new Map();
@@ -175,6 +177,7 @@ class Daemon implements RunningDaemon {
         lazyClear: () => settings.lazyClear,
         allocateImage,
         reply: replyLate,
+        replyCount: lateCounts(sendLate),
         again,
         onTableNeeded: this.#reloads.want,
         keeper: this.#keeper,

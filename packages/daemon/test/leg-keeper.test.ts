@@ -2,14 +2,18 @@ import { type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log
 import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { TableLock } from '../src/device/table-lock.js';
 import { LOOK_MS } from '../src/legs/comebacks.js';
 import { EventPoll, POLL_MS } from '../src/legs/event-poll.js';
-import { type KeptMirror, LegKeeper } from '../src/legs/keeper.js';
+import { LegKeeper } from '../src/legs/keeper.js';
+import type { KeptMirror } from '../src/legs/kept-mirror.js';
+import { TableFacts } from '../src/legs/table-facts.js';
 import { leg, Machine, mirror } from './helpers/mirror-machine.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 
 class FakeMirror implements KeptMirror {
   readonly uuid = 'LVM-m';
+  readonly facts = new TableFacts(null);
   isLive = true;
   isInSync = true;
   recorded: RecordedLegs;
@@ -23,17 +27,22 @@ class FakeMirror implements KeptMirror {
   failuresNoted(): void {}
 }
 
-function setUp(find: () => string | null = () => null, unflushable = '') {
+function setUp(find: () => string | null = () => null, unflushable = '', lock?: TableLock) {
   const lines: string[] = [];
   const logger = pino({}, { write: (line: string) => void lines.push(JSON.parse(line).msg) });
   const machine = new Machine();
-  const keeper = new LegKeeper(machine.run, logger, {
-    find: async () => find(),
-    look: async (number) => ({ ...leg(number === '4008:0' ? 0 : 1), isStandIn: false }),
-    flush: async (legs) => {
-      if (legs.some(({ name }) => name === unflushable)) throw new Error('EIO');
+  const keeper = new LegKeeper(
+    machine.run,
+    logger,
+    {
+      find: async () => find(),
+      look: async (number) => ({ ...leg(number === '4008:0' ? 0 : 1), isStandIn: false }),
+      flush: async (legs) => {
+        if (legs.some(({ name }) => name === unflushable)) throw new Error('EIO');
+      },
     },
-  });
+    { lock },
+  );
   return { machine, keeper, lines };
 }
 
@@ -87,6 +96,27 @@ describe('a mirror whose leg dies', () => {
   });
 });
 
+it.each([
+  ['releases it', 1000, 0],
+  ['keeps it for ever', Number.POSITIVE_INFINITY, 1],
+])(
+  'a dead leg is recorded at once, and left later, where the holder of the lock %s',
+  async (_, ms, warnings) => {
+    const freeAt = performance.now() + ms;
+    const { machine, keeper, lines } = setUp(undefined, '', () =>
+      performance.now() < freeAt ? null : () => {},
+    );
+    machine.letters = 'DA';
+    const held = new FakeMirror([leg(0), leg(1)]);
+    keeper.suspect(held);
+    await vi.advanceTimersByTimeAsync(900);
+    expect([held.recorded.devices[0]?.staleSince, machine.did]).toEqual([expect.any(Number), []]);
+    await vi.advanceTimersByTimeAsync(30_000);
+    expect(machine.did).toContain('resume --noflush m');
+    expect(lines.filter((line) => line.includes('lslocks'))).toHaveLength(warnings);
+  },
+);
+
 describe('an fsync that a leg fails', () => {
   it('is noticed by its event, and the end of a resync is not taken for one', async () => {
     const watched = { isLive: true, isInSync: false, failed: vi.fn() };
@@ -113,10 +143,15 @@ describe('an fsync that a leg fails', () => {
 
 describe('a mirror that is resumed with a stale leg first', () => {
   beforeEach(() => void vi.useRealTimers());
+  const staleFirst = (rightFirst: number | null) => ({
+    reason: 'sda lacks writes',
+    copies: false,
+    rightFirst,
+  });
 
   it('is removed before anybody can open it, and made again with the right one first', async () => {
     const { machine, keeper, lines } = setUp();
-    await keeper.refuse(new FakeMirror([leg(0), leg(1)]), 'sda lacks writes', 1);
+    await keeper.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(1));
     expect(machine.did).toEqual(['remove m']);
     await vi.waitFor(() => expect(machine.did).toHaveLength(2));
     expect(machine.did[1]).toBe(`create m ${mirror('2 4008:16 64 4008:0 0')}`);
@@ -127,11 +162,11 @@ describe('a mirror that is resumed with a stale leg first', () => {
 
   it('stays removed where no leg has the data, and gets the right table where somebody has it open', async () => {
     const none = setUp();
-    await none.keeper.refuse(new FakeMirror([leg(0), leg(1)]), 'sda lacks writes', null);
+    await none.keeper.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(null));
     expect(none.machine.did).toEqual(['remove m']);
     const open = setUp();
     open.machine.isOpen = true;
-    await open.keeper.refuse(new FakeMirror([leg(0), leg(1)]), 'sda lacks writes', 1);
+    await open.keeper.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(1));
     await vi.waitFor(() =>
       expect(open.machine.did).toEqual([
         'remove m',

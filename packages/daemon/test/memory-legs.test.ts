@@ -3,9 +3,11 @@ import { join } from 'node:path';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import pino from 'pino';
 import { describe, expect, it } from 'vitest';
-import { type KeptMirror, LegKeeper } from '../src/legs/keeper.js';
+import { LegKeeper } from '../src/legs/keeper.js';
+import type { KeptMirror } from '../src/legs/kept-mirror.js';
 import { LegsDirectory, type MemoryLegs } from '../src/legs/memory-legs.js';
 import { NoteFiles } from '../src/legs/note-files.js';
+import { TableFacts } from '../src/legs/table-facts.js';
 import { scratchDirectory } from './helpers/scratch.js';
 
 /** Mirrors with their log in memory: which legs lack data stands in a file, as long as one does. */
@@ -98,6 +100,7 @@ describe('a mirror that begins', () => {
     });
     const mirror: KeptMirror = {
       uuid: 'U',
+      facts: new TableFacts(null),
       isLive: true,
       isInSync: false,
       memory,

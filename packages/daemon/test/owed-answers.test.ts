@@ -1,7 +1,7 @@
 import { REPLY_LATER } from '@dmlog/connector';
 import { ACK_BYTES, encodeAckInto } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
-import { latePairs } from '../src/requests/late-pairs.js';
+import { latePairs } from '../src/requests/late-values.js';
 import { OwedRequests } from '../src/requests/owed-requests.js';
 import { OwedAnswers } from '../src/state/owed-answers.js';
 

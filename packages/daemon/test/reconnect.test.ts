@@ -32,6 +32,7 @@ function diskLog(reconnected: boolean) {
     }),
     store,
     reply: () => {},
+    replyCount: () => {},
     again: (seq) => again.push(seq),
     logger: pino({ level: 'silent' }),
   });

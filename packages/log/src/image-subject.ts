@@ -22,6 +22,8 @@ export interface ImageDoubt {
    * Null: no leg may be first.
    */
   readonly rightFirst?: number | null;
+  /** With `rightFirst`: all legs of the table but the first have all data. */
+  readonly areOthersComplete?: boolean;
 }
 
 /** What a new log says from its start. */

@@ -57,12 +57,12 @@ export function orderLegs(
 /**
  * Finds the recorded leg for each device, or null. A device is matched by its identity. Without one it is
  * matched by its number, which holds for one boot. After that, legs without identity are taken to be in the
- * mirror's original order, unless the mirror has gone on without one of them, or one is absent while
- * one was being copied.
+ * mirror's original order, unless the mirror has gone on without one of them. While one was being copied,
+ * all must also be there, and none may bear the name that another one had.
  */
 export function matchLegs(
   record: RecordedLegs,
-  devices: readonly FoundLeg[],
+  devices: readonly (FoundLeg & { readonly name?: string })[],
   boot: string | null,
 ): (RecordedLeg | null)[] {
   const isSameBoot = boot !== null && record.boot === boot;
@@ -75,8 +75,10 @@ export function matchLegs(
       : device.identity !== null && leg.identity === device.identity;
   const found = devices.map((device) => record.devices.find((leg) => isSame(leg, device)) ?? null);
   const left = record.devices.filter((leg) => leg.identity === null && !found.includes(leg));
-  const areAllThere =
-    devices.filter(({ identity }, i) => identity === null && found[i] === null).length >= left.length;
-  if (left.some(({ staleSince, isNew }) => staleSince !== null && !(isNew && areAllThere))) return found;
+  const nameless = devices.filter(({ identity }, i) => identity === null && found[i] === null);
+  const hasMoved = ({ name = '' }: (typeof devices)[number], i: number): boolean =>
+    name !== '' && name !== left[i]?.name && left.some((leg) => leg.name === name);
+  const areInPlace = nameless.length >= left.length && !nameless.some(hasMoved);
+  if (left.some(({ staleSince, isNew }) => staleSince !== null && !(isNew && areInPlace))) return found;
   return found.map((leg, i) => leg ?? (devices[i]?.identity === null ? (left.shift() ?? null) : null));
 }

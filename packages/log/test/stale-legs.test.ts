@@ -243,3 +243,17 @@ describe('the record of legs', () => {
     expect(host.log.state).toBe('live');
   });
 });
+
+it('nameless disks whose names change places during a resync are not guessed at', () => {
+  const [sda, sdb] = [device(null, 0), device(null, 1)];
+  const devices = [
+    { ...sda, staleSince: null, isNew: false },
+    { ...sdb, staleSince: 5, isNew: true },
+  ];
+  const record = { devices, inTable: 2, boot: BOOT };
+  expect(orderLegs(record, [sda, sdb], NEXT_BOOT).order).toEqual([0, 1]);
+  expect(orderLegs(record, [sdb, sda], NEXT_BOOT)).toMatchObject({
+    order: null,
+    standings: ['unknown', 'unknown'],
+  });
+});

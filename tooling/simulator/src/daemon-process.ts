@@ -227,6 +227,7 @@ export class DaemonProcess implements SystemUser {
         new RuntimeState({ runtimeDir: ground.runtimeDir, logger, binding: mapping, bootId: ground.bootId }),
       findName: async () => null,
       dmsetup: (args, input = '') => this.dmsetup(args, input),
+      tableLock: () => (ground.lockTables === undefined ? () => {} : ground.lockTables(this)),
       inspect: (logs) => {
         this.logs = logs;
       },

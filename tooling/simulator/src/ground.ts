@@ -23,6 +23,8 @@ export interface Ground {
   readonly nowMs: () => number;
   readonly toKernel: (bytes: Uint8Array) => void;
   readonly dmsetup: (args: readonly string[], input: string) => Promise<string>;
+  /** Takes the lock of tables for a process, as `TableLock` does. Absent: there is no such lock. */
+  readonly lockTables?: (taker: { readonly dead: boolean }) => (() => void) | null;
   /** Asks the fence device about a node. Absent: fencing is off. */
   readonly askFence?: (nodeId: number, answer: (error: Error | null) => void) => void;
   /** A new group member may be told of while others join. */

@@ -1,7 +1,9 @@
 import { currentBoot } from '@dmlog/daemon';
 import {
+  type ChangeLines,
   exchangeTable,
   formatMirrorLine,
+  type LiveDevice,
   legsIn,
   logDeviceOf,
   parseLines,
@@ -21,6 +23,7 @@ import { readDeclaration } from '../declarations.js';
 import { type DeclaredDevices, findDeclared } from '../declared-legs.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { inTurn } from '../in-turn.js';
 import type { KnownLegs } from '../known-legs.js';
 import { requireEmpty } from '../mirror-checks.js';
 import { commandLine, loadLine, shellWord } from '../shell-line.js';
@@ -107,16 +110,35 @@ export async function adjustLive(
   // Whatever the log says of the others: a new leg has nothing. Only a new log forgets a missing leg.
   const args =
     plan.added.length + plan.forgotten.length === 0 ? mirror.log.args : [...mirror.log.args, 'sync'];
-  const next = withLegs(
-    formatMirrorLine({ ...mirror, lengthSectors: String(lengthSectors), log: { ...mirror.log, args } }),
-    inOrder(name, plan, found.known, await sourcesOf(name, environment)),
-    true,
-  );
+  const line = formatMirrorLine({
+    ...mirror,
+    lengthSectors: String(lengthSectors),
+    log: { ...mirror.log, args },
+  });
+  const next = async (): Promise<string[]> => [
+    withLegs(line, inOrder(name, plan, found.known, await sourcesOf(name, environment)), true),
+  ];
   if (flags.dryRun === true) {
-    out(loadLine(device, [next]) + commandLine(resumeCommand(name)));
+    out(loadLine(device, await next()) + commandLine(resumeCommand(name)));
     return [];
   }
-  if (await exchangeTable(dmsetup, device, () => [next])) return changes;
+  await inTurn(environment, () => exchangeUnchanged(device, next, environment));
+  return changes;
+}
+
+/** @throws CommandFailure where the mirror has another table than the one that `next` was planned for. */
+async function exchangeUnchanged(
+  { name, lines }: LiveDevice,
+  next: ChangeLines,
+  { dmsetup }: Environment,
+): Promise<void> {
+  const now = await readDevice(dmsetup, name);
+  if (now.state !== 'busy' && now.lines.join() !== lines.join())
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} has got another table meanwhile: see dmlogctl status, then try again; nothing was changed`,
+    );
+  if (await exchangeTable(dmsetup, now, next)) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
     `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(name)}): somebody is at work on it; nothing was changed`,

@@ -6,6 +6,7 @@ import { declaredNames, MIRRORS_DIRECTORY, redeclare, textOf, writeDeclaration }
 import { findDeclared, liveDeclaration } from '../declared-legs.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { inTurn } from '../in-turn.js';
 import { recordOn } from '../known-legs.js';
 import { lastingName } from '../lasting-names.js';
 import { requireApart, requireEmpty } from '../mirror-checks.js';
@@ -93,9 +94,11 @@ async function planMove(
       return [];
     }
     // The daemon may have changed the legs meanwhile.
-    const now = await readDevice(dmsetup, name);
-    if (!(await exchangeTable(dmsetup, now, (lines) => lines.map((one) => withLogOn(one, log.number)))))
-      throw atWork(name);
+    const exchange = async (): Promise<boolean> =>
+      exchangeTable(dmsetup, await readDevice(dmsetup, name), (lines) =>
+        lines.map((one) => withLogOn(one, log.number)),
+      );
+    if (!(await inTurn(environment, exchange))) throw atWork(name);
     return [`its log is on ${log.word} now`];
   };
 }

@@ -16,6 +16,7 @@ import {
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { inTurn } from '../in-turn.js';
 import { requireUuid } from '../mirror-checks.js';
 import { commandLine, loadLine, shellWord } from '../shell-line.js';
 import { type DryRun, explained, type NewLogs, noMirror, tableOf } from './mirror.js';
@@ -51,7 +52,9 @@ export async function attachMirror(
     uuids.push(uuid);
     return { kind: 'userspace', uuid, integratedFlush: flags.integratedFlush === true, type: kind, args };
   };
-  return moveLogs(name, flags, environment, { of: 'daemon', move: attach, made: { connection, uuids } });
+  return inTurn(environment, () =>
+    moveLogs(name, flags, environment, { of: 'daemon', move: attach, made: { connection, uuids } }),
+  );
 }
 
 /** `mirror handover`: from the daemon's log back to the kernel's own. */
@@ -64,7 +67,7 @@ export function handOverMirror(name: string, flags: DryRun, environment: Environ
       `${name} has a log of type ${type}: the kernel has no clustered logs; make it a local one first, on one node, with the mirror removed on all others`,
     );
   };
-  return moveLogs(name, flags, environment, { of: 'kernel', move: handOver });
+  return inTurn(environment, () => moveLogs(name, flags, environment, { of: 'kernel', move: handOver }));
 }
 
 interface Move {

@@ -10,6 +10,7 @@ import {
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { inTurn } from '../in-turn.js';
 import { refusalOf } from '../refusal.js';
 import { commandLine, loadLine, shellWord } from '../shell-line.js';
 import type { DryRun } from './mirror.js';
@@ -24,8 +25,9 @@ export async function refresh(
   connection: Connection,
   names: readonly string[],
   flags: RefreshFlags,
-  { dmsetup, out }: Environment,
+  environment: Environment,
 ): Promise<number> {
+  const { dmsetup, out } = environment;
   const { status } = await connection.status();
   const chosen = flags.all === true ? status.logs : await namedLogs(status.logs, names, dmsetup);
   if (chosen.length === 0)
@@ -41,7 +43,7 @@ export async function refresh(
     return ExitCode.OK;
   }
   const sinceMs = Date.now();
-  const devices = await reloadMirrors(dmsetup, uuids, change);
+  const devices = await inTurn(environment, () => reloadMirrors(dmsetup, uuids, change));
   for (const { name, uuids: its, outcome } of devices)
     if (outcome === 'reloaded') out(`${name} (${its.join(', ')}): table reloaded\n`);
   const failed = devices.flatMap((device) => (device.outcome === 'failed' ? device.uuids : []));

@@ -1,13 +1,9 @@
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { alignedBuffer } from '../device/aligned.js';
-import { closeDescriptor, O, openDescriptor, readDescriptor } from '../device/descriptor.js';
 import { DmsetupShell } from '../device/dmsetup-shell.js';
 import { dmsetupOnThread } from '../device/dmsetup-thread.js';
 import { findLeg } from '../device/found-legs.js';
-import { PLACE_BYTES } from '../device/leg-survey.js';
-import { findMissing, flushDevices } from '../device/missing-legs.js';
-import { nodePathsOf, SECTOR_BYTES } from '../device/sysfs.js';
-import type { LegSearch } from '../legs/keeper.js';
+import { canRead, findMissing, flushDevices } from '../device/missing-legs.js';
+import type { LegSearch } from '../legs/search.js';
 
 /** The devices of one node, as the care for the legs of clustered mirrors uses them. */
 export interface LegSite {
@@ -41,14 +37,4 @@ export function openLegSite(): LegSite {
       for (const shell of shells) shell.close();
     },
   };
-}
-
-async function canRead(deviceNumber: string, offsetSectors: number): Promise<boolean> {
-  const [path] = await nodePathsOf(deviceNumber);
-  const fd = await openDescriptor(path as string, O.O_RDONLY | O.O_DIRECT | O.O_NONBLOCK);
-  const at = Math.floor((offsetSectors * SECTOR_BYTES) / PLACE_BYTES) * PLACE_BYTES;
-  const count = await readDescriptor(fd, alignedBuffer(PLACE_BYTES), 0, PLACE_BYTES, at).finally(() =>
-    closeDescriptor(fd),
-  );
-  return count === PLACE_BYTES;
 }

@@ -12,7 +12,7 @@ import { Fencing } from '../fencing/fencing.js';
 import { collectsAlone, lockFilePages } from '../lifecycle/io-path.js';
 import { Reloader } from '../logs/reloader.js';
 import type { LateReply } from '../logs/served.js';
-import { latePairs } from '../requests/late-pairs.js';
+import { latePairs } from '../requests/late-values.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 import { ClusteredLogs } from './clustered-logs.js';
 import { groupNameOf } from './group-name.js';

@@ -71,3 +71,14 @@ export async function flushDevices(
     await syncDescriptor(fd).finally(() => closeDescriptor(fd));
   }
 }
+
+/** Reads a page past the cache. Rejects where the device fails that. */
+export async function canRead(deviceNumber: string, offsetSectors: number): Promise<boolean> {
+  const [path] = await nodePathsOf(deviceNumber);
+  const fd = await openDescriptor(path as string, O.O_RDONLY | O.O_DIRECT | O.O_NONBLOCK);
+  const at = Math.floor((offsetSectors * SECTOR_BYTES) / PROBE_BYTES) * PROBE_BYTES;
+  const count = await readDescriptor(fd, alignedBuffer(PROBE_BYTES), 0, PROBE_BYTES, at).finally(() =>
+    closeDescriptor(fd),
+  );
+  return count === PROBE_BYTES;
+}

@@ -3,6 +3,8 @@ import { type EventWords, judgeEvents } from '../device/mirror-events.js';
 
 /** Half of the second within which a mirror is to go on. */
 export const POLL_MS = 500;
+/** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
+const LOOK_MS_MAX = 200;
 
 interface Polled {
   readonly isLive: boolean;
@@ -15,7 +17,11 @@ interface Polled {
  * request. It only counts an event of the mirror's device (dm-raid1.c: fail_mirror, do_failures).
  */
 export class EventPoll {
+  /** An event told of a failure. The owner takes this back. */
+  hasFailed = false;
   readonly #mirror: Polled;
+  #read: (() => Promise<MapperDevice>) | null = null;
+  #lastLook: Promise<void> = Promise.resolve();
   #seen: EventWords = [0, 0];
   #state: 'new' | 'polling' | 'closed' = 'new';
 
@@ -23,26 +29,52 @@ export class EventPoll {
     this.#mirror = mirror;
   }
 
-  /** Resolves after the first look. Later calls do nothing. Never rejects. */
-  async start(find: () => Promise<(() => Promise<MapperDevice>) | null>): Promise<void> {
+  get isPolling(): boolean {
+    return this.#read !== null && this.#mirror.isLive;
+  }
+
+  /**
+   * Resolves after the first look. Later calls do nothing. Never rejects.
+   *
+   * @param seen the events that were judged already, if that is known.
+   */
+  async start(find: () => Promise<(() => Promise<MapperDevice>) | null>, seen?: EventWords): Promise<void> {
     if (this.#state !== 'new') return;
     this.#state = 'polling';
-    const read = await find().catch(() => null);
-    if (read !== null) await this.#look(read);
+    this.#seen = seen ?? this.#seen;
+    this.#read = await find().catch(() => null);
+    if (this.#read !== null) await this.#poll();
+  }
+
+  /** Resolves when all events until now are judged, or that takes too long. */
+  lookNow(): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, LOOK_MS_MAX);
+      void this.#lookNext().then(() => resolve(clearTimeout(timer)));
+    });
   }
 
   close(): void {
     this.#state = 'closed';
   }
 
-  async #look(read: () => Promise<MapperDevice>): Promise<void> {
-    const device = this.#mirror.isLive ? await read().catch(() => null) : null;
-    if (this.#state === 'closed') return;
-    if (device !== null && this.#mirror.isLive) {
-      const { words, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.isInSync);
-      this.#seen = words;
-      if (hasFailed) this.#mirror.failed();
-    }
-    setTimeout(() => void this.#look(read), POLL_MS).unref();
+  async #poll(): Promise<void> {
+    await this.#lookNext();
+    if (this.#state !== 'closed') setTimeout(() => void this.#poll(), POLL_MS).unref();
+  }
+
+  /** Looks take turns: a count that is judged after a newer one would look like a failure. */
+  #lookNext(): Promise<void> {
+    this.#lastLook = this.#lastLook.then(() => this.#look());
+    return this.#lastLook;
+  }
+
+  async #look(): Promise<void> {
+    const device = this.isPolling ? await this.#read?.().catch(() => null) : null;
+    if (device == null || this.#state === 'closed' || !this.#mirror.isLive) return;
+    const { words, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.isInSync);
+    this.#seen = words;
+    this.hasFailed ||= hasFailed;
+    if (hasFailed) this.#mirror.failed();
   }
 }

@@ -1,67 +1,41 @@
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { isCopying, type RecordedLeg, type RecordedLegs, type SyncMode, wholeLegs } from '@dmlog/log';
+import { type ImageDoubt, isCopying, type RecordedLeg, type SyncMode, wholeLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
-import { DmsetupShell } from '../device/dmsetup-shell.js';
-import { dmsetupOnThread } from '../device/dmsetup-thread.js';
+import type { DmsetupShell } from '../device/dmsetup-shell.js';
 import { reason } from '../device/errors.js';
-import { currentBoot, findLeg, type NamedLeg } from '../device/found-legs.js';
+import { currentBoot } from '../device/found-legs.js';
 import { subjectOf } from '../device/leg-survey.js';
-import { findMissing, flushDevices, isUsable } from '../device/missing-legs.js';
+import { NO_TABLE_LOCK, TABLE_LOCK_PATH, type TableLock, withTableLock } from '../device/table-lock.js';
 import { type Comebacks, LOOK_MS, legFailed, legSeen, NO_COMEBACKS } from './comebacks.js';
+import { doubtDeadFirst } from './dead-first.js';
 import { leaveLogDevice, withLogInMemory } from './failed-log.js';
 import { insist } from './insist.js';
+import type { KeptMirror } from './kept-mirror.js';
 import { LeftTable } from './left-table.js';
-import type { MemoryLegs } from './memory-legs.js';
 import { describes, missingLegs, planLoss } from './plan.js';
 import { probeLegs } from './probe.js';
-import { stopStart } from './refusal.js';
+import { type Beside, stopStart } from './refusal.js';
+import { type LegSearch, SEARCH } from './search.js';
 import { planStart } from './start-plan.js';
-import { exchangeLegs, lookAtLegs, surveyTable } from './tables.js';
+import { exchangeLegs, lookAtLegs, putFirst, surveyTable } from './tables.js';
 
 /** After an exchange that failed, the next attempt comes this much later. */
 export const RETRY_MS = 2000;
+/** The same after an exchange that met another one, which ends soon. */
+const BUSY_MS = 100;
+/** Writes wait meanwhile. A command that has the lock for longer is stopped, or waits for these writes. */
+const LOCK_MS_MAX = 20_000;
 
-/** A mirror whose log says which legs lack data. */
-export interface KeptMirror {
-  readonly uuid: string;
-  readonly isLive: boolean;
-  readonly isInSync: boolean;
-  /** What the log says of the legs; null: nothing. */
-  readonly recorded: RecordedLegs | null;
-  /** The record of the legs, if the log is a core log. */
-  readonly memory?: MemoryLegs | null;
-  /** The log device has failed, and the table still names it. */
-  readonly hasLeftLog?: boolean;
-  /** The legs are equal, but for writes that the kernel holds or has under way. Absent: unknown. */
-  readonly hasEqualLegs?: boolean;
-  /** The table lacks `handle_errors`. The keeper sets this for a core log. */
-  acknowledgesFailed?: boolean;
-  /** A core log must hand out no resync work. */
-  withhold?(): void;
-  /** Resolves when that is on stable media; false where it cannot be. */
-  record(legs: RecordedLegs): Promise<boolean>;
-  /** The record of the failed legs is on stable media, or cannot be written. The kernel may go on. */
-  failuresNoted(): void;
+interface KeeperParts {
+  /**
+   * Used while a mirror is being resumed. `ask` runs queries; `act` runs commands that block until RESUME is
+   * answered. Neither waits for the other, nor for the keeper's exchanges.
+   */
+  readonly beside?: Beside;
+  /** Ended with the keeper. */
+  readonly shells?: readonly DmsetupShell[];
+  readonly lock?: TableLock | undefined;
 }
-
-/** What tests exchange. */
-export interface LegSearch {
-  /** The number that the leg's device has now; null: it is not there, or does not work. */
-  readonly find: (leg: RecordedLeg, boot: string | null) => Promise<string | null>;
-  /** What there is to know of a device. */
-  readonly look: (deviceNumber: string) => Promise<NamedLeg>;
-  /** Empties the caches of these devices. */
-  readonly flush: (legs: readonly RecordedLeg[]) => Promise<void>;
-}
-
-const SEARCH: LegSearch = {
-  look: findLeg,
-  flush: flushDevices,
-  find: async (leg, boot) => {
-    const found = await findMissing(leg, boot);
-    return found !== null && (await isUsable(found, leg.offsetSectors)) ? found : null;
-  },
-};
 
 interface Care {
   /** The log of the live table. */
@@ -88,25 +62,21 @@ interface Care {
 export class LegKeeper {
   readonly #shells: readonly DmsetupShell[];
   readonly #run: Dmsetup;
-  /**
-   * Used while a mirror is being resumed. `ask` runs queries; `act` runs commands that block until RESUME is
-   * answered. Neither waits for the other, nor for {@link #run}.
-   */
-  readonly #beside: { readonly ask: Dmsetup; readonly act: Dmsetup };
+  readonly #beside: Beside;
+  readonly #lock: TableLock;
   readonly #logger: Logger;
   readonly #search: LegSearch;
   readonly #cares = new Map<string, Care>();
   #isClosed = false;
 
-  /** @param shells ended with this. */
   constructor(
     run: Dmsetup,
     logger: Logger,
     search: LegSearch = SEARCH,
-    beside: { readonly ask: Dmsetup; readonly act: Dmsetup } = { ask: run, act: run },
-    shells: readonly DmsetupShell[] = [],
+    { beside = { ask: run, act: run }, shells = [], lock = NO_TABLE_LOCK }: KeeperParts = {},
   ) {
     this.#shells = shells;
+    this.#lock = lock;
     this.#run = run;
     this.#beside = beside;
     this.#logger = logger;
@@ -128,6 +98,7 @@ export class LegKeeper {
   /** The mirror has another table, or this process has found it again. */
   resumed(mirror: KeptMirror): void {
     if (this.#isClosed) return;
+    if (mirror.facts.rightFirst !== null) return this.#later(this.#careOf(mirror), BUSY_MS);
     if (mirror.recorded === null) return;
     for (const shell of this.#shells) shell.prepare();
     const known = this.#cares.get(mirror.uuid);
@@ -149,17 +120,20 @@ export class LegKeeper {
    * @param start how the table begins. Null: it was in use before this process.
    */
   async learn(mirror: KeptMirror, start: SyncMode | null = null): Promise<void> {
-    const { memory, uuid, isInSync } = mirror;
-    if (memory == null || memory.legs !== null || this.#isClosed) return;
+    const { memory, uuid } = mirror;
+    const isWhole = mirror.isInSync || mirror.facts.wasWhole;
+    if (memory == null || memory.legs !== null || mirror.facts.rightFirst !== null || this.#isClosed) return;
     try {
       const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
       if (found === null) return;
       const subject = { ...subjectOf(found.legs, memory.note), recordsResync: start !== null };
       memory.identify(found.name, subject.devices);
       const { note } = memory;
-      const plan = planStart(start === 'sync' || note?.stamp !== undefined ? null : note, subject, isInSync);
+      const plan = planStart(start === 'sync' || note?.stamp !== undefined ? null : note, subject, isWhole);
       if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withhold?.();
-      if (plan.kind === 'refuse') return await this.refuse(mirror, plan.doubt.reason, plan.doubt.rightFirst);
+      if (plan.kind === 'refuse') return await this.refuse(mirror, plan.doubt);
+      const dead = start === 'default' ? await doubtDeadFirst(mirror.previousLegs ?? null, subject) : null;
+      if (dead !== null) return this.demote(mirror, dead);
       await insist(
         () => memory.record(plan.legs),
         () => mirror.isLive,
@@ -178,12 +152,15 @@ export class LegKeeper {
   /** All is in sync in a mirror whose log is in memory. */
   synced(mirror: KeptMirror): void {
     const legs = mirror.recorded;
-    if (this.#isClosed || legs === null || !isCopying(legs)) return;
+    if (this.#isClosed || legs === null || !mirror.isLive) return;
+    if (!isCopying(legs)) return mirror.facts.noteWhole();
     // What was copied may be in a cache.
     this.#search.flush(legs.devices.slice(0, legs.inTable)).then(
       async () => {
         const isUnchanged = mirror.recorded === legs && mirror.memory?.isWriting !== true;
-        if (mirror.isLive && mirror.isInSync && isUnchanged) await mirror.record(wholeLegs(legs));
+        if (!mirror.isLive || !mirror.isInSync || !isUnchanged) return;
+        mirror.facts.noteWhole();
+        await mirror.record(wholeLegs(legs));
       },
       (error: unknown) => this.#logger.debug({ uuid: mirror.uuid, err: error }, 'legs cannot be flushed'),
     );
@@ -192,11 +169,22 @@ export class LegKeeper {
   /**
    * The mirror is being resumed, and its first leg lacks acknowledged data. Resolves when RESUME may be
    * answered; never rejects.
-   *
-   * @param rightFirst the leg that has to be the first, 0-based; null: none of them can be.
    */
-  refuse({ uuid }: KeptMirror, why: string, rightFirst: number | null): Promise<void> {
-    return stopStart(this.#beside, this.#logger, { uuid, why, rightFirst });
+  async refuse(mirror: KeptMirror, doubt: ImageDoubt): Promise<void> {
+    const { reason: why, rightFirst = null } = doubt;
+    mirror.facts.noteWrongFirst(doubt);
+    const isRemoved = await stopStart(this.#beside, this.#logger, { uuid: mirror.uuid, why, rightFirst });
+    if (!isRemoved && rightFirst !== null) this.resumed(mirror);
+  }
+
+  /** The mirror is being resumed, and its first leg is dead. */
+  demote(mirror: KeptMirror, doubt: ImageDoubt): void {
+    this.#logger.warn(
+      { uuid: mirror.uuid },
+      `${doubt.reason}: the mirror gets a table with another leg first`,
+    );
+    mirror.facts.noteWrongFirst(doubt);
+    this.resumed(mirror);
   }
 
   /** The kernel has given the log up. */
@@ -236,7 +224,8 @@ export class LegKeeper {
   }
 
   #later(care: Care, ms: number): void {
-    if (care.timer !== null || this.#isClosed) return;
+    if (this.#isClosed || (care.timer !== null && ms >= LOOK_MS)) return;
+    if (care.timer !== null) clearTimeout(care.timer);
     care.timer = setTimeout(() => {
       care.timer = null;
       this.#work(care);
@@ -249,7 +238,12 @@ export class LegKeeper {
     care.isBusy = true;
     const isSuspect = care.isSuspect;
     care.isSuspect = false;
-    const work = isSuspect ? this.#leaveDead(care) : this.#takeBack(care);
+    const work =
+      care.mirror.facts.rightFirst !== null
+        ? this.#reorder(care)
+        : isSuspect
+          ? this.#leaveDead(care)
+          : this.#takeBack(care);
     work
       .catch((error: unknown) => {
         this.#logger.error(
@@ -266,8 +260,32 @@ export class LegKeeper {
         const { recorded: legs } = care.mirror;
         if (nextMs !== null) this.#later(care, nextMs);
         else if (care.isSuspect) this.#work(care);
+        else if (care.mirror.facts.rightFirst !== null && care.mirror.isLive) this.#later(care, RETRY_MS);
         else if (legs !== null && missingLegs(legs).length > 0) this.#later(care, LOOK_MS);
       });
+  }
+
+  /** Runs `exchange` under the lock. False: it was not done, or the mirror has another table by then. */
+  #inTurn(mirror: KeptMirror, exchange: () => Promise<boolean>): Promise<boolean> {
+    const onLate = (): void =>
+      this.#logger.warn(
+        { uuid: mirror.uuid },
+        `another process keeps its lock on ${TABLE_LOCK_PATH} (lslocks names it): the table is exchanged all the same`,
+      );
+    return withTableLock(
+      this.#lock,
+      { waitMs: LOCK_MS_MAX, onLate },
+      async () => mirror.isLive && exchange(),
+    );
+  }
+
+  /** Replaces a table that has the wrong leg first. */
+  async #reorder({ mirror, left }: Care): Promise<number | null> {
+    const { uuid, facts } = mirror;
+    const found = mirror.isLive ? await left.deviceOf(this.#run, uuid, true) : null;
+    if (found === null) return null;
+    const exchange = () => putFirst(this.#run, found, uuid, facts.rightFirst as number, this.#search.look);
+    return (await this.#inTurn(mirror, exchange)) ? null : BUSY_MS;
   }
 
   /** Goes on without legs that have failed. Returns when to look again; null: when something happens. */
@@ -292,10 +310,11 @@ export class LegKeeper {
     const { otherwise } = care;
     care.otherwise = null;
     if (plan.kind !== 'leave') mirror.failuresNoted();
+    if (plan.kind !== 'leave' && !care.isSuspect) mirror.lettersRead?.();
     if (plan.kind === 'none') {
       otherwise?.();
       if (mirror.hasLeftLog !== true) return null;
-      return (await leaveLogDevice(this.#run, found, mirror)) ? null : RETRY_MS;
+      return (await this.#inTurn(mirror, () => leaveLogDevice(this.#run, found, mirror))) ? null : BUSY_MS;
     }
     const dead = namesOf(plan.dead);
     if (plan.kind === 'stuck') {
@@ -310,13 +329,14 @@ export class LegKeeper {
     // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
     if (!(await mirror.record(plan.record))) return RETRY_MS;
     mirror.failuresNoted();
+    const device = mirror.hasLeftLog === true ? withLogInMemory(found, uuid) : found;
+    const { legs } = plan;
+    if (!(await this.#inTurn(mirror, () => exchangeLegs(this.#run, device, uuid, legs)))) return BUSY_MS;
     for (const leg of plan.dead)
       care.comebacks.set(
         keyOf(leg),
         legFailed(care.comebacks.get(keyOf(leg)) ?? NO_COMEBACKS, performance.now()),
       );
-    const device = mirror.hasLeftLog === true ? withLogInMemory(found, uuid) : found;
-    if (!(await exchangeLegs(this.#run, device, uuid, plan.legs))) return RETRY_MS;
     this.#logger.error(
       { ...about, dead, afterMs: Math.round(performance.now() - care.suspectSince) },
       `LEG ${dead} IS DEAD: ${found.name} goes on with ${namesOf(plan.legs)}${plan.legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${found.name} <old> <new>`,
@@ -352,21 +372,15 @@ export class LegKeeper {
     const found = await care.left.deviceOf(this.#run, uuid, false);
     if (found === null || care.isSuspect || care.mirror !== mirror) return null;
     const staying = recorded.devices.slice(0, recorded.inTable);
-    if (!(await exchangeLegs(this.#run, found, uuid, [...staying, ...back]))) return RETRY_MS;
+    const exchange = async () =>
+      !care.isSuspect && exchangeLegs(this.#run, found, uuid, [...staying, ...back]);
+    if (!(await this.#inTurn(mirror, exchange))) return care.isSuspect ? null : RETRY_MS;
     this.#logger.warn(
       { uuid, mirror: found.name, legs: namesOf(back) },
       `leg ${namesOf(back)} of ${found.name} is back: it gets what was written without it`,
     );
     return null;
   }
-}
-
-/** `run`: instead of the program. */
-export function openLegKeeper(run: Dmsetup | undefined, logger: Logger): LegKeeper {
-  if (run !== undefined) return new LegKeeper(run, logger);
-  const [shell, questions] = [new DmsetupShell(), new DmsetupShell()];
-  const beside = { ask: questions.run, act: dmsetupOnThread };
-  return new LegKeeper(shell.run, logger, SEARCH, beside, [shell, questions]);
 }
 
 const seconds = (): number => Math.floor(Date.now() / 1000);

@@ -23,8 +23,8 @@ export interface LogStandbyInit {
   /** Whether the mirror may go on without its log device. */
   readonly mayLeave: boolean;
   readonly findName: () => Promise<string | null>;
-  /** The logs of the mirror's other tables. */
-  readonly others: () => readonly Served[];
+  /** The log of the table that this one replaces, during RESUME. */
+  readonly previous: () => Served | null;
   readonly isOpen: () => boolean;
   /** The table lacks `handle_errors`: the kernel would write on after a failed FLUSH. */
   readonly acknowledgesFailed: () => boolean;
@@ -101,12 +101,6 @@ export class LogStandby {
     );
   }
 
-  /** The log of the table that this one replaces, during RESUME. */
-  get #previous(): Served | null {
-    const [only, ...more] = this.#init.others();
-    return only?.log.state === 'suspended' && more.length === 0 ? only : null;
-  }
-
   /** Judges the table at its first RESUME. Null: the image speaks for itself. Never rejects. */
   async judge(isRead: boolean): Promise<ImageSubject | null> {
     const { uuid, disk, legs, memory, mayLeave, findName } = this.#init;
@@ -126,7 +120,8 @@ export class LogStandby {
       return null;
     }
     if (disk.parameters.syncMode !== 'default') return this.#begin(null, subject, isRead);
-    const before = note !== null && note.stamp === undefined ? note : (this.#previous?.recordedLegs ?? null);
+    const before =
+      note !== null && note.stamp === undefined ? note : (this.#init.previous()?.recordedLegs ?? null);
     // A blank device is a new log, as for any mirror.
     if (before !== null || (isRead && record === null)) return this.#begin(before, subject, isRead);
     const reason = isRead ? OUTDATED_LOG : UNREADABLE_LOG;
@@ -152,7 +147,7 @@ export class LogStandby {
   /** Whether the previous table left the same legs equal, and their caches are flushed. */
   async #inherits({ devices = [] }: ImageSubject): Promise<boolean> {
     const { disk, legs } = this.#init;
-    const previous = this.#previous;
+    const previous = this.#init.previous();
     if (previous?.parameters.targetSectors !== disk.parameters.targetSectors) return false;
     const { inSyncCount, regionCount, needsTable } = previous.log.summary();
     const had = previous.recordedLegs?.devices ?? [];

@@ -26,20 +26,23 @@ interface RefusedStart {
   readonly again: (change?: (lines: readonly string[]) => string[]) => Promise<void>;
 }
 
-interface Beside {
+export interface Beside {
   readonly ask: Dmsetup;
   readonly act: Dmsetup;
 }
 
-/** Stops a mirror that must not begin, tells the operator, and puts it right if it can. Never rejects. */
+/**
+ * Removes a mirror that must not begin, tells the operator, and makes it again in the right order if there is
+ * one. False: the mirror stays, as it is in use. Never rejects.
+ */
 export async function stopStart(
   beside: Beside,
   logger: Logger,
   { uuid, why, rightFirst }: { uuid: string; why: string; rightFirst: number | null },
-): Promise<void> {
+): Promise<boolean> {
   try {
     const refused = await refuseStart(beside, uuid, rightFirst);
-    if (refused === null) return;
+    if (refused === null) return true;
     const { kind, name, again } = refused;
     const what =
       kind === 'removed'
@@ -50,11 +53,13 @@ export async function stopStart(
         ? 'it gets the same table with the right leg first'
         : `to begin with what the first leg of a table has all the same, and lose the rest: dmlogctl mirror create ${name} --sync sync, that leg first`;
     logger.error({ uuid, mirror: name }, `${what}: ${why}; ${next}`);
-    // Not before RESUME was answered, which both wait for.
-    if (rightFirst !== null)
+    // Not before RESUME was answered, which the removal waits for.
+    if (rightFirst !== null && kind === 'removed')
       setImmediate(() => void again().catch((error: unknown) => sayNotPutRight(logger, uuid, name, error)));
+    return kind === 'removed';
   } catch (error) {
     sayNotPutRight(logger, uuid, uuid, error);
+    return false;
   }
 }
 

@@ -11,12 +11,16 @@ import {
 } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import { findEvents } from '../device/store.js';
-import type { LateReply } from '../logs/served.js';
+import type { LateReply, Served } from '../logs/served.js';
+import type { LateValues } from '../requests/late-values.js';
+import { doubtDeadFirst } from './dead-first.js';
 import { EventPoll } from './event-poll.js';
 import { HeldFailures } from './held-failures.js';
-import type { KeptMirror, LegKeeper } from './keeper.js';
+import type { LegKeeper } from './keeper.js';
+import type { KeptMirror } from './kept-mirror.js';
 import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
+import { TableFacts } from './table-facts.js';
 
 export interface ServedLegsInit {
   readonly uuid: string;
@@ -27,8 +31,11 @@ export interface ServedLegsInit {
   readonly memory: MemoryLegs | null;
   /** Of a disk log. */
   readonly standby: LogStandby | null;
+  /** The log of the table that this one replaces, during RESUME. */
+  readonly previous: () => Served | null;
   readonly keeper: LegKeeper | null;
   readonly reply: LateReply;
+  readonly replyCount: LateValues;
   /** Whether this process may still do anything for the log. */
   readonly isServed: () => boolean;
   /** Has the log do something, and performs what it asks for. */
@@ -39,7 +46,9 @@ export interface ServedLegsInit {
 export class ServedLegs implements KeptMirror {
   readonly uuid: string;
   readonly memory: MemoryLegs | null;
+  readonly facts: TableFacts;
   readonly #init: ServedLegsInit;
+  readonly #core: CoreLog | null;
   readonly #disk: DiskLog | null;
   readonly #held: HeldFailures;
   /** The kernel acknowledges a write that a leg failed, with no other table. True until that is known. */
@@ -57,6 +66,8 @@ export class ServedLegs implements KeptMirror {
   constructor(init: ServedLegsInit) {
     this.uuid = init.uuid;
     this.#init = init;
+    this.#core = init.log instanceof CoreLog ? init.log : null;
+    this.facts = new TableFacts(this.#core);
     this.#disk = init.log instanceof DiskLog ? init.log : null;
     this.memory = this.#disk === null ? init.memory : null;
     this.#held = new HeldFailures(init.reply);
@@ -77,6 +88,10 @@ export class ServedLegs implements KeptMirror {
     return this.#init.memory?.legs ?? this.#disk?.legs ?? null;
   }
 
+  get previousLegs(): RecordedLegs | null {
+    return this.#init.previous()?.recordedLegs ?? null;
+  }
+
   get hasLeftLog(): boolean {
     return this.#init.standby?.isLeft === true;
   }
@@ -86,7 +101,7 @@ export class ServedLegs implements KeptMirror {
   }
 
   withhold(): void {
-    if (this.#init.log instanceof CoreLog) this.#init.log.mayCopy = false;
+    if (this.#core !== null) this.#core.mayCopy = false;
   }
 
   record(legs: RecordedLegs): Promise<boolean> {
@@ -107,7 +122,12 @@ export class ServedLegs implements KeptMirror {
     const subject = (standby === null ? null : await standby.judge(isRead)) ?? (await check());
     if (keeper === null || subject === null) return subject;
     const { doubt } = subject;
-    if (doubt?.rightFirst !== undefined) await keeper.refuse(this, doubt.reason, doubt.rightFirst);
+    if (doubt?.rightFirst !== undefined) await keeper.refuse(this, doubt);
+    else if (doubt === null && isRead && !subject.renewal && this.#disk?.parameters.syncMode === 'default') {
+      const dead = await doubtDeadFirst(this.#disk.legs, subject);
+      if (dead !== null) keeper.demote(this, dead);
+      return { ...subject, doubt: dead, recordsResync: true };
+    }
     return { ...subject, recordsResync: true };
   }
 
@@ -130,6 +150,10 @@ export class ServedLegs implements KeptMirror {
     this.#held.answer();
   }
 
+  lettersRead(): void {
+    this.#events.hasFailed = false;
+  }
+
   /** A region could not be written, or copied, to all legs. True if the keeper handles the failure. */
   failed(): boolean {
     const { keeper } = this.#init;
@@ -141,7 +165,10 @@ export class ServedLegs implements KeptMirror {
   /** The log has served a request; its answer may have to wait. */
   served(view: FrameView, port: number, effects: Effects): void {
     const { keeper } = this.#init;
-    if (keeper === null || effects.reply !== ReplyKind.ACK) return;
+    if (keeper === null) return;
+    this.facts.guard(view.type, effects);
+    if (view.type === RequestType.GET_SYNC_COUNT) return this.#counts(view.seq, port, effects);
+    if (effects.reply !== ReplyKind.ACK) return;
     if (view.type === RequestType.SET_REGION_SYNC) {
       if (view.inSync()) {
         this.#noted = null;
@@ -151,6 +178,21 @@ export class ServedLegs implements KeptMirror {
         this.#held.hold(view.seq, port);
       }
     } else if (view.type === RequestType.RESUME) this.#resumes(view.seq, port, effects);
+  }
+
+  /**
+   * After a failed fsync the kernel asks whether all is in sync. If so, it forgets which leg failed
+   * (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the keeper knows the leg.
+   */
+  #counts(seq: number, port: number, effects: Effects): void {
+    const { log, replyCount, isServed } = this.#init;
+    const { regionCount } = log.parameters;
+    if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount || !this.#events.isPolling) return;
+    effects.later();
+    void this.#events.lookNow().then(() => {
+      const most = regionCount - (this.#events.hasFailed ? 1 : 0);
+      if (isServed()) replyCount(seq, port, Math.min(most, log.summary().inSyncCount));
+    });
   }
 
   /** Whether a failure could change the record. The last complete leg is never recorded as stale. */
@@ -165,7 +207,7 @@ export class ServedLegs implements KeptMirror {
     const { log, reply } = this.#init;
     // The `sync` of a table that was in use overrules nothing.
     this.#start = log.summary().needsTable === 'reconnected' ? 'default' : log.parameters.syncMode;
-    if (!this.memory.hasStale) return;
+    if (!this.memory.hasStale && this.previousLegs === null) return;
     effects.later();
     void this.#learn().then(() => {
       if (this.#init.isServed()) reply(seq, port, 0);
@@ -194,12 +236,12 @@ export class ServedLegs implements KeptMirror {
     const { recorded } = this;
     const below = this.#init.logDevice ?? recorded?.devices[0]?.deviceNumber ?? null;
     if (below === null || (recorded?.inTable ?? 0) < 2) return this.#held.answer();
-    await this.#events.start(() => findEvents(this.uuid, below));
+    await this.#events.start(() => findEvents(this.uuid, below), this.#disk?.notes);
     // A leg may have failed before the first look. A disk log has counted events since its RESUME, but
     // the daemon before this one may have ended between a failure and the next table.
     const isLeftOver =
       this.#disk?.needsTable === 'lost-writes' || (recorded !== null && isCopying(recorded) && this.isInSync);
-    if ((this.memory !== null || isLeftOver) && this.isLive) this.failed();
+    if ((this.memory !== null || isLeftOver || this.#events.hasFailed) && this.isLive) this.failed();
   }
 
   gone(): void {

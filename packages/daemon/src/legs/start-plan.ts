@@ -2,6 +2,7 @@
 import {
   type ImageDoubt,
   type ImageSubject,
+  type LegOrder,
   legsOfTable,
   notedLegs,
   orderLegs,
@@ -25,11 +26,22 @@ export function planStart(before: RecordedLegs | null, subject: ImageSubject, is
   if (subject.recordsResync === false && before?.boot === boot && describes(before, devices))
     return { kind: 'begin', legs: before };
   const order = orderLegs(before && notedLegs(before, devices), devices, boot);
-  const rightFirst = order.order?.[0] ?? null;
-  if (rightFirst !== 0)
-    return { kind: 'refuse', doubt: { reason: staleReason(devices, order), copies: false, rightFirst } };
+  if (order.order?.[0] !== 0) return { kind: 'refuse', doubt: doubtStaleFirst(devices, order) };
   // A leg that is absent at a boot is missing. Nobody has removed it.
   const hasStandIn = subject.hasStandIn === true || before?.boot !== boot;
   const belief = { isOld: false, isBelieved: true, isWhole };
   return { kind: 'begin', legs: legsOfTable(before, { ...subject, hasStandIn }, 'default', belief) };
+}
+
+/** Why a table must not begin whose first leg is not the first of `order`. */
+export function doubtStaleFirst(
+  devices: Required<ImageSubject>['devices'],
+  order: LegOrder,
+): Required<ImageDoubt> {
+  return {
+    reason: staleReason(devices, order),
+    copies: false,
+    rightFirst: order.order?.[0] ?? null,
+    areOthersComplete: order.standings.slice(1).every((standing) => standing === 'complete'),
+  };
 }

@@ -55,8 +55,9 @@ export async function exchangeLegs(
   run: Dmsetup,
   device: LiveDevice,
   uuid: string,
-  legs: readonly RecordedLeg[],
+  legs: readonly Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>[],
 ): Promise<boolean> {
+  if (device.state === 'busy') return false;
   const { name, lines } = device;
   const places: TableLeg[] = legs.map(({ deviceNumber, offsetSectors }) => ({
     device: deviceNumber as string,
@@ -72,6 +73,20 @@ export async function exchangeLegs(
   );
   if (isAlone) await dropStandIn(run, name);
   return isDone;
+}
+
+/** Gives the mirror its table with the real leg `first` in front. False as of {@link exchangeLegs}. */
+export async function putFirst(
+  run: Dmsetup,
+  device: LiveDevice,
+  uuid: string,
+  first: number,
+  look: (deviceNumber: string) => Promise<NamedLeg>,
+): Promise<boolean> {
+  const found = await surveyLine(device.lines[lineOf(device.lines, uuid)] ?? '', look);
+  const legs = found.filter(({ isStandIn }) => isStandIn !== true);
+  const others = legs.filter((_, i) => i !== first);
+  return exchangeLegs(run, device, uuid, [legs[first] as SurveyedLeg, ...others]);
 }
 
 /** Which of a device's lines is the mirror with the log of this uuid; −1: none. */

@@ -5,6 +5,7 @@ import type { Logger } from '../base/logging.js';
 import type { ClusterAccess } from '../cluster/access.js';
 import type { DaemonConfig } from '../config/schema.js';
 import type { OpenedStore } from '../device/opened-store.js';
+import type { TableLock } from '../device/table-lock.js';
 import type { LogTypes } from '../logs/local-logs.js';
 import type { Served } from '../logs/served.js';
 import type { RuntimeState } from '../state/runtime-state.js';
@@ -19,6 +20,8 @@ export interface ServeParts {
   readonly cluster?: ClusterAccess;
   /** Exchanges tables of local logs. Default: the program. */
   readonly dmsetup?: Dmsetup;
+  /** Taken for exchanges by `dmsetup`, if that is given. */
+  readonly tableLock?: TableLock;
   /**
    * Log types besides `core` and `disk`, by their name in the table line. They live in memory and take the
    * arguments of `core`.

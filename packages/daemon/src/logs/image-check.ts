@@ -9,7 +9,7 @@ import {
 } from '@dmlog/log';
 import { type LegComparison, PLACE_BYTES, type Places, subjectOf } from '../device/leg-survey.js';
 import { SECTOR_BYTES } from '../device/sysfs.js';
-import { staleReason } from '../legs/words.js';
+import { doubtStaleFirst } from '../legs/start-plan.js';
 import type { Legs } from './served.js';
 
 /** Where the legs are compared: more would not be read in time on a disk that turns. */
@@ -40,11 +40,7 @@ export async function checkImage(
       : { kind: 'same' as const };
   const order =
     parameters.syncMode === 'default' ? orderLegs(readImageRecord(image), devices, subject.boot) : null;
-  if (order !== null && order.order?.[0] !== 0)
-    return {
-      ...subject,
-      doubt: { reason: staleReason(devices, order), copies: false, rightFirst: order.order?.[0] ?? null },
-    };
+  if (order !== null && order.order?.[0] !== 0) return { ...subject, doubt: doubtStaleFirst(devices, order) };
   // Nothing is there to be compared with.
   if (devices.length === 1 && verdict.kind === 'unsure') return subject;
   if (verdict.kind === 'same' || (verdict.kind === 'other' && !verdict.isFirstLeg)) return subject;

@@ -11,6 +11,7 @@ import {
 import type { Logger } from '../base/logging.js';
 import type { LegKeeper } from '../legs/keeper.js';
 import type { LegsDirectory } from '../legs/memory-legs.js';
+import type { LateValues } from '../requests/late-values.js';
 import type { FoundLogInit, LogInit, LogKind } from './kinds.js';
 import type { LateReply, Served } from './served.js';
 import { ServedLog } from './served-log.js';
@@ -32,6 +33,7 @@ export interface LocalLogsInit {
   readonly lazyClear: () => LazyClearOptions;
   readonly allocateImage: (bytes: number) => Uint8Array;
   readonly reply: LateReply;
+  readonly replyCount: LateValues;
   /** Asks for the repetition of a request that was left unanswered. */
   readonly again: (seq: number, port: number) => void;
   /** Called for a log whose mirror needs another table. */
@@ -97,13 +99,14 @@ export class LocalLogs implements LogKind {
   }
 
   #serve({ name, opened, file, findName }: LogInit, log: DirtyLog): ServedLog {
-    const { reply, again, logger, onTableNeeded, keeper, legsDirectory } = this.#init;
+    const { reply, replyCount, again, logger, onTableNeeded, keeper, legsDirectory } = this.#init;
     return new ServedLog({
       name,
       log,
       ...(opened === null ? {} : { store: opened.store, legs: opened.legs }),
       kept: file,
       reply,
+      replyCount,
       again,
       logger,
       findName,

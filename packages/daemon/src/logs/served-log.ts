@@ -18,6 +18,7 @@ import { LogStandby } from '../legs/log-standby.js';
 import type { MemoryLegs } from '../legs/memory-legs.js';
 import { ServedLegs } from '../legs/served-legs.js';
 import { disbelief } from '../legs/words.js';
+import type { LateValues } from '../requests/late-values.js';
 import { Unanswered } from '../requests/unanswered.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { EventWatch } from './event-watch.js';
@@ -37,6 +38,7 @@ interface ServedLogInit {
   legs?: Legs;
   kept?: KeptLog | null;
   reply: LateReply;
+  replyCount: LateValues;
   /** Asks for the repetition of a request that was left unanswered. */
   again?: (seq: number, port: number) => void;
   logger: Logger;
@@ -102,8 +104,10 @@ export class ServedLog implements Served, IoTable {
       logDevice: this.device,
       memory: this.#memory,
       standby: this.#standby,
+      previous: () => this.#previous(init.tables),
       keeper,
       reply: init.reply,
+      replyCount: init.replyCount,
       isServed: () => !this.#closed && !this.#io.isPaused,
       step: (change) => this.#step(change),
     });
@@ -262,12 +266,17 @@ export class ServedLog implements Served, IoTable {
       memory: this.#memory,
       mayLeave: this.#keeper !== null,
       findName: async () => (await findName?.().catch(() => null)) ?? this.dmName,
-      others: () => tables?.().filter((served) => served !== this) ?? [],
+      previous: () => this.#previous(tables),
       isOpen: () => !this.#closed,
       acknowledgesFailed: () => this.#mirrorLegs.acknowledgesFailed,
       onLeft: () => this.legFailed(),
       logger: this.#logger,
     });
+  }
+
+  #previous(tables: ServedLogInit['tables']): Served | null {
+    const [only, ...more] = tables?.().filter((served) => served !== this) ?? [];
+    return only?.log.state === 'suspended' && more.length === 0 ? only : null;
   }
 
   #perform(effects: Effects): void {
@@ -363,7 +372,7 @@ export class ServedLog implements Served, IoTable {
     if (refused !== null) this.#logger.error(about, refused);
     else if (errno === 0) {
       const { notBelieved: reason, needsTable } = disk.summary();
-      // The keeper has already reported a wrong first leg.
+      // The keeper reports a wrong first leg.
       if (reason != null && (this.#keeper === null || subject?.doubt?.rightFirst === undefined))
         this.#logger.error({ ...about, reason }, disbelief(reason, needsTable === 'first-leg'));
       this.#logger.info(

@@ -1,4 +1,3 @@
-import { FLUSH } from '../kernel/bio.js';
 import type { Disk } from './disk.js';
 import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';
@@ -53,9 +52,7 @@ export class LegFaults {
       case 'destroy':
         return this.#lose(disk, name === 'destroy');
       case 'repair':
-        return broken && (parameters.unmended || !this.#hidesFailedFsync(broken))
-          ? this.repair(broken)
-          : undefined;
+        return broken && this.repair(broken);
       case 'replace':
         if (!host.mapper.isOpen || !this.#isDispensable(broken ?? disk)) return;
         site.ledger.faultCount++;
@@ -128,22 +125,10 @@ export class LegFaults {
   #isUnmended(name: LegFault, { mapper, kernel }: Host): boolean {
     const { parameters, ledger } = this.#site;
     if (name === 'repair') return !parameters.handlesErrors && kernel.live?.letters.startsWith('A') === false;
-    if (name === 'cutPath' && mapper.table?.paths[0]?.disk?.state === 'dead') return true;
     if (name === 'reload')
-      return (
-        mapper.table?.paths.some((path, i) => !path.works && (i === 0 || !parameters.handlesErrors)) === true
-      );
+      return mapper.table?.paths[parameters.handlesErrors ? 'every' : 'some']((path) => !path.works) === true;
     return (
       !parameters.handlesErrors && ledger.faultCount > 0 && ['cutPath', 'unplug', 'destroy'].includes(name)
-    );
-  }
-
-  /** The disk may have failed an fsync that waits. If it worked again now, nothing would tell which leg did. */
-  #hidesFailedFsync(disk: Disk): boolean {
-    return this.#site.hosts.some(
-      ({ mapper, bios }) =>
-        mapper.table?.paths.some((path) => path.disk === disk) &&
-        [...bios].some(({ region }) => region === FLUSH),
     );
   }
 

@@ -128,7 +128,7 @@ export class Host implements System, MirrorIo {
   // Steps
 
   readonly #moves: readonly (() => boolean)[] = [
-    () => this.turns.step() || this.mapper.step() || this.kernel.step(this.nowMs),
+    () => this.mapper.step() || this.kernel.step(this.nowMs),
     () => {
       const { transfers } = this.mapper;
       const [one] = transfers.splice(this.random.below(transfers.length), 1);
@@ -207,6 +207,7 @@ export class Host implements System, MirrorIo {
         proxy.receive(bytes);
       },
       dmsetup: this.turns.dmsetup,
+      lockTables: this.turns.lock,
       askFence: this.#site.askFence,
       onJoin: () => {},
       story: story === null ? null : (line) => story(`node ${nodeId}${line}`),

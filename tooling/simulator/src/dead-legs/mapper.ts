@@ -211,7 +211,9 @@ export class Mapper {
 
   *#load(line: string): Body<number> {
     const mirror = parseMirrorLine(line) as MirrorLine;
-    const paths = legsIn(line).map(({ device }) => this.devices.get(device));
+    // A pulled disk is still open for the live table, and the next one shares that (dm_get_table_device).
+    const open = (device: string) => this.table?.paths.find(({ number }) => number === device);
+    const paths = legsIn(line).map(({ device }) => this.devices.get(device) ?? open(device));
     if (!paths.every((path) => path !== undefined)) return -Errno.EINVAL;
     this.#loading = new Table(line, paths, this);
     const error = yield* this.kernel.load({

@@ -156,8 +156,6 @@ export class LegOperator {
       !known.some(({ name }) => name === disk.name) &&
       !mapper.table?.paths.some((path) => path.disk === disk);
     const isGone = ({ name }: { name: string }): boolean => !disks.some((disk) => disk.name === name);
-    // No command exchanges a table whose legs have all failed, once one of them was pulled.
-    if (kernel.live?.letters.includes('A') === false && random.chance(0.5)) return this.stop(host);
     if (kernel.hasInactive && kernel.live?.letters[0] !== 'A')
       return this.#command(host, async () => void (await mapper.dmsetup(['clear', MIRROR_NAME])));
     if (kernel.live?.letters[0] !== 'A' && random.chance(0.5)) return this.reload(host);

@@ -25,9 +25,6 @@ export function prepareStart(site: Site, survey: Survey): Start {
   const { parameters, disks, random, coverage, logDisk, ledger } = site;
   const { record, boot } = survey;
   const legs = chooseLegs(record, survey.legs, []).legs.filter((leg) => leg !== null);
-  // The daemon knows nameless disks by their place in the last table.
-  const placeOf = ({ name }: NamedLeg): number => record?.devices.findIndex((leg) => leg.name === name) ?? 0;
-  if (!parameters.haveIdentities && !parameters.unmended) legs.sort((a, b) => placeOf(a) - placeOf(b));
   const isWhole = legs.length === disks.length;
   const { order, standings } = orderLegs(record, legs, boot);
   if (parameters.clustered) {

@@ -3,14 +3,12 @@ import type { Mapper } from './mapper.js';
 /** A daemon that has not run dmsetup for so long is between two exchanges. */
 const QUIET_MS = 500;
 
-/**
- * Keeps a command of the operator and an exchange by the daemon apart in time. The product has no lock for
- * that, so `--unmended` lets them meet.
- */
+/** The lock of tables on one machine. The operator has it for a whole command. */
 export class Turns {
   isOperatorAtWork = false;
   readonly #mapper: Mapper;
-  readonly #waiting: (() => void)[] = [];
+  /** A daemon's lock ends with it, though its last command goes on. */
+  #holder: { readonly dead: boolean } | null = null;
   #daemonAtMs = 0;
 
   constructor(mapper: Mapper) {
@@ -25,7 +23,7 @@ export class Turns {
 
   /** False: the operator must not begin now. */
   begin(): boolean {
-    if (this.isOperatorAtWork || !(this.isQuiet || this.#mapper.site.parameters.unmended)) return false;
+    if (this.#isLocked) return false;
     this.isOperatorAtWork = true;
     return true;
   }
@@ -34,23 +32,21 @@ export class Turns {
     this.isOperatorAtWork = false;
   }
 
-  /** Lets a command of the daemon go on. False: none waits, or may go. */
-  step(): boolean {
-    const go = this.#holdsDaemon ? undefined : this.#waiting.shift();
-    go?.();
-    return go !== undefined;
+  get #isLocked(): boolean {
+    return this.isOperatorAtWork || this.#holder?.dead === false;
   }
 
-  /** Until the operator's table is being resumed. */
-  get #holdsDaemon(): boolean {
-    const { site, kernel } = this.#mapper;
-    return this.isOperatorAtWork && (!kernel.suspended || kernel.hasInactive) && !site.parameters.unmended;
-  }
+  readonly lock = (daemon: { readonly dead: boolean }): (() => void) | null => {
+    if (this.#isLocked) return null;
+    this.#holder = daemon;
+    return () => {
+      this.#holder = null;
+    };
+  };
 
   /** The daemon's dmsetup. */
-  readonly dmsetup = async (args: readonly string[], input: string): Promise<string> => {
+  readonly dmsetup = (args: readonly string[], input: string): Promise<string> => {
     const { site, dmsetup } = this.#mapper;
-    if (args[0] === 'table' && this.#holdsDaemon) await new Promise<void>((go) => this.#waiting.push(go));
     this.#daemonAtMs = site.nowMs;
     return dmsetup(args, input);
   };

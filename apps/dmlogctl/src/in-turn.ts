@@ -1,0 +1,21 @@
+import { TABLE_LOCK_PATH, withTableLock } from '@dmlog/daemon';
+import type { Environment } from './environment.js';
+import { CommandFailure, ExitCode } from './exit-codes.js';
+
+/** An exchange waits for the I/O under way, and a dying disk may take half a minute to fail it. */
+const LOCK_MS_MAX = 60_000;
+
+/**
+ * Runs `work` while the daemon exchanges no table. `work` reads the table that it changes. It must be short:
+ * a mirror whose leg dies meanwhile waits for it.
+ */
+export function inTurn<Result>({ tableLock }: Environment, work: () => Promise<Result>): Promise<Result> {
+  return tableLock === undefined ? work() : withTableLock(tableLock, { waitMs: LOCK_MS_MAX, onLate }, work);
+}
+
+function onLate(): never {
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `another process has been changing tables for ${LOCK_MS_MAX / 1000} s: lslocks names it, by its lock on ${TABLE_LOCK_PATH}. Try again when it has ended`,
+  );
+}

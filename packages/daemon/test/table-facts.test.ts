@@ -1,0 +1,41 @@
+import { CoreLog, Effects, parseConstructor, ReplyKind } from '@dmlog/log';
+import { RequestType as R } from '@dmlog/protocol';
+import { expect, it } from 'vitest';
+import { firstEvents } from '../src/device/mirror-events.js';
+import { TableFacts } from '../src/legs/table-facts.js';
+
+const newLog = (): CoreLog => new CoreLog(parseConstructor('16384 core 1024'));
+
+/** What becomes of the answer `value`. */
+function guarded(facts: TableFacts, type: number, value: number): Effects {
+  const effects = new Effects();
+  effects.value(value);
+  facts.guard(type, effects);
+  return effects;
+}
+
+it.each([
+  [true, 1],
+  [false, 0],
+])('the next daemon guards a wrong first leg too; others complete: %s', (areOthersComplete, inSync) => {
+  const log = newLog();
+  new TableFacts(log).noteWrongFirst({ reason: '', copies: false, rightFirst: 2, areOthersComplete });
+  const next = new TableFacts(log);
+  expect([next.rightFirst, next.wasWhole]).toEqual([2, false]);
+  expect(guarded(next, R.IN_SYNC, 1 - inSync).first).toBe(inSync);
+  expect(guarded(next, R.GET_RESYNC_WORK, 1).first).toBe(0);
+  expect(guarded(next, R.FLUSH, 0).reply).toBe(ReplyKind.ERROR);
+});
+
+it('a table that was whole is known as such, and its answers stay', () => {
+  const log = newLog();
+  new TableFacts(log).noteWhole();
+  const next = new TableFacts(log);
+  expect([next.wasWhole, guarded(next, R.GET_RESYNC_WORK, 1).first]).toEqual([true, 1]);
+});
+
+it('the count of events in the notes of a disk log is no fact', () => {
+  const log = newLog();
+  log.note(firstEvents({ name: 'm', events: 0x301 }));
+  expect(new TableFacts(log)).toMatchObject({ rightFirst: null, wasWhole: false });
+});

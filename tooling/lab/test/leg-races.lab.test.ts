@@ -1,0 +1,89 @@
+import { beforeAll, expect, it } from 'vitest';
+import { disk, legsEqual } from '../src/index.js';
+import { lostWrites, type Writer } from './block-writer.js';
+import { type Disks, DMLOGCTL, Rig, SLOW } from './legs-rig.js';
+import { useLab } from './support.js';
+
+/** A leg fails at the worst moment: beside another exchange of tables, or only for an instant. */
+const lab = useLab();
+const WRITE = 'dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 oflag=direct';
+const LOCK = `sh -c 'exec 9</dev/mapper/control; flock 9; echo locked; exec sleep 600'`;
+let disks: Disks;
+let rig: Rig;
+
+beforeAll(async () => {
+  disks = { a: disk('4M'), b: disk('4M'), c: disk('4M'), log: disk('1M') };
+  rig = await Rig.boot(lab(), disks, ['a', 'b'], { modules: ['dm-flakey'] });
+});
+
+/** Makes the mirror anew, with legs that the daemon has not seen fail. */
+async function begin(uuid: string, log = `4 ${uuid} disk ${rig.machine.device('log')}`): Promise<string> {
+  await rig.machine.run('dmsetup remove m', { check: false });
+  await Promise.all([rig.heal('a'), rig.heal('b')]);
+  const table = rig.table('a', 'b').replace(/4 LVM-m disk \S+/, log);
+  await rig.machine.run(`dd if=/dev/zero of=${rig.machine.device('log')} bs=4k count=1 oflag=direct`);
+  await rig.machine.run(`dmsetup create m --table "${table}"`);
+  await expect.poll(() => rig.isWhole(), SLOW).toBe(true);
+  return table;
+}
+
+const firstLegState = async () => (await rig.singled.status()).logs[0]?.legs?.[0]?.state;
+
+it('the daemon and dmlogctl wait for the lock, and a table with a failed leg first loses no write', async () => {
+  const { machine } = rig;
+  const table = await begin('locked');
+  const writers: Writer[] = [];
+  const writer = await rig.write(writers);
+  const lock = await machine.start(LOCK);
+  await lock.waitFor('locked');
+  const refresh = await machine.start(`${DMLOGCTL} refresh m`);
+  // Takes as long as the refresh would.
+  await rig.ctl('refresh m --dry-run');
+  await rig.kill('a');
+  await expect.poll(firstLegState, SLOW).toBe('copying');
+  await rig.heal('a');
+  expect([await rig.look(), refresh.running]).toEqual(['a b', true]);
+  await machine.run(`dmsetup load m --table "${table}" && dmsetup resume --noflush m`);
+  expect(rig.errors().at(-1)).toMatch(/^MIRROR m HAS A TABLE THAT LOSES DATA/);
+  const held = writer.count;
+  expect(await rig.look()).toBe('a b');
+  expect(writer.count).toBe(held);
+  lock.kill();
+  await refresh.waitFor('table reloaded');
+  await writer.more(1);
+  await writer.end();
+  await rig.becomes('b a in sync');
+  expect(lostWrites(disks.b, writers)).toEqual([]);
+  expect(legsEqual(disks.a, disks.b)).toBe(true);
+});
+
+it('a leg that fails one fsync and works again at once is the one that is copied to', async () => {
+  const { machine, singled } = rig;
+  await begin('fsync');
+  const { pid } = await singled.status();
+  // From now on the kernel asks for no resync work.
+  await machine.run(WRITE);
+  await machine.run(`kill -STOP ${pid}`);
+  await rig.failWrites('a');
+  const events = (await machine.run('dmsetup info -c --noheadings -o events m')).stdout.trim();
+  // Writes wait for the stopped daemon, an fsync does not.
+  const fsync = machine.run('sync /dev/mapper/m');
+  await machine.run(`until [ $(dmsetup info -c --noheadings -o events m) != ${events} ]; do sleep 0.1; done`);
+  await rig.heal('a');
+  // This write makes the kernel ask whether it may forget the failure.
+  await machine.run(`${WRITE} & sleep 0.5; kill -CONT ${pid}; wait $!`);
+  await fsync;
+  await rig.becomes('b a in sync');
+});
+
+it.for([
+  ['disk', undefined],
+  ['core', '3 core core'],
+] as const)('a table whose first leg has died unnoticed is reloaded: %s log', async ([uuid, log]) => {
+  await begin(uuid, log);
+  await rig.kill('a');
+  await rig.ctl('refresh m');
+  await rig.becomes(/^b /);
+  await rig.machine.run(WRITE);
+  await rig.becomes(/^b m-missing/);
+});
