@@ -149,6 +149,16 @@ describe('the legs of a live mirror', () => {
     expect(machine.calls.filter((call) => call.startsWith('load'))).toHaveLength(1);
   });
 
+  it('stay where the daemon has exchanged the table since the command looked', async () => {
+    const { declared, tables } = machine;
+    machine.onLock = () => void tables.set('m', String(tables.get('m')).replace('8:0 0 8:16', '8:16 0 8:0'));
+    expect(await machine.run('leg', 'replace', 'm', '/dev/b', '/dev/c', '--no-wait')).toMatchObject({
+      code: 75,
+      error: expect.stringContaining('another table meanwhile'),
+    });
+    expect([machine.legs, machine.declared]).toEqual(['b a', declared]);
+  });
+
   it('are added and removed, two of them at least staying', async () => {
     expect(await machine.run('leg', 'remove', 'm', '/dev/b')).toMatchObject({
       code: 64,

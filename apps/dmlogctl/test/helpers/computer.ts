@@ -113,9 +113,16 @@ export class Computer {
     return line.replace(/\/dev\/(\w+) /g, (_, name: string) => `${this.numbers[name]} `);
   }
 
+  /** What happens just before a command gets the lock of tables. */
+  onLock = (): void => {};
+
   run(...args: string[]) {
     return this.daemon.ctl(args, {
       dmsetup: this.#dmsetup,
+      tableLock: () => {
+        this.onLock();
+        return () => {};
+      },
       lookAtDevice: this.#look,
       legNotes: async () => this.notes,
       mirrorsDirectory: this.directory,
