@@ -32,6 +32,8 @@
 /* The same numbers as in src/transport.ts; open() checks the sizes it is given against them. */
 #define SLOT_BYTES 1024
 #define BATCH_SLOTS_MAX 32
+/* A request with one region, and a reply with one number. */
+#define REPEATED_BYTES 204
 
 /* Layout of the control block, shared with src/control.ts: 32-bit words, then the counters as doubles. */
 enum {
@@ -39,6 +41,8 @@ enum {
   CONTROL_OUTSTANDING = 1, /* requests answered with REPLY_LATER and not yet sent */
   CONTROL_PORT = 2,
   CONTROL_RECEIVE_BUFFER = 3,
+  CONTROL_REPEAT_BELOW = 4, /* the handler's offer: regions for which its reply holds too */
+  CONTROL_REPEATED = 5,     /* replies that were repeated, and that JavaScript has not counted */
   CONTROL_LENGTHS = 8, /* per slot: bytes received, or -1: not for the handler */
   CONTROL_PORTS = CONTROL_LENGTHS + BATCH_SLOTS_MAX,
   CONTROL_REPLIES = CONTROL_PORTS + BATCH_SLOTS_MAX,
@@ -89,6 +93,12 @@ struct connector {
   int meminfo_fd; /* -1: memory is not looked at */
   uint64_t least_kib, hold_ns, looked_at, short_until;
   bool realtime;  /* this process has real-time priority, because memory is short */
+  struct {
+    int left; /* 0: there is no offer */
+    uint32_t port;
+    uint64_t below;
+    uint8_t reply[REPEATED_BYTES];
+  } repeat;
   uint8_t *arena;
   int32_t *control;
   double *counters;
@@ -103,6 +113,12 @@ struct connector {
 /* serve.c */
 void connector_watch_poll(uv_poll_t *handle, int status, int events); /* the poll handle's callback */
 void connector_search_after_send(connector *self);                    /* a deferred reply has left */
+
+/* repeat.c. `count`: datagrams in the slots. */
+void connector_take_offer(connector *self, int count); /* the handler has returned */
+bool connector_repeat(connector *self, int count);     /* true: repeat.reply answers slot 0 */
+/* Sleeps until a datagram comes. False: none came soon, or the event loop has other work. */
+bool connector_await(connector *self, uint64_t now);
 
 /* scarcity.c. From now on all threads of the process have real-time priority while less than `least_kib`
  * KiB are available by the file `meminfo`, and for `hold_ns` after. Returns 0 or an errno: the process may

@@ -45,6 +45,7 @@ static inline void cpu_relax(void) {
 static bool call_js(connector *self, napi_ref function_ref, size_t argc, const napi_value *argv) {
   napi_env env = self->env;
   napi_value function, resource, error;
+  self->repeat.left = 0;
   if (napi_get_reference_value(env, function_ref, &function) != napi_ok ||
       napi_get_reference_value(env, self->resource_ref, &resource) != napi_ok) {
     return false;
@@ -166,6 +167,7 @@ static bool dispatch(connector *self, int count) {
   self->control[CONTROL_COUNT] = count;
   self->in_batch = true;
   bool called = call_js(self, self->batch_ref, 0, NULL);
+  connector_take_offer(self, count);
   for (int i = 0; i < count; i++) {
     int32_t length = replies[i];
     if (length <= 0 || length > SLOT_BYTES) continue;
@@ -178,6 +180,23 @@ static bool dispatch(connector *self, int count) {
   self->in_batch = false;
   if (self->close_requested) connector_finish_close(self);
   return called;
+}
+
+/* Serves slots 0..count. False: JavaScript cannot run any more. */
+static bool answer(connector *self, int count) {
+  if (!connector_repeat(self, count)) return dispatch(self, count);
+  self->out_iov[0] = (struct iovec){self->repeat.reply, REPEATED_BYTES};
+  set_destination(&self->out[0].msg_hdr, &self->out_name[0], self->repeat.port);
+  send_replies(self, 1);
+  return true;
+}
+
+/* Other JavaScript is about to run. An empty batch has the repeated replies counted first. */
+static void end_repeats(connector *self) {
+  self->repeat.left = 0;
+  if (self->close_requested || self->control[CONTROL_REPEATED] == 0) return;
+  self->control[CONTROL_COUNT] = 0;
+  call_js(self, self->batch_ref, 0, NULL);
 }
 
 /* ---- Looking for the next request ---- */
@@ -246,12 +265,15 @@ static bool serve_turn(connector *self, bool woken) {
         self->misses = 0;
       }
       adapt_window(self, count, waited);
-      if (!dispatch(self, count) || self->close_requested || self->paused) return false;
+      const int left = self->repeat.left;
+      if (!answer(self, count) || self->close_requested || self->paused) return false;
       now = mark = self->served_at = now_ns();
       searching = may_search(self, now);
       /* Look once more even when not searching: on one CPU the asker often runs as soon as it is answered. */
       waited = false;
       found_by_search = searching;
+      /* One offer for each turn: under a flood, connector_await() cannot see the event loop's other work. */
+      if (left == 1 || (left > 0 && self->repeat.left != left - 1)) return searching;
     } else if (count == 0) {
       now = now_ns();
       if (!searching) return false;
@@ -259,7 +281,8 @@ static bool serve_turn(connector *self, bool woken) {
       mark = now;
       if (now - self->served_at >= self->poll_ns) {
         self->misses++;
-        return false;
+        if (self->repeat.left == 0) return false;
+        searching = found_by_search = false;
       }
       waited = true;
       cpu_relax();
@@ -273,7 +296,15 @@ static bool serve_turn(connector *self, bool woken) {
       die(self, -count);
       return false;
     }
-    if (now - began >= CALLBACK_BUDGET_NS) return searching;
+    if (self->repeat.left > 0 && !searching) {
+      search_on(self, false);
+      if (!connector_await(self, now)) return false;
+      waited = true;
+      began = now_ns();
+      connector_look_at_memory(self, began);
+    } else if (now - began >= CALLBACK_BUDGET_NS) {
+      return searching;
+    }
   }
 }
 
@@ -282,6 +313,7 @@ static void serve(connector *self, bool woken) {
   if (self->close_requested || self->dead || self->in_batch || self->paused) return;
   if (napi_open_handle_scope(self->env, &scope) != napi_ok) return;
   bool go_on = serve_turn(self, woken);
+  end_repeats(self);
   napi_close_handle_scope(self->env, scope);
   if (!self->dead) search_on(self, go_on);
 }

@@ -8,6 +8,8 @@ import {
   CONTROL_PORT,
   CONTROL_PORTS,
   CONTROL_RECEIVE_BUFFER,
+  CONTROL_REPEAT_BELOW,
+  CONTROL_REPEATED,
   CONTROL_REPLIES,
   COUNTER_FOREIGN,
   COUNTER_OVERRUNS,
@@ -70,6 +72,7 @@ class BatchTransport implements Transport {
   readonly #fault: FaultSink;
   #handler: FrameHandler | undefined;
   #closed: Promise<void> | undefined;
+  #onRepeated: (count: number) => void = () => {};
   #open = true;
   #inBatch = false;
   #received = 0;
@@ -127,6 +130,12 @@ class BatchTransport implements Transport {
     if (errno !== 0) this.#fault('send', sendFailed(getSystemErrorName(-errno), 1));
   }
 
+  repeatReply(belowRegion: number, onRepeated: (count: number) => void): void {
+    if (!this.#inBatch) return;
+    this.#words[CONTROL_REPEAT_BELOW] = Math.min(belowRegion, 0x7fff_ffff);
+    this.#onRepeated = onRepeated;
+  }
+
   stats(): TransportStats {
     const counters = this.#control.counters;
     return {
@@ -165,6 +174,7 @@ class BatchTransport implements Transport {
     const unsigned = this.#unsigned;
     const handler = this.#handler as FrameHandler;
     const count = words[CONTROL_COUNT] as number;
+    if (words[CONTROL_REPEATED] !== 0) this.#countRepeated();
     this.#batches++;
     this.#inBatch = true;
     for (let slot = 0; slot < count && this.#open; slot++) {
@@ -183,6 +193,17 @@ class BatchTransport implements Transport {
     }
     this.#inBatch = false;
     if ((words[CONTROL_OUTSTANDING] as number) < 0) words[CONTROL_OUTSTANDING] = 0;
+  }
+
+  #countRepeated(): void {
+    const count = this.#words[CONTROL_REPEATED] as number;
+    this.#words[CONTROL_REPEATED] = 0;
+    this.#received += count;
+    try {
+      this.#onRepeated(count);
+    } catch (thrown) {
+      this.#handlerFault(handlerThrew(thrown));
+    }
   }
 
   #handlerFault(error: ConnectorError): void {

@@ -34,7 +34,7 @@ export type FrameHandler = (offset: number, length: number, port: number) => num
 
 /** Totals since the transport was made. Datagrams are counted once, whatever becomes of them. */
 export interface TransportStats {
-  /** Datagrams handed to the handler. */
+  /** Datagrams handed to the handler, or answered by {@link Transport.repeatReply}. */
   received: number;
   /** Replies accepted by the socket. */
   sent: number;
@@ -133,6 +133,13 @@ export interface Transport {
    * bytes may be reused when the call returns. Never throws; a failure is counted and reported.
    */
   send(bytes: Uint8Array, port: number): void;
+  /**
+   * For a handler that is answering IN_SYNC: the same reply holds for all regions of this log below
+   * `belowRegion`. The transport may then give it without calling the handler, until any JavaScript runs
+   * again. `onRepeated` is told how often it did. The handler must not queue a microtask that changes the
+   * answer. Absent: the handler sees every request.
+   */
+  repeatReply?(belowRegion: number, onRepeated: (count: number) => void): void;
   /** A snapshot; allocates, so not for the hot path. */
   stats(): TransportStats;
   /**

@@ -131,6 +131,7 @@ class Daemon implements RunningDaemon {
       transport.send(bytes, port);
     };
     this.#dispatcher = new Dispatcher({
+      transport,
       arena: transport.arena,
       send: sendLate,
       logger,

@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { ClusterEffects, type ClusteredLog, type KeptReplica, Replica } from '@dmlog/cluster';
 import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
-import type { FrameView } from '@dmlog/protocol';
+import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { LegCare } from '../cluster-legs/care.js';
 import type { FenceGate } from '../fencing/gate.js';
 import { DeviceIo } from '../logs/device-io.js';
@@ -233,6 +233,8 @@ export class ReplicaHost {
     reply.second = effects.second;
     reply.text = effects.text;
     reply.destroyed = effects.destroyed;
+    // The commonest answer changes nothing.
+    if (view.type === RequestType.IN_SYNC && effects.reply === ReplyKind.VALUE && effects.first === 1) return;
     if (effects.reply === ReplyKind.SILENT && !this.#canAnswer) this.#unanswered.add(view.seq, port);
     this.#perform(effects);
     this.#send();

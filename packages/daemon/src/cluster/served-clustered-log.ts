@@ -97,6 +97,11 @@ export class ServedClusteredLog implements Served, HostedLog {
     return failureOf(this.log, mirror);
   }
 
+  get isAllInSync(): boolean {
+    const { state } = this.host.replica;
+    return state?.inSync.count === this.parameters.regionCount && state.stale.count === 0;
+  }
+
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
     if (view.type === RequestType.RESUME && !this.log.ignoresResume) {

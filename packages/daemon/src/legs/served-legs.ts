@@ -78,7 +78,7 @@ export class ServedLegs implements KeptMirror {
   }
 
   get isInSync(): boolean {
-    const { inSyncCount, regionCount } = this.#init.log.summary();
+    const { inSyncCount, regionCount } = this.#core ?? this.#init.log.summary();
     return inSyncCount === regionCount;
   }
 

@@ -1,4 +1,5 @@
 import {
+  CoreLog,
   type DirtyLog,
   DiskLog,
   Effects,
@@ -150,6 +151,13 @@ export class ServedLog implements Served, IoTable {
 
   get owes(): boolean {
     return !this.#unanswered.isEmpty;
+  }
+
+  /** Other log types see every request. */
+  get isAllInSync(): boolean {
+    return (
+      (this.log.constructor === CoreLog || this.log.constructor === DiskLog) && this.#mirrorLegs.isInSync
+    );
   }
 
   get uuid(): string {

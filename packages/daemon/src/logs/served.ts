@@ -94,6 +94,8 @@ export interface Served {
   readonly flushing?: boolean;
   /** Whether requests were left unanswered that are to be repeated when there is an answer. Absent: none. */
   readonly owes?: boolean;
+  /** If the log calls one region in sync now, it calls all so, and need not see the questions. */
+  readonly isAllInSync?: boolean;
   /** Serves a request. `effects` holds the reply; all I/O that it asks for has begun when this returns. */
   request(view: FrameView, port: number, effects: Effects): void;
   /**

@@ -1,4 +1,4 @@
-import { type FrameHandler, NO_REPLY, REPLY_LATER, SLOT_BYTES } from '@dmlog/connector';
+import { type FrameHandler, NO_REPLY, REPLY_LATER, SLOT_BYTES, type Transport } from '@dmlog/connector';
 import { Effects, LogRegistry, ReplyKind } from '@dmlog/log';
 import {
   ACK_BYTES,
@@ -14,6 +14,7 @@ import type { Logger } from '../base/logging.js';
 import { ImageVerdict, settleImage } from '../logs/image-owner.js';
 import type { Served } from '../logs/served.js';
 import { KERNEL_PORT } from './kernel-port.js';
+import { ReadRuns } from './read-runs.js';
 
 /** Request types are 1 … 17; counters are kept for each. */
 const REQUEST_TYPES = 18;
@@ -69,6 +70,7 @@ export class Dispatcher {
   readonly #logger: Logger;
   readonly #onTickNeeded: () => void;
   readonly #lastSeq: Uint32Array;
+  readonly #reads: ReadRuns;
   #answersCtr: Constructor | null = null;
 
   constructor(init: {
@@ -79,6 +81,7 @@ export class Dispatcher {
     onTickNeeded: () => void;
     /** `[0]` is told the sequence number of each request of the kernel. */
     lastSeq?: Uint32Array;
+    transport?: Pick<Transport, 'repeatReply'>;
   }) {
     this.#arena = init.arena;
     this.#view = new FrameView(init.arena, SLOT_BYTES);
@@ -86,6 +89,7 @@ export class Dispatcher {
     this.#logger = init.logger;
     this.#onTickNeeded = init.onTickNeeded;
     this.#lastSeq = init.lastSeq ?? new Uint32Array(1);
+    this.#reads = new ReadRuns(init.transport ?? {}, this.counters.requests);
     this.handle = (offset, length, port) => this.#handle(offset, length, port);
   }
 
@@ -118,6 +122,9 @@ export class Dispatcher {
     const effects = this.#effects;
     effects.reset();
     served.request(view, port, effects);
+    if (type === RequestType.IN_SYNC && effects.reply === ReplyKind.VALUE && effects.first === 1)
+      this.#reads.add(served);
+    else this.#reads.end();
     // A clustered log answers it later.
     const isTaken = effects.reply === ReplyKind.ACK || effects.reply === ReplyKind.LATER;
     if (type === RequestType.SET_REGION_SYNC && isTaken && !view.inSync()) this.#legFailed(served);

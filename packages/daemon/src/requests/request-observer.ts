@@ -75,6 +75,9 @@ export class RequestObserver {
         transport.send(bytes, to);
         this.#sentLate(bytes, to);
       },
+      repeatReply: (belowRegion, onRepeated) => {
+        if (this.#taps.size === 0) transport.repeatReply?.(belowRegion, onRepeated);
+      },
       stats: () => transport.stats(),
       close: () => transport.close(),
     };
