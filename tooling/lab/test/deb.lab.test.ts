@@ -68,7 +68,8 @@ describe('the Debian package', () => {
   it('is installed in a machine, serves a mirror there, and is removed', async () => {
     const disks = { leg0: disk('4M'), leg1: disk('4M'), log: disk('64K') };
     disks.leg0.randomize(1);
-    const machine = await lab().boot({ disks });
+    // An emulator would search the host's files for minutes.
+    const machine = await lab().boot({ disks, processors: 1 });
     // The guest's root is this machine's, with a layer of its own: nothing here changes.
     const before = await traces(machine);
     const installed = await machine.run(`dpkg --install ${deb} 2>&1 && readlink -f /usr/bin/singled`);

@@ -16,13 +16,14 @@ import { JOBS, LEG_BYTES, type LogChoice, rateOf, resyncRate, slowLog, tableOf }
 const ROUNDS = 3;
 /** For each workload. V8 compiles code after thousands of requests, and the emulator translates it then. */
 const WARM_SECONDS = 10;
+const WARM_JOBS = ['first writes at random', 'hot rewrites', 'reads'] as const;
 const PARTS = 16;
 const QUIET = ['--log-level', 'info'];
 
 interface Subject {
   readonly name: string;
   readonly logs: readonly LogChoice[];
-  readonly start?: (machine: Machine) => Promise<{ stop(): Promise<void> }>;
+  readonly start?: (machine: Machine) => Promise<unknown>;
 }
 
 const CLUSTERED = [{ type: 'clustered-disk' }, { type: 'clustered-core' }];
@@ -54,49 +55,66 @@ function boot(lab: Lab, machines: number) {
   });
 }
 
+const median = (values: number[]): number => values.sort((a, b) => a - b)[values.length >> 1] as number;
+
 async function medianOf(measure: (round: number) => Promise<number>): Promise<number> {
   const values: number[] = [];
   for (let round = 0; round < ROUNDS; round++) values.push(await measure(round));
-  return values.sort((a, b) => a - b)[ROUNDS >> 1] as number;
+  return median(values);
 }
 
 /** Rates, and their ratios to the first row. */
 function print(title: string, columns: readonly string[], rows: ReadonlyMap<string, number[]>): void {
   const [first = []] = rows.values();
   const cell = (rate: number, i: number): string =>
-    `${rate.toFixed(0)} (${(rate / (first[i] as number)).toFixed(1)} x)`;
+    `${rate.toFixed(0)} (${(rate / (first[i] as number)).toFixed(2)} x)`;
   const lines = [...rows].map(([name, rates]) => [name, ...rates.map(cell)]);
   console.log(`\n${title}\n${formatTable([['', ...columns], ...lines]).join('\n')}`);
 }
 
-async function oneMachine(lab: Lab): Promise<void> {
+/** A machine of the subject's own, with its daemon warm. */
+async function prepare(lab: Lab, { name, logs, start }: Subject) {
   const cluster = await boot(lab, 1);
   const { machine } = cluster.node(1);
+  if (start !== undefined) {
+    await start(machine);
+    await slowLog(machine, 0);
+    await machine.dmCreate('m', tableOf(machine, logs[0] as LogChoice));
+    for (const job of WARM_JOBS) await rateOf(machine, job, 0, 1, WARM_SECONDS);
+    await machine.dmRemove('m');
+    await machine.dmRemove('log');
+  }
   await slowLog(machine);
+  return { name, logs, cluster, machine };
+}
+
+/** The subjects take turns in each round, so that all meet the same load of the host. */
+async function oneMachine(lab: Lab): Promise<void> {
+  const subjects = [];
+  for (const subject of SUBJECTS) subjects.push(await prepare(lab, subject));
   const jobs = Object.keys(JOBS) as (keyof typeof JOBS)[];
   const rows = new Map<string, number[]>();
-  for (const { name, logs, start } of SUBJECTS) {
-    const daemon = await start?.(machine);
-    if (daemon !== undefined) {
-      await machine.dmCreate('m', tableOf(machine, logs.at(-1) as LogChoice));
-      for (const job of ['first writes at random', 'hot rewrites'] as const)
-        await rateOf(machine, job, 0, 1, WARM_SECONDS);
+  for (const kind of [0, 1]) {
+    const runs = subjects.map(({ name, machine, logs }) => ({
+      name,
+      machine,
+      log: logs[kind] as LogChoice,
+      rates: jobs.map((): number[] => []),
+    }));
+    for (const { machine, log } of runs) await machine.dmCreate('m', tableOf(machine, log));
+    for (const [i, job] of jobs.entries())
+      for (let round = 0; round < ROUNDS; round++)
+        for (const { machine, rates } of runs)
+          rates[i]?.push(await rateOf(machine, job, i * ROUNDS + round, PARTS));
+    for (const { name, machine, log, rates } of runs) {
       await machine.dmRemove('m');
+      rows.set(`${name} ${log.type}`, [...rates.map(median), await resyncRate(machine, log)]);
     }
-    for (const log of logs) {
-      const rates: number[] = [];
-      await machine.dmCreate('m', tableOf(machine, log));
-      for (const [i, job] of jobs.entries())
-        rates.push(await medianOf((round) => rateOf(machine, job, i * ROUNDS + round, PARTS)));
-      await machine.dmRemove('m');
-      rows.set(`${name} ${log.type}`, [...rates, await resyncRate(machine, log)]);
-    }
-    await daemon?.stop();
   }
   print('One machine, log device behind 5 ms: a second', [...jobs, 'regions resynced'], rows);
   if (CMIRRORD === undefined) console.log('cmirrord is not measured: DMLOG_CMIRRORD names none');
-  await commands(machine);
-  await cluster.powerCut();
+  await commands(subjects[0]?.machine as Machine);
+  for (const { cluster } of subjects) await cluster.powerCut();
 }
 
 async function commands(machine: Machine): Promise<void> {
@@ -127,7 +145,7 @@ async function threeMachines(lab: Lab): Promise<void> {
   const cluster = await boot(lab, 3);
   const onEach = <T>(act: (machine: Machine, index: number) => Promise<T>): Promise<T[]> =>
     Promise.all(cluster.nodes.map(({ machine }, index) => act(machine, index)));
-  await onEach(slowLog);
+  await onEach((machine) => slowLog(machine));
   const job = 'first writes in sequence';
   const rows = new Map<string, number[]>();
   for (const more of [['--mark-ahead-bytes', '0'], []]) {

@@ -21,9 +21,9 @@ export const JOBS = {
   'first writes at random': { pattern: 'randwrite' },
 } as const satisfies Record<string, Partial<FioJob>>;
 
-/** Puts the log device behind a delay of 5 ms. */
-export const slowLog = (machine: Machine): Promise<void> =>
-  machine.dmCreate('log', `0 2048 delay ${machine.device('log')} 0 5`);
+/** Puts the log device behind a delay. */
+export const slowLog = (machine: Machine, ms = 5): Promise<void> =>
+  machine.dmCreate('log', `0 2048 delay ${machine.device('log')} 0 ${ms}`);
 
 export function tableOf(machine: Machine, { type, inKernel }: LogChoice, resyncs = false): string {
   const args = [
