@@ -43,6 +43,23 @@ async function setUp() {
 
 const benchKernel = () => node('mirrors on a real kernel', 'tooling/lab/dist/bench.js', ...options);
 
+/** One file at a time. @param {string} title @param {Record<string, string>} env @param {string[]} filters */
+const scenarios = (title, env, ...filters) =>
+  run({
+    title,
+    command: process.execPath,
+    args: [
+      'node_modules/vitest/vitest.mjs',
+      'run',
+      '--retry=0',
+      '--maxWorkers=1',
+      '--reporter=verbose',
+      ...filters,
+    ],
+    env,
+    shown: true,
+  });
+
 const GOALS = {
   async start() {
     await install();
@@ -74,15 +91,15 @@ const GOALS = {
   async 'test:storm'() {
     process.env['DMLOG_STORM_MINUTES'] ??= '10';
     await setUp();
-    await node(
-      'storms',
-      'node_modules/vitest/vitest.mjs',
-      'run',
-      '--retry=0',
-      '--maxWorkers=1',
-      '--reporter=verbose',
-      'storm',
-    );
+    await scenarios('storms', {}, 'storm');
+  },
+  /** The scenarios again, on emulated processors: too long for `test:all`. */
+  async 'test:machines'() {
+    await setUp();
+    await declarations();
+    for (const count of ['2', '4'])
+      await scenarios(`${count} processors`, { DMLOG_LAB_PROCESSORS: count }, '--project=scenarios');
+    await scenarios('clusters', { DMLOG_LAB_PROCESSORS: '2' }, 'cluster-promises', 'cluster-three');
   },
   /** With options only the part that they are for. */
   async bench() {

@@ -6,7 +6,6 @@ import { useLab } from './support.js';
 const lab = useLab();
 
 const MACHINES: readonly [string, StormInit][] = [
-  ['two processors, mixed sectors', { processors: 2, large: ['b', 'log'], faults: ['kill', 'loseLeg'] }],
   ['four processors, legs with large sectors', { processors: 4, large: ['a', 'b'], faults: FAULTS }],
   [
     'the real-time kernel, a log device with large sectors',
@@ -17,11 +16,5 @@ const MACHINES: readonly [string, StormInit][] = [
 it.for(MACHINES)(
   `a mirror stays whole in a storm of faults: %s (DMLOG_STORM_SEED=${STORM_SEED})`,
   { timeout: STORM_MS + 600_000 },
-  async ([, init], { skip }) => {
-    skip(
-      init.faults === FAULTS && STORM_MS === 0,
-      'all faults take minutes on an emulator: npm run test:storm runs it',
-    );
-    await storm(lab(), init);
-  },
+  ([, init]) => storm(lab(), init),
 );
