@@ -1,5 +1,5 @@
 import { corosyncGroup } from '@dmlog/cluster';
-import { openLegSite, type Program, serve } from '@dmlog/daemon';
+import { listCorosyncNodes, openLegSite, type Program, serve } from '@dmlog/daemon';
 import manifest from '../package.json';
 import { checkCorosync } from './check-corosync.js';
 
@@ -11,7 +11,7 @@ export const clusterd: Program = {
   serve: (config, logger, start) => {
     const { pollMicroseconds } = config;
     const joinGroup = corosyncGroup(pollMicroseconds === undefined ? {} : { pollMicroseconds });
-    const cluster = { joinGroup, check: checkCorosync, legSite: openLegSite() };
+    const cluster = { joinGroup, check: checkCorosync, legSite: openLegSite(), listNodes: listCorosyncNodes };
     return serve(config, logger, { cluster }, start);
   },
 };

@@ -36,6 +36,7 @@ export { TICK_MS } from './base/ticker.js';
 export type { ClusterAccess } from './cluster/access.js';
 export { type LegSite, openLegSite } from './cluster-legs/site.js';
 export { WISH_MS_MAX } from './cluster-legs/wish.js';
+export { listCorosyncNodes } from './cluster-log/nodes.js';
 export { briefTable, chosenTable, cut, fittingTable, wrap } from './command/brief-table.js';
 export {
   COLUMNS,
@@ -130,7 +131,7 @@ export { serveHttp } from './http/index.js';
 export { type HttpOptions, HttpServer } from './http/server.js';
 export { type Comebacks, legFailed, legSeen, NO_COMEBACKS } from './legs/comebacks.js';
 export { type LegStatus, missingOf, sinceWhen } from './legs/status.js';
-export { type DeviceTrouble, deviceTroubles } from './legs/troubles.js';
+export type { DeviceTrouble } from './legs/troubles.js';
 export {
   deadDiskAdvice,
   LOG_IN_MEMORY,
@@ -205,3 +206,4 @@ export {
   Refusal,
   TransportStatus,
 } from './status/schema.js';
+export { deviceTroubles } from './status/troubles.js';

@@ -1,3 +1,4 @@
+import type { DaemonStatus } from '@dmlog/daemon';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
@@ -28,7 +29,7 @@ spareAfterSeconds = 0
 
 describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirror, round %i', () => {
   const shared = (size: string) => disk(size, { shared: true });
-  const disks = { a: shared('4M'), b: shared('4M'), c: shared('4M'), log: shared('1M') };
+  const disks = { a: shared('4M'), b: shared('4M'), c: shared('4M'), log: shared('1M'), log2: shared('1M') };
   const writers: Writer[] = [];
   let cluster: Cluster;
   let nodes: Rig[];
@@ -37,7 +38,10 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
   const node = (id: number) => nodes[id - 1] as Rig;
   const onAll = <T>(act: (rig: Rig) => Promise<T>) => Promise.all(nodes.map(act));
   const goOn = (some = busy) => Promise.all(some.map((writer) => writer.more(20)));
-  const allClean = () => expect.poll(() => dirtyRegions(readImageState(disks.log)), WAIT).toEqual([]);
+  const allClean = (log = disks.log) =>
+    expect.poll(() => dirtyRegions(readImageState(log)), WAIT).toEqual([]);
+  const outageOf = async (rig: Rig) =>
+    ((await rig.singled.status()) as DaemonStatus).logs[0]?.cluster?.logOutage;
   const tell = () =>
     onTestFailed(() => {
       for (const rig of nodes) console.log(rig.singled.process.output().slice(-6000));
@@ -175,6 +179,36 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await whole('b c');
   });
 
+  it('goes on without a failed log device, and takes it back', async () => {
+    tell();
+    await onAll((rig) => rig.kill('log'));
+    await write();
+    expect((await node(2).ctl('doctor', false)).stdout).toMatch(
+      /goes on without its log device.* all regions are copied/s,
+    );
+    await onAll((rig) => rig.heal('log'));
+    await onAll((rig) => expect.poll(() => outageOf(rig), WAIT).toBeUndefined());
+    await check('b', 'c');
+  });
+
+  it('believes no image that the writer could not reach, whichever node begins', async () => {
+    tell();
+    await node(1).kill('log');
+    await node(2).machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=64k seek=40 count=1 oflag=direct');
+    for (const rig of [...nodes].reverse()) await rig.machine.run('dmsetup remove m');
+    // As after a write that a power cut tore.
+    disks.c.write(40 * REGION_BYTES, Buffer.from('torn write'));
+    expect(dirtyRegions(readImageState(disks.log))).toEqual([]);
+    await node(1).heal('log');
+    await node(2).singled.stop('SIGKILL');
+    node(2).singled = await startClusterd(node(2).machine);
+    await node(2).ctl('up m');
+    await node(2).becomes('b c in sync');
+    expect(legsEqual(disks.b, disks.c)).toBe(true);
+    for (const rig of nodes) if (rig !== node(2)) await rig.ctl('up m');
+    await whole('b c');
+  });
+
   it('drops a leg that only an fsync meets, also if a daemon dies while its mirror is halted', async () => {
     tell();
     const [writer, other] = [node(1), node(2)];
@@ -191,5 +225,24 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     expect(await fsync.exited, fsync.output()).toBe(0);
     await onAll((rig) => rig.becomes('b b'));
     expect(lostWrites(disks.b, writers)).toEqual([]);
+  });
+
+  it('moves from a dead log device to a new one, and refuses the old one from then on', async () => {
+    tell();
+    const { stdout: old } = await node(2).machine.run('dmsetup table m');
+    await onAll((rig) => rig.plug('log2'));
+    await onAll((rig) => rig.kill('log'));
+    await node(2).machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=64k seek=41 count=1 oflag=direct');
+    const load = "dmsetup table m | sed -E 's#(clustered-disk) [^ ]+#\\1 /dev/mapper/log2#' | dmsetup load m";
+    for (const step of [load, 'dmsetup suspend --noflush m', 'dmsetup resume m'])
+      await onAll((rig) => rig.machine.run(step));
+    await onAll((rig) => rig.becomes('b b in sync'));
+    await allClean(disks.log2);
+    await onAll((rig) => expect.poll(() => outageOf(rig), WAIT).toBeUndefined());
+    await onAll((rig) => rig.machine.run('dmsetup remove m'));
+    await node(2).heal('log');
+    await node(2).machine.run('dmsetup create m', { input: old, check: false });
+    await node(2).becomes('-');
+    expect(node(2).errors().join()).toContain('the log has moved from this device');
   });
 });

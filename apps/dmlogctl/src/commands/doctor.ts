@@ -193,6 +193,8 @@ function stacked({ sysfsRoot }: Environment, status: DaemonStatus | null): Findi
 
 function logDevices(_environment: Environment, status: DaemonStatus | null): Finding[] {
   return (status?.logs ?? []).flatMap((log) => {
+    // The findings on legs tell of that.
+    if (log.cluster?.logOutage !== undefined) return [];
     if (log.deviceStatus !== 'D' && log.deviceStatus !== 'F') return [];
     return [
       problem(

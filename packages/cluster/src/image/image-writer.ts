@@ -1,10 +1,12 @@
 import { RegionBitmap } from '@dmlog/bitmap';
-import { adoptBits, BITMAP_OFFSET, type ImageSubject, imageBytes } from '@dmlog/log';
-import { type Entry, EntryType, runEntries } from '../agreed/entries.js';
+import { BITMAP_OFFSET, type ImageSubject, imageBytes } from '@dmlog/log';
+import { EntryType, runEntries } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Member } from '../membership/member.js';
+import { foundOn, type ImageNews } from './founding.js';
 import type { ImageKeeper } from './image-keeper.js';
 import { MirrorRecord } from './mirror-record.js';
+import { ImageOutage } from './outage.js';
 import { UnwrittenClears } from './unwritten-clears.js';
 import { type ImageWriterInit, type PlainImageInit, parametersOf } from './writer-init.js';
 
@@ -18,14 +20,6 @@ const RETRY_MS = 1000;
  */
 export const LATE_WRITE_MS = 2000;
 export const LATE_WRITE_MS_MAX = 64_000;
-
-/** What follows from an image that was read. */
-export interface ImageNews {
-  readonly found?: RegionBitmap | null;
-  readonly refusal?: string;
-  readonly entries?: Entry[];
-  readonly problem?: string;
-}
 
 /** Why the image is being read. */
 type Reading = 'no' | 'founding' | 'taking over';
@@ -42,6 +36,9 @@ export class ImageWriter {
   deviceStatus: 'A' | 'D' = 'A';
   /** The image is about to be handed over: no write is begun. */
   paused = false;
+  readonly outage = new ImageOutage();
+  /** The position up to which marks were called safe without this keeper. */
+  #waived = 0;
   readonly #init: ImageWriterInit;
   #reading: Reading = 'no';
   readonly record: MirrorRecord;
@@ -70,7 +67,7 @@ export class ImageWriter {
   constructor(given: ImageWriterInit | PlainImageInit) {
     const init = 'parameters' in given ? given : { ...given, parameters: parametersOf(given) };
     this.#init = init;
-    this.record = new MirrorRecord(init.parameters);
+    this.record = new MirrorRecord(init.parameters, this.outage);
     this.#clears = new UnwrittenClears(init.parameters.regionCount, init.kept);
   }
 
@@ -85,6 +82,18 @@ export class ImageWriter {
   /** The image is in order, and this member does nothing to it. */
   get isQuiet(): boolean {
     return this.keeper !== null && !this.#writeUnderWay && this.#reading === 'no';
+  }
+
+  /** The device has the record, and every mark that was called safe. */
+  get isCurrent(): boolean {
+    const { keeper, record } = this;
+    return keeper?.hasRecord === true && !record.isToChange && keeper.marks >= Math.max(1, this.#waived);
+  }
+
+  /** Requests do without the image. Not before the state has all that only the image could tell. */
+  get #waives(): boolean {
+    if (this.deviceStatus !== 'D' || this.outage.policy !== 'waive') return false;
+    return this.keeper !== null || (this.#knowsAll && this.#adopting === 0);
   }
 
   // What the state says
@@ -195,6 +204,7 @@ export class ImageWriter {
     if (this.refused) return;
     if (this.keeper === null) {
       if (this.#adopting > 0) return;
+      if (this.#waives) this.#tell(member);
       if (this.#image === null) return this.#read('taking over', effects);
       this.#keep(member);
     }
@@ -222,22 +232,25 @@ export class ImageWriter {
     if (isVoid) return {};
     if (reading === 'founding') return this.#founded(image, errno, subject);
     if (reading !== 'taking over' || member.state === null) return {};
+    // A writer that hands over has told the group of every mark on the image.
+    const knowsAll = member.state.handedOver || this.#knowsAll;
+    const { isOutdated } = this.outage;
+    const found =
+      knowsAll || (errno !== 0 && !isOutdated) ? null : this.#unknownDirty(image, member.state.clean);
+    const news = found === null ? {} : { entries: runEntries(EntryType.FOUND_DIRTY, found) };
     if (errno !== 0) {
       this.deviceStatus = 'D';
       this.#retryAtMs = this.#nowMs + RETRY_MS;
       this.#failed = member.state.position;
       this.#tell(member);
-      return { problem: 'the log device cannot be read' };
+      this.#knowsAll ||= isOutdated;
+      return { ...news, problem: 'the log device cannot be read' };
     }
     this.#image = image;
     this.#deviceWorks();
-    // A writer that hands over has told the group of every mark on the image.
-    const knowsAll = member.state.handedOver || this.#knowsAll;
     this.#knowsAll = false;
-    if (!knowsAll) this.#lookAfter(LATE_WRITE_MS);
-    const found = knowsAll ? null : this.#unknownDirty(image, member.state.clean);
-    if (found === null) return {};
-    return { entries: runEntries(EntryType.FOUND_DIRTY, found) };
+    if (!knowsAll || (isOutdated && this.#lookAfterMs === 0)) this.#lookAfter(LATE_WRITE_MS);
+    return news;
   }
 
   /**
@@ -314,42 +327,23 @@ export class ImageWriter {
 
   /** Everything is on the image, up to now. */
   isComplete(member: Member): boolean {
-    if (this.refused || member.writer !== member.self.nodeId) return true;
+    if (this.refused || this.#waives || member.writer !== member.self.nodeId) return true;
     return this.keeper?.idle === true && this.keeper.clears >= (member.state?.position ?? 0);
   }
 
   #founded(image: Uint8Array, errno: number, subject: ImageSubject | null): ImageNews {
-    const { regionCount, syncMode } = this.#init.parameters;
-    if (errno === 0 && subject?.doubt?.copies === false) {
-      const refusal = `THE FIRST LEG MAY BE WITHOUT THE DATA: ${subject.doubt.reason}. Nothing is copied, as that would destroy what the other legs hold, and writes wait. Load a table that names a leg with the data first; or, if the first leg is right, one with the argument sync`;
-      return { refusal };
-    }
-    if (errno !== 0) {
-      // Nothing is in sync; every block has to be written.
-      this.deviceStatus = 'D';
-      image.fill(0);
-      image.fill(0xff, BITMAP_OFFSET);
-      this.#image = image;
-      return { found: null, problem: 'the log device cannot be read: no region is taken to be in sync' };
-    }
-    const clean = new RegionBitmap(regionCount, { searchOnes: false });
-    const refusal = adoptBits(image, regionCount, syncMode, clean);
-    if (refusal !== null) {
-      this.refused = true;
-      this.deviceStatus = 'D';
-      return { found: null, problem: refusal };
-    }
-    this.#image = image;
-    const reason = this.record.judge(image, subject, clean);
-    if (reason === null) return { found: clean };
-    const problem = `THE LOG IS NOT OF THIS MIRROR AS IT IS NOW: ${reason}. Nothing that it says is believed: the first leg is copied to the others`;
-    return { found: clean, problem };
+    const news = foundOn({ image, errno, subject }, this.#init.parameters, this.record);
+    if (news.found === null) this.deviceStatus = 'D';
+    if (news.found === null && errno === 0) this.refused = true;
+    else if (news.refusal === undefined) this.#image = image;
+    return news;
   }
 
   #keep(member: Member): void {
     const { state } = member;
     if (state === null || this.#image === null) return;
     this.keeper = this.record.adopt(this.#image, this.#init.blockBytes, state.clean);
+    this.#waived = 0;
     this.#image = null;
   }
 
@@ -368,11 +362,14 @@ export class ImageWriter {
   }
 
   #tell(member: Member): void {
-    const marks = this.keeper?.marks ?? member.disk.marks;
+    const waives = this.#waives;
+    if (waives) this.#waived = member.state?.position ?? 0;
+    const marks = waives ? this.#waived : (this.keeper?.marks ?? member.disk.marks);
+    const failed = this.outage.policy === 'fail' ? this.#failed : 0;
     const clears = this.keeper?.clears ?? member.disk.clears;
     const known = member.disk;
-    if (marks === known.marks && clears === known.clears && this.#failed === known.failed) return;
-    member.wroteDisk({ marks, clears, failed: this.#failed });
+    if (marks === known.marks && clears === known.clears && failed === known.failed) return;
+    member.wroteDisk({ marks, clears, failed });
   }
 
   /**
@@ -384,8 +381,10 @@ export class ImageWriter {
     onImage.load(image.subarray(BITMAP_OFFSET));
     const found = new RegionBitmap(this.#init.parameters.regionCount);
     found.copyFrom(clean);
-    found.andNot(onImage);
-    this.#clears.takeFrom(found);
+    if (!this.outage.isOutdated) {
+      found.andNot(onImage);
+      this.#clears.takeFrom(found);
+    }
     return found.count === 0 ? null : found;
   }
 }

@@ -13,6 +13,7 @@ import {
   wholeLegs,
 } from '@dmlog/log';
 import { ImageKeeper } from './image-keeper.js';
+import type { ImageOutage } from './outage.js';
 
 const lacksLeg = (legs: RecordedLegs | null): boolean => legs !== null && legs.inTable < legs.devices.length;
 
@@ -26,6 +27,7 @@ export class MirrorRecord {
   /** The daemon takes missing legs back. Otherwise a founder forgets them. */
   keepsMissing = false;
   readonly #parameters: LogParameters;
+  readonly #outage: ImageOutage;
   /**
    * The mirror for which this member founded the log, until the image names it. Null: the record stays as it
    * is.
@@ -38,7 +40,8 @@ export class MirrorRecord {
   /** Regions that were clean ever since a leg went missing. Null: none is missing. */
   #untouched: RegionBitmap | null = null;
 
-  constructor(parameters: LogParameters) {
+  constructor(parameters: LogParameters, outage: ImageOutage) {
+    this.#outage = outage;
     this.#parameters = parameters;
   }
 
@@ -48,6 +51,7 @@ export class MirrorRecord {
    */
   judge(image: Uint8Array, subject: ImageSubject | null, clean: RegionBitmap): string | null {
     const isDefault = this.#parameters.syncMode === 'default';
+    if (isDefault && this.#outage.isOutdated) clean.fill(false);
     const reason = isDefault ? believeOwn(image, this.#parameters, subject, clean) : null;
     const belief = {
       isOld: isDefault && clean.count > 0,
@@ -89,6 +93,7 @@ export class MirrorRecord {
     this.#wanted = null;
     this.#read(image);
     this.#untouched = lacksLeg(this.#legs) ? this.#cleanInAll(image, clean) : null;
+    if (this.#outage.isOutdated) this.#untouched?.fill(false);
     return new ImageKeeper(image, blockBytes, this.#untouched ?? clean, isNew);
   }
 

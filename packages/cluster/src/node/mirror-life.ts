@@ -315,7 +315,7 @@ export class MirrorLife {
     const here = state.nodes.get(nodeId);
     if (this.#standing !== 'resuming' || here?.presence !== Presence.LIVE || !commits.isEmpty) return;
     if (this.#core.steering.holdsResume && !this.#reconnected) return;
-    const errno = image?.deviceStatus === 'D' ? Errno.EIO : 0;
+    const errno = image?.deviceStatus === 'D' && image.outage.policy === 'fail' ? Errno.EIO : 0;
     if (errno === 0 && image !== null && member.writer === nodeId && member.disk.marks === 0) return;
     this.#standing = 'live';
     // Not earlier: the next process would have to tell the group.

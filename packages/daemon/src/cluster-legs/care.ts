@@ -1,15 +1,23 @@
 import { type ReplicatedState, Topic } from '@dmlog/cluster';
-import type { ImageSubject, RecordedLegs } from '@dmlog/log';
+import type { RecordedLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { parseJson } from '../base/parse-json.js';
 import { reason } from '../device/errors.js';
 import { type Comebacks, LOOK_MS } from '../legs/comebacks.js';
-import { stopStart } from '../legs/refusal.js';
 import type { KeptNote } from '../state/kept-note.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
 import { sayNews } from './news.js';
-import { keyOf, LegsNote, type Order, type Report, recordedOf, type SharedLegs, type Wish } from './notes.js';
+import {
+  keyOf,
+  LegsNote,
+  type Order,
+  type Report,
+  recordedOf,
+  type SharedLegs,
+  sharedOf,
+  type Wish,
+} from './notes.js';
 import { OwnTable } from './own-table.js';
 import type { LegSite } from './site.js';
 
@@ -49,6 +57,8 @@ export class LegCare {
   readonly #tasks = new Map<'table' | 'probe' | 'flush', 'running' | 'later'>();
   #leader: LegLeader | null = null;
   #lastOrder: Order | null = null;
+  #lastWithLegs: Order | null = null;
+  #log: { readonly fails: boolean; readonly agreed: SharedLegs | null } = { fails: false, agreed: null };
   #isFirstAhead = false;
   /** The device was removed before its RESUME was answered. Nobody can tell which legs it has. */
   #isRemoved = false;
@@ -99,7 +109,7 @@ export class LegCare {
     if (order === null) return true;
     if (!this.isOn) return false;
     if (order.halt !== null || this.#tasks.get('table') === 'running') return true;
-    return order.obstacle?.isLasting !== true && this.#hasFailure;
+    return (order.obstacle?.isLasting !== true || this.#log.fails) && this.#hasFailure;
   }
 
   /** A leg that cannot be dropped has failed here. Only another table tries it again. */
@@ -123,23 +133,30 @@ export class LegCare {
     this.#seen.writer = -1;
   }
 
-  /** Looks at the table with which this node founds the log, and stops it if its first leg is stale. */
-  readonly judge = async (
-    isRead: boolean,
-    check: () => Promise<ImageSubject | null>,
-  ): Promise<ImageSubject | null> => {
-    const { host, site, logger } = this.#init;
-    // A halted table may be older than the record, and is never resumed.
-    const subject = isRead && host.replica.mirror !== 'suspended' ? await check() : null;
-    const doubt = subject?.doubt;
-    if (doubt?.rightFirst !== undefined)
-      await stopStart({ ask: site.ask, act: site.actAlone }, logger, {
-        uuid: host.uuid,
-        why: doubt.reason,
-        rightFirst: doubt.rightFirst,
-      });
-    return subject;
-  };
+  /**
+   * The legs, unless they may be changing or are not looked after. Until the first order this
+   * node takes those of its file, or those that are `offered` by another node if its own table has them.
+   */
+  steadyLegs(noted: SharedLegs | null, offered: readonly SharedLegs[]): SharedLegs | null {
+    const order = this.#lastWithLegs;
+    const { isHalted, followed } = this.#follower;
+    if (order === null) return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? noted);
+    return order.halt === null && order.off === null ? order.legs : null;
+  }
+
+  /** The writer's record does not say yet that the first leg may be ahead of the others. */
+  get owesRecord(): boolean {
+    const legs = sharedOf(this.#init.host.replica.image?.record.legs ?? null);
+    return this.#isFirstAhead && legs?.used.slice(1).some(({ staleSince }) => staleSince === null) === true;
+  }
+
+  /** Says whether the log device fails, and with which legs all nodes go on. True if that is news. */
+  logFails(fails: boolean, agreed: SharedLegs | null): boolean {
+    const isNews = fails !== this.#log.fails || (agreed === null) !== (this.#log.agreed === null);
+    this.#log = { fails, agreed };
+    if (isNews) this.#seen.writer = -1;
+    return isNews;
+  }
 
   /** Tells the group what an operator wants; null takes it back. */
   wish(wish: Wish | null): void {
@@ -234,6 +251,7 @@ export class LegCare {
     if (this.order === null) return null;
     sayNews(this.#lastOrder, this.order, host.uuid, logger);
     this.#lastOrder = this.order;
+    if (this.order.legs !== null) this.#lastWithLegs = this.order;
     return this.order;
   }
 
@@ -261,6 +279,8 @@ export class LegCare {
       reports: this.reports,
       unfenced: unfenced(),
       isFirstAhead: this.#isFirstAhead,
+      hadLegs: this.#lastWithLegs !== null || this.#follower.followed !== null,
+      agreed: this.#log.agreed,
       nowMs: performance.now(),
       seconds: Math.floor(Date.now() / 1000),
     });
@@ -359,6 +379,9 @@ export class LegCare {
 
   /** A daemon that follows no orders would use a missing leg, and as the writer clean what the leg lacks. */
   #objection(nodeId: number): string | null {
+    const { image, steering } = this.#init.host.replica;
+    if (image?.outage.isOutdated === true && !steering.notes.heard(Topic.LOG).has(nodeId) && this.#log.fails)
+      return 'the mirror goes on without its log device: upgrade this clusterd';
     const order = this.#lastOrder;
     const isDelicate = order !== null && (order.halt !== null || (order.legs?.missing.length ?? 0) > 0);
     if (!isDelicate || this.reports.has(nodeId)) return null;

@@ -25,6 +25,10 @@ export interface Situation {
   readonly unfenced: readonly number[];
   /** A region was given up since all were in sync last: kernels may have written it on the first leg alone. */
   readonly isFirstAhead: boolean;
+  /** The legs that all nodes have named while the log device fails. They stand in for the record. */
+  readonly agreed: SharedLegs | null;
+  /** This node has followed an order with legs. */
+  readonly hadLegs: boolean;
   /** Monotonic. */
   readonly nowMs: number;
   /** Since 1970. */
@@ -78,7 +82,9 @@ export class LegLeader {
     const { image, parameters } = this.#replica;
     const isRecorded = this.#isRecorded;
     if (isRecorded) this.#read(now.nowMs);
-    else if (image?.deviceStatus === 'D') this.#legs ??= null;
+    else if (now.agreed !== null) this.#legs ??= now.agreed;
+    // An order without legs lets any table join, so none is given where legs may be recorded.
+    else if (image?.deviceStatus === 'D' && !image.outage.isOutdated && !now.hadLegs) this.#legs ??= null;
     const legs = this.#legs;
     if (legs === undefined) return null;
     const off = legs === null ? 'the log device does not name each leg by an identity' : offOf(legs, now);

@@ -15,7 +15,7 @@ const SharedLeg = z.object({
 });
 export type SharedLeg = z.infer<typeof SharedLeg>;
 
-const SharedLegs = z.object({
+export const SharedLegs = z.object({
   /** In the order of every node's table. The first has all data. */
   used: z.array(SharedLeg).min(1).max(RECORD_LEGS_MAX),
   missing: z.array(SharedLeg).max(RECORD_LEGS_MAX),

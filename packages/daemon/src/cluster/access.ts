@@ -6,7 +6,9 @@ import type { Logger } from '../base/logging.js';
 import { within } from '../base/within.js';
 import { LegCare } from '../cluster-legs/care.js';
 import type { LegSite } from '../cluster-legs/site.js';
-import { type DaemonConfig, LEG_GRACE_SECONDS_DEFAULT } from '../config/schema.js';
+import { OutdatedLogs } from '../cluster-log/outdated-logs.js';
+import { SharedStandby } from '../cluster-log/standby.js';
+import { type DaemonConfig, LEG_GRACE_SECONDS_DEFAULT, STATE_DIR } from '../config/schema.js';
 import { type ConfirmFenced, confirmationOf } from '../fencing/confirm.js';
 import { Fencing } from '../fencing/fencing.js';
 import { collectsAlone, lockFilePages } from '../lifecycle/io-path.js';
@@ -16,6 +18,7 @@ import { latePairs } from '../requests/late-values.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 import { ClusteredLogs } from './clustered-logs.js';
 import { groupNameOf } from './group-name.js';
+import type { ClusterParts } from './parts.js';
 
 /** How long a daemon waits for corosync before it takes another daemon's place. */
 const PREPARE_MS_MAX = 1000;
@@ -40,6 +43,8 @@ export interface ClusterAccess {
   readonly confirmFenced?: ConfirmFenced;
   /** `openLegSite()`. Absent: a dead leg is left to the operator. */
   readonly legSite?: LegSite;
+  /** `listCorosyncNodes`. Absent, or without `legSite`: a failed log device is left to the operator. */
+  readonly listNodes?: () => Promise<readonly number[]>;
 }
 
 /** What clustered logs use of their daemon. */
@@ -119,6 +124,7 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
         isReloading: () => reloader?.isAt(host) === true,
         logger,
       }),
+    standbyOf: standbysOf(access, daemon),
     logger,
   });
   let giveBack: Promise<() => void> | null = null;
@@ -151,6 +157,22 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
       close();
       return logs.leave();
     },
+  };
+}
+
+/** A daemon that exchanges no tables has standbys too: it must not believe an outdated image either. */
+function standbysOf(
+  { legSite, listNodes }: ClusterAccess,
+  { config, logger }: ClusterDaemon,
+): ClusterParts['standbyOf'] {
+  if (legSite === undefined || listNodes === undefined || config.unsafeAcceptUserRequests) return () => null;
+  const files = new OutdatedLogs(config.stateDir ?? STATE_DIR, logger);
+  return (host, care, logDevice) => {
+    const device = legSite.search.look(logDevice).then(
+      ({ identity }) => identity ?? '',
+      () => '',
+    );
+    return new SharedStandby({ host, care, files, listNodes, device, logger });
   };
 }
 

@@ -3,6 +3,7 @@ import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import type { LegCare } from '../cluster-legs/care.js';
 import type { LegHost } from '../cluster-legs/follower.js';
+import type { SharedStandby } from '../cluster-log/standby.js';
 import type { Fencing } from '../fencing/fencing.js';
 import type { FenceGate } from '../fencing/gate.js';
 import type { IoTable } from '../logs/device-io.js';
@@ -40,6 +41,8 @@ export interface ClusterParts {
     host: LegHost & Reloadable & { readonly fence: FenceGate | null },
     logDevice: string,
   ) => LegCare | null;
+  /** For a replica with a log device. Null: a failure of that is left to the operator. */
+  readonly standbyOf: (host: LegHost, care: LegCare | null, logDevice: string) => SharedStandby | null;
   readonly logger: Logger;
 }
 

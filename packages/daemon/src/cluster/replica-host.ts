@@ -3,11 +3,13 @@ import { ClusterEffects, type ClusteredLog, type KeptReplica, Replica } from '@d
 import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { LegCare } from '../cluster-legs/care.js';
+import type { SharedStandby } from '../cluster-log/standby.js';
 import type { FenceGate } from '../fencing/gate.js';
 import { DeviceIo } from '../logs/device-io.js';
 import { Unanswered } from '../requests/unanswered.js';
 import { GroupSeat } from './group-seat.js';
 import { JoinTimes } from './join-times.js';
+import { judgeFounder } from './judge-founder.js';
 import type { ClusterParts, HostedLog } from './parts.js';
 import { ReplicaIo } from './replica-io.js';
 import { ReplicaWarnings } from './replica-warnings.js';
@@ -33,6 +35,8 @@ export class ReplicaHost {
   readonly fence: FenceGate | null;
   /** Null: the legs are left to the operator. */
   readonly care: LegCare | null;
+  /** Null: a failed log device is left to the operator. */
+  readonly standby: SharedStandby | null;
   readonly times = new JoinTimes();
   readonly #logs = new Set<HostedLog>();
   readonly #effects = new ClusterEffects();
@@ -81,7 +85,7 @@ export class ReplicaHost {
       table: () => this.#current,
       knowsOfLoss: () => this.replica.mayHaveLostWrites,
       cannotWrite:
-        'log device cannot be written: the kernels of all nodes are told so at every FLUSH that needs it; repair the device, then reload the tables',
+        'log device cannot be written: unless all nodes agree to go on without it, their kernels are told so at every FLUSH that needs it; repair the device, then reload the tables',
       afterLoss: () =>
         `What was written since the last good flush stays dirty until this node's table was exchanged, and is copied then. Repair the leg, then: dmlogctl refresh ${init.uuid}`,
       logger: parts.logger,
@@ -92,7 +96,7 @@ export class ReplicaHost {
       allocateImage: parts.allocateImage,
       table: () => this.#current,
       step: (run) => this.#step(run),
-      judge: () => this.care?.judge ?? null,
+      judge: (read) => judgeFounder(this, read, parts.logger),
       cannotRead:
         'log device cannot be read: what only it knows of is taken to be out of sync, and is copied; repair the device, then reload the tables',
     });
@@ -100,6 +104,7 @@ export class ReplicaHost {
     this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
     this.fence = parts.fencing?.gateOf(this) ?? null;
     this.care = deviceNumber === null ? null : parts.careOf(this, deviceNumber);
+    this.standby = deviceNumber === null ? null : parts.standbyOf(this, this.care, deviceNumber);
   }
 
   get logCount(): number {
@@ -163,7 +168,8 @@ export class ReplicaHost {
     if (steering.holdsMarks) return false;
     const isIdle = steering.wasDeniedWork && steering.recoveryHolds.size === 0 && state.hasWork();
     const isWanted = isIdle || this.#marksUnknown || state.needReload.has(member.self.nodeId);
-    return (isWanted || this.care?.wantsRetry === true) && this.care?.holdsReload !== true;
+    const isStuck = this.care?.wantsRetry === true || this.standby?.wantsReload === true;
+    return (isWanted || isStuck) && this.care?.holdsReload !== true;
   }
 
   /** A table of the log is gone. With the last one this node gives the log up. */
@@ -199,6 +205,7 @@ export class ReplicaHost {
     this.#io.close();
     this.fence?.close();
     this.care?.close(isGone);
+    this.standby?.close();
   }
 
   /**
@@ -332,6 +339,7 @@ export class ReplicaHost {
     if (!this.#closed) {
       this.fence?.look();
       this.care?.look();
+      this.standby?.look();
     }
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
     const joinMs = this.times.look(replica.member);

@@ -11,7 +11,7 @@ interface ReplicaIoInit {
   /** Runs a step of the replica, and performs its effects. */
   readonly step: (run: (effects: ClusterEffects) => void) => void;
   /** Null: the subject of an image is taken as it is found. */
-  readonly judge: () => NonNullable<ImageRead['judge']> | null;
+  readonly judge: (image: Uint8Array) => NonNullable<ImageRead['judge']> | null;
   /** The log line for an image that cannot be read. */
   readonly cannotRead: string;
 }
@@ -41,7 +41,7 @@ export class ReplicaIo {
     const image = this.#image as Uint8Array;
     const read: ImageRead = {
       cannotRead,
-      judge: this.#init.judge(),
+      judge: this.#init.judge(image),
       subjectOf: () => (replica.wantsSubject ? (table()?.log.parameters ?? null) : null),
     };
     io.read(image, read, (errno, subject) =>

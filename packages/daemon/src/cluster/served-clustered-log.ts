@@ -1,5 +1,5 @@
 import { ClusteredLog } from '@dmlog/cluster';
-import type { Effects, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
+import type { Effects, LegNote, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../device/mapper-control.js';
 import type { EventPoll } from '../legs/event-poll.js';
@@ -87,6 +87,11 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   get recordedLegs(): RecordedLegs | null {
     return this.host.care?.recorded ?? null;
+  }
+
+  get failedLog(): LegNote['failedLog'] {
+    const since = this.host.standby?.since ?? null;
+    return since === null ? undefined : { device: this.device ?? '', since };
   }
 
   legFailed(): boolean {

@@ -29,6 +29,8 @@ function failureOf(log: LogStatus, legs: string): Condition | null {
   const failed = [...legs].filter((letter) => letter !== 'A').length;
   if (failed > 1) return bad(`${failed} legs failed`);
   if (failed === 1 || (legs === '' && log.legFailures > 0)) return bad('leg failed');
+  if (cluster?.logOutage?.state === 'memory') return bad('log missing');
+  if (cluster?.logOutage?.state === 'held') return bad('log failed');
   if (log.deviceStatus === 'D' || log.deviceStatus === 'F') return bad('log failed');
   if (log.failedLog !== undefined) return bad('log missing');
   if (cluster !== undefined && cluster.refusal !== null) return bad('refused');

@@ -1,3 +1,4 @@
+import { outageWords } from '../cluster-log/words.js';
 import { missingOf, sinceWhen } from '../legs/status.js';
 import { withoutLog } from '../legs/troubles.js';
 import { logAdvice } from '../legs/words.js';
@@ -192,6 +193,11 @@ function* legChanges(before: LogStatus | null, now: LogStatus): Iterable<Change>
     const message = `the mirror ${withoutLog(now.failedLog)}; ${logAdvice(now.dmName ?? '<mirror>')}`;
     yield { event: 'log-device-missing', message };
   }
+  const outage = now.cluster?.logOutage;
+  if (outage?.state === 'memory' && before?.cluster?.logOutage?.state !== 'memory') {
+    const { what, advice } = outageWords(outage);
+    yield { event: 'log-device-missing', message: `the mirror ${what}; ${advice}` };
+  }
   const back = (now.legs ?? []).filter(({ state }) => state === 'copying');
   // The watch may have seen the table before its log knew the legs.
   if (
@@ -207,7 +213,12 @@ function* legChanges(before: LogStatus | null, now: LogStatus): Iterable<Change>
   }
 }
 
-const deviceFailed = ({ deviceStatus }: LogStatus): boolean => deviceStatus === 'D' || deviceStatus === 'F';
+const deviceFailed = ({ deviceStatus, cluster }: LogStatus): boolean =>
+  deviceStatus === 'D' || deviceStatus === 'F' || (cluster?.logOutage?.state ?? 'noted') !== 'noted';
+
+/** Not while the nodes of a cluster go on without the device, or are about to. */
+const failsFlush = (log: LogStatus): boolean =>
+  deviceFailed(log) && (log.cluster?.logOutage?.state ?? 'held') === 'held';
 
 /**
  * Why the kernel holds writes to this mirror, or null. After a device failure the kernel holds them until a
@@ -217,7 +228,9 @@ function whyWritesWait(log: LogStatus): string | null {
   const name = log.dmName ?? log.uuid;
   if (log.legFailures > 0 && missingOf(log).length === 0)
     return `a leg failed. Those that met the failure (handle_errors) go on when the table is exchanged: dmlogctl recover ${name}`;
-  if (deviceFailed(log))
+  if (log.cluster?.logOutage?.state === 'held')
+    return `the log device failed, and ${log.cluster.logOutage.why}. Repair the device, then: dmlogctl refresh ${name}`;
+  if (failsFlush(log))
     return `the log device failed (handle_errors; without it they go on unlogged). Repair the device, then exchange the table: dmlogctl refresh ${name}`;
   if (log.cluster?.quorate === false)
     return 'this node has no quorum. Those to regions that are marked already go on, the others when it has';
@@ -232,7 +245,7 @@ function* heldWrites(before: LogStatus, now: LogStatus): Iterable<Change> {
 
 function* deviceChanges(before: LogStatus, now: LogStatus): Iterable<Change> {
   const device = now.logDevice ?? 'log device';
-  if (!deviceFailed(before) && deviceFailed(now)) {
+  if (!failsFlush(before) && failsFlush(now)) {
     yield {
       event: 'log-device-failed',
       message: `log device ${device} failed: every FLUSH is answered with an error, so the kernel holds the writes to this mirror (handle_errors) or lets them through unlogged; repair the device, then reload the table`,

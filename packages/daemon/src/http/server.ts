@@ -10,10 +10,10 @@ import { MAP_CELLS_MAX } from '../control/region-map.js';
 import { bindPrivately, removeStale } from '../control/server.js';
 import { STREAM_BACKLOG_BYTES_MAX } from '../control/stream.js';
 import { reason, systemCode } from '../device/errors.js';
-import { deviceTroubles } from '../legs/troubles.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
 import type { DaemonStatus } from '../status/schema.js';
+import { deviceTroubles } from '../status/troubles.js';
 import { PAGE_CSS, PAGE_HTML } from './page.js';
 import { PAGE_SCRIPT } from './page-script.js';
 

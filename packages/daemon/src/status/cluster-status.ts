@@ -9,7 +9,7 @@ const PRESENCE_NAMES = {
 } as const;
 
 /** What an operator sees of a node's share in a clustered log. */
-export function clusterStatusOf({ replica, seat, times, fence, care }: ReplicaHost): ClusterStatus {
+export function clusterStatusOf({ replica, seat, times, fence, care, standby }: ReplicaHost): ClusterStatus {
   const { member, state, image } = replica;
   const nodes = [...(state?.nodes.values() ?? [])].sort((a, b) => a.nodeId - b.nodeId);
   return {
@@ -44,6 +44,7 @@ export function clusterStatusOf({ replica, seat, times, fence, care }: ReplicaHo
     legsOff:
       care === null ? 'its log is in memory, or this daemon is configured so' : (care.order?.off ?? null),
     legTrouble: care?.trouble ?? null,
+    ...(standby?.outage == null ? {} : { logOutage: standby.outage }),
     fencing: fence !== null,
     unfenced: fence?.unfenced ?? [],
     counters: { ...(member?.counters ?? {}) },

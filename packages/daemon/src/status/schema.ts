@@ -77,6 +77,13 @@ export const ClusterStatus = z.object({
   legsOff: z.string().nullable().optional(),
   /** Why I/O of this node waits for the sake of a leg. */
   legTrouble: z.string().nullable().optional(),
+  /**
+   * The writer's log device fails: the nodes are `agreeing` to go on, the log is in `memory`, or writes are
+   * `held` for the reason `why`. `noted`: the device works, and this node would not believe it yet.
+   */
+  logOutage: z
+    .object({ state: z.enum(['agreeing', 'memory', 'held', 'noted']), why: z.string().nullable() })
+    .optional(),
   /** Whether recovery waits until a lost node is fenced. Absent: an older daemon, which does not wait. */
   fencing: z.boolean().optional(),
   /** Lost nodes that may still write. No region is recovered meanwhile. */
