@@ -17,12 +17,14 @@ export class Steering {
   defersWork = false;
   /** A FLUSH of new marks is not answered. */
   holdsMarks = false;
+  /** The kernel is not let write a given-up region, which it would write on the first leg alone. */
+  holdsOneLeg = false;
   /** RESUME is not answered, so no I/O of that table begins. */
   holdsResume = false;
   /** This node joins the group though its mirror is suspended: the daemon needs the group to resume it. */
   joinsSuspended = false;
   /** Why this node gives a joining node no state; null: it does. */
   objection: (nodeId: number) => string | null = () => null;
-  /** The kernel's last question for work met a hold. It does not ask again before a reload. */
+  /** The kernel's last question for work met a hold. It asks again with its next I/O, or after a reload. */
   wasDeniedWork = false;
 }

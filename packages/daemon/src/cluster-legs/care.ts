@@ -19,6 +19,7 @@ import {
   type Wish,
 } from './notes.js';
 import { OwnTable } from './own-table.js';
+import { isCopying, trustsOthers } from './plan.js';
 import type { LegSite } from './site.js';
 
 const HOLD = 'legs';
@@ -147,7 +148,7 @@ export class LegCare {
   /** The writer's record does not say yet that the first leg may be ahead of the others. */
   get owesRecord(): boolean {
     const legs = sharedOf(this.#init.host.replica.image?.record.legs ?? null);
-    return this.#isFirstAhead && legs?.used.slice(1).some(({ staleSince }) => staleSince === null) === true;
+    return this.#isFirstAhead && trustsOthers(legs);
   }
 
   /** Says whether the log device fails, and with which legs all nodes go on. True if that is news. */
@@ -213,6 +214,8 @@ export class LegCare {
     const held = steering.holdsResume;
     const mayBegin = order !== null && (key === null ? this.#isScreened() : follower.admitted === key);
     steering.holdsResume = !mayBegin && !follower.isTurnedAway;
+    const isUnrecorded = order === null || (order.off === null && trustsOthers(order.legs));
+    steering.holdsOneLeg = this.#isFirstAhead && isUnrecorded && this.#log.agreed === null;
     // A table with other legs would copy in another direction, or leave a leg out.
     steering.defersWork = order === null && follower.followed !== null;
     if (follower.isTurnedAway || this.#isRemoved || (key !== null && (follower.followed ?? key) !== key))
@@ -388,5 +391,3 @@ export class LegCare {
     return 'the mirror goes on without a leg: upgrade this clusterd, and leave deadLegs and cluster.reload at their defaults';
   }
 }
-
-const isCopying = ({ used }: SharedLegs): boolean => used.some(({ staleSince }) => staleSince !== null);

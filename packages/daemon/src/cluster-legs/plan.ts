@@ -23,6 +23,13 @@ export function withFirstAhead(legs: SharedLegs, now: number): SharedLegs {
   return { ...legs, used };
 }
 
+export const isCopying = ({ used }: SharedLegs): boolean =>
+  used.some(({ staleSince }) => staleSince !== null);
+
+/** Some leg besides the first counts as complete. */
+export const trustsOthers = (legs: SharedLegs | null): boolean =>
+  legs?.used.slice(1).some(({ staleSince }) => staleSince === null) === true;
+
 export const withAllCopied = (legs: SharedLegs): SharedLegs => ({
   ...legs,
   used: legs.used.map((leg) => ({ ...leg, staleSince: null, isNew: false })),

@@ -159,7 +159,7 @@ export class ReplicaHost {
 
   /**
    * Whether this node's table should be reloaded: the group waits for that, the daemon does not know what
-   * the kernel has marked, or the kernel has to ask for work again.
+   * the kernel has marked, or an idle kernel has to ask for work again.
    */
   get wantsReload(): boolean {
     const { member, state, mirror, operational, steering } = this.replica;
