@@ -19,10 +19,13 @@ import type { LegSite } from './site.js';
 /** A leg that does not answer a read for so long is out of reach. */
 const PROBE_MS_MAX = 10_000;
 
+/** `isPulled`: the device is gone, even if its disk is back under another number. */
+type SeenLeg = NamedLeg & { readonly isPulled?: boolean };
+
 /** This node's table of a mirror. */
 export interface SeenTable {
   readonly device: LiveDevice;
-  readonly legs: readonly NamedLeg[];
+  readonly legs: readonly SeenLeg[];
   /** A leg is named twice, in the place of a missing one. */
   readonly repeatsLeg: boolean;
   /** Why clusterd cannot exchange such a table safely. */
@@ -87,9 +90,9 @@ export class OwnTable {
   }
 
   /** A disk that was pulled has left sysfs. Its number stays taken while the table holds it. */
-  #unplugged(deviceNumber: string, expected: string | undefined): NamedLeg {
+  #unplugged(deviceNumber: string, expected: string | undefined): SeenLeg {
     const identity = [...this.numbers].find(([, number]) => number === deviceNumber)?.[0] ?? expected ?? null;
-    return { identity, deviceNumber, sequence: null, name: '', isStandIn: false };
+    return { identity, deviceNumber, sequence: null, name: '', isStandIn: false, isPulled: true };
   }
 
   /** The legs that lost a write, by the kernel's letters; else those that cannot be read or flushed. */
@@ -99,7 +102,8 @@ export class OwnTable {
     const named = used.filter(({ identity }) => dead.some((leg) => leg.identity === identity));
     if (named.length > 0) return named;
     const reached = await Promise.all(used.map((leg) => this.works(leg)));
-    return used.filter((_, i) => !reached[i]);
+    const pulled = legs.flatMap(({ identity, isPulled }) => (isPulled === true ? identity : []));
+    return used.filter(({ identity }, i) => !reached[i] || pulled.includes(identity));
   }
 
   /** Whether the leg can be read and flushed. Never rejects. */
