@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { EventWatch, type LogEvent } from '../src/control/events.js';
 import type { LogStatus } from '../src/index.js';
-import { LOG, STATUS } from './helpers/status.js';
+import { CLUSTER, LOG, STATUS } from './helpers/status.js';
 
 /** What a watcher hears of logs that looked so, one after the other. */
 function heard(...looks: Partial<LogStatus>[]): string[] {
@@ -51,6 +51,19 @@ describe('a watcher hears', () => {
     expect(heard(now, now).slice(1)).toEqual([
       expect.stringMatching(/^log-device-missing: .*sdc since.*power cut/),
     ]);
+  });
+
+  it('that a cluster goes on without its log device, or why it holds writes', () => {
+    const failing = (state: 'agreeing' | 'memory' | 'held'): Partial<LogStatus> => ({
+      deviceStatus: 'D',
+      cluster: { ...CLUSTER, logOutage: { state, why: 'node 3 is off' } },
+    });
+    const well = { cluster: CLUSTER };
+    expect(heard(well, failing('agreeing'), failing('memory'), well).slice(1)).toEqual([
+      expect.stringMatching(/^log-device-missing: .*power cut/),
+      expect.stringMatching(/^log-device-returned/),
+    ]);
+    expect(heard(well, failing('held')).at(-1)).toMatch(/^writes-held: .*node 3 is off/);
   });
 
   it('of a leg that may have lost writes', () => {
