@@ -22,7 +22,7 @@ export type { MemberCounters, MemberInit, MemberListener, MemberPhase } from './
 export { type Geometry, MESSAGE_VERSION } from './membership/messages.js';
 export { type Notes, Topic } from './membership/notes.js';
 export { ClusteredLog } from './node/clustered-log.js';
-export { doubtLacking, retireTable } from './node/leg-changes.js';
+export { doubtLacking, doubtRegions, retireTable } from './node/leg-changes.js';
 export { rehearse } from './node/rehearsal.js';
 export { Replica } from './node/replica.js';
 export type { ReplicaInit } from './node/replica-core.js';

@@ -116,3 +116,12 @@ it('nodes share no record in which two legs look alike', () => {
   expect(textOf(sharedOf(recordedOf(legsOf('A|b'))))).toBe('A|b');
   expect(sharedOf(recordedOf(legsOf('AA')))).toBeNull();
 });
+
+it.each([
+  ['ABC|d', 'c', 'CAB|d'],
+  ['Ab', 'a', null],
+  ['Ab', 'b', 'that leg lacks data: wait until the mirror is in sync'],
+  ['A|b', 'b', 'the mirror does not use that leg'],
+])('a repair of %s from %s: %s', (text, first, next) => {
+  expect(textOf(planWish(legsOf(text), { add: null, remove: null, force: false, first }))).toBe(next);
+});

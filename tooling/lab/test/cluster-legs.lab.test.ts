@@ -179,7 +179,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await whole('b c');
   });
 
-  it('goes on without a failed log device, and takes it back', async () => {
+  it('goes on without a failed log device, takes it back, and repairs a first leg under load', async () => {
     tell();
     await onAll((rig) => rig.kill('log'));
     await write();
@@ -188,25 +188,34 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     );
     await onAll((rig) => rig.heal('log'));
     await onAll((rig) => expect.poll(() => outageOf(rig), WAIT).toBeUndefined());
-    await check('b', 'c');
+    const rotten = 42 * REGION_BYTES;
+    disks.b.write(rotten, Buffer.from('x'));
+    const { stdout } = await node(2).ctl('scrub m --rate max --repair /dev/mapper/c');
+    expect(stdout).toContain('1 region of 64 KiB were copied');
+    await whole('c b');
+    await check('c', 'b');
+    expect(disks.b.read()[rotten]).toBe(0);
   });
 
   it('believes no image that the writer could not reach, whichever node begins', async () => {
     tell();
     await node(1).kill('log');
     await node(2).machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=64k seek=40 count=1 oflag=direct');
+    const tables = await onAll(async (rig) => (await rig.machine.run('dmsetup table m')).stdout);
+    const create = (id: number) =>
+      node(id).machine.run('dmsetup create m', { input: tables[id - 1] as string });
     for (const rig of [...nodes].reverse()) await rig.machine.run('dmsetup remove m');
     // As after a write that a power cut tore.
-    disks.c.write(40 * REGION_BYTES, Buffer.from('torn write'));
+    disks.b.write(40 * REGION_BYTES, Buffer.from('torn write'));
     expect(dirtyRegions(readImageState(disks.log))).toEqual([]);
     await node(1).heal('log');
     await node(2).singled.stop('SIGKILL');
     node(2).singled = await startClusterd(node(2).machine);
-    await node(2).ctl('up m');
-    await node(2).becomes('b c in sync');
+    await create(2);
+    await node(2).becomes('c b in sync');
     expect(legsEqual(disks.b, disks.c)).toBe(true);
-    for (const rig of nodes) if (rig !== node(2)) await rig.ctl('up m');
-    await whole('b c');
+    for (const { id } of cluster.nodes) if (id !== 2) await create(id);
+    await whole('c b');
   });
 
   it('drops a leg that only an fsync meets, also if a daemon dies while its mirror is halted', async () => {

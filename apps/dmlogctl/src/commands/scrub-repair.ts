@@ -1,4 +1,5 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
+import { WISH_MS_MAX } from '@dmlog/daemon';
 import { exchangeTable, parseMirrorLine, readDevice, withLegFirst } from '@dmlog/device-mapper';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
@@ -12,10 +13,13 @@ const POLL_MS = 500;
 /** What the daemon takes in one request. */
 const RUNS_PER_REQUEST = 1024;
 const REGIONS_PER_REQUEST = 1 << 20;
+/** The group gets a word for each region. */
+const SHARED_REGIONS_PER_REQUEST = 1 << 16;
+const SHARED_MS_MAX = WISH_MS_MAX + 5000;
 
 /**
  * `major:minor` of the leg that a person named, by path or number. @throws CommandFailure where it is no leg
- * of each mirror, or the mirror is clustered.
+ * of each mirror, or the mirror is clustered without a log device.
  */
 export async function legNamed(
   word: string,
@@ -30,10 +34,10 @@ export async function legNamed(
         `${word} (${number}) is no leg of ${name}: its legs are ${legs.map((leg) => leg.number).join(', ')}; nothing was changed`,
       );
     }
-    if (logType.startsWith('clustered')) {
+    if (logType.startsWith('clustered') && !logType.endsWith('disk')) {
       throw new CommandFailure(
         ExitCode.USAGE,
-        `${name} is clustered, and its legs must stand in one order on all nodes: remove it everywhere, and make it again with ${word} first and --sync sync; nothing was changed`,
+        `${name} is clustered, and no log device keeps its legs in one order on all nodes: remove it everywhere, and make it again with ${word} first and --sync sync; nothing was changed`,
       );
     }
   }
@@ -60,10 +64,21 @@ export async function copyFrom(
       `${name} is not in sync: wait until it is (dmlogctl wait ${shellWord(name)}), then repair it; nothing was copied`,
     );
   }
+  if (live.cluster !== undefined) {
+    // clusterd exchanges the tables of all nodes.
+    await connection.request('legs', { log: uuid, first: leg }, SHARED_MS_MAX);
+    for (const runs of requestsFor(regions, SHARED_REGIONS_PER_REQUEST))
+      await connection.request('distrust', { log: uuid, regions: runs, source: leg }, SHARED_MS_MAX);
+    return untilCopied(uuid, connection, environment);
+  }
   if (legs[0]?.number !== leg) await putFirst(leg, name, uuid, environment);
   for (const runs of requestsFor(regions)) await connection.request('distrust', { log: uuid, regions: runs });
   // The same order of legs: the new table's log copies what is dirty.
   await putFirst(leg, name, uuid, environment);
+  return untilCopied(uuid, connection, environment);
+}
+
+async function untilCopied(uuid: string, connection: Connection, environment: Environment): Promise<void> {
   for (;;) {
     if (environment.signal.aborted)
       throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the kernel goes on copying');
@@ -75,9 +90,12 @@ export async function copyFrom(
 }
 
 /** Runs of regions, first and last of each, as many as one request may have. */
-function* requestsFor(regions: RegionBitmap): Generator<[number, number][]> {
+function* requestsFor(
+  regions: RegionBitmap,
+  regionsMax = REGIONS_PER_REQUEST,
+): Generator<[number, number][]> {
   let runs: [number, number][] = [];
-  let room = REGIONS_PER_REQUEST;
+  let room = regionsMax;
   for (let from = regions.nextOne(0); from >= 0; ) {
     const end = regions.nextZero(from);
     const to = Math.min(end < 0 ? regions.regionCount : end, from + room);
@@ -86,7 +104,7 @@ function* requestsFor(regions: RegionBitmap): Generator<[number, number][]> {
     if (room === 0 || runs.length === RUNS_PER_REQUEST) {
       yield runs;
       runs = [];
-      room = REGIONS_PER_REQUEST;
+      room = regionsMax;
     }
     from = to < regions.regionCount ? regions.nextOne(to) : -1;
   }

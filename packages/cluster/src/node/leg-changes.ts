@@ -1,6 +1,6 @@
-/** What the group has to hear when the legs of a mirror change while all its tables are suspended. */
+/** What the group has to hear when the legs of a mirror change, or are found to differ. */
 import { RegionBitmap } from '@dmlog/bitmap';
-import { EntryType, entry, runEntries } from '../agreed/entries.js';
+import { EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
 import type { Replica } from './replica.js';
 
 /**
@@ -26,4 +26,21 @@ export function doubtLacking({ member, state, image }: Replica, isNew: boolean):
 export function retireTable({ member, state, mirror }: Replica): void {
   if (mirror === 'suspended' && member !== null && state?.needReload.has(member.self.nodeId) === true)
     member.submit([entry(EntryType.SUSPENDED, [0])]);
+}
+
+/**
+ * The legs differ in these runs of regions, first and last of each. The regions become stale, marked or not.
+ * Returns a check that is true from then until they are copied.
+ */
+export function doubtRegions(replica: Replica, runs: readonly (readonly [number, number])[]): () => boolean {
+  const isTrusted = (region: number): boolean => {
+    const { state } = replica;
+    return state === null || (state.inSync.get(region) && !state.stale.get(region));
+  };
+  const regions = runs
+    .flatMap(([first, last]) => Array.from({ length: last + 1 - first }, (_, i) => first + i))
+    .filter(isTrusted);
+  const last = regions.at(-1);
+  if (last !== undefined) replica.member?.submit(regionEntries(EntryType.FAILED, regions));
+  return () => last === undefined || !isTrusted(last);
 }

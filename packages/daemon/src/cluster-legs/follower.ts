@@ -37,7 +37,15 @@ interface FollowerInit {
 
 /** Makes this node's table what the writer orders, and reports what this node sees of the legs. */
 export class LegFollower {
-  readonly report: Report = { key: '', failed: [], reaches: {}, halted: null, foreign: null, wish: null };
+  readonly report: Report = {
+    key: '',
+    failed: [],
+    reaches: {},
+    halted: null,
+    foreign: null,
+    wish: null,
+    reorders: true,
+  };
   /** The key of the legs under which a RESUME may be answered. */
   admitted: string | null = null;
   /** A leg may have failed. */

@@ -207,6 +207,7 @@ function wished(legs: SharedLegs, reports: readonly Report[]): SharedLegs | null
     const { add } = wish;
     const next = planWish(legs, wish);
     if (next === null || typeof next === 'string') continue;
+    if (wish.first !== undefined && reports.some(({ reorders }) => reorders !== true)) continue;
     if (add === null || reports.every((report) => reachOf(report, legs, add) === true)) return next;
   }
   return null;

@@ -23,7 +23,13 @@ export const SharedLegs = z.object({
 export type SharedLegs = z.infer<typeof SharedLegs>;
 
 /** A change that an operator asks for. `force`: also where acknowledged writes may be lost. */
-const Wish = z.object({ add: SharedLeg.nullable(), remove: Identity.nullable(), force: z.boolean() });
+const Wish = z.object({
+  add: SharedLeg.nullable(),
+  remove: Identity.nullable(),
+  force: z.boolean(),
+  /** This leg is to be the first, and nothing else changes. */
+  first: Identity.optional(),
+});
 export type Wish = z.infer<typeof Wish>;
 
 /** What each node says. */
@@ -39,6 +45,8 @@ const Report = z.object({
   /** Why clusterd leaves this node's table alone. */
   foreign: z.string().nullable(),
   wish: Wish.nullable(),
+  /** It knows wishes for a first leg. Older daemons do not say so. */
+  reorders: z.boolean().optional(),
 });
 export type Report = z.infer<typeof Report>;
 

@@ -79,8 +79,18 @@ export const withLegsBack = (legs: SharedLegs, back: readonly SharedLeg[]): Shar
   missing: legs.missing.filter(({ identity }) => !has(back, identity)),
 });
 
+function planFirst(legs: SharedLegs, identity: string): SharedLegs | string | null {
+  const first = legs.used.find((leg) => leg.identity === identity);
+  if (first === undefined) return 'the mirror does not use that leg';
+  if (first === legs.used[0]) return null;
+  if (first.staleSince !== null) return 'that leg lacks data: wait until the mirror is in sync';
+  return { ...legs, used: [first, ...legs.used.filter((leg) => leg !== first)] };
+}
+
 /** Null: the legs are as wished. A missing leg that is added comes back; any other is new. */
-export function planWish(legs: SharedLegs, { add, remove, force }: Wish): SharedLegs | string | null {
+export function planWish(legs: SharedLegs, wish: Wish): SharedLegs | string | null {
+  if (wish.first !== undefined) return planFirst(legs, wish.first);
+  const { add, remove, force } = wish;
   const isToAdd = add !== null && !has(legs.used, add.identity);
   if (!isToAdd && !has([...legs.used, ...legs.missing], remove)) return null;
   const [first, ...rest] = legs.used.filter(({ identity }) => identity !== remove);

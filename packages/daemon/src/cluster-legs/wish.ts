@@ -8,12 +8,13 @@ import { planWish, reachOf } from './plan.js';
 export const WISH_MS_MAX = HALT_MS_MAX + 15_000;
 const POLL_MS = 50;
 
-/** `add`: `major:minor` on this node. `remove`: a leg's identity. */
+/** `major:minor` on this node. */
+export const DeviceNumber = z.string().regex(/^\d+:\d+$/);
+
+/** `remove`: a leg's identity. `first`: the leg to put first, as a change of its own. */
 export const LegChange = z.strictObject({
-  add: z
-    .string()
-    .regex(/^\d+:\d+$/)
-    .optional(),
+  add: DeviceNumber.optional(),
+  first: DeviceNumber.optional(),
   remove: Identity.optional(),
   loseWrites: z.boolean().default(false),
 });
@@ -23,15 +24,19 @@ export async function changeSharedLegs(
   care: LegCare,
   change: z.infer<typeof LegChange>,
 ): Promise<string | null> {
-  const { add, remove = null, loseWrites: force } = change;
-  const { identity, name = '' } = add === undefined ? {} : await care.site.search.look(add);
+  const { add, first, remove = null, loseWrites: force } = change;
+  if (first !== undefined && (add !== undefined || remove !== null))
+    return 'first goes without add and remove';
+  const named = add ?? first;
+  const { identity, name = '' } = named === undefined ? {} : await care.site.search.look(named);
   if (identity === null)
     return `${name} has no identity (WWID, device-mapper uuid) by which other nodes find it`;
   if (identity === remove) return 'the old and the new leg are the same disk';
   if ([...care.reports.values()].some(({ wish }) => wish !== null)) return 'another change is under way';
   const staleSince = Math.floor(Date.now() / 1000);
   const leg = identity === undefined ? null : { identity, name, offsetSectors: 0, staleSince, isNew: true };
-  const wish = { add: leg, remove, force };
+  const wish: Wish =
+    first === undefined ? { add: leg, remove, force } : { add: null, remove, force, first: identity };
   const untilMs = performance.now() + WISH_MS_MAX;
   try {
     for (care.wish(wish); performance.now() < untilMs; ) {
@@ -53,8 +58,10 @@ function outcomeOf({ order, reports }: LegCare, wish: Wish): string | null | und
     return `${off}. Take the mirror down on all nodes, and bring it up with other legs`;
   const next = planWish(legs, wish);
   if (next === null || typeof next === 'string') return next;
-  for (const [nodeId, report] of reports)
+  for (const [nodeId, report] of reports) {
+    if (wish.first !== undefined && report.reorders !== true) return `clusterd of node ${nodeId} is older`;
     if (wish.add !== null && reachOf(report, legs, wish.add) === false)
       return `node ${nodeId} cannot reach ${wish.add.name}`;
+  }
   return obstacle?.isLasting === false ? obstacle.why : undefined;
 }

@@ -2,7 +2,8 @@ import { type DirtyLog, DiskLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import * as z from 'zod';
 import { ServedClusteredLog } from '../cluster/served-clustered-log.js';
-import { changeSharedLegs, LegChange } from '../cluster-legs/wish.js';
+import { copySharedRegions } from '../cluster-legs/repair.js';
+import { changeSharedLegs, DeviceNumber, LegChange } from '../cluster-legs/wish.js';
 import { lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
 import type { Served } from '../logs/served.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
@@ -42,6 +43,8 @@ const DistrustParams = z.strictObject({
     .array(z.tuple([z.number().int().min(0), z.number().int().min(0)]))
     .min(1)
     .max(1024),
+  /** Of a clustered mirror: the leg that the caller takes for the first. */
+  source: DeviceNumber.optional(),
 });
 const FencedParams = z.strictObject({ node: z.number().int().min(1) });
 const LegsParams = LegChange.extend({ log: LogRef });
@@ -166,7 +169,7 @@ function notFlushed(logs: readonly Served[], timeoutMs: number): ControlError {
 }
 
 /** Makes regions dirty whose legs were seen to differ, until another table has copied them. */
-function distrust(daemon: Operable, { log, regions }: z.infer<typeof DistrustParams>): unknown {
+function distrust(daemon: Operable, { log, regions, source }: z.infer<typeof DistrustParams>): unknown {
   const served = theLog(daemon, log);
   const { regionCount } = served.log.parameters;
   const bad = regions.find(([first, last]) => first > last || last >= regionCount);
@@ -182,6 +185,8 @@ function distrust(daemon: Operable, { log, regions }: z.infer<typeof DistrustPar
       'ERR_CONTROL_BAD_REQUEST',
       `${count} regions at once: name at most ${DISTRUST_REGIONS_MAX}`,
     );
+  const shared = served instanceof ServedClusteredLog ? served : null;
+  if (shared !== null && source !== undefined) return distrustShared(daemon, shared, source, regions);
   if (served.distrust === undefined || served.log.state !== 'live') {
     const why =
       served.log.state === 'live' ? "is clustered: its regions are not one node's" : 'is not in use';
@@ -193,6 +198,22 @@ function distrust(daemon: Operable, { log, regions }: z.infer<typeof DistrustPar
     'an operator says that the legs differ in these regions: they are dirty until another table has copied them',
   );
   return { copiesAll };
+}
+
+async function distrustShared(
+  { logger }: Operable,
+  served: ServedClusteredLog,
+  source: string,
+  regions: [number, number][],
+): Promise<unknown> {
+  const problem = await copySharedRegions(served.host, source, regions);
+  if (problem !== null)
+    throw new ControlError('ERR_CONTROL_NOT_DONE', `${namesOf([served])} was not repaired: ${problem}`);
+  logger.warn(
+    { uuid: served.name.uuid, regions },
+    'an operator says that the legs differ in these regions: all nodes reload their tables, and copy them',
+  );
+  return { copiesAll: false };
 }
 
 /** An operator confirms that a lost node cannot write any more. */
