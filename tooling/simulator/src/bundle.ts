@@ -42,7 +42,7 @@ const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
   [/^node:fs$/, /^state\//, 'memory-fs.ts'],
   [/^node:crypto$/, /^cluster\//, 'drawn-crypto.ts'],
   [/^node:fs(\/promises)?$/, /^device\/(sysfs|found-legs|missing-legs)\.ts/, 'system/sysfs.ts'],
-  [/^node:fs(\/promises)?$/, /^legs\/note-files\.ts/, 'system/files.ts'],
+  [/^node:fs(\/promises)?$/, /^(legs\/note-files|cluster-log\/outdated-logs)\.ts/, 'system/files.ts'],
   [/\/descriptor\.js$/, /./, 'system/descriptor.ts'],
   [/\/(binding|dmsetup-shell|log-device|mapper-control)\.js$/, /^device\/store\.ts/, 'system/store-parts.ts'],
 ];

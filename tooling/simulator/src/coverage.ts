@@ -77,6 +77,7 @@ export const SITUATIONS = [
   'leg failed for one node of several',
   'node died while the mirror stood still',
   'node joined a mirror that lacks a leg',
+  'cluster wrote without its log device',
   'machine fenced',
   'fencing failed',
   'late write while recovery waits for fencing',

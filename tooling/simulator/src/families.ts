@@ -4,6 +4,7 @@ export const FAMILIES = {
   'dead legs': 1_000_000,
   fencing: 2_000_000,
   'shared dead legs': 3_000_000,
+  'dead log and shared dead legs': 4_000_000,
 } as const;
 export type Family = keyof typeof FAMILIES;
 

@@ -27,6 +27,8 @@ export interface Ground {
   readonly lockTables?: (taker: { readonly dead: boolean }) => (() => void) | null;
   /** Asks the fence device about a node. Absent: fencing is off. */
   readonly askFence?: (nodeId: number, answer: (error: Error | null) => void) => void;
+  /** All nodes of the cluster. Absent: a failed log device is left to the operator. */
+  readonly nodeIds?: readonly number[];
   /** A new group member may be told of while others join. */
   readonly onJoin: () => void;
   /** Null where nobody listens. */

@@ -23,6 +23,8 @@ export function regionsAt(offset: number, regionCount: number): { from: number; 
 export class LogDisk {
   readonly media: Uint8Array;
   failing = false;
+  /** Nodes whose path to the device fails. */
+  readonly cutFor = new Set<number>();
   /** Grows with every change of the medium. */
   version = 0;
   /** As the header says: bits behind it mean nothing. */

@@ -1,4 +1,5 @@
 import { LEG_BUGS } from './dead-legs/bugs.js';
+import { LOG_BUGS } from './dead-legs/log-bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
 import type { Mutation } from './mutate.js';
 
@@ -310,4 +311,5 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   ...LEG_BUGS,
   ...FENCE_BUGS,
+  ...LOG_BUGS,
 ];

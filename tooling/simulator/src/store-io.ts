@@ -32,11 +32,12 @@ export function writeBlocks(
   io: StoreIo,
   random: Random,
   done: (error: Error | null) => void,
+  nodeId = 0,
 ): void {
   const { disk, blocks } = write;
   io.begins(write);
   const step = (): void => {
-    if (disk.failing) {
+    if (disk.failing || disk.cutFor.has(nodeId)) {
       io.ends(write);
       return done(FAILURE);
     }

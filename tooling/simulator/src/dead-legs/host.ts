@@ -17,6 +17,8 @@ import { Mapper, MIRROR_NAME } from './mapper.js';
 import type { Site } from './site.js';
 import { Turns } from './turns.js';
 
+const OUTDATED = /\/cluster\/.*\.json$/;
+
 /** A machine in one boot: its kernel with one mirror, the file system on that, and its daemon. */
 export class Host implements System, MirrorIo {
   readonly nodeId: number;
@@ -83,8 +85,13 @@ export class Host implements System, MirrorIo {
 
   /** What stable media say of the legs: the log device, or the note of a core log. Null: nothing. */
   get record(): RecordedLegs | null {
-    const note = [...this.files].find(([path]) => path.endsWith('.json'));
+    const note = [...this.files].find(([path]) => path.endsWith('.json') && !OUTDATED.test(path));
     return note === undefined ? readImageRecord(this.logDisk.media) : (JSON.parse(note[1]) as RecordedLegs);
+  }
+
+  /** A file says that the image of the clustered log is outdated. */
+  get distrustsLog(): boolean {
+    return [...this.files.keys()].some((path) => OUTDATED.test(path));
   }
 
   onLogWritten({ offset }: BlockWrite): void {
@@ -209,6 +216,7 @@ export class Host implements System, MirrorIo {
       dmsetup: this.turns.dmsetup,
       lockTables: this.turns.lock,
       askFence: this.#site.askFence,
+      ...(parameters.logFaultRate > 0 ? { nodeIds: parameters.nodeIds } : {}),
       onJoin: () => {},
       story: story === null ? null : (line) => story(`node ${nodeId}${line}`),
       fail,

@@ -18,6 +18,8 @@ export class Ledger {
   faultCount = Number.POSITIVE_INFINITY;
   /** The daemon has seen all legs in sync, and so can tell which of them falls behind. */
   wasWhole = false;
+  /** All nodes have noted that the log device is right about the first leg only. */
+  isLogOutdated = false;
   /** Disks that have every region which is never written. Empty while a copy of everything is due. */
   readonly #settled = new Set<Disk>();
   readonly #parameters: LegParameters;
@@ -81,7 +83,8 @@ export class Ledger {
 
   /** I6. */
   checkRecord(logDisk: LogDisk, disks: readonly Disk[]): void {
-    for (const { name, staleSince } of readImageRecord(logDisk.media)?.devices ?? []) {
+    const legs = readImageRecord(logDisk.media)?.devices ?? [];
+    for (const { name, staleSince } of this.isLogOutdated ? legs.slice(0, 1) : legs) {
       const disk = disks.find((one) => one.name === name);
       const block = staleSince === null && disk !== undefined ? lacking(disk.durable, this.#synced) : -1;
       if (block < 0) continue;

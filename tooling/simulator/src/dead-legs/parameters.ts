@@ -43,6 +43,8 @@ export interface LegParameters {
   readonly load: number;
   /** Chance per step of a fault. */
   readonly faultRate: number;
+  /** Chance per step that the log device fails, or works again. */
+  readonly logFaultRate: number;
   /** Each fault as often as its weight. */
   readonly faults: readonly LegFault[];
 }
@@ -51,7 +53,7 @@ const STREAM = -1;
 
 export function legParametersOf(seed: number, steps: number | null, unmended = false): LegParameters {
   const random = new Random(seed, STREAM);
-  const clustered = familyOf(seed) === 'shared dead legs';
+  const clustered = familyOf(seed).endsWith('shared dead legs');
   const regionCount = random.pick([3, 6, 12]);
   const drawnSteps = random.pick([1500, 3000, 6000]);
   const drawn: LegParameters = {
@@ -84,7 +86,13 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
       ),
     ],
     logWriteMsMax: random.pick([1, 10, 60]),
+    logFaultRate: familyOf(seed).startsWith('dead log') ? random.pick([0.0005, 0.002]) : 0,
   };
+  if (drawn.logFaultRate > 0) {
+    // A dead first leg would need an operator who says `sync`. Any failed leg waits for the log device.
+    const spared = random.chance(0.5) ? ['destroy'] : ['destroy', 'cutPath', 'unplug'];
+    return { ...drawn, faults: drawn.faults.filter((name) => !spared.includes(name)) };
+  }
   return drawn.handlesErrors || unmended ? drawn : { ...drawn, legCount: 2, haveCaches: false };
 }
 
@@ -93,6 +101,7 @@ export function describeLegWorld(one: LegParameters): string {
     one.clustered ? `${one.nodeIds.length} nodes` : 'one machine',
     `${one.kind} log of ${one.regionCount} regions`,
     `${one.legCount} legs that die`,
+    ...(one.logFaultRate > 0 ? ['a log device that fails'] : []),
     ...(one.haveIdentities ? [] : ['nameless disks']),
     ...(one.haveCaches ? ['volatile caches'] : []),
     ...(one.handlesErrors ? [] : ['no handle_errors']),

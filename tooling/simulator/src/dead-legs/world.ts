@@ -10,6 +10,7 @@ import { memoryFiles } from '../memory-fs.js';
 import { Random } from '../random.js';
 import { lastActor, settleInNameOf, setWorldClock } from '../virtual-time.js';
 import type { RunOptions, RunResult } from '../world.js';
+import { DeadLog } from './dead-log.js';
 import type { Disk } from './disk.js';
 import { type FaultSite, LegFaults } from './faults.js';
 import { Host } from './host.js';
@@ -44,6 +45,7 @@ export class LegWorld implements FaultSite {
   readonly operator: LegOperator = new LegOperator(this);
   readonly story: RunOptions['story'];
   readonly #faults = new LegFaults(this);
+  readonly #deadLog: DeadLog | null;
   readonly #options: RunOptions;
   nowMs = 1000;
   stepNumber = 0;
@@ -75,6 +77,7 @@ export class LegWorld implements FaultSite {
       : null;
     this.#isRingForming = clustered;
     this.logDisk = new LogDisk(imageBytes(regionCount, LOG_BLOCK_BYTES));
+    this.#deadLog = this.parameters.logFaultRate > 0 ? new DeadLog(this) : null;
     this.ledger = new Ledger(this.parameters);
     this.disks = Array.from({ length: legCount }, (_, i) => this.operator.newDisk(i === 0 ? 0 : EMPTY));
   }
@@ -114,6 +117,7 @@ export class LegWorld implements FaultSite {
         if (only?.has(this.stepNumber) === false) continue;
         const fault = this.#faults.draw();
         if (fault !== null) await this.#faults.happen(fault);
+        this.#deadLog?.draw();
         if (this.random.chance(parameters.load)) this.#use(this.random.pick(hosts));
         await this.#step();
       }
@@ -157,6 +161,7 @@ export class LegWorld implements FaultSite {
         Math.min(this.nowMs + SLEEP_MS_MAX, ...hosts.map(({ nextMs }) => nextMs)),
       );
     this.operator.noteNewLegs(hosts);
+    this.#deadLog?.check();
     if (this.#failure !== null) throw this.#failure;
     if (!moved && this.stepNumber % 8 === 0 && this.ledger.faultCount > 0 && this.#unfinished() === null)
       this.ledger.sawWhole(this.disks);
@@ -195,6 +200,8 @@ export class LegWorld implements FaultSite {
       return host === undefined ? null : `reads or writes of node ${host.nodeId} wait`;
     };
     this.story?.('no more faults');
+    if (this.logDisk.cutFor.size > 0 && ledger.faultCount === 1) await this.#reach(waiting, false);
+    this.#deadLog?.repair();
     if (this.#faults.hasSource) await this.#reach(waiting, false);
     this.story?.('the operator repairs');
     for (const disk of disks) this.#faults.repair(disk);
@@ -234,6 +241,7 @@ export class LegWorld implements FaultSite {
   /** Why the mirror is not whole, or null. */
   #unfinished(): string | null {
     const { disks, logDisk, parameters } = this;
+    if (logDisk.cutFor.size > 0) return 'the log device fails';
     for (const host of this.hosts) {
       const { mapper, kernel, nodeId } = host;
       if (!mapper.isOpen) return `node ${nodeId} has no mirror`;
@@ -244,6 +252,7 @@ export class LegWorld implements FaultSite {
       );
       if (out !== undefined) return `node ${nodeId} goes on without ${out.name}`;
       if (kernel.live?.inSync !== true || kernel.live.legFailure) return `node ${nodeId} is not in sync`;
+      if (host.distrustsLog) return `node ${nodeId} does not believe the log device`;
     }
     const stale = this.hosts[0]?.record?.devices.find(({ staleSince }) => staleSince !== null);
     if (stale !== undefined) return `${stale.name} is recorded as stale`;

@@ -13,6 +13,8 @@ export async function stat(path: string): Promise<{ dev: number }> {
   return { dev: 1 };
 }
 
+export const existsSync = (path: string): boolean => caller().system.files.has(path);
+
 export function readdirSync(directory: string): string[] {
   return [...caller().system.files.keys()]
     .filter((path) => dirname(path) === directory)

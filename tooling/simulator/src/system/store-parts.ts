@@ -1,7 +1,7 @@
 /** In the place of the parts of the daemon's `device/store.ts` that need a real kernel. */
 import type { Dmsetup, MapperDevice } from '@dmlog/daemon';
 import { LOG_BLOCK_BYTES } from '../log-disk.js';
-import { writeBlocks } from '../store-io.js';
+import { FAILURE, writeBlocks } from '../store-io.js';
 import { caller, LOG_NUMBER, type System } from './system.js';
 
 const NO_DEVICE = Object.assign(new Error('ENXIO (simulated)'), { code: 'ENXIO' });
@@ -47,9 +47,10 @@ export class LogDevice {
   }
 
   read(target: Uint8Array, offset: number, length: number, position: number): Promise<void> {
-    return this.#process.later(() =>
-      target.set(this.#disk.media.subarray(position, position + length), offset),
-    );
+    return this.#process.later(() => {
+      if (this.#disk.cutFor.has(this.#process.system.nodeId)) throw FAILURE;
+      target.set(this.#disk.media.subarray(position, position + length), offset);
+    });
   }
 
   writeRuns(
@@ -65,6 +66,7 @@ export class LogDevice {
       { ...io, later: (job) => io.after(system.random.below(system.logWriteMsMax), job) },
       system.random,
       done,
+      system.nodeId,
     );
   }
 

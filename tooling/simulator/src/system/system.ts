@@ -23,6 +23,7 @@ export interface BlockDevice {
 }
 
 export interface System {
+  readonly nodeId: number;
   readonly bootId: string;
   readonly random: Random;
   readonly logDisk: LogDisk;

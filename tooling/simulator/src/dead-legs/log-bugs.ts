@@ -1,0 +1,28 @@
+import type { Mutation } from '../mutate.js';
+
+const on = 'dead log and shared dead legs';
+
+/** Planted bugs of a cluster that goes on without its log device. */
+export const LOG_BUGS: readonly Mutation[] = [
+  {
+    name: 'dead log: go on before all nodes have noted it',
+    file: 'packages/daemon/src/cluster-log/pact.ts',
+    on,
+    find: 'nodes?.every((nodeId) => words.has',
+    replace: 'nodes?.some((nodeId) => words.has',
+  },
+  {
+    name: 'dead log: found the log on the outdated image',
+    file: 'packages/cluster/src/image/mirror-record.ts',
+    on,
+    find: 'if (isDefault && this.#outage.isOutdated) clean.fill(false);',
+    replace: '',
+  },
+  {
+    name: 'dead log: take from the outdated image what a missing leg lacks',
+    file: 'packages/cluster/src/image/mirror-record.ts',
+    on,
+    find: 'if (this.#outage.isOutdated) this.#untouched?.fill(false);',
+    replace: '',
+  },
+];
