@@ -18,6 +18,7 @@ import {
   sharedOf,
   type Wish,
 } from './notes.js';
+import { objectionTo } from './objection.js';
 import { OwnTable } from './own-table.js';
 import { isCopying, trustsOthers } from './plan.js';
 import type { LegSite } from './site.js';
@@ -25,6 +26,9 @@ import type { LegSite } from './site.js';
 const HOLD = 'legs';
 /** While something is not as it should be, it is looked at this often. A failed command is repeated then. */
 const TICK_MS = 1000;
+
+/** `admit` runs beside `table`, whose command may wait for that very RESUME. */
+type Task = 'table' | 'admit' | 'probe' | 'flush';
 
 export interface LegCareInit {
   readonly host: LegHost;
@@ -55,7 +59,7 @@ export class LegCare {
   readonly #comebacks = new Map<string, Comebacks>();
   readonly #orders = new Map<number, Order | null>();
   /** Tasks under way, or put off until the next tick. */
-  readonly #tasks = new Map<'table' | 'probe' | 'flush', 'running' | 'later'>();
+  readonly #tasks = new Map<Task, 'running' | 'later'>();
   #leader: LegLeader | null = null;
   #lastOrder: Order | null = null;
   #lastWithLegs: Order | null = null;
@@ -82,7 +86,7 @@ export class LegCare {
     };
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
     if (image !== null) image.record.keepsMissing = true;
-    steering.objection = (nodeId) => this.#objection(nodeId);
+    steering.objection = (nodeId) => objectionTo(nodeId, host.replica, this.#lastOrder, this.#log.fails);
     this.#update();
   }
 
@@ -232,7 +236,7 @@ export class LegCare {
     const { mirror, state, isReturning } = this.#init.host.replica;
     const follower = this.#follower;
     follower.isScreened ||= mirror === 'live' || isReturning || state?.nodes.size === 1;
-    if (!follower.isScreened && mirror === 'resuming') this.#run('table', () => follower.screen());
+    if (!follower.isScreened && mirror === 'resuming') this.#run('admit', () => follower.screen());
     return follower.isScreened;
   }
 
@@ -312,7 +316,8 @@ export class LegCare {
       this.#probeAtMs = performance.now() + LOOK_MS;
       this.#init.host.hurryReload();
     }
-    if (follower.next(order, legs) !== null) this.#run('table', () => this.#tendTable());
+    const task = this.#tableTask;
+    if (follower.next(order, legs) !== null) this.#run(task, () => this.#tendTable(task));
     const wished = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
     const { reaches } = follower.report;
     // What was found for a wish that is over says nothing for the next one.
@@ -329,13 +334,17 @@ export class LegCare {
     });
   }
 
-  async #tendTable(): Promise<'later' | undefined> {
+  get #tableTask(): Task {
+    return this.#init.host.replica.mirror === 'resuming' ? 'admit' : 'table';
+  }
+
+  async #tendTable(task: Task): Promise<'later' | undefined> {
     // A reload that waits in RESUME waits for this task.
-    if (this.#init.host.replica.mirror !== 'resuming' && this.#init.isReloading()) return 'later';
+    if (task === 'table' && this.#init.isReloading()) return 'later';
     const table = await this.#table.see(this.#follower.expected);
     const { order } = this;
-    if (this.#isClosed || order?.legs == null) return;
-    this.#isRemoved = table === null && (this.#isRemoved || this.#init.host.replica.mirror === 'resuming');
+    if (this.#isClosed || order?.legs == null || task !== this.#tableTask) return;
+    this.#isRemoved = table === null && (this.#isRemoved || task === 'admit');
     if (table !== null) return void (await this.#follower.next(order, order.legs)?.(table));
     // The device is being removed, which waits for its RESUME.
     this.#follower.admitted = keyOf(order.legs);
@@ -343,7 +352,7 @@ export class LegCare {
   }
 
   /** Runs a task unless it is under way. One that fails, or returns `later`, rests until the next tick. */
-  #run(name: 'table' | 'probe' | 'flush', task: () => Promise<'later' | undefined>): void {
+  #run(name: Task, task: () => Promise<'later' | undefined>): void {
     if (this.#tasks.has(name) || this.#isClosed) return;
     this.#tasks.set(name, 'running');
     void task()
@@ -378,16 +387,5 @@ export class LegCare {
       this.#wake();
     }, TICK_MS);
     this.#timer.unref();
-  }
-
-  /** A daemon that follows no orders would use a missing leg, and as the writer clean what the leg lacks. */
-  #objection(nodeId: number): string | null {
-    const { image, steering } = this.#init.host.replica;
-    if (image?.outage.isOutdated === true && !steering.notes.heard(Topic.LOG).has(nodeId) && this.#log.fails)
-      return 'the mirror goes on without its log device: upgrade this clusterd';
-    const order = this.#lastOrder;
-    const isDelicate = order !== null && (order.halt !== null || (order.legs?.missing.length ?? 0) > 0);
-    if (!isDelicate || this.reports.has(nodeId)) return null;
-    return 'the mirror goes on without a leg: upgrade this clusterd, and leave deadLegs and cluster.reload at their defaults';
   }
 }

@@ -61,6 +61,7 @@ export class LegFollower {
   #isSeen = false;
   #isSuspending = false;
   #retryAtMs = 0;
+  #admissions = 0;
 
   constructor(init: FollowerInit) {
     this.#init = init;
@@ -106,7 +107,7 @@ export class LegFollower {
     return true;
   }
 
-  /** What has to be done next; null: nothing. The caller runs one task at a time. */
+  /** What has to be done next; null: nothing. The caller runs one task at a time, and an admission. */
   next({ halt, off }: Order, legs: SharedLegs): ((table: SeenTable) => Promise<void>) | null {
     const { mirror, isReturning, member } = this.#init.host.replica;
     if (this.isTurnedAway) return null;
@@ -149,6 +150,7 @@ export class LegFollower {
   /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
   async #admit(table: SeenTable, legs: SharedLegs): Promise<void> {
     const fit = fitOf(table, legs);
+    this.#admissions++;
     if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
     else if (fit === 'other' || legs.missing.length > 0) await this.#turnAway(table, legs);
     this.admitted = keyOf(legs);
@@ -172,9 +174,11 @@ export class LegFollower {
   }
 
   async #halt(table: SeenTable, id: string): Promise<void> {
+    const admissions = this.#admissions;
     await this.#suspend(table);
     this.#retryAtMs = 0;
-    this.report.halted = id;
+    // A table that was admitted meanwhile may be live. The next turn suspends it.
+    if (admissions === this.#admissions) this.report.halted = id;
   }
 
   /** A mirror that somebody else has suspended is theirs to resume. */
