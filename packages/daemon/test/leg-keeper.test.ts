@@ -7,6 +7,7 @@ import { LOOK_MS } from '../src/legs/comebacks.js';
 import { EventPoll, POLL_MS } from '../src/legs/event-poll.js';
 import { LegKeeper } from '../src/legs/keeper.js';
 import type { KeptMirror } from '../src/legs/kept-mirror.js';
+import { stopStart } from '../src/legs/refusal.js';
 import { TableFacts } from '../src/legs/table-facts.js';
 import { leg, Machine, mirror } from './helpers/mirror-machine.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
@@ -158,6 +159,13 @@ describe('a mirror that is resumed with a stale leg first', () => {
     expect(lines).toEqual([
       expect.stringMatching(/^MIRROR m IS NOT STARTED AS ITS TABLE SAYS: sda lacks writes/),
     ]);
+  });
+
+  it('gets the right table without a keeper too, where somebody has it open', async () => {
+    const machine = Object.assign(new Machine(), { isOpen: true });
+    const refusal = { uuid: 'LVM-m', why: 'sda lacks writes', rightFirst: 1 };
+    await stopStart({ ask: machine.run, act: machine.run }, pino({ level: 'silent' }), refusal);
+    await vi.waitFor(() => expect(machine.line).toBe(mirror('2 4008:16 64 4008:0 0')));
   });
 
   it('stays removed where no leg has the data, and gets the right table where somebody has it open', async () => {

@@ -242,7 +242,8 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await onAll((rig) => rig.plug('log2'));
     await onAll((rig) => rig.kill('log'));
     await node(2).machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=64k seek=41 count=1 oflag=direct');
-    const load = "dmsetup table m | sed -E 's#(clustered-disk) [^ ]+#\\1 /dev/mapper/log2#' | dmsetup load m";
+    const load =
+      "dmsetup table m | sed -E 's#(clustered-disk) [^ ]+#\\1 /dev/mapper/log2#; s# nosync # sync #' | dmsetup load m";
     for (const step of [load, 'dmsetup suspend --noflush m', 'dmsetup resume m'])
       await onAll((rig) => rig.machine.run(step));
     await onAll((rig) => rig.becomes('b b in sync'));

@@ -4,6 +4,7 @@ import { exchangeTable, parseMirrorLine, readDevice, withLegFirst } from '@dmlog
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { inTurn } from '../in-turn.js';
 import { shellWord } from '../shell-line.js';
 import { lookAtDevice } from '../typed-device.js';
 import type { ScrubbedMirror } from './scrubbed-mirror.js';
@@ -71,10 +72,11 @@ export async function copyFrom(
       await connection.request('distrust', { log: uuid, regions: runs, source: leg }, SHARED_MS_MAX);
     return untilCopied(uuid, connection, environment);
   }
-  if (legs[0]?.number !== leg) await putFirst(leg, name, uuid, environment);
+  const exchange = () => inTurn(environment, () => putFirst(leg, name, uuid, environment));
+  if (legs[0]?.number !== leg) await exchange();
   for (const runs of requestsFor(regions)) await connection.request('distrust', { log: uuid, regions: runs });
   // The same order of legs: the new table's log copies what is dirty.
-  await putFirst(leg, name, uuid, environment);
+  await exchange();
   return untilCopied(uuid, connection, environment);
 }
 

@@ -173,7 +173,12 @@ export class LegKeeper {
   async refuse(mirror: KeptMirror, doubt: ImageDoubt): Promise<void> {
     const { reason: why, rightFirst = null } = doubt;
     mirror.facts.noteWrongFirst(doubt);
-    const isRemoved = await stopStart(this.#beside, this.#logger, { uuid: mirror.uuid, why, rightFirst });
+    const isRemoved = await stopStart(
+      this.#beside,
+      this.#logger,
+      { uuid: mirror.uuid, why, rightFirst },
+      true,
+    );
     if (!isRemoved && rightFirst !== null) this.resumed(mirror);
   }
 

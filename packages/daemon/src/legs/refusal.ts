@@ -32,13 +32,16 @@ export interface Beside {
 }
 
 /**
- * Removes a mirror that must not begin, tells the operator, and makes it again in the right order if there is
- * one. False: the mirror stays, as it is in use. Never rejects.
+ * Stops a mirror that must not begin, tells the operator, and puts it right if it can. False: the mirror was
+ * not removed, as it is in use. Never rejects.
+ *
+ * @param leavesOpen the caller puts a mirror right that is in use.
  */
 export async function stopStart(
   beside: Beside,
   logger: Logger,
   { uuid, why, rightFirst }: { uuid: string; why: string; rightFirst: number | null },
+  leavesOpen = false,
 ): Promise<boolean> {
   try {
     const refused = await refuseStart(beside, uuid, rightFirst);
@@ -53,8 +56,8 @@ export async function stopStart(
         ? 'it gets the same table with the right leg first'
         : `to begin with what the first leg of a table has all the same, and lose the rest: dmlogctl mirror create ${name} --sync sync, that leg first`;
     logger.error({ uuid, mirror: name }, `${what}: ${why}; ${next}`);
-    // Not before RESUME was answered, which the removal waits for.
-    if (rightFirst !== null && kind === 'removed')
+    // Not before RESUME was answered, which both wait for.
+    if (rightFirst !== null && (kind === 'removed' || !leavesOpen))
       setImmediate(() => void again().catch((error: unknown) => sayNotPutRight(logger, uuid, name, error)));
     return kind === 'removed';
   } catch (error) {
