@@ -116,7 +116,7 @@ export class CoreLog implements DirtyLog {
       case RequestType.FLUSH:
         return this.#flush(view, port, effects);
       case RequestType.IS_REMOTE_RECOVERING:
-        return answerIsRemoteRecovering(this.inSync, view, effects);
+        return answerIsRemoteRecovering(this.inSync, this.offersWork, view, effects);
       case RequestType.GET_SYNC_COUNT:
         return effects.value(this.inSyncCount);
       case RequestType.GET_RESYNC_WORK:

@@ -33,10 +33,15 @@ export function answerIsClean(clean: RegionBitmap, view: FrameView, effects: Eff
  * No other machine recovers a region of this log. The hint tells the kernel below which region never to ask
  * again. While work is left, the hint must stay below the region count, or the kernel stops asking for work
  * (`in_sync_hint` of dm-log-userspace-base.c). One less is the best hint that is true: it limits writes of
- * the last region only.
+ * the last region only, to four a second. A log that offers no work spares its mirror that.
  */
-export function answerIsRemoteRecovering(inSync: RegionBitmap, view: FrameView, effects: Effects): void {
+export function answerIsRemoteRecovering(
+  inSync: RegionBitmap,
+  offersWork: boolean,
+  view: FrameView,
+  effects: Effects,
+): void {
   if (!(view.region(0) < inSync.regionCount)) return effects.fail(Errno.EINVAL);
-  const done = inSync.count === inSync.regionCount;
+  const done = !offersWork || inSync.count === inSync.regionCount;
   effects.pair(0, done ? inSync.regionCount : inSync.regionCount - 1);
 }

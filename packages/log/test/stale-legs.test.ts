@@ -257,3 +257,8 @@ it('nameless disks whose names change places during a resync are not guessed at'
     standings: ['unknown', 'unknown'],
   });
 });
+
+it('a mirror with one leg has no work to wait for, so the kernel does not throttle its last region', () => {
+  const hintOf = (of: ImageSubject) => resume(of).ask(R.IS_REMOTE_RECOVERING, 15).second;
+  expect([hintOf(subject(A, B)), hintOf({ ...subject(A), hasStandIn: true })]).toEqual([15, 16]);
+});

@@ -34,6 +34,7 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
   await rig.kill('a');
   await rig.becomes(/^b m-missing/);
   await writer.more(20);
+  console.log(`until the mirror went on, the slowest write took ${writer.slowestMs} ms`);
   await rig.heal('a');
   await rig.becomes('b a in sync');
   await expect.poll(() => rig.isWhole(), SLOW).toBe(true);
