@@ -14,7 +14,7 @@ const MACHINES: Readonly<Record<string, number>> = { 'linux-x64': 62, 'linux-arm
  */
 const IN_BOTH_LIBRARIES = new Set(
   `__errno_location __sched_cpucount __tls_get_addr bind calloc clock_gettime close execve fcntl free getpid getsockname getsockopt madvise
-  malloc memcpy memmove memset mmap munmap open poll posix_fallocate prctl pread realloc recvfrom recvmmsg sched_getaffinity sendmmsg sendmsg sendto setsockopt
+  malloc memcmp memcpy memmove memset mmap munmap open poll posix_fallocate prctl pread realloc recvfrom recvmmsg sched_getaffinity sendmmsg sendmsg sendto setsockopt
   snprintf socket strchr strcmp strlen strstr syscall`.split(/\s+/),
 );
 
