@@ -135,6 +135,18 @@ describe('an fsync that a leg fails', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
+  it('is not certain where the event may be a late one of the resync', async () => {
+    const device = { name: 'm', events: 7 };
+    const poll = new EventPoll({ isLive: true, isInSync: true, failed: () => {} });
+    await poll.start(async () => async () => device);
+    for (const isCertain of [false, true]) {
+      device.events++;
+      await poll.lookNow();
+      expect(poll.hasFailed).toBe(isCertain);
+    }
+    poll.close();
+  });
+
   it('costs that leg its place, though the kernel calls it alive again', async () => {
     const { keeper, lines } = setUp(undefined, 'sda');
     keeper.suspect(new FakeMirror([leg(0), leg(1)]));

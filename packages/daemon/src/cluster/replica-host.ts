@@ -241,7 +241,8 @@ export class ReplicaHost {
     reply.text = effects.text;
     reply.destroyed = effects.destroyed;
     // The commonest answer changes nothing.
-    if (view.type === RequestType.IN_SYNC && effects.reply === ReplyKind.VALUE && effects.first === 1) return;
+    if (view.type === RequestType.IN_SYNC && effects.reply === ReplyKind.VALUE && effects.first === 1)
+      return this.#send();
     if (effects.reply === ReplyKind.SILENT && !this.#canAnswer) this.#unanswered.add(view.seq, port);
     this.#perform(effects);
     this.#send();

@@ -22,6 +22,8 @@ export class EventPoll {
   readonly #mirror: Polled;
   #read: (() => Promise<MapperDevice>) | null = null;
   #lastLook: Promise<void> = Promise.resolve();
+  /** All was in sync at the first look. The next event may only say that the kernel has noticed. */
+  #mayOweSyncEvent = false;
   #seen: EventWords = [0, 0];
   #state: 'new' | 'polling' | 'closed' = 'new';
 
@@ -73,8 +75,10 @@ export class EventPoll {
     const device = this.isPolling ? await this.#read?.().catch(() => null) : null;
     if (device == null || this.#state === 'closed' || !this.#mirror.isLive) return;
     const { words, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.isInSync);
+    if (this.#seen[1] === 0) this.#mayOweSyncEvent = this.#mirror.isInSync;
     this.#seen = words;
-    this.hasFailed ||= hasFailed;
+    this.hasFailed ||= hasFailed && !this.#mayOweSyncEvent;
+    this.#mayOweSyncEvent &&= !hasFailed;
     if (hasFailed) this.#mirror.failed();
   }
 }
