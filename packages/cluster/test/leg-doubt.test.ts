@@ -5,6 +5,7 @@ import type { ReplicatedState } from '../src/agreed/state.js';
 import { checkState } from '../src/agreed/state-invariants.js';
 import { KeptReplica } from '../src/kept/kept-replica.js';
 import { ClusteredLog } from '../src/node/clustered-log.js';
+import { doubtRegions } from '../src/node/leg-changes.js';
 import { freshMemory, LoneDaemon, type LoneDaemonOptions, REGIONS } from './lone-daemon.js';
 
 /** A leg that refuses one flush may have lost what was written to it, and the next flush succeeds. */
@@ -230,4 +231,27 @@ it('legs that cannot be asked for a moment have lost nothing', () => {
   daemon.flushes = 'well';
   pass(5000);
   expect([standing(state, 5), daemon.needReload]).toEqual(['clean', []]);
+});
+
+it('copies regions in which a scrub found a difference, also one that is marked meanwhile', () => {
+  const { daemon, table, state, pass } = live();
+  pass(20_000);
+  daemon.ask(table, 'MARK_REGION', 2);
+  const isKnown = doubtRegions(daemon.replica, [[1, 2]]);
+  expect(isKnown()).toBe(false);
+  pass(100);
+  expect(isKnown()).toBe(true);
+  reload(daemon, table);
+  expect([0, 1, 2].map((region) => standing(state, region))).toEqual(['clean', 'work', 'work']);
+});
+
+it('lets no write go to the first leg alone before the record knows of that', () => {
+  const { daemon, table, state } = live(0);
+  daemon.ask(table, 'GET_RESYNC_WORK');
+  daemon.ask(table, 'SET_REGION_SYNC', 0, 0);
+  expect(standing(state, 0)).toBe('given up');
+  for (const holds of [true, false]) {
+    daemon.replica.steering.holdsOneLeg = holds;
+    expect(daemon.replica.mustWait(0)).toBe(holds);
+  }
 });

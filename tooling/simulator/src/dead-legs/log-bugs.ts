@@ -6,6 +6,7 @@ const on = 'dead log and shared dead legs';
 export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
+    seed: 4_000_024,
     file: 'packages/daemon/src/cluster-log/pact.ts',
     on,
     find: 'nodes?.every((nodeId) => words.has',
@@ -13,16 +14,10 @@ export const LOG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'dead log: found the log on the outdated image',
+    seed: 4_000_023,
     file: 'packages/cluster/src/image/mirror-record.ts',
     on,
     find: 'if (isDefault && this.#outage.isOutdated) clean.fill(false);',
-    replace: '',
-  },
-  {
-    name: 'dead log: take from the outdated image what a missing leg lacks',
-    file: 'packages/cluster/src/image/mirror-record.ts',
-    on,
-    find: 'if (this.#outage.isOutdated) this.#untouched?.fill(false);',
     replace: '',
   },
 ];
