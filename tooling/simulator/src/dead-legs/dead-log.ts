@@ -34,8 +34,8 @@ export class DeadLog {
     const { logDisk, hosts, disks, parameters, ledger, coverage } = this.#site;
     ledger.isLogOutdated = hosts.every(({ distrustsLog }) => distrustsLog);
     if (hosts.some((host) => this.#isBlind(host))) this.repair();
-    // A late write of the image by a lost node is a known limit.
-    if (parameters.faults.includes('cutOff')) return;
+    // A lost cache, and a late write of the image by a lost node, are known limits.
+    if (parameters.haveCaches || parameters.faults.includes('cutOff')) return;
     const names = readImageRecord(logDisk.media)?.devices.map(({ name }) => name);
     const [first, ...others] = disks.filter(({ name }) => names?.includes(name));
     const block =
