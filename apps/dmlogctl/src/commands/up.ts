@@ -209,7 +209,7 @@ function requireStart(
     );
   if (log !== undefined && missing.includes(log) && !isForced)
     refuse(
-      `, and only the log device tells which leg has all data. Bring it back. ${clustered === true ? `With a new log instead: dmlogctl mirror create ${name} --clustered --log <device> --sync sync --leg <the leg with the data> <others>` : forced}`,
+      `, and only the log device tells which leg has all data. Bring it back. ${clustered === true ? `With a new log instead, once the mirror is down on all nodes: dmlogctl mirror create ${name} --clustered --log <device> --sync sync --leg <the leg with the data> <others>` : forced}`,
     );
   if (found.legs.every((leg) => leg === null)) refuse('');
   const isWhole = found.legs.every((leg) => leg !== null);
