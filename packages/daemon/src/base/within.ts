@@ -1,11 +1,14 @@
-/** Waits for a promise, `milliseconds` at most; its rejection is the caller's. No timer is left behind. */
-export async function within(promise: Promise<unknown> | undefined, milliseconds: number): Promise<void> {
+/** Waits for a promise, `milliseconds` at most: undefined then. Its rejection is the caller's. No timer stays. */
+export async function within<T>(
+  promise: Promise<T> | undefined,
+  milliseconds: number,
+): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, milliseconds);
+  const late = new Promise<undefined>((resolve) => {
+    timer = setTimeout(() => resolve(undefined), milliseconds);
   });
   try {
-    await Promise.race([promise, late]);
+    return await Promise.race([promise, late]);
   } finally {
     clearTimeout(timer);
   }

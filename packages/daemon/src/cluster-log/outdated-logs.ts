@@ -2,19 +2,15 @@
  * The files in `<stateDir>/cluster` that say which images this node must not believe. Each is a `LegNote` whose
  * `failedLog.device` is the identity of the log device, or empty.
  */
-import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { findNote, type LegNote, type NotedMirror } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { STATE_DIR } from '../config/schema.js';
-import { NoteFiles } from '../legs/note-files.js';
+import { EARLY_STATE_DIR, NoteFiles, noteNameOf } from '../legs/note-files.js';
 
-/** Takes the place of the default if /var is a file system of its own. */
-const EARLY_DIRECTORY = '/etc/dmlog/state/cluster';
 const LEFT = 'left-';
 
-const nameOf = (uuid: string): string => `${createHash('sha256').update(uuid).digest('hex')}.json`;
 const leftName = (device: string): string => `${LEFT}${device}.json`;
 
 export class OutdatedLogs {
@@ -25,7 +21,7 @@ export class OutdatedLogs {
 
   constructor(stateDir: string, logger: Logger) {
     const path = join(stateDir, 'cluster');
-    this.#directories = [path, stateDir === STATE_DIR ? EARLY_DIRECTORY : path];
+    this.#directories = [path, stateDir === STATE_DIR ? join(EARLY_STATE_DIR, 'cluster') : path];
     this.#files = new NoteFiles(path, logger, this.#directories[1]);
   }
 
@@ -37,7 +33,7 @@ export class OutdatedLogs {
 
   /** Call it when a log is made. A damaged file counts, too, and knows no legs. */
   open(uuid: string): void {
-    const name = nameOf(uuid);
+    const name = noteNameOf(uuid);
     if (!this.#notes.has(name) && this.#directories.some((path) => existsSync(join(path, name))))
       this.#notes.set(name, { uuid, devices: [], inTable: 0, boot: null });
   }
@@ -66,8 +62,8 @@ export class OutdatedLogs {
       const old = before?.failedLog?.device ?? '';
       if (before !== null && old !== '' && device !== '' && old !== device)
         await this.#write(leftName(old), before);
-      if (next !== null) await this.#write(nameOf(next.uuid), next);
-      if (before !== null && before.uuid !== next?.uuid) await this.#remove(nameOf(before.uuid));
+      if (next !== null) await this.#write(noteNameOf(next.uuid), next);
+      if (before !== null && before.uuid !== next?.uuid) await this.#remove(noteNameOf(before.uuid));
     });
   }
 

@@ -1,4 +1,5 @@
 import { type ImageDoubt, type ImageSubject, matchLegs, type RecordedLegs } from '@dmlog/log';
+import { within } from '../base/within.js';
 import { canRead } from '../device/missing-legs.js';
 
 /** RESUME waits for the probe. A leg that takes longer counts as neither dead nor working. */
@@ -16,13 +17,11 @@ export async function doubtDeadFirst(
   if (record === null || first === undefined || others.length === 0) return null;
   // Until the next table, the kernel reads from any of the others.
   if (matchLegs(record, devices, boot).some((leg) => leg?.staleSince !== null)) return null;
-  const works = ({ deviceNumber, offsetSectors }: typeof first): Promise<boolean | null> =>
-    new Promise((resolve) => {
-      const timer = setTimeout(() => resolve(null), PROBE_MS_MAX);
-      void canRead(deviceNumber ?? '', offsetSectors)
-        .then(resolve, () => resolve(false))
-        .finally(() => clearTimeout(timer));
-    });
+  const works = ({ deviceNumber, offsetSectors }: typeof first): Promise<boolean | undefined> =>
+    within(
+      canRead(deviceNumber ?? '', offsetSectors).catch(() => false),
+      PROBE_MS_MAX,
+    );
   if ((await works(first)) !== false) return null;
   const rightFirst = (await Promise.all(others.map(works))).indexOf(true) + 1;
   const reason = `the first leg, ${first.name || first.deviceNumber}, cannot be read`;

@@ -1,3 +1,4 @@
+import { within } from '../base/within.js';
 import type { MapperDevice } from '../device/mapper-control.js';
 import { type EventWords, judgeEvents } from '../device/mirror-events.js';
 
@@ -50,10 +51,7 @@ export class EventPoll {
 
   /** Resolves when all events until now are judged, or that takes too long. */
   lookNow(): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, LOOK_MS_MAX);
-      void this.#lookNext().then(() => resolve(clearTimeout(timer)));
-    });
+    return within(this.#lookNext(), LOOK_MS_MAX);
   }
 
   close(): void {

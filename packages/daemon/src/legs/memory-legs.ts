@@ -2,11 +2,10 @@
  * Records the stale legs of mirrors whose log is in memory, in notes that outlive a power cut. A mirror has a
  * note while a leg is stale, and for ever once its log device has failed.
  */
-import { createHash } from 'node:crypto';
 import { findNote, type LegNote, matchLegs, type NotedMirror, type RecordedLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { type DaemonConfig, STATE_DIR } from '../config/schema.js';
-import { NoteFiles } from './note-files.js';
+import { NoteFiles, noteNameOf } from './note-files.js';
 
 /** A daemon that exchanges no tables reads the notes too: it must not believe an outdated log either. */
 export function openLegsDirectory(
@@ -74,7 +73,7 @@ export class LegsDirectory {
   }
 
   #freeName(text: string): string {
-    const name = `${createHash('sha256').update(text).digest('hex')}.json`;
+    const name = noteNameOf(text);
     return this.#notes.has(name) ? this.#freeName(name) : name;
   }
 }

@@ -2,6 +2,7 @@
  * The files of `LegNote`s, one for each mirror that has a note: `<SHA-256 of its first uuid>.json` holds the
  * note's fields and `"version": 1`.
  */
+import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { mkdir, open, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -16,7 +17,9 @@ const VERSION = 1;
 const NoteFile = LegNoteSchema.extend({ version: z.literal(VERSION) });
 
 /** Takes the place of {@link STATE_DIR} if /var is a file system of its own: mirrors start before its mount. */
-const EARLY_STATE_DIR = '/etc/dmlog/state';
+export const EARLY_STATE_DIR = '/etc/dmlog/state';
+
+export const noteNameOf = (uuid: string): string => `${createHash('sha256').update(uuid).digest('hex')}.json`;
 
 export class NoteFiles {
   readonly #path: string;
