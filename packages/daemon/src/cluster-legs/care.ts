@@ -5,6 +5,7 @@ import { parseJson } from '../base/parse-json.js';
 import { reason } from '../device/errors.js';
 import { type Comebacks, LOOK_MS } from '../legs/comebacks.js';
 import type { KeptNote } from '../state/kept-note.js';
+import { Chores } from './chores.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
 import { sayNews } from './news.js';
@@ -24,8 +25,6 @@ import { isCopying, trustsOthers } from './plan.js';
 import type { LegSite } from './site.js';
 
 const HOLD = 'legs';
-/** While something is not as it should be, it is looked at this often. A failed command is repeated then. */
-const TICK_MS = 1000;
 
 /** `admit` runs beside `table`, whose command may wait for that very RESUME. */
 type Task = 'table' | 'admit' | 'probe' | 'flush';
@@ -58,8 +57,14 @@ export class LegCare {
   readonly #follower: LegFollower;
   readonly #comebacks = new Map<string, Comebacks>();
   readonly #orders = new Map<number, Order | null>();
-  /** Tasks under way, or put off until the next tick. */
-  readonly #tasks = new Map<Task, 'running' | 'later'>();
+  readonly #chores = new Chores<Task>({
+    wake: () => this.#wake(),
+    complain: (error, isNews) =>
+      this.#init.logger[isNews ? 'error' : 'debug'](
+        { uuid: this.#init.host.uuid, err: error },
+        `the legs of a clustered mirror cannot be looked after: ${reason(error)}; it is tried again every second`,
+      ),
+  });
   #leader: LegLeader | null = null;
   #lastOrder: Order | null = null;
   #lastWithLegs: Order | null = null;
@@ -68,8 +73,6 @@ export class LegCare {
   /** The device was removed before its RESUME was answered. Nobody can tell which legs it has. */
   #isRemoved = false;
   #probeAtMs = 0;
-  #timer: NodeJS.Timeout | null = null;
-  #lastProblem = '';
   #isClosed = false;
   /** What the last update saw. */
   readonly #seen = { revision: -1, writer: -1, nodes: 0, mirror: '', hasLost: false, isFirstAhead: false };
@@ -113,7 +116,7 @@ export class LegCare {
     const { order } = this;
     if (order === null) return true;
     if (!this.isOn) return false;
-    if (order.halt !== null || this.#tasks.get('table') === 'running') return true;
+    if (order.halt !== null || this.#chores.isRunning('table')) return true;
     return (order.obstacle?.isLasting !== true || this.#log.fails) && this.#hasFailure;
   }
 
@@ -194,7 +197,7 @@ export class LegCare {
   /** `isGone`: the kernel has no table of the log any more. */
   close(isGone: boolean): void {
     this.#isClosed = true;
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#chores.close();
     if (isGone) this.#init.kept?.write(null);
   }
 
@@ -236,7 +239,7 @@ export class LegCare {
     const { mirror, state, isReturning } = this.#init.host.replica;
     const follower = this.#follower;
     follower.isScreened ||= mirror === 'live' || isReturning || state?.nodes.size === 1;
-    if (!follower.isScreened && mirror === 'resuming') this.#run('admit', () => follower.screen());
+    if (!follower.isScreened && mirror === 'resuming') this.#chores.run('admit', () => follower.screen());
     return follower.isScreened;
   }
 
@@ -299,7 +302,7 @@ export class LegCare {
   #completeCopy(leader: LegLeader, legs: SharedLegs, state: ReplicatedState): void {
     const isCopied = (): boolean => state.inSyncCount === state.regionCount && !this.#hasFailure;
     if (!isCopying(legs) || !isCopied()) return;
-    this.#run('flush', async () => {
+    this.#chores.run('flush', async () => {
       await this.#table.flush(legs.used).catch((error: unknown) => {
         // A leg tells of lost writes once.
         if ((error as { code?: string }).code === 'EIO') this.#init.host.losesWrites();
@@ -317,7 +320,7 @@ export class LegCare {
       this.#init.host.hurryReload();
     }
     const task = this.#tableTask;
-    if (follower.next(order, legs) !== null) this.#run(task, () => this.#tendTable(task));
+    if (follower.next(order, legs) !== null) this.#chores.run(task, () => this.#tendTable(task));
     const wished = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
     const { reaches } = follower.report;
     // What was found for a wish that is over says nothing for the next one.
@@ -326,7 +329,7 @@ export class LegCare {
     const due = performance.now() >= this.#probeAtMs ? legs.missing : [];
     const sought = [...due, ...wished.filter(({ identity }) => reaches[identity] === undefined)];
     if (sought.length === 0) return;
-    this.#run('probe', async () => {
+    this.#chores.run('probe', async () => {
       // A leg that reads and fails writes would flap.
       await follower.probe(sought, 'works');
       this.#probeAtMs = performance.now() + LOOK_MS;
@@ -351,41 +354,13 @@ export class LegCare {
     return 'later';
   }
 
-  /** Runs a task unless it is under way. One that fails, or returns `later`, rests until the next tick. */
-  #run(name: Task, task: () => Promise<'later' | undefined>): void {
-    if (this.#tasks.has(name) || this.#isClosed) return;
-    this.#tasks.set(name, 'running');
-    void task()
-      .catch((error: unknown) => this.#complain(error))
-      .then((outcome) => {
-        if (outcome === 'later') this.#tasks.set(name, outcome);
-        else this.#tasks.delete(name);
-        this.#wake();
-      });
-  }
-
-  #complain(error: unknown): 'later' {
-    const problem = reason(error);
-    this.#init.logger[this.#isClosed || problem === this.#lastProblem ? 'debug' : 'error'](
-      { uuid: this.#init.host.uuid, err: error },
-      `the legs of a clustered mirror cannot be looked after: ${problem}; it is tried again every second`,
-    );
-    this.#lastProblem = problem;
-    return 'later';
-  }
-
   #keepTicking(): void {
     const { order } = this;
-    if (this.#timer !== null || this.#isClosed || order?.legs == null) return;
+    if (order?.legs == null) return;
     const { legs } = order;
     const isWell =
       legs.missing.length === 0 && !isCopying(legs) && !this.#isFirstAhead && order.obstacle === null;
-    if (isWell && order.halt === null && this.#tasks.size === 0 && this.#follower.aside === null) return;
-    this.#timer = setTimeout(() => {
-      this.#timer = null;
-      for (const [name, standing] of this.#tasks) if (standing === 'later') this.#tasks.delete(name);
-      this.#wake();
-    }, TICK_MS);
-    this.#timer.unref();
+    const isAtRest = order.halt === null && this.#chores.isIdle && this.#follower.aside === null;
+    if (!isWell || !isAtRest) this.#chores.tickLater();
   }
 }

@@ -3,6 +3,7 @@ import { type ImageSubject, type LegNote, type NotedMirror, readImageRecord } fr
 import type { Logger } from '../base/logging.js';
 import { parseJson } from '../base/parse-json.js';
 import type { LegCare } from '../cluster-legs/care.js';
+import { Chores } from '../cluster-legs/chores.js';
 import { keyOf, recordedOf, type SharedLegs, sharedOf } from '../cluster-legs/notes.js';
 import { reason } from '../device/errors.js';
 import type { Steered } from '../fencing/gate.js';
@@ -13,8 +14,6 @@ import { type LogOutage, outageWords } from './words.js';
 
 /** A FLUSH waits this long for the nodes to agree. The kernel would repeat it after 15 s. */
 const AGREE_MS_MAX = 10_000;
-/** During an outage all is looked at this often. A failed task is repeated then. */
-const TICK_MS = 1000;
 
 export interface SharedStandbyInit {
   readonly host: Steered;
@@ -44,10 +43,15 @@ export class SharedStandby {
   #nodes: readonly number[] | null = null;
   #nodesRing = -1;
   #isWritten = false;
-  #task: 'running' | 'later' | null = null;
+  readonly #chores = new Chores<'note'>({
+    wake: () => this.#wake(),
+    complain: (error, isNews) =>
+      this.#init.logger[isNews ? 'error' : 'debug'](
+        { uuid: this.#init.host.uuid, err: error },
+        `this node cannot note whether the log device is outdated: ${reason(error)}; it is tried again every second`,
+      ),
+  });
   #failsSinceMs: number | null = null;
-  #lastProblem = '';
-  #timer: NodeJS.Timeout | null = null;
   #isClosed = false;
   /** What the last update saw. */
   readonly #seen = { revision: -1, writer: -1, status: '' };
@@ -120,7 +124,7 @@ export class SharedStandby {
 
   close(): void {
     this.#isClosed = true;
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#chores.close();
   }
 
   get #note(): LegNote | null {
@@ -188,7 +192,7 @@ export class SharedStandby {
     if (isActive && nodes === null) this.#listNodes(member.ring.seq);
     this.#tendFile(step.task, note, legs);
     this.#show(ofWriter, note);
-    if (isActive || this.#task !== null || (isWriter && own === null)) this.#tickLater();
+    if (isActive || !this.#chores.isIdle || (isWriter && own === null)) this.#chores.tickLater();
     return care?.logFails(isFailing(ofWriter), step.obstacle === null ? legs : null) === true;
   }
 
@@ -216,7 +220,7 @@ export class SharedStandby {
   }
 
   #listNodes(ring: number): void {
-    this.#run(async () => {
+    this.#chores.run('note', async () => {
       this.#nodes = await this.#init.listNodes();
       this.#nodesRing = ring;
     });
@@ -226,9 +230,9 @@ export class SharedStandby {
     const { files, host } = this.#init;
     const device = this.#device;
     if (device === null) return;
-    if (files.isLeft(device)) return this.#run(() => files.reuse(device));
+    if (files.isLeft(device)) return this.#chores.run('note', () => files.reuse(device));
     if (task === 'remove')
-      return this.#run(() => {
+      return this.#chores.run('note', () => {
         this.#isWritten = false;
         return files.replace(note, null, device);
       });
@@ -238,7 +242,7 @@ export class SharedStandby {
       note !== null && (noted === null || keyOf(noted) !== keyOf(legs) || note.failedLog?.device !== device);
     if (task !== 'write' && !isOld) return;
     const failedLog = { device, since: note?.failedLog?.since ?? Math.floor(Date.now() / 1000) };
-    this.#run(async () => {
+    this.#chores.run('note', async () => {
       await files.replace(note, { uuid: host.uuid, ...recordedOf(legs), failedLog }, device);
       this.#isWritten = true;
     });
@@ -259,41 +263,6 @@ export class SharedStandby {
       logger.error(about, `THE LOG DEVICE HAS FAILED: the mirror ${what}; ${advice}`);
     }
     host.hurryReload();
-  }
-
-  /** Runs one task at a time. After a failure none begins before the next tick. */
-  #run(task: () => Promise<void>): void {
-    if (this.#task !== null) return;
-    this.#task = 'running';
-    void task()
-      .then(
-        () => null,
-        (error: unknown) => this.#complain(error),
-      )
-      .then((standing) => {
-        this.#task = standing;
-        this.#wake();
-      });
-  }
-
-  #complain(error: unknown): 'later' {
-    const problem = reason(error);
-    this.#init.logger[problem === this.#lastProblem ? 'debug' : 'error'](
-      { uuid: this.#init.host.uuid, err: error },
-      `this node cannot note whether the log device is outdated: ${problem}; it is tried again every second`,
-    );
-    this.#lastProblem = problem;
-    return 'later';
-  }
-
-  #tickLater(): void {
-    if (this.#timer !== null) return;
-    this.#timer = setTimeout(() => {
-      this.#timer = null;
-      if (this.#task === 'later') this.#task = null;
-      this.#wake();
-    }, TICK_MS);
-    this.#timer.unref();
   }
 }
 
