@@ -33,7 +33,7 @@ export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAc
     ...(nodeIds === undefined ? {} : { listNodes: () => daemon.later(() => nodeIds) }),
     ...(daemon.system === null
       ? {}
-      : { legSite: { search: openLegSite().search, ask: dmsetup, act: dmsetup, actAlone: dmsetup } }),
+      : { legSite: { ...openLegSite(), prepare: () => {}, ask: dmsetup, act: dmsetup, actAlone: dmsetup } }),
   };
 }
 

@@ -265,20 +265,28 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     const { replica } = this;
     // If the kernel hears that all regions are in sync, it asks nothing more before it writes (in_sync_hint),
     // for as long as the table lives. And when RESUME is answered, fewer may be in sync.
-    if (this.state === 'resuming') return effects.value(0);
+    // The answer for a table that is only loaded may reach the kernel after its RESUME has begun.
+    if (this.state === 'resuming' || (this.state === 'constructed' && replica.steering.countsLiveOnly))
+      return effects.value(0);
     // A log that was refused, or is suspended and out of the group, answers 0, so that the kernel does not
     // wait 15 s.
     if (this.#table.state !== 'live' || replica.state !== null || replica.refusal !== null)
-      this.#tellCount(effects);
+      effects.value(this.tellCount());
   }
 
-  #tellCount(effects: Effects): void {
+  /** The live table would be told that all regions are in sync. */
+  get hasFullCount(): boolean {
+    return this.state === 'live' && this.replica.inSyncCount === this.parameters.regionCount;
+  }
+
+  /** The answer to GET_SYNC_COUNT, for a daemon that sends it itself while {@link hasFullCount}. */
+  tellCount(): number {
     const count = this.replica.tellCount();
     if (!this.#table.toldAll && count === this.parameters.regionCount) {
       this.#table.toldAll = true;
       this.#table.keep();
     }
-    effects.value(count);
+    return count;
   }
 
   /**

@@ -3,6 +3,7 @@ import type { Entry } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { Patience } from './patience.js';
 import type { Recovery } from './recovery.js';
+import type { Steering } from './steering.js';
 
 /** More regions than this that a kernel may write on one leg count as all. */
 const ONE_LEG_MAX = 65_536;
@@ -16,13 +17,15 @@ export class KernelBeliefs {
   readonly #regionCount: number;
   readonly #recovery: Recovery;
   readonly #patience: Patience;
+  readonly #steering: Steering;
   #writesOneLeg = false;
   #oneLeg: Set<number> | null = new Set();
   /** Given-up regions that the kernel, which is being suspended, writes on both legs. */
   readonly #bothLegs = new Set<number>();
   #hint = 0;
 
-  constructor(regionCount: number, recovery: Recovery, patience: Patience) {
+  constructor(regionCount: number, recovery: Recovery, patience: Patience, steering: Steering) {
+    this.#steering = steering;
     this.#regionCount = regionCount;
     this.#recovery = recovery;
     this.#patience = patience;
@@ -75,7 +78,9 @@ export class KernelBeliefs {
   isInSync(state: ReplicatedState | null, nodeId: number, region: number): boolean {
     if (this.#recovery.recovered.has(region)) return true;
     if (this.#bothLegs.has(region)) return true;
-    if (state === null || !state.inSync.get(region)) return false;
+    if (state === null) return false;
+    if (!state.inSync.get(region))
+      return this.#steering.writesAllLegs && state.givenUp.get(region) && state.needReload.has(nodeId);
     return !state.stale.get(region) || state.needReload.has(nodeId);
   }
 
@@ -118,7 +123,8 @@ export class KernelBeliefs {
     // reloaded must not begin to write the region: it would remember "in sync" or "one leg", and either is
     // wrong when the region becomes work.
     if (inDoubt && state.needReload.has(nodeId)) {
-      if (!isGivenUp) return this.#isReadMeanwhile(state, nodeId, region, nowMs);
+      if (!isGivenUp || this.#steering.writesAllLegs)
+        return this.#isReadMeanwhile(state, nodeId, region, nowMs);
       return !imageShowsGivenUp || this.#wouldBeMissed(state, nodeId, region, nowMs);
     }
     recovery.wishFor(region);

@@ -60,7 +60,7 @@ export class ReplicaCore {
     this.image = parameters.kind === 'disk' ? new ImageWriter({ parameters, blockBytes, kept }) : null;
     this.legDoubt = new LegDoubt(regionCount, kept?.legsFailed === true);
     this.patience = new Patience(kept?.hadStopped === true);
-    this.beliefs = new KernelBeliefs(regionCount, this.recovery, this.patience);
+    this.beliefs = new KernelBeliefs(regionCount, this.recovery, this.patience, this.steering);
     if (kept !== null && kept.history !== null) this.beliefs.inherits(kept.wasLive);
   }
 

@@ -19,6 +19,13 @@ export class Steering {
   holdsMarks = false;
   /** The kernel is not let write a given-up region, which it would write on the first leg alone. */
   holdsOneLeg = false;
+  /**
+   * A kernel that may write a given-up region is told that it is in sync, and so writes all legs. It may read
+   * any leg then, so each must have every acknowledged write.
+   */
+  writesAllLegs = false;
+  /** A table that is only loaded is told that nothing is in sync. Its kernel asks again when it is live. */
+  countsLiveOnly = false;
   /** RESUME is not answered, so no I/O of that table begins. */
   holdsResume = false;
   /** This node joins the group though its mirror is suspended: the daemon needs the group to resume it. */

@@ -2,10 +2,11 @@ import { type ReplicatedState, Topic } from '@dmlog/cluster';
 import type { RecordedLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { parseJson } from '../base/parse-json.js';
-import { reason } from '../device/errors.js';
+import { LostWritesError, reason } from '../device/errors.js';
 import { type Comebacks, LOOK_MS } from '../legs/comebacks.js';
 import type { KeptNote } from '../state/kept-note.js';
 import { Chores } from './chores.js';
+import { type AheadFacts, isFirstAhead, mayWriteAll } from './first-ahead.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
 import { sayNews } from './news.js';
@@ -21,7 +22,7 @@ import {
 } from './notes.js';
 import { objectionTo } from './objection.js';
 import { OwnTable } from './own-table.js';
-import { isCopying, trustsOthers } from './plan.js';
+import { isCopying, losesFirst, trustsOthers } from './plan.js';
 import type { LegSite } from './site.js';
 
 const HOLD = 'legs';
@@ -75,7 +76,7 @@ export class LegCare {
   #probeAtMs = 0;
   #isClosed = false;
   /** What the last update saw. */
-  readonly #seen = { revision: -1, writer: -1, nodes: 0, mirror: '', hasLost: false, isFirstAhead: false };
+  readonly #seen = { revision: -1, writer: -1, nodes: 0, mirror: '', hasLost: false, regions: '' };
 
   constructor(init: LegCareInit) {
     const { host, site } = init;
@@ -89,6 +90,7 @@ export class LegCare {
     };
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
     if (image !== null) image.record.keepsMissing = true;
+    steering.countsLiveOnly = true;
     steering.objection = (nodeId) => objectionTo(nodeId, host.replica, this.#lastOrder, this.#log.fails);
     this.#update();
   }
@@ -116,17 +118,24 @@ export class LegCare {
     const { order } = this;
     if (order === null) return true;
     if (!this.isOn) return false;
-    if (order.halt !== null || this.#chores.isRunning('table')) return true;
+    if (order.halt !== null || this.#chores.isRunning('table') || this.#follower.isSuspect) return true;
     return (order.obstacle?.isLasting !== true || this.#log.fails) && this.#hasFailure;
   }
 
-  /** A leg that cannot be dropped has failed here. Only another table tries it again. */
+  /** A leg has failed here that cannot be dropped, or that nothing names. Only another table goes on. */
   get wantsRetry(): boolean {
-    return this.isOn && this.order?.obstacle?.isLasting === true && this.#follower.report.failed.length > 0;
+    if (!this.isOn) return false;
+    if (this.#follower.report.failed.length === 0) return this.#init.host.replica.mayHaveLostWrites;
+    return this.order?.obstacle?.isLasting === true;
   }
 
   get #hasFailure(): boolean {
-    return [this.#follower.report, ...this.reports.values()].some(({ failed }) => failed.length > 0);
+    return this.#allReports.some(({ failed }) => failed.length > 0);
+  }
+
+  /** With this node's own, which the group may not have heard yet. */
+  get #allReports(): Report[] {
+    return [this.#follower.report, ...this.reports.values()];
   }
 
   /** A leg may have failed. */
@@ -135,9 +144,17 @@ export class LegCare {
     this.#seen.writer = -1;
   }
 
+  /** A flush of the legs has failed. If it names none, a disk may have been pulled. */
+  flushFailed(failure: Error): void {
+    const numbers = failure instanceof LostWritesError && this.order?.off == null ? failure.legs : [];
+    this.#follower.noteFailed(numbers.flatMap((number) => this.#table.identities.get(number) ?? []));
+    this.suspect();
+  }
+
   /** The mirror has another table. */
   exchanged(): void {
-    this.#follower.exchanged();
+    const { order } = this;
+    this.#follower.exchanged(order !== null && (order.off !== null || order.obstacle?.isLasting === true));
     this.#seen.writer = -1;
   }
 
@@ -179,18 +196,17 @@ export class LegCare {
     const seen = this.#seen;
     const writer = state !== null && replica.operational ? state.writer : 0;
     const nodes = state?.nodes.size ?? 0;
-    if (state !== null)
-      this.#isFirstAhead = state.givenUp.count > 0 || (this.#isFirstAhead && state.work.count > 0);
+    const regions = state?.givenUp.count ? 'given up' : state?.work.count ? 'work' : '';
     const isSame =
       seen.revision === replica.steering.notes.revision &&
       seen.writer === writer &&
       seen.nodes === nodes &&
       seen.mirror === mirror &&
       seen.hasLost === hasLost &&
-      seen.isFirstAhead === this.#isFirstAhead;
+      seen.regions === regions;
     if (isSame && this.#leader?.isBusy !== true) return;
     if (hasLost && !seen.hasLost) this.#follower.isSuspect = true;
-    Object.assign(seen, { writer, nodes, mirror, hasLost, isFirstAhead: this.#isFirstAhead });
+    Object.assign(seen, { writer, nodes, mirror, hasLost, regions });
     if (this.#update()) queueMicrotask(() => this.#init.host.wake());
   }
 
@@ -213,6 +229,7 @@ export class LegCare {
     const follower = this.#follower;
     follower.look();
     const order = this.#hear();
+    this.#steerWrites(order);
     const own = this.#lead();
     if (order?.legs != null) this.#act(order, order.legs);
     steering.notes.say(Topic.LEGS, { report: follower.report, order: own });
@@ -221,17 +238,36 @@ export class LegCare {
     const held = steering.holdsResume;
     const mayBegin = order !== null && (key === null ? this.#isScreened() : follower.admitted === key);
     steering.holdsResume = !mayBegin && !follower.isTurnedAway;
-    const isUnrecorded = order === null || (order.off === null && trustsOthers(order.legs));
-    steering.holdsOneLeg = this.#isFirstAhead && isUnrecorded && this.#log.agreed === null;
     // A table with other legs would copy in another direction, or leave a leg out.
     steering.defersWork = order === null && follower.followed !== null;
-    if (follower.isTurnedAway || this.#isRemoved || (key !== null && (follower.followed ?? key) !== key))
+    const isOther = key !== null && (follower.followed ?? key) !== key;
+    if (follower.isTurnedAway || this.#isRemoved || isOther || losesFirst(order, this.#allReports))
       steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
     this.#keepTicking();
     const wantsStep = this.#leader?.wantsStep === true;
     if (this.#leader !== null) this.#leader.wantsStep = false;
     return wantsStep || (held && !steering.holdsResume);
+  }
+
+  /** Decides on which legs this node's kernel writes a region that was given up. */
+  #steerWrites(order: Order | null): void {
+    const { state, steering, image, mirror, isReturning } = this.#init.host.replica;
+    const { followed, report } = this.#follower;
+    const isInherited = followed === null && (mirror === 'live' || isReturning);
+    const facts: AheadFacts = {
+      givenUp: state?.givenUp.count ?? 0,
+      work: state?.work.count ?? 0,
+      order,
+      reports: [...this.reports.values()],
+      isUnsure: isInherited || image?.outage.isOutdated === true,
+    };
+    if (state !== null) this.#isFirstAhead = isFirstAhead(this.#isFirstAhead, facts);
+    report.isAhead = this.#isFirstAhead;
+    steering.writesAllLegs = !this.#isFirstAhead && mayWriteAll(facts);
+    const isUnrecorded = order === null || (order.off === null && trustsOthers(order.legs));
+    const isAgreed = this.#isFirstAhead && this.#log.agreed !== null;
+    steering.holdsOneLeg = isUnrecorded && !isAgreed && !steering.writesAllLegs;
   }
 
   /** Where no order counts, the first table of a joining node is looked at all the same. */
@@ -303,11 +339,10 @@ export class LegCare {
     const isCopied = (): boolean => state.inSyncCount === state.regionCount && !this.#hasFailure;
     if (!isCopying(legs) || !isCopied()) return;
     this.#chores.run('flush', async () => {
-      await this.#table.flush(legs.used).catch((error: unknown) => {
-        // A leg tells of lost writes once.
-        if ((error as { code?: string }).code === 'EIO') this.#init.host.losesWrites();
-        throw error;
-      });
+      const failed = await this.#table.broken(legs.used);
+      if (this.#isClosed) return;
+      this.#follower.noteFailed(failed);
+      if (failed.length > 0) this.#init.host.losesWrites();
       if (leader === this.#leader && isCopied() && !this.#seen.hasLost) leader.copied(keyOf(legs));
       return 'later';
     });

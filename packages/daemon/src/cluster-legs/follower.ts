@@ -8,6 +8,7 @@ import { LOOK_MS } from '../legs/comebacks.js';
 import type { KeptNote } from '../state/kept-note.js';
 import { keyOf, namesOf, type Order, type Report, type SharedLeg, type SharedLegs } from './notes.js';
 import { fitOf, type OwnTable, type SeenTable } from './own-table.js';
+import { canSpare } from './plan.js';
 
 /** In place of a key: the table has to be exchanged, whatever is ordered. */
 const WRONG = 'wrong';
@@ -18,6 +19,8 @@ const Kept = z.object({
   followed: z.string().nullable(),
   /** clusterd has suspended the mirror, and has to resume it. */
   isHalted: z.boolean(),
+  /** As in the report. A leg tells of lost writes once. */
+  failed: z.array(z.string()).default([]),
 });
 
 /** A replica whose legs are cared for. */
@@ -60,12 +63,15 @@ export class LegFollower {
   #kept: z.infer<typeof Kept>;
   #isSeen = false;
   #isSuspending = false;
+  /** The live table holds a device that is gone. */
+  #hasPulled = false;
   #retryAtMs = 0;
   #admissions = 0;
 
   constructor(init: FollowerInit) {
     this.#init = init;
-    this.#kept = parseJson(Kept, init.kept?.read()) ?? { followed: null, isHalted: false };
+    this.#kept = parseJson(Kept, init.kept?.read()) ?? { followed: null, isHalted: false, failed: [] };
+    this.report.failed = this.#kept.failed;
   }
 
   get followed(): string | null {
@@ -90,10 +96,22 @@ export class LegFollower {
     return this.#kept.isHalted;
   }
 
-  /** The mirror has another table. */
-  exchanged(): void {
+  /** The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped. */
+  exchanged(isRetry: boolean): void {
     this.#isSeen = false;
-    this.report.failed = [];
+    this.#hasPulled = false;
+    if (isRetry) this.#setFailed([]);
+  }
+
+  /** Reports the legs of these identities until they are dropped. */
+  noteFailed(identities: readonly string[]): void {
+    if (identities.length > 0) this.#setFailed([...new Set([...this.report.failed, ...identities])]);
+  }
+
+  #setFailed(identities: readonly string[]): void {
+    const { report } = this;
+    report.failed = identities.filter((identity) => report.key === '' || report.key.includes(identity));
+    this.#store(this.followed, this.isHalted);
   }
 
   /** Takes note of the legs that are ordered. True if they make another table than those before. */
@@ -102,7 +120,7 @@ export class LegFollower {
     if (report.key === keyOf(legs)) return false;
     report.key = keyOf(legs);
     report.reaches = {};
-    report.failed = report.failed.filter((failed) => legs.used.some(({ identity }) => identity === failed));
+    this.#setFailed(report.failed);
     this.#retryAtMs = 0;
     return true;
   }
@@ -125,7 +143,10 @@ export class LegFollower {
       return performance.now() < this.#retryAtMs ? null : (table) => this.#follow(table, legs);
     if (mirror !== 'live') return null;
     if (!this.#isSeen) return (table) => this.#check(table, legs);
-    return this.isSuspect && off === null ? (table) => this.#diagnose(table, legs) : null;
+    if (off !== null) return null;
+    if (this.isSuspect) return (table) => this.#diagnose(table, legs);
+    const needsPulled = this.#hasPulled && !canSpare(legs, this.report.failed);
+    return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;
   }
 
   /** Tries these legs, and reports the result. Returns those that are out of reach. */
@@ -152,10 +173,15 @@ export class LegFollower {
     const fit = fitOf(table, legs);
     this.#admissions++;
     if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
-    else if (fit === 'other' || legs.missing.length > 0) await this.#turnAway(table, legs);
+    else if (fit === 'other' || (await this.#isOfOtherDisks(table, legs))) await this.#turnAway(table, legs);
     this.admitted = keyOf(legs);
     this.isScreened = true;
     this.aside = null;
+  }
+
+  /** A table with none of the group's legs may lead to them by other devices, or name disks that were replaced. */
+  async #isOfOtherDisks({ repeatsLeg }: SeenTable, { used, missing }: SharedLegs): Promise<boolean> {
+    return missing.length > 0 || repeatsLeg || this.#init.table.hasUnused(used);
   }
 
   async #turnAway({ device: { name } }: SeenTable, legs: SharedLegs): Promise<void> {
@@ -184,12 +210,15 @@ export class LegFollower {
   /** A mirror that somebody else has suspended is theirs to resume. */
   async #suspend(table: SeenTable): Promise<void> {
     this.#keep(this.followed, this.isHalted || table.device.state !== 'busy');
+    const wasLive = table.device.state !== 'busy';
     this.#isSuspending = true;
     this.look();
     await this.#init.table.suspend(table).finally(() => {
       this.#isSuspending = false;
     });
     this.admitted = null;
+    // The next table will not show this. The letters of a table that stood still are old news.
+    if (wasLive) this.noteFailed(await this.#init.table.failed(table));
   }
 
   async #follow(table: SeenTable, legs: SharedLegs): Promise<void> {
@@ -199,19 +228,34 @@ export class LegFollower {
       if (fitOf(table, legs) === 'other') host.losesWrites();
       await this.#suspend(table);
     }
-    const away = await this.probe(legs.used);
+    const away = [...new Set([...(await this.probe(legs.used)), ...this.#awaitDrop(table, legs)])];
     if (away.length > 0) return this.#stepAside(table, away);
     this.#init.onChange();
     await own.load(table, legs);
     this.aside = null;
     this.isSuspect = false;
-    this.report.failed = [];
     this.#keep(keyOf(legs), this.isHalted);
     if (!this.isHalted) return;
     this.admitted = keyOf(legs);
     this.#init.onChange();
     await own.resume(table);
     this.#keep(keyOf(legs), false);
+  }
+
+  /** Failed disks that were pulled, and can be spared. They have lost their cache, and no table may name them. */
+  #awaitDrop(table: SeenTable, legs: SharedLegs): SharedLeg[] {
+    const { failed } = this.report;
+    const pulled = table.legs.flatMap(({ identity, isPulled }) => (isPulled === true ? identity : []));
+    const lost = legs.used.filter(({ identity }) => pulled.includes(identity) && failed.includes(identity));
+    return canSpare(legs, failed) ? lost : [];
+  }
+
+  /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */
+  async #replug(table: SeenTable, legs: SharedLegs): Promise<void> {
+    this.#retryAtMs = performance.now() + LOOK_MS;
+    if ((await this.probe(legs.used)).length > 0) return;
+    this.#retryAtMs = 0;
+    await this.#suspend(table);
   }
 
   #stepAside({ device: { name } }: SeenTable, away: readonly SharedLeg[]): void {
@@ -236,12 +280,16 @@ export class LegFollower {
   }
 
   async #diagnose(table: SeenTable, legs: SharedLegs): Promise<void> {
+    const { table: own, onChange } = this.#init;
     this.isSuspect = false;
-    const failed = await this.#init.table.failed(table, legs.used).catch((error: unknown) => {
+    const named = await own.failed(table).catch((error: unknown) => {
       this.isSuspect = true;
       throw error;
     });
-    this.report.failed = [...new Set([...this.report.failed, ...failed.map(({ identity }) => identity)])];
+    const failed = named.length > 0 ? named : await own.broken(legs.used);
+    onChange();
+    this.#hasPulled = table.legs.some(({ isPulled }) => isPulled);
+    this.noteFailed(failed);
     // A leg that dies takes its cache along.
     if (failed.length > 0) this.#init.host.losesWrites();
   }
@@ -252,7 +300,7 @@ export class LegFollower {
   }
 
   #store(followed: string | null, isHalted: boolean): void {
-    this.#kept = { followed, isHalted };
+    this.#kept = { followed, isHalted, failed: this.report.failed };
     this.#init.kept?.write(this.#kept);
   }
 

@@ -47,6 +47,8 @@ const Report = z.object({
   wish: Wish.nullable(),
   /** It knows wishes for a first leg. Older daemons do not say so. */
   reorders: z.boolean().optional(),
+  /** Kernels may have written the first leg alone. Absent: an older daemon, which lets them whenever it can. */
+  isAhead: z.boolean().optional(),
 });
 export type Report = z.infer<typeof Report>;
 

@@ -51,6 +51,8 @@ export function fitOf(table: SeenTable, legs: SharedLegs): 'same' | 'padded' | '
 export class OwnTable {
   /** `major:minor` by identity, as last seen. */
   readonly numbers = new Map<string, string>();
+  /** The other way round. A disk that was plugged again is here under both its numbers. */
+  readonly identities = new Map<string, string>();
   readonly #site: LegSite;
   readonly #uuid: string;
   readonly #logDevice: string;
@@ -74,13 +76,14 @@ export class OwnTable {
     const device = await deviceOf(ask, this.#uuid);
     if (device === null) return null;
     const line = device.lines[lineOf(device.lines, this.#uuid)] ?? '';
-    const legs = await Promise.all(
+    const legs: SeenLeg[] = await Promise.all(
       legsIn(line).map(({ device: number }, i) =>
         search.look(number).catch(() => this.#unplugged(number, expected[i] ?? expected.at(-1))),
       ),
     );
-    for (const { identity, deviceNumber } of legs)
-      if (identity !== null && deviceNumber !== null) this.numbers.set(identity, deviceNumber);
+    for (const { identity, deviceNumber, isPulled } of legs)
+      if (identity !== null && deviceNumber !== null && !(isPulled && this.numbers.has(identity)))
+        this.#found(identity, deviceNumber);
     const mirror = parseMirrorLine(line);
     const isCareless = mirror !== null && acknowledgesWithout(mirror) && !legs.some((leg) => leg.isStandIn);
     const oddity =
@@ -89,27 +92,50 @@ export class OwnTable {
     return { device, legs, repeatsLeg: places.size < legs.length, oddity };
   }
 
+  #found(identity: string, deviceNumber: string): void {
+    this.numbers.set(identity, deviceNumber);
+    this.identities.set(deviceNumber, identity);
+  }
+
   /** A disk that was pulled has left sysfs. Its number stays taken while the table holds it. */
   #unplugged(deviceNumber: string, expected: string | undefined): SeenLeg {
-    const identity = [...this.numbers].find(([, number]) => number === deviceNumber)?.[0] ?? expected ?? null;
+    const identity = this.identities.get(deviceNumber) ?? expected ?? null;
     return { identity, deviceNumber, sequence: null, name: '', isStandIn: false, isPulled: true };
   }
 
-  /** The legs that lost a write, by the kernel's letters; else those that cannot be read or flushed. */
-  async failed({ device, legs }: SeenTable, used: readonly SharedLeg[]): Promise<SharedLeg[]> {
-    const letters = await lookAtLegs(this.#site.ask, device, this.#uuid);
-    const dead = legs.filter((_, i) => !'AR'.includes(letters[i]?.health ?? 'A'));
-    const named = used.filter(({ identity }) => dead.some((leg) => leg.identity === identity));
-    if (named.length > 0) return named;
-    const reached = await Promise.all(used.map((leg) => this.works(leg)));
-    const pulled = legs.flatMap(({ identity, isPulled }) => (isPulled === true ? identity : []));
-    return used.filter(({ identity }, i) => !reached[i] || pulled.includes(identity));
+  /**
+   * The identities of the legs that lost a write, by the kernel's letters, or that were pulled. If there are
+   * none, those that failed a read: what is in doubt must not be copied from them. No leg gets any I/O.
+   */
+  async failed({ device, legs }: SeenTable): Promise<string[]> {
+    const { ask, search } = this.#site;
+    const letters = (await lookAtLegs(ask, device, this.#uuid)).map(({ health }) => health);
+    const present = await Promise.all(
+      legs.map((leg) => search.look(leg.deviceNumber ?? '').catch(() => null)),
+    );
+    const lost = legs.filter((_, i) => present[i] === null || !'AR'.includes(letters[i] ?? 'A'));
+    const failed = lost.length > 0 ? lost : legs.filter((_, i) => letters[i] === 'R');
+    return failed.flatMap(({ identity }) => identity ?? []);
+  }
+
+  /** The identities of those legs that do not {@link works | work}. */
+  async broken(legs: readonly SharedLeg[]): Promise<string[]> {
+    const working = await Promise.all(legs.map((leg) => this.works(leg)));
+    return legs.flatMap(({ identity }, i) => (working[i] ? [] : identity));
+  }
+
+  /** Whether one of these legs is here with nothing built on it. No table can lead to such a leg. */
+  async hasUnused(legs: readonly SharedLeg[]): Promise<boolean> {
+    for (const leg of legs)
+      if ((await this.reaches(leg)) && (await this.#site.isFree?.(this.numbers.get(leg.identity) ?? '')))
+        return true;
+    return false;
   }
 
   /** Whether the leg can be read and flushed. Never rejects. */
   async works(leg: SharedLeg): Promise<boolean> {
     if (!(await this.reaches(leg))) return false;
-    return this.flush([leg]).then(
+    return this.#site.search.flush(recordedOf({ used: [leg], missing: [] }, this.numbers).devices).then(
       () => true,
       () => false,
     );
@@ -129,14 +155,10 @@ export class OwnTable {
     let isReached = false;
     const noted = probe.then((number) => {
       isReached = number !== null;
-      if (number !== null) this.numbers.set(identity, number);
+      if (number !== null) this.#found(identity, number);
     });
     await within(noted, PROBE_MS_MAX);
     return isReached;
-  }
-
-  flush(used: SharedLeg[]): Promise<void> {
-    return this.#site.search.flush(recordedOf({ used, missing: [] }, this.numbers).devices);
   }
 
   /** Writes that the kernel holds go to the next table. */

@@ -1,6 +1,14 @@
 /** Which legs a clustered mirror gets next, from what its nodes report. Pure. A string says why it gets none. */
 import { RECORD_LEGS_MAX } from '@dmlog/log';
-import { keyOf, namesOf, type Report, type SharedLeg, type SharedLegs, type Wish } from './notes.js';
+import {
+  keyOf,
+  namesOf,
+  type Order,
+  type Report,
+  type SharedLeg,
+  type SharedLegs,
+  type Wish,
+} from './notes.js';
 
 const has = (legs: readonly SharedLeg[], identity: string | null): boolean =>
   legs.some((leg) => leg.identity === identity);
@@ -112,4 +120,17 @@ export function copyOf(before: SharedLegs, next: SharedLegs): 'all' | 'missed' |
   const added = next.used.filter(({ identity }) => !has(before.used, identity));
   if (added.length === 0) return null;
   return added.every(({ identity }) => has(before.missing, identity)) ? 'missed' : 'all';
+}
+
+/** The mirror could go on without the legs of these identities. */
+export const canSpare = ({ used }: SharedLegs, failed: readonly string[]): boolean =>
+  completeFirst(used.filter(({ identity }) => !failed.includes(identity))) !== null;
+
+/** The first leg is about to be dropped. It may have lost its cache, so nothing is to be copied from it. */
+export function losesFirst(order: Order | null, reports: readonly Report[]): boolean {
+  if (order?.legs == null || order.off !== null) return false;
+  const { legs } = order;
+  return reports.some(
+    ({ failed }) => failed.includes(legs.used[0]?.identity ?? '') && canSpare(legs, failed),
+  );
 }

@@ -3,6 +3,7 @@ import { DmsetupShell } from '../device/dmsetup-shell.js';
 import { dmsetupOnThread } from '../device/dmsetup-thread.js';
 import { findLeg } from '../device/found-legs.js';
 import { canRead, findMissing, flushDevices } from '../device/missing-legs.js';
+import { holdersOf } from '../device/sysfs.js';
 import type { LegSearch } from '../legs/search.js';
 
 /** The devices of one node, as the care for the legs of clustered mirrors uses them. */
@@ -15,6 +16,8 @@ export interface LegSite {
   readonly actAlone: Dmsetup;
   /** Its `find` must not write: other nodes may be using the leg. */
   readonly search: LegSearch;
+  /** Whether no device is built on this one. */
+  isFree?(deviceNumber: string): Promise<boolean>;
   /** Gets ready to act quickly. */
   prepare?(): void;
   close?(): void;
@@ -32,6 +35,7 @@ export function openLegSite(): LegSite {
     act: shells[1].run,
     actAlone: dmsetupOnThread,
     search: { look: findLeg, flush: flushDevices, find },
+    isFree: async (deviceNumber) => (await holdersOf(deviceNumber)).length === 0,
     prepare: () => shells[1].prepare(),
     close: () => {
       for (const shell of shells) shell.close();

@@ -14,7 +14,7 @@ import { Fencing } from '../fencing/fencing.js';
 import { collectsAlone, lockFilePages } from '../lifecycle/io-path.js';
 import { Reloader } from '../logs/reloader.js';
 import type { LateReply } from '../logs/served.js';
-import { latePairs } from '../requests/late-values.js';
+import { lateCounts, latePairs } from '../requests/late-values.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 import { ClusteredLogs } from './clustered-logs.js';
 import { groupNameOf } from './group-name.js';
@@ -108,6 +108,7 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
     reply,
     again,
     replyPair: latePairs(send),
+    replyCount: lateCounts(send),
     onTickNeeded,
     onReloadNeeded: (host) => reloader?.want(host),
     onReloadUrgent: (host) => reloader?.hurry(host),

@@ -1,9 +1,19 @@
+import { type ImageSubject, readImageRecord } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
+import { until } from '../base/until.js';
 import type { LegCare } from '../cluster-legs/care.js';
+import { keyOf, sharedOf } from '../cluster-legs/notes.js';
 import type { SharedStandby } from '../cluster-log/standby.js';
 import type { Steered } from '../fencing/gate.js';
 import { stopStart } from '../legs/refusal.js';
 import type { ImageRead } from '../logs/device-io.js';
+
+/**
+ * Other kernels may be at work with the recorded legs while their daemons restart or hand over. So a table with
+ * other legs waits this long for such a daemon before it founds the log. With the daemon back it is a joiner's.
+ */
+const RESTART_MS = 3000;
+const LOOK_MS = 100;
 
 interface Founder extends Steered {
   readonly care: LegCare | null;
@@ -27,6 +37,14 @@ export function judgeFounder(
       const { ask, actAlone: act } = care.site;
       await stopStart({ ask, act }, logger, { uuid, why: doubt.reason, rightFirst: doubt.rightFirst });
     }
+    const isAlone = replica.member?.ringNodes.length === 1;
+    if (subject !== null && doubt?.copies !== false && !isAlone && changesLegs(image, subject))
+      await until(() => replica.member?.phase !== 'founding', RESTART_MS, LOOK_MS);
     return subject;
   };
+}
+
+function changesLegs(image: Uint8Array, { legs }: ImageSubject): boolean {
+  const recorded = sharedOf(readImageRecord(image));
+  return recorded !== null && keyOf(recorded) !== legs.join();
 }

@@ -1,60 +1,125 @@
 import type { ClusteredLog } from '@dmlog/cluster';
+import { Errno } from '@dmlog/protocol';
+import { within } from '../base/within.js';
 import type { MapperDevice } from '../device/mapper-control.js';
 import { judgeEvents, legFailure } from '../device/mirror-events.js';
-import { EventPoll } from '../legs/event-poll.js';
+import { LOOK_MS_MAX, POLL_MS } from '../legs/event-poll.js';
+import { EventWatch } from '../logs/event-watch.js';
 import type { Legs } from '../logs/served.js';
+import type { ClusterParts } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
 
-/**
- * Begins to count the mirror's events at the first RESUME of a table, before the group hears of it. `isOver`:
- * this process does not serve the log any more.
- */
-export function beginEvents(log: ClusteredLog, legs: Legs, isOver: () => boolean): void {
-  // If the mirror is in sync when the table is loaded, no event will say so later.
-  const { toldAll } = log;
-  if (isKnown(log)) return;
-  legs.mirror?.((error, mirror) => {
-    if (error !== null || mirror === null || isOver() || isKnown(log)) return;
-    log.note(judgeEvents(log.notes, mirror, toldAll).words);
-  });
+interface LegEventsInit {
+  readonly log: ClusteredLog;
+  readonly legs: Legs | null;
+  readonly host: ReplicaHost;
+  readonly replies: Pick<ClusterParts, 'reply' | 'replyCount'>;
 }
 
-/** An error if a leg has failed in the kernel's hands since the last look, or null. */
-export function failureOf(log: ClusteredLog, mirror: MapperDevice): Error | null {
-  const { replica, parameters } = log;
-  // The log may have been in sync when the kernel was told, and not be so now: a node may have died
-  // meanwhile. State of an older daemon says no more than the present count.
-  const isInSync = log.toldAll || (!isKnown(log) && replica.inSyncCount === parameters.regionCount);
-  const { words, hasFailed } = judgeEvents(log.notes, mirror, isInSync);
-  log.note(words);
-  // A log device that fails makes an event, too. What the kernel clears after that stays dirty anyway.
-  if (!hasFailed || replica.hasFailedFlush) return null;
-  log.noteOneLegSomewhere();
-  return legFailure(mirror);
-}
+/** Finds the failures of legs that only the events of a clustered table tell of, such as a failed fsync. */
+export class LegEvents {
+  readonly #init: LegEventsInit;
+  /** For legs that are left to the operator. The others are polled. */
+  readonly #watch: EventWatch;
+  #isClosed = false;
 
-/** Finds a dead leg that only an fsync has met. Null: the legs are left to the operator. */
-export function pollEvents(log: ClusteredLog, legs: Legs | null, host: ReplicaHost): EventPoll | null {
-  const { care } = host;
-  if (care === null || legs?.mirror === undefined) return null;
-  const poll = new EventPoll({
-    get isLive() {
-      return log.state === 'live' && care.isOn;
-    },
-    get isInSync() {
-      return log.toldAll;
-    },
-    failed: () => {
-      care.suspect();
-      host.wake();
-    },
-  });
-  const read = (): Promise<MapperDevice> =>
-    new Promise((resolve, reject) =>
-      legs.mirror?.((error, found) => (found === null ? reject(error) : resolve(found))),
+  constructor(init: LegEventsInit) {
+    const { log, legs, host } = init;
+    this.#init = init;
+    this.#watch = new EventWatch({
+      legs,
+      judged: () =>
+        log.state === 'live' && log.toldAll && !log.replica.mayHaveLostWrites ? log.notes : null,
+      isBusy: () => host.io.isFlushing,
+      check: () => host.lookAtLegs(),
+    });
+    if (host.care !== null && legs?.mirror !== undefined) this.#pollLater();
+  }
+
+  /** Begins to count at the first RESUME of the table, before the group hears of it. */
+  begin(): void {
+    const { log, legs } = this.#init;
+    // If the mirror is in sync when the table is loaded, no event will say so later.
+    const { toldAll } = log;
+    if (isKnown(log)) return;
+    legs?.mirror?.((error, mirror) => {
+      if (error !== null || mirror === null || this.#isClosed || isKnown(log)) return;
+      log.note(judgeEvents(log.notes, mirror, toldAll).words);
+    });
+  }
+
+  /** See `EventWatch.lookSoon`. */
+  lookSoon(): void {
+    this.#watch.lookSoon();
+  }
+
+  /** An error if a leg has failed in the kernel's hands since the last look, or null. */
+  failureOf(mirror: MapperDevice): Error | null {
+    const { log, host } = this.#init;
+    const { replica, parameters } = log;
+    // The log may have been in sync when the kernel was told, and not be so now: a node may have died
+    // meanwhile. State of an older daemon says no more than the present count.
+    const isInSync = log.toldAll || (!isKnown(log) && replica.inSyncCount === parameters.regionCount);
+    const { words, hasFailed } = judgeEvents(log.notes, mirror, isInSync);
+    // What is taken for the event of the sync may be a failure: `dmsetup status` is told the count, too.
+    if (words[0] !== log.notes[0]) host.care?.suspect();
+    log.note(words);
+    // A log device that fails makes an event, too. What the kernel clears after that stays dirty anyway.
+    if (!hasFailed || replica.hasFailedFlush) return null;
+    log.noteOneLegSomewhere();
+    return legFailure(mirror);
+  }
+
+  /**
+   * A kernel that hears a full count forgets which leg has failed an fsync, and goes on to write the first leg
+   * alone (dm-raid1.c, reset_ms_flags). So the count is one short from a failure until the next table. True:
+   * GET_SYNC_COUNT is answered from here, after a look at the events.
+   */
+  takesCount(seq: number, port: number): boolean {
+    const { log, host, replies } = this.#init;
+    this.lookSoon();
+    if (!this.#isCaredFor || !log.hasFullCount) return false;
+    const answer = (isLate: boolean): void => {
+      if (this.#isClosed) return;
+      if (isLate || !log.hasFullCount) return replies.reply(seq, port, Errno.EAGAIN);
+      const { mayHaveLostWrites, inSyncCount } = log.replica;
+      replies.replyCount(seq, port, mayHaveLostWrites ? inSyncCount - 1 : log.tellCount());
+    };
+    void within(this.#look(), LOOK_MS_MAX).then(() => {
+      const { isPaused } = host.io;
+      host.io.whenServing(() => answer(isPaused));
+    });
+    return true;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#watch.close();
+  }
+
+  get #isCaredFor(): boolean {
+    const { log, legs, host } = this.#init;
+    if (this.#isClosed || host.care === null || legs?.mirror === undefined) return false;
+    return log.state === 'live' && host.care.order?.off == null;
+  }
+
+  /** The kernel holds an fsync that a leg has failed, and sends no request. */
+  #pollLater(): void {
+    if (this.#isClosed) return;
+    setTimeout(() => void this.#look().then(() => this.#pollLater()), POLL_MS).unref();
+  }
+
+  async #look(): Promise<void> {
+    const { log, legs, host } = this.#init;
+    if (!this.#isCaredFor) return;
+    const mirror = await new Promise<MapperDevice | null>((resolve) =>
+      legs?.mirror?.((_error, found) => resolve(found)),
     );
-  void poll.start(async () => read);
-  return poll;
+    if (mirror === null || !this.#isCaredFor || host.io.isPaused) return;
+    const [seen] = log.notes;
+    if (this.failureOf(mirror) !== null) host.losesWrites();
+    else if (seen !== log.notes[0]) host.wake();
+  }
 }
 
 const isKnown = ({ notes }: ClusteredLog): boolean => notes[1] !== 0;

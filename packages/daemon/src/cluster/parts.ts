@@ -26,6 +26,7 @@ export interface ClusterParts {
   /** Asks for the repetition of a request that was left unanswered, not put off. */
   readonly again: (seq: number, port: number) => void;
   readonly replyPair: (seq: number, port: number, first: number, second: number) => void;
+  readonly replyCount: (seq: number, port: number, count: number) => void;
   /** Called when a replica wants ticks; often. */
   readonly onTickNeeded: () => void;
   /** Called when a log that was joining takes part in its group, or does not want to any more. */

@@ -44,7 +44,8 @@ export class ReplicaHost {
   #current: HostedLog | null = null;
   #sendingSoon = false;
   readonly #unanswered: Unanswered;
-  readonly #io: DeviceIo;
+  /** While it is paused for a hand-over, messages of the group are still applied. */
+  readonly io: DeviceIo;
   readonly #replicaIo: ReplicaIo;
   #hasSuccessor = false;
   #marksUnknown = false;
@@ -79,11 +80,12 @@ export class ReplicaHost {
       kept,
     });
     const { image } = this.replica;
-    this.#io = new DeviceIo({
+    this.io = new DeviceIo({
       uuid: init.uuid,
       device: deviceNumber,
       table: () => this.#current,
       knowsOfLoss: () => this.replica.mayHaveLostWrites,
+      onFailedFlush: (failure) => this.care?.flushFailed(failure),
       cannotWrite:
         'log device cannot be written: unless all nodes agree to go on without it, their kernels are told so at every FLUSH that needs it; repair the device, then reload the tables',
       afterLoss: () =>
@@ -92,7 +94,7 @@ export class ReplicaHost {
     });
     this.#replicaIo = new ReplicaIo({
       replica: this.replica,
-      io: this.#io,
+      io: this.io,
       allocateImage: parts.allocateImage,
       table: () => this.#current,
       step: (run) => this.#step(run),
@@ -114,16 +116,6 @@ export class ReplicaHost {
   /** Some requests are to be answered when there is an answer. */
   get owes(): boolean {
     return !this.#unanswered.isEmpty;
-  }
-
-  /** A write to the log device is under way. */
-  get isWriting(): boolean {
-    return this.#io.isWriting;
-  }
-
-  /** A flush of the legs is under way. */
-  get isFlushing(): boolean {
-    return this.#io.isFlushing;
   }
 
   /**
@@ -202,22 +194,10 @@ export class ReplicaHost {
   /** The log is given up, and no event of it counts any more. `isGone`: by the kernel, too. */
   dispose(isGone = false): void {
     this.#closed = true;
-    this.#io.close();
+    this.io.close();
     this.fence?.close();
     this.care?.close(isGone);
     this.standby?.close();
-  }
-
-  /**
-   * No I/O begins until {@link resume}, because another process may be about to take over. Messages of the
-   * group are still applied.
-   */
-  pause(): void {
-    this.#io.pause();
-  }
-
-  resume(): void {
-    this.#io.resume();
   }
 
   /**
@@ -254,7 +234,7 @@ export class ReplicaHost {
     this.#lastTickMs = nowMs;
     this.#step((effects) => this.replica.tick(nowMs, effects));
     const store = this.#current?.store ?? null;
-    if (store === null || this.#io.isPaused || this.#closed) return;
+    if (store === null || this.io.isPaused || this.#closed) return;
     const written = () => {
       const keeper = this.replica.image?.keeper ?? null;
       return keeper?.hasHeader === true ? keeper.image : null;

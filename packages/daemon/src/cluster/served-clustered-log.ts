@@ -2,12 +2,10 @@ import { ClusteredLog } from '@dmlog/cluster';
 import type { Effects, LegNote, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../device/mapper-control.js';
-import type { EventPoll } from '../legs/event-poll.js';
-import { EventWatch } from '../logs/event-watch.js';
 import type { NameLookup } from '../logs/name-lookup.js';
 import { type ImageStore, type Legs, newServedCounters, type Served } from '../logs/served.js';
-import { beginEvents, failureOf, pollEvents } from './leg-events.js';
-import type { HostedLog } from './parts.js';
+import { LegEvents } from './leg-events.js';
+import type { ClusterParts, HostedLog } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
 
 /** A clustered log as one table of this node sees it. Tables share a {@link ReplicaHost}. */
@@ -22,8 +20,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly #lookup: NameLookup;
   readonly #onDiscard: () => void;
   readonly #file: { discard(): void } | null;
-  readonly #events: EventWatch;
-  readonly #poll: EventPoll | null;
+  readonly #events: LegEvents;
   #closed = false;
 
   constructor(init: {
@@ -37,6 +34,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     store: ImageStore | null;
     legs: Legs | null;
     lookup: NameLookup;
+    replies: Pick<ClusterParts, 'reply' | 'replyCount'>;
     /** The kernel does not have the log any more. */
     onDiscard: () => void;
   }) {
@@ -50,14 +48,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.#lookup = init.lookup;
     this.#onDiscard = init.onDiscard;
     const { log, host, legs } = this;
-    this.#events = new EventWatch({
-      legs,
-      judged: () =>
-        log.state === 'live' && log.toldAll && !log.replica.mayHaveLostWrites ? log.notes : null,
-      isBusy: () => host.isFlushing,
-      check: () => host.lookAtLegs(),
-    });
-    this.#poll = pollEvents(log, legs, host);
+    this.#events = new LegEvents({ log, legs, host, replies: init.replies });
     host.add(this);
   }
 
@@ -74,11 +65,11 @@ export class ServedClusteredLog implements Served, HostedLog {
   }
 
   get writing(): boolean {
-    return this.host.isWriting;
+    return this.host.io.isWriting;
   }
 
   get flushing(): boolean {
-    return this.host.isFlushing;
+    return this.host.io.isFlushing;
   }
 
   get owes(): boolean {
@@ -99,7 +90,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   }
 
   failureOf(mirror: MapperDevice): Error | null {
-    return failureOf(this.log, mirror);
+    return this.#events.failureOf(mirror);
   }
 
   get isAllInSync(): boolean {
@@ -112,8 +103,9 @@ export class ServedClusteredLog implements Served, HostedLog {
     if (view.type === RequestType.RESUME && !this.log.ignoresResume) {
       this.#lookup.look();
       this.host.use(this, this.log.marksUnknown);
-      if (this.legs !== null) beginEvents(this.log, this.legs, () => this.#closed);
-    } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events.lookSoon();
+      this.#events.begin();
+    } else if (view.type === RequestType.GET_SYNC_COUNT && this.#events.takesCount(view.seq, port))
+      return effects.later();
     else if (view.type === RequestType.SET_REGION_SYNC && !view.inSync()) this.host.care?.suspect();
     this.host.request(this.log, view, port, effects);
     if (effects.destroyed) this.discard();
@@ -138,11 +130,11 @@ export class ServedClusteredLog implements Served, HostedLog {
   }
 
   pause(): void {
-    this.host.pause();
+    this.host.io.pause();
   }
 
   resume(): void {
-    this.host.resume();
+    this.host.io.resume();
   }
 
   close(): void {
@@ -163,12 +155,11 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   giveUpImage(): boolean {
     this.host.yieldSeat();
-    return !this.host.isWriting;
+    return !this.host.io.isWriting;
   }
 
   #closeDevice(): void {
     this.#events.close();
-    this.#poll?.close();
     this.store?.close();
     this.legs?.close();
   }

@@ -57,6 +57,17 @@ export class DeviceError extends Error {
   }
 }
 
+/** Legs have failed their flush. */
+export class LostWritesError extends DeviceError {
+  /** `major:minor` of each. */
+  readonly legs: readonly string[];
+
+  constructor(legs: readonly string[], { device, message, cause }: DeviceError) {
+    super('ERR_LEG_LOST_WRITES', device, message, { cause });
+    this.legs = legs;
+  }
+}
+
 /**
  * Whether a leg flush that ended in `error` may have lost writes. True unless the error is known to be
  * harmless.

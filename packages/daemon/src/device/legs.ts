@@ -8,7 +8,7 @@
 
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { closeDescriptor, O, openDescriptor, statDescriptor, syncDescriptor } from './descriptor.js';
-import { DeviceError, reason, systemCode } from './errors.js';
+import { DeviceError, LostWritesError, mayHaveLostWrites, reason, systemCode } from './errors.js';
 import { hasFailedLeg, hidesFailures } from './leg-letters.js';
 import { type SurveyedLeg, surveyLegs } from './leg-survey.js';
 import type { MapperControl, MapperDevice } from './mapper-control.js';
@@ -197,10 +197,15 @@ export class LegFlusher {
     const legs = this.#legs;
     // All are awaited, not only the first that fails: no sync may still run when the descriptors are closed.
     const results = await Promise.allSettled(legs.map((leg) => syncDescriptor(leg.fd)));
-    const failed = results.findIndex((result) => result.status === 'rejected');
-    if (failed >= 0 || generation !== this.#generation) await this.#forget();
-    if (failed >= 0)
-      throw this.#failure(legs[failed] as Leg, (results[failed] as PromiseRejectedResult).reason);
+    const failed = results.flatMap((result, i) => {
+      const leg = legs[i] as Leg;
+      return result.status === 'rejected' ? { leg, error: this.#failure(leg, result.reason) } : [];
+    });
+    if (failed.length > 0 || generation !== this.#generation) await this.#forget();
+    const lost = failed.filter(({ error }) => mayHaveLostWrites(error));
+    const numbers = lost.map(({ leg }) => leg.deviceNumber);
+    if (lost[0] !== undefined) throw new LostWritesError(numbers, lost[0].error);
+    if (failed[0] !== undefined) throw failed[0].error;
   }
 
   async #open(): Promise<Leg[]> {

@@ -35,6 +35,8 @@ export function judgeEvents(
   const { hasFailedLeg = false } = device;
   if (name === 0) return { words: encode(device, !isInSync), hasFailed: hasFailedLeg };
   let unexplained = (device.events - (word & EVENTS)) & EVENTS;
+  // A look that was overtaken by a later one.
+  if (unexplained > EVENTS / 2) return { words: seen, hasFailed: hasFailedLeg };
   if (unexplained > 0 && name !== sumOf(device)) unexplained--;
   const wasDue = word >>> 31 === 1;
   const hasSynced = wasDue && isInSync && unexplained > 0;

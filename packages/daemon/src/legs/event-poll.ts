@@ -5,7 +5,7 @@ import { type EventWords, judgeEvents } from '../device/mirror-events.js';
 /** Half of the second within which a mirror is to go on. */
 export const POLL_MS = 500;
 /** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
-const LOOK_MS_MAX = 200;
+export const LOOK_MS_MAX = 200;
 
 interface Polled {
   readonly isLive: boolean;

@@ -9,7 +9,7 @@ import {
   ReplyKind,
   type SyncMode,
 } from '@dmlog/log';
-import { type FrameView, RequestType } from '@dmlog/protocol';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import { findEvents } from '../device/store.js';
 import type { LateReply, Served } from '../logs/served.js';
 import type { LateValues } from '../requests/late-values.js';
@@ -38,6 +38,8 @@ export interface ServedLegsInit {
   readonly replyCount: LateValues;
   /** Whether this process may still do anything for the log. */
   readonly isServed: () => boolean;
+  /** Runs `run` now, or after a hand-over that fails; never once the log is closed. */
+  readonly whenServed: (run: () => void) => void;
   /** Has the log do something, and performs what it asks for. */
   readonly step: (change: (effects: Effects) => boolean) => boolean;
 }
@@ -185,13 +187,14 @@ export class ServedLegs implements KeptMirror {
    * (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the keeper knows the leg.
    */
   #counts(seq: number, port: number, effects: Effects): void {
-    const { log, replyCount, isServed } = this.#init;
+    const { log, reply, replyCount, isServed, whenServed } = this.#init;
     const { regionCount } = log.parameters;
     if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount || !this.#events.isPolling) return;
     effects.later();
     void this.#events.lookNow().then(() => {
       const most = regionCount - (this.#events.hasFailed ? 1 : 0);
       if (isServed()) replyCount(seq, port, Math.min(most, log.summary().inSyncCount));
+      else whenServed(() => reply(seq, port, Errno.EAGAIN));
     });
   }
 
@@ -204,14 +207,12 @@ export class ServedLegs implements KeptMirror {
 
   #resumes(seq: number, port: number, effects: Effects): void {
     if (this.memory === null) return;
-    const { log, reply } = this.#init;
+    const { log, reply, whenServed } = this.#init;
     // The `sync` of a table that was in use overrules nothing.
     this.#start = log.summary().needsTable === 'reconnected' ? 'default' : log.parameters.syncMode;
     if (!this.memory.hasStale && this.previousLegs === null) return;
     effects.later();
-    void this.#learn().then(() => {
-      if (this.#init.isServed()) reply(seq, port, 0);
-    });
+    void this.#learn().then(() => whenServed(() => reply(seq, port, 0)));
   }
 
   /** Once for a table, though the kernel repeats RESUME after 15 s. */

@@ -60,6 +60,8 @@ export interface DeviceIoInit {
    * it is logged at once.
    */
   readonly onLoss?: (say: () => void) => void;
+  /** Called for each flush of the legs that fails, before the log hears of it. */
+  readonly onFailedFlush?: (failure: Error) => void;
   /** Takes over when the log device fails. Absent or null: the log gets the error. */
   readonly standby?: LogStandby | null;
   readonly logger: Logger;
@@ -122,7 +124,7 @@ export class DeviceIo {
    * Writes what `find` names when the write begins. `done` gets an errno, or 0 when all is on stable media.
    */
   write(find: () => ImageRuns | null, done: (errno: number) => void): void {
-    this.#whenServing(() => {
+    this.whenServing(() => {
       this.#writes++;
       const { standby = null } = this.#init;
       const end = (error: Error | null, isSettled = standby === null): void => {
@@ -153,7 +155,7 @@ export class DeviceIo {
     { cannotRead, onMirror, subjectOf, judge }: ImageRead,
     done: (errno: number, subject: ImageSubject | null) => void,
   ): void {
-    this.#whenServing(() => {
+    this.whenServing(() => {
       this.#reads++;
       const end = (error: Error | null, subject: ImageSubject | null = null): void => {
         this.#reads--;
@@ -187,12 +189,12 @@ export class DeviceIo {
    * failed flush is not forgotten).
    */
   flushLegs(done: (outcome: LegsOutcome) => void): void {
-    this.#whenServing(() => {
+    this.whenServing(() => {
       this.#flushes++;
       const table = this.#init.table();
       const end = (error: Error | null, mirror: MapperDevice | null = null): void => {
         this.#flushes--;
-        this.#whenServing(() => {
+        this.whenServing(() => {
           if (!this.#closed) done(this.#judge(table, error, mirror));
         });
       };
@@ -214,7 +216,7 @@ export class DeviceIo {
    * not called if device-mapper does not tell.
    */
   lookAtLegs(done: (failure: Error | null) => void): void {
-    this.#whenServing(() => {
+    this.whenServing(() => {
       const table = this.#init.table();
       if (table?.legs?.mirror === undefined) return;
       // What a look that is under way may miss is looked for again.
@@ -243,7 +245,8 @@ export class DeviceIo {
     return { uuid, device };
   }
 
-  #whenServing(run: () => void): void {
+  /** Runs `run` now, or at {@link resume}. */
+  whenServing(run: () => void): void {
     if (this.#due === null) run();
     else this.#due.push(run);
   }
@@ -278,6 +281,7 @@ export class DeviceIo {
     if (failure === null) return 'flushed';
     table?.legs?.invalidate();
     if (table !== null) table.counters.legFlushFailures++;
+    this.#init.onFailedFlush?.(failure);
     if (mayHaveLostWrites(failure)) {
       const isNews = isFirst || !this.#init.knowsOfLoss();
       const say = (): void => {

@@ -110,6 +110,7 @@ export class ServedLog implements Served, IoTable {
       reply: init.reply,
       replyCount: init.replyCount,
       isServed: () => !this.#closed && !this.#io.isPaused,
+      whenServed: (run) => this.#io.whenServing(() => this.#closed || run()),
       step: (change) => this.#step(change),
     });
     this.#io = new DeviceIo({

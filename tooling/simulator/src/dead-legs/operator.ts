@@ -31,6 +31,8 @@ export class LegOperator {
   readonly #site: Site;
   /** Disks that are being replaced, and by which. */
   readonly #successors = new Map<Disk, Disk>();
+  /** Disks that were replaced. */
+  readonly #former = new Map<Disk, Disk>();
   #bought = 0;
 
   constructor(site: Site) {
@@ -47,8 +49,21 @@ export class LegOperator {
       disks.splice(disks.indexOf(old), 1);
       disks.push(disk);
       this.#successors.delete(old);
+      this.#former.set(old, disk);
       this.#site.ledger.copyAll();
       for (const { mapper } of hosts) mapper.plug(disk);
+    }
+  }
+
+  /** A table from before a replacement has founded the log. The mirror has its old disk again, copied whole. */
+  noteOldLegs(hosts: readonly Host[]): void {
+    const record = hosts[0]?.record;
+    const { disks } = this.#site;
+    for (const [old, disk] of this.#former) {
+      if (!disks.includes(disk) || record?.devices.some(({ name }) => name === old.name) !== true) continue;
+      disks[disks.indexOf(disk)] = old;
+      this.#former.delete(old);
+      if (old.state === 'plugged') for (const { mapper } of hosts) mapper.plug(old);
     }
   }
 

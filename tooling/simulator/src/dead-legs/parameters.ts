@@ -92,7 +92,7 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
     // A dead first leg would need an operator who says `sync`. Any failed leg waits for the log device.
     const spared = ['destroy', ...random.pick([[], ['cutOff'], ['cutOff', 'cutPath', 'unplug']])];
     const faults = drawn.faults.filter((name) => !spared.includes(name));
-    return { ...drawn, haveCaches: unmended && drawn.haveCaches, faults };
+    return { ...drawn, faults };
   }
   return drawn.handlesErrors || unmended ? drawn : { ...drawn, legCount: 2, haveCaches: false };
 }

@@ -204,6 +204,7 @@ export class LegWorld implements FaultSite {
     this.#deadLog?.repair();
     if (this.#faults.hasSource) await this.#reach(waiting, false);
     this.story?.('the operator repairs');
+    if (this.parameters.clustered) this.operator.noteOldLegs(hosts);
     for (const disk of disks) this.#faults.repair(disk);
     await this.#reach(() => this.#unfinished() ?? waiting(), true);
     for (const disk of disks) {
