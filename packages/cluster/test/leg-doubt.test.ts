@@ -255,3 +255,15 @@ it('lets no write go to the first leg alone before the record knows of that', ()
     expect(daemon.replica.mustWait(0)).toBe(holds);
   }
 });
+
+it('has a given-up region written on all legs where the daemon asks for that', () => {
+  const { daemon, table, state } = live(0);
+  const { replica } = daemon;
+  daemon.ask(table, 'GET_RESYNC_WORK');
+  daemon.ask(table, 'SET_REGION_SYNC', 0, 0);
+  expect(replica.isInSync(0)).toBe(false);
+  replica.steering.writesAllLegs = true;
+  expect([replica.isInSync(0), replica.mustWait(0), replica.isInSync(1)]).toEqual([true, false, false]);
+  reload(daemon, table);
+  expect([standing(state, 0), replica.isInSync(0)]).toEqual(['work', false]);
+});

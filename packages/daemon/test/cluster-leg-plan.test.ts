@@ -1,13 +1,22 @@
 import { describe, expect, it } from 'vitest';
+import { type AheadFacts, isFirstAhead, mayWriteAll } from '../src/cluster-legs/first-ahead.js';
 import {
   keyOf,
+  type Order,
   type Report,
   recordedOf,
   type SharedLeg,
   type SharedLegs,
   sharedOf,
 } from '../src/cluster-legs/notes.js';
-import { copyOf, planDrop, planWish, supportOf, withFirstAhead } from '../src/cluster-legs/plan.js';
+import {
+  copyOf,
+  losesFirst,
+  planDrop,
+  planWish,
+  supportOf,
+  withFirstAhead,
+} from '../src/cluster-legs/plan.js';
 
 /** A capital letter is a leg with all data, a small one is stale. Missing legs follow the bar: `Ab|c`. */
 const legOf = (letter: string): SharedLeg => ({
@@ -124,4 +133,49 @@ it.each([
   ['A|b', 'b', 'the mirror does not use that leg'],
 ])('a repair of %s from %s: %s', (text, first, next) => {
   expect(textOf(planWish(legsOf(text), { add: null, remove: null, force: false, first }))).toBe(next);
+});
+
+describe('the first leg', () => {
+  const orderOf = (text: string): Order => ({
+    ring: 1,
+    legs: legsOf(text),
+    off: null,
+    halt: null,
+    obstacle: null,
+    missed: 0,
+  });
+  const older = reportOf(legsOf('AB'), '');
+  const well: AheadFacts = {
+    givenUp: 1,
+    work: 0,
+    order: orderOf('AB|c'),
+    reports: [{ ...older, isAhead: false }],
+    isUnsure: false,
+  };
+
+  it.each<[string, Partial<AheadFacts>, boolean, boolean]>([
+    ['all legs in use are complete', {}, true, false],
+    ['there is no order', { order: null }, false, false],
+    ['a leg is being copied', { order: orderOf('ABc') }, false, true],
+    ['the legs are left to the operator', { order: { ...orderOf('AB'), off: 'why' } }, false, true],
+    ['a daemon is older', { reports: [older] }, false, true],
+    ['the record may be outdated', { isUnsure: true }, false, true],
+    ['another node says so', { givenUp: 0, work: 1, reports: [{ ...older, isAhead: true }] }, false, true],
+  ])('is ahead only where kernels may write it alone: %s', (_, change, writesAll, isAhead) => {
+    const facts = { ...well, ...change };
+    expect([mayWriteAll(facts), isFirstAhead(false, facts)]).toEqual([writesAll, isAhead]);
+  });
+
+  it('stays ahead until all is in sync', () => {
+    expect([1, 0].map((work) => isFirstAhead(true, { ...well, givenUp: 0, work }))).toEqual([true, false]);
+  });
+
+  it.each([
+    ['AB', 'a', true],
+    ['AB', 'b', false],
+    ['Ab', 'a', false],
+    ['AB', 'ab', false],
+  ])('of %s is no source when %s has failed: %s', (text, failed, isLost) => {
+    expect(losesFirst(orderOf(text), [reportOf(legsOf(text), failed)])).toBe(isLost);
+  });
 });

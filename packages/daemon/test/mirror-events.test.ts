@@ -32,6 +32,10 @@ describe("the events of a mirror's device", () => {
     expect(looks(seen, [3, true, 'n'])).toEqual([true]);
   });
 
+  it('tell nothing by a look that a later one has overtaken', () => {
+    expect(looks(firstEvents(device(4)), [5, true], [4, true], [5, true])).toEqual([false, false, false]);
+  });
+
   it('count from the first look where nothing is known, and past the largest number', () => {
     expect(looks(UNKNOWN, [9, true], [9, true], [10, true])).toEqual([false, false, true]);
     expect(looks(firstEvents(device(0x7fff_ffff)), [0x8000_0000, true], [0x8000_0001, true])).toEqual([

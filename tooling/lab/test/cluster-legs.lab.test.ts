@@ -1,4 +1,5 @@
 import type { DaemonStatus } from '@dmlog/daemon';
+import { BITMAP_OFFSET } from '@dmlog/log';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
@@ -17,6 +18,8 @@ const REGION_BYTES = 64 * 1024;
 /** Only these regions are written. */
 const WRITTEN = 16;
 const CONFIG = 'markAheadBytes = 0\n[lazyClear]\nmilliseconds = 300\n[cluster]\nlegGraceSeconds = 1\n';
+const WRITE = 'dd if=/dev/urandom of=/dev/mapper/m bs=64k seek=43 count=1 oflag=direct';
+const EVENTS = 'dmsetup info -c --noheadings -o events m';
 const DECLARATION = `legs = ["/dev/mapper/a", "/dev/mapper/b"]
 log = "/dev/mapper/log"
 regionSize = "64K"
@@ -42,6 +45,14 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     expect.poll(() => dirtyRegions(readImageState(log)), WAIT).toEqual([]);
   const outageOf = async (rig: Rig) =>
     ((await rig.singled.status()) as DaemonStatus).logs[0]?.cluster?.logOutage;
+  const isSuspended = ({ machine }: Rig) =>
+    expect.poll(async () => (await machine.run('dmsetup info m')).stdout, WAIT).toContain('SUSPENDED');
+  /** As a script does. */
+  const createWith = (rig: Rig, ...legs: string[]) =>
+    rig.machine.run('dmsetup create m', {
+      input: rig.table(...legs).replace(/disk \S+ 1024/, 'clustered-disk /dev/mapper/log 128'),
+      check: false,
+    });
   const tell = () =>
     onTestFailed(() => {
       for (const rig of nodes) console.log(rig.singled.process.output().slice(-6000));
@@ -123,6 +134,10 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     const { count } = held;
     await goOn(busy.slice(0, -1));
     expect((await cut.ctl('doctor', false)).stdout).toContain('this node cannot reach leg b');
+    // An impatient operator gets no write past the leg that this node lacks.
+    await cut.machine.run('dmsetup resume m');
+    await isSuspended(cut);
+    await goOn(busy.slice(0, -1));
     expect(held.count).toBe(count);
     await cut.heal('b');
     await whole('a b');
@@ -146,10 +161,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await node(1).ctl('up m');
     // A script names the stale leg first.
     await node(2).kill('a');
-    const table = node(2)
-      .table('a', 'b')
-      .replace(/disk \S+ 1024/, 'clustered-disk /dev/mapper/log 128');
-    await node(2).machine.run(`dmsetup create m --table "${table}"`, { check: false });
+    await createWith(node(2), 'a', 'b');
     await node(2).becomes('b b');
     expect(node(2).errors().join()).toContain('IS NOT STARTED AS ITS TABLE SAYS');
     for (const rig of nodes.slice(2)) await rig.ctl('up m');
@@ -218,6 +230,51 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await whole('c b');
   });
 
+  it('copies to a leg that fails one fsync and works again at once', async () => {
+    tell();
+    const rig = node(2);
+    const { machine } = rig;
+    const { pid } = await rig.singled.status();
+    await machine.run(WRITE);
+    await allClean();
+    await machine.run(`kill -STOP ${pid}`);
+    await rig.failWrites('c');
+    const events = (await machine.run(EVENTS)).stdout.trim();
+    const fsync = machine.run('sync /dev/mapper/m');
+    await machine.run(`until [ $(${EVENTS}) != ${events} ]; do sleep 0.1; done`);
+    await rig.heal('c');
+    // This write makes the kernel ask whether it may forget the failure.
+    await machine.run(`${WRITE} & sleep 0.5; kill -CONT ${pid}; wait $!`);
+    await fsync;
+    await whole('b c');
+    expect(legsEqual(disks.b, disks.c)).toBe(true);
+  });
+
+  it('drops a first leg that is dead when dirty regions are to be copied from it', async () => {
+    tell();
+    await onAll((rig) => rig.machine.run('dmsetup remove m'));
+    disks.log.write(BITMAP_OFFSET, Buffer.alloc(8));
+    await node(1).kill('b');
+    await createWith(node(1), 'b', 'c');
+    await node(1).machine.run(WRITE);
+    await node(1).becomes('c c');
+    await node(1).heal('b');
+    await whole('c b', [node(1)]);
+    expect(legsEqual(disks.b, disks.c)).toBe(true);
+  });
+
+  it('lets no node join with disks that were all replaced', async () => {
+    tell();
+    for (const rig of nodes.slice(1)) {
+      for (const name of ['old1', 'old2'])
+        await rig.machine.run(
+          `dmsetup create ${name} --uuid LEG-${name} --table "0 ${rig.sectors} linear ${rig.machine.device('a')} 0"`,
+        );
+      await createWith(rig, 'old1', 'old2');
+    }
+    await whole('c b');
+  });
+
   it('drops a leg that only an fsync meets, also if a daemon dies while its mirror is halted', async () => {
     tell();
     const [writer, other] = [node(1), node(2)];
@@ -225,9 +282,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await writer.machine.run('dmsetup suspend --noflush --nolockfs log');
     await onAll((rig) => rig.failWrites('c'));
     const fsync = await other.machine.start('sync /dev/mapper/m');
-    await expect
-      .poll(async () => (await other.machine.run('dmsetup info m')).stdout, WAIT)
-      .toContain('SUSPENDED');
+    await isSuspended(other);
     await other.singled.stop('SIGKILL');
     await writer.machine.run('dmsetup resume log');
     other.singled = await startClusterd(other.machine);

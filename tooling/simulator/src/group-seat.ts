@@ -33,7 +33,16 @@ export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAc
     ...(nodeIds === undefined ? {} : { listNodes: () => daemon.later(() => nodeIds) }),
     ...(daemon.system === null
       ? {}
-      : { legSite: { ...openLegSite(), prepare: () => {}, ask: dmsetup, act: dmsetup, actAlone: dmsetup } }),
+      : {
+          legSite: {
+            ...openLegSite(),
+            prepare: () => {},
+            lock: () => ground.lockTables?.(daemon) ?? null,
+            ask: dmsetup,
+            act: dmsetup,
+            actAlone: dmsetup,
+          },
+        }),
   };
 }
 

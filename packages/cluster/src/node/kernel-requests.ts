@@ -49,7 +49,7 @@ export class KernelRequests {
 
   flush(seq: number, port: number, effects: ClusterEffects): void {
     const core = this.#core;
-    if (core.image?.refused === true) {
+    if (core.image?.refused === true || core.steering.failsFlush) {
       this.#life.flushFailed = true;
       return effects.fail(Errno.EIO);
     }

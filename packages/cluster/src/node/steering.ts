@@ -17,6 +17,8 @@ export class Steering {
   defersWork = false;
   /** A FLUSH of new marks is not answered. */
   holdsMarks = false;
+  /** Every FLUSH fails. Under `handle_errors` the kernel then holds its writes for the next table. */
+  failsFlush = false;
   /** The kernel is not let write a given-up region, which it would write on the first leg alone. */
   holdsOneLeg = false;
   /**

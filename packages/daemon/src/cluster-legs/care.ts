@@ -83,7 +83,7 @@ export class LegCare {
     const { steering, image } = host.replica;
     this.#init = init;
     this.site = site;
-    this.#table = new OwnTable(site, host.uuid, init.logDevice);
+    this.#table = new OwnTable(site, host.uuid, init.logDevice, init.logger);
     const onChange = (): void => {
       if (this.#isClosed) throw new Error('the log was given up');
       this.#wake();
@@ -241,6 +241,8 @@ export class LegCare {
     // A table with other legs would copy in another direction, or leave a leg out.
     steering.defersWork = order === null && follower.followed !== null;
     const isOther = key !== null && (follower.followed ?? key) !== key;
+    steering.failsFlush = follower.missesLeg(key);
+    steering.writesAllLegs ||= steering.failsFlush;
     if (follower.isTurnedAway || this.#isRemoved || isOther || losesFirst(order, this.#allReports))
       steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
@@ -355,7 +357,8 @@ export class LegCare {
       this.#init.host.hurryReload();
     }
     const task = this.#tableTask;
-    if (follower.next(order, legs) !== null) this.#chores.run(task, () => this.#tendTable(task));
+    if (follower.next(order, legs, this.#hasFailure) !== null)
+      this.#chores.run(task, () => this.#tendTable(task));
     const wished = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
     const { reaches } = follower.report;
     // What was found for a wish that is over says nothing for the next one.
@@ -383,7 +386,7 @@ export class LegCare {
     const { order } = this;
     if (this.#isClosed || order?.legs == null || task !== this.#tableTask) return;
     this.#isRemoved = table === null && (this.#isRemoved || task === 'admit');
-    if (table !== null) return void (await this.#follower.next(order, order.legs)?.(table));
+    if (table !== null) return void (await this.#follower.next(order, order.legs, this.#hasFailure)?.(table));
     // The device is being removed, which waits for its RESUME.
     this.#follower.admitted = keyOf(order.legs);
     return 'later';

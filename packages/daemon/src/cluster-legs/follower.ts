@@ -12,6 +12,8 @@ import { canSpare } from './plan.js';
 
 /** In place of a key: the table has to be exchanged, whatever is ordered. */
 const WRONG = 'wrong';
+/** The same for a table that writes all the right legs. */
+const PADDED = 'padded';
 
 /** What the next daemon has to know. */
 const Kept = z.object({
@@ -19,6 +21,8 @@ const Kept = z.object({
   followed: z.string().nullable(),
   /** clusterd has suspended the mirror, and has to resume it. */
   isHalted: z.boolean(),
+  /** clusterd's suspend is under way. It outlives the daemon, and may wait behind a resume. */
+  isSuspending: z.boolean().default(false),
   /** As in the report. A leg tells of lost writes once. */
   failed: z.array(z.string()).default([]),
 });
@@ -28,6 +32,8 @@ export interface LegHost extends Steered {
   /** What this node has marked stays dirty, and is in doubt after its next suspend. */
   losesWrites(): void;
 }
+
+type TableTask = (table: SeenTable) => Promise<void>;
 
 interface FollowerInit {
   readonly host: LegHost;
@@ -62,7 +68,7 @@ export class LegFollower {
   readonly #init: FollowerInit;
   #kept: z.infer<typeof Kept>;
   #isSeen = false;
-  #isSuspending = false;
+  #isSuspending: boolean;
   /** The live table holds a device that is gone. */
   #hasPulled = false;
   #retryAtMs = 0;
@@ -70,7 +76,8 @@ export class LegFollower {
 
   constructor(init: FollowerInit) {
     this.#init = init;
-    this.#kept = parseJson(Kept, init.kept?.read()) ?? { followed: null, isHalted: false, failed: [] };
+    this.#kept = parseJson(Kept, init.kept?.read()) ?? Kept.parse({ followed: null, isHalted: false });
+    this.#isSuspending = this.#kept.isSuspending;
     this.report.failed = this.#kept.failed;
   }
 
@@ -81,7 +88,15 @@ export class LegFollower {
   /** The identities of the legs that this node's table should have, in its order. */
   get expected(): string[] {
     const { followed } = this.#kept;
-    return (followed === null || followed === WRONG ? this.report.key : followed).split(',');
+    return (
+      followed === null || followed === WRONG || followed === PADDED ? this.report.key : followed
+    ).split(',');
+  }
+
+  /** Whether a write of this node's table could miss one of the legs of this key. Null: none are ordered. */
+  missesLeg(key: string | null): boolean {
+    const { followed } = this.#kept;
+    return followed === WRONG || (key !== null && ![null, PADDED, key].includes(followed));
   }
 
   /** Call it when the mirror's state has changed. */
@@ -125,18 +140,18 @@ export class LegFollower {
     return true;
   }
 
-  /** What has to be done next; null: nothing. The caller runs one task at a time, and an admission. */
-  next({ halt, off }: Order, legs: SharedLegs): ((table: SeenTable) => Promise<void>) | null {
-    const { mirror, isReturning, member } = this.#init.host.replica;
+  /**
+   * What has to be done next; null: nothing. The caller runs one task at a time, and an admission.
+   *
+   * @param hasFailure some node reports a failed leg.
+   */
+  next(order: Order, legs: SharedLegs, hasFailure: boolean): TableTask | null {
+    const { halt, off } = order;
+    const { mirror } = this.#init.host.replica;
     if (this.isTurnedAway) return null;
+    if (mirror === 'resuming') return this.#nextInResume(order, legs, hasFailure);
     const key = keyOf(legs);
     const isAwaited = halt !== null && this.report.halted !== halt.id;
-    if (mirror === 'resuming') {
-      // The legs do not change before each node that the writer waits for has halted.
-      const areFirm = halt === null || (isAwaited && halt.nodes.includes(member?.self.nodeId ?? 0));
-      if (isReturning || off !== null || this.admitted === key || !areFirm) return null;
-      return (table) => this.#admit(table, legs);
-    }
     if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id) : null;
     const { followed, isHalted } = this.#kept;
     if (isHalted || (followed !== null && followed !== key))
@@ -147,6 +162,23 @@ export class LegFollower {
     if (this.isSuspect) return (table) => this.#diagnose(table, legs);
     const needsPulled = this.#hasPulled && !canSpare(legs, this.report.failed);
     return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;
+  }
+
+  #nextInResume({ halt, off, obstacle }: Order, legs: SharedLegs, hasFailure: boolean): TableTask | null {
+    const { isReturning, member } = this.#init.host.replica;
+    if (isReturning || off !== null || this.admitted === keyOf(legs)) return null;
+    // The legs do not change before each node that the writer waits for has halted.
+    const isAwaited = halt?.nodes.includes(member?.self.nodeId ?? 0) && this.report.halted !== halt.id;
+    if (halt !== null && !isAwaited) return null;
+    if (this.followed !== null || !hasFailure || obstacle?.isLasting === true)
+      return (table) => this.#admit(table, legs);
+    // A failed leg may work for a new mirror, and lack data. A mirror that has not begun stands still as it is.
+    return (
+      halt &&
+      (async () => {
+        this.report.halted = halt.id;
+      })
+    );
   }
 
   /** Tries these legs, and reports the result. Returns those that are out of reach. */
@@ -177,6 +209,7 @@ export class LegFollower {
     this.admitted = keyOf(legs);
     this.isScreened = true;
     this.aside = null;
+    this.#retryAtMs = 0;
   }
 
   /** A table with none of the group's legs may lead to them by other devices, or name disks that were replaced. */
@@ -209,16 +242,20 @@ export class LegFollower {
 
   /** A mirror that somebody else has suspended is theirs to resume. */
   async #suspend(table: SeenTable): Promise<void> {
-    this.#keep(this.followed, this.isHalted || table.device.state !== 'busy');
+    const { table: own, onChange } = this.#init;
     const wasLive = table.device.state !== 'busy';
     this.#isSuspending = true;
+    this.#keep(this.followed, this.isHalted || wasLive);
     this.look();
-    await this.#init.table.suspend(table).finally(() => {
+    await own.suspend(table, onChange).finally(() => {
       this.#isSuspending = false;
     });
     this.admitted = null;
+    this.#keep(this.followed, this.isHalted);
     // The next table will not show this. The letters of a table that stood still are old news.
-    if (wasLive) this.noteFailed(await this.#init.table.failed(table));
+    const failed = wasLive ? await own.failed(table) : [];
+    onChange();
+    this.noteFailed(failed);
   }
 
   async #follow(table: SeenTable, legs: SharedLegs): Promise<void> {
@@ -228,6 +265,7 @@ export class LegFollower {
       if (fitOf(table, legs) === 'other') host.losesWrites();
       await this.#suspend(table);
     }
+    this.#isSuspending = false;
     const away = [...new Set([...(await this.probe(legs.used)), ...this.#awaitDrop(table, legs)])];
     if (away.length > 0) return this.#stepAside(table, away);
     this.#init.onChange();
@@ -274,7 +312,7 @@ export class LegFollower {
     this.admitted = keyOf(legs);
     const isOwnChoice = isOthers && legs.missing.length === 0;
     this.report.foreign = isOwnChoice ? 'has other legs than the log device names' : table.oddity;
-    this.#keep(fit === 'same' || isOwnChoice ? keyOf(legs) : WRONG, false);
+    this.#keep(fit === 'same' || isOwnChoice ? keyOf(legs) : fit === 'padded' ? PADDED : WRONG, false);
     // A leg may have failed while no daemon ran, or before its events were counted.
     this.isSuspect = true;
   }
@@ -300,7 +338,7 @@ export class LegFollower {
   }
 
   #store(followed: string | null, isHalted: boolean): void {
-    this.#kept = { followed, isHalted, failed: this.report.failed };
+    this.#kept = { followed, isHalted, isSuspending: this.#isSuspending, failed: this.report.failed };
     this.#init.kept?.write(this.#kept);
   }
 

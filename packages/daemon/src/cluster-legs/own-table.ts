@@ -9,15 +9,18 @@ import {
   withLegs,
   withLogDevice,
 } from '@dmlog/device-mapper';
+import type { Logger } from '../base/logging.js';
 import { within } from '../base/within.js';
 import type { NamedLeg } from '../device/found-legs.js';
+import { NO_TABLE_LOCK } from '../device/table-lock.js';
+import { inTurn } from '../legs/in-turn.js';
 import { refuseStart } from '../legs/refusal.js';
 import { deviceOf, lineOf, lookAtLegs } from '../legs/tables.js';
 import { keyOf, recordedOf, type SharedLeg, type SharedLegs } from './notes.js';
 import type { LegSite } from './site.js';
 
 /** A leg that does not answer a read for so long is out of reach. */
-const PROBE_MS_MAX = 10_000;
+export const PROBE_MS_MAX = 10_000;
 
 /** `isPulled`: the device is gone, even if its disk is back under another number. */
 type SeenLeg = NamedLeg & { readonly isPulled?: boolean };
@@ -56,10 +59,12 @@ export class OwnTable {
   readonly #site: LegSite;
   readonly #uuid: string;
   readonly #logDevice: string;
+  readonly #logger: Logger;
   /** A read that hangs keeps its thread, so a leg gets one at a time. */
   readonly #probes = new Map<string, Promise<string | null>>();
 
-  constructor(site: LegSite, uuid: string, logDevice: string) {
+  constructor(site: LegSite, uuid: string, logDevice: string, logger: Logger) {
+    this.#logger = logger;
     this.#site = site;
     this.#uuid = uuid;
     this.#logDevice = logDevice;
@@ -161,9 +166,16 @@ export class OwnTable {
     return isReached;
   }
 
-  /** Writes that the kernel holds go to the next table. */
-  async suspend({ device }: SeenTable): Promise<void> {
-    await this.#site.act(['suspend', '--noflush', '--nolockfs', device.name]);
+  /**
+   * Writes that the kernel holds go to the next table. A reload that is under way would resume the mirror, so it
+   * ends first. `onTurn` is called then, and may throw.
+   */
+  async suspend({ device }: SeenTable, onTurn: () => void): Promise<void> {
+    const { act, lock = NO_TABLE_LOCK } = this.#site;
+    await inTurn(lock, this.#logger, this.#uuid, () => {
+      onTurn();
+      return act(['suspend', '--noflush', '--nolockfs', device.name]);
+    });
   }
 
   /** All legs must have been {@link reaches | reached}. */

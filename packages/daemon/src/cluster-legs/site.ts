@@ -4,6 +4,8 @@ import { dmsetupOnThread } from '../device/dmsetup-thread.js';
 import { findLeg } from '../device/found-legs.js';
 import { canRead, findMissing, flushDevices } from '../device/missing-legs.js';
 import { holdersOf } from '../device/sysfs.js';
+import type { TableLock } from '../device/table-lock.js';
+import { DAEMON_TABLE_LOCK } from '../legs/in-turn.js';
 import type { LegSearch } from '../legs/search.js';
 
 /** The devices of one node, as the care for the legs of clustered mirrors uses them. */
@@ -16,6 +18,8 @@ export interface LegSite {
   readonly actAlone: Dmsetup;
   /** Its `find` must not write: other nodes may be using the leg. */
   readonly search: LegSearch;
+  /** Keeps dmlogctl from exchanging a table meanwhile. Default: none. */
+  readonly lock?: TableLock;
   /** Whether no device is built on this one. */
   isFree?(deviceNumber: string): Promise<boolean>;
   /** Gets ready to act quickly. */
@@ -35,6 +39,7 @@ export function openLegSite(): LegSite {
     act: shells[1].run,
     actAlone: dmsetupOnThread,
     search: { look: findLeg, flush: flushDevices, find },
+    lock: DAEMON_TABLE_LOCK,
     isFree: async (deviceNumber) => (await holdersOf(deviceNumber)).length === 0,
     prepare: () => shells[1].prepare(),
     close: () => {

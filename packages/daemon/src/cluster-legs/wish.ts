@@ -1,7 +1,9 @@
 import * as z from 'zod';
+import { within } from '../base/within.js';
 import type { LegCare } from './care.js';
 import { HALT_MS_MAX } from './leader.js';
-import { Identity, type Wish } from './notes.js';
+import { Identity, recordedOf, type Wish } from './notes.js';
+import { PROBE_MS_MAX } from './own-table.js';
 import { planWish, reachOf } from './plan.js';
 
 /** How long a change of legs may take. */
@@ -32,11 +34,13 @@ export async function changeSharedLegs(
   if (identity === null)
     return `${name} has no identity (WWID, device-mapper uuid) by which other nodes find it`;
   if (identity === remove) return 'the old and the new leg are the same disk';
-  if ([...care.reports.values()].some(({ wish }) => wish !== null)) return 'another change is under way';
   const staleSince = Math.floor(Date.now() / 1000);
   const leg = identity === undefined ? null : { identity, name, offsetSectors: 0, staleSince, isNew: true };
   const wish: Wish =
     first === undefined ? { add: leg, remove, force } : { add: null, remove, force, first: identity };
+  const dead = remove === null || force ? null : await deadSource(care, wish);
+  if (dead !== null) return `leg ${dead} would be the source of the copy, and cannot be read`;
+  if ([...care.reports.values()].some(({ wish }) => wish !== null)) return 'another change is under way';
   const untilMs = performance.now() + WISH_MS_MAX;
   try {
     for (care.wish(wish); performance.now() < untilMs; ) {
@@ -48,6 +52,14 @@ export async function changeSharedLegs(
   } finally {
     care.wish(null);
   }
+}
+
+/** The name of the leg that would be first, if it cannot be read. An idle mirror does not notice that. */
+async function deadSource({ order, site }: LegCare, wish: Wish): Promise<string | null> {
+  const next = order?.legs == null ? null : planWish(order.legs, wish);
+  const [first] = next === null || typeof next === 'string' ? [] : recordedOf(next).devices;
+  if (first === undefined) return null;
+  return (await within(site.search.find(first, null), PROBE_MS_MAX)) == null ? first.name : null;
 }
 
 /** Undefined: it is open. */

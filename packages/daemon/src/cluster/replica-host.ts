@@ -85,6 +85,7 @@ export class ReplicaHost {
       device: deviceNumber,
       table: () => this.#current,
       knowsOfLoss: () => this.replica.mayHaveLostWrites,
+      isTended: () => this.care?.isOn === true,
       onFailedFlush: (failure) => this.care?.flushFailed(failure),
       cannotWrite:
         'log device cannot be written: unless all nodes agree to go on without it, their kernels are told so at every FLUSH that needs it; repair the device, then reload the tables',

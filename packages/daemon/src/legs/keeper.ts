@@ -5,10 +5,11 @@ import type { DmsetupShell } from '../device/dmsetup-shell.js';
 import { reason } from '../device/errors.js';
 import { currentBoot } from '../device/found-legs.js';
 import { subjectOf } from '../device/leg-survey.js';
-import { NO_TABLE_LOCK, TABLE_LOCK_PATH, type TableLock, withTableLock } from '../device/table-lock.js';
+import { NO_TABLE_LOCK, type TableLock } from '../device/table-lock.js';
 import { type Comebacks, LOOK_MS, legFailed, legSeen, NO_COMEBACKS } from './comebacks.js';
 import { doubtDeadFirst } from './dead-first.js';
 import { leaveLogDevice, withLogInMemory } from './failed-log.js';
+import { inTurn } from './in-turn.js';
 import { insist } from './insist.js';
 import type { KeptMirror } from './kept-mirror.js';
 import { LeftTable } from './left-table.js';
@@ -23,8 +24,6 @@ import { exchangeLegs, lookAtLegs, putFirst, surveyTable } from './tables.js';
 export const RETRY_MS = 2000;
 /** The same after an exchange that met another one, which ends soon. */
 const BUSY_MS = 100;
-/** Writes wait meanwhile. A command that has the lock for longer is stopped, or waits for these writes. */
-const LOCK_MS_MAX = 20_000;
 
 interface KeeperParts {
   /**
@@ -272,16 +271,7 @@ export class LegKeeper {
 
   /** Runs `exchange` under the lock. False: it was not done, or the mirror has another table by then. */
   #inTurn(mirror: KeptMirror, exchange: () => Promise<boolean>): Promise<boolean> {
-    const onLate = (): void =>
-      this.#logger.warn(
-        { uuid: mirror.uuid },
-        `another process keeps its lock on ${TABLE_LOCK_PATH} (lslocks names it): the table is exchanged all the same`,
-      );
-    return withTableLock(
-      this.#lock,
-      { waitMs: LOCK_MS_MAX, onLate },
-      async () => mirror.isLive && exchange(),
-    );
+    return inTurn(this.#lock, this.#logger, mirror.uuid, async () => mirror.isLive && exchange());
   }
 
   /** Replaces a table that has the wrong leg first. */

@@ -2,7 +2,8 @@ import type { Dmsetup } from '@dmlog/device-mapper';
 import type { Logger } from '../base/logging.js';
 import { DmsetupShell } from '../device/dmsetup-shell.js';
 import { dmsetupOnThread } from '../device/dmsetup-thread.js';
-import { openTableLock, type TableLock } from '../device/table-lock.js';
+import type { TableLock } from '../device/table-lock.js';
+import { DAEMON_TABLE_LOCK } from './in-turn.js';
 import { LegKeeper } from './keeper.js';
 import { SEARCH } from './search.js';
 
@@ -17,6 +18,6 @@ export function openLegKeeper(
   return new LegKeeper(shell.run, logger, SEARCH, {
     beside,
     shells: [shell, questions],
-    lock: openTableLock(),
+    lock: DAEMON_TABLE_LOCK,
   });
 }

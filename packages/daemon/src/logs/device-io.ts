@@ -60,6 +60,8 @@ export interface DeviceIoInit {
    * it is logged at once.
    */
   readonly onLoss?: (say: () => void) => void;
+  /** The daemon deals with such a leg, so the operator is told to do nothing. Default: false. */
+  readonly isTended?: () => boolean;
   /** Called for each flush of the legs that fails, before the log hears of it. */
   readonly onFailedFlush?: (failure: Error) => void;
   /** Takes over when the log device fails. Absent or null: the log gets the error. */
@@ -234,10 +236,11 @@ export class DeviceIo {
 
   /** Says that a leg may have lost writes. */
   sayLost(failure: Error): void {
-    this.#init.logger.error(
-      { uuid: this.#init.uuid, err: failure },
-      `A LEG MAY HAVE LOST WRITES: ${reason(failure)}. ${this.#init.afterLoss()}. The first leg of the table is copied to the others: where that is the one which failed, load a table that names another leg first`,
-    );
+    const { uuid, logger, afterLoss, isTended } = this.#init;
+    const next = isTended?.()
+      ? 'The mirror gets another table, and what is in doubt is copied'
+      : `${afterLoss()}. The first leg of the table is copied to the others: where that is the one which failed, load a table that names another leg first`;
+    logger.error({ uuid, err: failure }, `A LEG MAY HAVE LOST WRITES: ${reason(failure)}. ${next}`);
   }
 
   get #about(): { uuid: string; device: string | null } {

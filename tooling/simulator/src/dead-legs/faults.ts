@@ -1,3 +1,4 @@
+import { isCopying } from '@dmlog/log';
 import type { Disk } from './disk.js';
 import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';
@@ -164,18 +165,26 @@ export class LegFaults {
 
   /** Another disk works, has all data, is in every table, and the mirror knows that. */
   #isDispensable(disk: Disk | null): boolean {
-    const { disks, ledger, hosts } = this.#site;
+    const { disks, ledger, hosts, operator } = this.#site;
     const record = hosts[0]?.record;
+    // While dirty regions are copied, a cluster writes no leg alone.
+    const isShared =
+      this.#site.parameters.logFaultRate === 0 &&
+      this.#site.parameters.clustered &&
+      record != null &&
+      !isCopying(record);
     const isSource = (other: Disk, { kernel: { live }, mapper, turns }: Host): boolean => {
       const at = mapper.table?.paths.findIndex((path) => path.disk === other) ?? -1;
       return (
         live?.letters[at] === 'A' &&
-        ((at === live.defaultLeg && mapper.nextSource?.disk === other) || (live.inSync && turns.isQuiet))
+        ((at === live.defaultLeg && mapper.nextSource?.disk === other) ||
+          ((live.inSync || isShared) && turns.isQuiet))
       );
     };
     return disks.some(
       (other) =>
         other !== disk &&
+        !operator.leaving.includes(other) &&
         other.worksForAll &&
         ledger.hasAllData(other) &&
         hosts.every((host) => isSource(other, host)) &&

@@ -31,6 +31,8 @@ export class LegOperator {
   readonly #site: Site;
   /** Disks that are being replaced, and by which. */
   readonly #successors = new Map<Disk, Disk>();
+  /** Disks that a cluster may give up at any moment, as the operator has asked for that. */
+  readonly leaving: Disk[] = [];
   /** Disks that were replaced. */
   readonly #former = new Map<Disk, Disk>();
   #bought = 0;
@@ -106,7 +108,9 @@ export class LegOperator {
     ledger.copyAll();
     const failed = (error: unknown): void =>
       error instanceof ControlError ? story?.(error.message) : fail(error);
-    await settleInNameOf(daemon, () => void change().catch(failed));
+    this.leaving.push(old);
+    const ended = () => this.leaving.splice(this.leaving.indexOf(old), 1);
+    await settleInNameOf(daemon, () => void change().catch(failed).finally(ended));
   }
 
   async #create({ mapper: { dmsetup } }: Host, { legs, copiesAll = false }: Start): Promise<void> {
