@@ -2,6 +2,7 @@ import { readImageRecord } from '@dmlog/log';
 import { Errno, RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import type { LegComparison, SurveyedLeg } from '../src/device/leg-survey.js';
+import { openLegSite } from '../src/index.js';
 import { replyTo } from './cluster-nodes.js';
 import {
   ask,
@@ -14,6 +15,7 @@ import {
   value,
   write,
 } from './clustered-machines.js';
+import { scratchDirectory } from './helpers/scratch.js';
 import { errnoOf, type Kernel, type TestLog, values } from './kernel.js';
 
 /** A clustered log that nobody has in use is resumed, by a mirror that may have other legs or regions. */
@@ -133,4 +135,22 @@ describe('a log device that two groups write', () => {
     }, 1);
     expect(errors(machines.kernel(1))[0]).toMatch(/ANOTHER MIRROR WRITES THIS LOG DEVICE.*same uuid/);
   });
+});
+
+it('a table with the legs in another order does not found the log while a daemon restarts', async () => {
+  const machines = new Machines([1, 2]);
+  const { device, nodes } = machines;
+  machines.config = { deadLegs: 'hold', stateDir: scratchDirectory() };
+  nodes.access = () => ({ legSite: openLegSite(), listNodes: async () => [1, 2] });
+  device.surveyed = legs('aa', 'bb');
+  await machines.sync(OF, TEXT);
+  await becomes(async () => isWhole(machines), true);
+  await remove(machines.kernel(2));
+  await machines.kernel(1).daemon.stop('death');
+  device.surveyed = legs('bb', 'aa');
+  const resumed = resume(machines.kernel(2));
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  await machines.start(1);
+  expect(await resumed).toBe(0);
+  expect(readImageRecord(device.media)?.legs).toEqual(['aa'.repeat(16), 'bb'.repeat(16)]);
 });

@@ -41,6 +41,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
   const node = (id: number) => nodes[id - 1] as Rig;
   const onAll = <T>(act: (rig: Rig) => Promise<T>) => Promise.all(nodes.map(act));
   const goOn = (some = busy) => Promise.all(some.map((writer) => writer.more(20)));
+  const slowestMs = () => Math.max(...busy.map((writer) => writer.slowestMs));
   const allClean = (log = disks.log) =>
     expect.poll(() => dirtyRegions(readImageState(log)), WAIT).toEqual([]);
   const outageOf = async (rig: Rig) =>
@@ -87,7 +88,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
 
   async function check(first: Leg, second: Leg): Promise<void> {
     await Promise.all(busy.map((writer) => writer.end()));
-    console.log(`the longest write: ${Math.max(...busy.map(({ slowestMs }) => slowestMs))} ms`);
+    console.log(`the longest write: ${slowestMs()} ms`);
     await allClean();
     expect(lostWrites(disks[first], writers)).toEqual([]);
     expect(legsEqual(disks[first], disks[second])).toBe(true);
@@ -110,6 +111,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await onAll((rig) => rig.kill('a'));
     await onAll((rig) => rig.becomes('b b'));
     await goOn();
+    console.log(`the longest write while the leg died: ${slowestMs()} ms`);
     await expect
       .poll(async () => (await node(2).ctl('status --no-rate')).stdout, WAIT)
       .toMatch(/goes on without a since .* lacks up to 1(.0)? MiB/);
