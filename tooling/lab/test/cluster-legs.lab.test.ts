@@ -109,9 +109,9 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await whole('a b');
     await write();
     await onAll((rig) => rig.kill('a'));
-    await onAll((rig) => rig.becomes('b b'));
     await goOn();
     console.log(`the longest write while the leg died: ${slowestMs()} ms`);
+    await onAll((rig) => rig.becomes('b b'));
     await expect
       .poll(async () => (await node(2).ctl('status --no-rate')).stdout, WAIT)
       .toMatch(/goes on without a since .* lacks up to 1(.0)? MiB/);

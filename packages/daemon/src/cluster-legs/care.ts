@@ -83,7 +83,7 @@ export class LegCare {
     const { steering, image } = host.replica;
     this.#init = init;
     this.site = site;
-    this.#table = new OwnTable(site, host.uuid, init.logDevice, init.logger);
+    this.#table = new OwnTable(site, host, init.logDevice, init.logger);
     const onChange = (): void => {
       if (this.#isClosed) throw new Error('the log was given up');
       this.#wake();
@@ -151,8 +151,10 @@ export class LegCare {
     this.suspect();
   }
 
-  /** The mirror has another table. */
-  exchanged(): void {
+  /** The kernel resumes a table. `isOther`: not the one that had the mirror. */
+  resumes(isOther: boolean): void {
+    this.#table.device.forget();
+    if (!isOther) return;
     const { order } = this;
     this.#follower.exchanged(order !== null && (order.off !== null || order.obstacle?.isLasting === true));
     this.#seen.writer = -1;

@@ -3,9 +3,9 @@ import * as z from 'zod';
 import type { Logger } from '../base/logging.js';
 import { parseJson } from '../base/parse-json.js';
 import { reason } from '../device/errors.js';
-import type { Steered } from '../fencing/gate.js';
 import { LOOK_MS } from '../legs/comebacks.js';
 import type { KeptNote } from '../state/kept-note.js';
+import type { NamedHost } from './known-device.js';
 import { keyOf, namesOf, type Order, type Report, type SharedLeg, type SharedLegs } from './notes.js';
 import { fitOf, type OwnTable, type SeenTable } from './own-table.js';
 import { canSpare } from './plan.js';
@@ -28,7 +28,7 @@ const Kept = z.object({
 });
 
 /** A replica whose legs are cared for. */
-export interface LegHost extends Steered {
+export interface LegHost extends NamedHost {
   /** What this node has marked stays dirty, and is in doubt after its next suspend. */
   losesWrites(): void;
 }

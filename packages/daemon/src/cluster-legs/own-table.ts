@@ -15,7 +15,8 @@ import type { NamedLeg } from '../device/found-legs.js';
 import { NO_TABLE_LOCK } from '../device/table-lock.js';
 import { inTurn } from '../legs/in-turn.js';
 import { refuseStart } from '../legs/refusal.js';
-import { deviceOf, lineOf, lookAtLegs } from '../legs/tables.js';
+import { lineOf, lookAtLegs } from '../legs/tables.js';
+import { KnownDevice, type NamedHost } from './known-device.js';
 import { keyOf, recordedOf, type SharedLeg, type SharedLegs } from './notes.js';
 import type { LegSite } from './site.js';
 
@@ -56,6 +57,7 @@ export class OwnTable {
   readonly numbers = new Map<string, string>();
   /** The other way round. A disk that was plugged again is here under both its numbers. */
   readonly identities = new Map<string, string>();
+  readonly device: KnownDevice;
   readonly #site: LegSite;
   readonly #uuid: string;
   readonly #logDevice: string;
@@ -63,10 +65,11 @@ export class OwnTable {
   /** A read that hangs keeps its thread, so a leg gets one at a time. */
   readonly #probes = new Map<string, Promise<string | null>>();
 
-  constructor(site: LegSite, uuid: string, logDevice: string, logger: Logger) {
+  constructor(site: LegSite, host: NamedHost, logDevice: string, logger: Logger) {
     this.#logger = logger;
     this.#site = site;
-    this.#uuid = uuid;
+    this.#uuid = host.uuid;
+    this.device = new KnownDevice(site.ask, host);
     this.#logDevice = logDevice;
   }
 
@@ -76,9 +79,9 @@ export class OwnTable {
    * @param expected identities, by place in the table, for disks that were pulled before this process saw them.
    */
   async see(expected: readonly string[] = []): Promise<SeenTable | null> {
-    const { ask, search } = this.#site;
+    const { search } = this.#site;
     this.#site.prepare?.();
-    const device = await deviceOf(ask, this.#uuid);
+    const device = await this.device.read();
     if (device === null) return null;
     const line = device.lines[lineOf(device.lines, this.#uuid)] ?? '';
     const legs: SeenLeg[] = await Promise.all(
@@ -176,6 +179,7 @@ export class OwnTable {
       onTurn();
       return act(['suspend', '--noflush', '--nolockfs', device.name]);
     });
+    this.device.suspended();
   }
 
   /** All legs must have been {@link reaches | reached}. */

@@ -5,7 +5,7 @@ import type { MapperDevice } from '../device/mapper-control.js';
 import { judgeEvents, legFailure } from '../device/mirror-events.js';
 import { LOOK_MS_MAX, POLL_MS } from '../legs/event-poll.js';
 import { EventWatch } from '../logs/event-watch.js';
-import type { Legs } from '../logs/served.js';
+import { type Legs, mirrorOf } from '../logs/served.js';
 import type { ClusterParts } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
 
@@ -112,9 +112,7 @@ export class LegEvents {
   async #look(): Promise<void> {
     const { log, legs, host } = this.#init;
     if (!this.#isCaredFor) return;
-    const mirror = await new Promise<MapperDevice | null>((resolve) =>
-      legs?.mirror?.((_error, found) => resolve(found)),
-    );
+    const mirror = await mirrorOf(legs);
     if (mirror === null || !this.#isCaredFor || host.io.isPaused) return;
     const [seen] = log.notes;
     if (this.failureOf(mirror) !== null) host.losesWrites();

@@ -6,6 +6,7 @@ import type { LegCare } from '../cluster-legs/care.js';
 import type { SharedStandby } from '../cluster-log/standby.js';
 import type { FenceGate } from '../fencing/gate.js';
 import { DeviceIo } from '../logs/device-io.js';
+import { mirrorOf } from '../logs/served.js';
 import { Unanswered } from '../requests/unanswered.js';
 import { GroupSeat } from './group-seat.js';
 import { JoinTimes } from './join-times.js';
@@ -138,7 +139,7 @@ export class ReplicaHost {
    * before and marked regions that this daemon does not know.
    */
   use(log: HostedLog, reconnected: boolean): void {
-    if (this.#current !== log) this.care?.exchanged();
+    this.care?.resumes(this.#current !== log);
     this.#current = log;
     log.legs?.invalidate();
     if (reconnected && !this.#marksUnknown) {
@@ -249,6 +250,10 @@ export class ReplicaHost {
 
   losesWrites(): void {
     this.#step((effects) => this.replica.legsSeen(true, effects));
+  }
+
+  async mirrorName(): Promise<string | null> {
+    return (await mirrorOf(this.#current?.legs ?? null))?.name ?? null;
   }
 
   hurryReload(): void {

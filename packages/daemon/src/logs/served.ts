@@ -44,6 +44,10 @@ export interface Legs {
   close(): void;
 }
 
+/** {@link Legs.mirror}; null where that fails, or cannot be asked. */
+export const mirrorOf = (legs: Legs | null): Promise<MapperDevice | null> =>
+  new Promise((resolve) => (legs?.mirror ? legs.mirror((_error, mirror) => resolve(mirror)) : resolve(null)));
+
 /** Where a log's late replies go. */
 export type LateReply = (seq: number, port: number, errno: number) => void;
 

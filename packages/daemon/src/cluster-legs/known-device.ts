@@ -1,0 +1,48 @@
+import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
+import type { Steered } from '../fencing/gate.js';
+import { deviceOf } from '../legs/tables.js';
+
+export interface NamedHost extends Steered {
+  /** The name that the mirror has now, found without a process. Null: unknown. Never rejects. */
+  mirrorName(): Promise<string | null>;
+}
+
+/**
+ * The device of a clustered mirror. Writes wait while a leg is dropped, and each question to dmsetup costs a
+ * process. So the answers are kept: no table changes without a RESUME.
+ */
+export class KnownDevice {
+  readonly #ask: Dmsetup;
+  readonly #host: NamedHost;
+  /** Replaced at each RESUME, so that a late answer is not kept. */
+  #known: { device?: LiveDevice } = {};
+
+  constructor(ask: Dmsetup, host: NamedHost) {
+    this.#ask = ask;
+    this.#host = host;
+  }
+
+  /** Null: no device has this log in its live table. */
+  async read(): Promise<LiveDevice | null> {
+    const { uuid, replica } = this.#host;
+    const name = await this.#host.mirrorName();
+    const known = this.#known;
+    const { mirror } = replica;
+    if (known.device?.name === name && mirror === (known.device.state === 'busy' ? 'suspended' : 'live'))
+      return known.device;
+    const device = await deviceOf(this.#ask, uuid);
+    if (mirror === 'live' && device?.state === 'live') known.device = device;
+    return device;
+  }
+
+  /** This daemon has suspended the device. */
+  suspended(): void {
+    const { device } = this.#known;
+    if (device !== undefined) this.#known.device = { ...device, state: 'busy' };
+  }
+
+  /** Call it at each RESUME. */
+  forget(): void {
+    this.#known = {};
+  }
+}
