@@ -267,3 +267,15 @@ it('has a given-up region written on all legs where the daemon asks for that', (
   reload(daemon, table);
   expect([standing(state, 0), replica.isInSync(0)]).toEqual(['work', false]);
 });
+
+it('cleans a recovered region whose news was lost with the group', () => {
+  const { daemon, table, state: before, pass } = live(0);
+  daemon.ask(table, 'GET_RESYNC_WORK');
+  daemon.ask(table, 'SET_REGION_SYNC', 0, 1);
+  daemon.onFlushed = () => daemon.loseGroup();
+  daemon.ask(table, 'CLEAR_REGION', 0);
+  daemon.onFlushed = () => {};
+  expect(standing(before, 0)).toBe('work');
+  pass(20_000);
+  expect(standing(daemon.replica.state as ReplicatedState, 0)).toBe('clean');
+});

@@ -282,8 +282,12 @@ export class MirrorLife {
     const core = this.#core;
     const known = this.#knownMarks(state);
     if (known === undefined || this.#standing === 'suspended' || this.#leavesDoubt) return;
-    for (let r = known.nextOne(0); r >= 0; r = known.nextOne(r + 1))
+    const hold = (r: number): void => {
       if (!core.isUnmarking(r) && core.marks.regions.set(r) && !this.flushFailed) core.marks.clear(r);
+    };
+    for (let r = known.nextOne(0); r >= 0; r = known.nextOne(r + 1)) hold(r);
+    // They are announced once more, which marks them.
+    for (const region of core.recovery.recovered) hold(region);
   }
 
   /**
