@@ -92,7 +92,7 @@ it('a kernel that is being resumed is not told that all is in sync: it would nev
   const { daemon, log, table } = inUse();
   for (const type of ['PRESUSPEND', 'POSTSUSPEND'] as const) expect(daemon.ask(log, type)).toBe(0);
   const next = table();
-  expect(askAlone(next, 'GET_SYNC_COUNT').first).toBe(REGIONS);
+  expect(askAlone(next, 'GET_SYNC_COUNT').first).toBe(0);
   expect(askAlone(next, 'RESUME').reply).toBe(ReplyKind.LATER);
   expect(askAlone(next, 'GET_SYNC_COUNT').first).toBe(0);
   daemon.tick(next, 100);

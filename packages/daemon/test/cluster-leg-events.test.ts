@@ -108,16 +108,20 @@ describe('a failed fsync of a clustered mirror', () => {
     await expectLost(machines, OF, 5);
   });
 
-  it('is noticed with a table that was loaded into a mirror in sync: no event says that it is', async () => {
+  it('is noticed with a table that was loaded into a mirror in sync, and hears that only when it is live', async () => {
     const machines = await inSync();
     const kernel = machines.kernel(1);
     await replyTo(kernel, kernel.send(NEXT, RequestType.CTR, new TextEncoder().encode(TEXT)));
-    expect(await value(kernel, NEXT, RequestType.GET_SYNC_COUNT)).toBe(REGIONS);
+    expect(await value(kernel, NEXT, RequestType.GET_SYNC_COUNT)).toBe(0);
     for (const type of [RequestType.PRESUSPEND, RequestType.POSTSUSPEND]) await expectOk(kernel, OF, type);
     await expectOk(kernel, NEXT, RequestType.RESUME);
     await expectOk(kernel, OF, RequestType.DTR);
-    await write(kernel, NEXT, 5);
+    expect(await value(kernel, NEXT, RequestType.GET_SYNC_COUNT)).toBe(REGIONS);
     machines.device.mirror = { name: 'm', events: 9 };
+    await writeAndClear(machines, NEXT, 1);
+    await becomes(async () => machines.device.isClean(1), true);
+    await write(kernel, NEXT, 5);
+    machines.device.mirror = { name: 'm', events: 10 };
     await expectLost(machines, NEXT, 5);
   });
 

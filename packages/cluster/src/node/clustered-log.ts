@@ -266,8 +266,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     // If the kernel hears that all regions are in sync, it asks nothing more before it writes (in_sync_hint),
     // for as long as the table lives. And when RESUME is answered, fewer may be in sync.
     // The answer for a table that is only loaded may reach the kernel after its RESUME has begun.
-    if (this.state === 'resuming' || (this.state === 'constructed' && replica.steering.countsLiveOnly))
-      return effects.value(0);
+    if (this.state === 'resuming' || this.state === 'constructed') return effects.value(0);
     // A log that was refused, or is suspended and out of the group, answers 0, so that the kernel does not
     // wait 15 s.
     if (this.#table.state !== 'live' || replica.state !== null || replica.refusal !== null)

@@ -26,8 +26,6 @@ export class Steering {
    * any leg then, so each must have every acknowledged write.
    */
   writesAllLegs = false;
-  /** A table that is only loaded is told that nothing is in sync. Its kernel asks again when it is live. */
-  countsLiveOnly = false;
   /** RESUME is not answered, so no I/O of that table begins. */
   holdsResume = false;
   /** This node joins the group though its mirror is suspended: the daemon needs the group to resume it. */

@@ -90,7 +90,6 @@ export class LegCare {
     };
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
     if (image !== null) image.record.keepsMissing = true;
-    steering.countsLiveOnly = true;
     steering.objection = (nodeId) => objectionTo(nodeId, host.replica, this.#lastOrder, this.#log.fails);
     this.#update();
   }

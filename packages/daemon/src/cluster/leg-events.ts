@@ -39,7 +39,7 @@ export class LegEvents {
   /** Begins to count at the first RESUME of the table, before the group hears of it. */
   begin(): void {
     const { log, legs } = this.#init;
-    // If the mirror is in sync when the table is loaded, no event will say so later.
+    // An older daemon may have given the table a full count when it was loaded. No event follows then.
     const { toldAll } = log;
     if (isKnown(log)) return;
     legs?.mirror?.((error, mirror) => {

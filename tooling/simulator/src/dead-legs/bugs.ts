@@ -58,4 +58,11 @@ export const LEG_BUGS: readonly Mutation[] = [
     find: 'steering.joinsSuspended = this.isHalted;',
     replace: '',
   },
+  {
+    name: 'legs: keep the old device of a disk that was plugged again (cluster)',
+    file: 'packages/daemon/src/cluster-legs/follower.ts',
+    on: 'dead log and shared dead legs',
+    find: 'const needsPulled = this.#hasPulled &&',
+    replace: 'const needsPulled = false &&',
+  },
 ];
