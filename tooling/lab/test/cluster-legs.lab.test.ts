@@ -108,7 +108,8 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     for (const rig of nodes.slice(1)) await rig.ctl('up m');
     await whole('a b');
     await write();
-    await onAll((rig) => rig.kill('a'));
+    await onAll((rig) => rig.killLater('a'));
+    await onAll((rig) => expect.poll(() => rig.errors().join(), WAIT).toContain('LEG a IS DEAD'));
     await goOn();
     console.log(`the longest write while the leg died: ${slowestMs()} ms`);
     await onAll((rig) => rig.becomes('b b'));

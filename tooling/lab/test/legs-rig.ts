@@ -125,6 +125,8 @@ export class Rig {
   /** Unlike {@link kill}, this fails flushes too. Needs the module dm-flakey. */
   failWrites = (leg: DiskName) =>
     this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 0 3600 1 error_writes`);
+  /** The leg fails all I/O after some seconds, while no command holds it or takes the processor. Needs dm-flakey. */
+  killLater = (leg: DiskName) => this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 3 3600`);
   heal = (leg: DiskName) => this.#exchange(leg, this.#good(leg));
 
   /** The mirror's legs by name, in the table's order, and whether all is in sync; `-`: there is no mirror. */

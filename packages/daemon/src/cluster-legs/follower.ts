@@ -158,7 +158,8 @@ export class LegFollower {
       return performance.now() < this.#retryAtMs ? null : (table) => this.#follow(table, legs);
     if (mirror !== 'live') return null;
     if (!this.#isSeen) return (table) => this.#check(table, legs);
-    if (off !== null) return null;
+    // After a failure the halt is on its way, and looks at the legs again.
+    if (off !== null || (this.report.failed.length > 0 && order.obstacle === null)) return null;
     if (this.isSuspect) return (table) => this.#diagnose(table, legs);
     const needsPulled = this.#hasPulled && !canSpare(legs, this.report.failed);
     return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;

@@ -143,8 +143,11 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
     tendsLegs: site !== null,
     fencing,
     // The table of an existing mirror may be exchanged at any time: the mirror waits for quorum already, or
-    // goes on.
-    check: (uuid) => access.check(uuid !== undefined && !logs.hasMirror(uuid)),
+    // goes on. Its writes may wait for this table, so a group that works is proof enough.
+    check: (uuid) =>
+      uuid !== undefined && logs.takesPart(uuid)
+        ? Promise.resolve()
+        : access.check(uuid !== undefined && !logs.hasMirror(uuid)),
     prepare: async (uuids) => {
       const { joinGroup } = access;
       if (joinGroup.prepare === undefined || uuids.length === 0) return;

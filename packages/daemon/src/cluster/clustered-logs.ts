@@ -38,6 +38,11 @@ export class ClusteredLogs implements LogKind {
     return [...(this.#hosts.get(uuid) ?? [])].some(({ replica }) => replica.hasMirror);
   }
 
+  /** Whether this node takes part in the group of this log. */
+  takesPart(uuid: string): boolean {
+    return [...(this.#hosts.get(uuid) ?? [])].some(({ replica }) => replica.operational);
+  }
+
   /** Finds a table's log again as an earlier process left it; or why that cannot be. */
   restore(init: FoundLogInit): ServedClusteredLog | string {
     const memory = init.file.load();
