@@ -6,7 +6,6 @@ import { LostWritesError, reason } from '../device/errors.js';
 import { type Comebacks, LOOK_MS } from '../legs/comebacks.js';
 import type { KeptNote } from '../state/kept-note.js';
 import { Chores } from './chores.js';
-import { type AheadFacts, isFirstAhead, mayWriteAll } from './first-ahead.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
 import { sayNews } from './news.js';
@@ -14,6 +13,7 @@ import {
   keyOf,
   LegsNote,
   type Order,
+  orderedKey,
   type Report,
   recordedOf,
   type SharedLegs,
@@ -24,6 +24,7 @@ import { objectionTo } from './objection.js';
 import { OwnTable } from './own-table.js';
 import { isCopying, losesFirst, trustsOthers } from './plan.js';
 import type { LegSite } from './site.js';
+import { steerWrites } from './steer-writes.js';
 
 const HOLD = 'legs';
 
@@ -70,7 +71,6 @@ export class LegCare {
   #lastOrder: Order | null = null;
   #lastWithLegs: Order | null = null;
   #log: { readonly fails: boolean; readonly agreed: SharedLegs | null } = { fails: false, agreed: null };
-  #isFirstAhead = false;
   /** The device was removed before its RESUME was answered. Nobody can tell which legs it has. */
   #isRemoved = false;
   #probeAtMs = 0;
@@ -126,6 +126,10 @@ export class LegCare {
     if (!this.isOn) return false;
     if (this.#follower.report.failed.length === 0) return this.#init.host.replica.mayHaveLostWrites;
     return this.order?.obstacle?.isLasting === true;
+  }
+
+  get #isFirstAhead(): boolean {
+    return this.#follower.report.isAhead === true;
   }
 
   get #hasFailure(): boolean {
@@ -230,20 +234,19 @@ export class LegCare {
     const follower = this.#follower;
     follower.look();
     const order = this.#hear();
-    this.#steerWrites(order);
+    const isAgreed = this.#log.agreed !== null;
+    steerWrites(this.#init.host.replica, follower, { order, reports: [...this.reports.values()], isAgreed });
     const own = this.#lead();
     if (order?.legs != null) this.#act(order, order.legs);
     steering.notes.say(Topic.LEGS, { report: follower.report, order: own });
 
-    const key = order?.legs == null || order.off !== null ? null : keyOf(order.legs);
+    const key = orderedKey(order);
     const held = steering.holdsResume;
     const mayBegin = order !== null && (key === null ? this.#isScreened() : follower.admitted === key);
     steering.holdsResume = !mayBegin && !follower.isTurnedAway;
     // A table with other legs would copy in another direction, or leave a leg out.
     steering.defersWork = order === null && follower.followed !== null;
     const isOther = key !== null && (follower.followed ?? key) !== key;
-    steering.failsFlush = follower.missesLeg(key);
-    steering.writesAllLegs ||= steering.failsFlush;
     if (follower.isTurnedAway || this.#isRemoved || isOther || losesFirst(order, this.#allReports))
       steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
@@ -251,26 +254,6 @@ export class LegCare {
     const wantsStep = this.#leader?.wantsStep === true;
     if (this.#leader !== null) this.#leader.wantsStep = false;
     return wantsStep || (held && !steering.holdsResume);
-  }
-
-  /** Decides on which legs this node's kernel writes a region that was given up. */
-  #steerWrites(order: Order | null): void {
-    const { state, steering, image, mirror, isReturning } = this.#init.host.replica;
-    const { followed, report } = this.#follower;
-    const isInherited = followed === null && (mirror === 'live' || isReturning);
-    const facts: AheadFacts = {
-      givenUp: state?.givenUp.count ?? 0,
-      work: state?.work.count ?? 0,
-      order,
-      reports: [...this.reports.values()],
-      isUnsure: isInherited || image?.outage.isOutdated === true,
-    };
-    if (state !== null) this.#isFirstAhead = isFirstAhead(this.#isFirstAhead, facts);
-    report.isAhead = this.#isFirstAhead;
-    steering.writesAllLegs = !this.#isFirstAhead && mayWriteAll(facts);
-    const isUnrecorded = order === null || (order.off === null && trustsOthers(order.legs));
-    const isAgreed = this.#isFirstAhead && this.#log.agreed !== null;
-    steering.holdsOneLeg = isUnrecorded && !isAgreed && !steering.writesAllLegs;
   }
 
   /** Where no order counts, the first table of a joining node is looked at all the same. */
@@ -344,9 +327,12 @@ export class LegCare {
     this.#chores.run('flush', async () => {
       const failed = await this.#table.broken(legs.used);
       if (this.#isClosed) return;
-      this.#follower.noteFailed(failed);
-      if (failed.length > 0) this.#init.host.losesWrites();
-      if (leader === this.#leader && isCopied() && !this.#seen.hasLost) leader.copied(keyOf(legs));
+      // A leg tells of lost writes once. One that this node has never seen has lost none.
+      const lost = failed.filter((identity) => this.#table.numbers.has(identity));
+      this.#follower.noteFailed(lost);
+      if (lost.length > 0) this.#init.host.losesWrites();
+      if (failed.length === 0 && leader === this.#leader && isCopied() && !this.#seen.hasLost)
+        leader.copied(keyOf(legs));
       return 'later';
     });
   }

@@ -174,12 +174,10 @@ export class LegFollower {
     if (this.followed !== null || !hasFailure || obstacle?.isLasting === true)
       return (table) => this.#admit(table, legs);
     // A failed leg may work for a new mirror, and lack data. A mirror that has not begun stands still as it is.
-    return (
-      halt &&
-      (async () => {
-        this.report.halted = halt.id;
-      })
-    );
+    if (halt === null) return null;
+    return async () => {
+      this.report.halted = halt.id;
+    };
   }
 
   /** Tries these legs, and reports the result. Returns those that are out of reach. */

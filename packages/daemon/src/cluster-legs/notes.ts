@@ -74,6 +74,10 @@ export const LegsNote = z.object({ report: Report, order: Order.nullable() });
 /** Equal for legs that make the same table. */
 export const keyOf = ({ used }: SharedLegs): string => used.map(({ identity }) => identity).join();
 
+/** The key of the legs that each table must have. Null: none are ordered. */
+export const orderedKey = (order: Order | null): string | null =>
+  order?.legs == null || order.off !== null ? null : keyOf(order.legs);
+
 export const namesOf = (legs: readonly SharedLeg[]): string =>
   legs.map(({ name, identity }) => name || identity).join(' and ');
 

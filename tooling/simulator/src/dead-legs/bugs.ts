@@ -52,7 +52,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'legs: stay out of the group after a restart during a halt',
-    seed: 3_000_002,
+    seed: 3_000_011,
     file: 'packages/daemon/src/cluster-legs/follower.ts',
     on: 'shared dead legs',
     find: 'steering.joinsSuspended = this.isHalted;',
@@ -61,7 +61,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: keep the old device of a disk that was plugged again (cluster)',
     file: 'packages/daemon/src/cluster-legs/follower.ts',
-    on: 'dead log and shared dead legs',
+    on: 'shared dead legs',
     find: 'const needsPulled = this.#hasPulled &&',
     replace: 'const needsPulled = false &&',
   },

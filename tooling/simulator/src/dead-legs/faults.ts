@@ -149,8 +149,10 @@ export class LegFaults {
   }
 
   #lose(disk: Disk, forGood: boolean): void {
-    const { random, hosts, coverage } = this.#site;
-    if (disk.state !== 'plugged' || !this.#isDispensable(disk)) return;
+    const { random, hosts, coverage, parameters } = this.#site;
+    const isHarmless = parameters.clustered && !parameters.haveCaches && !forGood;
+    if (disk.state !== 'plugged' || !(this.#isDispensable(disk) || (isHarmless && random.chance(0.3))))
+      return;
     this.#count(`${disk.name} ${forGood ? 'dies' : 'is unplugged'}`);
     coverage.saw(forGood ? 'leg died for good' : 'leg unplugged');
     disk.state = forGood ? 'dead' : 'unplugged';

@@ -6,7 +6,7 @@ const on = 'dead log and shared dead legs';
 export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
-    seed: 4_000_024,
+    seed: 4_000_021,
     file: 'packages/daemon/src/cluster-log/pact.ts',
     on,
     find: 'nodes?.every((nodeId) => words.has',
@@ -14,7 +14,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'dead log: found the log on the outdated image',
-    seed: 4_000_023,
+    seed: 4_000_149,
     file: 'packages/cluster/src/image/mirror-record.ts',
     on,
     find: 'if (isDefault && this.#outage.isOutdated) clean.fill(false);',
