@@ -344,7 +344,7 @@ export class LegCare {
       this.#init.host.hurryReload();
     }
     const task = this.#tableTask;
-    if (follower.next(order, legs, this.#hasFailure) !== null)
+    if (follower.next(order, legs, this.#allReports) !== null)
       this.#chores.run(task, () => this.#tendTable(task));
     const wished = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
     const { reaches } = follower.report;
@@ -373,7 +373,7 @@ export class LegCare {
     const { order } = this;
     if (this.#isClosed || order?.legs == null || task !== this.#tableTask) return;
     this.#isRemoved = table === null && (this.#isRemoved || task === 'admit');
-    if (table !== null) return void (await this.#follower.next(order, order.legs, this.#hasFailure)?.(table));
+    if (table !== null) return void (await this.#follower.next(order, order.legs, this.#allReports)?.(table));
     // The device is being removed, which waits for its RESUME.
     this.#follower.admitted = keyOf(order.legs);
     return 'later';

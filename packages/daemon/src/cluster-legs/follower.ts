@@ -8,7 +8,7 @@ import type { KeptNote } from '../state/kept-note.js';
 import type { NamedHost } from './known-device.js';
 import { keyOf, namesOf, type Order, type Report, type SharedLeg, type SharedLegs } from './notes.js';
 import { fitOf, type OwnTable, type SeenTable } from './own-table.js';
-import { canSpare } from './plan.js';
+import { canSpare, dueToDrop } from './plan.js';
 
 /** In place of a key: the table has to be exchanged, whatever is ordered. */
 const WRONG = 'wrong';
@@ -143,13 +143,13 @@ export class LegFollower {
   /**
    * What has to be done next; null: nothing. The caller runs one task at a time, and an admission.
    *
-   * @param hasFailure some node reports a failed leg.
+   * @param reports those of all nodes.
    */
-  next(order: Order, legs: SharedLegs, hasFailure: boolean): TableTask | null {
+  next(order: Order, legs: SharedLegs, reports: readonly Report[]): TableTask | null {
     const { halt, off } = order;
     const { mirror } = this.#init.host.replica;
     if (this.isTurnedAway) return null;
-    if (mirror === 'resuming') return this.#nextInResume(order, legs, hasFailure);
+    if (mirror === 'resuming') return this.#nextInResume(order, legs, dueToDrop(legs, reports));
     const key = keyOf(legs);
     const isAwaited = halt !== null && this.report.halted !== halt.id;
     if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id) : null;
@@ -165,16 +165,17 @@ export class LegFollower {
     return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;
   }
 
-  #nextInResume({ halt, off, obstacle }: Order, legs: SharedLegs, hasFailure: boolean): TableTask | null {
+  #nextInResume({ halt, off, obstacle }: Order, legs: SharedLegs, doomed: SharedLeg[]): TableTask | null {
     const { isReturning, member } = this.#init.host.replica;
     if (isReturning || off !== null || this.admitted === keyOf(legs)) return null;
     // The legs do not change before each node that the writer waits for has halted.
     const isAwaited = halt?.nodes.includes(member?.self.nodeId ?? 0) && this.report.halted !== halt.id;
     if (halt !== null && !isAwaited) return null;
-    if (this.followed !== null || !hasFailure || obstacle?.isLasting === true)
-      return (table) => this.#admit(table, legs);
-    // A failed leg may work for a new mirror, and lack data. A mirror that has not begun stands still as it is.
+    if (this.followed !== null || doomed.length === 0) return (table) => this.#admit(table, legs);
+    // A failed leg may work for a new mirror, and lack data.
+    if (obstacle?.isLasting === true) return (table) => this.#admit(table, legs, doomed);
     if (halt === null) return null;
+    // A mirror that has not begun stands still as it is.
     return async () => {
       this.report.halted = halt.id;
     };
@@ -200,10 +201,11 @@ export class LegFollower {
   }
 
   /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
-  async #admit(table: SeenTable, legs: SharedLegs): Promise<void> {
+  async #admit(table: SeenTable, legs: SharedLegs, doomed: SharedLeg[] = []): Promise<void> {
     const fit = fitOf(table, legs);
     this.#admissions++;
-    if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
+    if (doomed.length > 0) await this.#turnAway(table, legs, doomed);
+    else if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
     else if (fit === 'other' || (await this.#isOfOtherDisks(table, legs))) await this.#turnAway(table, legs);
     this.admitted = keyOf(legs);
     this.isScreened = true;
@@ -216,15 +218,16 @@ export class LegFollower {
     return missing.length > 0 || repeatsLeg || this.#init.table.hasUnused(used);
   }
 
-  async #turnAway({ device: { name } }: SeenTable, legs: SharedLegs): Promise<void> {
-    const away = await this.probe(legs.used);
+  async #turnAway({ device: { name } }: SeenTable, legs: SharedLegs, doomed?: SharedLeg[]): Promise<void> {
+    const away = doomed ?? (await this.probe(legs.used));
     const again = await this.#init.table.turnAway();
     const what = `the other nodes use ${namesOf(legs.used)}, in this order`;
     if (again === null) {
       this.#keep(WRONG, false);
       return this.#say(`MIRROR ${name} HAS A TABLE THAT MAY READ STALE DATA: ${what}; it gets their table`);
     }
-    const next = away.length > 0 ? `this node cannot reach ${namesOf(away)}` : 'it is made again with those';
+    const why = doomed === undefined ? 'this node cannot reach' : 'they cannot yet drop the failed leg';
+    const next = away.length > 0 ? `${why} ${namesOf(away)}` : 'it is made again with those';
     this.#say(`MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS: ${what}; ${next}`);
     this.isTurnedAway = true;
     if (away.length === 0)

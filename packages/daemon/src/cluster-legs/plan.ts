@@ -126,11 +126,14 @@ export function copyOf(before: SharedLegs, next: SharedLegs): 'all' | 'missed' |
 export const canSpare = ({ used }: SharedLegs, failed: readonly string[]): boolean =>
   completeFirst(used.filter(({ identity }) => !failed.includes(identity))) !== null;
 
+/** The legs that have failed on some node, and can be spared. */
+export function dueToDrop(legs: SharedLegs, reports: readonly Report[]): SharedLeg[] {
+  const due = reports.flatMap(({ failed }) => (canSpare(legs, failed) ? failed : []));
+  return legs.used.filter(({ identity }) => due.includes(identity));
+}
+
 /** The first leg is about to be dropped. It may have lost its cache, so nothing is to be copied from it. */
 export function losesFirst(order: Order | null, reports: readonly Report[]): boolean {
   if (order?.legs == null || order.off !== null) return false;
-  const { legs } = order;
-  return reports.some(
-    ({ failed }) => failed.includes(legs.used[0]?.identity ?? '') && canSpare(legs, failed),
-  );
+  return dueToDrop(order.legs, reports)[0] === order.legs.used[0];
 }

@@ -60,6 +60,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'legs: keep the old device of a disk that was plugged again (cluster)',
+    seed: 3_000_271,
     file: 'packages/daemon/src/cluster-legs/follower.ts',
     on: 'shared dead legs',
     find: 'const needsPulled = this.#hasPulled &&',
