@@ -268,18 +268,26 @@ describeSockets('event loop', () => {
   // Retried: a stranger's request that a search finds is a reason to search on.
   it('gives up searching, but for a try now and then, where requests do not come in chains', {
     retry: 2,
+    timeout: 90_000,
   }, async () => {
-    const replies: Uint8Array[] = [];
-    const transport = managed(batchTransport({ acceptUserRequests: true, pollMicroseconds: 1000 }));
-    serveOwn(transport, (bytes) => bytes.length);
-    const peer = peerOf(replies);
-    const searched: boolean[] = [];
-    for (let number = 1; number <= 64; number++) {
-      const before = transport.stats().pollIdleNs;
-      peer.request(frame(number));
-      await until(() => replies.length === number);
-      searched.push((await searchedNs(transport)) > before);
-    }
+    const series = async (): Promise<boolean[]> => {
+      const replies: Uint8Array[] = [];
+      const transport = managed(batchTransport({ acceptUserRequests: true, pollMicroseconds: 1000 }));
+      serveOwn(transport, (bytes) => bytes.length);
+      const peer = peerOf(replies);
+      const searched: boolean[] = [];
+      for (let number = 1; number <= 64; number++) {
+        const before = transport.stats().pollIdleNs;
+        peer.request(frame(number));
+        await until(() => replies.length === number);
+        searched.push((await searchedNs(transport)) > before);
+      }
+      const { received } = transport.stats();
+      await transport.close();
+      expect(received, 'other tests have sent to the group, which starts searches too').toBe(64);
+      return searched;
+    };
+    const searched = await vi.waitFor(series, { timeout: 80_000, interval: 500 });
     expect(searched.slice(0, 16)).not.toContain(false);
     expect(searched.slice(32).filter(Boolean).length).toBe(2); // each 16th
   });

@@ -274,6 +274,8 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
           `dmsetup create ${name} --uuid LEG-${name} --table "0 ${rig.sectors} linear ${rig.machine.device('a')} 0"`,
         );
       await createWith(rig, 'old1', 'old2');
+      await rig.becomes('c b in sync');
+      await expect.poll(async () => (await rig.machine.run('ls /dev/mapper')).stdout, WAIT).toMatch(/^m$/m);
     }
     await whole('c b');
   });

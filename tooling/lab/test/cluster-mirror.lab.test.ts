@@ -126,6 +126,8 @@ describe('a mirror on two machines with clusterd', () => {
     const writers = await write([1]);
     await rig.revive(2);
     for (const mirror of mirrors) {
+      // Node 2 would share in the copy of what it had marked.
+      await rig.machine(1).waitInSync(mirror.name);
       await mirror.create(rig.machine(2));
       expect(await rig.machine(2).waitInSync(mirror.name)).toMatchObject({ legHealth: 'AA' });
     }
