@@ -30,7 +30,7 @@ export function judgeFounder(
   return async (isRead, check) => {
     // A halted table may be older than the record, and is never resumed.
     if (care !== null && replica.mirror === 'suspended') return null;
-    const found = isRead ? await check() : null;
+    const found = isRead ? await refusePulled(await check(), care) : null;
     const subject = standby === null ? found : await standby.judge(isRead ? image : null, found);
     const doubt = subject?.doubt;
     if (care !== null && doubt?.rightFirst !== undefined) {
@@ -42,6 +42,20 @@ export function judgeFounder(
       await until(() => replica.member?.phase !== 'founding', RESTART_MS, LOOK_MS);
     return subject;
   };
+}
+
+/** A disk that was pulled before any record named it would never be found again. */
+async function refusePulled(
+  subject: ImageSubject | null,
+  care: LegCare | null,
+): Promise<ImageSubject | null> {
+  if (subject === null || care === null) return subject;
+  for (const { identity, deviceNumber } of subject.devices ?? []) {
+    if (identity !== null || (await care.site.search.look(deviceNumber ?? '').catch(() => null))) continue;
+    const reason = `the disk of leg ${deviceNumber} was pulled: bring it back, and start the mirror again`;
+    return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+  }
+  return subject;
 }
 
 function changesLegs(image: Uint8Array, { legs }: ImageSubject): boolean {

@@ -125,7 +125,8 @@ export class LegKeeper {
     try {
       const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
       if (found === null) return;
-      const subject = { ...subjectOf(found.legs, memory.note), recordsResync: start !== null };
+      const before = memory.note ?? mirror.previousLegs ?? null;
+      const subject = { ...subjectOf(found.legs, before), recordsResync: start !== null };
       memory.identify(found.name, subject.devices);
       const { note } = memory;
       const plan = planStart(start === 'sync' || note?.stamp !== undefined ? null : note, subject, isWhole);

@@ -167,8 +167,12 @@ export class LegOperator {
     const dead = disks.filter(({ state }) => state === 'dead');
     if (kernel.live?.hash.flushFailure === true && random.chance(0.5)) return this.reload(host);
     // Kernels of a cluster look for work only when there is I/O.
-    if (parameters.clustered)
-      return dead[0] ? this.replaceShared(host, dead[0], hosts) : host.submit(0, false);
+    if (parameters.clustered) {
+      const idle = hosts.find(
+        (one) => one.mapper.isOpen && one.kernel.live?.inSync === false && one.bios.size === 0,
+      );
+      return dead[0] ? this.replaceShared(host, dead[0], hosts) : (idle ?? host).submit(0, false);
+    }
     const recorded = host.record?.devices ?? [];
     const known = parameters.haveIdentities ? recorded : [];
     const isUnknown = (disk: Disk): boolean =>
