@@ -267,11 +267,11 @@ export class LegFollower {
       if (fitOf(table, legs) === 'other') host.losesWrites();
       await this.#suspend(table);
     }
-    this.#isSuspending = false;
     const away = [...new Set([...(await this.probe(legs.used)), ...this.#awaitDrop(table, legs)])];
     if (away.length > 0) return this.#stepAside(table, away);
     this.#init.onChange();
     await own.load(table, legs);
+    this.#isSuspending = false;
     this.aside = null;
     this.isSuspect = false;
     this.#keep(keyOf(legs), this.isHalted);

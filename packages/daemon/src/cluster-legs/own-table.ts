@@ -84,9 +84,12 @@ export class OwnTable {
     const device = await this.device.read();
     if (device === null) return null;
     const line = device.lines[lineOf(device.lines, this.#uuid)] ?? '';
+    const numbers = legsIn(line).map((leg) => leg.device);
     const legs: SeenLeg[] = await Promise.all(
-      legsIn(line).map(({ device: number }, i) =>
-        search.look(number).catch(() => this.#unplugged(number, expected[i] ?? expected.at(-1))),
+      numbers.map((number) =>
+        search
+          .look(number)
+          .catch(() => this.#unplugged(number, expected[numbers.indexOf(number)] ?? expected.at(-1))),
       ),
     );
     for (const { identity, deviceNumber, isPulled } of legs)
