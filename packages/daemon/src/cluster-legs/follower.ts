@@ -284,10 +284,8 @@ export class LegFollower {
 
   /** Failed disks that were pulled, and can be spared. They have lost their cache, and no table may name them. */
   #awaitDrop(table: SeenTable, legs: SharedLegs): SharedLeg[] {
-    const { failed } = this.report;
     const pulled = table.legs.flatMap(({ identity, isPulled }) => (isPulled === true ? identity : []));
-    const lost = legs.used.filter(({ identity }) => pulled.includes(identity) && failed.includes(identity));
-    return canSpare(legs, failed) ? lost : [];
+    return dueToDrop(legs, [this.report]).filter(({ identity }) => pulled.includes(identity));
   }
 
   /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */

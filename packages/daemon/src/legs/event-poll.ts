@@ -63,7 +63,7 @@ export class EventPoll {
     if (this.#state !== 'closed') setTimeout(() => void this.#poll(), POLL_MS).unref();
   }
 
-  /** Looks take turns: a count that is judged after a newer one would look like a failure. */
+  /** Looks take turns, so counts are judged in their order. */
   #lookNext(): Promise<void> {
     this.#lastLook = this.#lastLook.then(() => this.#look());
     return this.#lastLook;
