@@ -1,3 +1,4 @@
-import { packageTests, TRIED_AGAIN } from '@dmlog/config/vitest';
+import { OWN_NETWORK } from '@dmlog/config/own-network';
+import { packageTests } from '@dmlog/config/vitest';
 
-export default packageTests(TRIED_AGAIN);
+export default packageTests(OWN_NETWORK);

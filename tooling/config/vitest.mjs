@@ -14,7 +14,7 @@ const CHOICES = { quick: { exclude: [...configDefaults.exclude, ...SLOW] }, slow
 export const ONE_AT_A_TIME = { fileParallelism: false, sequence: { groupOrder: 1 } };
 
 /**
- * For real sockets and clusters, which share the machine with others: a test that fails is tried once more,
+ * For real clusters, which share the machine with others: a test that fails is tried once more,
  * and the summary names it.
  */
 export const TRIED_AGAIN = { retry: 1 };

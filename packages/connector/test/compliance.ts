@@ -114,7 +114,7 @@ function testReplies(open: Open): void {
     await until(() => replies.length === 3 && transport.stats().sent >= 3);
     const stats = transport.stats();
     expect(calls()).toBe(3);
-    expect(stats.received).toBeGreaterThanOrEqual(3); // more where strangers use the group
+    expect(stats.received).toBe(3);
     expect(stats.sent).toBe(3);
     expect(stats.batches).toBeGreaterThanOrEqual(1);
     expect(stats.batches).toBeLessThanOrEqual(stats.received);
@@ -179,7 +179,7 @@ function testFaults(open: Open): void {
     await until(() => replies.length === 1);
     expect(replies).toEqual([frame(2, SLOT_BYTES)]);
     expect(calls()).toBe(1);
-    expect(transport.stats().oversized).toBeGreaterThanOrEqual(1);
+    expect(transport.stats().oversized).toBe(1);
   });
 
   it('survives a handler that throws, and says so', async () => {

@@ -4,6 +4,7 @@
  * Prints the replies it got.
  */
 import { RawNetlinkSocket } from 'netlink';
+import { multicast } from './multicast.mjs';
 
 const [tag, inFlight, milliseconds] = process.argv.slice(2).map(Number);
 const socket = new RawNetlinkSocket(11, {
@@ -15,8 +16,7 @@ const frame = Buffer.alloc(204);
 frame.writeUInt32LE(tag, 36);
 let sent = 0;
 const request = () =>
-  socket.send(frame, { groups: 1 << 6 }, (error) => {
-    if (error) throw error;
+  multicast(socket, frame, () => {
     sent++;
     if (milliseconds === 0 && sent === inFlight) setImmediate(leave);
   });

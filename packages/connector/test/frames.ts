@@ -2,8 +2,7 @@ import { randomInt } from 'node:crypto';
 
 /**
  * Test frames: zeros where a netlink header would be, then a tag of this test run at byte 36 and a number at
- * byte 40. The kernel's connector sees multicasts, too, and drops such frames. Other processes may use the
- * same multicast group: handlers under test leave their frames alone.
+ * byte 40. Handlers under test leave frames without that tag alone.
  */
 export const FRAME_BYTES = 204;
 const TAG_AT = 36;

@@ -6,6 +6,7 @@ import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { RawNetlinkSocket } from 'netlink';
+import { multicast } from './multicast.mjs';
 
 const require = createRequire(import.meta.url);
 const addon = require(`../prebuilds/linux-${process.arch}/dmlog_connector.node`);
@@ -35,7 +36,7 @@ function peer() {
   const request = (tag = TAG) => {
     const frame = Buffer.alloc(204);
     frame.writeUInt32LE(tag, 36);
-    socket.send(frame, { groups: 1 << 6 });
+    multicast(socket, frame);
   };
   return { socket, request };
 }

@@ -1,13 +1,8 @@
 import { RawNetlinkSocket } from 'netlink';
 import { vi } from 'vitest';
-import {
-  CONNECTOR_GROUP,
-  type FrameHandler,
-  NO_REPLY,
-  type Transport,
-  type TransportFault,
-} from '../src/index.js';
+import { type FrameHandler, NO_REPLY, type Transport, type TransportFault } from '../src/index.js';
 import { isOwn } from './frames.js';
+import { multicast } from './multicast.mjs';
 
 /** The kernel's side of a transport under test. */
 export interface Peer {
@@ -25,7 +20,7 @@ export interface Rig {
   readonly faults: TransportFault[];
 }
 
-/** Waits until `condition` holds. Fails after two seconds. */
+/** Waits until `condition` holds. Fails after 20 seconds. */
 export async function until(condition: () => boolean): Promise<void> {
   await vi.waitFor(
     () => {
@@ -65,8 +60,7 @@ export function netlinkPeer(replies: Uint8Array[]): Peer {
   });
   return {
     port: socket.address().port,
-    // The destination is a mask (bit 6 is group 7); joining takes a number.
-    request: (bytes) => socket.send(bytes, { groups: 1 << (CONNECTOR_GROUP - 1) }),
+    request: (bytes) => multicast(socket, bytes),
     close: () => socket.close(),
   };
 }

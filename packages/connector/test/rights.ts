@@ -1,19 +1,11 @@
-import { readFileSync } from 'node:fs';
+import { readlinkSync } from 'node:fs';
 import { describeUnless } from '@dmlog/config/describe-unless';
 
-/**
- * CAP_NET_ADMIN, include/uapi/linux/capability.h: needed to force buffers, to multicast, and on most kernels
- * to join.
- */
-const CAP_NET_ADMIN = 12n;
+const networkOf = (pid: number): string => readlinkSync(`/proc/${pid}/ns/net`);
 
-function hasNetAdmin(): boolean {
-  const effective = /^CapEff:\s*([0-9a-f]+)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1];
-  return ((BigInt(`0x${effective ?? '0'}`) >> CAP_NET_ADMIN) & 1n) === 1n;
-}
-
+/** In a shared namespace test files would answer each other's requests, and flood a daemon of the host. */
 export const describeSockets = describeUnless(
-  process.platform === 'linux' && hasNetAdmin()
+  process.platform === 'linux' && networkOf(process.pid) !== networkOf(process.ppid)
     ? null
-    : 'real netlink sockets need Linux and CAP_NET_ADMIN: run the tests as root',
+    : 'real netlink sockets need Linux, and a network namespace from unshare: run the tests as root',
 );

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { RawNetlinkSocket } from 'netlink';
+import { multicast } from './multicast.mjs';
 
 const require = createRequire(import.meta.url);
 const addon = require(`../prebuilds/linux-${process.arch}/dmlog_connector.node`);
@@ -50,7 +51,7 @@ let last = '';
 for (const kib of [LEAST_KIB, LEAST_KIB - 1, LEAST_KIB]) {
   available(kib);
   for (let round = 0; round < ROUNDS_MAX; round++) {
-    socket.send(Buffer.alloc(204), { groups: 1 << 6 });
+    multicast(socket, Buffer.alloc(204));
     await pause(5);
     if (look() !== last) break;
   }

@@ -54,8 +54,7 @@ async function flood(inFlight: number, milliseconds: number): Promise<number> {
 }
 
 /**
- * Milliseconds of CPU in one second. Other processes' traffic on the group can only add to it: then measured
- * again.
+ * Milliseconds of CPU in one second. The garbage collector can only add to it: then measured again.
  */
 async function cpuOfOneSecond(acceptable: number): Promise<number> {
   let milliseconds = Number.POSITIVE_INFINITY;
@@ -86,8 +85,7 @@ async function searchedNs(transport: Transport): Promise<number> {
 const rmemMax = (): number => Number(readFileSync('/proc/sys/net/core/rmem_max', 'utf8'));
 
 /**
- * Repeats the request, as the kernel would: what strangers send to the group may overflow so small a buffer
- * again.
+ * Repeats the request, as the kernel would: the buffer may still be full.
  */
 async function untilAnswered(peer: Peer, number: number, replies: Uint8Array[]): Promise<void> {
   const answered = (): boolean => replies.some((reply) => numberOf(reply) === number);
@@ -265,29 +263,19 @@ describeSockets('event loop', () => {
     expect(await searchedNs(transport)).toBeGreaterThan(before);
   });
 
-  // Retried: a stranger's request that a search finds is a reason to search on.
-  it('gives up searching, but for a try now and then, where requests do not come in chains', {
-    retry: 2,
-    timeout: 90_000,
-  }, async () => {
-    const series = async (): Promise<boolean[]> => {
-      const replies: Uint8Array[] = [];
-      const transport = managed(batchTransport({ acceptUserRequests: true, pollMicroseconds: 1000 }));
-      serveOwn(transport, (bytes) => bytes.length);
-      const peer = peerOf(replies);
-      const searched: boolean[] = [];
-      for (let number = 1; number <= 64; number++) {
-        const before = transport.stats().pollIdleNs;
-        peer.request(frame(number));
-        await until(() => replies.length === number);
-        searched.push((await searchedNs(transport)) > before);
-      }
-      const { received } = transport.stats();
-      await transport.close();
-      expect(received, 'other tests have sent to the group, which starts searches too').toBe(64);
-      return searched;
-    };
-    const searched = await vi.waitFor(series, { timeout: 80_000, interval: 500 });
+  it('gives up searching, but for a try now and then, where requests do not come in chains', async () => {
+    const replies: Uint8Array[] = [];
+    const transport = managed(batchTransport({ acceptUserRequests: true, pollMicroseconds: 1000 }));
+    serveOwn(transport, (bytes) => bytes.length);
+    const peer = peerOf(replies);
+    const searched: boolean[] = [];
+    for (let number = 1; number <= 64; number++) {
+      const before = transport.stats().pollIdleNs;
+      peer.request(frame(number));
+      await until(() => replies.length === number);
+      searched.push((await searchedNs(transport)) > before);
+    }
+    expect(transport.stats().received).toBe(64);
     expect(searched.slice(0, 16)).not.toContain(false);
     expect(searched.slice(32).filter(Boolean).length).toBe(2); // each 16th
   });
