@@ -7,6 +7,7 @@ import { bringAlong } from '../src/membership/bring-along.js';
 import type { History } from '../src/membership/history.js';
 import { Member } from '../src/membership/member.js';
 import type { Geometry } from '../src/membership/messages.js';
+import { Notes } from '../src/membership/notes.js';
 
 export const REGIONS = 48;
 
@@ -43,6 +44,8 @@ export class MemberHost {
   /** As the founder: the message in which it said what its kernel does. */
   toldIn = 0;
   live = false;
+  readonly notes = new Notes();
+  objection: (nodeId: number) => string | null = () => null;
   readonly #geometry: Geometry;
   readonly #pid: number;
   #queue: Uint8Array[] = [];
@@ -79,7 +82,9 @@ export class MemberHost {
       nonce,
       bootId: this.bootId,
       geometry: this.#geometry,
+      notes: this.notes,
       listener: {
+        objection: (nodeId) => this.objection(nodeId),
         found: () => {
           // All in sync the first time; whoever founds it again knows nothing.
           const inSync = new RegionBitmap(REGIONS);

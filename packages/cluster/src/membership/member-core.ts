@@ -41,6 +41,8 @@ export class MemberCore {
   readonly counters = newMemberCounters();
   readonly self: GroupMember;
   readonly notes: Notes;
+  /** Joiners whose notes may still be on their way. */
+  readonly #putOff = new WeakSet<Waiting>();
 
   constructor(init: MemberInit) {
     this.self = init.self;
@@ -111,10 +113,24 @@ export class MemberCore {
     for (const waiting of this.transfers.waiting.values()) this.offer(waiting);
   }
 
+  /**
+   * A joiner may have sent its notes before this member was in the group. It repeats them, before any hello
+   * that knows of this member. So an objection stands only after such a hello.
+   */
   offer(waiting: Waiting): void {
-    const objection = this.listener.objection?.(waiting.nodeId) ?? null;
+    const { nodeId, nonce } = waiting;
+    const objection = this.listener.objection?.(nodeId) ?? null;
     if (objection === null) this.transfers.begin(waiting);
-    else this.transfers.refuse(waiting.nodeId, waiting.nonce, objection);
+    else if (this.introductions.heard.get(nodeId)?.nonce === nonce)
+      this.transfers.refuse(nodeId, nonce, objection);
+    else this.#putOff.add(waiting);
+  }
+
+  /** Takes the payload of a REFUSAL, if it is a note. */
+  hearNote(sender: GroupMember, payload: Uint8Array): void {
+    this.notes.hear(sender, payload);
+    const waiting = this.transfers.waiting.get(sender.nodeId);
+    if (waiting !== undefined && this.isDonor() && this.#putOff.delete(waiting)) this.offer(waiting);
   }
 
   /** See `Member.submit`. */

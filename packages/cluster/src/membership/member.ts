@@ -282,7 +282,7 @@ export class Member {
       case MessageKind.SNAPSHOT:
         return this.#catchUp.snapshotArrives(nodeId, message);
       case MessageKind.REFUSAL: {
-        this.#core.notes.hear(sender, message.payload);
+        this.#core.hearNote(sender, message.payload);
         const reason = this.#core.transfers.refusal(message.payload);
         if (reason !== null) this.#core.refuse(reason);
       }
