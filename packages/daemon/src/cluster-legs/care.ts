@@ -16,6 +16,7 @@ import {
   orderedKey,
   type Report,
   recordedOf,
+  type SharedLeg,
   type SharedLegs,
   sharedOf,
   type Wish,
@@ -186,6 +187,11 @@ export class LegCare {
     this.#log = { fails, agreed };
     if (isNews) this.#seen.writer = -1;
     return isNews;
+  }
+
+  /** Whether this node can read the leg. */
+  reaches(leg: SharedLeg): Promise<boolean> {
+    return this.#table.reaches(leg);
   }
 
   /** Tells the group what an operator wants; null takes it back. */

@@ -21,7 +21,7 @@ import { keyOf, recordedOf, type SharedLeg, type SharedLegs } from './notes.js';
 import type { LegSite } from './site.js';
 
 /** A leg that does not answer a read for so long is out of reach. */
-export const PROBE_MS_MAX = 10_000;
+const PROBE_MS_MAX = 10_000;
 
 /** `isPulled`: the device is gone, even if its disk is back under another number. */
 type SeenLeg = NamedLeg & { readonly isPulled?: boolean };

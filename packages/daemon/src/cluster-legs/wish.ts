@@ -1,9 +1,8 @@
 import * as z from 'zod';
-import { within } from '../base/within.js';
+import type { LegSearch } from '../legs/search.js';
 import type { LegCare } from './care.js';
 import { HALT_MS_MAX } from './leader.js';
-import { Identity, recordedOf, type Wish } from './notes.js';
-import { PROBE_MS_MAX } from './own-table.js';
+import { Identity, type Wish } from './notes.js';
 import { planWish, reachOf } from './plan.js';
 
 /** How long a change of legs may take. */
@@ -21,9 +20,13 @@ export const LegChange = z.strictObject({
   loseWrites: z.boolean().default(false),
 });
 
+export interface WishCare extends Pick<LegCare, 'order' | 'reports' | 'reaches' | 'wish'> {
+  readonly site: { readonly search: Pick<LegSearch, 'look'> };
+}
+
 /** Has all nodes change the legs of a mirror. Resolves with null when the log device says so, or with why not. */
 export async function changeSharedLegs(
-  care: LegCare,
+  care: WishCare,
   change: z.infer<typeof LegChange>,
 ): Promise<string | null> {
   const { add, first, remove = null, loseWrites: force } = change;
@@ -55,15 +58,15 @@ export async function changeSharedLegs(
 }
 
 /** The name of the leg that would be first, if it cannot be read. An idle mirror does not notice that. */
-async function deadSource({ order, site }: LegCare, wish: Wish): Promise<string | null> {
+async function deadSource(care: WishCare, wish: Wish): Promise<string | null> {
+  const { order } = care;
   const next = order?.legs == null ? null : planWish(order.legs, wish);
-  const [first] = next === null || typeof next === 'string' ? [] : recordedOf(next).devices;
-  if (first === undefined) return null;
-  return (await within(site.search.find(first, null), PROBE_MS_MAX)) == null ? first.name : null;
+  const [first] = next === null || typeof next === 'string' ? [] : next.used;
+  return first === undefined || (await care.reaches(first)) ? null : first.name;
 }
 
 /** Undefined: it is open. */
-function outcomeOf({ order, reports }: LegCare, wish: Wish): string | null | undefined {
+function outcomeOf({ order, reports }: WishCare, wish: Wish): string | null | undefined {
   if (order === null || order.halt !== null) return undefined;
   const { legs, off, obstacle } = order;
   if (legs === null || off !== null)

@@ -1,0 +1,37 @@
+import { expect, it } from 'vitest';
+import type { Order, SharedLeg, Wish } from '../src/cluster-legs/notes.js';
+import { planWish } from '../src/cluster-legs/plan.js';
+import { changeSharedLegs, type WishCare } from '../src/cluster-legs/wish.js';
+import { leg } from './helpers/mirror-machine.js';
+
+const legOf = (name: string): SharedLeg => ({
+  identity: name,
+  name,
+  offsetSectors: 0,
+  staleSince: null,
+  isNew: false,
+});
+
+it.each([
+  [
+    'is refused if b cannot be read',
+    'b',
+    false,
+    'leg b would be the source of the copy, and cannot be read',
+    'ab',
+  ],
+  ['can be forced then', 'b', true, null, 'bc'],
+  ['needs nothing of a', 'a', false, null, 'bc'],
+])('replacing leg a of a cluster %s', async (_, dead, loseWrites, refusal, names) => {
+  const legs = { used: [legOf('a'), legOf('b')], missing: [] };
+  const order: Order = { ring: 1, legs, off: null, halt: null, obstacle: null, missed: 0 };
+  const care: WishCare = {
+    order,
+    reports: new Map(),
+    site: { search: { look: async () => ({ ...leg(0), ...legOf('c'), isStandIn: false }) } },
+    reaches: async ({ name }) => name !== dead,
+    wish: (wish: Wish | null) => void Object.assign(legs, wish && planWish(legs, wish)),
+  };
+  expect(await changeSharedLegs(care, { add: '8:32', remove: 'a', loseWrites })).toBe(refusal);
+  expect(legs.used.map(({ name }) => name).join('')).toBe(names);
+});
