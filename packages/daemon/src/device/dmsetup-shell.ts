@@ -83,8 +83,8 @@ export class DmsetupShell {
       };
       this.#answer = answer;
       const command = ['dmsetup', ...args].map(quoted).join(' ');
-      // No here-document: some shells put those into files.
-      const fed = `printf %s ${quoted(input)} | ${command}`;
+      // No here-document: some shells put those into files. A pipe costs a process.
+      const fed = input === '' ? `${command} </dev/null` : `printf %s ${quoted(input)} | ${command}`;
       shell.stdin.write(`${fed}\nprintf '%s %s\\n' ${this.#mark} $?; echo ${this.#mark} >&2\n`);
     });
   }
