@@ -130,6 +130,7 @@ export type { ConfirmFenced } from './fencing/confirm.js';
 export { serveHttp } from './http/index.js';
 export { type HttpOptions, HttpServer } from './http/server.js';
 export { type Comebacks, legFailed, legSeen, NO_COMEBACKS } from './legs/comebacks.js';
+export { withPluggedLegs } from './legs/plugged.js';
 export { type LegStatus, missingOf, sinceWhen } from './legs/status.js';
 export type { DeviceTrouble } from './legs/troubles.js';
 export {

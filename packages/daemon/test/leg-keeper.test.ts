@@ -82,6 +82,13 @@ describe('a mirror whose leg dies', () => {
     expect(lines.at(-1)).toMatch(/^leg sda of m is back/);
   });
 
+  it('takes no leg back while those in its table are dead', async () => {
+    const { machine, keeper } = setUp(() => '4008:48', 'sdb');
+    keeper.resumed(new FakeMirror([leg(1), leg(0, { staleSince: 1 })], 1));
+    await vi.advanceTimersByTimeAsync(5 * LOOK_MS);
+    expect(machine.did).toEqual([]);
+  });
+
   it('is left alone where the log device does not take the record: it is tried again', async () => {
     const { machine, keeper } = setUp();
     machine.letters = 'AD';

@@ -10,8 +10,8 @@ const SEEDS = Number(process.env['DMLOG_SIMULATOR_SEEDS'] ?? SEEDS_DEFAULT);
 const DISK_SEEDS = [112, 145, 161, 166, 175, 187, 9892];
 /** The other families. A longer run has its share of each. */
 const FAMILY_SEEDS = [
-  1_000_001, 1_000_002, 1_000_020, 1_000_084, 1_003_605, 1_004_640, 1_011_721, 2_000_004, 3_000_114,
-  4_003_461, 4_004_573,
+  1_000_001, 1_000_002, 1_000_020, 1_000_084, 1_000_264, 1_003_605, 1_004_640, 1_011_721, 2_000_004,
+  3_000_114, 4_003_461, 4_004_573,
 ];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 

@@ -1,7 +1,9 @@
+import { type LogStatus, withPluggedLegs } from '@dmlog/daemon';
 import {
   type ChangeLines,
   completeLegsFirst,
   devicesOf,
+  parseMirrorLine,
   type Reload,
   readDevice,
   reloadMirrors,
@@ -15,6 +17,9 @@ import { refusalOf } from '../refusal.js';
 import { commandLine, loadLine, shellWord } from '../shell-line.js';
 import type { DryRun } from './mirror.js';
 import { namedLogs, requireQuorum } from './named-logs.js';
+
+const PLUGGED =
+  ', with disks that were pulled and plugged again. If they lost power, writes since the last fsync may be gone: unmount the file system, and check it';
 
 export interface RefreshFlags extends DryRun {
   readonly all?: boolean;
@@ -34,7 +39,13 @@ export async function refresh(
     throw new CommandFailure(ExitCode.USAGE, 'name the logs to refresh, or give --all');
   for (const log of chosen) requireQuorum(log);
   const uuids = [...new Set(chosen.map(({ uuid }) => uuid))];
-  const change: ChangeLines = (lines, name) => completeLegsFirst(dmsetup, name, lines);
+  const plugged = new Set<string>();
+  const change: ChangeLines = async (lines, name) => {
+    const ordered = await completeLegsFirst(dmsetup, name, lines);
+    const next = await Promise.all(ordered.map((line) => withPluggedLegs(line, legsOf(line, chosen))));
+    if (next.some((line, i) => line !== ordered[i])) plugged.add(name);
+    return next;
+  };
   if (flags.dryRun === true) {
     for (const { name, lines } of devicesOf(uuids, await dmsetup(['table']))) {
       const device = await readDevice(dmsetup, name, lines);
@@ -45,10 +56,16 @@ export async function refresh(
   const sinceMs = Date.now();
   const devices = await inTurn(environment, () => reloadMirrors(dmsetup, uuids, change));
   for (const { name, uuids: its, outcome } of devices)
-    if (outcome === 'reloaded') out(`${name} (${its.join(', ')}): table reloaded\n`);
+    if (outcome === 'reloaded')
+      out(`${name} (${its.join(', ')}): table reloaded${plugged.has(name) ? PLUGGED : ''}\n`);
   const failed = devices.flatMap((device) => (device.outcome === 'failed' ? device.uuids : []));
   requireAll(uuids, devices, failed.length === 0 ? null : await refusalOf(connection, failed, sinceMs));
   return ExitCode.OK;
+}
+
+function legsOf(line: string, logs: readonly LogStatus[]): NonNullable<LogStatus['legs']> {
+  const uuid = parseMirrorLine(line)?.log.uuid;
+  return logs.find((log) => log.uuid === uuid && log.state === 'live')?.legs ?? [];
 }
 
 /** Fails where a log was not reloaded, after all others were. */

@@ -2,7 +2,7 @@ import type { Dmsetup } from '@dmlog/device-mapper';
 import { DmsetupShell } from '../device/dmsetup-shell.js';
 import { dmsetupOnThread } from '../device/dmsetup-thread.js';
 import { findLeg } from '../device/found-legs.js';
-import { canRead, findMissing, flushDevices } from '../device/missing-legs.js';
+import { findReadable, flushDevices } from '../device/missing-legs.js';
 import { holdersOf } from '../device/sysfs.js';
 import type { TableLock } from '../device/table-lock.js';
 import { DAEMON_TABLE_LOCK } from '../legs/in-turn.js';
@@ -30,15 +30,11 @@ export interface LegSite {
 /** This machine. */
 export function openLegSite(): LegSite {
   const shells = [new DmsetupShell(), new DmsetupShell()] as const;
-  const find: LegSearch['find'] = async (leg, boot) => {
-    const found = await findMissing(leg, boot);
-    return found !== null && (await canRead(found, leg.offsetSectors).catch(() => false)) ? found : null;
-  };
   return {
     ask: shells[0].run,
     act: shells[1].run,
     actAlone: dmsetupOnThread,
-    search: { look: findLeg, flush: flushDevices, find },
+    search: { look: findLeg, flush: flushDevices, find: findReadable },
     lock: DAEMON_TABLE_LOCK,
     isFree: async (deviceNumber) => (await holdersOf(deviceNumber)).length === 0,
     prepare: () => shells[1].prepare(),

@@ -1,6 +1,6 @@
 /** Looks for legs that a mirror goes on without. */
 import { readdir } from 'node:fs/promises';
-import type { RecordedLeg } from '@dmlog/log';
+import type { FoundLeg, RecordedLeg } from '@dmlog/log';
 import { alignedBuffer } from './aligned.js';
 import {
   closeDescriptor,
@@ -18,7 +18,7 @@ const PROBE_BYTES = 4096;
 
 /** The leg's current `major:minor`, or null. `boot` is the boot in which the recorded number is valid. */
 export async function findMissing(
-  leg: RecordedLeg,
+  leg: FoundLeg,
   boot: string | null,
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<string | null> {
@@ -32,6 +32,15 @@ export async function findMissing(
   for (const deviceNumber of await readdir(`${roots.sysfsRoot}/dev/block`))
     if (await isIt(deviceNumber)) return deviceNumber;
   return null;
+}
+
+/** As {@link findMissing}, but null too where the leg cannot be read. Nothing is written. */
+export async function findReadable(
+  leg: FoundLeg & Pick<RecordedLeg, 'offsetSectors'>,
+  boot: string | null,
+): Promise<string | null> {
+  const found = await findMissing(leg, boot);
+  return found !== null && (await canRead(found, leg.offsetSectors).catch(() => false)) ? found : null;
 }
 
 /**

@@ -317,7 +317,7 @@ export class LegKeeper {
       if (!care.isStuck)
         this.#logger.error(
           about,
-          `LEG ${dead} IS DEAD, and no other leg has all data: writes to ${found.name} wait. Repair it, then: dmlogctl recover ${found.name}`,
+          `LEG ${dead} IS DEAD, and no other leg has all data: writes to ${found.name} ${plan.dead.length < seen.length ? 'wait' : 'fail'}. Repair it, then: dmlogctl recover ${found.name}`,
         );
       care.isStuck = true;
       return null;
@@ -364,6 +364,7 @@ export class LegKeeper {
     if (back.length === 0) return LOOK_MS;
     // The next table copies from its first leg, and calls all others stale. That leg may have died unseen.
     const probed = await probeLegs(recorded, this.#search.flush);
+    if (probed.length === 0) return LOOK_MS;
     if (probed.some(({ health }) => health !== 'A')) care.isSuspect = true;
     const found = await care.left.deviceOf(this.#run, uuid, false);
     if (found === null || care.isSuspect || care.mirror !== mirror) return null;

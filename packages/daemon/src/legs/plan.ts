@@ -13,7 +13,7 @@ export interface SeenLeg {
 export type LossPlan =
   /** All legs work, or there is nothing that another table would better. */
   | { readonly kind: 'none' }
-  /** Every leg with all data is dead: writes wait, as nothing else would keep them. */
+  /** Every leg with all data is dead: writes wait. With no leg alive the kernel fails them. */
   | { readonly kind: 'stuck'; readonly dead: readonly RecordedLeg[] }
   /** First the record has to be on stable media, then the table has to be exchanged for one of `legs`. */
   | {

@@ -3,7 +3,7 @@ import type { SeenLeg } from './plan.js';
 
 /**
  * Flushes each leg of the table, to find a dead one that the kernel's letters do not show. After a failed
- * flush the kernel sets them back to `A` with its next I/O (dm-raid1.c, reset_ms_flags).
+ * flush the kernel sets them back to `A` with its next I/O (dm-raid1.c, reset_ms_flags). Empty: no leg works.
  */
 export async function probeLegs(
   { devices, inTable }: RecordedLegs,

@@ -7,6 +7,8 @@ export const LegStatus = z.object({
   name: z.string(),
   /** `major:minor` when the table was made. */
   deviceNumber: z.string().nullable(),
+  /** A digest of its WWID or device-mapper uuid; null: it has neither. Older daemons leave it out. */
+  identity: z.string().nullable().optional(),
   /**
    * `complete`: it has all data. `copying`: it is in the table and gets what it lacks. `missing`: the mirror
    * goes on without it.
@@ -42,9 +44,10 @@ export const LegNoteSchema = z.object({
 });
 
 export function legStatuses({ devices, inTable }: RecordedLegs): LegStatus[] {
-  return devices.map(({ name, deviceNumber, staleSince }, i) => ({
+  return devices.map(({ name, deviceNumber, identity, staleSince }, i) => ({
     name,
     deviceNumber,
+    identity,
     state: i >= inTable ? 'missing' : staleSince === null ? 'complete' : 'copying',
     staleSince: staleSince === null ? null : new Date(staleSince * 1000).toISOString(),
   }));

@@ -1,4 +1,4 @@
-import { ControlError, currentBoot, findLeg, operatorMethods } from '@dmlog/daemon';
+import { ControlError, currentBoot, findLeg, operatorMethods, withPluggedLegs } from '@dmlog/daemon';
 import {
   completeLegsFirst,
   dropStandIn,
@@ -192,7 +192,11 @@ export class LegOperator {
     const { dmsetup } = host.mapper;
     return this.#command(host, async () => {
       this.#site.story?.(`*** node ${host.nodeId}: the operator reloads the table`);
-      await reloadMirrors(dmsetup, UUID, (lines, name) => completeLegsFirst(dmsetup, name, lines));
+      const known = host.daemon?.running?.status().logs.find(({ state }) => state === 'live')?.legs ?? [];
+      await reloadMirrors(dmsetup, UUID, async (lines, name) => {
+        const ordered = await completeLegsFirst(dmsetup, name, lines);
+        return Promise.all(ordered.map((line) => withPluggedLegs(line, known)));
+      });
     });
   }
 
