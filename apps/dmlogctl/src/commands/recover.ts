@@ -28,7 +28,7 @@ export async function recover(
   const named = names.length === 0 ? logs : await namedLogs(logs, names, dmsetup);
   // Another table of the same legs would not bring them back.
   const without = named.filter((log) => missingOf(log).length > 0);
-  const chosen = named.filter((log) => !without.includes(log) || holdsWrites(log));
+  const chosen = named.filter((log) => !without.includes(log) || hasTwoLocalLegs(log));
   for (const log of chosen) requireQuorum(log);
   const uuids = new Set(chosen.map(({ uuid }) => uuid));
   const failing = async (): Promise<MirrorView[]> =>
@@ -66,9 +66,9 @@ export async function recover(
   return ExitCode.OK;
 }
 
-/** A mirror of one machine that has two legs left waits for a reload if both fail. */
-function holdsWrites({ cluster, legs = [] }: LogStatus): boolean {
-  return cluster === undefined && legs.filter(({ state }) => state !== 'missing').length > 1;
+/** A mirror of one machine that has two legs left needs a reload if both fail. */
+function hasTwoLocalLegs({ cluster, legs = [] }: LogStatus): boolean {
+  return cluster === undefined && legs.length - missingOf({ legs }).length > 1;
 }
 
 /** Mirrors with a failed leg. */
