@@ -190,6 +190,9 @@ importers:
       '@dmlog/log':
         specifier: workspace:*
         version: link:../log
+      '@dmlog/mirrors':
+        specifier: workspace:*
+        version: link:../mirrors
       '@dmlog/protocol':
         specifier: workspace:*
         version: link:../protocol
@@ -444,6 +447,9 @@ importers:
       '@dmlog/log':
         specifier: workspace:*
         version: link:../../packages/log
+      '@dmlog/mirrors':
+        specifier: workspace:*
+        version: link:../../packages/mirrors
       '@dmlog/protocol':
         specifier: workspace:*
         version: link:../../packages/protocol
@@ -459,6 +465,9 @@ importers:
       pino:
         specifier: 10.4.0
         version: 10.4.0
+      smol-toml:
+        specifier: 1.9.1
+        version: 1.9.1
       typescript:
         specifier: 7.1.2
         version: 7.1.2

@@ -1,3 +1,3 @@
-import { packageTests } from '@dmlog/config/vitest';
+import { ONE_PROCESS, packageTests } from '@dmlog/config/vitest';
 
-export default packageTests();
+export default packageTests(ONE_PROCESS);

@@ -11,6 +11,29 @@ groups:
           summary: "The log daemon on {{ $labels.instance }} does not answer"
           description: "I/O to regions that are not marked yet waits in the kernel; nothing is lost. On the node: systemctl start singled (or clusterd); dmlogctl doctor says what is in the way."
           runbook: docs/operations.md#dmlogdown
+      - alert: DmlogMirrorDown
+        expr: dmlog_declared_mirror_up{at_boot="true"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The mirror {{ $labels.name }} is declared on {{ $labels.instance }}, and is down"
+          description: "On the node: dmlogctl up {{ $labels.name }} starts it, or says why it cannot. If it is to stay down, declare atBoot = false."
+          runbook: docs/operations.md#dmlogmirrordown
+      - alert: DmlogDeviceGone
+        expr: dmlog_device_fault_since_seconds{kind="gone"}
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.role }} device {{ $labels.device }} of {{ $labels.name }} ({{ $labels.uuid }}) is gone since {{ $value | humanizeTimestamp }}"
+          description: "Plug the disk in again, or repair its path. dmlogctl doctor on the node names the disk, and says how to replace it."
+          runbook: docs/operations.md#dmlogdevicegone
+      - alert: DmlogDeviceHangs
+        expr: dmlog_device_fault_since_seconds{kind="hangs"}
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.role }} device {{ $labels.device }} of {{ $labels.name }} ({{ $labels.uuid }}) completes no request: writes wait"
+          description: "dmlogctl doctor on the node names the device at fault. Repair it or its path. If it stays so, disconnect it: its requests then fail, as those of a dead disk do."
+          runbook: docs/operations.md#dmlogdevicehangs
       - alert: DmlogLogDeviceFailed
         expr: dmlog_log_healthy == 0
         labels: { severity: critical }

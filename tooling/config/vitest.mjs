@@ -5,19 +5,17 @@ const SLOW = ['test/**/*.slow.test.ts'];
 const ALL = ['test/**/*.test.ts'];
 
 /** `DMLOG_TESTS`: `quick` is what `npm test` runs, `slow` the rest. Without it a package runs all it has. */
-const CHOICES = { quick: { exclude: [...configDefaults.exclude, ...SLOW] }, slow: { include: SLOW } };
+const CHOICES = {
+  quick: { exclude: [...configDefaults.exclude, ...SLOW] },
+  // They share the machine with emulators.
+  slow: { include: SLOW, testTimeout: 300_000 },
+};
 
 /**
  * For tests that need the whole machine, or a cluster of their own: corosync notices a busy machine. They run
  * after those of all other packages.
  */
 export const ONE_AT_A_TIME = { fileParallelism: false, sequence: { groupOrder: 1 } };
-
-/**
- * For real clusters, which share the machine with others: a test that fails is tried once more,
- * and the summary names it.
- */
-export const TRIED_AGAIN = { retry: 1 };
 
 /**
  * For packages whose tests leave nothing behind in their process: all files share one process, and load the
@@ -40,6 +38,7 @@ export function packageTests(test = {}) {
       // Sources are translated once, not once a run.
       experimental: { fsModuleCache: true },
       testTimeout: 60_000,
+      hookTimeout: 120_000,
       expect: { poll: { timeout: 20_000 } },
       ...CHOICES[process.env['DMLOG_TESTS']],
       ...test,

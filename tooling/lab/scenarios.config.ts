@@ -20,8 +20,8 @@ export function scenarios({ name, all, quick, more = {} }: Scenarios) {
     include: [all],
     exclude: [],
     ...chosen,
-    // A busy host can break any real cluster once; the summary names the scenario.
-    retry: 1,
+    // A guest on a busy host needs far longer for anything than a test without a kernel.
+    expect: { poll: { timeout: 240_000 } },
     testTimeout: 600_000,
     // The first run downloads the kernel.
     hookTimeout: 600_000,

@@ -1,3 +1,3 @@
-import { ONE_AT_A_TIME, packageTests } from '@dmlog/config/vitest';
+import { packageTests } from '@dmlog/config/vitest';
 
-export default packageTests({ ...ONE_AT_A_TIME, testTimeout: 300_000 });
+export default packageTests({ testTimeout: 300_000 });

@@ -48,14 +48,7 @@ const scenarios = (title, env, ...filters) =>
   run({
     title,
     command: process.execPath,
-    args: [
-      'node_modules/vitest/vitest.mjs',
-      'run',
-      '--retry=0',
-      '--maxWorkers=1',
-      '--reporter=verbose',
-      ...filters,
-    ],
+    args: ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=1', '--reporter=verbose', ...filters],
     env,
     shown: true,
   });

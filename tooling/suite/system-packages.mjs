@@ -8,6 +8,8 @@ import { run } from './steps.mjs';
 /** @type {Readonly<Record<string, readonly string[]>>} */
 const PROGRAMS = {
   cc: ['gcc', 'libc6-dev'],
+  blkid: ['util-linux'],
+  'mkfs.minix': ['util-linux'],
   taskset: ['util-linux'],
   dpkg: ['dpkg'],
   corosync: ['corosync', 'libcpg4', 'libquorum5'],
@@ -15,6 +17,7 @@ const PROGRAMS = {
   chromium: ['chromium'],
   'systemd-analyze': ['systemd'],
   'qemu-system-x86_64': ['qemu-system-x86'],
+  spin: ['spin'],
   xz: ['xz-utils'],
   'musl-gcc': ['musl-tools'],
 };

@@ -31,6 +31,10 @@ const PRODUCT_BANS = [
     'no file of the repository in a message: whoever reads it has the installed package; say what to do',
   ],
 ];
+const TEST = /\/test\/|config\.ts$|^tooling\/(config|suite)\//;
+const TEST_BANS = [
+  [/\bretry\s*:|--retry=/, 'no test is tried again: a write that is lost once would leave the run green'],
+];
 const EVERYWHERE_BANS = [
   [new RegExp(`\\b${'FIX'}${'ME'}\\b|\\b${'XX'}${'X'}\\b`), 'finish it, or file it and say why it can wait'],
   [/\.only\(/, 'a test that runs alone hides the others'],
@@ -51,6 +55,7 @@ for (const top of ['packages', 'apps', 'tooling', 'examples']) {
     const bans = [
       ...(PURE.some((pure) => name.startsWith(pure)) ? PURE_BANS : []),
       ...(PRODUCT.test(name) ? PRODUCT_BANS : []),
+      ...(TEST.test(name) ? TEST_BANS : []),
       ...EVERYWHERE_BANS,
     ];
     lines.forEach((line, index) => {

@@ -1,5 +1,5 @@
 import { currentBoot, OUTDATED_LOG, staleReason } from '@dmlog/daemon';
-import { notedLegs, orderLegs } from '@dmlog/log';
+import { notedLegs, orderLegs, type RecordedLegs } from '@dmlog/log';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 import type { Knowledge } from './known-legs.js';
 import type { TypedDevice } from './typed-device.js';
@@ -23,8 +23,15 @@ export function completeLegFirst(
   if (recorded === null || known.length < legs.length) return typed;
   const found = orderLegs(recorded, known, currentBoot());
   if (found.order !== null) return found.order.map((i) => legs[i] as TypedDevice);
+  if (hasNoCompleteLeg(recorded)) throw unsafeStart(NO_COMPLETE_LEG);
   throw unsafeStart(staleReason(known, found));
 }
+
+export const NO_COMPLETE_LEG =
+  'a leg was in use without the mirror, so the legs may differ, and none has all data';
+
+export const hasNoCompleteLeg = (known: RecordedLegs | null): boolean =>
+  known !== null && known.devices.length > 0 && known.devices.every(({ staleSince }) => staleSince !== null);
 
 export const unsafeStart = (why: string): CommandFailure =>
   new CommandFailure(

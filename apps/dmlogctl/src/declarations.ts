@@ -1,12 +1,7 @@
-import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
-import { decodeText } from '@dmlog/daemon';
-import {
-  DECLARATION_SUFFIX,
-  type Declaration,
-  declaredName,
-  parseDeclaration,
-  withDeclared,
-} from '@dmlog/mirrors';
+import { readdir } from 'node:fs/promises';
+import { readTextFile } from '@dmlog/daemon';
+import { DECLARATION_SUFFIX, type Declaration, parseDeclaration, withDeclared } from '@dmlog/mirrors';
+import { writeWhole } from './durable-files.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 
 /** Where mirrors are declared, one file each. */
@@ -22,11 +17,13 @@ export async function readDeclaration(directory: string, name: string): Promise<
 
 export async function textOf(directory: string, name: string): Promise<string> {
   const path = fileOf(directory, name);
-  return readFile(path).then(decodeText, (cause: NodeJS.ErrnoException) => {
-    if (cause.code !== 'ENOENT') throw cause;
+  try {
+    return readTextFile(path, { kind: 'a declaration' });
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code !== 'ENOENT') throw cause;
     const message = `no mirror ${JSON.stringify(name)} is declared: there is no ${path}; dmlogctl mirror create … --save writes it`;
     throw new CommandFailure(ExitCode.NO_INPUT, message, { cause });
-  });
+  }
 }
 
 /** Names of all mirrors that are declared. */
@@ -63,23 +60,9 @@ export async function redeclare(
   await writeDeclaration(directory, name, text);
 }
 
-/** Writes the file whole, or leaves it as it was: also where the power is cut. */
+/** @throws DeclarationError if the text is no declaration. */
 export async function writeDeclaration(directory: string, name: string, text: string): Promise<void> {
   const path = fileOf(directory, name);
   parseDeclaration(text, path);
-  await mkdir(directory, { recursive: true });
-  const beside = `${directory}/.${declaredName(name)}.new`;
-  try {
-    const file = await open(beside, 'w', 0o644);
-    await file.writeFile(text);
-    await file.sync();
-    await file.close();
-    await rename(beside, path);
-  } catch (error) {
-    await rm(beside, { force: true });
-    throw error;
-  }
-  const folder = await open(directory, 'r');
-  await folder.sync();
-  await folder.close();
+  await writeWhole(path, text);
 }

@@ -1,11 +1,11 @@
 import { readdir } from 'node:fs/promises';
-import { findLeg, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/daemon';
-import { legsIn, logDeviceOf, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
-import { chooseLegs, type Declaration } from '@dmlog/mirrors';
+import { currentBoot, findLeg, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/daemon';
+import { isClustered, legsIn, logDeviceOf, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
+import { chooseLegs, type Declaration, matchOf } from '@dmlog/mirrors';
 import type { Environment } from './environment.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 import { type Knowledge, type KnownLegs, knowledgeOf } from './known-legs.js';
-import { lookAtDevice, type TypedDevice } from './typed-device.js';
+import { lookAtDevice, lookAtLeg, type TypedDevice } from './typed-device.js';
 
 /** What the names of a declaration lead to now. */
 export interface DeclaredDevices extends Knowledge {
@@ -22,33 +22,36 @@ export interface DeclaredDevices extends Knowledge {
 }
 
 /**
- * Looks at the devices of a declared mirror. @throws CommandFailure where one is in use by something else.
+ * Looks at the devices of a declared mirror.
+ *
+ * @throws CommandFailure if the log device is in use by something else.
  */
 export async function findDeclared(
-  { name, uuid, legs: words, log: logWord }: Declaration,
+  { name, uuid, legs: words, log: logWord, clustered }: Declaration,
   environment: Environment,
 ): Promise<DeclaredDevices> {
-  const look = environment.lookAtDevice ?? lookAtDevice;
-  const orNull = async (word: string): Promise<TypedDevice | null> =>
-    look(word).catch((error: unknown) => {
+  const orNull = (looked: Promise<TypedDevice>): Promise<TypedDevice | null> =>
+    looked.catch((error: unknown) => {
       if (error instanceof CommandFailure && error.exitCode === ExitCode.NO_INPUT) return null;
       throw error;
     });
-  const namedLog = logWord === undefined ? null : await orNull(logWord);
+  const namedLog =
+    logWord === undefined ? null : await orNull((environment.lookAtDevice ?? lookAtDevice)(logWord));
   const log = namedLog?.content === 'unreadable' ? null : namedLog;
   const named: (TypedDevice | null)[] = [];
-  for (const word of words) named.push(await orNull(word));
+  for (const word of words) named.push(await orNull(lookAtLeg(word, environment)));
   const knowledge = await knowledgeOf({ name, uuid }, named, log, environment);
   const { known: record, note } = knowledge;
   const declared = named.map((device) => device?.leg ?? null);
   const mayBeElsewhere = record !== null && named.some((device) => !isKnown(device, record));
-  const others = mayBeElsewhere ? await (environment.allDevices ?? allDevices)() : [];
-  const chosen = chooseLegs(record, declared, others);
+  const others = mayBeElsewhere ? await allDevicesOf(environment) : [];
+  // The device numbers in a clustered log are those of one node.
+  const chosen = chooseLegs(record, declared, others, clustered === true ? null : currentBoot());
   const legs: (TypedDevice | null)[] = [];
   for (const [i, leg] of chosen.legs.entries()) {
     const own = named[i] ?? null;
-    if (own?.leg === undefined || leg === own.leg) legs.push(own);
-    else legs.push(leg === null ? null : await orNull(leg.deviceNumber ?? ''));
+    if (own !== null && (own.leg === undefined || leg === own.leg)) legs.push(own);
+    else legs.push(leg === null ? null : await orNull(lookAtLeg(leg.deviceNumber ?? '', environment)));
   }
   const isStranger = (_: string, i: number): boolean => chosen.strangers.some((leg) => leg === named[i]?.leg);
   return {
@@ -65,10 +68,11 @@ export async function findDeclared(
 }
 
 const isKnown = (device: TypedDevice | null, record: KnownLegs): boolean =>
-  device !== null && record.legs.includes(device.leg?.identity ?? null);
+  device?.leg !== undefined && matchOf(record, device.leg, currentBoot()) === 'certain';
 
 /** Every block device, as logs know them. */
-async function allDevices(): Promise<NamedLeg[]> {
+export async function allDevicesOf({ allDevices }: Environment): Promise<readonly NamedLeg[]> {
+  if (allDevices !== undefined) return allDevices();
   const numbers = await readdir(`${SYSTEM_ROOTS.sysfsRoot}/dev/block`);
   const found = await Promise.all(numbers.map((number) => findLeg(number).catch(() => null)));
   return found.filter((leg) => leg !== null);
@@ -83,5 +87,6 @@ export async function liveDeclaration(name: string, { dmsetup }: Environment): P
     name,
     legs: legsIn(lines[0] ?? '').map(({ device }) => device),
     ...(log === null ? {} : { log }),
+    ...(mirror !== null && isClustered(mirror.log) ? { clustered: true } : {}),
   };
 }

@@ -1,8 +1,13 @@
-import { dmsetup, openTableLock, reason, standardDisplay, writeAll } from '@dmlog/daemon';
+import { dmsetup, openTableLock, reason, standardDisplay, whyNotLeg, writeAll } from '@dmlog/daemon';
 import { type Command, CommanderError } from 'commander';
+import { THIS_HOST } from './boot/host.js';
 import { unitProperties } from './commands/doctor-unit.js';
+import { detachedReader } from './detached-reader.js';
 import { deviceBytes, type Environment } from './environment.js';
 import { CommandFailure, ExitCode, exitCodeFor } from './exit-codes.js';
+import { openDevice } from './image-source.js';
+import { sampleLegs } from './leg-samples.js';
+import { isLogServed } from './log-group.js';
 import { commandLine } from './program.js';
 import { processTerminal } from './terminal.js';
 import { lookAtDevice } from './typed-device.js';
@@ -51,7 +56,13 @@ export function systemEnvironment(signal: AbortSignal): Environment {
     tableLock: openTableLock(),
     deviceBytes,
     lookAtDevice,
+    sampleLegs,
+    whyNotLeg,
+    isLogServed,
+    openLogDevice: openDevice,
+    detachedReader,
     unitProperties,
+    host: THIS_HOST,
     procRoot: '/proc',
     sysfsRoot: '/sys',
     signal,

@@ -4,13 +4,18 @@ import {
   type Display,
   type Dmsetup,
   deviceNumberOf,
+  type LegReturn,
   type NamedLeg,
   SYSTEM_ROOTS,
   type TableLock,
 } from '@dmlog/daemon';
 import type { ImageRecord, LegNote } from '@dmlog/log';
+import type { BootHost } from './boot/host.js';
 import type { UnitProperties } from './commands/doctor-unit.js';
+import type { ImageSource } from './image-source.js';
 import type { LegPlace, LegReader } from './leg-reader.js';
+import type { Sample } from './leg-samples.js';
+import type { ReadableDevice } from './log-findings.js';
 import type { TypedDevice } from './typed-device.js';
 
 /** What the commands touch; tests give their own. */
@@ -27,6 +32,10 @@ export interface Environment {
    * overwrite, and does not ask.
    */
   readonly lookAtDevice?: (word: string) => Promise<TypedDevice>;
+  /** The daemons' own check of a disk that has the id of a missing leg. Absent: it is not made. */
+  readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
+  /** Whether some node serves the clustered log of this uuid. Null or absent: unknown. */
+  readonly isLogServed?: (uuid: string) => Promise<boolean | null>;
   /** Opens a leg of a live mirror for reading; default: the device. */
   readonly openLegReader?: (leg: LegPlace) => Promise<LegReader>;
   /** Where mirrors are declared; default: /etc/dmlog/mirrors.d. */
@@ -35,8 +44,23 @@ export interface Environment {
   readonly allDevices?: () => Promise<readonly NamedLeg[]>;
   /** Has the log on an unused device say this of its mirror; default: writes it there. */
   readonly writeRecord?: (device: string, record: ImageRecord) => Promise<void>;
+  /** The same, and makes all regions dirty. */
+  readonly distrustLog?: (device: string, record: ImageRecord) => Promise<void>;
+  /** Opens a log device for the findings behind its image. Absent: starts neither read nor write them. */
+  readonly openLogDevice?: (device: string, options: { writable: boolean }) => Promise<ImageSource>;
+  /** Reads a log device that may hang. Absent: `doctor` does not read those findings. */
+  readonly detachedReader?: (device: string) => Promise<ReadableDevice>;
+  /** Reads two legs where the log calls them equal. Without it only their signatures are compared. */
+  readonly sampleLegs?: (
+    log: string,
+    record: ImageRecord,
+    reference: string,
+    leg: string,
+  ) => Promise<Sample[]>;
   /** What the daemon has noted of mirrors; default: it is asked. */
   readonly legNotes?: () => Promise<readonly LegNote[]>;
+  /** The machine's udev and boot settings; absent: they are neither read nor changed. */
+  readonly host?: BootHost;
   /** What systemd says of a unit. */
   readonly unitProperties: UnitProperties;
   /** Roots of the kernel's trees. */

@@ -6,6 +6,7 @@ import {
   imageBytes,
   judgeHeader,
   readHeader,
+  recordFault,
 } from '@dmlog/log';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 import { openSource } from './image-source.js';
@@ -21,6 +22,8 @@ export interface Image {
   readonly clean: RegionBitmap;
   /** Bits that are set in the bitmap's last 8 bytes behind the last region: the kernel clears them. */
   readonly strayBits: number;
+  /** Why its record of legs cannot be read, if it has one. */
+  readonly recordFault: string | null;
 }
 
 /**
@@ -54,6 +57,7 @@ export async function readImage(path: string): Promise<Image> {
       header,
       clean,
       strayBits: strayBits(bytes, verdict.regionCount),
+      recordFault: recordFault(head),
     };
   } finally {
     await source.close();

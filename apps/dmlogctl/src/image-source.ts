@@ -1,4 +1,4 @@
-import { close, fstat, fsync, open, read, write } from 'node:fs';
+import { close, constants, fstat, fsync, open, read, write } from 'node:fs';
 import { promisify } from 'node:util';
 import { alignedBuffer, LogDevice } from '@dmlog/daemon';
 import { BITMAP_OFFSET, HEADER_BYTES } from '@dmlog/log';
@@ -29,7 +29,9 @@ export interface ImageSource {
  * @throws DeviceError; errors of the file system.
  */
 export async function openSource(path: string, { writable }: { writable: boolean }): Promise<ImageSource> {
-  const fd = await promisify(open)(path, writable ? 'r+' : 'r').catch((cause: NodeJS.ErrnoException) => {
+  // Without O_NONBLOCK a pipe would block until it has a writer.
+  const flags = (writable ? constants.O_RDWR : constants.O_RDONLY) | constants.O_NONBLOCK;
+  const fd = await promisify(open)(path, flags).catch((cause: NodeJS.ErrnoException) => {
     if (cause.code !== 'ENOENT') throw cause;
     throw new CommandFailure(
       ExitCode.NO_INPUT,
@@ -49,12 +51,19 @@ export async function openSource(path: string, { writable }: { writable: boolean
       `${path} is a directory: name a log device, or a file with its image`,
     );
   }
+  if (!found.isFile()) {
+    await promisify(close)(fd);
+    throw new CommandFailure(
+      ExitCode.DATA,
+      `${path} is a pipe or a character device: name a log device, or a regular file with its image`,
+    );
+  }
   return onFile(path, fd, found.size);
 }
 
-/** Opens a block device, by path or `major:minor`, for reading past the page cache. @throws DeviceError */
-export async function openDevice(device: string): Promise<ImageSource> {
-  return onDevice(await LogDevice.open(device, { writable: false }));
+/** Opens a block device, by path or `major:minor`, for I/O past the page cache. @throws DeviceError */
+export async function openDevice(device: string, { writable } = { writable: false }): Promise<ImageSource> {
+  return onDevice(await LogDevice.open(device, { writable }));
 }
 
 /** Reads whole blocks; one that cannot be read is zeros, and its position is added to `unreadable`. */

@@ -29,6 +29,10 @@ export interface Knowledge {
 export const recordOn = (log: TypedDevice | null): ImageRecord | null =>
   typeof log?.content === 'object' ? (log.content.record ?? null) : null;
 
+/** Why the record cannot be read, unless a note knows the legs in its place. */
+export const recordFaultOf = (log: TypedDevice | null, note: LegNote | null): string | null =>
+  note === null && typeof log?.content === 'object' ? (log.content.recordFault ?? null) : null;
+
 export async function knowledgeOf(
   { name, uuid }: { readonly name: string; readonly uuid?: string | undefined },
   legs: readonly (TypedDevice | null)[],

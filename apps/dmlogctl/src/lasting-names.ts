@@ -1,4 +1,5 @@
 import { readdir, realpath, stat } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { deviceNumberOf } from '@dmlog/daemon';
 
 /**
@@ -13,14 +14,15 @@ const FOLDERS = ['disk/by-id', 'disk/by-partuuid', 'mapper'];
  */
 export async function lastingName(word: string, number: string, devRoot = '/dev'): Promise<string | null> {
   const path = word.startsWith(`${devRoot}/`) ? word : '';
-  if (FOLDERS.some((folder) => path.startsWith(`${devRoot}/${folder}/`))) return path;
+  const isLasting = FOLDERS.some((folder) => path.startsWith(`${devRoot}/${folder}/`));
+  if (isLasting && !isByContent(basename(path))) return path;
   // A volume's name, as LVM makes it.
   if (/^\/dev\/[^/]+\/[^/]+$/.test(path) && (await realpath(path).catch(() => path)).includes('/dm-'))
     return path;
   for (const folder of FOLDERS) {
     const names = await readdir(`${devRoot}/${folder}`).catch(() => []);
     const its: string[] = [];
-    for (const name of names) {
+    for (const name of names.filter((one) => !isByContent(one))) {
       const found = await stat(`${devRoot}/${folder}/${name}`).catch(() => null);
       if (found?.isBlockDevice() && deviceNumberOf(found.rdev) === number) its.push(name);
     }
@@ -30,6 +32,8 @@ export async function lastingName(word: string, number: string, devRoot = '/dev'
   return null;
 }
 
+/** All legs and the mirror itself have the uuid of a PV that lies on the mirror. */
+const isByContent = (name: string): boolean => name.startsWith('lvm-pv-uuid-');
+
 /** Worldwide names before those of a model and a slot. */
-const rankOf = (name: string): number =>
-  /^(wwn-|nvme-eui|nvme-uuid|dm-uuid-)/.test(name) ? 0 : name.startsWith('lvm-pv-uuid') ? 2 : 1;
+const rankOf = (name: string): number => (/^(wwn-|nvme-eui|nvme-uuid|dm-uuid-)/.test(name) ? 0 : 1);

@@ -1,7 +1,7 @@
 import { LOG_ARGUMENT_BYTES_MAX, logArguments, type MirrorLine } from '@dmlog/device-mapper';
 import { CommandFailure, ExitCode } from './exit-codes.js';
-import type { Content, Signature } from './signatures.js';
-import type { TypedDevice } from './typed-device.js';
+import { contentOn, haveSameSignature, type Likeness, signaturesOf } from './leg-likeness.js';
+import { inUse, type TypedDevice } from './typed-device.js';
 
 /** What was typed for a mirror, judged before anything is written. All of it is pure. */
 
@@ -29,13 +29,6 @@ export function requireUuid(uuid: string): void {
   if (bytes > UUID_BYTES_MAX) throw refusal(`--uuid has ${bytes} bytes, the kernel takes ${UUID_BYTES_MAX}`);
 }
 
-/** @throws CommandFailure */
-export function requireName(name: string): void {
-  if (name.trim() === '')
-    throw refusal('the name of the mirror is empty: is a variable of your script not set?');
-  if (name.includes('/')) throw refusal(`${JSON.stringify(name)}: give a name, not a path`);
-}
-
 /**
  * @throws CommandFailure if the log's arguments are too long for a reconnect. All I/O would then hang after a
  *   restart of the daemon.
@@ -55,12 +48,16 @@ export interface MirrorDevices {
   /** The first one holds the data. */
   readonly legs: readonly TypedDevice[];
   readonly log: TypedDevice | null;
+  /** What each further leg is to the first one. Absent: only their signatures tell. */
+  readonly likeness?: ReadonlyMap<TypedDevice, Likeness>;
+  /** The log names all these legs. */
+  readonly wereLegs?: boolean;
 }
 
 /** One device, or one below the other, in two places: no flag allows that. @throws CommandFailure */
-export function requireApart({ legs, log }: MirrorDevices): void {
+export function requireApart({ legs, log }: MirrorDevices, roles: readonly string[] = []): void {
   const all = [
-    ...legs.map((device, i) => ({ device, role: `leg ${i + 1}` })),
+    ...legs.map((device, i) => ({ device, role: roles[i] ?? `leg ${i + 1}` })),
     ...(log === null ? [] : [{ device: log, role: 'the log' }]),
   ];
   for (const [i, one] of all.entries()) {
@@ -75,30 +72,34 @@ export function requireApart({ legs, log }: MirrorDevices): void {
   }
 }
 
-const contentOf = (device: TypedDevice | null | undefined): Content =>
-  typeof device?.content === 'object' ? device.content : { isLog: false, signatures: [] };
-const signaturesOf = (device: TypedDevice | null | undefined): readonly Signature[] =>
-  contentOf(device).signatures;
-const holdsLog = (device: TypedDevice | null | undefined): boolean => contentOf(device).isLog;
+const holdsLog = (device: TypedDevice | null | undefined): boolean => contentOn(device).isLog;
+const namesOf = (device: TypedDevice | null | undefined): string[] => [
+  ...new Set(signaturesOf(device).map(({ what }) => what)),
+];
 
 /**
- * Whether this leg shares a signature with the first leg, as the legs of an earlier mirror do. A failing leg
- * counts as a copy: the mirror has to come up without it, and nothing can be copied from it.
+ * Whether this leg is a copy of the first leg, as the legs of an earlier mirror are. A failing leg counts as
+ * a copy: the mirror has to come up without it, and nothing can be copied from it.
  */
-function isCopyOf(first: TypedDevice | undefined, leg: TypedDevice): boolean {
-  if (first?.content === 'unreadable' || leg.content === 'unreadable') return true;
-  const own = new Set(signaturesOf(first).map(({ what, id }) => `${what} ${id}`));
-  return signaturesOf(leg).some(({ what, id }) => own.has(`${what} ${id}`));
+function isCopy({ legs: [first], likeness, wereLegs }: MirrorDevices, leg: TypedDevice): boolean {
+  if (first === undefined || first.content === 'unreadable' || leg.content === 'unreadable') return true;
+  const found = likeness?.get(leg) ?? 'unknown';
+  if (found !== 'unknown') return found === 'copy';
+  if (haveSameSignature(first, leg)) return true;
+  // After a crash the legs may differ at their ends. Then only the log vouches for a format without an id.
+  const hasNoId = [first, leg].flatMap(signaturesOf).every(({ id }) => id === '');
+  return (
+    wereLegs === true && hasNoId && namesOf(first).length > 0 && namesOf(first).join() === namesOf(leg).join()
+  );
 }
 
-/**
- * Finds a leg that is no copy of the first leg. Null if there is none, or if the legs have no signatures to
- * compare.
- */
-function legThatDiffers({ legs: [first, ...others] }: MirrorDevices): TypedDevice | null {
-  const isForeign = (leg: TypedDevice): boolean =>
-    signaturesOf(first).length + signaturesOf(leg).length > 0 && !isCopyOf(first, leg);
-  return others.find(isForeign) ?? null;
+/** Finds a leg that is no copy of the first leg. Null if there is none, or if nothing tells. */
+function legThatDiffers(devices: MirrorDevices): TypedDevice | null {
+  const [first, ...others] = devices.legs;
+  const tells = (leg: TypedDevice): boolean =>
+    signaturesOf(first).length + signaturesOf(leg).length > 0 ||
+    (devices.likeness?.get(leg) ?? 'unknown') !== 'unknown';
+  return others.find((leg) => tells(leg) && !isCopy(devices, leg)) ?? null;
 }
 
 /**
@@ -122,32 +123,37 @@ export function requireCopies(devices: MirrorDevices): void {
 }
 
 /** What a mirror would destroy on its devices, one sentence each. Empty: nothing. */
-export function whatIsLost({ legs, log }: MirrorDevices): string[] {
+function whatIsLost(devices: MirrorDevices): string[] {
+  const { legs, log, likeness } = devices;
   const [first, ...others] = legs;
   const lost = [...legs, ...(log === null ? [] : [log])].flatMap(({ word, holders }) =>
     holders.length === 0 ? [] : [`${word} is in use by ${holders.join(', ')}`],
   );
   for (const leg of others) {
-    if (isCopyOf(first, leg)) continue;
+    if (isCopy(devices, leg)) continue;
     if (holdsLog(leg) && !holdsLog(first))
       lost.push(`leg ${leg.word} holds a dirty log: the first leg would be copied over it`);
-    const names = [...new Set(signaturesOf(leg).map(({ what }) => what))];
+    const names = namesOf(leg);
+    const found = likeness?.get(leg);
+    if (names.length === 0 && (found === 'other' || found === 'reference-blank')) names.push('data');
     if (names.length > 0)
       lost.push(
         `leg ${leg.word} holds ${names.join(' and ')}, and not that of the first leg, which would be copied over it`,
       );
   }
-  const names = [...new Set(signaturesOf(log).map(({ what }) => what))];
+  const names = namesOf(log);
   if (log !== null && names.length > 0)
     lost.push(`log device ${log.word} holds ${names.join(' and ')}: the log would overwrite it`);
   return lost;
 }
 
-/** @throws CommandFailure */
-export function requireNothingLost(devices: MirrorDevices): void {
+/** @param isDeclared `up` asks, which has no flag to overwrite foreign data. @throws CommandFailure */
+export function requireNothingLost(devices: MirrorDevices, isDeclared: boolean): void {
   const lost = whatIsLost(devices);
-  if (lost.length > 0)
-    throw refusal(`${lost.join('; ')}. Look at it with lsblk -f; --force goes on all the same`);
+  const way = isDeclared
+    ? 'Unplug a disk that is no leg, or correct the declaration. To overwrite it, make the mirror once with dmlogctl mirror create … --sync sync --force'
+    : '--force goes on all the same';
+  if (lost.length > 0) throw refusal(`${lost.join('; ')}. Look at it with lsblk -f. ${way}`);
 }
 
 /**
@@ -158,10 +164,11 @@ export function requireNothingLost(devices: MirrorDevices): void {
 export function requireEmpty(device: TypedDevice, name: string): void {
   const { word, holders, content } = device;
   if (holders.length > 0) throw refusal(`${word} is in use by ${holders.join(', ')}`);
+  if (device.isClaimed === true) throw inUse(device);
   if (content === 'unreadable') throw refusal(`${word} cannot be read: name a device that works`);
   if (content === 'forbidden')
     throw new CommandFailure(ExitCode.NO_RIGHTS, `you may not read ${word}: run this as root`);
-  const names = [...new Set(signaturesOf(device).map(({ what }) => what))];
+  const names = namesOf(device);
   if (holdsLog(device)) names.push('a dirty log');
   if (names.length > 0)
     throw refusal(

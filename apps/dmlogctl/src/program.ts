@@ -2,37 +2,24 @@ import { addCompletion, COLUMNS, LOG_EVENTS, LOG_LEVELS, manPage } from '@dmlog/
 import { RequestType } from '@dmlog/protocol';
 import { Command, Option } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
-import { adjust } from './commands/adjust.js';
 import { fenced, flush, settings, trace, watch } from './commands/daemon-commands.js';
 import { doctor } from './commands/doctor.js';
 import { inspect, verify } from './commands/inspect.js';
-import { changeLegs, type LegChange } from './commands/leg.js';
-import { giveLog } from './commands/log-device.js';
-import { REGION_SIZE_DEFAULT, removeMirror } from './commands/mirror.js';
-import { attachMirror, handOverMirror } from './commands/mirror-log.js';
-import { monitor } from './commands/monitor.js';
 import { recover } from './commands/recover.js';
 import { refresh } from './commands/refresh.js';
 import { repair } from './commands/repair.js';
-import { createAndSave } from './commands/save.js';
 import { SCRUB_RATE_DEFAULT, scrubMirror } from './commands/scrub.js';
 import { type StatusFlags, status } from './commands/status.js';
 import { CLUSTER_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from './commands/status-table.js';
 import { top } from './commands/top.js';
-import { down, up } from './commands/up.js';
 import { waitInSync } from './commands/wait.js';
 import { answering, Connection } from './connection.js';
 import type { Environment } from './environment.js';
 import { EXIT_CODE_TEXTS } from './exit-codes.js';
+import { logName, logNames } from './mirror-name.js';
 import { columnNames, number, upperCase, wholeNumber } from './option-values.js';
-
-/** What a command does, with its arguments and options as commander gives them. */
-type Action = (
-  args: readonly [never, ...never[]],
-  flags: never,
-  connection: () => Connection,
-  environment: Environment,
-) => Promise<number>;
+import { addBootCommands } from './program-boot.js';
+import { type Action, addDeclaredCommands, addMirrorCommands } from './program-mirrors.js';
 
 export const EXIT_CODES_HELP = `\nExit codes:\n${EXIT_CODE_TEXTS.map(([code, text]) => `  ${String(code).padEnd(4)} ${text}`).join('\n')}`;
 
@@ -78,6 +65,8 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     });
   const add = (parent: Command, name: string, description: string, action: Action): Command =>
     does(parent.command(name).description(description), action);
+  const optionalLog = async (word: string | undefined): Promise<string | undefined> =>
+    word === undefined ? undefined : logName(word, environment);
 
   does(
     program.command('status', { isDefault: true }),
@@ -105,7 +94,8 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     program,
     'wait [mirrors...]',
     'wait until mirrors are in sync; ends at once where one cannot be, and says why',
-    ([mirrors], flags: { timeout: number }, to) => waitInSync(to(), mirrors, flags, environment),
+    async ([mirrors], flags: { timeout: number }, to) =>
+      waitInSync(to(), await logNames(mirrors, environment), flags, environment),
   ).option('--timeout <seconds>', 'wait so long at most', number, 3600);
   add(
     program,
@@ -117,8 +107,8 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
   add(program, 'top', 'live view of the logs: region maps, rates, latencies; q ends it', (_args, flags, to) =>
     top(to(), flags, environment),
   ).option('--interval <seconds>', 'between two looks', number, 1);
-  add(program, 'trace [log]', 'show requests and replies as they pass', ([log], flags, to) =>
-    trace(to(), log, flags, environment),
+  add(program, 'trace [log]', 'show requests and replies as they pass', async ([log], flags, to) =>
+    trace(to(), await optionalLog(log), flags, environment),
   )
     .addOption(
       new Option('--type <name...>', 'only these requests')
@@ -170,7 +160,7 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     program,
     'flush [log]',
     'give up what lazy clear keeps dirty, and wait until the log device says so',
-    ([log], flags, to) => flush(to(), log, flags, environment),
+    async ([log], flags, to) => flush(to(), await optionalLog(log), flags, environment),
   )
     .option('--timeout <seconds>', 'wait so long at most', number, 10)
     .option('--json', 'print JSON');
@@ -181,7 +171,7 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     program,
     'refresh [logs...]',
     'load the tables of mirrors again, while they are in use',
-    ([logs], flags, to) => refresh(to(), logs, flags, environment),
+    async ([logs], flags, to) => refresh(to(), await logNames(logs, environment), flags, environment),
   )
     .option('--all', 'of all logs')
     .option('--dry-run', 'print the dmsetup commands and do nothing');
@@ -189,7 +179,7 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     program,
     'recover [logs...]',
     'refresh mirrors with a failed leg, or with regions that nobody resyncs, and wait until all is in sync',
-    ([logs], flags, to) => recover(to(), logs, flags, environment),
+    async ([logs], flags, to) => recover(to(), await logNames(logs, environment), flags, environment),
   )
     .option('--timeout <seconds>', 'wait so long at most', number, 3600)
     .option('--dry-run', 'print the dmsetup commands and do nothing');
@@ -197,12 +187,13 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     program,
     'scrub <mirror>',
     'compare the legs of a mirror while it is in use; exit code 1 where they differ',
-    ([mirror], flags, to) => scrubMirror(mirror, flags, to(), environment),
+    async ([mirror], flags, to) => scrubMirror(await logName(mirror, environment), flags, to(), environment),
   )
     .option('--rate <size>', 'read so much of each leg a second, or max', SCRUB_RATE_DEFAULT)
     .option('--repair <leg>', 'where they differ, copy what this leg holds to the others')
     .option('--json', 'print JSON');
   addDeclaredCommands(program, add, environment);
+  addBootCommands((...command) => add(program, ...command));
   add(program, 'settings', 'show settings of the daemon, or change them until its end', (_args, flags, to) =>
     settings(to(), flags, environment),
   )
@@ -213,6 +204,7 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
       'mark so much of a mirror ahead of sequential writes; 0 is off',
       wholeNumber,
     )
+    .option('--resync-rate-max <n>', 'copy no more of each mirror; 0 is no limit', wholeNumber)
     .addOption(new Option('--log-level <level>', 'lines that the daemon writes').choices([...LOG_LEVELS]))
     .option('--json', 'print JSON');
   addMirrorCommands(program, add);
@@ -237,150 +229,4 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     return 0;
   });
   return program;
-}
-
-function addDeclaredCommands(
-  program: Command,
-  add: (parent: Command, name: string, description: string, action: Action) => Command,
-  environment: Environment,
-): void {
-  const all = ['--all', 'of all that are declared'] as const;
-  const dryRun = ['--dry-run', 'print the dmsetup commands and do nothing'] as const;
-  const wait = [
-    '--wait <seconds>',
-    'wait so long for devices that are missing (default: as declared)',
-  ] as const;
-  const force = [
-    '--force',
-    'begin though no leg is known to have all data; overwrite what is on new legs',
-  ] as const;
-  add(
-    program,
-    'up [mirrors...]',
-    'make mirrors that are declared in /etc/dmlog/mirrors.d',
-    ([names], flags, to) => up(names, flags, to, environment),
-  )
-    .option(...all)
-    .option(...wait, number)
-    .option(...force)
-    .option(...dryRun);
-  add(program, 'down [mirrors...]', 'remove declared mirrors; their declarations stay', ([names], flags) =>
-    down(names, flags, environment),
-  )
-    .option(...all)
-    .option(...dryRun);
-  add(
-    program,
-    'adjust [mirrors...]',
-    'bring mirrors to what their declarations say, while they are in use',
-    ([names], flags, to) => adjust(names, flags, to, environment),
-  )
-    .option(...all)
-    .option(...wait, number)
-    .option(...force)
-    .option(...dryRun);
-  add(
-    program,
-    'monitor',
-    'give declared mirrors their spares when a leg or a log device has failed, until interrupted',
-    (_args, flags, to) => monitor(flags, to, environment),
-  ).option('--once', 'look once and end');
-  const leg = program.command('leg').description('change the legs of a mirror while it is in use');
-  const change = (
-    name: string,
-    description: string,
-    changeOf: (words: readonly string[]) => LegChange,
-  ): void => {
-    add(leg, name, description, (args, flags, to) => {
-      const [mirror = '', ...words] = args as readonly string[];
-      return changeLegs(mirror, changeOf(words), flags, to, environment);
-    })
-      .option('--no-wait', 'end at once, and not when the new leg has all data')
-      .option('--timeout <seconds>', 'wait so long at most', number, 7 * 86_400)
-      .option('--force', 'overwrite what stands on the new leg')
-      .option('--lose-writes', 'in a cluster: give up the old leg although no other has all data')
-      .option(...dryRun);
-  };
-  change(
-    'replace <mirror> <old> <new>',
-    'copy a mirror to a new disk, which takes the place of an old one',
-    ([old, next]) => ({
-      old: old as string,
-      new: next as string,
-    }),
-  );
-  change('add <mirror> <new>', 'copy a mirror to one more disk', ([next]) => ({ new: next as string }));
-  change('remove <mirror> <old>', 'take a disk out of a mirror', ([old]) => ({ old: old as string }));
-}
-
-function addMirrorCommands(
-  program: Command,
-  add: (parent: Command, name: string, description: string, action: Action) => Command,
-): void {
-  const mirror = program
-    .command('mirror')
-    .description("make mirrors with logs of the daemon, and move mirrors between its logs and the kernel's");
-  const dryRun = ['--dry-run', 'print the dmsetup commands and do nothing'] as const;
-  add(mirror, 'create <name>', 'make a mirror', ([name], flags, to, environment) =>
-    createAndSave(name, flags, to, environment),
-  )
-    .requiredOption(
-      '--leg <device...>',
-      'its legs, the first one holds the data; "missing" in the place of one of two',
-    )
-    .option('--log <device>', "the log's device; without it the log is in memory only")
-    .option(
-      '--region-size <size>',
-      'unit in which it is resynced: 512K, 1024s (sectors)',
-      REGION_SIZE_DEFAULT,
-    )
-    .option('--size <size>', 'of the mirror (default: of its smallest leg)')
-    .option(
-      '--uuid <uuid>',
-      "of the log (default: a new one; of a clustered log the name's own, on all nodes)",
-    )
-    .addOption(
-      new Option('--sync <mode>', 'sync: copy everything; nosync: the legs are equal already').choices([
-        'sync',
-        'nosync',
-      ]),
-    )
-    .option('--clustered', 'a log of clusterd, the same on all nodes')
-    .option('--integrated-flush', 'marks ride in flushes')
-    .option(
-      '--no-handle-errors',
-      'a failed leg or log lets writes through instead of holding them, and can lose them',
-    )
-    .option('--force', 'overwrite what stands on the log device or on further legs')
-    .option('--save', 'declare it in /etc/dmlog/mirrors.d, so that it is made at each boot')
-    .option(...dryRun);
-  add(
-    mirror,
-    'attach <name>',
-    "move a live mirror from the kernel's own log to the daemon's",
-    ([name], flags, to, environment) => attachMirror(name, flags, to, environment),
-  )
-    .option('--uuid <uuid>', 'of the log (default: a new one)')
-    .option('--integrated-flush', 'marks ride in flushes')
-    .option(...dryRun);
-  add(
-    mirror,
-    'handover <name>',
-    "move a live mirror from the daemon's log to the kernel's own",
-    ([name], flags, _to, environment) => handOverMirror(name, flags, environment),
-  ).option(...dryRun);
-  add(
-    mirror,
-    'log <name> <device>',
-    'give a log device to a live mirror whose own has failed',
-    ([name, device], flags, _to, environment) => giveLog(name, device ?? '', flags, environment),
-  )
-    .option('--force', 'overwrite what stands on the device')
-    .option(...dryRun);
-  add(
-    mirror,
-    'remove <name>',
-    'remove a mirror; its legs and log stay as they are',
-    ([name], flags, _to, environment) => removeMirror(name, flags, environment),
-  ).option(...dryRun);
 }

@@ -5,6 +5,7 @@ import {
   type ImageHeader,
   imageBytes,
   judgeHeader,
+  REGION_COUNT_MAX,
   readHeader,
   writeHeader,
 } from '@dmlog/log';
@@ -52,6 +53,8 @@ export function judge(
       `${path}: ${findings.join('; ')}: say how many regions the mirror has (--regions: its length by the region size, see dmsetup table)`,
     );
   }
+  if (regionCount > REGION_COUNT_MAX)
+    throw new CommandFailure(ExitCode.USAGE, `--regions: a log has at most ${REGION_COUNT_MAX} regions`);
   const needed = imageBytes(regionCount, blockBytes);
   if (needed > sizeBytes) {
     throw new CommandFailure(

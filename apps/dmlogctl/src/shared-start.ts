@@ -1,16 +1,19 @@
 /** How a clustered mirror begins: with the legs that its log device names, as on all other nodes. */
-import { currentBoot, staleReason } from '@dmlog/daemon';
+
+import { currentBoot, knowsRegions, staleReason } from '@dmlog/daemon';
 import { type ImageRecord, orderLegs } from '@dmlog/log';
 import { pause } from './commands/status.js';
 import { unsafeStart } from './complete-leg.js';
 import type { Connection } from './connection.js';
 import type { Environment } from './environment.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
+import { hasMirror, linesOf } from './live-table.js';
 import type { MirrorDevices } from './mirror-checks.js';
 import type { TypedDevice } from './typed-device.js';
 
 /** clusterd makes a mirror again within this time, if its table had other legs than the group's. */
 const REMADE_MS_MAX = 5000;
+const JOINED_MS_MAX = 60_000;
 const POLL_MS = 200;
 
 /** Whether all nodes can tell the recorded legs apart. */
@@ -52,13 +55,72 @@ export async function requireGuard(name: string, connection: Connection): Promis
 }
 
 /** @throws CommandFailure if clusterd has removed the mirror that was just made. */
-export async function requireAdmitted(name: string, { dmsetup, signal }: Environment): Promise<void> {
-  for (let waited = 0; waited <= REMADE_MS_MAX; waited += POLL_MS) {
-    if ((await dmsetup(['table', name]).catch(() => '')).trim() !== '') return;
-    await pause(POLL_MS, signal);
-  }
+export async function requireAdmitted(name: string, environment: Environment): Promise<void> {
+  if (await comesUp(name, environment)) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
     `${name} was not started: the other nodes use a leg that this node cannot reach; clusterd's log names it. Repair the path, and try again`,
   );
+}
+
+/** A node that joins a live log takes the group's state, so its `sync` copies nothing. */
+const notFounder = (name: string, why: string): CommandFailure =>
+  new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} was not started: ${why}, so no leg would be copied. Take it down on all nodes, and start it here first`,
+  );
+
+/** @throws CommandFailure if corosync knows of a node that has the mirror. */
+export async function requireUnserved(
+  name: string,
+  uuid: string,
+  { isLogServed }: Environment,
+): Promise<void> {
+  if ((await isLogServed?.(uuid)) === true) throw notFounder(name, 'another node has it');
+}
+
+/**
+ * After the start, because another node may have begun at the same time.
+ *
+ * @throws CommandFailure if other nodes have the mirror. It is removed here again.
+ */
+export async function requireFounder(
+  name: string,
+  uuid: string,
+  connection: Connection,
+  environment: Environment,
+): Promise<void> {
+  const others = await otherMembers(uuid, connection, environment);
+  if (others?.length === 0) return;
+  // clusterd may have removed the device, and be about to make it again with the group's legs.
+  if (await comesUp(name, environment)) await environment.dmsetup(['remove', '--retry', name]);
+  throw notFounder(
+    name,
+    others === null ? 'its log has not joined the cluster' : `node ${others.join(', ')} has it`,
+  );
+}
+
+async function comesUp(name: string, environment: Environment): Promise<boolean> {
+  for (let waited = 0; waited <= REMADE_MS_MAX; waited += POLL_MS) {
+    if (hasMirror((await linesOf(name, environment)) ?? [])) return true;
+    await pause(POLL_MS, environment.signal);
+  }
+  return false;
+}
+
+/** Null: the log does not take part in time. clusterd may be making the mirror again, with the group's legs. */
+async function otherMembers(
+  uuid: string,
+  connection: Connection,
+  { signal }: Environment,
+): Promise<number[] | null> {
+  for (const until = performance.now() + JOINED_MS_MAX; performance.now() < until && !signal.aborted; ) {
+    const { logs } = (await connection.status()).status;
+    const { cluster } =
+      logs.find((log) => log.uuid === uuid && log.state === 'live' && knowsRegions(log)) ?? {};
+    if (cluster !== undefined)
+      return cluster.members.map(({ nodeId }) => nodeId).filter((id) => id !== cluster.nodeId);
+    await pause(POLL_MS, signal);
+  }
+  return null;
 }

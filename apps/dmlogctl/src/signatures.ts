@@ -1,14 +1,18 @@
-import { IMAGE_MAGIC, type ImageRecord, readHeader, readImageRecord } from '@dmlog/log';
+import { IMAGE_MAGIC, type ImageRecord, readHeader, readImageRecord, recordFault } from '@dmlog/log';
+import { EXTENTS, type Extent } from './data-extents.js';
 
 /**
- * Recognizes the content of a block device by magic numbers. blkid is not used: it is often missing from
- * PATH, and a wrong "empty" costs a file system. Offsets and magic numbers come from the formats' headers, as
- * in util-linux (libblkid/src/superblocks).
+ * Recognizes common contents of a block device by magic numbers, with their ids and sizes. It works on bytes
+ * that were read past the page cache, and knows a few formats that blkid does not. Finding nothing here does
+ * not make a device empty: device-content.ts asks blkid then. Offsets and magic numbers come from the
+ * formats' headers.
  */
 
 /** The beginning and the end of a device: all that is looked at. */
 export interface DeviceEnds {
   readonly sizeBytes: number;
+  /** Its logical sector size; default: 512. */
+  readonly sectorBytes?: number;
   /** Its first {@link HEAD_BYTES}, or all of it. */
   readonly head: Uint8Array;
   /** Its last {@link TAIL_BYTES}, or all of it. */
@@ -23,11 +27,19 @@ export const TAIL_BYTES = 128 * 1024;
 export interface Signature {
   /** With its article: `an ext file system`. */
   readonly what: string;
-  /** The same on all copies of one thing: its uuid, where it has one. */
+  /** The same on all copies of one thing: its uuid. Empty: it has none. */
   readonly id: string;
+  /** How much of the device it takes, from the start. Absent: unknown. */
+  readonly extentBytes?: number;
 }
 
-type Row = readonly [what: string, at: number, magic: string, id?: readonly [at: number, length: number]];
+type Row = readonly [
+  what: string,
+  at: number,
+  magic: string,
+  id?: readonly [at: number, length: number],
+  extent?: Extent,
+];
 
 const LVM = 'an LVM physical volume';
 const SWAP = 'swap space';
@@ -37,32 +49,35 @@ const MD = 'a member of an md array';
 const MD_MAGIC = '\xfc\x4e\x2b\xa9';
 const PAGES = [4096, 8192, 16_384, 32_768, 65_536];
 
-/** From the start of the device; the magic is latin1. */
+/**
+ * From the start of the device; the magic is latin1. Of md and btrfs the id is that of the member: members
+ * share the uuid of the whole, and are no copies of each other.
+ */
 const FROM_START: readonly Row[] = [
-  ['an ext file system', 1080, '\x53\xef', [1128, 16]],
-  ['an XFS file system', 0, 'XFSB', [32, 16]],
-  ['a btrfs file system', 65_600, '_BHRfS_M', [65_568, 16]],
-  ['an f2fs file system', 1024, '\x10\x20\xf5\xf2', [1132, 16]],
+  ['an ext file system', 1080, '\x53\xef', [1128, 16], EXTENTS.ext],
+  ['an XFS file system', 0, 'XFSB', [32, 16], EXTENTS.xfs],
+  ['a btrfs file system', 65_600, '_BHRfS_M', [65_803, 16], EXTENTS.btrfs],
+  ['an f2fs file system', 1024, '\x10\x20\xf5\xf2', [1132, 16], EXTENTS.f2fs],
   ['a gfs2 file system', 65_536, '\x01\x16\x19\x70', [65_792, 16]],
   ...[1024, 2048, 4096, 8192].map((at): Row => ['an ocfs2 file system', at, 'OCFSV2']),
   ['a ZFS pool', 16_408, 'version\0'],
   ['a JFS file system', 32_768, 'JFS1'],
   ...['ReIsErFs', 'ReIsEr2Fs', 'ReIsEr3Fs'].map((magic): Row => ['a ReiserFS file system', 65_588, magic]),
   ['a NILFS file system', 1030, '\x34\x34', [1176, 16]],
-  ['an NTFS file system', 3, 'NTFS    ', [72, 8]],
-  ['an exFAT file system', 3, 'EXFAT   ', [100, 4]],
-  ['a FAT file system', 82, 'FAT32   ', [67, 4]],
-  ['a FAT file system', 54, 'FAT16   ', [39, 4]],
-  ['a FAT file system', 54, 'FAT12   ', [39, 4]],
+  ['an NTFS file system', 3, 'NTFS    ', [72, 8], EXTENTS.ntfs],
+  ['an exFAT file system', 3, 'EXFAT   ', [100, 4], EXTENTS.exfat],
+  ['a FAT file system', 82, 'FAT32   ', [67, 4], EXTENTS.fat],
+  ['a FAT file system', 54, 'FAT16   ', [39, 4], EXTENTS.fat],
+  ['a FAT file system', 54, 'FAT12   ', [39, 4], EXTENTS.fat],
   ['an ISO 9660 file system', 32_769, 'CD001'],
   ['a UDF file system', 32_769, 'BEA01'],
   ['a squashfs file system', 0, 'hsqs'],
   ['an EROFS file system', 1024, '\xe2\xe1\xf5\xe0', [1072, 16]],
-  ...[0, 512, 1024, 1536].map((at): Row => [LVM, at, 'LABELONE', [at + 32, 32]]),
+  ...[0, 512, 1024, 1536].map((at): Row => [LVM, at, 'LABELONE', [at + 32, 32], EXTENTS.physicalVolume]),
   ['an encrypted volume (LUKS)', 0, 'LUKS\xba\xbe', [168, 40]],
-  ...[0, 4096].map((at): Row => [MD, at, MD_MAGIC, [at + 16, 16]]),
+  ...[0, 4096].map((at): Row => [MD, at, MD_MAGIC, [at + 168, 16]]),
   ...PAGES.flatMap((page): Row[] => [
-    [SWAP, page - 10, 'SWAPSPACE2', SWAP_ID],
+    [SWAP, page - 10, 'SWAPSPACE2', SWAP_ID, EXTENTS.swap],
     [SWAP, page - 10, 'SWAP-SPACE'],
     ...['S1SUSPEND', 'S2SUSPEND', 'ULSUSPEND', 'LINHIB0001'].map(
       (magic): Row => [HIBERNATED, page - 10, magic],
@@ -77,8 +92,8 @@ const FROM_START: readonly Row[] = [
   ['the hashes of a dm-verity device', 0, 'verity\0\0', [16, 16]],
   ['metadata of an LVM thin pool', 32, '\xba\x52\x9c\x01\0\0\0\0'],
   ['an Oracle ASM disk', 32, 'ORCLDISK'],
-  ['a partition table (GPT)', 512, 'EFI PART', [568, 16]],
-  ['a partition table (GPT)', 4096, 'EFI PART', [4152, 16]],
+  ['a partition table (GPT)', 512, 'EFI PART', [568, 16], EXTENTS.gpt],
+  ['a partition table (GPT)', 4096, 'EFI PART', [4152, 16], EXTENTS.gpt],
 ];
 
 /** What its signatures say of a device. */
@@ -90,11 +105,17 @@ export interface Content {
   readonly isLog: boolean;
   /** What the log says of its mirror; absent: nothing. */
   readonly record?: ImageRecord;
+  /** Why the log's record cannot be read. Absent: it can, or there is none. */
+  readonly recordFault?: string;
   readonly signatures: readonly Signature[];
+  /** Of the first and last bytes of the device. Absent: they are zeros, or a log. */
+  readonly digest?: string;
 }
 
-export function contentOf({ sizeBytes, head, tail }: DeviceEnds): Content {
+export function contentOf({ sizeBytes, sectorBytes = 512, head, tail }: DeviceEnds): Content {
   if (head.length >= 1024 && readHeader(head).magic === IMAGE_MAGIC) {
+    const fault = recordFault(head);
+    if (fault !== null) return { isLog: true, signatures: [], recordFault: fault };
     const record = readImageRecord(head);
     return { isLog: true, signatures: [], ...(record === null ? {} : { record }) };
   }
@@ -103,7 +124,7 @@ export function contentOf({ sizeBytes, head, tail }: DeviceEnds): Content {
     ...FROM_START.flatMap((row) => signatureAt(head, 0, row)),
     ...endRows(sizeBytes).flatMap((row) => signatureAt(tail, tailAt, row)),
   ];
-  if (found.length === 0) found.push(...dosPartitions(head));
+  if (found.length === 0) found.push(...dosPartitions(head, sectorBytes));
   return { isLog: false, signatures: found };
 }
 
@@ -112,8 +133,8 @@ function endRows(sizeBytes: number): Row[] {
   const md1 = sizeBytes - (sizeBytes % 4096) - 8192;
   const drbd = sizeBytes - 4096;
   return [
-    [MD, md0, MD_MAGIC, [md0 + 52, 12]],
-    [MD, md1, MD_MAGIC, [md1 + 16, 16]],
+    [MD, md0, MD_MAGIC],
+    [MD, md1, MD_MAGIC, [md1 + 168, 16]],
     ...['\x6b', '\x6c', '\x6d'].map(
       (version): Row => ['a DRBD device', drbd + 60, `\x83\x74\x02${version}`, [drbd + 40, 8]],
     ),
@@ -121,10 +142,16 @@ function endRows(sizeBytes: number): Row[] {
 }
 
 /** `bytes` are those from position `from` on. */
-function signatureAt(bytes: Uint8Array, from: number, [what, at, magic, id]: Row): Signature[] {
+function signatureAt(bytes: Uint8Array, from: number, [what, at, magic, place, extent]: Row): Signature[] {
   if (latin1(bytes, at - from, magic.length) !== magic) return [];
-  return [{ what, id: id === undefined ? '' : latin1(bytes, id[0] - from, id[1]) }];
+  const id = place === undefined ? '' : latin1(bytes, place[0] - from, place[1]);
+  // On a smaller device the header may be cut off.
+  const size =
+    extent === undefined || bytes.length < HEAD_BYTES ? {} : { extentBytes: extent(viewOf(bytes), at, 512) };
+  return [{ what, id: /^\0*$/.test(id) ? '' : id, ...size }];
 }
+
+const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 
 function latin1(bytes: Uint8Array, at: number, length: number): string {
   return at < 0 ? '' : Buffer.from(bytes.subarray(at, at + length)).toString('latin1');
@@ -134,11 +161,17 @@ function latin1(bytes: Uint8Array, at: number, length: number): string {
  * A boot sector ends with the same magic as a partition table. Only a partition table has plausible entries:
  * each flag is 0 or 128, and one entry has a type and a length.
  */
-function dosPartitions(head: Uint8Array): Signature[] {
+function dosPartitions(head: Uint8Array, sectorBytes: number): Signature[] {
   if (latin1(head, 510, 2) !== '\x55\xaa') return [];
   const entries = [446, 462, 478, 494].map((at) => head.subarray(at, at + 16));
   const isTable = entries.every(([flag]) => flag === 0 || flag === 0x80);
   const isUsed = entries.some((entry) => entry[4] !== 0 && entry.subarray(12).some((byte) => byte !== 0));
   if (!isTable || !isUsed) return [];
-  return [{ what: 'a partition table (DOS)', id: latin1(head, 440, 72) }];
+  return [
+    {
+      what: 'a partition table (DOS)',
+      id: latin1(head, 440, 72),
+      extentBytes: EXTENTS.dos(viewOf(head), 0, sectorBytes),
+    },
+  ];
 }

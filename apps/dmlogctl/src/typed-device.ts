@@ -1,9 +1,10 @@
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
-import { blockFacts, deviceNumberOf, findLeg, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/daemon';
+import { blockFacts, deviceNumberOf, findLeg, type NamedLeg, nodePathsOf, SYSTEM_ROOTS } from '@dmlog/daemon';
 import { isNumber } from '@dmlog/device-mapper';
+import { examine } from './device-content.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 import { openDevice } from './image-source.js';
-import { type Content, contentOf, HEAD_BYTES, TAIL_BYTES } from './signatures.js';
+import type { Content } from './signatures.js';
 
 /** A block device that a person named, as it was before anything is written to it. */
 export interface TypedDevice {
@@ -12,6 +13,12 @@ export interface TypedDevice {
   /** `major:minor` */
   readonly number: string;
   readonly sizeBytes: number;
+  /** Its logical sector size. Absent: 512. */
+  readonly sectorBytes?: number;
+  /** It is write-protected. */
+  readonly isReadOnly?: boolean;
+  /** Something other than device-mapper has it, such as a file system. Its content was not read. */
+  readonly isClaimed?: boolean;
   /** Devices that hold it, by their device-mapper names where they have one. */
   readonly holders: readonly string[];
   /** Numbers of the devices that it lies on, down to the disks; of a partition, its disk, too. */
@@ -33,28 +40,56 @@ const LAYERS_MAX = 16;
  * @throws CommandFailure if it does not exist, or has a user other than device-mapper.
  */
 export async function lookAtDevice(word: string): Promise<TypedDevice> {
+  const device = await describe(word);
+  if (device.isClaimed === true) throw inUse(device);
+  return device;
+}
+
+/** As {@link lookAtDevice}, but a device that is in use is described, too. */
+export function lookAtLeg(
+  word: string,
+  { lookAtDevice: look = lookAtDevice }: { readonly lookAtDevice?: typeof lookAtDevice },
+): Promise<TypedDevice> {
+  return look(word).catch(
+    (error: { readonly claimed?: TypedDevice }) => error.claimed ?? Promise.reject(error),
+  );
+}
+
+/** The refusal of a device that something other than device-mapper has. */
+export function inUse(device: TypedDevice): CommandFailure {
+  const { word } = device;
+  const message = `${word} is in use, as a mounted file system, swap, md or through a partition (lsblk ${word}): nothing was made; free it, or name another device`;
+  return Object.assign(new CommandFailure(ExitCode.SYSTEM, message), { claimed: device });
+}
+
+async function describe(word: string): Promise<TypedDevice> {
   const number = await numberOf(word);
   const directory = await realpath(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${number}`).catch((cause) => {
     throw new CommandFailure(ExitCode.NO_INPUT, `there is no block device ${word}`, { cause });
   });
-  const { sizeBytes } = await blockFacts(number);
+  const { sizeBytes, logicalBlockBytes, readOnly } = await blockFacts(number);
   const holders = await Promise.all(
     (await namesIn(`${directory}/holders`)).map(
       async (name) => (await textOf(`${directory}/holders/${name}/dm/name`)) ?? name,
     ),
   );
+  const content = await readContent(number);
   return {
     word,
     number,
     sizeBytes,
+    sectorBytes: logicalBlockBytes,
+    isReadOnly: readOnly,
+    isClaimed: content === 'claimed',
     holders,
     below: [...(await devicesBelow(directory))],
     leg: await findLeg(number),
-    content: await readContent(word, number),
+    content: content === 'claimed' ? { isLog: false, signatures: [] } : content,
   };
 }
 
-async function numberOf(word: string): Promise<string> {
+/** `major:minor` of a device, which is not opened. @throws CommandFailure if there is none. */
+export async function numberOf(word: string): Promise<string> {
   if (isNumber(word)) return word;
   const found = await stat(word).catch((cause) => {
     const message = `${JSON.stringify(word)}: there is no such device; nothing was made: see lsblk`;
@@ -83,30 +118,29 @@ async function devicesBelow(directory: string, layer = 0): Promise<Set<string>> 
 }
 
 /** Past the page cache: another node may have written the device since it was read here. */
-async function readContent(word: string, number: string): Promise<TypedDevice['content']> {
+async function readContent(number: string): Promise<TypedDevice['content'] | 'claimed'> {
   const source = await openDevice(number).catch((error: unknown) => {
     const { code, cause } = error as { code?: unknown; cause?: { code?: unknown } };
     if (cause?.code === 'EACCES' || cause?.code === 'EPERM') return 'forbidden' as const;
-    if (code !== 'ERR_LOG_DEVICE_IN_USE') throw error;
-    throw new CommandFailure(
-      ExitCode.SYSTEM,
-      `${word} is in use, as a mounted file system, swap, md or through a partition (lsblk ${word}): nothing was made; free it, or name another device`,
-      { cause: error },
-    );
+    if (code === 'ERR_LOG_DEVICE_IN_USE') return 'claimed' as const;
+    throw error;
   });
-  if (source === 'forbidden') return source;
+  if (typeof source === 'string') return source;
   try {
-    const { sizeBytes, blockBytes } = source;
-    const tailBytes = Math.min(TAIL_BYTES, sizeBytes - (sizeBytes % blockBytes));
-    const head = await source.read(Math.min(HEAD_BYTES, sizeBytes));
-    const tail = await source.read(tailBytes, sizeBytes - tailBytes);
-    return contentOf({ sizeBytes, head, tail });
+    return await examine(source, await nodeOf(number));
   } catch (error) {
     if ((error as { code?: unknown }).code === 'ERR_LOG_DEVICE_READ') return 'unreadable';
     throw error;
   } finally {
     await source.close();
   }
+}
+
+/** The path of a block device, which is not opened. */
+export async function nodeOf(number: string): Promise<string> {
+  for (const path of await nodePathsOf(number))
+    if ((await numberOf(path).catch(() => null)) === number) return path;
+  throw new CommandFailure(ExitCode.NO_INPUT, `block device ${number} went away while it was examined`);
 }
 
 const namesIn = (directory: string): Promise<string[]> => readdir(directory).catch(() => []);

@@ -214,6 +214,14 @@ describe('trace and replay', () => {
     expect(code).toBe(0);
   });
 
+  it('compare nothing about the resync of a mirror that its daemon has copied', async () => {
+    const file = new URL('fixtures/copied-by-daemon.jsonl', import.meta.url).pathname;
+    const { code, out } = await run(['replay', file]);
+    expect(out).toMatch(/^the daemon did not leave the resync of LVM-m to the kernel/);
+    expect(out).toMatch(/, 0 otherwise, 0 not, [1-9]\d* without a recorded answer\n$/);
+    expect(code).toBe(0);
+  });
+
   it('find an answer that is another one, and refuse what is no trace', async () => {
     const daemon = await TestDaemon.start();
     const file = path.join(scratch(), 'trace.jsonl');

@@ -251,6 +251,19 @@ it('mirror create --save declares what it made', async () => {
   expect(machine.tables.has('n')).toBe(false);
 });
 
+it('a record that cannot be read stops each start until a leg is chosen', async () => {
+  machine.declare(['a', 'b']);
+  machine.contents['log'] = { isLog: true, signatures: [], recordFault: 'the record is damaged' };
+  for (const command of ['up m', 'up m --force', 'mirror create m --leg /dev/a /dev/b --log /dev/log'])
+    expect(await machine.run(...command.split(' '))).toMatchObject({
+      code: 75,
+      error: expect.stringContaining('the record is damaged'),
+    });
+  expect(machine.calls).toEqual([]);
+  expect(await machine.run('up', 'm', '--from', '/dev/b')).toMatchObject({ code: 0 });
+  expect(machine.tables.get('m')).toContain(' 1024 sync 2 8:16 0 8:0 0 ');
+});
+
 it('up --force does not copy a stale leg over a complete one', async () => {
   machine.declare(['a', 'b']);
   machine.record(['a', 'b'], ['a']);

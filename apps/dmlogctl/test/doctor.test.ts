@@ -111,13 +111,9 @@ describe('doctor', () => {
     expect(found('singled')[0]).toMatch(/^note the daemon lacks CAP_IPC_LOCK, CAP_SYS_RESOURCE/);
   });
 
-  it('looks at the order of the unit: before mounts, after corosync, until the last unmount', () => {
+  it('looks at the order of the unit: before mounts, and until the last unmount', () => {
     const singled = SHOWN('singled', 'Before=lvm2-monitor.service local-fs-pre.target', 'After=-.mount');
-    const clusterd = SHOWN(
-      'clusterd',
-      'Before=remote-fs-pre.target',
-      'After=corosync.service sysinit.target',
-    );
+    const clusterd = SHOWN('clusterd', 'Before=remote-fs-pre.target', 'After=-.mount');
     const found = (program: string, shown: string) =>
       unitOrderFindings(program, shown).map(([level, what, advice]) => {
         expect(advice === '').toBe(level === 'ok');
@@ -142,7 +138,7 @@ describe('doctor', () => {
         'Before=local-fs-pre',
         /^problem .* with _netdev on its mirrors/,
       ],
-      [clusterd, 'clusterd', 'corosync.service', '', /^note .* may start before corosync/],
+      [clusterd, 'clusterd', 'After=-.mount', 'After=sysinit.target', /^note .* makes an ordering cycle/],
     ] as const) {
       expect(shown).toContain(from);
       expect(found(program, shown.replace(from, to))).toEqual([expect.stringMatching(said)]);
@@ -212,6 +208,7 @@ describe('doctor', () => {
     const { dmsetup } = fakeDmsetup({
       table: 'm: 0 16384 mirror userspace 3 u-1 core 1024 2 8:0 0 8:17 0\nvg-lv: 0 9 linear 8:32 0\n',
       status: 'm: 0 16384 mirror 2 8:0 8:17 16/16 1 AA 1 core\n',
+      info: 'L--w m\n',
     });
     const caches = async () =>
       (await daemon.ctl(['doctor'], { dmsetup, sysfsRoot })).out.match(/^.*volatile.*$/m)?.[0];
@@ -236,11 +233,12 @@ describe('doctor', () => {
       fs.symlinkSync('net:[1]', `${root}/${pid}/ns/net`);
     }
     const daemon = await TestDaemon.start();
-    const roots = { procRoot: root, sysfsRoot: root };
+    const { dmsetup } = fakeDmsetup({ table: 'No devices found\n', info: 'No devices found\n' });
+    const roots = { procRoot: root, sysfsRoot: root, dmsetup };
     expect(await daemon.ctl(['doctor'], roots)).toMatchObject({ code: 0 });
     const file = path.join(scratch(), 'log');
     fs.writeFileSync(file, Buffer.alloc(8192));
-    await daemon.resume('u-1', `16384 disk ${file} 1024`);
+    await daemon.resume('u-1', `16384 disk ${file} 1024 nosync`);
     put('block/dm-7/dev', `${file}\n`);
     put('block/dm-7/slaves/dm-1/x', '');
     put('block/dm-1/dm/name', 'mirror-u-1\n');

@@ -21,6 +21,11 @@ function image(
   return file;
 }
 
+it('verify tells of a damaged record of legs', async () => {
+  const file = image(16, [], (bytes) => bytes.set(Buffer.from('DMLG'), 16));
+  expect(await run(['verify', file])).toMatchObject({ code: 1, out: expect.stringContaining('is damaged') });
+});
+
 describe('inspect', () => {
   it('tells counts and dirty regions', async () => {
     const { code, out } = await run(['inspect', image(1000, [3, 4, 5, 999])]);

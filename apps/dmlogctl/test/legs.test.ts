@@ -83,8 +83,13 @@ describe('a leg that the kernel calls failed', () => {
     ]);
     const doctor = await daemon.ctl(['doctor', '--json'], { dmsetup, sysfsRoot });
     expect(doctor.code).toBe(1);
-    const advice = 'repair the leg, then: dmlogctl recover m';
-    expect(JSON.parse(doctor.out).findings).toContainEqual({ level: 'problem', what, advice });
+    const advice = expect.stringContaining('repair the leg, then: dmlogctl recover m');
+    expect(JSON.parse(doctor.out).findings).toContainEqual({
+      level: 'problem',
+      what,
+      advice,
+      code: 'leg-failed',
+    });
   });
 
   it('is "not known" where dmsetup does not answer', async () => {
@@ -92,7 +97,7 @@ describe('a leg that the kernel calls failed', () => {
     const table = await daemon.ctl(['status']);
     expect(table).toMatchObject({ code: 0, out: expect.not.stringContaining('LEGS') });
     expect(JSON.parse((await daemon.ctl(['status', '--json'])).out).logs[0].mirrors).toBeNull();
-    expect((await daemon.ctl(['doctor'])).out).toMatch(/note +the kernel does not tell how the legs are/);
+    expect((await daemon.ctl(['doctor'])).out).toMatch(/problem +the kernel does not tell how the legs are/);
     expect(await daemon.ctl(['recover'])).toMatchObject({ code: 71, out: '' });
   });
 });

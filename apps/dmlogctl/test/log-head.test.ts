@@ -4,6 +4,9 @@ import { join } from 'node:path';
 import { describeUnless } from '@dmlog/config/describe-unless';
 import { type ImageRecord, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
 import { expect, it, onTestFinished } from 'vitest';
+import { detachedReader } from '../src/detached-reader.js';
+import { openDevice } from '../src/image-source.js';
+import { addFindings, readFindings } from '../src/log-findings.js';
 import { writeRecord } from '../src/log-head.js';
 import { lookAtDevice } from '../src/typed-device.js';
 import { scratch } from './helpers/daemon.js';
@@ -52,5 +55,20 @@ describeUnless(loopObstacle())('what a log says of its mirror', () => {
     expect(readImageRecord(after)).toMatchObject({ ...RECORD, devices });
     expect(Buffer.compare(after.subarray(512), image.subarray(512))).toBe(0);
     expect(Buffer.compare(after.subarray(0, 16), image.subarray(0, 16))).toBe(0);
+  });
+
+  it('takes findings behind the image on a device with sectors of 4,096 bytes', async () => {
+    const file = join(scratch(), 'log');
+    const image = Buffer.alloc(8192, 0x5a);
+    writeHeader(image, 16);
+    writeFileSync(file, image);
+    const args = ['--find', '--show', '--sector-size', '4096', file];
+    const device = execFileSync('losetup', args, { encoding: 'utf8' }).trim();
+    onTestFinished(() => void execFileSync('losetup', ['--detach', device]));
+    const { number } = await lookAtDevice(device);
+    const log = await openDevice(number, { writable: true });
+    await addFindings(log, ['b was in use']).finally(() => log.close());
+    expect(await readFindings(await detachedReader(number))).toMatchObject([{ findings: ['b was in use'] }]);
+    expect(Buffer.compare(readFileSync(file).subarray(0, 4096), image.subarray(0, 4096))).toBe(0);
   });
 });

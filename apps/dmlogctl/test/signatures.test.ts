@@ -39,12 +39,37 @@ describe('what stands on a device', () => {
     ['pv', 'an LVM physical volume'],
     ['luks1', 'an encrypted volume (LUKS)'],
     ['luks2', 'an encrypted volume (LUKS)'],
-    ['md090', 'a member of an md array'],
     ['md10', 'a member of an md array'],
     ['md11', 'a member of an md array'],
     ['md12', 'a member of an md array'],
   ])('%s: %s', (name, what) => {
-    expect(found(name)).toEqual([{ what, id: expect.stringMatching(/[^\0]/) }]);
+    expect(found(name)).toMatchObject([{ what, id: expect.stringMatching(/[^\0]/) }]);
+  });
+
+  it.each([
+    'ext4',
+    'xfs',
+    'btrfs',
+    'f2fs',
+    'vfat32',
+    'vfat16',
+    'ntfs',
+    'exfat',
+    'swap',
+    'swap64k',
+    'gpt',
+    'pv',
+  ])('%s fills the device that it was made on', (name) =>
+    expect(found(name)[0]?.extentBytes).toBe(device(name).sizeBytes),
+  );
+
+  it('a DOS partition table reaches to the end of its last partition', () => {
+    const table = Buffer.from(device('dos').head);
+    expect(found('dos')[0]?.extentBytes).toBe(512 * (table.readUInt32LE(454) + table.readUInt32LE(458)));
+  });
+
+  it('the oldest md superblock has no id of the member', () => {
+    expect(found('md090')).toEqual([{ what: 'a member of an md array', id: '' }]);
   });
 
   it('is told from another one of its kind', () => {

@@ -31,7 +31,7 @@ function create(...args: string[]) {
   const lookAtDevice = async (word: string): Promise<TypedDevice> => {
     const n = ['/dev/a', '/dev/b', '/dev/c', '/dev/log'].indexOf(word);
     const named: NamedLeg = {
-      ...(devices[n] ?? { ...leg(0), identity: 'c'.repeat(32), name: 'sdc' }),
+      ...(devices[n] ?? { ...leg(0), identity: `${n + 1}`.repeat(32), name: 'sdc' }),
       isStandIn: false,
     };
     const content = { isLog: n === 3, signatures: [], ...(n === 3 ? { record } : {}) };

@@ -1,10 +1,15 @@
+import { mkdirSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it, vi } from 'vitest';
 import type { MirrorView } from '../src/commands/live-mirrors.js';
+import { status } from '../src/commands/status.js';
 import { formatForTerminal } from '../src/commands/status-table.js';
+import { top } from '../src/commands/top.js';
 import { frame } from '../src/commands/top-frame.js';
-import { BOUND, fakeDmsetup, start, TestDaemon } from './helpers/daemon.js';
+import type { Connection } from '../src/connection.js';
+import type { Environment } from '../src/environment.js';
+import { BOUND, fakeDmsetup, scratch, start, TestDaemon } from './helpers/daemon.js';
 import { CLUSTER, daemonStatus, logStatus } from './helpers/status.js';
 
 const PLAIN = { columns: 80, colours: false };
@@ -13,6 +18,8 @@ const mirror = (name: string, uuid: string, letters: string): MirrorView => ({
   name,
   uuid,
   holdsWrites: true,
+  lacksLeg: false,
+  log: null,
   legs: [...letters].map((health, i) => ({
     device: `8:${16 * i}`,
     path: `/dev/sd${'abc'[i]}`,
@@ -106,6 +113,46 @@ describe('the columns of status', () => {
   });
 });
 
+describe('a dmsetup that fails', () => {
+  function look(code: string, { hasMapper = true, transport = 'batch' } = {}) {
+    const sysfsRoot = scratch();
+    if (hasMapper) mkdirSync(`${sysfsRoot}/class/misc/device-mapper`, { recursive: true });
+    const found = { ...daemonStatus([logStatus('u-1', { dmName: 'm' })]), transport: { name: transport } };
+    const connection = { program: 'singled', status: async () => ({ raw: found, status: found }) };
+    const printed: unknown[] = [];
+    const environment = {
+      sysfsRoot,
+      mirrorsDirectory: sysfsRoot,
+      terminal: {},
+      signal: new AbortController().signal,
+      out: (text: unknown) => void printed.push(text),
+      dmsetup: () => Promise.reject(Object.assign(new Error('dmsetup table: broken'), { code })),
+    };
+    const given = [connection as unknown as Connection, environment as unknown as Environment] as const;
+    return {
+      printed,
+      status: () => status(given[0], { rate: false }, given[1]),
+      top: () => top(given[0], { interval: 1 }, given[1]),
+    };
+  }
+
+  it.each([
+    ['ERR_DMSETUP', 71],
+    ['ERR_DMSETUP_FORBIDDEN', 77],
+  ])("with %s fails top, and status after the daemon's part", async (code, exitCode) => {
+    const command = look(code);
+    const failure = { exitCode, message: expect.stringContaining('dmsetup table: broken') };
+    await expect(command.top()).rejects.toMatchObject(failure);
+    await expect(command.status()).rejects.toMatchObject(failure);
+    expect(command.printed.join('')).toContain('u-1');
+  });
+
+  it.each([{ hasMapper: false }, { transport: 'loopback' }])(
+    'fails nothing where the logs cannot have a mirror: %o',
+    async (machine) => expect(await look('ERR_DMSETUP', machine).status()).toBe(0),
+  );
+});
+
 describe('wait', () => {
   const tableOf = (letters: string) => ({
     table: 'm: 0 16384 mirror userspace 3 u-1 core 1024 2 8:0 0 8:16 0 1 handle_errors\n',
@@ -121,6 +168,17 @@ describe('wait', () => {
     for (let region = 0; region < 16; region++) await daemon.ask('u-1', R.SET_REGION_SYNC, [region, 1]);
     expect(await waiting.ended).toMatchObject({ code: 0, error: '' });
     expect(waiting.out).toContain('\r\x1b[Kall regions are in sync\n');
+  });
+
+  it('does not say "in sync" if dmsetup fails', async () => {
+    const daemon = await TestDaemon.start();
+    await daemon.resume('u-1', '16384 core 1024 nosync');
+    const dmsetup = () => Promise.reject(new Error('dmsetup table: broken'));
+    expect(await daemon.ctl(['wait'], { dmsetup })).toMatchObject({
+      code: 71,
+      out: '',
+      error: expect.stringContaining('dmsetup table: broken'),
+    });
   });
 
   it('says why it does not wait on: a failed leg, the time, an unknown name, no daemon', async () => {

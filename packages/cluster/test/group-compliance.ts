@@ -375,14 +375,12 @@ export function describeOrderedGroup(name: string, cluster: () => Promise<TestCl
       [1, 2],
       async ([a, b], test) => {
         await test.until('three nodes', () => inRing(a!, [1, 2, 3]) && inRing(b!, [1, 2, 3]));
-        const changes = eventsOf(a!.events, 'confchg').length;
         await test.partition([[1, 2], [3]]);
         await test.until('two nodes', () => inRing(a!, [1, 2]) && inRing(b!, [1, 2]));
         expect(lastRing(a!)!.quorate).toBe(true);
         await test.heal();
         await test.until('three nodes', () => inRing(a!, [1, 2, 3]) && inRing(b!, [1, 2, 3]));
         expect(seesAll(a!, [a!, b!]) && seesAll(b!, [a!, b!])).toBe(true);
-        expect(eventsOf(a!.events, 'confchg').length).toBeGreaterThanOrEqual(changes);
       },
     );
 

@@ -33,7 +33,9 @@ export {
   type LogLevel,
 } from './base/logging.js';
 export { TICK_MS } from './base/ticker.js';
+export { within } from './base/within.js';
 export type { ClusterAccess } from './cluster/access.js';
+export { groupNameOf } from './cluster/group-name.js';
 export { type LegSite, openLegSite } from './cluster-legs/site.js';
 export { WISH_MS_MAX } from './cluster-legs/wish.js';
 export { listCorosyncNodes } from './cluster-log/nodes.js';
@@ -69,6 +71,7 @@ export { sizeThreadPool, THREAD_POOL_THREADS } from './command/thread-pool.js';
 export { writeAll } from './command/write-all.js';
 export { ConfigError } from './config/errors.js';
 export { type HttpAddress, parseHttpAddress } from './config/http-address.js';
+export { type FileLimit, readLimitedFile } from './config/limited-file.js';
 export { CONFIG_DIR, type ConfigSources, flagName, loadConfig, parseConfig } from './config/load.js';
 export {
   CLUSTER_RELOAD_CHOICES,
@@ -84,7 +87,7 @@ export {
   TRANSPORT_CHOICES,
   type TransportChoice,
 } from './config/schema.js';
-export { decodeText, readTextFile } from './config/text-file.js';
+export { decodeText, readTextFile, readTextLines } from './config/text-file.js';
 export {
   CONTROL_TIMEOUT_MS,
   type ControlStreamListener,
@@ -109,6 +112,7 @@ export {
   reason,
 } from './device/errors.js';
 export { currentBoot, findLeg, type NamedLeg, STAND_IN_UUID } from './device/found-legs.js';
+export { type LegReturn, whyNotLeg } from './device/leg-content.js';
 export { LEGS_MAX, LegFlusher, legsOf } from './device/legs.js';
 export { LogDevice, type LogDeviceOptions } from './device/log-device.js';
 export { type IoctlBinding, MapperControl, type MapperDevice } from './device/mapper-control.js';
@@ -120,6 +124,7 @@ export {
   deviceNumberOf,
   holderNamesOf,
   holdersOf,
+  nodePathsOf,
   SECTOR_BYTES,
   SYSTEM_ROOTS,
   type SystemRoots,
@@ -127,6 +132,9 @@ export {
 export { openTableLock, TABLE_LOCK_PATH, type TableLock, withTableLock } from './device/table-lock.js';
 export type { Runs, WriteCallback } from './device/write-job.js';
 export type { ConfirmFenced } from './fencing/confirm.js';
+export { DeclaredMirrors } from './health/declared.js';
+export { goneDevices } from './health/device-watch.js';
+export { downTroubles } from './health/words.js';
 export { serveHttp } from './http/index.js';
 export { type HttpOptions, HttpServer } from './http/server.js';
 export { type Comebacks, legFailed, legSeen, NO_COMEBACKS } from './legs/comebacks.js';
@@ -202,6 +210,8 @@ export { type FencingTrouble, fencingTroubles } from './status/fencing-trouble.j
 export {
   ClusterStatus,
   DaemonStatus,
+  type DeclaredMirror,
+  type DeviceFault,
   knowsRegions,
   LogStatus,
   Refusal,

@@ -13,6 +13,7 @@ import { dmsetupOnThread } from './device/dmsetup-thread.js';
 import { reason } from './device/errors.js';
 import { allocateImage, openStore } from './device/store.js';
 import { mirrorName } from './device/sysfs.js';
+import { HealthWatch } from './health/health-watch.js';
 import type { LegKeeper } from './legs/keeper.js';
 import { type LegsDirectory, openLegsDirectory } from './legs/memory-legs.js';
 import { openLegKeeper } from './legs/open-keeper.js';
@@ -29,16 +30,17 @@ import { LogRestorer } from './logs/restore.js';
 import { legsAnswer } from './logs/under-way.js';
 import { askAgain } from './requests/ask-again.js';
 import { Dispatcher } from './requests/dispatcher.js';
-import { lateCounts } from './requests/late-values.js';
+import { lateCounts, lateInSync, latePairs } from './requests/late-values.js';
 import { OwedRequests } from './requests/owed-requests.js';
 import { RequestObserver } from './requests/request-observer.js';
+import { CopyLimits } from './resync/copy-limits.js';
 import { RuntimeState } from './state/runtime-state.js';
 import { statusOf } from './status/log-status.js';
 import type { DaemonStatus } from './status/schema.js';
 
 /**
- * How long the start waits for logs to be found again. Requests wait in the socket meanwhile. A log with a
- * slower device is unknown until then, and the kernel reconnects to it.
+ * How long the start waits for logs to be found again. Requests wait in the socket meanwhile. After that only
+ * the requests of a log with a slower device wait.
  */
 export const RESTORE_MS_MAX = 1500;
 
@@ -91,6 +93,7 @@ class Daemon implements RunningDaemon {
   readonly #reloads: LocalReloads;
   readonly #keeper: LegKeeper | null;
   readonly #notes: LegsDirectory | null;
+  readonly #health: HealthWatch | null;
   readonly #startedAt = performance.now();
   readonly #ticker = new Ticker((nowMs) => this.#tick(nowMs));
   readonly #owed: OwedRequests;
@@ -110,6 +113,7 @@ class Daemon implements RunningDaemon {
     const settings = new LiveSettings(
       { ...config.lazyClear, markAheadBytes: config.markAheadBytes ?? 0 },
       logger,
+      config.resyncRateMax,
     );
     this.#transport = observer.observe(
       openRequestTransport({
@@ -136,6 +140,7 @@ class Daemon implements RunningDaemon {
       send: sendLate,
       logger,
       onTickNeeded: this.#ticker.start,
+      restoring: (name) => this.#restorer.pending(name),
       lastSeq,
     });
     const again = (seq: number, port: number) => {
@@ -170,6 +175,8 @@ class Daemon implements RunningDaemon {
     this.#keeper = run === null || config.deadLegs === 'hold' ? null : openLegKeeper(parts, logger);
     this.#notes = openLegsDirectory(config, this.#keeper !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;
+    const served = () => [...logs.entries()].map(([, log]) => log);
+    this.#health = config.unsafeAcceptUserRequests ? null : new HealthWatch(served, logger);
     const logTypes: LogTypes = parts.logTypes ?? new Map();
     this.#making = new LogMaking({
       logs,
@@ -179,6 +186,11 @@ class Daemon implements RunningDaemon {
         allocateImage,
         reply: replyLate,
         replyCount: lateCounts(sendLate),
+        copies: {
+          limits: new CopyLimits(() => settings.read().resyncRateMax ?? 0),
+          replyValue: lateInSync(sendLate),
+          replyWork: latePairs(sendLate),
+        },
         again,
         onTableNeeded: this.#reloads.want,
         keeper: this.#keeper,
@@ -238,6 +250,7 @@ class Daemon implements RunningDaemon {
       this.#start.haste?.end();
       this.#start.onServing?.();
       this.#making.begun();
+      this.#health?.start();
     });
     if (owedAround !== null) askAgain(owedAround, owedBefore, (bytes, port) => transport.send(bytes, port));
     logger.info(
@@ -289,7 +302,7 @@ class Daemon implements RunningDaemon {
   }
 
   status(): DaemonStatus {
-    const logs = [...this.#dispatcher.logs.entries()].map(([, served]) => statusOf(served));
+    const logs = [...this.#dispatcher.logs.entries()].map(([, served]) => statusOf(served, this.#health));
     return {
       version: manifest.version,
       pid: process.pid,
@@ -307,6 +320,7 @@ class Daemon implements RunningDaemon {
       ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
       refusals: [...this.#constructs.refusals.list],
       ...(this.#notes?.notes.length ? { legNotes: this.#notes.notes } : {}),
+      ...this.#health?.status,
     };
   }
 
@@ -336,9 +350,7 @@ class Daemon implements RunningDaemon {
   }
 
   async #release(): Promise<void> {
-    this.#cluster?.close();
-    this.#reloads.close();
-    this.#keeper?.close();
+    this.#closeParts();
     for (const [, served] of this.#dispatcher.logs.entries()) served.close();
     await this.#transport.close();
     this.#end(ExitCode.OK);
@@ -347,9 +359,7 @@ class Daemon implements RunningDaemon {
   async #close(reason: string, exitCode: number): Promise<void> {
     if (!this.#ticker.isPaused) await legsAnswer(this.#dispatcher.logs);
     this.#ticker.stop();
-    this.#cluster?.close();
-    this.#reloads.close();
-    this.#keeper?.close();
+    this.#closeParts();
     await this.#transport.close();
     const waiting = this.#restorer.unserved;
     const mirrors: string[] = [];
@@ -369,6 +379,10 @@ class Daemon implements RunningDaemon {
       this.#logger.info({ reason }, 'stopped: no log was in use');
     }
     this.#end(exitCode);
+  }
+
+  #closeParts(): void {
+    for (const part of [this.#cluster, this.#reloads, this.#keeper, this.#health]) part?.close();
   }
 
   #dispatchTotals(): Record<string, number> {

@@ -57,6 +57,14 @@ const errors = ({ lines }: Kernel) =>
   lines.filter(({ level }) => (level as number) >= 50).map(({ msg }) => String(msg));
 
 describe('a clustered log that is resumed', () => {
+  it('with a damaged record of legs is refused, and left as it is', async () => {
+    const machines = await removed('aa', 'bb');
+    const damaged = machines.device.media.fill(0x5a, 100, 101).slice();
+    expect(await resume(machines.kernel(2))).not.toBe(0);
+    expect(errors(machines.kernel(2)).join()).toContain('record of legs on the log device is damaged');
+    expect(machines.device.media).toEqual(damaged);
+  });
+
   it('with its own legs, by another node, is believed', async () => {
     const machines = await removed('aa', 'bb');
     const kernel = machines.kernel(2);

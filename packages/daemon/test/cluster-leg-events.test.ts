@@ -36,12 +36,13 @@ async function writeAndClear(machines: Machines, of: TestLog, region: number): P
 async function expectLost(machines: Machines, of: TestLog, region: number): Promise<void> {
   await expectOk(machines.kernel(1), of, RequestType.CLEAR_REGION, region);
   await becomes(async () => losses(machines.kernel(1)), 1);
-  // The next flushes are good, and tell of nothing.
-  const { legFlushes } = machines.device;
-  await new Promise((resolve) => setTimeout(resolve, 300));
-  expect(machines.device.legFlushes).toBeGreaterThanOrEqual(legFlushes);
-  expect(machines.device.isClean(region)).toBe(false);
   expect(await value(machines.kernel(1), of, RequestType.IS_CLEAN, region)).toBe(0);
+  // A suspend flushes the legs, and is answered when every clear is on the log device. That flush is good.
+  const { legFlushes } = machines.device;
+  for (const type of [RequestType.PRESUSPEND, RequestType.POSTSUSPEND])
+    await expectOk(machines.kernel(1), of, type);
+  expect(machines.device.legFlushes).toBeGreaterThan(legFlushes);
+  expect(machines.device.isClean(region)).toBe(false);
 }
 
 describe('a failed fsync of a clustered mirror', () => {
@@ -67,8 +68,7 @@ describe('a failed fsync of a clustered mirror', () => {
     await write(kernel, OF, 5);
     machines.device.mirror = { name: 'm', events: 9 };
     await expectLost(machines, OF, 5);
-    for (const type of [RequestType.PRESUSPEND, RequestType.POSTSUSPEND, RequestType.RESUME])
-      await expectOk(kernel, OF, type);
+    await expectOk(kernel, OF, RequestType.RESUME);
     expect(clusterOf(kernel, OF).needReload).toEqual([1]);
   });
 
@@ -81,7 +81,8 @@ describe('a failed fsync of a clustered mirror', () => {
     const { legFlushes } = device;
     await expectOk(machines.kernel(1), OF, RequestType.CLEAR_REGION, 5);
     await becomes(async () => device.legFlushes > legFlushes, true);
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    // By the next turn the flush has taken its result.
+    await new Promise(setImmediate);
     device.failLegs = false;
     await expectLost(machines, OF, 5);
   });
@@ -148,6 +149,9 @@ describe('a failed fsync of a clustered mirror', () => {
     seen[2] = { name: 'm', events: 9 };
     await expectOk(machines.kernel(1), OF, RequestType.CLEAR_REGION, 5);
     await becomes(async () => losses(machines.kernel(2)), 1);
+    // Until the mark has passed from node 1 to node 2, the region is dirty whatever node 2 does.
+    const marks = async () => String(clusterOf(machines.kernel(1), OF).members.map((node) => node.marks > 0));
+    await becomes(marks, 'false,true');
     await becomes(async () => value(machines.kernel(1), OF, RequestType.IS_CLEAN, 5), 0);
     await becomes(async () => machines.device.isClean(5), false);
     expect(losses(machines.kernel(1))).toBe(0);

@@ -179,3 +179,14 @@ describe('the first leg', () => {
     expect(losesFirst(orderOf(text), [reportOf(legsOf(text), failed)])).toBe(isLost);
   });
 });
+
+it('a disk that has the identity of a missing leg, and not its data, is added only by a whole copy', () => {
+  const legs = legsOf('A|b');
+  const fit = reportOf(legs, '', { b: true });
+  const reports = [fit, { ...fit, mismatches: ['b'] }];
+  expect([supportOf(legs, legOf('b'), [fit, fit]), supportOf(legs, legOf('b'), reports)]).toEqual([
+    'all',
+    'few',
+  ]);
+  expect([copyOf(legs, legsOf('Ab'), [fit]), copyOf(legs, legsOf('Ab'), reports)]).toEqual(['missed', 'all']);
+});

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Order, SharedLeg, Wish } from '../src/cluster-legs/notes.js';
+import type { Order, Report, SharedLeg, Wish } from '../src/cluster-legs/notes.js';
 import { planWish } from '../src/cluster-legs/plan.js';
 import { changeSharedLegs, type WishCare } from '../src/cluster-legs/wish.js';
 import { leg } from './helpers/mirror-machine.js';
@@ -34,4 +34,21 @@ it.each([
   };
   expect(await changeSharedLegs(care, { add: '8:32', remove: 'a', loseWrites })).toBe(refusal);
   expect(legs.used.map(({ name }) => name).join('')).toBe(names);
+});
+
+it('a disk with the identity of a missing leg is not added beside a clusterd that would believe it', async () => {
+  const report = { key: 'a', failed: [], reaches: {}, halted: null, foreign: null, wish: null };
+  const care: WishCare = {
+    order: null,
+    reports: new Map<number, Report>([
+      [1, { ...report, mismatches: ['b'] }],
+      [2, report],
+    ]),
+    site: { search: { look: async () => ({ ...leg(0), ...legOf('b'), isStandIn: false }) } },
+    reaches: async () => true,
+    wish: () => expect.unreachable(),
+  };
+  expect(await changeSharedLegs(care, { add: '8:16', isNew: true, loseWrites: false })).toMatch(
+    /node 2 is older/,
+  );
 });

@@ -110,3 +110,26 @@ describe('singled status', () => {
     expect(result.error).toContain('(pid: ');
   });
 });
+
+describe('singled config', () => {
+  const file = (content: string | Buffer): string => {
+    const name = path.join(scratch(), 'singled.toml');
+    fs.writeFileSync(name, content);
+    return name;
+  };
+
+  it.each([
+    ['a quoted key', '"deadLegs" = "hold"\n', 'hold'],
+    ['UTF-16', Buffer.from('\ufeffdeadLegs = "hold"\r\n', 'utf16le'), 'hold'],
+    ['a comment', '# deadLegs = "hold"\n', 'leave'],
+  ])('prints what the daemon would understand of %s', async (_, content, deadLegs) => {
+    const { code, out } = await singled('config', '--config', file(content));
+    expect([code, JSON.parse(out).deadLegs]).toEqual([0, deadLegs]);
+  });
+
+  it('fails for a file with which the daemon would not start', async () => {
+    const { code, out, error } = await singled('config', '--config', file('deadLegs = "wait"\n'));
+    expect([code, out]).toEqual([65, '']);
+    expect(error).toContain('deadLegs');
+  });
+});

@@ -144,8 +144,7 @@ describe('invalid control input', () => {
       code: 'ERR_CONTROL_TOO_MANY_CLIENTS',
     });
     first.destroy();
-    await new Promise((resolve) => setTimeout(resolve, 50));
-    expect(await controlRequest(socket, 'later')).toBe('done');
+    await expect.poll(() => controlRequest(socket, 'later')).toBe('done');
   });
 
   it('closes a connection that asks nothing', async () => {

@@ -129,6 +129,27 @@ describe('a log device that failed together with the first leg, and is back', ()
   });
 });
 
+it.each([
+  ['its only log device', false],
+  ['a log device that replaced a failed one', true],
+])('a damaged record of legs on %s stops the mirror, unless with sync', async (_, hasFailed) => {
+  const { write, exchanged } = await boot({ mode: 'nosync' });
+  if (hasFailed) {
+    device.failWrites = true;
+    await write();
+    await exchanged();
+    device = new MemoryDevice(16);
+    await boot();
+  }
+  const damaged = device.media.fill(0x5a, 100, 101).slice();
+  const refused = await boot();
+  expect(refused.machine.did).toEqual(['remove m']);
+  expect(refused.said()).toMatch(/IS NOT STARTED.*record of legs on the log device is damaged/);
+  expect(device.media).toEqual(damaged);
+  expect((await boot({ mode: 'sync' })).machine.did).toEqual([]);
+  expect(readImageRecord(device.media)?.devices).toHaveLength(2);
+});
+
 it('a resync after a crash makes the second leg stale: the kernel writes to the first alone', async () => {
   await (await boot({ mode: 'nosync' })).write();
   await boot();

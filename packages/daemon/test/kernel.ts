@@ -2,6 +2,7 @@ import { type LoopbackTransport, loopbackTransport } from '@dmlog/connector';
 import { imageBytes } from '@dmlog/log';
 import { decodeReply, encodeRequestInto, type FullReply, type Reply, RequestType } from '@dmlog/protocol';
 import pino from 'pino';
+import { onTestFinished } from 'vitest';
 import type { DaemonConfig } from '../src/config/schema.js';
 import type { LegComparison, SurveyedLeg } from '../src/device/leg-survey.js';
 import type { MapperDevice } from '../src/device/mapper-control.js';
@@ -173,6 +174,8 @@ export class Kernel {
       },
     };
     const daemon = await serve({ ...CONFIG, ...config }, logger, parts, options.start);
+    // Later tests share this process. The end is not awaited: it waits for a device that a test left hanging.
+    onTestFinished(() => void daemon.stop('the test has ended'));
     const kernel = new Kernel(daemon, transport as LoopbackTransport, replies, lines);
     kernel.#seq = options.firstSeq ?? 1;
     return kernel;

@@ -14,6 +14,8 @@ import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 
 class FakeMirror implements KeptMirror {
   readonly uuid = 'LVM-m';
+  readonly sectors = 16_384;
+  readonly logDevice = '254:3';
   readonly facts = new TableFacts(null);
   isLive = true;
   isInSync = true;
@@ -32,19 +34,21 @@ function setUp(find: () => string | null = () => null, unflushable = '', lock?: 
   const lines: string[] = [];
   const logger = pino({}, { write: (line: string) => void lines.push(JSON.parse(line).msg) });
   const machine = new Machine();
+  const failing = new Set<string>();
   const keeper = new LegKeeper(
     machine.run,
     logger,
     {
       find: async () => find(),
       look: async (number) => ({ ...leg(number === '4008:0' ? 0 : 1), isStandIn: false }),
+      fails: async ({ name }) => failing.has(name),
       flush: async (legs) => {
         if (legs.some(({ name }) => name === unflushable)) throw new Error('EIO');
       },
     },
     { lock },
   );
-  return { machine, keeper, lines };
+  return { machine, keeper, lines, failing };
 }
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
@@ -80,6 +84,19 @@ describe('a mirror whose leg dies', () => {
     await vi.advanceTimersByTimeAsync(LOOK_MS);
     expect(machine.did).toEqual([`load m ${mirror('2 4008:16 64 4008:48 0')}`, 'resume --noflush m']);
     expect(lines.at(-1)).toMatch(/^leg sda of m is back/);
+  });
+
+  it('keeps that leg while the other fails too, unseen by the kernel, and goes on when the other works', async () => {
+    const { machine, keeper, failing } = setUp();
+    machine.letters = 'DA';
+    failing.add('sdb');
+    const both = new FakeMirror([leg(0), leg(1)]);
+    keeper.suspect(both);
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect([machine.did, both.recorded.devices]).toEqual([[], [leg(0), leg(1)]]);
+    failing.clear();
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect(machine.did).toContain(`load m ${mirror('2 4008:16 64 254:9 0', '')}`);
   });
 
   it('takes no leg back while those in its table are dead', async () => {

@@ -237,10 +237,7 @@ describe('runDaemon', () => {
   }
 
   async function whenReady(socket: string): Promise<void> {
-    for (let i = 0; !fs.existsSync(socket); i++) {
-      if (i > 500) throw new Error(`no control socket at ${socket}`);
-      await new Promise((resolve) => setTimeout(resolve, 10));
-    }
+    await expect.poll(() => fs.existsSync(socket), { message: socket, interval: 10 }).toBe(true);
   }
 
   it('serves status and metrics until a signal stops it, and leaves nothing behind', async () => {

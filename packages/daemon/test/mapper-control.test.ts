@@ -8,6 +8,7 @@ describe("device-mapper's answer", () => {
   data.setUint32(20, 2, true);
   data.setUint32(32, 7, true);
   answer.set(Buffer.from('my mirror'), 48);
+  answer.set(Buffer.from('LVM-abc'), 176);
   for (const [at, start, next, type, text] of [
     [312, 0n, 64, 'linear', ''],
     [376, 8n, 128, 'mirror', 'core 1 1024 2 254:1 0 254:2 0'],
@@ -30,6 +31,6 @@ describe("device-mapper's answer", () => {
   });
 
   it('names the device and counts its events', () => {
-    expect(decodeDevice(answer)).toEqual({ name: 'my mirror', events: 7 });
+    expect(decodeDevice(answer)).toEqual({ name: 'my mirror', uuid: 'LVM-abc', events: 7 });
   });
 });

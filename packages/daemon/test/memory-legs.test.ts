@@ -100,6 +100,8 @@ describe('a mirror that begins', () => {
     });
     const mirror: KeptMirror = {
       uuid: 'U',
+      sectors: 64,
+      logDevice: null,
       facts: new TableFacts(null),
       isLive: true,
       isInSync: false,

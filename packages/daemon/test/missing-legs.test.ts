@@ -23,6 +23,16 @@ it('by its worldwide name, whatever it is called by now', async () => {
   expect(await findMissing(leg, null, after)).toBe('8:32');
 });
 
+it('not by a name that two disks have, unless it has never left', async () => {
+  const tree = new SysfsTree();
+  tree.add('sdb', '8:16', { ...named, diskseq: '3' });
+  tree.add('sdc', '8:32', { ...named, diskseq: '4' });
+  const leg = await recorded(tree, '8:16');
+  expect(await findMissing(leg, currentBoot(), tree)).toBe('8:16');
+  expect(await findMissing({ ...leg, sequence: 2 }, currentBoot(), tree)).toBeNull();
+  expect(await findMissing(leg, 'ff'.repeat(8), tree)).toBeNull();
+});
+
 it('by its number where it has no name: only the same disk, and only in the same boot', async () => {
   const tree = new SysfsTree();
   tree.add('vdb', '252:16', { diskseq: '7' });

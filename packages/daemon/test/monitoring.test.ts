@@ -30,8 +30,15 @@ const served = async (): Promise<Set<string>> =>
   new Set([...(await exposition()).matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name as string));
 
 it('every metric of a release is still there, of the same type and with the same labels', async () => {
-  const recorded = path.resolve(import.meta.dirname, '../../../tooling/promises/fixtures/metrics.txt');
-  const then = fs.readFileSync(recorded, 'utf8').trim().split('\n');
+  const fixtures = path.resolve(import.meta.dirname, '../../../tooling/promises/fixtures');
+  const linesOf = (file: string) => fs.readFileSync(path.join(fixtures, file), 'utf8').trim().split('\n');
+  // Labels that only real legs and clusters bring are compared by the lab's scenario `stored-mirrors`.
+  const types = fs
+    .readdirSync(fixtures, { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('metrics.txt'))
+    .flatMap(linesOf)
+    .filter((line) => line.startsWith('#'));
+  const then = [...types, ...linesOf('2477009/metrics.txt')];
   // `name{label="value"} 1` as `name{label}`.
   const now = (await exposition())
     .split('\n')

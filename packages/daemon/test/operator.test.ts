@@ -315,6 +315,7 @@ describe('settings', () => {
     const { kernel, socket } = await daemon({ '/dev/log': device, '/dev/other': other });
     await kernel.resume(A, '16384 disk /dev/log 1024 nosync');
     expect(await controlRequest(socket, 'settings')).toEqual({
+      resyncRateMax: 0,
       lazyClearMs: 0,
       lazyClearRegionsMax: 1000,
       markAheadBytes: 0,
@@ -325,6 +326,7 @@ describe('settings', () => {
       lazyClearRegionsMax: 1000,
       markAheadBytes: 0,
       logLevel: 'warn',
+      resyncRateMax: 0,
     };
     expect(await controlRequest(socket, 'settings', { lazyClearMs: 3_600_000, logLevel: 'warn' })).toEqual(
       changed,

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { RequestType as R } from '@dmlog/protocol';
+import { Errno, RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it, vi } from 'vitest';
 import {
   HEAD_BYTES,
@@ -417,7 +417,7 @@ describe('the last line of a daemon', () => {
 });
 
 describe('a log device that does not answer', () => {
-  it('holds up its own log only: it is unknown until the device answers, and the kernel reconnects', async () => {
+  it('holds up its own log only: its requests wait until the device answers, and are repeated then', async () => {
     const host = new Host();
     const device = new MemoryDevice(REGIONS);
     const first = await host.start(onDevice(device));
@@ -427,14 +427,36 @@ describe('a log device that does not answer', () => {
     device.beforeOpen = () => new Promise((resolve) => (answer = resolve));
     const second = await host.start(onDevice(device));
     expect(values(await second.ask(A, R.GET_SYNC_COUNT))).toEqual([3]);
-    expect(errnoOf(await second.ask(B, R.MARK_REGION, 0))).toBe(3);
+    const held = [second.send(B, R.MARK_REGION, u64s([0])), second.send(B, R.PRESUSPEND, new Uint8Array())];
     const reconnect = second.send(B, R.CTR, new TextEncoder().encode(`${DISK} nosync\0`));
     expect(await second.settled(reconnect)).toBeNull();
+    expect(held.map((seq) => second.replyTo(seq))).toEqual([null, null]);
     answer();
+    for (const seq of held) expect(errnoOf(await second.settled(seq))).toBe(Errno.EAGAIN);
     expect(errnoOf(await second.settled(reconnect))).toBe(0);
     expect(errnoOf(await second.ask(B, R.RESUME))).toBe(0);
     expect(values(await second.ask(B, R.GET_SYNC_COUNT))).toEqual([REGIONS]);
     expect(device.opened).toBe(2);
+    expect(second.daemon.status().transport).toMatchObject({ unknownLogs: 0 });
+  });
+
+  it('finds a log once and at once when it is asked for, however many devices of other logs hang', async () => {
+    const host = new Host();
+    const devices = Array.from({ length: 40 }, (_, i) => new MemoryDevice(REGIONS, `254:${i}`));
+    const byNumber = Object.fromEntries(devices.map((device) => [device.deviceNumber, device]));
+    const logOf = (i: number) => log(`LVM-${i}`, i + 1);
+    const first = await host.start(byNumber);
+    for (const i of devices.keys()) await first.resume(logOf(i), `16384 disk 254:${i} 1024 nosync`);
+    const reads: (() => void)[] = [];
+    for (const device of devices) device.beforeRead = () => new Promise((resolve) => reads.push(resolve));
+    const second = await host.start(byNumber);
+    const queued = devices.findIndex(({ opened }) => opened === 1);
+    for (const device of devices) device.beforeRead = null;
+    expect(errnoOf(await second.ask(logOf(queued), R.GET_SYNC_COUNT))).toBe(Errno.EAGAIN);
+    expect(values(await second.ask(logOf(queued), R.GET_SYNC_COUNT))).toEqual([REGIONS]);
+    for (const endRead of reads) endRead();
+    await expect.poll(() => second.daemon.status().logs.length).toBe(devices.length);
+    expect(devices.map(({ opened }) => opened)).toEqual(devices.map(() => 2));
   });
 });
 

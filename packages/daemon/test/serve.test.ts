@@ -238,8 +238,9 @@ describe('a disk log', () => {
     await kernel.ask(A, R.FLUSH);
     await kernel.ask(A, R.CLEAR_REGION, 5);
     await kernel.ask(A, R.FLUSH);
-    await new Promise((resolve) => setTimeout(resolve, 50));
-    expect(device.legFlushes).toBe(1);
+    await expect.poll(() => kernel.daemon.status().logs[0]?.legFlushFailures).toBeGreaterThan(0);
+    // A suspend is answered when every clear is on the log device.
+    for (const type of [R.PRESUSPEND, R.POSTSUSPEND]) await kernel.ask(A, type);
     expect(device.isClean(5)).toBe(false);
   });
 

@@ -7,7 +7,7 @@ import { scratchDirectory } from './helpers/scratch.js';
 import { Kernel, log, MemoryDevice, values } from './kernel.js';
 
 /** What a daemon of a release left behind when it was killed; its README says how. */
-const STORED = resolve(import.meta.dirname, '../../../tooling/promises/fixtures/stored');
+const STORED = resolve(import.meta.dirname, '../../../tooling/promises/fixtures/2477009/stored');
 
 it('finds the logs of a release as they were: in the runtime state, and on the log device', async () => {
   const runtimeDir = scratchDirectory();

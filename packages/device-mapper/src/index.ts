@@ -56,6 +56,7 @@ export {
   parseMirrorStatus,
 } from './mirror-status.js';
 export { completeLegsFirst, type LiveMirror, readMirrors } from './mirrors.js';
+export { isLvmUuid, mapperUuidOf } from './owner.js';
 export {
   type ChangeLines,
   devicesOf,
@@ -68,4 +69,11 @@ export {
   resumeCommand,
   uuidsOf,
 } from './reload.js';
-export { type Dmsetup, dmsetup } from './run.js';
+export {
+  allTables,
+  type Dmsetup,
+  dmsetup,
+  isDeviceAbsent,
+  systemProgramEnvironment,
+  withoutUdevWait,
+} from './run.js';

@@ -7,7 +7,7 @@ import {
   withLegFirst,
 } from './mirror-line.js';
 import { hasLostWrites, type MirrorStatus, parseMirrorStatus } from './mirror-status.js';
-import type { Dmsetup } from './run.js';
+import { allTables, askAboutAll, type Dmsetup } from './run.js';
 
 /** One mirror of a live table. */
 export interface LiveMirror {
@@ -20,12 +20,12 @@ export interface LiveMirror {
 
 /** All mirrors of this machine, with the state of their legs. Rejects where dmsetup cannot tell. */
 export async function readMirrors(run: Dmsetup): Promise<LiveMirror[]> {
-  const tables = parseDevices(await run(['table']));
+  const tables = parseDevices(await allTables(run));
   const isMirror = (line: string): boolean => parseMirrorLine(line) !== null;
   if (!tables.some(({ lines }) => lines.some(isMirror))) return [];
   // Without --noflush the status of a thin pool, which has no part in this, would commit its metadata.
   const statuses = new Map(
-    parseDevices(await run(['status', '--noflush'])).map(({ name, lines }) => [name, lines]),
+    parseDevices(await askAboutAll(run, ['status', '--noflush'])).map(({ name, lines }) => [name, lines]),
   );
   return tables.flatMap(({ name, lines }) =>
     lines.flatMap((text) => {

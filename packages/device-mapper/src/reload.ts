@@ -1,7 +1,7 @@
 import { type LiveDevice, readDevice } from './device.js';
 import { type DeviceLines, parseDevices, parseLines } from './lines.js';
 import { asOldLog, parseMirrorLine } from './mirror-line.js';
-import type { Dmsetup } from './run.js';
+import { allTables, type Dmsetup } from './run.js';
 
 /**
  * How tables are exchanged under a mirror. The kernel may hold writes since a leg or the log device failed.
@@ -55,7 +55,7 @@ export async function reloadMirrors(
   uuids: string | readonly string[],
   change?: ChangeLines,
 ): Promise<Reload[]> {
-  const found = devicesOf(uuids, await run(['table']));
+  const found = devicesOf(uuids, await allTables(run));
   const results: Reload[] = [];
   for (const [i, { name, lines }] of found.entries()) {
     const about = { name, uuids: uuidsOf(lines) };

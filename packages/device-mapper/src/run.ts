@@ -2,6 +2,9 @@ import { execFile } from 'node:child_process';
 
 /** A suspend waits for all I/O of the device. A longer wait is a fault that needs the operator. */
 const DMSETUP_MS_MAX = 60_000;
+const LISTINGS_MAX = 5;
+/** Searched after PATH, which lacks them under cron. */
+const SYSTEM_PATH = '/usr/local/sbin:/usr/sbin:/sbin';
 
 /**
  * Runs `dmsetup` with these arguments and this standard input, and resolves with its standard output; rejects
@@ -9,20 +12,75 @@ const DMSETUP_MS_MAX = 60_000;
  */
 export type Dmsetup = (args: readonly string[], input?: string) => Promise<string>;
 
+/** The environment for a system program: it is found in sbin, and its messages are not translated. */
+export function systemProgramEnvironment(): Record<string, string | undefined> {
+  const path = process.env['PATH'];
+  return { ...process.env, PATH: path ? `${path}:${SYSTEM_PATH}` : SYSTEM_PATH, LC_ALL: 'C' };
+}
+
+/**
+ * The same command, but it ends when the kernel is done. Otherwise dmsetup waits until udev has handled the
+ * event, which takes minutes while many disks fail. The device's links may lag behind then.
+ */
+export function withoutUdevWait([verb = '', ...rest]: readonly string[]): string[] {
+  return ['create', 'resume', 'remove'].includes(verb) ? [verb, '--noudevsync', ...rest] : [verb, ...rest];
+}
+
+/**
+ * Rejects with the `code` `ERR_DMSETUP_FORBIDDEN` if the user lacks the rights, else with `ERR_DMSETUP`. A
+ * resume does not wait for udev: it changes no link, and the next exchange of tables may be waiting for it.
+ */
 export const dmsetup: Dmsetup = (args, input = '') =>
   new Promise((resolve, reject) => {
-    const options = { timeout: DMSETUP_MS_MAX, killSignal: 'SIGKILL' } as const;
-    const child = execFile('dmsetup', [...args], options, (error, stdout, stderr) => {
-      if (error === null) resolve(stdout);
-      else reject(new Error(`dmsetup ${args.join(' ')}: ${saidOf(stderr) || error.message}`));
+    const options = {
+      timeout: DMSETUP_MS_MAX,
+      killSignal: 'SIGKILL',
+      env: systemProgramEnvironment(),
+    } as const;
+    const words = args[0] === 'resume' ? withoutUdevWait(args) : [...args];
+    const child = execFile('dmsetup', words, options, (error, stdout, stderr) => {
+      if (error === null) return resolve(stdout);
+      const said = saidOf(stderr) || whySilent(error);
+      const isForbidden = /failed: (Permission denied|Operation not permitted)/.test(said);
+      const message = `dmsetup ${args.join(' ')}: ${said}${isForbidden ? '; run this as root' : ''}`;
+      reject(
+        Object.assign(new Error(message), { code: isForbidden ? 'ERR_DMSETUP_FORBIDDEN' : 'ERR_DMSETUP' }),
+      );
     });
     // It may end without reading: its status tells.
     child.stdin?.on('error', () => {});
     child.stdin?.end(input);
   });
 
+/**
+ * Whether dmsetup has failed because a device is absent. "No such device or address" alone is not enough: it
+ * may be said of /dev/mapper/control.
+ */
+export const isDeviceAbsent = (error: unknown): boolean =>
+  error instanceof Error &&
+  /table ioctl on .* failed: No such device or address|Device does not exist/.test(error.message);
+
+/** Runs a query about all devices. dmsetup fails if one of them is removed meanwhile, and is asked again then. */
+export async function askAboutAll(run: Dmsetup, args: readonly string[]): Promise<string> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await run(args);
+    } catch (error) {
+      if (attempt === LISTINGS_MAX || !isDeviceAbsent(error)) throw error;
+    }
+  }
+}
+
+/** The live tables of all devices, as `dmsetup table` prints them. */
+export const allTables = (run: Dmsetup): Promise<string> => askAboutAll(run, ['table']);
+
 /** What went wrong, in one line: dmsetup says "Command failed." behind it. */
 function saidOf(stderr: string): string {
   const lines = stderr.split('\n').map((line) => line.trim());
   return lines.filter((line) => line !== '' && line !== 'Command failed.').join('; ');
+}
+
+function whySilent({ code, killed, message }: { code?: unknown; killed?: unknown; message: string }): string {
+  if (code === 'ENOENT') return `the program is neither in PATH nor in ${SYSTEM_PATH}: install dmsetup`;
+  return killed === true ? `no answer within ${DMSETUP_MS_MAX / 1000} s` : message.trim();
 }

@@ -157,6 +157,17 @@ it('mirrors are read with the state of their legs, each line with its own', asyn
   ]);
 });
 
+it.each(['Device does not exist.', 'device-mapper: table ioctl on x  failed: No such device or address'])(
+  'mirrors are read although other devices are removed meanwhile: %s',
+  async (said) => {
+    const dm = new DeviceMapper({ m: { lines: [mirror(0, 'U')], status: [] } });
+    let calls = 0;
+    const gone = () => Promise.reject(new Error(`dmsetup: ${said}`));
+    expect(await readMirrors((args) => (calls++ % 2 === 0 ? gone() : dm.run(args)))).toHaveLength(1);
+    await expect(readMirrors(gone)).rejects.toThrow(said);
+  },
+);
+
 describe('a mirror that goes on without a leg that failed writes', () => {
   const line = (type: string) => `0 8192 mirror userspace 3 U ${type} 1024 2 8:0 0 8:16 0`;
   const status = ['0 8192 mirror 2 8:0 8:16 7/8 1 DA 1 core'];

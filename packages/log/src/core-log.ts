@@ -17,6 +17,9 @@ import { missedResume, mustWaitForResume } from './request-kinds.js';
 import { ResyncWork } from './resync-work.js';
 import { CORE_SECTIONS, coreSections, StateKeeper } from './state-keeper.js';
 
+/** {@link CoreLog.resyncNote} is kept in the flags from this bit on. Only `core` and `disk` logs get one. */
+const RESYNC_NOTE_SHIFT = 16;
+
 /** What stands for the bitmaps of a log that was not prepared. */
 const NOTHING = new RegionBitmap(0);
 
@@ -43,6 +46,7 @@ export class CoreLog implements DirtyLog {
   #state: LogState = 'constructed';
   readonly #work: ResyncWork;
   readonly #keeper: StateKeeper;
+  #resyncNote = 0;
   /** The kernel used this log before, with a daemon whose state is gone. */
   protected readonly reconnected: boolean;
   /** Everything is in sync from RESUME on. */
@@ -100,6 +104,50 @@ export class CoreLog implements DirtyLog {
     return this.#state !== 'constructed' && this.clean.get(region);
   }
 
+  // For a daemon that copies regions in the kernel's place.
+
+  /** 16 bits of the daemon, kept with the log's state. Zero at first, and after a daemon that keeps none. */
+  get resyncNote(): number {
+    return this.#resyncNote;
+  }
+
+  noteResync(note: number): void {
+    this.#resyncNote = note;
+    this.commit();
+  }
+
+  /** False: what is not in sync stays so until the next table. */
+  get mayResync(): boolean {
+    return this.offersWork;
+  }
+
+  /** The first region at or after `from` that is not in sync, or −1. */
+  nextOutOfSync(from: number): number {
+    return from < this.regionCount ? this.inSync.nextZero(from) : -1;
+  }
+
+  /** The daemon has made the legs equal in a region that is out of sync and has no write under way. */
+  copied(region: number, effects: Effects): void {
+    // In this order: if the process dies in between, the next start finds the region dirty and out of sync.
+    this.onCleared(region, effects);
+    this.#setInSync(region, effects);
+  }
+
+  /** The daemon's copy has failed. The kernel gets no region before the next RESUME either. */
+  copyFailed(): void {
+    this.#work.stop();
+    this.commit();
+  }
+
+  /** Answers GET_RESYNC_WORK. */
+  offerWork(effects: Effects): void {
+    if (this.#work.maySearch && this.#state === 'live' && this.offersWork) {
+      this.#work.leaseNext(this.inSync);
+      this.commit();
+    }
+    this.#work.answer(effects);
+  }
+
   request(view: FrameView, port: number, effects: Effects): void {
     if (missedResume(this.#state, view)) {
       effects.reply = ReplyKind.UNKNOWN;
@@ -120,7 +168,7 @@ export class CoreLog implements DirtyLog {
       case RequestType.GET_SYNC_COUNT:
         return effects.value(this.inSyncCount);
       case RequestType.GET_RESYNC_WORK:
-        return this.#getResyncWork(effects);
+        return this.offerWork(effects);
       case RequestType.SET_REGION_SYNC:
         return this.#setRegionSync(view, effects);
       case RequestType.IS_CLEAN:
@@ -142,6 +190,7 @@ export class CoreLog implements DirtyLog {
     if (found === null || typeof found === 'string') return found;
     this.#state = found.state;
     this.adoptKept(found.kept, found.flags);
+    this.#resyncNote = (found.flags & ~this.keptFlags) >>> RESYNC_NOTE_SHIFT;
     this.#work.restore(found, this.inSync);
     this.commit();
     return null;
@@ -182,7 +231,7 @@ export class CoreLog implements DirtyLog {
 
   /** Keeps the fields for the next process. Call it before a reply rests on them. Bitmaps need no commit. */
   protected commit(): void {
-    this.#keeper.commit(this.keptState, this.keptFlags, this.#work);
+    this.#keeper.commit(this.keptState, this.keptFlags | (this.#resyncNote << RESYNC_NOTE_SHIFT), this.#work);
   }
 
   // What a log type keeps for the next process, besides lease and search.
@@ -318,29 +367,24 @@ export class CoreLog implements DirtyLog {
     this.onFlush(view, port, effects);
   }
 
-  #getResyncWork(effects: Effects): void {
-    if (this.#work.maySearch && this.#state === 'live' && this.offersWork) {
-      this.#work.leaseNext(this.inSync);
-      this.commit();
-    }
-    this.#work.answer(effects);
+  #setInSync(region: number, effects: Effects): void {
+    this.inSync.set(region);
+    if (this.inSync.count === this.regionCount) this.onAllInSync(effects);
   }
 
   #setRegionSync(view: FrameView, effects: Effects): void {
     const region = view.region(0);
     if (!(region < this.regionCount)) return effects.fail(Errno.EINVAL);
-    const wasLeased = region === this.#work.lease;
-    if (wasLeased) this.#work.lease = -1;
-    if (view.inSync()) {
-      this.inSync.set(region);
-      if (this.inSync.count === this.regionCount) this.onAllInSync(effects);
-    } else {
+    if (region === this.#work.lease) this.#work.lease = -1;
+    if (view.inSync()) this.#setInSync(region, effects);
+    else {
+      this.#work.stop();
       this.inSync.clear(region);
       this.onMarked(region);
       if (this.clean.clear(region)) this.onDirtied(region);
     }
     // After the bit: a lease that is kept too long is offered again, one that is forgotten too early is not.
-    if (wasLeased) this.commit();
+    this.commit();
     effects.ack();
   }
 

@@ -182,7 +182,7 @@ export class DiskLog extends CoreLog {
   }
 
   protected override get offersWork(): boolean {
-    return this.mayCopy && !this.#core.doubts.withheld && !this.#core.doubts.oneLeg;
+    return this.mayCopy && !this.#core.doubts.forbidsCopies;
   }
 
   // Requests
@@ -300,6 +300,7 @@ export class DiskLog extends CoreLog {
    */
   imageRestored(errno: number, effects: Effects): void {
     this.#writes.restore(errno, effects);
+    if (this.#legRecord.noteLostWrites()) this.#writes.beginMarks(effects);
   }
 
   /**
@@ -351,6 +352,7 @@ export class DiskLog extends CoreLog {
   legsFlushed(flushed: boolean, effects: Effects): void {
     if (flushed && !this.#core.doubts.writesLost) this.#release.cleanOld();
     else this.#core.loseWrites();
+    if (this.#legRecord.noteLostWrites()) this.#writes.beginMarks(effects);
     this.#legsEnded(flushed, effects);
   }
 

@@ -9,6 +9,7 @@
  * |     20 |    4 | crc           | u32    | CRC-32 of bytes 24…495                                                        |
  * |     24 |    2 | version       | u16    | 2                                                                             |
  * |     26 |    1 | flags         | u8     | 1: made by `nosync`, so legs may differ where nothing was written             |
+ * |        |      |               |        | 2: {@link ImageRecord.tracksLegs}                                             |
  * |     27 |    1 | legs          | u8     | how many are described, at most {@link RECORD_LEGS_MAX}                       |
  * |     28 |    4 | region size   | u32    | in sectors                                                                    |
  * |     32 |    8 | length        | u64    | of the target, in sectors                                                     |
@@ -29,10 +30,11 @@
  * |       34 |   14 | name        | bytes  | for people: `sdb`, `vg-leg1`; ASCII, as the kernel has it, cut, zeros behind  |
  *
  * How to read it: {@link readImageRecord} of the device's first 512 bytes; then `orderLegs` says which leg a
- * table must name first, or that none may be made. An image without a record, or with one of another version,
- * is believed as it is.
+ * table must name first, or that none may be made. An image without a record, or with one of version 1, is
+ * believed as it is. See {@link recordFault} for a record that cannot be read.
  */
 import { crc32 } from '@dmlog/bitmap';
+import { IMAGE_MAGIC, readHeader } from './image.js';
 
 export const RECORD_OFFSET = 16;
 /** MAX_NR_MIRRORS of drivers/md/dm-raid1.c. */
@@ -48,6 +50,7 @@ export const BOOT_BYTES = 8;
 const MAGIC = 0x474c4d44;
 const VERSION = 2;
 const MADE_BY_NOSYNC = 1;
+const TRACKS_LEGS = 2;
 const AT = {
   magic: 16,
   crc: 20,
@@ -66,6 +69,8 @@ const AT = {
 const LEG_AT = { identity: 0, device: 16, staleSince: 20, sequence: 24, offset: 28, name: 34 } as const;
 const LEG_BYTES = LEG_AT.name + LEG_NAME_BYTES;
 const END = AT.leg + RECORD_LEGS_MAX * LEG_BYTES;
+/** Where a record of version 1 ends. It has no stale legs, and is not read. */
+const VERSION_1_END = 200;
 
 /** {@link LEG_IDENTITY_BYTES} bytes in hexadecimal, or null: nothing tells this device from others. */
 export type LegIdentity = string | null;
@@ -105,6 +110,11 @@ export interface ImageRecord extends RecordedLegs {
   readonly regionSizeSectors: number;
   readonly regionCount: number;
   readonly madeByNosync: boolean;
+  /**
+   * No write was acknowledged without a leg that is not stale, in dirty regions too. Absent: in dirty regions
+   * only the first leg is known to have all data.
+   */
+  readonly tracksLegs?: boolean | undefined;
   /** Tells this log from earlier logs of the mirror. Absent: the mirror has had no other. */
   readonly stamp?: number | undefined;
   /** What identifies each of {@link devices}. */
@@ -130,11 +140,31 @@ export function readImageRecord(image: Uint8Array): ImageRecord | null {
     regionSizeSectors: data.getUint32(AT.regionSize, true),
     regionCount: Number(data.getBigUint64(AT.regionCount, true)),
     madeByNosync: (data.getUint8(AT.flags) & MADE_BY_NOSYNC) !== 0,
+    ...((data.getUint8(AT.flags) & TRACKS_LEGS) === 0 ? {} : { tracksLegs: true }),
     legs: devices.map(({ identity }) => identity),
     devices,
     inTable: Math.min(data.getUint8(AT.inTable), count),
     boot: hexAt(image, AT.boot, BOOT_BYTES),
   };
+}
+
+/**
+ * Says why the image's record cannot be read, if the image has one. Any leg may be stale then, so no mirror may
+ * begin until the operator has chosen a leg. Null: the record is whole, or there is none.
+ */
+export function recordFault(image: Uint8Array): string | null {
+  if (image.byteLength < END || readHeader(image).magic !== IMAGE_MAGIC) return null;
+  if (readImageRecord(image) !== null) return null;
+  const data = viewOf(image);
+  const version = data.getUint16(AT.version, true);
+  const hasMagic = data.getUint32(AT.magic, true) === MAGIC;
+  const isWhole =
+    data.getUint32(AT.crc, true) === crc32(image, AT.version, version === 1 ? VERSION_1_END : END);
+  // The kernel's log leaves whatever the device held. The checksum tells that from a record with a damaged magic.
+  if (!hasMagic && !(isWhole && version === VERSION)) return null;
+  if (isWhole && version === 1) return null;
+  const what = version > VERSION ? `is damaged or of a newer dmlog (version ${version})` : 'is damaged';
+  return `the record of legs on the log device ${what}, and only it tells which leg has all data`;
 }
 
 function legAt(image: Uint8Array, index: number): RecordedLeg {
@@ -179,7 +209,7 @@ export function writeImageRecord(image: Uint8Array, record: Omit<ImageRecord, 'l
   const data = viewOf(image);
   data.setUint32(AT.magic, MAGIC, true);
   data.setUint16(AT.version, VERSION, true);
-  data.setUint8(AT.flags, record.madeByNosync ? MADE_BY_NOSYNC : 0);
+  data.setUint8(AT.flags, (record.madeByNosync ? MADE_BY_NOSYNC : 0) | (record.tracksLegs ? TRACKS_LEGS : 0));
   data.setUint8(AT.legs, devices.length);
   data.setUint32(AT.regionSize, record.regionSizeSectors, true);
   data.setBigUint64(AT.length, BigInt(record.targetSectors), true);

@@ -52,6 +52,8 @@ export interface ImageSubject {
    * the first leg alone, and acknowledges that (dm-raid1.c, do_writes).
    */
   readonly recordsResync?: boolean;
+  /** See {@link ImageRecord.tracksLegs}. The daemon promises it for this table. */
+  readonly tracksLegs?: boolean;
   /** The image is outdated, and a new log begins on the device. */
   readonly renewal?: ImageRenewal;
   /** Seconds since 1970. */
@@ -67,7 +69,7 @@ export interface ImageSubject {
 export type RecordVerdict =
   /** The image belongs to this mirror, or has no record. */
   | { readonly kind: 'same' }
-  /** The record fits, but some leg has no identity. Only the legs' data can tell more. */
+  /** The record fits, but some leg has no identity of its own. Only the legs' data can tell more. */
   | { readonly kind: 'unsure' }
   /**
    * The image's bits say nothing of this mirror. `isFirstLeg`: the unknown leg is the first, and would be
@@ -100,7 +102,7 @@ export function judgeRecord(
       isStranger(legs, record),
     );
   if (strangers.length > unknownThen) return other('a leg is another device', isStranger(legs, record));
-  const isTold = unknownThen === 0 && legs.every((leg) => leg !== null);
+  const isTold = [record.legs, legs].every((all) => !all.includes(null) && new Set(all).size === all.length);
   return isTold || record.madeByNosync ? { kind: 'same' } : { kind: 'unsure' };
 }
 
@@ -168,7 +170,8 @@ export function describeImage(
   const { devices, inTable, boot } = legs;
   const geometry = { targetSectors, regionSizeSectors, regionCount };
   const stamp = renewal?.stamp ?? before?.stamp;
-  return writeImageRecord(image, { ...geometry, stamp, madeByNosync, devices, inTable, boot });
+  const tracksLegs = subject?.tracksLegs;
+  return writeImageRecord(image, { ...geometry, stamp, madeByNosync, tracksLegs, devices, inTable, boot });
 }
 
 /** The legs of the table, each as stale as it was, and behind them those that the mirror goes on without. */
@@ -216,16 +219,23 @@ export const isCopying = ({ devices, inTable }: RecordedLegs): boolean =>
 /** Has an image that describes its mirror, or none, say something else of the legs. */
 export function changeLegs(image: Uint8Array, parameters: LogParameters, legs: RecordedLegs): void {
   const { targetSectors, regionSizeSectors, regionCount } = parameters;
-  const { madeByNosync = true, stamp } = readImageRecord(image) ?? {};
+  const { madeByNosync = true, stamp, tracksLegs } = readImageRecord(image) ?? {};
   const { devices, inTable, boot } = legs;
   writeImageRecord(image, {
     targetSectors,
     regionSizeSectors,
     regionCount,
     madeByNosync,
+    tracksLegs,
     stamp,
     devices,
     inTable,
     boot,
   });
+}
+
+/** Takes {@link ImageRecord.tracksLegs} out of the image. True if it was there. */
+export function stopTrackingLegs(image: Uint8Array): boolean {
+  const record = readImageRecord(image);
+  return record?.tracksLegs === true && writeImageRecord(image, { ...record, tracksLegs: false });
 }

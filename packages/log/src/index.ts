@@ -55,11 +55,13 @@ export {
   type FoundLeg,
   type ImageRecord,
   LEG_IDENTITY_BYTES,
+  LEG_NAME_BYTES,
   type LegIdentity,
   RECORD_LEGS_MAX,
   type RecordedLeg,
   type RecordedLegs,
   readImageRecord,
+  recordFault,
   writeImageRecord,
 } from './image-record.js';
 export {

@@ -2,7 +2,7 @@
  * Which legs a mirror may begin with. The kernel copies from the first leg of a table, and reads it where the
  * legs differ.
  */
-import type { FoundLeg, RecordedLeg, RecordedLegs } from './image-record.js';
+import type { FoundLeg, LegIdentity, RecordedLeg, RecordedLegs } from './image-record.js';
 
 /**
  * What the record says of a device.
@@ -37,12 +37,14 @@ export function orderLegs(
   const isWhole = record === null || record.devices.every(({ staleSince }) => staleSince === null);
   if (isWhole) return { order: indices, standings: devices.map(() => 'complete'), missing: [] };
   const entries = matchLegs(record, devices, boot);
+  const identityOf = soleIdentity(record, devices);
   // Devices that nothing identifies are some of these.
-  const nameless = record.devices.filter((leg) => leg.identity === null && !entries.includes(leg));
-  const standings = devices.map(({ identity }, i): LegStanding => {
+  const nameless = record.devices.filter((leg) => identityOf(leg) === null && !entries.includes(leg));
+  const standings = devices.map((device, i): LegStanding => {
     const entry = entries[i] ?? null;
     if (entry !== null) return entry.staleSince === null ? 'complete' : 'stale';
-    if (identity !== null || nameless.every(({ staleSince }) => staleSince !== null)) return 'stale';
+    if (identityOf(device) !== null || nameless.every(({ staleSince }) => staleSince !== null))
+      return 'stale';
     return 'unknown';
   });
   const first = standings.indexOf('complete');
@@ -66,19 +68,30 @@ export function matchLegs(
   boot: string | null,
 ): (RecordedLeg | null)[] {
   const isSameBoot = boot !== null && record.boot === boot;
+  const identityOf = soleIdentity(record, devices);
   const isSame = (leg: RecordedLeg, device: FoundLeg): boolean =>
-    device.identity === null && leg.identity === null
+    identityOf(device) === null && identityOf(leg) === null
       ? isSameBoot &&
         device.deviceNumber !== null &&
         leg.deviceNumber === device.deviceNumber &&
         leg.sequence === device.sequence
-      : device.identity !== null && leg.identity === device.identity;
+      : identityOf(leg) === identityOf(device);
   const found = devices.map((device) => record.devices.find((leg) => isSame(leg, device)) ?? null);
-  const left = record.devices.filter((leg) => leg.identity === null && !found.includes(leg));
-  const nameless = devices.filter(({ identity }, i) => identity === null && found[i] === null);
+  const left = record.devices.filter((leg) => identityOf(leg) === null && !found.includes(leg));
+  const nameless = devices.filter((device, i) => identityOf(device) === null && found[i] === null);
   const hasMoved = ({ name = '' }: (typeof devices)[number], i: number): boolean =>
     name !== '' && name !== left[i]?.name && left.some((leg) => leg.name === name);
   const areInPlace = nameless.length >= left.length && !nameless.some(hasMoved);
   if (left.some(({ staleSince, isNew }) => staleSince !== null && !(isNew && areInPlace))) return found;
-  return found.map((leg, i) => leg ?? (devices[i]?.identity === null ? (left.shift() ?? null) : null));
+  return devices.map(
+    (device, i) => found[i] ?? (identityOf(device) === null ? (left.shift() ?? null) : null),
+  );
+}
+
+/** Gives a leg's identity, or null if two recorded legs or two devices have it, as in a USB enclosure. */
+function soleIdentity(record: RecordedLegs, devices: readonly FoundLeg[]): (leg: FoundLeg) => LegIdentity {
+  const isShared = (legs: readonly FoundLeg[], identity: LegIdentity): boolean =>
+    legs.filter((leg) => leg.identity === identity).length > 1;
+  return ({ identity }) =>
+    isShared(record.devices, identity) || isShared(devices, identity) ? null : identity;
 }

@@ -6,10 +6,7 @@ import type { KeptValues } from './kept-record.js';
 export class ResyncWork {
   /** The region handed out for recovery, −1 if none. */
   lease = -1;
-  /**
-   * Where the search for work goes on: a region that could not be recovered is not offered again before
-   * RESUME.
-   */
+  /** Where the search for work goes on. */
   searchFrom = 0;
   readonly #regionCount: number;
 
@@ -26,6 +23,11 @@ export class ResyncWork {
   leaseNext(inSync: RegionBitmap): void {
     this.lease = inSync.nextZero(this.searchFrom);
     this.searchFrom = this.lease < 0 ? this.#regionCount : this.lease + 1;
+  }
+
+  /** A leg has failed: no region is handed out before the next RESUME (rule: no resync after a failure). */
+  stop(): void {
+    this.searchFrom = this.#regionCount;
   }
 
   /** Answers GET_RESYNC_WORK. */

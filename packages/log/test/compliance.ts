@@ -66,11 +66,20 @@ export function describeDirtyLog(name: string, make: () => TestHost, makeNosync:
       expect(host.ask(R.GET_RESYNC_WORK)).toMatchObject({ first: 1, second: 0 });
     });
 
-    it('does not offer a region again that could not be recovered, until RESUME', () => {
+    it('hands out no region after a write has failed, but repeats the one under way', () => {
+      const host = resumed(make());
+      host.ask(R.GET_RESYNC_WORK);
+      host.ask(R.SET_REGION_SYNC, 7, 0);
+      expect(host.ask(R.GET_RESYNC_WORK)).toMatchObject({ first: 1, second: 0 });
+      host.ask(R.SET_REGION_SYNC, 0, 1);
+      expect(host.ask(R.GET_RESYNC_WORK).first).toBe(0);
+    });
+
+    it('hands out no region after a copy has failed, until RESUME', () => {
       const host = resumed(make());
       expect(host.ask(R.GET_RESYNC_WORK).second).toBe(0);
       host.ask(R.SET_REGION_SYNC, 0, 0);
-      expect(host.ask(R.GET_RESYNC_WORK).second).toBe(1);
+      expect(host.ask(R.GET_RESYNC_WORK).first).toBe(0);
       host.ask(R.PRESUSPEND);
       host.later(R.POSTSUSPEND);
       resumed(host);

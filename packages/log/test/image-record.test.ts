@@ -1,6 +1,7 @@
+import { crc32 } from '@dmlog/bitmap';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import { type ImageSubject, type LegIdentity, readImageRecord } from '../src/index.js';
+import { type ImageSubject, type LegIdentity, readImageRecord, recordFault } from '../src/index.js';
 import { TestHost } from './host.js';
 
 /** An image is believed only for the mirror that it describes. */
@@ -121,13 +122,31 @@ describe('an image', () => {
     expect(inSync(resume(`${TEXT} sync`, subject([A, B]), image()))).toBe(0);
   });
 
-  it('with any byte of its record flipped is one without', () => {
+  it('with any byte of its record flipped has a damaged one', () => {
     const media = image();
     for (let at = 16; at < 496; at++) {
       const damaged = media.slice();
       damaged[at] = (damaged[at] as number) ^ 1;
       expect(readImageRecord(damaged)).toBeNull();
+      expect(recordFault(damaged), `byte ${at}`).toContain('damaged');
     }
+  });
+
+  /** The image with a record of this version, whose checksum covers the bytes up to `end`. */
+  function ofVersion(version: number, end: number): Uint8Array {
+    const media = image().fill(version, 24, 25);
+    new DataView(media.buffer, media.byteOffset).setUint32(20, crc32(media, 24, end), true);
+    return media;
+  }
+
+  it('with a newer record has one that cannot be read', () => {
+    expect(recordFault(ofVersion(3, 496))).toContain('newer dmlog (version 3)');
+  });
+
+  it('has no fault with a record of version 1 or 2, with other bytes in its place, or without a header', () => {
+    const others = [0, 2, 0x5a, 0xff].map((byte) => image().fill(byte, 16, 1024));
+    const wiped = ofVersion(3, 496).fill(0, 0, 4);
+    for (const media of [ofVersion(1, 200), image(), ...others, wiped]) expect(recordFault(media)).toBeNull();
   });
 });
 

@@ -42,6 +42,16 @@ describe('a flush of the legs that failed', () => {
     host.log.checkInvariants();
   });
 
+  it('ends all resync of its table, also after suspend and resume', () => {
+    const host = nosync();
+    host.ask(R.SET_REGION_SYNC, 3, 0);
+    host.ask(R.PRESUSPEND);
+    host.later(R.POSTSUSPEND);
+    host.later(R.RESUME);
+    expect(host.log.isInSync(3)).toBe(false);
+    expect(host.ask(R.GET_RESYNC_WORK).first).toBe(0);
+  });
+
   it('is not forgotten by suspend and resume of the same table', () => {
     const host = nosync();
     host.ask(R.PRESUSPEND);

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { LazyClearOptions } from '../src/index.js';
 import { resumed, TestHost } from './host.js';
 
-const { MARK_REGION, CLEAR_REGION, FLUSH, SET_REGION_SYNC, GET_RESYNC_WORK, POSTSUSPEND } = RequestType;
+const { MARK_REGION, CLEAR_REGION, FLUSH, SET_REGION_SYNC, POSTSUSPEND } = RequestType;
 const REGIONS = 8192;
 const REGION_BYTES = 4096;
 const PERIOD_MS = 1000;
@@ -123,7 +123,7 @@ describe('a window', () => {
     host.ask(SET_REGION_SYNC, 7, 0);
     host.later(FLUSH, 9);
     waitsOf(host, range(0, 3));
-    expect(host.ask(GET_RESYNC_WORK)).toMatchObject({ first: 1, second: 7 });
+    expect(host.log.isInSync(7)).toBe(false);
     rest(host);
     expect(dirtyOnMedia(host)).toEqual([7, 9]);
   });

@@ -23,7 +23,7 @@ const copyOf = ({ control, body }: LogMemory): LogMemory => ({
   body: body.slice(),
 });
 
-/** A core log in the middle of its resync: 0…3 are in sync, 4 could not be recovered, 5 is handed out. */
+/** A core log in the middle of its resync: 0…3 are in sync, 4 is handed out. */
 function resyncing(): TestHost {
   const host = start(CORE);
   for (let region = 0; region < 4; region++) {
@@ -31,25 +31,31 @@ function resyncing(): TestHost {
     host.ask(R.SET_REGION_SYNC, region, 1);
     host.ask(R.CLEAR_REGION, region);
   }
-  host.ask(R.GET_RESYNC_WORK);
-  host.ask(R.SET_REGION_SYNC, 4, 0);
-  expect(host.ask(R.GET_RESYNC_WORK)).toMatchObject({ first: 1, second: 5 });
+  expect(host.ask(R.GET_RESYNC_WORK)).toMatchObject({ first: 1, second: 4 });
   host.ask(R.MARK_REGION, 2);
   return host;
 }
 
 describe('a log after the death of its daemon', () => {
-  it('goes on in the middle of its resync: same region under way, the failed one not offered again', () => {
+  it('goes on in the middle of its resync, with the same region under way', () => {
     const host = resyncing();
     const before = host.log.summary();
     expect(host.restart()).toBeNull();
     expect(host.log.summary()).toEqual(before);
+    expect(host.ask(R.GET_RESYNC_WORK)).toMatchObject({ first: 1, second: 4 });
+    expect(host.ask(R.SET_REGION_SYNC, 4, 1).kind).toBe(ReplyKind.ACK);
     expect(host.ask(R.GET_RESYNC_WORK)).toMatchObject({ first: 1, second: 5 });
-    expect(host.ask(R.SET_REGION_SYNC, 5, 1).kind).toBe(ReplyKind.ACK);
-    expect(host.ask(R.GET_RESYNC_WORK)).toMatchObject({ first: 1, second: 6 });
     expect(host.ask(R.GET_SYNC_COUNT).first).toBe(5);
     expect([0, 1, 2, 3].map((region) => host.log.isClean(region))).toEqual([true, true, false, true]);
     host.log.checkInvariants();
+  });
+
+  it('remembers that a failure has ended the resync', () => {
+    const host = resyncing();
+    host.ask(R.SET_REGION_SYNC, 4, 1);
+    host.ask(R.SET_REGION_SYNC, 9, 0);
+    expect(host.restart()).toBeNull();
+    expect(host.ask(R.GET_RESYNC_WORK).first).toBe(0);
   });
 
   it('acknowledges the RESUME of a reconnect and forgets nothing', () => {

@@ -262,3 +262,21 @@ it('a mirror with one leg has no work to wait for, so the kernel does not thrott
   const hintOf = (of: ImageSubject) => resume(of).ask(R.IS_REMOTE_RECOVERING, 15).second;
   expect([hintOf(subject(A, B)), hintOf({ ...subject(A), hasStandIn: true })]).toEqual([15, 16]);
 });
+
+describe('an identity that two legs have', () => {
+  const [complete, stale] = [device(A, 0), device(A, 1)];
+  const devices = [
+    { ...complete, staleSince: null, isNew: false },
+    { ...stale, staleSince: 5, isNew: false },
+  ];
+  const record = { devices, inTable: 1, boot: BOOT };
+
+  it('does not make the stale leg pass for the complete one', () => {
+    expect(orderLegs(record, [stale], BOOT).order).toBeNull();
+    expect(orderLegs(record, [stale, complete], BOOT).order).toEqual([1, 0]);
+  });
+
+  it('tells nothing after a boot', () => {
+    expect(orderLegs(record, [complete, stale], NEXT_BOOT).standings).toEqual(['unknown', 'unknown']);
+  });
+});

@@ -114,11 +114,11 @@ export function declaredName(source: string): string {
   const name = file.endsWith(DECLARATION_SUFFIX) ? file.slice(0, -DECLARATION_SUFFIX.length) : file;
   // What device-mapper takes as it is (libdm/libdm-common.c, _is_whitelisted_char), and a unit's name can
   // hold.
-  if (/^[\w#+\-.:=@]{1,127}$/.test(name) && !/^\.+$/.test(name)) return name;
+  if (/^[\w#+\-.:=@]{1,127}$/.test(name) && !/^(\.+$|-|control$)/.test(name)) return name;
   throw new DeclarationError(
     source,
     null,
-    `the file is named after the mirror, and ${JSON.stringify(name)} can be no mirror's name: letters, digits and #+-.:=@_ can`,
+    `the file is named after the mirror, and ${JSON.stringify(name)} can be no mirror's name: letters, digits and #+-.:=@_ can, but no - comes first`,
   );
 }
 

@@ -16,7 +16,14 @@ export {
   withDeclaredLegs,
 } from './declaration.js';
 export { DeclarationError } from './errors.js';
-export { type ChosenLegs, chooseLegs, recordWithout } from './legs.js';
+export {
+  type ChosenLegs,
+  chooseLegs,
+  type LegMatch,
+  matchOf,
+  recordAfterBareUse,
+  recordWithout,
+} from './legs.js';
 export {
   type RegionState,
   type ScrubInit,

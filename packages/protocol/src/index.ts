@@ -65,6 +65,7 @@ export {
   type Trace,
   TraceError,
   type TraceHeader,
+  TraceParser,
   type TraceRecord,
 } from './trace.js';
 export { type UuidKey, uuidKey } from './uuid.js';

@@ -42,23 +42,32 @@ export class TraceError extends Error {
   }
 }
 
+/** Reads a trace line by line. Its methods throw {@link TraceError}, which names the line. */
+export class TraceParser {
+  #header: TraceHeader | undefined;
+
+  /** The record in line `number`, counted from 1. Null for the header and for an empty line. */
+  parse(line: string, number: number): TraceRecord | null {
+    if (line.trim() === '') return null;
+    // A text may begin with a byte-order mark.
+    const fields = parseLine(number === 1 ? line.replace(/^\uFEFF/, '') : line, number);
+    if (this.#header !== undefined) return recordOf(fields, number);
+    this.#header = headerOf(fields, number);
+    return null;
+  }
+
+  /** Throws if no line so far was a header. */
+  header(): TraceHeader {
+    if (this.#header !== undefined) return this.#header;
+    throw new TraceError(1, `no header; expected a line with "format":"${TRACE_FORMAT}"`);
+  }
+}
+
 /** Throws {@link TraceError}, which names the line. Empty lines are skipped. */
 export function parseTrace(text: string): Trace {
-  let header: TraceHeader | undefined;
-  const records: TraceRecord[] = [];
-  // A text may begin with a byte-order mark.
-  for (const [index, line] of text
-    .replace(/^\uFEFF/, '')
-    .split('\n')
-    .entries()) {
-    if (line.trim() === '') continue;
-    const fields = parseLine(line, index + 1);
-    if (header === undefined) header = headerOf(fields, index + 1);
-    else records.push(recordOf(fields, index + 1));
-  }
-  if (header === undefined)
-    throw new TraceError(1, `no header; expected a line with "format":"${TRACE_FORMAT}"`);
-  return { header, records };
+  const parser = new TraceParser();
+  const records = text.split('\n').flatMap((line, index) => parser.parse(line, index + 1) ?? []);
+  return { header: parser.header(), records };
 }
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -184,12 +184,20 @@ describeCluster('corosync', () => {
       // Who marks what: all of them, all the time.
       await operator.top(/clustered-disk .* [123]:[1-9]/);
 
+      // Only a node that dies with marks leaves regions in doubt. So its data stays on the way.
+      for (const table of two.tables) table.speed = 0;
+      await world.until('node 2 has writes under way', () =>
+        two.tables.every(({ kernel }) => kernel.issued.length > 0),
+      );
       two.isWithoutCorosync = true;
       await world.lab.kill(two.id);
       await world.until('it has noticed', () => world.mirrors.every((m) => viewOf(two, m)?.phase === 'none'));
       await writesEnd('the others write');
-      await world.until('node 1 is shown its death', () => told('disk').includes('member-died 2'));
+      await world.until('node 1 is shown its death', () =>
+        ['core', 'disk'].every((kind) => told(kind).includes('member-died 2')),
+      );
       await two.startCorosync();
+      for (const table of two.tables) table.speed = 0.5;
       await world.until('it is back', () => takesPart(two));
       await writesEnd('all write');
 

@@ -22,6 +22,7 @@
 #define BLOCK_BYTES 4096
 /* Divides a block: a torn write shows in any sector. */
 #define LINE_BYTES 64
+#define NICENESS 10
 
 static volatile sig_atomic_t ended;
 static char block_bytes[BLOCK_BYTES] __attribute__((aligned(BLOCK_BYTES)));
@@ -43,6 +44,10 @@ int main(int argc, char **argv) {
   long node = atol(argv[2]), first = atol(argv[3]), first_block = atol(argv[4]), step = atol(argv[5]);
   long count = atol(argv[6]), span = atol(argv[7]), writes = atol(argv[8]), slowest_ms = 0, done = 0;
   signal(SIGTERM, on_term);
+  /* The disks of the lab are faster than its processors. Without this the writers would slow the daemons' starts
+   * and the commands of a scenario many times over. */
+  errno = 0;
+  if (nice(NICENESS) == -1 && errno != 0) return 1;
   /* What is measured is the device, not how soon this program gets its own pages back on a machine short
    * of memory. */
   if (mlockall(MCL_CURRENT | MCL_FUTURE) != 0) {

@@ -24,7 +24,9 @@ type Common = Pick<
   BootOptions,
   'processors' | 'memoryMiB' | 'modules' | 'env' | 'kernelArguments' | 'bootTimeoutMs'
 >;
-const TOKEN_MS_DEFAULT = 1000;
+const TOKEN_MS_DEFAULT = 2000;
+/** For scenarios that wait for no death or cut: a busy host must not make a machine look dead. */
+export const PATIENT_TOKEN_MS = 8000;
 const RING_TIMEOUT_MS = 240_000;
 const RING_POLL_MS = 150;
 const RING_LOOK_MS = 5000;
@@ -39,8 +41,8 @@ export interface ClusterOptions extends Common {
    */
   readonly disks?: Readonly<Record<string, Disk>>;
   /**
-   * A dead or cut off node is noticed after 2.2 times this (token + consensus). Default 1000; 300 does when
-   * the host is idle.
+   * A dead or cut off node is noticed after 2.2 times this (token + consensus). Default 2000, as a busy
+   * host stalls a machine for more than a second; 300 does when the host is idle.
    */
   readonly tokenMs?: number;
   /** Votes of node 1, 2, 3; default 1 each. `[2, 1]`: the first goes on alone, the second does not. */

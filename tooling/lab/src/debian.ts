@@ -1,4 +1,5 @@
 import type { DebianSystem } from './engine.js';
+import { LabError } from './errors.js';
 import { hostScript } from './host-command.js';
 
 /** What every Debian has, and what the README asks for besides. */
@@ -38,5 +39,7 @@ export async function unpackDebian(
     SUITE: suite,
     ARCH: architecture,
     KERNEL: kernel,
+  }).catch((cause: Error) => {
+    throw new LabError('ERR_LAB_DOWNLOAD', cause.message, { cause });
   });
 }

@@ -67,14 +67,15 @@ const ENOUGH = '/run/tmp/enough';
 
 /**
  * A shell script without single quotes: the job again and again, a line `passed` for each time, and at the
- * end what fio said of the last one. A pass that fails ends it.
+ * end what fio said of the last one. A pass that fails ends it. fio is niced, as each of its starts would slow
+ * the start of a daemon.
  */
 export function fioLoop(name: string, job: FioJob): string {
   const said = `/run/tmp/${name}.fio`;
   return `
 set -e
 while [ ! -e ${ENOUGH} ]; do
-  ${fioCommand(job)} > ${said} || { cat ${said}; exit 1; }
+  nice -n 10 ${fioCommand(job)} > ${said} || { cat ${said}; exit 1; }
   echo passed; sleep 0.5
 done
 cat ${said}`;

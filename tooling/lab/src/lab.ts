@@ -12,7 +12,9 @@ import { Network, type NetworkPlace } from './network.js';
 import { cacheDirectory } from './packages.js';
 import { compilePrograms } from './programs.js';
 import { openQemu } from './qemu.js';
+import { ensureChosenRelease } from './released.js';
 import { keepsFiles, leaveRunDirectory, runDirectory } from './run-directory.js';
+import { withSecondAttempt } from './second-attempt.js';
 import { ensureGuestTools, type GuestTools } from './tools.js';
 import { fitsUml, openUml } from './uml.js';
 
@@ -50,7 +52,12 @@ let machineCount = 0;
  * it with `close`.
  */
 export async function openLab(): Promise<Lab> {
-  const [uml, tools] = await Promise.all([openUml(), ensureGuestTools(), compilePrograms()]);
+  const [uml, tools] = await Promise.all([
+    openUml(),
+    ensureGuestTools(),
+    compilePrograms(),
+    ensureChosenRelease(),
+  ]);
   const lab = new Lab(uml, tools);
   openLabs.add(lab);
   return lab;
@@ -72,10 +79,14 @@ export class Lab {
   }
 
   /**
-   * Boots a machine and returns when its agent answers. @throws LabError ERR_LAB_BOOT with the end of its
-   * console.
+   * Boots a machine and returns when its agent answers. A boot that fails is repeated once.
+   * @throws LabError ERR_LAB_BOOT with the end of its console.
    */
-  async boot(options: BootOptions = {}): Promise<Machine> {
+  boot(options: BootOptions = {}): Promise<Machine> {
+    return withSecondAttempt('ERR_LAB_BOOT', () => this.#boot(options));
+  }
+
+  async #boot(options: BootOptions): Promise<Machine> {
     const serial = machineCount++;
     const name = options.name ?? `m${serial}`;
     const disks = options.disks ?? {};

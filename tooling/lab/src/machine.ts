@@ -267,7 +267,7 @@ export class Machine {
   }
 
   async dmRemove(name: string): Promise<void> {
-    await this.run(`dmsetup remove ${shellQuote(name)}`);
+    await this.run(`dmsetup remove --retry ${shellQuote(name)}`);
   }
 
   async dmTable(name: string): Promise<string> {

@@ -31,7 +31,7 @@ async function ensurePacemaker(): Promise<string> {
   return `${directory}/root`;
 }
 
-/** Puts Pacemaker, the fence agent, dmlog's resource agent and dmlogctl where their packages would. */
+/** Puts Pacemaker, the fence agent, dmlog's resource agent and programs where their packages would. */
 export async function installPacemaker(machine: Machine): Promise<void> {
   // The bind mount: the user hacluster may be unable to enter the directories above the cache.
   await machine.run(`set -e
@@ -42,7 +42,8 @@ export async function installPacemaker(machine: Machine): Promise<void> {
     cp ${shellQuote(`${GUEST_DIRECTORY}/fence_lab`)} /usr/sbin
     cp ${shellQuote(`${PACKAGE_DIRECTORY}/../../packaging/ocf/mirror`)} /usr/lib/ocf/resource.d/dmlog
     printf '#!/bin/sh\\nexec "%s" "%s" "$@"\\n' "$(command -v node)" ${shellQuote(programPath('dmlogctl'))} >/usr/bin/dmlogctl
-    chmod +x /usr/bin/dmlogctl
+    printf '#!/bin/sh\\nexec "%s" "%s" "$@"\\n' "$(command -v node)" ${shellQuote(programPath('clusterd'))} >/usr/bin/clusterd
+    chmod +x /usr/bin/dmlogctl /usr/bin/clusterd
     echo hacluster:x:189:189::/var/lib/pacemaker:/bin/false >>/etc/passwd
     echo haclient:x:189: >>/etc/group
     chown hacluster:haclient $own

@@ -3,6 +3,7 @@ import { dirname, resolve } from 'node:path';
 import { DOWNLOAD_TIMEOUT_MS, PACKAGE_DIRECTORY } from './constants.js';
 import { LabError, lastLines } from './errors.js';
 import { hostCommand } from './host-command.js';
+import { withSecondAttempt } from './second-attempt.js';
 
 /** Where unpacked packages live: `.cache/lab` of the repository (git-ignored), or `DMLOG_LAB_CACHE`. */
 export function cacheDirectory(): string {
@@ -11,9 +12,14 @@ export function cacheDirectory(): string {
 
 /**
  * A directory of the cache that is complete or absent: `fill` works in a temporary neighbour, which is then
- * renamed. Two processes that fill it at once both succeed; one result is kept.
+ * renamed. Two processes that fill it at once both succeed; one result is kept. After a failed
+ * download `fill` runs once more.
  */
-export async function cached(name: string, fill: (directory: string) => Promise<void>): Promise<string> {
+export function cached(name: string, fill: (directory: string) => Promise<void>): Promise<string> {
+  return withSecondAttempt('ERR_LAB_DOWNLOAD', () => fillOnce(name, fill));
+}
+
+async function fillOnce(name: string, fill: (directory: string) => Promise<void>): Promise<string> {
   const final = `${cacheDirectory()}/${name}`;
   if (existsSync(final)) return final;
   let temporary: string;
@@ -51,7 +57,9 @@ export async function download(packages: readonly string[], directory: string): 
       cwd: directory,
       timeoutMs: DOWNLOAD_TIMEOUT_MS,
     });
-  let result = await attempt().catch((cause: unknown) => {
+  let result = await attempt().catch((cause: Error) => {
+    const hasTimedOut = (cause.cause as { killed?: boolean } | undefined)?.killed === true;
+    if (hasTimedOut) throw new LabError('ERR_LAB_DOWNLOAD', cause.message, { cause });
     throw new LabError(
       'ERR_LAB_HOST',
       `the lab needs Debian's packages ${packages.join(' ')}, and apt-get does not run here. On another system unpack ` +

@@ -3,13 +3,22 @@ import { statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { PACKAGE_DIRECTORY } from './constants.js';
+import { cacheDirectory } from './packages.js';
 
 const COMPILED = ['singled', 'clusterd', 'dmlogctl'] as const;
 type Program = (typeof COMPILED)[number] | 'faulty-singled';
 
+/** A release whose programs run in place of today's. It shows that a scenario fails without a mend. */
+export const CHOSEN_RELEASE = process.env['DMLOG_LAB_RELEASE'];
+
+const builtPath = (name: Program): string =>
+  fileURLToPath(new URL(`../dist/programs/${name}.cjs`, import.meta.url));
+
 /** The built program in one file (tsup.config.ts): the host's path, which guests see too. */
 export const programPath = (name: Program): string =>
-  fileURLToPath(new URL(`../dist/programs/${name}.cjs`, import.meta.url));
+  CHOSEN_RELEASE === undefined || name === 'faulty-singled'
+    ? builtPath(name)
+    : `${cacheDirectory()}/programs-${CHOSEN_RELEASE}/dist/${name}.cjs`;
 
 /** The program as users get it, without compiled code. */
 export const appPath = (name: Program): string => `${PACKAGE_DIRECTORY}/../../apps/${name}/dist/cli.cjs`;
@@ -18,11 +27,11 @@ export const appPath = (name: Program): string => `${PACKAGE_DIRECTORY}/../../ap
 export async function compilePrograms(): Promise<void> {
   const changedAt = (path: string) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   const isStale = (name: Program) => {
-    const base = programPath(name).replace(/\.cjs$/, '');
+    const base = builtPath(name).replace(/\.cjs$/, '');
     return changedAt(`${base}.cache`) <= changedAt(appPath(name));
   };
   const run = (name: Program) =>
-    promisify(execFile)(process.execPath, [programPath(name), '--version'], {
+    promisify(execFile)(process.execPath, [builtPath(name), '--version'], {
       env: { ...process.env, DMLOG_LAB_COMPILE: '1' },
     });
   await Promise.all(COMPILED.filter(isStale).map(run));

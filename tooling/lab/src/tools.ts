@@ -17,6 +17,7 @@ export const GUEST_PROGRAMS: Readonly<Record<string, string>> = {
   dmsetup: 'dmsetup',
   'mkfs.ext4': 'e2fsprogs',
   'fsck.ext4': 'e2fsprogs',
+  blkid: 'util-linux',
   blockdev: 'util-linux',
   setsid: 'util-linux',
   mount: 'mount',
@@ -92,6 +93,11 @@ export async function ensureUdev(): Promise<string> {
   const { directories } = await ensurePrograms({ udevadm: 'udev' });
   const [unpacked] = directories;
   return unpacked === undefined ? '/bin/udevadm' : `${unpacked}/root/bin/udevadm`;
+}
+
+/** Directories for the guest's PATH that have mdadm; fetched only for benchmarks beside md. */
+export async function ensureMdadm(): Promise<string[]> {
+  return (await ensurePrograms({ mdadm: 'mdadm' })).directories.map(wrappersOf);
 }
 
 async function ensurePrograms(

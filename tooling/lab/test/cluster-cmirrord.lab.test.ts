@@ -1,5 +1,6 @@
 import { describeUnless } from '@dmlog/config/describe-unless';
 import { beforeAll, expect, it } from 'vitest';
+import { PATIENT_TOKEN_MS } from '../src/cluster.js';
 import { type Clusterd, startClusterd } from '../src/clusterd.js';
 import { CMIRRORD, startCmirrord } from '../src/cmirrord.js';
 import { bootCluster, type Cluster, disk, type Machine, regionsThatDiffer } from '../src/index.js';
@@ -31,7 +32,7 @@ describeUnless(obstacle, { optional: true })('a mirror on two machines', () => {
   beforeAll(async () => {
     disks.leg0.randomize(1);
     disks.leg1.randomize(2);
-    cluster = await bootCluster(lab(), { machines: 2, disks });
+    cluster = await bootCluster(lab(), { machines: 2, disks, tokenMs: PATIENT_TOKEN_MS });
     machines = cluster.nodes.map(({ machine }) => machine);
     return () => cluster.powerCut();
   });

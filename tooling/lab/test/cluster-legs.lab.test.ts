@@ -95,6 +95,8 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
   }
 
   beforeAll(async () => {
+    // A leg that comes back is known by data that it shares with the others. The writers overwrite all of theirs.
+    disks.a.write((2 * WRITTEN + 1) * REGION_BYTES, Buffer.from('data that stays'));
     cluster = await bootCluster(lab(), { machines: NODES, disks, modules: ['dm-flakey'] });
     await start();
     await node(1).ctl('up m');

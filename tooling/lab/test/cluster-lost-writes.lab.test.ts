@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { PATIENT_TOKEN_MS } from '../src/cluster.js';
 import { bootCluster, type Cluster, disk, legsEqual, regionsThatDiffer } from '../src/index.js';
 import { BLOCK_BYTES } from './block-writer.js';
 import { Rig, SharedMirror, timed, WAIT } from './cluster-rig.js';
@@ -11,8 +12,9 @@ const REGION_SECTORS = 32;
 const REGION_BLOCKS = (REGION_SECTORS * 512) / BLOCK_BYTES;
 const REGIONS = 512;
 const LEG_SECTORS = REGIONS * REGION_SECTORS;
-/** Long enough to make the leg fail between a write and the flush after it. */
-const DAEMON = { args: ['--lazy-clear-ms', '3000'] };
+/** No daemon flushes the legs until the test shortens this time. */
+const DAEMON = { args: ['--lazy-clear-ms', '3600000'] };
+const FLUSH_SOON = { lazyClearMs: 300 };
 
 describe('a mirror on two machines, one leg of which fails one flush', () => {
   const shared = (size: string) => disk(size, { shared: true });
@@ -30,7 +32,12 @@ describe('a mirror on two machines, one leg of which fails one flush', () => {
   let rig: Rig;
 
   beforeAll(async () => {
-    cluster = await bootCluster(lab(), { machines: 2, disks, modules: ['dm-flakey'] });
+    cluster = await bootCluster(lab(), {
+      machines: 2,
+      disks,
+      modules: ['dm-flakey'],
+      tokenMs: PATIENT_TOKEN_MS,
+    });
     rig = await Rig.start(cluster, DAEMON);
     for (const id of [1, 2]) await mirror.create(rig.machine(id));
   });
@@ -52,6 +59,7 @@ describe('a mirror on two machines, one leg of which fails one flush', () => {
     await writeRegion(1, mine);
     await writeRegion(2, others);
     await putBelow(1, (below) => `0 ${LEG_SECTORS} flakey ${below} 0 0 3600 1 error_writes`);
+    await rig.daemon(1).set(FLUSH_SOON);
     const said = () => JSON.stringify(rig.daemon(1).lines());
     await expect.poll(() => said().includes('A LEG MAY HAVE LOST WRITES'), WAIT).toBe(true);
     await putBelow(1, (below) => `0 ${LEG_SECTORS} linear ${below} 0`);
@@ -60,6 +68,8 @@ describe('a mirror on two machines, one leg of which fails one flush', () => {
       disks.leg1.write(region * mirror.regionBytes, Buffer.alloc(BLOCK_BYTES));
     expect(differing()).toEqual([mine, others]);
     // Node 2 flushes well and clears what it wrote.
+    expect(await rig.marks(1, mirror, 2)).toBe(1);
+    await rig.daemon(2).set(FLUSH_SOON);
     await expect.poll(() => rig.marks(1, mirror, 2), WAIT).toBe(0);
     await rig.agree([1, 2], mirror);
     expect(mirror.dirtyOnImage()).toEqual([mine, others]);

@@ -3,7 +3,7 @@ import { CLUSTERD } from '../src/clusterd.js';
 import { bootCluster, type Cluster, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { BLOCK_BYTES, interleaved, type Writer } from './block-writer.js';
-import { diskAndCore, KERNEL_ERRORS, Rig, timed } from './cluster-rig.js';
+import { diskAndCore, KERNEL_ERRORS, Rig, timed, WAIT } from './cluster-rig.js';
 import { useLab } from './support.js';
 
 /**
@@ -126,7 +126,13 @@ describe('a mirror on two machines with clusterd', () => {
     const writers = await write([1]);
     await rig.revive(2);
     for (const mirror of mirrors) {
-      // Node 2 would share in the copy of what it had marked.
+      // Node 2 would share in the copy of what it had marked. Until node 1 has reloaded its table, its kernel
+      // still says that all is in sync.
+      const doubts = async () => {
+        const { needReload, staleCount } = await rig.joined([1], mirror);
+        return needReload.length + staleCount;
+      };
+      await expect.poll(doubts, WAIT).toBe(0);
       await rig.machine(1).waitInSync(mirror.name);
       await mirror.create(rig.machine(2));
       expect(await rig.machine(2).waitInSync(mirror.name)).toMatchObject({ legHealth: 'AA' });

@@ -132,12 +132,14 @@ describe('ocf:dmlog:mirror', () => {
 
   it('refuses what could corrupt a mirror, and stops what never ran', async () => {
     await managed.rig.machine(3).run(`cd /etc/dmlog/mirrors.d
-      grep -v atBoot solo.toml >booted.toml; grep -v 'log =' solo.toml >core.toml`);
+      grep -v atBoot solo.toml >booted.toml; grep -v 'log =' solo.toml >core.toml
+      iconv -t UTF-16 solo.toml >wide.toml`);
     for (const [action, parameters, answer] of [
       ['start', { name: 'solo', CRM_meta_clone_max: '3' }, /^2 a clone needs clustered = true/],
       ['start', { name: 'booted' }, /^2 .*write atBoot = false/],
       ['start', { name: 'core' }, /^2 .*name a shared log/],
       ['start', { name: 'solo' }, /^2 .*write deadLegs = "hold"/],
+      ['start', { name: 'wide' }, /^2 .*write deadLegs = "hold"/],
       ['start', { name: 'none' }, /^5 there is no .*none.toml/],
       ['start', { name: '/dev/mapper/m' }, /^6 /],
       ['monitor', { name: 'none' }, /^7 $/],

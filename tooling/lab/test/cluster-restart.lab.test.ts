@@ -1,8 +1,10 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
+import { PATIENT_TOKEN_MS } from '../src/cluster.js';
 import type { Clusterd } from '../src/clusterd.js';
 import { fioLoop, fioResult } from '../src/fio.js';
 import { bootCluster, type Cluster, type GuestProcess, legsEqual } from '../src/index.js';
-import { type Installed, installReleased } from '../src/released.js';
+import { type Installed, installReleased, RELEASES } from '../src/released.js';
+import { duringAbsence } from './absence.js';
 import { interleaved, type Writer } from './block-writer.js';
 import { diskAndCore, ended, KERNEL_COMPLAINTS, Rig, type SharedMirror, WAIT } from './cluster-rig.js';
 import { between, seededRandom } from './seeded.js';
@@ -34,8 +36,13 @@ const RESUME_MS_MAX = Number(process.env['DMLOG_RESTART_RESUME_MS_MAX'] ?? Numbe
 const SEED = Number(process.env['DMLOG_RESTART_SEED'] ?? Date.now() % 2 ** 32) >>> 0;
 
 /** Which node is upgraded first. The seed chooses one order; a full run has both. */
-const ORDERS = [[[1, 2]], [[2, 1]]];
-const UPGRADES = HAND_OVERS > 2 ? ORDERS : [ORDERS[SEED % 2] as number[][]];
+const ORDERS = [
+  [1, 2],
+  [2, 1],
+];
+const UPGRADES = RELEASES.flatMap((release) =>
+  ORDERS.filter((_, i) => HAND_OVERS > 2 || i === SEED % 2).map((order) => ({ release, order })),
+);
 
 const REGION_SECTORS = 32;
 const REGIONS = 256;
@@ -64,8 +71,7 @@ describe(`clusterd on two machines is killed ${KILLS} times and succeeded ${HAND
   beforeAll(async () => {
     for (const [seed, leg] of [disks.disk0, disks.disk1, disks.core0, disks.core1].entries())
       leg.randomize(seed + 1);
-    // No machine dies here, and none is to be taken for dead because the host is busy.
-    cluster = await bootCluster(lab(), { machines: 2, disks, tokenMs: 8000 });
+    cluster = await bootCluster(lab(), { machines: 2, disks, tokenMs: PATIENT_TOKEN_MS });
     rig = await Rig.start(cluster);
   });
   afterAll(() => cluster?.powerCut());
@@ -120,13 +126,19 @@ describe(`clusterd on two machines is killed ${KILLS} times and succeeded ${HAND
    * Ends the daemons of these nodes, in an orderly way every other time, and starts others at once. Returns
    * when all of them serve.
    */
-  async function restart(ids: readonly number[], signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<number> {
-    for (const id of ids) {
-      await rig.daemon(id).stop(signal);
-      keepWhatWasSaid(id);
-    }
-    await Promise.all(ids.map((id) => rig.startDaemon(id)));
-    return performance.now();
+  function restart(ids: readonly number[], signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<number> {
+    // The requests of the other node wait for the absent daemon, too.
+    return duringAbsence(
+      BOTH.map((id) => rig.machine(id)),
+      async () => {
+        for (const id of ids) {
+          await rig.daemon(id).stop(signal);
+          keepWhatWasSaid(id);
+        }
+        await Promise.all(ids.map((id) => rig.startDaemon(id)));
+        return performance.now();
+      },
+    );
   }
 
   /** Every node writes every second block of the first half of both mirrors. */
@@ -256,15 +268,15 @@ describe(`clusterd on two machines is killed ${KILLS} times and succeeded ${HAND
   }, 1_800_000);
 
   it.each(UPGRADES)(
-    'a release and today’s clusterd serve one mirror: nodes %j are upgraded in this order, under verified writes',
-    async (order) => {
+    '$release and today’s clusterd serve one mirror: nodes $order are upgraded in this order, under verified writes',
+    async ({ release, order }) => {
       onTestFailed(() => console.log(rig.story()));
       const installed = new Map<number, Installed>();
       for (const id of BOTH) {
         // The one that answers now has taken another's place.
         const { pid } = await rig.daemon(id).status();
         await rig.machine(id).run(`kill ${pid} && tail --pid=${pid} --follow /dev/null`);
-        const program = await installReleased(rig.machine(id), 'clusterd');
+        const program = await installReleased(rig.machine(id), 'clusterd', release);
         installed.set(id, program);
         await rig.startDaemon(id, program.path);
       }

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { PATIENT_TOKEN_MS } from '../src/cluster.js';
 import { bootCluster, type Cluster, legsEqual } from '../src/index.js';
 import { interleaved, type Writer } from './block-writer.js';
 import {
@@ -32,7 +33,7 @@ describe('a mirror on three machines with clusterd', () => {
   beforeAll(async () => {
     for (const [seed, leg] of [disks.disk0, disks.disk1, disks.core0, disks.core1].entries())
       leg.randomize(seed + 1);
-    cluster = await bootCluster(lab(), { machines: 3, disks });
+    cluster = await bootCluster(lab(), { machines: 3, disks, tokenMs: PATIENT_TOKEN_MS });
     rig = await Rig.start(cluster);
   });
   afterAll(() => cluster?.powerCut());

@@ -78,7 +78,7 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
   await next.heal('b');
   await next.becomes('a c b in sync');
   await last.end();
-  await machine.run('dmsetup remove m');
+  await machine.run('dmsetup remove --retry m');
   expect((await machine.run('dmsetup ls')).stdout).not.toMatch('missing');
 
   // A log in memory has no device that could say which leg lacks data.
@@ -91,11 +91,11 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
   await machine.run('sync /dev/mapper/m');
   await next.becomes(/^b m-missing/);
   await (await write(next)).end();
-  await machine.run('dmsetup remove m');
+  await machine.run('dmsetup remove --retry m');
   await next.heal('a');
   await machine.run(`dmsetup create m --table "${core('two')}"`, { check: false });
   await next.becomes('b a in sync');
-  await machine.run('dmsetup remove m');
+  await machine.run('dmsetup remove --retry m');
   await machine.halt();
   expect(lostWrites(a, writers)).toEqual([]);
   expect(legsEqual(a, b)).toBe(true);

@@ -68,7 +68,7 @@ it('a mirror goes on without its log device, never believes the outdated log, an
   console.log(`the slowest write took ${Math.max(writer.slowestMs, last.slowestMs)} ms`);
 
   // That disk works again, and its log calls its leg complete.
-  await rig.machine.run('dmsetup remove m');
+  await rig.machine.run('dmsetup remove --retry m');
   await rig.heal('log');
   await rig.heal('b');
   await createByHand(rig, 'b', 'a');

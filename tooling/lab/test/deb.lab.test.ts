@@ -72,7 +72,10 @@ describe('the Debian package', () => {
     const machine = await lab().boot({ disks, processors: 1 });
     // The guest's root is this machine's, with a layer of its own: nothing here changes.
     const before = await traces(machine);
-    const installed = await machine.run(`dpkg --install ${deb} 2>&1 && readlink -f /usr/bin/singled`);
+    // The lab may have unpacked dmsetup, and dpkg does not know of that.
+    const installed = await machine.run(
+      `dpkg --ignore-depends=dmsetup --install ${deb} 2>&1 && readlink -f /usr/bin/singled`,
+    );
     expect(installed.stdout).toMatch(/Setting up dmlog/);
     expect(installed.stdout.trim().split('\n').at(-1)).toBe(SINGLED.replace('dist/cli', 'bin/singled'));
     // Programs, manuals, completions and units, as they lie in the machine now.
@@ -92,6 +95,14 @@ describe('the Debian package', () => {
     // What systemd minds would stand behind.
     expect(lines.slice(3 * PROGRAMS.length).filter((line) => /singled|clusterd|dmlog/.test(line))).toEqual(
       [],
+    );
+    const initrd = await machine.run(`set -e
+      test -e /usr/lib/systemd/system/dmlog-hide.path
+      mkdir -p /etc/udev/rules.d; touch /etc/udev/rules.d/63-zz-dmlog-saved.rules
+      DESTDIR=/run/initrd /usr/share/initramfs-tools/hooks/dmlog
+      find /run/initrd -type f -printf '%P\\n' | sort; rm -r /run/initrd`);
+    expect(initrd.stdout).toBe(
+      'etc/udev/rules.d/63-zz-dmlog-saved.rules\nusr/lib/udev/rules.d/63-zz-dmlog.rules\n',
     );
     const program = { cli: SINGLED, ready: 'serving dirty logs' };
     const singled = await startDaemon<DaemonStatus>(machine, program, {});

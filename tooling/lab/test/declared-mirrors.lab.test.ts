@@ -84,10 +84,11 @@ async function bootWith(disks: Record<string, Disk>, first?: (machine: Machine) 
   await put(machine, '/etc/dmlog/mirrors.d/managed.toml', `${DECLARATION}\natBoot = false\n`);
   await put(machine, '/etc/fstab', '/dev/mapper/m /data ext4 defaults 0 0\n');
   const generator = '/run/systemd/system-generators/dmlog-mirrors';
-  const text = readFileSync(join(UNITS, 'system-generators/dmlog-mirrors'), 'utf8');
-  // The template lies with the other units of this machine.
-  await put(machine, generator, text.replace('/usr/lib/systemd/system}', '/run/systemd/system}'));
-  await machine.run(`chmod 755 ${generator}; ln -s ${await ensureUdev()} /run/systemd-udevd`);
+  await put(machine, generator, readFileSync(join(UNITS, 'system-generators/dmlog-mirrors')));
+  await put(machine, '/usr/bin/dmlogctl', `#!/bin/sh\nexec ${DMLOGCTL} "$@"\n`);
+  await machine.run(
+    `chmod 755 ${generator} /usr/bin/dmlogctl; ln -s ${await ensureUdev()} /run/systemd-udevd`,
+  );
   await put(
     machine,
     '/run/plug',

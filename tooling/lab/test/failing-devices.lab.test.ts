@@ -108,13 +108,17 @@ async function fate(process: GuestProcess): Promise<'done' | 'failed' | 'held'> 
   return status === 0 ? 'done' : 'failed';
 }
 
-/** Messages that singled logged from line `from` on, at level warn and above. */
+/**
+ * Messages that singled logged from line `from` on, at level warn and above. That held writes hang is said only
+ * if the scenario holds them for ten seconds, so it is left out.
+ */
 function complaints(from: number): unknown[] {
   return singled
     .lines()
     .slice(from)
     .filter(({ level }) => level === 'warn' || level === 'error' || level === 'fatal')
-    .map(({ level, msg }) => `${level}: ${msg}`);
+    .map(({ level, msg }) => `${level}: ${msg}`)
+    .filter((line) => !line.startsWith('warn: I/O to ours hangs'));
 }
 
 describe.each([
@@ -236,7 +240,9 @@ describe('a leg that fails under handle_errors', () => {
       await watch.waitFor(`"event":"${event}"`, 240_000);
     watch.kill('SIGTERM');
     await watch.exited;
-    expect(complaints(from)).toEqual([expect.stringMatching(/^error: a leg failed.*dmlogctl recover ours$/)]);
+    expect(complaints(from)).toEqual([
+      expect.stringMatching(/^error: a leg failed.*dmlogctl recover ours\. /),
+    ]);
     expect(await machine.dmStatus('ours')).toMatchObject({
       legHealth: 'AD',
       inSyncCount: 31,

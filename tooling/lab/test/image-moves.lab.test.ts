@@ -201,7 +201,7 @@ describe('through a life of tables that grow and shrink, with sync and with nosy
         (region) =>
           `dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=${region * (REGION_BYTES / 4096)} oflag=direct conv=notrunc`,
       );
-      await machine.run(['set -e', ...writes, 'dmsetup remove m'].join('\n'));
+      await machine.run(['set -e', ...writes, 'dmsetup remove --retry m'].join('\n'));
       all.push({
         copied: range([0, LEG_REGIONS]).filter((region) => !differ.has(region)),
         image: logs[life].read(),

@@ -18,7 +18,7 @@ beforeAll(async () => {
 
 /** Makes the mirror anew, with legs that the daemon has not seen fail. */
 async function begin(uuid: string, log = `4 ${uuid} disk ${rig.machine.device('log')}`): Promise<string> {
-  await rig.machine.run('dmsetup remove m', { check: false });
+  await rig.machine.run('dmsetup remove --retry m', { check: false });
   await Promise.all([rig.heal('a'), rig.heal('b')]);
   const table = rig.table('a', 'b').replace(/4 LVM-m disk \S+/, log);
   await rig.machine.run(`dd if=/dev/zero of=${rig.machine.device('log')} bs=4k count=1 oflag=direct`);

@@ -127,6 +127,11 @@ export class Rig {
     this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 0 3600 1 error_writes`);
   /** The leg fails all I/O after some seconds, while no command holds it or takes the processor. Needs dm-flakey. */
   killLater = (leg: DiskName) => this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 3 3600`);
+  /** Each I/O of the leg takes so long. Needs dm-delay. */
+  delay = (leg: DiskName, ms: number) =>
+    this.#exchange(leg, `${this.#good(leg).replace('linear', 'delay')} ${ms}`);
+  /** Another disk gets the leg's identity, as in a USB enclosure. */
+  swap = (leg: DiskName, other: DiskName) => this.#exchange(leg, this.#good(other));
   heal = (leg: DiskName) => this.#exchange(leg, this.#good(leg));
 
   /** The mirror's legs by name, in the table's order, and whether all is in sync; `-`: there is no mirror. */
@@ -151,7 +156,8 @@ export class Rig {
 
   /** Waits until the mirror stands so. */
   async becomes(legs: string | RegExp): Promise<void> {
-    await expect.poll(() => this.look(), SLOW).toMatch(legs);
+    // As a part of the text, `-` would be found in `m-missing`.
+    await expect.poll(() => this.look(), SLOW).toMatch(legs === '-' ? /^-$/ : legs);
   }
 
   /** Waits until the mirror has one table, with its log in memory (`core`) or on a device. */

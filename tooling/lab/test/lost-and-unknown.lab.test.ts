@@ -101,7 +101,9 @@ function tableOf(machine: Machine, patient: Patient): string {
 const STORY = `
 set -e
 m=$1 d=/dev/mapper/$1 p=/run/tmp/$1.data
-create() { dmsetup create $m < /run/tmp/$m.table; }
+# These requests belong to the kernel's own copy, which the daemon leaves LVM's mirrors to.
+case $m in *RESYNC_WORK|*SET_REGION_SYNC|*RECOVERING) owner="--uuid LVM-$m" ;; esac
+create() { dmsetup create $m $owner < /run/tmp/$m.table; }
 verified_write() {
   dd if=/dev/urandom of=$p bs=64k count=$2 status=none
   dd if=$p of=$d bs=64k seek=$1 oflag=direct status=none
@@ -122,9 +124,9 @@ live)
   dmsetup status $m
   ;;
 remove)
-  dmsetup remove $m
+  dmsetup remove --retry $m
   # A second life: whatever the daemon may have kept of the first does not stand in its way.
-  case $m in *unknown-*TR|*unknown-*SUSPEND|*unknown-RE*|*unknown-GET_REGION*) create; dmsetup wait $m; dmsetup remove $m ;; esac
+  case $m in *unknown-*TR|*unknown-*SUSPEND|*unknown-RE*|*unknown-GET_REGION*) create; dmsetup wait $m; dmsetup remove --retry $m ;; esac
   ;;
 esac
 echo "fine: $m"

@@ -1,9 +1,19 @@
 import { existsSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { disk, type Machine } from '../src/index.js';
+import { Lab } from '../src/lab.js';
+import { openUml } from '../src/uml.js';
 import { useLab } from './support.js';
 
 const lab = useLab();
+
+/** What `console.error` is given until the test ends. */
+function spyOnErrors(): string[] {
+  const lines: string[] = [];
+  const spy = vi.spyOn(console, 'error').mockImplementation((line) => void lines.push(line));
+  onTestFinished(() => spy.mockRestore());
+  return lines;
+}
 
 /** One machine for the tests that leave it as they found it. */
 let common: Machine | undefined;
@@ -193,10 +203,25 @@ describe('what can go wrong', () => {
     await expect(lab().boot({ modules: ['dm-imaginary'] })).rejects.toMatchObject({ code: 'ERR_LAB_USAGE' });
   });
 
-  it('reports a boot that fails, with the reason from the console', async () => {
+  it('repeats a boot that failed once, on the same disks, and says so', async () => {
+    const told = spyOnErrors();
+    const uml = await openUml();
+    let boots = 0;
+    const command: typeof uml.command = (plan) =>
+      boots++ === 0 ? { file: '/bin/false', args: [], environment: {} } : uml.command(plan);
+    const own = new Lab({ ...uml, command }, lab().tools);
+    onTestFinished(() => own.close());
+    const m = await own.boot({ processors: 1, disks: { a: disk('1M') } });
+    expect((await m.run(`blockdev --getsize64 ${m.device('a')}`)).stdout).toBe('1048576\n');
+    expect(told).toEqual([expect.stringMatching(/^the rig failed and is tried again: ERR_LAB_BOOT: /)]);
+  });
+
+  it('reports a boot that fails twice, with the reason from the console', async () => {
+    const told = spyOnErrors();
     await expect(lab().boot({ modules: ['brd rd_nr=nonsense'] })).rejects.toMatchObject({
       code: 'ERR_LAB_BOOT',
       message: expect.stringMatching(/boot failed: cannot load .*brd\.ko: /),
     });
+    expect(told).toHaveLength(1);
   });
 });

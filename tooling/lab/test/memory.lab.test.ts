@@ -100,8 +100,8 @@ describe(`${DAEMON} in ${MEMORY_MIB} MiB`, () => {
         Number(/VmRSS:\s*(\d+)/.exec((await machine.run(`cat /proc/${pid}/status`)).stdout)?.[1]);
 
       // Through the log to both legs, and on the medium: nothing of it is in a cache. Its own memory is
-      // locked.
-      const writer = await Writer.start(machine, `${SPARED} ${program}`, {
+      // locked, and its priority is that of the others.
+      const writer = await Writer.start(machine, `${SPARED} nice -n -10 ${program}`, {
         mirror: 'm',
         device: '/dev/mapper/m',
         nodeId: 1,

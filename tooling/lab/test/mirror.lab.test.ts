@@ -112,12 +112,8 @@ describe("a mirror with the kernel's disk log", () => {
     await machine.dmSuspend('flaky');
     await machine.dmReload('flaky', `0 ${disks.leg1.sectors} flakey ${leg1} 0 0 60 1 error_writes`);
     await machine.dmResume('flaky');
-    await machine
-      .run('dd if=/dev/urandom of=/dev/mapper/m bs=4096 count=1 seek=7 oflag=direct', {
-        check: false,
-        timeoutMs: 5000,
-      })
-      .catch(() => {});
+    // The kernel holds this write.
+    await machine.start('dd if=/dev/urandom of=/dev/mapper/m bs=4096 count=1 seek=7 oflag=direct');
     await expect.poll(async () => (await machine.dmStatus('m')).legHealth).toBe('AD');
     await machine.powerCut();
   });

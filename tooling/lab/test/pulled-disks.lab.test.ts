@@ -80,7 +80,7 @@ describe.each(['disk', 'core'])('a mirror with a %s log', (type) => {
 
   it('holds its writes while the source of a copy is pulled, and is recovered', async () => {
     const legs = `${nodeOf(0)} /dev/mapper/a`;
-    await rig.machine.run('dmsetup remove m');
+    await rig.machine.run('dmsetup remove --retry m');
     // Reads and flushes pass. The copy waits until the leg is healed.
     const delays = [0, 600_000, 0].map((ms) => `${rig.machine.device('a')} 0 ${ms}`).join(' ');
     await rig.machine.run(`dmsetup create a --uuid LEG-a --table "0 ${rig.sectors} delay ${delays}"`);
@@ -88,6 +88,7 @@ describe.each(['disk', 'core'])('a mirror with a %s log', (type) => {
     await pull(0);
     await rig.heal('a');
     await says('writes to m wait');
+    await expect.poll(async () => (await rig.machine.dmStatus('m')).legHealth, SLOW).not.toBe('AA');
     const writing = write();
     await plug(0);
     await recover();

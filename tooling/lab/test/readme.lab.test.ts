@@ -33,8 +33,11 @@ describe('the commands of', () => {
     expect(usage).toContain('dmsetup create m --table');
     const singled = 'singled 2>singled.log & until dmlogctl >/dev/null 2>&1; do sleep 0.1; done\n';
     // Each of its tables is another one for the same mirror.
-    const inTurn = usage.replace(/^dmsetup create/gm, 'dmsetup remove m 2>/dev/null || true\ndmsetup create');
-    const shown = await paste(machine, `${singled}${inTurn}\ndmsetup remove m; kill %1; wait`);
+    const inTurn = usage.replace(
+      /^dmsetup create/gm,
+      'dmsetup remove --retry m 2>/dev/null || true\ndmsetup create',
+    );
+    const shown = await paste(machine, `${singled}${inTurn}\ndmsetup remove --retry m; kill %1; wait`);
     expect(shown).toContain('0 32768 mirror 2 ');
 
     const walk = commandsOf('docs/walkthroughs.md', 'dmsetup');

@@ -3,6 +3,7 @@ import { fioLoop, fioResult } from '../src/fio.js';
 import { type Disk, disk, legsEqual, type Machine, mirrorTable, regionsThatDiffer } from '../src/index.js';
 import { programPath } from '../src/programs.js';
 import { type Daemon, startSingled } from '../src/singled.js';
+import { duringAbsence } from './absence.js';
 import { between, seededRandom } from './seeded.js';
 import { decodeDiskLog, useLab } from './support.js';
 
@@ -189,14 +190,16 @@ describe(`singled is killed ${KILLS} times (DMLOG_RESTART_SEED=${SEED})`, () => 
       for (let kill = 0; kill < KILLS; kill++) {
         await wroteMore();
         await sleep(between(random, 0, KILL_AFTER_MS_MAX));
-        await singled.stop('SIGKILL');
-        if (random() < EARLY_KILL_CHANCE) {
-          await startInVain(machine, between(random, 0, EARLY_KILL_AFTER_MS_MAX));
-        }
-        const startedAt = performance.now();
-        singled = await startSingled(machine);
-        const servingAt = performance.now();
-        servingMs.push(Math.round(servingAt - startedAt));
+        const servingAt = await duringAbsence([machine], async () => {
+          await singled.stop('SIGKILL');
+          if (random() < EARLY_KILL_CHANCE) {
+            await startInVain(machine, between(random, 0, EARLY_KILL_AFTER_MS_MAX));
+          }
+          const startedAt = performance.now();
+          singled = await startSingled(machine);
+          servingMs.push(Math.round(performance.now() - startedAt));
+          return performance.now();
+        });
         await wroteMore();
         resumedMs.push(Math.round(performance.now() - servingAt));
         reconnectsMs.push(reconnectedMs(singled));
@@ -213,10 +216,12 @@ describe(`singled is killed ${KILLS} times (DMLOG_RESTART_SEED=${SEED})`, () => 
 
       expect(await seen(singled)).toEqual(FULL);
       // An orderly end names the mirrors that wait, and is as good as a kill.
-      await singled.stop('SIGTERM');
-      const told = singled.lines().find(({ msg }) => /^stopped: writes/.test(String(msg)));
-      expect([told?.['waiting'] ?? []].flat().sort()).toEqual(Object.keys(FULL).sort());
-      singled = await startSingled(machine);
+      singled = await duringAbsence([machine], async () => {
+        await singled.stop('SIGTERM');
+        const told = singled.lines().find(({ msg }) => /^stopped: writes/.test(String(msg)));
+        expect([told?.['waiting'] ?? []].flat().sort()).toEqual(Object.keys(FULL).sort());
+        return startSingled(machine);
+      });
       await wroteMore();
       expect(await seen(singled)).toEqual(FULL);
 
@@ -276,8 +281,9 @@ describe(`singled is killed ${KILLS} times (DMLOG_RESTART_SEED=${SEED})`, () => 
         };
         await expect.poll(reached, { timeout: 240_000, interval: 10 }).toBe(true);
         await sleep(between(random, 0, 50));
-        await singled.stop('SIGKILL');
-        singled = await startSingled(machine);
+        singled = await duringAbsence([machine], () =>
+          singled.stop('SIGKILL').then(() => startSingled(machine)),
+        );
         expect(madeAnew(singled), `kill ${kill}`).toEqual([]);
         found.push({ before, after: await progress() });
       }

@@ -8,8 +8,8 @@ const lab = useLab();
 const MACHINES: readonly [string, StormInit][] = [
   ['four processors, legs with large sectors', { processors: 4, large: ['a', 'b'], faults: FAULTS }],
   [
-    'the real-time kernel, a log device with large sectors',
-    { processors: 2, realTime: true, large: ['log'], faults: FAULTS },
+    'the real-time kernel, one leg and the log device with large sectors',
+    { processors: 2, realTime: true, large: ['b', 'log'], faults: FAULTS },
   ],
 ];
 

@@ -41,7 +41,7 @@ export interface SystemdInit {
 export class SystemdMachine {
   readonly machine: Machine;
 
-  private constructor(machine: Machine) {
+  constructor(machine: Machine) {
     this.machine = machine;
   }
 

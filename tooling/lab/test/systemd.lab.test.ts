@@ -88,7 +88,7 @@ describe('the units', () => {
       (key) => JSON.stringify(first?.get(key)) !== JSON.stringify(second?.get(key)),
     );
     expect(differ.sort()).toEqual(
-      ['After', 'Before', 'Description', 'Documentation', 'ExecStart', 'WantedBy', 'Wants'].sort(),
+      ['Before', 'Description', 'Documentation', 'ExecStart', 'WantedBy', 'Wants'].sort(),
     );
   });
 

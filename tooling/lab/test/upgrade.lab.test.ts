@@ -1,8 +1,10 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { fioCommand } from '../src/fio.js';
+import { guestProgram } from '../src/guest-program.js';
 import { disk, legsEqual, type Machine, mirrorTable } from '../src/index.js';
-import { installReleased } from '../src/released.js';
+import { installReleased, RELEASES } from '../src/released.js';
 import { type DaemonStatus, startSingled } from '../src/singled.js';
+import { BLOCK_BYTES, interleaved, lostWrites, Writer } from './block-writer.js';
 import { between, seededRandom } from './seeded.js';
 import { Succession } from './succession.js';
 import { useLab } from './support.js';
@@ -42,45 +44,17 @@ function tableOf(machine: Machine, kind: Kind): string {
   });
 }
 
-/**
- * Checksummed writes of 4 KiB to random places, each pass read back, until `/run/tmp/enough` is there. The
- * results of all passes, one after the other.
- */
-const load = (kind: Kind) => {
-  const size = REGIONS * REGION_SECTORS * 512;
-  const pass = fioCommand({
-    device: `/dev/mapper/${kind}`,
-    pattern: 'randwrite',
-    size,
-    ioBytes: 256 << 10,
-    verify: true,
-  });
-  return `sh -c '
-while [ ! -e /run/tmp/enough ]; do
-  ${pass} > /run/tmp/${kind}.fio || { cat /run/tmp/${kind}.fio; exit 1; }
-  cat /run/tmp/${kind}.fio >> /run/tmp/${kind}.all
-done'`;
-};
-
-/** The longest write of all passes in milliseconds, and how many passes there were. */
-function slowestWrite(output: string): { passes: number; milliseconds: number } {
-  const results = output.split(/^(?=\{$)/m).filter((text) => text.startsWith('{'));
-  const longest = results.map((text) => {
-    const { jobs } = JSON.parse(text.slice(0, text.lastIndexOf('}') + 1)) as {
-      jobs: { error: number; write: { lat_ns: { max: number } } }[];
-    };
-    expect(jobs[0]?.error).toBe(0);
-    return (jobs[0]?.write.lat_ns.max ?? Number.NaN) / 1e6;
-  });
-  return { passes: results.length, milliseconds: Math.round(Math.max(...longest)) };
+/** Writes all over the mirror until it is ended. */
+async function startWriter(machine: Machine, kind: Kind): Promise<Writer> {
+  const share = interleaved((REGIONS * REGION_SECTORS * 512) / BLOCK_BYTES, 1, 1);
+  const init = { mirror: kind, device: `/dev/mapper/${kind}`, nodeId: 1, first: 1, share, writes: 0 };
+  return Writer.start(machine, await guestProgram('block-writer'), init);
 }
 
-const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
-
 describe(`singled is succeeded ${HAND_OVERS} times (DMLOG_HAND_OVER_SEED=${SEED})`, () => {
-  it(
-    'under verified writes: no request is lost, none waits long, every log goes on as it was',
-    async () => {
+  it.each(RELEASES)(
+    'from %s, under verified writes: no request is lost, none waits long, every log goes on as it was',
+    async (release) => {
       const random = seededRandom(SEED);
       const leg = '4M';
       const disks = {
@@ -93,7 +67,7 @@ describe(`singled is succeeded ${HAND_OVERS} times (DMLOG_HAND_OVER_SEED=${SEED}
       const machine = await lab().boot({ disks, memoryMiB: 384 });
       // Every CLEAR is written at once: writes to the log device are under way when the next daemon asks for
       // its place.
-      const installed = await installReleased(machine, 'singled');
+      const installed = await installReleased(machine, 'singled', release);
       const daemon = await startSingled(machine, {
         path: installed.path,
         args: ['--lazy-clear-ms', '0', '--log-level', 'info'],
@@ -102,26 +76,21 @@ describe(`singled is succeeded ${HAND_OVERS} times (DMLOG_HAND_OVER_SEED=${SEED}
       for (const kind of KINDS) await machine.waitInSync(kind);
       const succession = new Succession(machine, daemon);
       const made = succession.said('log created').length;
-      const loads = await Promise.all(KINDS.map((kind) => machine.start(load(kind))));
+      const writers = await Promise.all(KINDS.map((kind) => startWriter(machine, kind)));
+      const goOn = () => Promise.all(writers.map((writer) => writer.more(20)));
+      await goOn();
       await installed.upgrade();
 
       for (let count = 1; count <= HAND_OVERS; count++) {
         await sleep(between(random, 0, BETWEEN_MS_MAX));
         await succession.next();
+        await goOn();
         for (const kind of KINDS) {
           expect(await machine.dmStatus(kind)).toMatchObject({ inSyncCount: REGIONS, legHealth: 'AA' });
         }
       }
-      await machine.run('touch /run/tmp/enough');
-      const waitsMs: number[] = [];
-      for (const [index, process] of loads.entries()) {
-        expect(await process.exited, process.output()).toBe(0);
-        const { passes, milliseconds } = slowestWrite(
-          (await machine.run(`cat /run/tmp/${KINDS[index]}.all`)).stdout,
-        );
-        expect(passes).toBeGreaterThan(0);
-        waitsMs.push(milliseconds);
-      }
+      await Promise.all(writers.map((writer) => writer.end()));
+      const waitsMs = writers.map(({ slowestMs }) => slowestMs);
       console.log(
         `between two daemons ${Math.max(...succession.gapsMs)} ms at most (${succession.gapsMs.join(', ')}; of which ${succession.parts.join(', ')}); slowest write ${waitsMs.join(' and ')} ms`,
       );
@@ -134,7 +103,7 @@ describe(`singled is succeeded ${HAND_OVERS} times (DMLOG_HAND_OVER_SEED=${SEED}
       );
       expect(transport).toMatchObject({ unknownLogs: 0, overruns: 0 });
       // Who wrote a script for the release's command gets what it reads.
-      const { path } = await installReleased(machine, 'dmlogctl');
+      const { path } = await installReleased(machine, 'dmlogctl', release);
       const asked = JSON.parse((await machine.run(`node ${path} status --json`)).stdout) as DaemonStatus;
       expect(asked.logs.map(({ uuid }) => uuid).sort()).toEqual(['LVM-core', 'LVM-disk']);
       expect(await machine.dmesg()).not.toMatch(/I\/O error|timed out|Userspace log server not found/);
@@ -144,8 +113,11 @@ describe(`singled is succeeded ${HAND_OVERS} times (DMLOG_HAND_OVER_SEED=${SEED}
       const stopped = () => succession.said('stopped: no log was in use').length;
       await expect.poll(stopped, { timeout: 240_000, interval: 50 }).toBe(1);
       await machine.halt();
-      expect(legsEqual(disks.disk0, disks.disk1)).toBe(true);
-      expect(legsEqual(disks.core0, disks.core1)).toBe(true);
+      for (const kind of KINDS) {
+        const own = writers.filter(({ mirror }) => mirror === kind);
+        expect(lostWrites(disks[`${kind}0`], own)).toEqual([]);
+        expect(legsEqual(disks[`${kind}0`], disks[`${kind}1`])).toBe(true);
+      }
     },
     120_000 + HAND_OVERS * 130_000,
   );

@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { repositoryFacts } from './complete.js';
+import { debianChangelog, MAINTAINER } from './deb-changelog.js';
 import { REPOSITORY, readManifest } from './packages.js';
 import { must } from './run.js';
 
@@ -55,10 +56,10 @@ function control(version: string, architecture: string, installedKiB: number): s
   return `Package: dmlog
 Version: ${version}
 Architecture: ${architecture}
-Maintainer: the dmlog maintainers <dmlog@localhost>
+Maintainer: ${MAINTAINER}
 Installed-Size: ${installedKiB}
-Depends: nodejs (>= 20.19)
-Recommends: dmsetup
+Depends: nodejs (>= 20.19), dmsetup
+Recommends: udev, kpartx
 Suggests: corosync, libcpg4, libquorum5, pacemaker, pacemaker-cli-utils
 Section: admin
 Priority: optional
@@ -86,13 +87,14 @@ const SYSCTLS = '50-dmlog.conf';
 
 /**
  * Whoever runs goes on: a new version takes the place of the old one while requests wait in the open socket.
- * Nothing is started that did not run.
+ * No daemon is started that did not run. The legs of mirrors that are declared already are hidden at once.
  */
 const POSTINST = `#!/bin/sh
 set -e
 if [ "$1" = configure ] && [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true
   /lib/systemd/systemd-sysctl ${SYSCTLS} || true
+  systemctl start dmlog-hide.path dmlog-hide.service || true
   if [ -n "$2" ]; then
     for unit in singled.service clusterd.service; do
       if systemctl is-active --quiet "$unit"; then systemctl reload "$unit" || true; fi
@@ -110,7 +112,7 @@ if [ "$1" = remove ] && [ -d /run/systemd/system ]; then
       exit 1
     fi
   done
-  systemctl --quiet stop dmlog-monitor.service || true
+  systemctl --quiet stop dmlog-monitor.service dmlog-hide.path || true
   systemctl --quiet disable singled.service clusterd.service || true
 fi
 `;
@@ -124,6 +126,7 @@ if [ "$1" = remove ] && [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true
 fi
 if [ "$1" = purge ]; then
+  rm -f /etc/udev/rules.d/63-zz-dmlog-saved.rules /run/udev/rules.d/63-zz-dmlog-pending.rules
   ls ${RUNTIME_DIRECTORY}/state/*.log >/dev/null 2>&1 || rm -rf ${RUNTIME_DIRECTORY}
 fi
 `;
@@ -154,7 +157,7 @@ function installUnits(root: string): void {
   const from = join(REPOSITORY, 'packaging', 'systemd');
   const to = join(root, 'usr/lib/systemd/system');
   mkdirSync(to, { recursive: true });
-  for (const unit of readdirSync(from).filter((name) => /\.(service|slice|timer)$/.test(name)))
+  for (const unit of readdirSync(from).filter((name) => /\.(service|slice|timer|path)$/.test(name)))
     copyFileSync(join(from, unit), join(to, unit));
   cpSync(join(from, GENERATORS), join(root, 'usr/lib/systemd', GENERATORS), { recursive: true });
   for (const unit of REFERENCE_UNITS)
@@ -166,6 +169,13 @@ const REFERENCE_UNITS = ['cmirrord.service', 'lvm2-cmirrord.service'];
 const REFERENCE_DROP_IN = 'cmirrord.service.d';
 /** Has the mirrors of /etc/dmlog/mirrors.d made at boot. */
 const GENERATORS = 'system-generators';
+
+/** The rules that hide legs, and the hook that copies them into the initrd. */
+function installUdevRules(root: string): void {
+  const from = join(REPOSITORY, 'packaging');
+  cpSync(join(from, 'udev'), join(root, 'usr/lib/udev/rules.d'), { recursive: true });
+  cpSync(join(from, 'initramfs-tools'), join(root, 'usr/share/initramfs-tools/hooks'), { recursive: true });
+}
 
 /** Settings of the kernel that a daemon in the I/O path relies on. */
 function installSysctls(root: string): void {
@@ -199,6 +209,7 @@ export async function buildDeb({ nodeModules, directory, arch = process.arch }: 
     await addManuals(root, library, { name, path });
   }
   installUnits(root);
+  installUdevRules(root);
   installSysctls(root);
   cpSync(join(REPOSITORY, 'packaging', 'ocf'), join(root, RESOURCE_AGENTS), { recursive: true });
   const documents = join(root, 'usr/share/doc/dmlog');
@@ -221,11 +232,14 @@ export async function buildDeb({ nodeModules, directory, arch = process.arch }: 
       });
   }
   const { version } = readManifest(join(library, '@dmlog', 'singled'));
+  writeFileSync(join(documents, 'changelog'), debianChangelog());
+  await must('gzip', ['-9n', join(documents, 'changelog')], { cwd: root });
   const used = await must('du', ['-sk', '--apparent-size', root], { cwd: directory });
   mkdirSync(join(root, 'DEBIAN'));
   const scripts = { postinst: POSTINST, prerm: PRERM, postrm: POSTRM };
   for (const [name, text] of Object.entries(scripts))
     writeFileSync(join(root, 'DEBIAN', name), text, { mode: 0o755 });
+  writeFileSync(join(root, 'DEBIAN', 'triggers'), 'activate-noawait update-initramfs\n');
   const kept = DAEMONS.map((daemon) => `/${CONFIGURATION}/${daemon}.toml\n`);
   writeFileSync(join(root, 'DEBIAN', 'conffiles'), kept.join(''));
   writeFileSync(join(root, 'DEBIAN', 'control'), control(version, architecture, Number.parseInt(used, 10)));

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { parseConfig } from '@dmlog/daemon';
 import { beforeAll, describe, expect, inject, it } from 'vitest';
 import { buildDeb } from '../src/deb.js';
-import { readManifest } from '../src/packages.js';
+import { REPOSITORY, readManifest } from '../src/packages.js';
 import { must, run } from '../src/run.js';
 
 const { directory, project } = inject('packed');
@@ -19,10 +19,10 @@ beforeAll(async () => {
 });
 
 describe('the Debian package', () => {
-  it('depends on a node that is new enough, and belongs to root', async () => {
+  it('depends on dmsetup and a node that is new enough, and belongs to root', async () => {
     const fields = await must('dpkg-deb', ['--field', deb], { cwd: work });
     expect(fields).toMatch(/^Package: dmlog$/m);
-    expect(fields).toMatch(/^Depends: nodejs \(>= 20\.19\)$/m);
+    expect(fields).toMatch(/^Depends: nodejs \(>= 20\.19\), dmsetup$/m);
     const list = await must('dpkg-deb', ['--contents', deb], { cwd: work });
     const owners = new Set(
       list
@@ -60,8 +60,9 @@ describe('the Debian package', () => {
     const units = join(root, 'usr/lib/systemd/system');
     const services = readdirSync(units).filter((name) => name.endsWith('.service'));
     expect(services).toEqual(expect.arrayContaining(['singled.service', 'clusterd.service']));
-    for (const service of services) {
-      const command = /^ExecStart=.*? (\/usr\/bin\/\S+)/m.exec(
+    // That one calls systemctl only.
+    for (const service of services.filter((name) => name !== 'dmlog-retry@.service')) {
+      const command = /^ExecStart=.*\/usr\/bin\/node (?:@\w+ )?(\S+)/m.exec(
         readFileSync(join(units, service), 'utf8'),
       )?.[1];
       expect(existsSync(join(root, command ?? 'nothing')), `${service}: ${command}`).toBe(true);
@@ -79,6 +80,28 @@ describe('the Debian package', () => {
       'DefaultDependencies=no',
     );
     expect(statSync(join(examples, 'system-shutdown/dmlog-corosync')).mode & 0o111).toBe(0o111);
+  });
+
+  it('has the files in its copy of dmlogctl that doctor asks an installation by npm to copy', () => {
+    const shipped = join(root, 'usr/lib/dmlog/node_modules/@dmlog/dmlogctl/packaging');
+    const list = (directory: string) => readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort();
+    expect(list(shipped)).toEqual(list(join(REPOSITORY, 'packaging')));
+  });
+
+  it('has a resource agent that declares OCF 1.1, and a manual that clones it as pcs wants today', async () => {
+    const agent = join(root, 'usr/lib/ocf/resource.d/dmlog/mirror');
+    // The exit code "degraded" is not in 1.0.
+    expect(await must(agent, ['meta-data'], { cwd: work })).toContain('<version>1.1</version>');
+    const manual = readFileSync(join(REPOSITORY, 'docs/pacemaker.md'), 'utf8');
+    // pcs deprecates attributes right behind `clone`.
+    expect(manual).toMatch(/^pcs resource create .* clone$/m);
+  });
+
+  it("has a changelog in Debian's format, which begins with its version", async () => {
+    const { version } = readManifest(join(project, 'node_modules', '@dmlog', 'singled'));
+    const text = await must('gzip', ['-dc', 'usr/share/doc/dmlog/changelog.gz'], { cwd: root });
+    expect(text.startsWith(`dmlog (${version}) unstable; urgency=medium\n\n  [ singled ]\n  * `)).toBe(true);
+    expect(text).toMatch(/\n\n -- .* <.*> {2}\w{3}, \d\d \w{3} \d{4} [\d:]{8} \+0000\n$/);
   });
 
   it('has documentation, and configuration that the daemons read', () => {

@@ -5,16 +5,32 @@ import { fileURLToPath } from 'node:url';
 export const REPOSITORY = fileURLToPath(new URL('../../..', import.meta.url));
 const HERE = join(REPOSITORY, 'tooling', 'promises');
 export const COMPILER = join(HERE, 'node_modules', '.bin', 'tsc');
-/** What the recorded release declared to programs: a file for each package. */
-export const RECORDED_TYPES = join(HERE, 'fixtures', 'types');
-/** Commands of the programs, each with its options. */
-export const RECORDED_COMMANDS = join(HERE, 'fixtures', 'commands.json');
-/** Configuration files that name every key. */
-export const RECORDED_CONFIGURATIONS = join(HERE, 'fixtures', 'configurations');
-/** What a daemon had stored, and what dmlogctl said of it. */
-export const RECORDED_DATA = join(HERE, 'fixtures', 'stored');
+const FIXTURES = join(HERE, 'fixtures');
+/** The commits that were released. Each has a folder. */
+export const RELEASES: readonly string[] = readdirSync(FIXTURES);
 /** For the compiler's files of one run: below this package, so that they find what it depends on. */
 export const SCRATCH = join(HERE, '.cache');
+
+/** Where the record of a release lies. */
+export interface ReleaseRecord {
+  readonly folder: string;
+  /** What it declared to programs: a file for each package. */
+  readonly types: string;
+  /** Commands of the programs, each with its options. */
+  readonly commands: string;
+  /** Configuration files that name every key. */
+  readonly configurations: string;
+}
+
+export function recordOf(release: string): ReleaseRecord {
+  const folder = join(FIXTURES, release);
+  return {
+    folder,
+    types: join(folder, 'types'),
+    commands: join(folder, 'commands.json'),
+    configurations: join(folder, 'configurations'),
+  };
+}
 
 export interface Published {
   /** As programs import it. */

@@ -6,26 +6,29 @@ import {
   COMPILER,
   type Published,
   publishedIn,
-  RECORDED_TYPES,
   REPOSITORY,
   recordedName,
+  recordOf,
   SCRATCH,
 } from './released.js';
 
 /**
- * What keeps a program from compiling that was written for the recorded release: the exports of the packages with what the compiler has against them. Each value that was exported has to be one
+ * What keeps a program from compiling that was written for this release: the exports of the packages with what the compiler has against them. Each value that was exported has to be one
  * that can still be used as it could then, and each type has to be there.
  */
-export function brokenTypes(repository = REPOSITORY): string[] {
+export function brokenTypes(release: string, repository = REPOSITORY): string[] {
   mkdirSync(SCRATCH, { recursive: true });
   const work = mkdtempSync(join(SCRATCH, 'types-'));
   try {
     const packages = publishedIn(repository);
     declareSources(repository, packages, join(work, 'now'));
     const there = new Map(packages.map((one) => [recordedName(one), one]));
-    const recorded = readdirSync(RECORDED_TYPES).map((file) => file.replace('.d.ts', ''));
+    const recorded = readdirSync(recordOf(release).types).map((file) => file.replace('.d.ts', ''));
     const gone = recorded.filter((name) => !there.has(name)).map((name) => `${name}: the package is gone`);
-    const check = [GONE, ...recorded.flatMap((name) => there.get(name) ?? []).flatMap(comparison)];
+    const check = [
+      GONE,
+      ...recorded.flatMap((name) => there.get(name) ?? []).flatMap((one) => comparison(release, one)),
+    ];
     writeFileSync(join(work, 'check.ts'), check.join('\n'));
     const paths = packages.map(({ name, folder }) => [name, [`./now/${folder}/src/index.d.ts`]]);
     const options = { customConditions: [], types: ['node'], paths: Object.fromEntries(paths) };
@@ -88,16 +91,16 @@ function complaints(said: string, check: readonly string[]): string[] {
 }
 
 /** Lines of a module that compiles if what is exported today can stand where the recorded exports stood. */
-function comparison(published: Published): string[] {
+function comparison(release: string, published: Published): string[] {
   const name = recordedName(published);
   const id = name.replaceAll('-', '_');
-  const declarations = readFileSync(join(RECORDED_TYPES, `${name}.d.ts`), 'utf8');
+  const declarations = readFileSync(join(recordOf(release).types, `${name}.d.ts`), 'utf8');
   const { values, types } = exportsOf(declarations);
   // Such a list may grow.
   const isList = (value: string) => declarations.includes(`declare const ${value}: readonly [`);
   const now = `./now/${published.folder}/src/index.js`;
   return [
-    `import * as then_${id} from '../../fixtures/types/${name}.js';`,
+    `import * as then_${id} from '../../fixtures/${release}/types/${name}.js';`,
     `import * as now_${id} from '${now}';`,
     ...values.map((value) =>
       isList(value)
@@ -122,7 +125,7 @@ function exportsOf(declarations: string): { values: string[]; types: string[] } 
 /**
  * Records a release: `checkout` is one whose packages were built. Bundled declarations do not tell a class from its type; the built module does.
  */
-export function recordTypes(checkout: string): void {
+export function recordTypes(checkout: string, target: string): void {
   const packages = publishedIn(checkout);
   const files = new Map(packages.map((one) => [one.name, `./${recordedName(one)}.js`]));
   for (const one of packages) {
@@ -139,6 +142,6 @@ export function recordTypes(checkout: string): void {
         });
         return `${open}\n  ${marked.join(',\n  ')}\n${close}`;
       });
-    writeFileSync(join(RECORDED_TYPES, `${recordedName(one)}.d.ts`), text);
+    writeFileSync(join(target, `${recordedName(one)}.d.ts`), text);
   }
 }

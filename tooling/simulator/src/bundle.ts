@@ -39,10 +39,17 @@ export async function bundle(mutation: Mutation | null = null): Promise<string> 
 
 /** Which import, by which files of the daemon, gets which file of this package. */
 const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
-  [/^node:fs$/, /^state\//, 'memory-fs.ts'],
+  [/^node:fs$|\/limited-file\.js$/, /^state\//, 'memory-fs.ts'],
   [/^node:crypto$/, /^cluster\//, 'drawn-crypto.ts'],
   [/^node:fs(\/promises)?$/, /^device\/(sysfs|found-legs|missing-legs)\.ts/, 'system/sysfs.ts'],
-  [/^node:fs(\/promises)?$/, /^(legs\/note-files|cluster-log\/outdated-logs)\.ts/, 'system/files.ts'],
+  [
+    /^node:fs(\/promises)?$|\/limited-file\.js$/,
+    /^(legs\/note-files|cluster-log\/outdated-logs)\.ts/,
+    'system/files.ts',
+  ],
+  [/\/blkid\.js$/, /./, 'system/blkid.ts'],
+  [/\/wake-mirror\.js$/, /./, 'system/wake-mirror.ts'],
+  [/\/health-watch\.js$/, /./, 'system/health-watch.ts'],
   [/\/descriptor\.js$/, /./, 'system/descriptor.ts'],
   [/\/(binding|dmsetup-shell|log-device|mapper-control)\.js$/, /^device\/store\.ts/, 'system/store-parts.ts'],
 ];

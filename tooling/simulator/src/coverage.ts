@@ -69,6 +69,8 @@ export const SITUATIONS = [
   'leg unplugged',
   'leg died for good',
   'leg came back stale',
+  'region copied by the daemon',
+  'fault during the resync after a power cut',
   'leg replaced',
   'power cut while a table is exchanged',
   'boot with a leg missing',

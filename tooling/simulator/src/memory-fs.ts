@@ -10,7 +10,7 @@ const files = new Map<string, MemoryFile>();
 const open = new Map<number, MemoryFile>();
 let nextFd = 100;
 
-export const constants = { O_RDWR: 2, O_CREAT: 64 };
+export const constants = { O_RDONLY: 0, O_RDWR: 2, O_CREAT: 64, O_NONBLOCK: 2048 };
 
 function systemError(code: string): Error {
   return Object.assign(new Error(`${code} (simulated)`), { code });
@@ -64,6 +64,9 @@ export function readdirSync(directory: string): string[] {
 export function readFileSync(path: string): Uint8Array {
   return new Uint8Array(existing(path).bytes.slice(0));
 }
+
+/** In the place of `config/limited-file.ts`. No file here is near a limit. */
+export const readLimitedFile = (path: string): Buffer => Buffer.from(readFileSync(path));
 
 export function statSync(path: string): { size: number } {
   return { size: existing(path).bytes.byteLength };

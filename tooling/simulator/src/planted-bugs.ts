@@ -239,7 +239,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget that a leg failed a flush when the daemon dies',
-    seed: 187,
+    seed: 272,
     file: 'packages/log/src/disk/doubts.ts',
     on: 'failed flushes',
     find: 'this.writesLost = (flags & KEPT_WRITES_LOST) !== 0;',
@@ -247,7 +247,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget that a leg failed a flush when the table is suspended',
-    seed: 1229,
+    seed: 1824,
     file: 'packages/log/src/disk/drain.ts',
     on: 'failed flushes',
     find: '    core.draining = true;\n',
@@ -263,7 +263,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: "do not look whether a flush of the kernel's failed",
-    seed: 625,
+    seed: 497,
     file: 'packages/daemon/src/logs/device-io.ts',
     on: 'failed fsyncs',
     find: 'error ?? (mirror === null ? null : (table?.failureOf(mirror) ?? null));',

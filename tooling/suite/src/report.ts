@@ -7,8 +7,6 @@ export interface TestRecord {
   readonly milliseconds: number;
   /** Why it was skipped. */
   readonly note?: string | undefined;
-  /** It failed, and passed when it was tried again. */
-  readonly isFlaky?: boolean;
 }
 
 const SLOWEST_SHOWN = 10;
@@ -22,16 +20,17 @@ export function formatSeconds(milliseconds: number): string {
 }
 
 /** What stands under a run: why tests were skipped, which were the slowest, and how many there were. */
-export function summaryLines(tests: readonly TestRecord[]): string[] {
+export function summaryLines(tests: readonly TestRecord[], rigFailures: readonly string[]): string[] {
   const count = (state: TestRecord['state']): number => tests.filter((test) => test.state === state).length;
   const slowest = tests
     .filter(({ milliseconds }) => milliseconds > 0)
     .sort((a, b) => b.milliseconds - a.milliseconds)
     .slice(0, SLOWEST_SHOWN);
-  const flaky = tests.filter(({ isFlaky }) => isFlaky === true).map(({ name }) => `  ${name}`);
   return [
     ...skippedLines(tests),
-    ...(flaky.length === 0 ? [] : ['Failed, and passed when tried again:', ...flaky, '']),
+    ...(rigFailures.length === 0
+      ? []
+      : ['Failures of the rig that were tried again:', ...rigFailures.map((line) => `  ${line}`), '']),
     'The slowest tests:',
     ...slowest.map(({ name, milliseconds }) => `  ${formatSeconds(milliseconds).padStart(12)}  ${name}`),
     '',

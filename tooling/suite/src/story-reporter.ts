@@ -1,9 +1,12 @@
+import type { UserConsoleLog } from 'vitest';
 import type { TestCase, TestModule, TestSpecification, Vitest } from 'vitest/node';
 import { DefaultReporter } from 'vitest/node';
 import type { TestRecord } from './report.js';
 import { Story } from './story.js';
 
 const LINES_OF_ERROR = 4;
+/** What the lab prints before a second attempt: tooling/lab/src/second-attempt.ts. */
+const RIG_FAILURE = /^the rig failed and is tried again: (.*)$/gm;
 
 /**
  * Has a {@link Story} told of vitest's run. What a test prints is shown only where it fails; errors are
@@ -29,6 +32,15 @@ export class StoryReporter extends DefaultReporter {
   override onTestRunStart(specifications: readonly TestSpecification[]): void {
     super.onTestRunStart(specifications);
     this.#story.expects(specifications.length);
+  }
+
+  override onUserConsoleLog(log: UserConsoleLog, state?: ReturnType<TestCase['result']>['state']): void {
+    // With a state it is the output of a failed test, for the second time.
+    if (state === undefined) {
+      const file = this.ctx.state.idMap.get(log.taskId ?? '')?.file.name ?? 'a test';
+      for (const [, what] of log.content.matchAll(RIG_FAILURE)) this.#story.rigFailed(`${file}: ${what}`);
+    }
+    super.onUserConsoleLog(log, state);
   }
 
   protected override printTestModule(module: TestModule): void {
@@ -59,6 +71,5 @@ function recordOf(path: string, test: TestCase): TestRecord {
     state: result.state,
     milliseconds: test.diagnostic()?.duration ?? 0,
     note: result.state === 'skipped' ? result.note : undefined,
-    isFlaky: test.diagnostic()?.flaky === true,
   };
 }

@@ -13,6 +13,7 @@ export class Story {
   readonly #say: (line: string) => void;
   readonly #started = performance.now();
   readonly #tests: TestRecord[] = [];
+  readonly #rigFailures: string[] = [];
   #files = 0;
   #done = 0;
 
@@ -37,8 +38,13 @@ export class Story {
     this.#say(`${place}${since}  ${mark} ${path} (${counts}, ${formatSeconds(milliseconds)})`);
   }
 
+  /** The lab has repeated a boot or a download. The summary lists `line`. */
+  rigFailed(line: string): void {
+    this.#rigFailures.push(line);
+  }
+
   /** What was skipped and why, the slowest tests, and how many there were. */
   end(): void {
-    for (const line of ['', ...summaryLines(this.#tests)]) this.#say(line);
+    for (const line of ['', ...summaryLines(this.#tests, this.#rigFailures)]) this.#say(line);
   }
 }

@@ -33,9 +33,7 @@ it('says how far a run is, and how long each file took', () => {
 });
 
 it('ends with what was skipped and why, and the ten slowest tests', () => {
-  const many = Array.from({ length: 12 }, (_, i) =>
-    test(`t${i}`, { milliseconds: i * 1000, isFlaky: i === 1 }),
-  );
+  const many = Array.from({ length: 12 }, (_, i) => test(`t${i}`, { milliseconds: i * 1000 }));
   const left = ['x', 'y'].map((name) =>
     test(name, { state: 'skipped', note: 'there is no chromium', milliseconds: 0 }),
   );
@@ -46,6 +44,7 @@ it('ends with what was skipped and why, and the ten slowest tests', () => {
       failed: true,
       milliseconds: 1,
     });
+    story.rigFailed('a: ERR_LAB_BOOT: machine m0 did not answer');
     story.end();
   });
   expect(lines.slice(1)).toEqual([
@@ -53,8 +52,8 @@ it('ends with what was skipped and why, and the ten slowest tests', () => {
     'Skipped:',
     '  x and 1 more: there is no chromium',
     '',
-    'Failed, and passed when tried again:',
-    '  t1',
+    'Failures of the rig that were tried again:',
+    '  a: ERR_LAB_BOOT: machine m0 did not answer',
     '',
     'The slowest tests:',
     ...[11, 10, 9, 8, 7, 6, 5, 4, 3, 2].map(

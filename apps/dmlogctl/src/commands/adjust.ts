@@ -21,17 +21,22 @@ import { type Declaration, isKernelName } from '@dmlog/mirrors';
 import type { Connection } from '../connection.js';
 import { readDeclaration } from '../declarations.js';
 import { type DeclaredDevices, findDeclared } from '../declared-legs.js';
+import { requireFit, requireRoom } from '../device-fit.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { inTurn } from '../in-turn.js';
 import type { KnownLegs } from '../known-legs.js';
+import { isFalseReturn, likenessOf } from '../leg-likeness.js';
+import { isUp } from '../live-table.js';
+import { requireNotLvm } from '../lvm-mirrors.js';
 import { requireEmpty } from '../mirror-checks.js';
+import { liveSectorBytes, requireNewLegsApart } from '../new-legs.js';
 import { commandLine, loadLine, shellWord } from '../shell-line.js';
 import { parseBytes } from '../sizes.js';
 import type { TypedDevice } from '../typed-device.js';
 import { nodeOf } from './live-mirrors.js';
 import { adjustLog } from './log-device.js';
-import { type DeclaredFlags, eachDeclared, isUp, leaveDown, start } from './up.js';
+import { type DeclaredFlags, eachDeclared, leaveDown, start } from './up.js';
 
 const SECTOR_BYTES = 512;
 
@@ -48,6 +53,7 @@ export function adjust(
       return declaration.atBoot === false
         ? leaveDown(name, environment)
         : start(declaration, flags, connect, environment);
+    await requireNotLvm(name, 'adjust', environment);
     const changes = [
       ...(await adjustLog(declaration, flags, environment)),
       ...(await adjustLive(declaration, flags, environment)),
@@ -79,7 +85,8 @@ export async function adjustLive(
     throw new CommandFailure(ExitCode.USAGE, `${name} has several segments, which no declaration has`);
   const found = await findDeclared(declaration, environment);
   requireSameLog(declaration, found, mirror.log);
-  const plan = planLegs(declaration, found, legsIn(device.lines[0] as string), typed);
+  const live = legsIn(device.lines[0] as string);
+  const plan = await planLegs(declaration, found, { live, typed }, environment);
   const lengthSectors = lengthOf(declaration, Number(mirror.lengthSectors));
   const changes = [
     ...plan.added.map(({ word }) => `${word} is a leg now, and is copied whole`),
@@ -105,7 +112,11 @@ export async function adjustLive(
       ExitCode.NOT_DONE,
       `${name} has one leg: bring the other one back, or replace it; nothing was changed`,
     );
-  for (const leg of [...plan.added, ...plan.returned]) requireRoom(leg, name, lengthSectors);
+  const shape = { name, lengthSectors, sectorBytes: await liveSectorBytes(live, environment) };
+  for (const leg of plan.returned) requireRoom(leg, shape);
+  for (const leg of plan.added) requireFit(leg, shape);
+  const staying = [...plan.kept.map((leg) => leg.found), ...(found.log === null ? [] : [found.log])];
+  requireNewLegsApart([...plan.returned, ...plan.added], staying);
   if (flags.force !== true) for (const leg of plan.added) requireEmpty(leg, name);
   // Whatever the log says of the others: a new leg has nothing. Only a new log forgets a missing leg.
   const args =
@@ -181,43 +192,45 @@ function lengthOf({ name, size }: Declaration, liveSectors: number): number {
   );
 }
 
-/** @throws CommandFailure where the device is too small for a leg. */
-export function requireRoom({ word, sizeBytes }: TypedDevice, name: string, sectors: number): void {
-  if (sizeBytes >= sectors * SECTOR_BYTES) return;
-  throw new CommandFailure(
-    ExitCode.USAGE,
-    `${word} has ${sizeBytes} bytes, too few for ${name} with ${sectors * SECTOR_BYTES}; nothing was changed`,
-  );
-}
-
 interface LegsPlan {
   readonly kept: readonly (TableLeg & { readonly found: TypedDevice })[];
   readonly added: readonly TypedDevice[];
-  /** The log knows them, and what they lack. */
+  /** The log knows them and what they lack, and they hold the rest. */
   readonly returned: readonly TypedDevice[];
   readonly removed: readonly TableLeg[];
   /** Names of missing legs that are not declared any more. */
   readonly forgotten: readonly string[];
 }
 
-function planLegs(
+async function planLegs(
   { name, legs: words }: Declaration,
   found: DeclaredDevices,
-  live: readonly TableLeg[],
-  typed: readonly string[],
-): LegsPlan {
-  const declared = words.flatMap((word, i) => {
+  { live, typed }: { readonly live: readonly TableLeg[]; readonly typed: readonly string[] },
+  environment: Environment,
+): Promise<LegsPlan> {
+  const wanted = words.flatMap((word, i) => {
     const [named, known] = [found.named[i], found.legs[i]];
-    // For a name that changes at each boot, the disk that the log knows counts, wherever it is.
-    return (isKernelName(word) && !typed.includes(word) ? (known ?? named) : (named ?? known)) ?? [];
+    // For a name that changes at each boot, the disk that the log knows by its id counts, wherever it is.
+    const isByRecord = isKernelName(word) && !typed.includes(word) && known?.leg?.identity != null;
+    return (isByRecord ? known : (named ?? known)) ?? [];
   });
+  const isLive = ({ number }: TypedDevice): boolean => live.some(({ device }) => device === number);
+  const source = live.flatMap(({ device }) => wanted.find(({ number }) => number === device) ?? [])[0];
+  // An id alone does not show that a disk has what the log calls clean.
+  const returned: TypedDevice[] = [];
+  for (const device of wanted) {
+    if (isLive(device) || source === undefined || device.leg === undefined || !knows(found.known, device.leg))
+      continue;
+    const isCopy = (await likenessOf(source, device, found.log, environment)) === 'copy';
+    if (isCopy && !(await isFalseReturn(source, device, found.log, environment))) returned.push(device);
+  }
+  // No disk is overwritten only because it has the id of a leg.
+  const declared = wanted.filter((leg) => isLive(leg) || returned.includes(leg) || found.named.includes(leg));
   const kept = live.flatMap((leg) => {
     const its = declared.find(({ number }) => number === leg.device);
     return its === undefined ? [] : { ...leg, found: its };
   });
-  const others = declared.filter(({ number }) => !live.some(({ device }) => device === number));
-  const isKnown = ({ leg }: TypedDevice): boolean => leg !== undefined && knows(found.known, leg);
-  const returned = others.filter(isKnown);
+  const others = declared.filter((leg) => !isLive(leg));
   const added = others.filter((device) => !returned.includes(device));
   if (kept.length === 0) {
     const now = live.map(({ device }) => device).join(', ');

@@ -47,11 +47,17 @@ export async function settings(
 ): Promise<number> {
   const { json, ...wanted } = change;
   const answer = await connection.request('settings', Object.keys(wanted).length === 0 ? undefined : wanted);
-  const { lazyClearMs, lazyClearRegionsMax, logLevel, markAheadBytes = 0 } = answer as Settings;
+  const {
+    lazyClearMs,
+    lazyClearRegionsMax,
+    logLevel,
+    markAheadBytes = 0,
+    resyncRateMax = 0,
+  } = answer as Settings;
   out(
     json === true
       ? `${JSON.stringify(answer, null, 2)}\n`
-      : `lazy-clear-ms           ${lazyClearMs}\nlazy-clear-regions-max  ${lazyClearRegionsMax}\nlog-level               ${logLevel}\nmark-ahead-bytes        ${markAheadBytes}\n`,
+      : `lazy-clear-ms           ${lazyClearMs}\nlazy-clear-regions-max  ${lazyClearRegionsMax}\nlog-level               ${logLevel}\nmark-ahead-bytes        ${markAheadBytes}\nresync-rate-max         ${resyncRateMax}\n`,
   );
   return ExitCode.OK;
 }

@@ -1,20 +1,14 @@
 import { dirname } from 'node:path';
-import type { LogStatus } from '@dmlog/daemon';
 import type { Environment } from '../environment.js';
 import type { ProcessFinding } from './doctor-process.js';
-import { lookAtMirrors } from './live-mirrors.js';
+import type { MirrorView } from './live-mirrors.js';
 import { linkOf, read } from './system-files.js';
 
 /**
  * Reports legs with a volatile cache. The daemon flushes them before it writes clears, which is safe but
  * costs a flush. Reports nothing if no leg can be examined.
  */
-export async function cacheFindings(
-  environment: Environment,
-  logs: readonly LogStatus[],
-): Promise<ProcessFinding[]> {
-  const { sysfsRoot } = environment;
-  const mirrors = await lookAtMirrors(environment, logs).catch(() => []);
+export function cacheFindings({ sysfsRoot }: Environment, mirrors: readonly MirrorView[]): ProcessFinding[] {
   const caches = mirrors.flatMap(({ name, legs }) =>
     legs.map(({ device, path }) => ({
       leg: `${path ?? device} (${name})`,

@@ -1,8 +1,13 @@
 import type { DaemonStatus } from '@dmlog/daemon';
 import { names, read } from './system-files.js';
 
-/** What is to be said of the daemon's process: level, what, advice. */
-export type ProcessFinding = readonly [level: 'ok' | 'note' | 'problem', what: string, advice: string];
+/** What a check of `doctor` has found. `code` names the kind of a mirror's problem, for scripts. */
+export type ProcessFinding = readonly [
+  level: 'ok' | 'note' | 'problem',
+  what: string,
+  advice: string,
+  code?: string,
+];
 
 /** Bits of a capability set (linux/capability.h), and what is lost without them. */
 const NEEDED = { CAP_NET_ADMIN: 12, CAP_SYS_ADMIN: 21 } as const;

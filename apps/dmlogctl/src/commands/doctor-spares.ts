@@ -19,7 +19,12 @@ export async function spareFindings(environment: Environment): Promise<ProcessFi
       }
     } catch (error) {
       const what = `the declaration of ${name}, or a spare in it, is of no use: ${(error as Error).message}`;
-      found.push(['problem', what, 'correct the file; a spare must be present, unused and empty (wipefs)']);
+      found.push([
+        'problem',
+        what,
+        'correct the file; a spare must be present, unused and empty (wipefs)',
+        'declaration',
+      ]);
     }
   }
   const isMonitor = (pid: string): boolean =>

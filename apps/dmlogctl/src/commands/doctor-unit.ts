@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { shippedPath } from '../boot/installed.js';
 import type { ProcessFinding } from './doctor-process.js';
 
 /**
@@ -10,6 +11,7 @@ export type UnitProperties = (unit: string) => Promise<string>;
 /** Read by {@link unitOrderFindings}. */
 const PROPERTIES = [
   'LoadState',
+  'ActiveState',
   'NeedDaemonReload',
   'DefaultDependencies',
   'IgnoreOnIsolate',
@@ -39,17 +41,46 @@ const MOUNTS = {
   clusterd: ['remote-fs-pre.target', 'file systems with _netdev'],
 } as const;
 
+/** These start after the local file systems. */
+const LATE_UNITS = ['sysinit.target', 'corosync.service'];
+
+function parseProperties(shown: string): Map<string, string> {
+  return new Map([...shown.matchAll(/^(\w+)=(.*)$/gm)].map(([, name = '', value = '']) => [name, value]));
+}
+
+/** The end of a shutdown does not kill the unit's process. */
+const isSpared = (unit: Map<string, string>): boolean =>
+  unit.get('SurviveFinalKillSignal') === 'yes' || /\bargv\[\]=@/.test(unit.get('ExecStart') ?? '');
+
+/** A node has no quorum without these. */
+export const QUORUM_UNITS = ['corosync.service', 'corosync-qdevice.service'];
+
+/** Checks that one of {@link QUORUM_UNITS}, if it runs, stays until the last unmount. */
+export function quorumUnitFindings(
+  service: string,
+  shown: string,
+  level: 'note' | 'problem',
+): ProcessFinding[] {
+  const unit = parseProperties(shown);
+  if (unit.get('ActiveState') !== 'active' || (unit.get('DefaultDependencies') === 'no' && isSpared(unit)))
+    return [];
+  const dropIns = [`${service}.d`, ...(service === 'corosync.service' ? ['network-online.target.d'] : [])];
+  return [
+    [
+      level,
+      `a shutdown stops ${service} while clustered mirrors may be mounted, and their last writes then wait for quorum for ever`,
+      `cd ${shippedPath('systemd')} && cp -r ${dropIns.join(' ')} /etc/systemd/system/ && systemctl daemon-reload; it counts from the next start of ${service}`,
+    ],
+  ];
+}
+
 /**
  * Checks that systemd starts the daemon before its users and stops it after them ({@link UnitProperties}).
  * The shipped units do that, but drop-ins, copies and distributions change units. Reports nothing if systemd
  * does not know the unit.
  */
 export function unitOrderFindings(program: string, shown: string): ProcessFinding[] {
-  const unit = new Map<string, string>();
-  for (const line of shown.split('\n')) {
-    const at = line.indexOf('=');
-    if (at > 0) unit.set(line.slice(0, at), line.slice(at + 1));
-  }
+  const unit = parseProperties(shown);
   if (unit.get('LoadState') !== 'loaded' || !Object.hasOwn(MOUNTS, program)) return [];
   const service = `${program}.service`;
   const found: ProcessFinding[] = [];
@@ -92,15 +123,14 @@ export function unitOrderFindings(program: string, shown: string): ProcessFindin
       `it is ordered before ${target}, which it does not ask for: where no other unit does, that order is none`,
       `Wants=${target} in [Unit]`,
     );
-  if (program === 'clusterd' && !names('After').includes('corosync.service'))
-    add(
+  const late = LATE_UNITS.filter((name) => names('After').includes(name));
+  if (late.length > 0)
+    found.push([
       'note',
-      'it may start before corosync and end after it: clustered logs wait meanwhile',
-      'After=corosync.service in [Unit]',
-    );
-  const isSpared =
-    unit.get('SurviveFinalKillSignal') === 'yes' || /\bargv\[\]=@/.test(unit.get('ExecStart') ?? '');
-  if (!isSpared)
+      `${service}: it starts after ${late.join(' and ')}, so a file system on its mirrors without _netdev makes an ordering cycle at the boot`,
+      `take After=${late.join(' ')} out of its files (systemctl cat ${service}), or write _netdev in fstab`,
+    ]);
+  if (!isSpared(unit))
     add(
       'problem',
       'the end of a shutdown kills it before the last file systems are unmounted',

@@ -69,8 +69,10 @@ export async function verify(path: string, flags: VerifyFlags, { out }: Environm
   return findings.length === 0 ? ExitCode.OK : ExitCode.FOUND;
 }
 
-function problemsOf({ path, header, clean, strayBits }: Image, flags: VerifyFlags): string[] {
+function problemsOf({ path, header, clean, strayBits, recordFault }: Image, flags: VerifyFlags): string[] {
   const problems: string[] = [];
+  if (recordFault !== null)
+    problems.push(`${path}: ${recordFault}: the next start needs dmlogctl up <mirror> --from <leg>`);
   if (header.version !== IMAGE_VERSION) {
     problems.push(
       `${path}: format version ${header.version}, written on a machine of long ago; it is read as ${IMAGE_VERSION}`,

@@ -1,16 +1,18 @@
 import { isClustered, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
 import type { Declaration } from '@dmlog/mirrors';
+import { followDeclarations } from '../boot/hide.js';
 import type { Connection } from '../connection.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, readDeclaration, redeclare } from '../declarations.js';
 import { liveDeclaration } from '../declared-legs.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { lastingName } from '../lasting-names.js';
+import { isUp } from '../live-table.js';
+import { requireNotLvm } from '../lvm-mirrors.js';
 import { lookAtDevice, type TypedDevice } from '../typed-device.js';
 import { adjustLive } from './adjust.js';
 import type { DryRun } from './mirror.js';
 import { changeSharedLegs } from './shared-legs.js';
-import { isUp } from './up.js';
 import { waitInSync } from './wait.js';
 
 export interface LegFlags extends DryRun {
@@ -41,6 +43,8 @@ export async function changeLegs(
       ExitCode.NO_INPUT,
       `there is no mirror ${name}: dmlogctl up ${name}, if it is declared`,
     );
+  const kind = change.new === undefined ? 'remove' : change.old === undefined ? 'add' : 'replace';
+  await requireNotLvm(name, kind, environment);
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
   const isDeclared = (await declaredNames(directory)).includes(name);
   const before = isDeclared
@@ -54,6 +58,7 @@ export async function changeLegs(
     : await changeOwnLegs(before, change, flags, environment);
   if (flags.dryRun === true) return ExitCode.OK;
   if (isDeclared) await redeclare(directory, name, { legs }, change.new);
+  await followDeclarations(environment);
   if (isShared)
     environment.out(
       `${name}: all nodes have changed the legs${isDeclared ? `; copy ${fileOf(directory, name)} to the others` : ''}\n`,

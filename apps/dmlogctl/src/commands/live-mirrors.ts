@@ -1,14 +1,28 @@
+import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
-import { knowsRegions, type LogStatus } from '@dmlog/daemon';
+import {
+  type DaemonStatus,
+  type DeclaredMirror,
+  DeclaredMirrors,
+  knowsRegions,
+  type LogStatus,
+  within,
+} from '@dmlog/daemon';
 import {
   acknowledgesWithout,
+  formatMirrorLine,
   LEG_HEALTH_TEXTS,
   type LegHealth,
   type LiveMirror,
+  type LogHealth,
+  legsIn,
   readMirrors,
   standInPath,
 } from '@dmlog/device-mapper';
+import { MIRRORS_DIRECTORY } from '../declarations.js';
 import type { Environment } from '../environment.js';
+import { CommandFailure } from '../exit-codes.js';
+import { dmsetupExitCode } from '../live-table.js';
 import { shellWord } from '../shell-line.js';
 import { linkOf, read } from './system-files.js';
 
@@ -29,23 +43,71 @@ export interface MirrorView {
   readonly legs: readonly LegView[];
   /** Whether writes that a leg failed wait in the kernel, unacknowledged. */
   readonly holdsWrites: boolean;
+  /** The table has a stand-in for a leg, or names a leg twice. */
+  readonly lacksLeg: boolean;
+  /** The kernel's view of the log. Null: its table was removed between two questions. */
+  readonly log: LogHealth | null;
 }
+
+/** dmsetup waits in the kernel while a log is not answered, and no signal ends that wait. */
+export const KERNEL_MS_MAX = 15_000;
+
+/** The answer of dmsetup. Rejects if it takes longer than {@link KERNEL_MS_MAX}. */
+export async function inTime<T extends object | string>(asked: Promise<T>): Promise<T> {
+  const answer = await within(asked, KERNEL_MS_MAX);
+  if (answer === undefined) throw new Error(`dmsetup has not answered in ${KERNEL_MS_MAX / 1000} s`);
+  return answer;
+}
+
+/** A live log that knows no regions leaves the question for the sync count open, so `dmsetup status` would wait. */
+export const blocksStatus = (log: LogStatus): boolean =>
+  log.state === 'live' && !knowsRegions(log) && log.cluster?.refusal === null;
 
 /**
  * The mirrors with logs of a daemon. Rejects where dmsetup cannot tell.
  *
- * @param logs all logs of the daemon. A live log that knows no regions leaves the kernel's question for the
- *   sync count open, and `dmsetup status` would wait as long.
+ * @param logs all logs of the daemon.
  */
 export async function lookAtMirrors(
   { dmsetup, sysfsRoot }: Pick<Environment, 'dmsetup' | 'sysfsRoot'>,
   logs: readonly LogStatus[],
 ): Promise<MirrorView[]> {
-  const silent = logs.find(
-    (log) => log.state === 'live' && !knowsRegions(log) && log.cluster?.refusal === null,
-  );
+  const silent = logs.find(blocksStatus);
   if (silent !== undefined) throw new Error(`${silent.dmName ?? silent.uuid} waits for its cluster`);
-  return (await readMirrors(dmsetup)).flatMap((mirror) => viewOf(mirror, sysfsRoot));
+  return (await inTime(readMirrors(dmsetup))).flatMap((mirror) => viewOf(mirror, sysfsRoot));
+}
+
+/**
+ * The same for commands that show a daemon's status. Null: the kernel waits for a log, or has no part in this
+ * daemon's logs, as in the demo. Rejects if dmsetup fails.
+ */
+export async function mirrorsToShow(
+  environment: Pick<Environment, 'dmsetup' | 'sysfsRoot'>,
+  { logs, transport }: DaemonStatus,
+): Promise<MirrorView[] | null> {
+  if (logs.length === 0) return [];
+  try {
+    return await lookAtMirrors(environment, logs);
+  } catch (cause) {
+    const hasMapper = existsSync(`${environment.sysfsRoot}/class/misc/device-mapper`);
+    const hasFailed = /^ERR_DMSETUP/.test(String((cause as NodeJS.ErrnoException).code));
+    if (!hasFailed || !hasMapper || transport['name'] === 'loopback') return null;
+    throw legsUnknown(cause as Error);
+  }
+}
+
+/** The failure of a command that dmsetup has not answered. */
+export function legsUnknown(cause: Error, prefix = ''): CommandFailure {
+  const message = `${prefix}the kernel does not tell how the legs are: ${cause.message}`;
+  return new CommandFailure(dmsetupExitCode(cause), message, { cause });
+}
+
+/** Which declared mirrors are up now. The daemon's status may be some seconds old, and older daemons have none. */
+export function lookAtDeclared({
+  mirrorsDirectory = MIRRORS_DIRECTORY,
+  sysfsRoot,
+}: Environment): Promise<DeclaredMirror[]> {
+  return new DeclaredMirrors(mirrorsDirectory, sysfsRoot).look();
 }
 
 function viewOf({ name, line, status }: LiveMirror, sysfsRoot: string): MirrorView[] {
@@ -55,7 +117,11 @@ function viewOf({ name, line, status }: LiveMirror, sysfsRoot: string): MirrorVi
   const legs = (status?.legs ?? [])
     .map((leg) => ({ ...leg, path: nodeOf(sysfsRoot, leg.device) }))
     .filter(({ path }) => path !== standInPath(name));
-  return [{ name, uuid, legs, holdsWrites: !acknowledgesWithout(line) }];
+  const places = legsIn(formatMirrorLine(line)).map(
+    ({ device, offsetSectors }) => `${device} ${offsetSectors}`,
+  );
+  const lacksLeg = legs.length < (status?.legs.length ?? 0) || new Set(places).size < places.length;
+  return [{ name, uuid, legs, holdsWrites: !acknowledgesWithout(line), lacksLeg, log: status?.log ?? null }];
 }
 
 /** `/dev/sdb` or `/dev/mapper/leg` of a device number. */

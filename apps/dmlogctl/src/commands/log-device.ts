@@ -1,18 +1,23 @@
 /** Gives a log device to a mirror that goes on without its own. The daemon writes a new log there. */
+
 import { exchangeTable, parseMirrorLine, readDevice, resumeCommand, withLogOn } from '@dmlog/device-mapper';
 import { findNote, imageBytes, type LegNote } from '@dmlog/log';
 import type { Declaration } from '@dmlog/mirrors';
+import { followDeclarations } from '../boot/hide.js';
 import { declaredNames, MIRRORS_DIRECTORY, redeclare, textOf, writeDeclaration } from '../declarations.js';
 import { findDeclared, liveDeclaration } from '../declared-legs.js';
+import { areTwins, requireWritable, twinsRefusal } from '../device-fit.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { inTurn } from '../in-turn.js';
 import { recordOn } from '../known-legs.js';
 import { lastingName } from '../lasting-names.js';
+import { mirrorLinesOf } from '../live-table.js';
+import { requireNotLvm } from '../lvm-mirrors.js';
 import { requireApart, requireEmpty } from '../mirror-checks.js';
 import { commandLine, loadLine } from '../shell-line.js';
 import { lookAtDevice, type TypedDevice } from '../typed-device.js';
-import { type DryRun, tableOf } from './mirror.js';
+import type { DryRun } from './mirror.js';
 import { atWork } from './mirror-log.js';
 
 /** The largest logical block of a log device. */
@@ -30,7 +35,8 @@ export async function giveLog(
   flags: LogFlags,
   environment: Environment,
 ): Promise<number> {
-  await tableOf(environment, name);
+  await mirrorLinesOf(name, environment);
+  await requireNotLvm(name, 'log', environment);
   const log = await (environment.lookAtDevice ?? lookAtDevice)(word);
   const move = await planMove(name, log, flags, environment);
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
@@ -45,6 +51,7 @@ export async function giveLog(
     if (before !== null) await writeDeclaration(directory, name, before);
     throw error;
   }
+  if (isRedeclared) await followDeclarations(environment);
   return ExitCode.OK;
 }
 
@@ -77,7 +84,10 @@ async function planMove(
       ExitCode.USAGE,
       `${name} is no mirror of one segment whose log device has failed (dmlogctl status); nothing was changed`,
     );
-  requireApart({ legs: named.filter((leg) => leg !== null), log });
+  const legs = named.filter((leg) => leg !== null);
+  requireApart({ legs, log });
+  requireWritable(log);
+  for (const leg of legs) if (areTwins(leg, log)) throw twinsRefusal(leg, log);
   if (flags.force !== true && !isOwnLog(log, note)) requireEmpty(log, name);
   const needed = imageBytes(
     Math.ceil(Number(mirror.lengthSectors) / Number(mirror.log.args[0])),

@@ -17,9 +17,10 @@ import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { inTurn } from '../in-turn.js';
+import { mirrorLinesOf } from '../live-table.js';
 import { requireUuid } from '../mirror-checks.js';
 import { commandLine, loadLine, shellWord } from '../shell-line.js';
-import { type DryRun, explained, type NewLogs, noMirror, tableOf } from './mirror.js';
+import { type DryRun, explained, type NewLogs } from './mirror.js';
 
 export interface AttachFlags extends DryRun {
   readonly uuid?: string;
@@ -90,8 +91,7 @@ async function moveLogs(
   { of, move, made }: Move,
 ): Promise<number> {
   const { dmsetup, out } = environment;
-  const typed = parseLines(await tableOf(environment, name));
-  if (!typed.some((line) => parseMirrorLine(line) !== null)) throw noMirror(name, typed);
+  const typed = await mirrorLinesOf(name, environment);
   const device = await readDevice(dmsetup, name, typed);
   const moved = device.lines.map((line) => {
     const mirror = parseMirrorLine(line);

@@ -1,33 +1,26 @@
-import { createHash, randomUUID } from 'node:crypto';
-import { LOG_IN_MEMORY, UNREADABLE_LOG } from '@dmlog/daemon';
+import { randomUUID } from 'node:crypto';
 import {
   dropStandIn,
   formatMirrorLine,
   makeStandIn,
   mangledName,
-  parseLines,
-  parseMirrorLine,
   standInCommand,
   standInPath,
   type TableLog,
 } from '@dmlog/device-mapper';
-import { completeLegFirst, unsafeStart } from '../complete-leg.js';
+import { distrustUnservedLog, forgetBareLegs, forgetSharedFindings, hasBareLegs } from '../bare-legs.js';
+import { mappedPartitions, remapPartitions } from '../boot/partitions.js';
 import type { Connection } from '../connection.js';
+import { requireDataKept } from '../device-fit.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
-import { knowledgeOf } from '../known-legs.js';
-import {
-  legThatLogMistakes,
-  requireApart,
-  requireCopies,
-  requireName,
-  requireNothingLost,
-  requireShortArguments,
-  requireUuid,
-  requireWord,
-} from '../mirror-checks.js';
+import { recordFaultOf } from '../known-legs.js';
+import { dmsetupExitCode, mirrorLinesOf } from '../live-table.js';
+import { clusteredUuid } from '../log-group.js';
+import { requireShortArguments, requireUuid, requireWord } from '../mirror-checks.js';
+import { type CheckedDevices, checkedDevices, type DeviceFlags, MISSING } from '../mirror-devices.js';
 import { refusalOf } from '../refusal.js';
-import { requireAdmitted, requireGuard, sharedLegs } from '../shared-start.js';
+import { requireAdmitted, requireFounder, requireGuard, requireUnserved } from '../shared-start.js';
 import { commandLine } from '../shell-line.js';
 import { parseBytes } from '../sizes.js';
 import type { TypedDevice } from '../typed-device.js';
@@ -41,25 +34,16 @@ export interface DryRun {
   readonly dryRun?: boolean;
 }
 
-export interface CreateFlags extends DryRun {
-  readonly leg: readonly string[];
-  /** Absent: a log in memory. */
-  readonly log?: string;
+export interface CreateFlags extends DryRun, DeviceFlags {
   readonly regionSize: string;
-  readonly uuid?: string;
   readonly size?: string;
-  readonly sync?: 'sync' | 'nosync';
-  readonly clustered?: boolean;
   readonly integratedFlush?: boolean;
   readonly handleErrors: boolean;
-  /** The mirror has more legs, which are not there. */
-  readonly lacksLeg?: boolean;
-  /** Overwrite existing data on the devices. */
-  readonly force?: boolean;
+  /** The operator has chosen the first leg as the right one. */
+  readonly isSourceChosen?: boolean;
 }
 
-/** In the place of a leg or of the log device: the mirror begins without it. */
-export const MISSING = 'missing';
+export { MISSING };
 
 /** `mirror create`: the table that current LVM can no longer make. */
 export async function createMirror(
@@ -68,7 +52,6 @@ export async function createMirror(
   connection: () => Connection,
   environment: Environment,
 ): Promise<number> {
-  requireName(name);
   if (typed.leg.length < 2)
     throw new CommandFailure(ExitCode.USAGE, 'a mirror has at least two legs: give --leg twice');
   const flags = { ...typed, leg: typed.leg.filter((leg) => leg !== MISSING) };
@@ -85,8 +68,11 @@ export async function createMirror(
       `the mirror has ${lengthSectors * SECTOR_BYTES} bytes, less than a region (${flags.regionSize})`,
     );
   }
+  const { checked } = devices;
+  if (checked !== undefined && checked.before?.targetSectors !== lengthSectors)
+    requireDataKept({ legs: checked.legs, lengthSectors, regionSectors, hasSize: flags.size !== undefined });
   // The nodes of a cluster have to give the same arguments, and another node may be copying already.
-  const mistaken = flags.sync === undefined && flags.clustered !== true ? devices.mistaken : undefined;
+  const mistaken = flags.sync === undefined && flags.clustered !== true ? checked?.mistaken?.word : undefined;
   const sync = mistaken === undefined ? flags.sync : 'sync';
   const log = logOf(name, { ...flags, ...(sync === undefined ? {} : { sync }) }, regionSectors, devices.log);
   const line = {
@@ -97,12 +83,12 @@ export async function createMirror(
       String(Math.max(2, devices.legs.length)),
       ...devices.legs.flatMap((leg) => [leg.word, '0']),
       // Every write fails on the missing one.
-      ...(isAlone ? [standInPath(name), '0'] : flags.handleErrors ? ['1', 'handle_errors'] : []),
+      ...(isAlone ? [standInPath(mangledName(name)), '0'] : flags.handleErrors ? ['1', 'handle_errors'] : []),
     ],
   };
   requireShortArguments(line);
   const command = ['create', name, '--table', formatMirrorLine(line)];
-  const lacksLog = devices.log?.word === standInPath(logName(name));
+  const lacksLog = devices.log?.word === logStandIn(name);
   const standIns = [...(isAlone ? [name] : []), ...(lacksLog ? [logName(name)] : [])];
   if (flags.dryRun === true) {
     for (const absent of standIns) environment.out(commandLine(standInCommand(absent, lengthSectors)));
@@ -110,14 +96,28 @@ export async function createMirror(
     return ExitCode.OK;
   }
   const repeatsLeg = new Set(devices.legs.map(({ word }) => word)).size < devices.legs.length;
-  if (devices.isShared === true && repeatsLeg) await requireGuard(name, connection());
+  if (checked?.isShared === true && repeatsLeg) await requireGuard(name, connection());
+  const { log: logDevice = null, findings = [] } = checked ?? {};
+  const settlesFindings = logDevice !== null && findings.length > 0;
+  const mustFound =
+    flags.sync === 'sync' &&
+    flags.clustered === true &&
+    (flags.isSourceChosen === true ||
+      recordFaultOf(logDevice, null) !== null ||
+      settlesFindings ||
+      (await hasBareLegs(name, environment)));
+  if (mustFound) await requireUnserved(name, log.uuid ?? '', environment);
+  if (mustFound && settlesFindings) await distrustUnservedLog(logDevice, log.uuid ?? '', environment);
   for (const absent of standIns) await makeStandIn(environment.dmsetup, absent, lengthSectors);
   try {
     await change(environment, command, { connection, uuids: [log.uuid ?? ''] });
   } finally {
     for (const absent of standIns) await dropStandIn(environment.dmsetup, absent);
   }
-  if (devices.isShared === true) await requireAdmitted(name, environment);
+  if (checked?.isShared === true) await requireAdmitted(name, environment);
+  if (mustFound) await requireFounder(name, log.uuid ?? '', connection(), environment);
+  if (flags.sync === 'sync') await forgetBareLegs(name, environment);
+  if (settlesFindings) await forgetSharedFindings(logDevice, findings, environment);
   if (mistaken !== undefined)
     environment.out(
       `${mistaken} is no copy of the first leg, whatever the log says: all regions are copied\n`,
@@ -140,83 +140,31 @@ interface Place {
 interface Places {
   readonly legs: readonly Place[];
   readonly log: Place | null;
-  /** A leg that the log takes for a copy of the first one, and that is none. */
-  readonly mistaken?: string;
-  /** The legs are those that the log device of a clustered mirror names. */
-  readonly isShared?: boolean;
+  /** Absent: the devices cannot be looked at. */
+  readonly checked?: CheckedDevices;
 }
 
-/** Looks at all devices, and refuses those that cannot be, or hold what would be lost. */
 async function lookAt(name: string, flags: CreateFlags, environment: Environment): Promise<Places> {
-  const { lookAtDevice, error } = environment;
-  const words = [...flags.leg, ...(flags.log === undefined ? [] : [flags.log])];
-  for (const [i, word] of words.entries())
-    if (word === '' || lookAtDevice === undefined)
-      requireWord(word, i < flags.leg.length ? '--leg' : '--log');
-  const split = <T>(all: readonly T[]): { legs: readonly T[]; log: T | null } => ({
-    legs: all.slice(0, flags.leg.length),
-    log: all[flags.leg.length] ?? null,
-  });
-  if (lookAtDevice === undefined) return split(words.map((word) => ({ word })));
-  const found: TypedDevice[] = [];
-  for (const word of flags.leg) found.push(await lookAtDevice(word));
-  const mirror = { name, uuid: flags.uuid };
-  const { note } = await knowledgeOf(mirror, found, null, environment);
-  const hasLogFailed = note?.failedLog !== undefined && flags.clustered !== true;
-  const log = await lookAtLog(flags, hasLogFailed, lookAtDevice);
-  if (log !== null) found.push(log);
-  const typed = split(found);
-  requireApart(typed);
-  const isTold = flags.sync !== undefined || flags.clustered === true;
-  const lacksLeg = flags.lacksLeg === true || flags.leg.length === 1;
-  const shared = flags.clustered === true && flags.sync === undefined ? sharedLegs(typed, lacksLeg) : null;
-  const devices = {
-    ...typed,
-    legs: isTold
-      ? (shared ?? typed.legs)
-      : completeLegFirst(typed.legs, await knowledgeOf(mirror, typed.legs, log, environment)),
-  };
-  if (shared === null && devices.legs[0] !== typed.legs[0])
-    error(`dmlogctl: ${devices.legs[0]?.word} comes first: the other legs lack data\n`);
-  const unread = found.filter(({ content }) => content === 'forbidden').map(({ word }) => word);
-  if (unread.length > 0) {
-    const what = `you may not read ${unread.join(', ')}, so nobody knows what would be overwritten`;
-    if (flags.dryRun !== true) throw new CommandFailure(ExitCode.NO_RIGHTS, `${what}: run this as root`);
-    error(`dmlogctl: ${what}: as root, this command would look\n`);
-  }
-  for (const [i, { word, content }] of found.entries()) {
-    const then = i < flags.leg.length ? 'the mirror begins without it' : 'nothing is taken to be in sync';
-    if (content === 'unreadable') error(`dmlogctl: ${word} cannot be read: ${then}\n`);
-  }
-  if (flags.force !== true) {
-    requireNothingLost(devices);
-    if (flags.sync === 'nosync') requireCopies(devices);
-  }
-  const mistaken = legThatLogMistakes(devices)?.word;
-  if (log === null && flags.log !== undefined)
-    error(`dmlogctl: ${name} begins without its log device: ${LOG_IN_MEMORY}\n`);
+  const isBlind = environment.lookAtDevice === undefined;
+  for (const word of flags.leg) if (word === '' || isBlind) requireWord(word, '--leg');
+  if (flags.log !== undefined && (flags.log === '' || isBlind)) requireWord(flags.log, '--log');
+  if (isBlind)
+    return {
+      legs: flags.leg.map((word) => ({ word })),
+      log: flags.log === undefined ? null : { word: flags.log },
+    };
+  const checked = await checkedDevices(name, flags, environment);
   // The daemon finds the stand-in dead, and notes that the mirror's log is outdated.
-  const standIn = flags.log === MISSING && !hasLogFailed ? { word: standInPath(logName(name)) } : null;
-  const places = { legs: devices.legs.map(placeOf), log: log === null ? standIn : placeOf(log) };
-  return { ...places, isShared: shared !== null, ...(mistaken === undefined ? {} : { mistaken }) };
+  const standIn = flags.log === MISSING && !checked.hasLogFailed ? { word: logStandIn(name) } : null;
+  return {
+    legs: checked.legs.map(placeOf),
+    log: checked.log === null ? standIn : placeOf(checked.log),
+    checked,
+  };
 }
 
 const logName = (mirror: string): string => `${mirror}-log`;
-
-/** The log device. Null: the mirror has none, or begins without it. */
-async function lookAtLog(
-  { log: word, sync, clustered }: CreateFlags,
-  hasFailed: boolean,
-  look: (word: string) => Promise<TypedDevice>,
-): Promise<TypedDevice | null> {
-  if (word === undefined) return null;
-  if (clustered === true) return look(word);
-  const log = word === MISSING ? null : await (hasFailed ? look(word).catch(() => null) : look(word));
-  if (log !== null && log.content !== 'unreadable') return log;
-  if (hasFailed) return null;
-  if (sync === undefined) throw unsafeStart(UNREADABLE_LOG);
-  return log;
-}
+const logStandIn = (mirror: string): string => standInPath(mangledName(logName(mirror)));
 
 /**
  * The kernel splits tables at spaces and treats a backslash as an escape. A path with either is replaced by
@@ -261,47 +209,18 @@ function logOf(name: string, flags: CreateFlags, regionSectors: number, device: 
   };
 }
 
-/**
- * Derives the uuid from the mirror's name alone, so it is the same on all nodes. Nodes find each other by the
- * uuid. With two uuids they would write the same disks unaware of each other. The group itself reports a
- * mismatch of size or region size.
- */
-function clusteredUuid(name: string): string {
-  const hex = createHash('sha256')
-    .update(`dmlog clustered mirror ${mangledName(name)}`)
-    .digest('hex');
-  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20, 32)].join(
-    '-',
-  );
-}
-
 /** `mirror remove`. */
 export async function removeMirror(name: string, flags: DryRun, environment: Environment): Promise<number> {
-  const lines = parseLines(await tableOf(environment, name));
-  if (!lines.some((line) => parseMirrorLine(line) !== null)) throw noMirror(name, lines);
-  const command = ['remove', name];
+  await mirrorLinesOf(name, environment);
+  // udev opens the device for a moment after each close of a writer.
+  const partitions = mappedPartitions(name, environment);
+  const command = ['remove', '--retry', ...partitions, name];
   if (flags.dryRun === true) environment.out(commandLine(command));
-  else await change(environment, command);
-  return ExitCode.OK;
-}
-
-/** What `dmsetup table` says of the device. @throws CommandFailure where there is none. */
-export async function tableOf({ dmsetup }: Environment, name: string): Promise<string> {
-  requireName(name);
-  try {
-    return await dmsetup(['table', name]);
-  } catch (cause) {
-    throw new CommandFailure(
-      ExitCode.NO_INPUT,
-      `there is no device ${name}, or it cannot be asked; nothing was changed: ${(cause as Error).message}`,
-      { cause },
+  else
+    await change(environment, command).finally(
+      () => partitions.length > 0 && remapPartitions(name, environment),
     );
-  }
-}
-
-export function noMirror(name: string, lines: readonly string[]): CommandFailure {
-  const table = JSON.stringify(lines.join('\n'));
-  return new CommandFailure(ExitCode.NO_INPUT, `${name} is no mirror: its table is ${table}`);
+  return ExitCode.OK;
 }
 
 /** The logs that a command makes, and the daemon that may refuse them. */
@@ -322,7 +241,9 @@ async function change({ dmsetup }: Environment, args: readonly string[], logs?: 
 
 /** Adds the reason to a failure of dmsetup, if the reason can be found. */
 export async function explained(cause: Error, sinceMs: number, logs?: NewLogs): Promise<CommandFailure> {
-  return new CommandFailure(ExitCode.SYSTEM, await explanation(cause.message, sinceMs, logs), { cause });
+  return new CommandFailure(dmsetupExitCode(cause), await explanation(cause.message, sinceMs, logs), {
+    cause,
+  });
 }
 
 async function explanation(message: string, sinceMs: number, logs?: NewLogs): Promise<string> {

@@ -2,8 +2,9 @@ import { knowsRegions, type LogStatus, missingAdvice, missingOf, sinceWhen } fro
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { requireResyncs } from '../stopped-resync.js';
 import { mirrorWord } from './leg-advice.js';
-import { failedLegs, legTrouble, lookAtMirrors, type MirrorView } from './live-mirrors.js';
+import { failedLegs, legsUnknown, legTrouble, lookAtMirrors, type MirrorView } from './live-mirrors.js';
 import type { DryRun } from './mirror.js';
 import { namedLogs, nameOf, requireQuorum } from './named-logs.js';
 import { refresh } from './refresh.js';
@@ -55,6 +56,7 @@ export async function recover(
     const isLate = performance.now() > until;
     if (look % LOOKS_PER_LEG_LOOK === 0 || unfinished.length === 0 || isLate) again = await failing();
     const left = unfinished.filter((log) => !again.some(({ uuid }) => uuid === log.uuid));
+    requireResyncs(left);
     if (left.length === 0 || isLate) {
       requireDone(again, left, flags.timeout);
       break;
@@ -77,8 +79,7 @@ async function failingMirrors(environment: Environment, logs: readonly LogStatus
     const mirrors = await lookAtMirrors(environment, logs);
     return mirrors.filter((mirror) => failedLegs(mirror).length > 0);
   } catch (cause) {
-    const message = `the kernel does not tell how the legs are: ${(cause as Error).message}`;
-    throw new CommandFailure(ExitCode.SYSTEM, message, { cause });
+    throw legsUnknown(cause as Error);
   }
 }
 
@@ -116,8 +117,10 @@ function inDoubt({ cluster }: LogStatus): number {
 
 /**
  * The kernel asks for resync work only from RESUME until all regions are in sync. Regions that fall out of
- * sync later need a reload. So do regions in doubt.
+ * sync later need a reload. So do regions in doubt, and legs that differ since a failed flush.
  */
 function needsReload(log: LogStatus): boolean {
-  return inDoubt(log) > 0 || (isResyncing(log) && log.recovering === null);
+  return (
+    log.needsTable === 'lost-writes' || inDoubt(log) > 0 || (isResyncing(log) && log.recovering === null)
+  );
 }

@@ -1,5 +1,6 @@
 import { type LogStatus, withPluggedLegs } from '@dmlog/daemon';
 import {
+  allTables,
   type ChangeLines,
   completeLegsFirst,
   devicesOf,
@@ -47,7 +48,7 @@ export async function refresh(
     return next;
   };
   if (flags.dryRun === true) {
-    for (const { name, lines } of devicesOf(uuids, await dmsetup(['table']))) {
+    for (const { name, lines } of devicesOf(uuids, await allTables(dmsetup))) {
       const device = await readDevice(dmsetup, name, lines);
       out(loadLine(device, await change(device.lines, name)) + commandLine(resumeCommand(name)));
     }

@@ -1,36 +1,25 @@
 import { type LoopbackTransport, loopbackTransport } from '@dmlog/connector';
-import { createLogger, loadConfig, readTextFile, serve } from '@dmlog/daemon';
+import { createLogger, loadConfig, serve } from '@dmlog/daemon';
 import { imageBytes, parseConstructor } from '@dmlog/log';
 import {
   decodeReply,
   decodeRequest,
   encodeReplyInto,
   encodeRequestInto,
-  parseTrace,
   RequestType,
-  type Trace,
   type TraceRecord,
 } from '@dmlog/protocol';
+import { DaemonCopies } from '../daemon-copies.js';
 import type { Environment } from '../environment.js';
-import { CommandFailure, ExitCode } from '../exit-codes.js';
+import { ExitCode } from '../exit-codes.js';
 import { memoryStore } from '../memory-store.js';
+import { TraceFile } from '../trace-file.js';
+import { type Exchange, TraceWindow } from '../trace-window.js';
 import { answerText, TracePrinter } from './trace-printer.js';
 
 /** Turns of the event loop that an answer may take: everything is in memory. */
 const TURNS_MAX = 1000;
-
-function readTrace(file: string): Trace {
-  try {
-    return parseTrace(readTextFile(file));
-  } catch (cause) {
-    if ((cause as { code?: unknown }).code !== 'ERR_TRACE') throw cause;
-    throw new CommandFailure(
-      ExitCode.DATA,
-      `${file} is no trace (dmlogctl trace --write makes one): ${(cause as Error).message}`,
-      { cause },
-    );
-  }
-}
+const BLOCK_BYTES = 4096;
 
 /**
  * `replay`: sends the recorded requests to a fresh daemon whose log device is in memory. Compares its answers
@@ -39,92 +28,100 @@ function readTrace(file: string): Trace {
 export async function replay(
   file: string,
   { verbose }: { verbose?: boolean },
-  { out }: Environment,
+  { out, signal }: Environment,
 ): Promise<number> {
-  const { header, records: found } = readTrace(file);
-  const records = found.map(asLocal);
-  const isClustered = records.some((record, i) => record !== found[i]);
-  if (isClustered)
-    out(
-      'clustered logs are asked as logs of one node (core, disk): answers that depend on the group or on other nodes differ\n',
-    );
-  const begun = inUseBefore(records);
-  if (begun.size > 0) {
-    out(
-      `in use before the recording began, so that nobody can tell how they were: ${[...begun].join(', ')}. Record a mirror from its creation on: start dmlogctl trace first\n`,
-    );
+  const trace = new TraceFile(file);
+  const window = new TraceWindow();
+  const printer = new TracePrinter();
+  const totals = { requests: 0, same: 0, different: 0, unanswered: 0, notRecorded: 0 };
+  const copies = new DaemonCopies();
+  let isClustered = false;
+  const daemon = await startDaemon();
+  const play = async ({ request, reply }: Exchange): Promise<void> => {
+    const answer = await daemon.ask(request.frame);
+    const { type } = decodeRequest(request.frame);
+    const isHidden = !isClustered && copies.hides(request.frame, answer, reply);
+    const verdict = compare(type, answer, isHidden ? undefined : reply, isClustered);
+    totals.requests++;
+    totals[verdict]++;
+    if (verbose !== true && verdict !== 'different' && verdict !== 'unanswered') return;
+    out(printer.line(lineOf(request)));
+    if (answer !== undefined) out(printer.line(lineOf({ us: request.us, dir: 'to-kernel', frame: answer })));
+    if (reply !== undefined && verdict !== 'same')
+      out(`     recorded: ${answerText(type, decodeReply(reply))}\n`);
+  };
+  try {
+    for await (const found of trace.records(signal)) {
+      const record = asLocal(found);
+      if (record !== found && !isClustered) {
+        isClustered = true;
+        out(
+          'clustered logs are asked as logs of one node (core, disk): answers that depend on the group or on other nodes differ\n',
+        );
+      }
+      window.add(record);
+      for (const exchange of window.take({ isEnd: false })) await play(exchange);
+    }
+    if (window.inUseBefore.size > 0) {
+      out(
+        `in use before the recording began, so that nobody can tell how they were: ${[...window.inUseBefore].join(', ')}. Record a mirror from its creation on: start dmlogctl trace first\n`,
+      );
+    }
+    for (const exchange of window.take({ isEnd: true })) await play(exchange);
+  } finally {
+    await daemon.stop();
   }
-  const recorded = new Map(
-    records.filter(({ dir }) => dir === 'to-kernel').map(({ frame }) => [seqOfReply(frame), frame]),
+  if (copies.uuids.size > 0)
+    out(
+      `the daemon did not leave the resync of ${[...copies.uuids].join(', ')} to the kernel. Its own copies are not in a trace, so answers about what is in sync count as not recorded\n`,
+    );
+  out(
+    `${trace.header.scenario}: ${totals.requests} requests, ${totals.same} answered as recorded, ${totals.different} otherwise, ${totals.unanswered} not, ${totals.notRecorded} without a recorded answer\n`,
   );
+  if (totals.requests === 0 && window.inUseBefore.size > 0) return ExitCode.DATA;
+  return totals.different + totals.unanswered === 0 ? ExitCode.OK : ExitCode.FOUND;
+}
+
+interface ReplayDaemon {
+  /** Undefined: no answer came. */
+  ask(frame: Uint8Array): Promise<Uint8Array | undefined>;
+  stop(): Promise<void>;
+}
+
+/** A daemon without a kernel, whose log devices are in memory. */
+async function startDaemon(): Promise<ReplayDaemon> {
   const answers = new Map<number, Uint8Array>();
   let transport: LoopbackTransport | undefined;
+  let deviceBytes = BLOCK_BYTES;
   const logging = createLogger({ name: 'replay', level: 'silent' });
-  const daemon = await serve(loadConfig({ flags: { logLevel: 'silent', lazyClearMs: 0 } }), logging.logger, {
+  const config = loadConfig({ flags: { logLevel: 'silent', lazyClearMs: 0, deadLegs: 'hold' } });
+  const daemon = await serve(config, logging.logger, {
     openTransport: (options) => {
       transport = loopbackTransport({
         ...options,
-        onReply: (bytes) => void answers.set(seqOfReply(bytes), bytes),
+        onReply: (bytes) => void answers.set(decodeReply(bytes).seq, bytes),
       });
       return transport;
     },
     openState: () => null,
-    openStore: async (device) => memoryStore(device, new Uint8Array(recordedImageBytes(records))),
+    openStore: async (device) => memoryStore(device, new Uint8Array(deviceBytes)),
     findName: async () => null,
   });
-  const printer = new TracePrinter();
-  const totals = { requests: 0, same: 0, different: 0, unanswered: 0, notRecorded: 0 };
-  const firstSeqs = new Set<number>();
-  for (const record of records) {
-    if (record.dir !== 'from-kernel' || begun.has(decodeRequest(record.frame).uuid)) continue;
-    const seq = sequenceOf(record.frame);
-    firstSeqs.add(seq);
-    totals.requests++;
-    (transport as LoopbackTransport).deliver(record.frame);
-    for (let turn = 0; turn < TURNS_MAX && !answers.has(seq); turn++)
-      await new Promise((resolve) => setImmediate(resolve));
-    const [answer, wanted] = [answers.get(seq), recorded.get(seq)];
-    const { type } = decodeRequest(record.frame);
-    const verdict = compare(type, answer, wanted, isClustered);
-    totals[verdict]++;
-    if (verbose === true || verdict === 'different' || verdict === 'unanswered') {
-      out(printer.line(lineOf(record)));
-      if (answer !== undefined)
-        out(printer.line({ us: record.us, dir: 'to-kernel', hex: Buffer.from(answer).toString('hex') }));
-      if (wanted !== undefined && verdict !== 'same')
-        out(`     recorded: ${answerText(type, decodeReply(wanted))}\n`);
-    }
-  }
-  await daemon.stop('the trace has ended');
-  await logging.close(1000);
-  out(
-    `${header.scenario}: ${totals.requests} requests, ${totals.same} answered as recorded, ${totals.different} otherwise, ${totals.unanswered} not, ${totals.notRecorded} without a recorded answer\n`,
-  );
-  if (totals.requests === 0 && begun.size > 0) return ExitCode.DATA;
-  return totals.different + totals.unanswered === 0 ? ExitCode.OK : ExitCode.FOUND;
-}
-
-/** ESRCH: the daemon had no such log. */
-const UNKNOWN_LOG = 3;
-
-/** Uuids of the logs that answered requests before any was seen that made them. */
-function inUseBefore(records: readonly TraceRecord[]): Set<string> {
-  const made = new Set<string>();
-  const asked = new Map<number, string>();
-  const begun = new Set<string>();
-  for (const { dir, frame } of records) {
-    if (dir === 'from-kernel') {
-      const { type, uuid } = decodeRequest(frame);
-      if (type === RequestType.CTR) made.add(uuid);
-      else if (!made.has(uuid)) asked.set(sequenceOf(frame), uuid);
-      continue;
-    }
-    const uuid = asked.get(seqOfReply(frame));
-    const reply = decodeReply(frame);
-    const errno = reply.kind === 'ack' ? reply.errno : -reply.error;
-    if (uuid !== undefined && errno !== UNKNOWN_LOG) begun.add(uuid);
-  }
-  return begun;
+  return {
+    ask: async (frame) => {
+      const { type, seq, data } = decodeRequest(frame);
+      if (type === RequestType.CTR) deviceBytes = Math.max(deviceBytes, imageBytesOf(data));
+      answers.clear();
+      (transport as LoopbackTransport).deliver(frame);
+      for (let turn = 0; turn < TURNS_MAX && !answers.has(seq); turn++)
+        await new Promise((resolve) => setImmediate(resolve));
+      return answers.get(seq);
+    },
+    stop: async () => {
+      await daemon.stop('the trace has ended');
+      await logging.close(1000);
+    },
+  };
 }
 
 /** Type names of clustered logs differ from those of local ones by their beginning. */
@@ -164,12 +161,6 @@ function compare(
   return isSame ? 'same' : 'different';
 }
 
-const word = (bytes: Uint8Array, at: number): number =>
-  new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(at, true);
-const isAck = (bytes: Uint8Array): boolean => (word(bytes, 32) & 0xffff) === 0;
-const sequenceOf = (bytes: Uint8Array): number => word(bytes, 184);
-const seqOfReply = (bytes: Uint8Array): number => (isAck(bytes) ? word(bytes, 24) : sequenceOf(bytes));
-
 /**
  * An answer as it is printed. The progress of recovery is left out: it is only a hint, and clustered logs do
  * not give it.
@@ -180,23 +171,13 @@ function meaningOf(type: number, bytes: Uint8Array, isClustered: boolean): strin
   return answerText(type, isHinted ? { ...reply, data: reply.data.subarray(0, 8) } : reply);
 }
 
-/** What the largest log of the trace needs. */
-function recordedImageBytes(records: readonly TraceRecord[]): number {
-  const sizes = records.flatMap(({ dir, frame }) => {
-    if (dir !== 'from-kernel') return [];
-    const { type, data } = decodeRequest(frame);
-    if (type !== RequestType.CTR) return [];
-    try {
-      return [
-        imageBytes(
-          parseConstructor(Buffer.from(data).toString('latin1').replace(/\0.*$/s, '')).regionCount,
-          4096,
-        ),
-      ];
-    } catch {
-      // It is to be refused.
-      return [];
-    }
-  });
-  return Math.max(4096, ...sizes);
+/** The size of the image that the arguments of a CTR need. */
+function imageBytesOf(data: Uint8Array): number {
+  try {
+    const text = Buffer.from(data).toString('latin1').replace(/\0.*$/s, '');
+    return imageBytes(parseConstructor(text).regionCount, BLOCK_BYTES);
+  } catch {
+    // The daemon will refuse it.
+    return 0;
+  }
 }

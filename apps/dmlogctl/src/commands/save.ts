@@ -1,5 +1,8 @@
 import { parseLines, parseMirrorLine } from '@dmlog/device-mapper';
 import { type Declaration, formatDeclaration } from '@dmlog/mirrors';
+import { gatherBootFacts } from '../boot/facts.js';
+import { bootFindings } from '../boot/findings.js';
+import { followDeclarations } from '../boot/hide.js';
 import type { Connection } from '../connection.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, writeDeclaration } from '../declarations.js';
 import type { Environment } from '../environment.js';
@@ -39,7 +42,17 @@ export async function createAndSave(
   const declaration = await declarationOf(name, flags, environment);
   await writeDeclaration(directory, name, formatDeclaration(declaration));
   environment.out(`${name} is declared in ${fileOf(directory, name)}\n`);
+  await followDeclarations(environment);
+  await adviseOnBoot(name, directory, environment);
   return ExitCode.OK;
+}
+
+/** Says what the operator has to add before the next boot. */
+async function adviseOnBoot(name: string, directory: string, { host, error }: Environment): Promise<void> {
+  const facts = host === undefined ? null : await gatherBootFacts(host, directory);
+  if (facts?.hasUdev !== true) return;
+  for (const [level, what, advice] of bootFindings(facts, name))
+    if (level !== 'ok') error(`dmlogctl: ${what}\n  → ${advice}\n`);
 }
 
 /** The mirror that was just made, by names that last, and with the length and uuid that it has. */

@@ -5,7 +5,9 @@ import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { inTurn } from '../in-turn.js';
+import { requireNotLvm } from '../lvm-mirrors.js';
 import { shellWord } from '../shell-line.js';
+import { requireResyncs } from '../stopped-resync.js';
 import { lookAtDevice } from '../typed-device.js';
 import type { ScrubbedMirror } from './scrubbed-mirror.js';
 import { pause } from './status.js';
@@ -35,6 +37,8 @@ export async function legNamed(
         `${word} (${number}) is no leg of ${name}: its legs are ${legs.map((leg) => leg.number).join(', ')}; nothing was changed`,
       );
     }
+    // LVM's next table has its own first leg again, also in the middle of the copy.
+    if (legs[0]?.number !== number) await requireNotLvm(name, 'source', environment);
     if (logType.startsWith('clustered') && !logType.endsWith('disk')) {
       throw new CommandFailure(
         ExitCode.USAGE,
@@ -83,10 +87,11 @@ export async function copyFrom(
 async function untilCopied(uuid: string, connection: Connection, environment: Environment): Promise<void> {
   for (;;) {
     if (environment.signal.aborted)
-      throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the kernel goes on copying');
+      throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the copy goes on');
     const { logs } = (await connection.status()).status;
     const log = logs.find((one) => one.uuid === uuid && one.state === 'live');
     if (log !== undefined && log.inSyncCount === log.regionCount) return;
+    requireResyncs(log === undefined ? [] : [log]);
     await pause(POLL_MS, environment.signal);
   }
 }

@@ -1,15 +1,19 @@
 import { WISH_MS_MAX } from '@dmlog/daemon';
+import { legsIn } from '@dmlog/device-mapper';
 import type { ImageRecord } from '@dmlog/log';
 import type { Declaration } from '@dmlog/mirrors';
 import type { Connection } from '../connection.js';
 import { findDeclared } from '../declared-legs.js';
+import { requireFit, requireRoom, sectorBytesOf } from '../device-fit.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { lastingName } from '../lasting-names.js';
+import { isFalseReturn, likenessOf, signaturesOf } from '../leg-likeness.js';
+import { mirrorLinesOf } from '../live-table.js';
 import { requireEmpty } from '../mirror-checks.js';
+import { requireNewLegsApart } from '../new-legs.js';
 import { namesEachLeg } from '../shared-start.js';
-import { lookAtDevice, type TypedDevice } from '../typed-device.js';
-import { requireRoom } from './adjust.js';
+import { lookAtDevice, lookAtLeg, type TypedDevice } from '../typed-device.js';
 
 const ANSWER_MS_MAX = WISH_MS_MAX + 5000;
 
@@ -31,17 +35,13 @@ export async function changeSharedLegs(
 ): Promise<string[]> {
   const { name } = declaration;
   const look = environment.lookAtDevice ?? lookAtDevice;
-  const { record, legs: found } = await findDeclared(declaration, environment);
+  const { record, log, legs: found } = await findDeclared(declaration, environment);
   if (!namesEachLeg(record))
     throw new CommandFailure(
       ExitCode.USAGE,
       `${name} is clustered, and no log device names its legs by WWID or device-mapper uuid: take it down everywhere, change its declaration, and bring it up again; nothing was changed`,
     );
   const added = change.new === undefined ? null : await look(change.new);
-  if (added !== null && !isRecorded(record, added)) {
-    requireRoom(added, name, record.targetSectors);
-    if (change.force !== true) requireEmpty(added, name);
-  }
   const old = change.old === undefined ? null : await look(change.old).catch(() => null);
   const remove = change.old === undefined ? null : identityToRemove(record, old, added);
   if (remove === undefined)
@@ -49,10 +49,13 @@ export async function changeSharedLegs(
       ExitCode.USAGE,
       `${change.old} is no leg of ${name}: its legs are ${record.devices.map((leg) => leg.name).join(', ')}; nothing was changed`,
     );
+  const mirror = { name, record, log, force: change.force };
+  const isNew = added !== null && (await checkNewLeg(added, mirror, environment)) === 'same-id';
   const params = {
     log: uuid,
     ...(added === null ? {} : { add: added.number }),
     ...(remove === null ? {} : { remove }),
+    ...(isNew ? { isNew } : {}),
     loseWrites: change.loseWrites === true,
   };
   if (change.dryRun === true)
@@ -63,6 +66,49 @@ export async function changeSharedLegs(
     return !isOld && (added === null || found[i]?.number !== added.number);
   });
   return added === null ? stays : [...stays, (await lastingName(added.word, added.number)) ?? added.word];
+}
+
+interface SharedMirror {
+  readonly name: string;
+  readonly record: ImageRecord;
+  readonly log: TypedDevice | null;
+  readonly force: boolean | undefined;
+}
+
+/**
+ * `same-id`: the device has the id of a missing leg, and not its data.
+ *
+ * @throws CommandFailure if the device must not become a leg.
+ */
+async function checkNewLeg(
+  added: TypedDevice,
+  { name, record, log, force }: SharedMirror,
+  environment: Environment,
+): Promise<'known' | 'new' | 'same-id'> {
+  const table = legsIn((await mirrorLinesOf(name, environment))[0] ?? '');
+  // The same command again.
+  if (table.some(({ device }) => device === added.number)) return 'known';
+  const looked = await Promise.all(
+    table.map(({ device }) => lookAtLeg(device, environment).catch(() => null)),
+  );
+  const live = looked.filter((leg) => leg !== null);
+  const shape = { name, lengthSectors: record.targetSectors, sectorBytes: sectorBytesOf(live) };
+  // All nodes find a leg by its id, so the leg that leaves counts, too.
+  requireNewLegsApart([added], log === null ? live : [...live, log]);
+  const [source] = live;
+  const isSameId = source !== undefined && (await isFalseReturn(source, added, log, environment));
+  if (isSameId || !isRecorded(record, added)) {
+    requireFit(added, shape);
+    if (force !== true) requireEmpty(added, name);
+    return isSameId ? 'same-id' : 'new';
+  }
+  requireRoom(added, shape);
+  const likeness = source === undefined ? 'unknown' : await likenessOf(source, added, log, environment);
+  if (likeness === 'copy' || (likeness === 'unknown' && signaturesOf(added).length === 0)) return 'known';
+  throw new CommandFailure(
+    ExitCode.USAGE,
+    `${added.word} has the id of a leg of ${name}, but not its data, and would not be copied whole. Name a disk with another id, or a partition of this one; nothing was changed`,
+  );
 }
 
 const isRecorded = (record: ImageRecord, device: TypedDevice | null): boolean =>

@@ -7,6 +7,7 @@ import {
   conditionOfRow,
   type DaemonStatus,
   type Display,
+  downTroubles,
   formatTable,
   formatUptime,
   nameOfRow,
@@ -58,7 +59,7 @@ export function formatStatusTable(
   mirrors: readonly MirrorView[] = [],
 ): string {
   const head = headOf(program, status);
-  if (status.logs.length === 0) return `${head}\nno logs\n`;
+  if (status.logs.length === 0) return text([head, 'no logs', ...troublesOf({ status, mirrors }).flat()]);
   const isClustered = status.logs.some(({ cluster }) => cluster !== undefined);
   const columns = [
     ...STATUS_COLUMNS,
@@ -76,7 +77,11 @@ export function formatStatusTable(
 export function formatForTerminal(program: string, seen: Seen, display: Display): string {
   const head = wrap(headOf(program, seen.status), display.columns);
   if (seen.status.logs.length === 0) {
-    return text([...head, ...wrap('no mirrors yet: see dmlogctl mirror create --help', display.columns)]);
+    const down = troubleText(seen, display.columns);
+    const hint = seen.status.declaredMirrors?.length
+      ? 'no mirror is up'
+      : 'no mirrors yet: see dmlogctl mirror create --help';
+    return text([...head, ...wrap(hint, display.columns), ...down]);
   }
   return text([...head, ...briefTable(rowsOf(seen), display), ...advice(seen, display)]);
 }
@@ -89,7 +94,7 @@ export function formatWide(program: string, seen: Seen, display: Display | null)
     (name) => name !== 'progress' && (isClustered || !ofClusters.includes(COLUMNS[name])),
   );
   const table = chosenTable(rowsOf(seen), names, display?.colours ?? false);
-  return text([headOf(program, seen.status), ...table]);
+  return text([headOf(program, seen.status), ...table, ...downLines(seen.status).flat()]);
 }
 
 /** The chosen columns and nothing else. */
@@ -109,11 +114,16 @@ const troubleLines = (what: string, ...steps: string[]): TroubleLines => [
   ...steps.map((step) => `  → ${printable(step)}`),
 ];
 
-/** For each mirror with a missing or failed leg: what is wrong, and what to do. */
+/** A mirror that is down has no row in the table. */
+const downLines = ({ declaredMirrors }: DaemonStatus): TroubleLines[] =>
+  downTroubles(declaredMirrors).map((trouble) => troubleLines(trouble.what, trouble.advice));
+
+/** For each mirror that is down, or has trouble with a device: what is wrong, and what to do. */
 function troublesOf(
-  { status: { logs }, mirrors }: Pick<Seen, 'status' | 'mirrors'>,
+  { status, mirrors }: Pick<Seen, 'status' | 'mirrors'>,
   withCopies = false,
 ): TroubleLines[] {
+  const { logs } = status;
   const missing = missingTroubles(logs, mirrors)
     .filter(({ isBad }) => isBad || withCopies)
     .map((trouble) => troubleLines(trouble.what, trouble.advice));
@@ -121,7 +131,7 @@ function troublesOf(
     const trouble = legTrouble(mirror);
     return trouble === null ? [] : [troubleLines(trouble.what, trouble.advice, replaceAdvice(mirror, logs))];
   });
-  return [...missing, ...failed];
+  return [...downLines(status), ...missing, ...failed];
 }
 
 /** The troubles for a terminal, with the legs that are being copied. */
@@ -134,5 +144,7 @@ export const troubleText = (seen: Pick<Seen, 'status' | 'mirrors'>, columns: num
 function advice(seen: Seen, { columns }: Display): string[] {
   const lines = troubleText(seen, columns);
   const bad = rowsOf(seen).filter((row) => conditionOfRow(row).level === 'bad');
-  return bad.length > troublesOf(seen).length ? [...lines, '  → dmlogctl doctor says what to do'] : lines;
+  return bad.length > troublesOf(seen).length - downLines(seen.status).length
+    ? [...lines, '  → dmlogctl doctor says what to do']
+    : lines;
 }

@@ -12,7 +12,7 @@ import {
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { ExitCode } from '../exit-codes.js';
-import { lookAtMirrors, type MirrorView, nodeOf } from './live-mirrors.js';
+import { lookAtDeclared, type MirrorView, mirrorsToShow, nodeOf } from './live-mirrors.js';
 import { byName, keyOf, lettersOf, type Seen } from './status-rows.js';
 import { formatChosen, formatForTerminal, formatStatusTable, formatWide } from './status-table.js';
 
@@ -43,15 +43,17 @@ export async function status(
     progress = progressOf(first.status, now, (performance.now() - firstAt) / 1000);
   }
   // The daemon's status is shown even if dmsetup fails. Null, or a missing column, then means "not known".
-  const mirrors = now.logs.length === 0 ? [] : await lookAtMirrors(environment, now.logs).catch(() => null);
+  const looked = mirrorsToShow(environment, now);
+  const mirrors = await looked.catch(() => null);
+  const declaredMirrors = await lookAtDeclared(environment).catch(() => now.declaredMirrors ?? []);
   out(
     flags.json === true
-      ? toJson(raw, progress, mirrors)
+      ? toJson({ ...(raw as object), declaredMirrors }, progress, mirrors)
       : toText(
           flags,
           connection.program,
           {
-            status: byName(now),
+            status: byName({ ...now, declaredMirrors }),
             progress,
             mirrors: mirrors ?? [],
             nodeOf: (device) => nodeOf(environment.sysfsRoot, device),
@@ -60,6 +62,8 @@ export async function status(
         ),
   );
   if (flags.json !== true && flags.columns === undefined) sayFencing(now, environment);
+  // Only now does that failure end the command.
+  await looked;
   return ExitCode.OK;
 }
 

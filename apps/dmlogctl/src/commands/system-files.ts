@@ -1,4 +1,5 @@
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readdirSync, readlinkSync } from 'node:fs';
+import { readLimitedFile } from '@dmlog/daemon';
 
 /** What a directory of /proc or /sys holds; nothing where it cannot be read. */
 export function names(directory: string): string[] {
@@ -12,7 +13,7 @@ export function names(directory: string): string[] {
 /** The text of a file of /proc or /sys, without the white space around it; empty where it cannot be read. */
 export function read(path: string): string {
   try {
-    return readFileSync(path, 'utf8').trim();
+    return readLimitedFile(path, { kind: 'a file of the system' }).toString().trim();
   } catch {
     return '';
   }

@@ -3,7 +3,7 @@ import type { Connection } from '../connection.js';
 import type { Environment, Terminal } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { Screen } from '../terminal.js';
-import { lookAtMirrors } from './live-mirrors.js';
+import { mirrorsToShow } from './live-mirrors.js';
 import { pause } from './status.js';
 import { byName } from './status-rows.js';
 import { frame, mapCells, type View } from './top-frame.js';
@@ -93,7 +93,7 @@ async function look(
 ): Promise<Look> {
   const status = byName((await connection.status()).status);
   const mirrors =
-    last !== null && !withLegs ? last.mirrors : await lookAtMirrors(environment, status.logs).catch(() => []);
+    last !== null && !withLegs ? last.mirrors : ((await mirrorsToShow(environment, status)) ?? []);
   const requests = (await connection.request('requests')) as Look['requests'];
   const log = status.logs[Math.min(view.selected, status.logs.length - 1)];
   const cells = mapCells(terminal);

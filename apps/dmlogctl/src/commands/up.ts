@@ -1,14 +1,18 @@
 import { currentBoot, OUTDATED_LOG, staleReason } from '@dmlog/daemon';
-import { parseLines, parseMirrorLine } from '@dmlog/device-mapper';
 import { orderLegs } from '@dmlog/log';
 import { type Declaration, recordWithout, WAIT_SECONDS_DEFAULT } from '@dmlog/mirrors';
+import { choice, refuseBareLegs, requireChoice } from '../bare-legs.js';
+import { followDeclarations } from '../boot/hide.js';
+import { hasNoCompleteLeg, NO_COMPLETE_LEG } from '../complete-leg.js';
 import { answering, type Connection } from '../connection.js';
 import { declaredNames, MIRRORS_DIRECTORY, readDeclaration } from '../declarations.js';
 import { type DeclaredDevices, findDeclared } from '../declared-legs.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode, exitCodeFor } from '../exit-codes.js';
+import { isUp } from '../live-table.js';
 import { writeRecord } from '../log-head.js';
 import { namesEachLeg } from '../shared-start.js';
+import { chosenSource, knownLegsFirst, whyNoLegIsKnown, withoutUnfitLegs } from '../start-legs.js';
 import type { TypedDevice } from '../typed-device.js';
 import {
   type CreateFlags,
@@ -28,6 +32,8 @@ export interface DeclaredFlags extends DryRun {
   readonly wait?: number;
   /** Begin with the legs that are there, even if they may be stale. */
   readonly force?: boolean;
+  /** Begin with this leg, and copy it whole to the others. */
+  readonly from?: string;
 }
 
 /**
@@ -36,7 +42,7 @@ export interface DeclaredFlags extends DryRun {
  */
 export async function eachDeclared(
   names: readonly string[],
-  { all }: DeclaredFlags,
+  { all, dryRun }: DeclaredFlags,
   environment: Environment,
   act: (name: string, directory: string) => Promise<void>,
 ): Promise<number> {
@@ -54,6 +60,7 @@ export async function eachDeclared(
       exitCode = exitCodeFor(error);
     }
   }
+  if (dryRun !== true) await followDeclarations(environment);
   return exitCode;
 }
 
@@ -64,9 +71,20 @@ export function up(
   connect: () => Connection,
   environment: Environment,
 ): Promise<number> {
+  if (flags.from !== undefined && names.length !== 1)
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      '--from names a leg of one mirror: name that mirror, and no other',
+    );
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
-    if (await isUp(name, environment)) environment.out(`${name} is up\n`);
+    const isThere = await isUp(name, environment);
+    if (isThere && flags.from !== undefined)
+      throw new CommandFailure(
+        ExitCode.USAGE,
+        `${name} is up, so nothing was copied: take it down first, or use dmlogctl scrub ${name} --repair <leg>`,
+      );
+    if (isThere) environment.out(`${name} is up\n`);
     else if (flags.all === true && declaration.atBoot === false) leaveDown(name, environment);
     else await start(declaration, flags, connect, environment);
   });
@@ -91,17 +109,6 @@ export function down(
   });
 }
 
-/** Whether there is a mirror of this name. @throws CommandFailure where another device is called so. */
-export async function isUp(name: string, { dmsetup }: Environment): Promise<boolean> {
-  const lines = await dmsetup(['table', name]).then(parseLines, () => null);
-  if (lines === null) return false;
-  if (lines.some((line) => parseMirrorLine(line) !== null)) return true;
-  throw new CommandFailure(
-    ExitCode.SYSTEM,
-    `there is a device ${name} that is no mirror (dmsetup table ${name}): remove or rename it, or the declaration`,
-  );
-}
-
 /** Makes a declared mirror; without the legs that do not come in time. */
 export async function start(
   declaration: Declaration,
@@ -114,26 +121,45 @@ export async function start(
   const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
   // The daemon may know more of the legs than the log device does.
   if (flags.dryRun !== true) await answering(connect, seconds, signal);
-  const found = await whenThere(declaration, seconds, environment);
-  for (const word of found.strangers)
+  const seen = await whenThere(declaration, seconds, environment);
+  for (const word of seen.strangers)
     error(
       `dmlogctl: ${word} is another disk than ${name} had, and is left alone; if it is to be a leg: dmlogctl adjust ${name}\n`,
     );
-  const legs = found.legs.filter((leg) => leg !== null);
+  const begun = {
+    ...{ ...seen, name, hasLog: declaration.log !== undefined, isClustered: declaration.clustered === true },
+    ...{ uuid: declaration.uuid, isDeclared: true, isDryRun: flags.dryRun === true },
+  };
+  await refuseBareLegs(begun, environment);
+  const found = await withoutUnfitLegs(declaration, seen, environment);
+  const source =
+    flags.from === undefined ? null : await chosenSource(declaration, found, flags.from, environment);
+  if (source === null) {
+    await requireChoice(begun, environment);
+    requireStart(declaration, found, flags, seconds);
+    const why = flags.force === true || begun.isClustered ? null : await whyNoLegIsKnown(found, environment);
+    if (why !== null)
+      throw new CommandFailure(
+        ExitCode.NOT_DONE,
+        `${name} was not started: ${why}. Correct the declaration. If a declared leg has the data: dmlogctl up ${name} --from <that leg>`,
+      );
+  }
+  const there = knownLegsFirst(declaration, found);
+  const legs = source === null ? there : [source, ...there.filter((leg) => leg !== source)];
   const away = declaration.legs.filter((_, i) => found.legs[i] === null);
-  requireStart(declaration, found, flags, seconds);
-  const wanted = wantedMirror(declaration, found, flags);
+  const wanted = wantedMirror(declaration, found, legs, flags);
   if (flags.dryRun === true) {
     if (away.length > 0) error(`dmlogctl: ${name} would begin without ${away.join(' and ')}\n`);
     await createMirror(name, wanted, connect, environment);
     return;
   }
   // Other nodes may be using the log device. clusterd records the missing legs.
-  if (away.length > 0 && declaration.clustered !== true) await recordMissing(found, legs, environment);
+  if (away.length > 0 && declaration.clustered !== true && source === null)
+    await recordMissing(found, legs, environment);
   await createMirror(name, wanted, connect, environment);
   if (away.length === 0) return;
   const then =
-    found.known === null
+    found.known === null || source !== null
       ? `: when it is back, dmlogctl adjust ${name}`
       : ', and takes it back when it is there';
   error(`dmlogctl: ${name} begins without ${away.join(' and ')}${then}\n`);
@@ -142,9 +168,10 @@ export async function start(
 function wantedMirror(
   { log, uuid, clustered, integratedFlush, regionSize, size }: Declaration,
   { legs, log: logDevice, known: record }: DeclaredDevices,
-  { dryRun, force }: DeclaredFlags,
+  ordered: readonly TypedDevice[],
+  { dryRun, force, from }: DeclaredFlags,
 ): CreateFlags {
-  const there = legs.flatMap((leg) => leg?.word ?? []);
+  const there = ordered.map(({ word }) => word);
   // `sync` copies from the first declared leg. That may be a stale one, while a complete one is there.
   const known = legs.flatMap((device) => device?.leg ?? []);
   const hasSource = record !== null && orderLegs(record, known, currentBoot()).order !== null;
@@ -155,6 +182,8 @@ function wantedMirror(
     leg: there.length === 1 ? [...there, MISSING] : there,
     regionSize: regionSize ?? REGION_SIZE_DEFAULT,
     handleErrors: true,
+    isDeclared: true,
+    ...(from === undefined ? {} : { sync: 'sync', isSourceChosen: true }),
     lacksLeg: there.length < legs.length,
     ...(log === undefined ? {} : { log: logDevice?.word ?? MISSING }),
     ...(uuid === undefined ? {} : { uuid }),
@@ -213,6 +242,11 @@ function requireStart(
     );
   if (found.legs.every((leg) => leg === null)) refuse('');
   const isWhole = found.legs.every((leg) => leg !== null);
+  if (hasNoCompleteLeg(found.known) && force !== true)
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} was not started: ${NO_COMPLETE_LEG}. ${choice({ name, isClustered: clustered === true, isDeclared: true })}`,
+    );
   if (clustered === true) {
     if (!isWhole && !namesEachLeg(found.record))
       refuse(', and a clustered mirror has the same legs on all nodes. Bring the leg back');

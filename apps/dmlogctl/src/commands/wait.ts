@@ -10,7 +10,8 @@ import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { shellWord } from '../shell-line.js';
-import { legTrouble, lookAtMirrors, type MirrorView } from './live-mirrors.js';
+import { requireResyncs } from '../stopped-resync.js';
+import { blocksStatus, legsUnknown, legTrouble, lookAtMirrors, type MirrorView } from './live-mirrors.js';
 import { namedLogs } from './named-logs.js';
 import { pause } from './status.js';
 
@@ -38,9 +39,10 @@ export async function waitInSync(
       requireAll(uuids, logs);
       const waiting = logs.filter((log) => !isInSync(log));
       if (look % LOOKS_PER_LEG_LOOK === 0 || waiting.length === 0) {
-        requireLegs(await mirrorsOf(environment, all, uuids));
+        requireLegs(await mirrorsOf(environment, all, uuids, waiting.length === 0));
       }
       if (waiting.length === 0) break;
+      requireResyncs(waiting);
       const what = waiting.map(stateOf).join('; ');
       if (signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, `interrupted: ${what}`);
       if (performance.now() > until)
@@ -78,13 +80,18 @@ function idleAdvice(waiting: readonly LogStatus[]): string {
   return idle === undefined ? '' : `; where nothing is copied: dmlogctl recover ${shellWord(nameOf(idle))}`;
 }
 
-/** Where the kernel cannot be asked the log's own words have to do. */
+/** While regions are copied, the log's own words will do. `isLast`: the kernel has to confirm the result. */
 async function mirrorsOf(
   environment: Environment,
   logs: readonly LogStatus[],
   uuids: ReadonlySet<string>,
+  isLast: boolean,
 ): Promise<MirrorView[]> {
-  const mirrors = await lookAtMirrors(environment, logs).catch(() => []);
+  if (uuids.size === 0) return [];
+  const mirrors = await lookAtMirrors(environment, logs).catch((cause: Error) => {
+    if (!isLast || logs.some(blocksStatus)) return [];
+    throw legsUnknown(cause, 'the log is in sync, but ');
+  });
   return mirrors.filter(({ uuid }) => uuids.has(uuid));
 }
 

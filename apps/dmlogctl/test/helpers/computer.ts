@@ -2,8 +2,8 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ImageRecord, LegNote } from '@dmlog/log';
 import { CommandFailure, ExitCode } from '../../src/exit-codes.js';
-import type { TypedDevice } from '../../src/index.js';
-import { scratch, TestDaemon } from './daemon.js';
+import type { Environment, TypedDevice } from '../../src/index.js';
+import { noDevice, scratch, TestDaemon } from './daemon.js';
 
 const MIB = 1 << 20;
 const NOTHING = { isLog: false, signatures: [] };
@@ -25,10 +25,18 @@ export class Computer {
   readonly tables = new Map<string, string>();
   readonly calls: string[] = [];
   inSync = 16;
+  /** The device-mapper uuid of the mirror. */
+  uuid = '';
   /** As disks of virtual machines are: nothing identifies them. */
   areNameless = false;
+  /** Disks that have the id of another one. */
+  readonly identities: Record<string, string> = {};
   written: ImageRecord | null = null;
   notes: LegNote[] = [];
+  /** Disks that something other than a mirror has. */
+  readonly claimed = new Set<string>();
+  /** Further parts of the commands' environment. */
+  parts: Partial<Environment> = {};
   daemon!: Pick<TestDaemon, 'ctl'>;
 
   async start(): Promise<this> {
@@ -73,13 +81,22 @@ export class Computer {
 
   #device(name: string, word: string): TypedDevice {
     const number = this.numbers[name] as string;
-    const identity = this.areNameless ? null : name.repeat(32);
+    const identity = this.areNameless ? null : (this.identities[name] ?? name).repeat(32);
     const leg = { identity, deviceNumber: number, sequence: 1, name, isStandIn: false };
     const holders = [...this.tables].flatMap(([holder, line]) =>
       line.includes(` ${number} `) ? holder : [],
     );
     const content = this.contents[name] ?? NOTHING;
-    return { word, number, sizeBytes: 16 * MIB, holders, below: [], content, leg };
+    return {
+      word,
+      number,
+      sizeBytes: 16 * MIB,
+      holders,
+      below: [],
+      content,
+      leg,
+      isClaimed: this.claimed.has(name),
+    };
   }
 
   readonly #look = async (word: string): Promise<TypedDevice> => {
@@ -98,13 +115,14 @@ export class Computer {
     if (command === 'create') this.tables.set(name, this.#numbered(last));
     if (command === 'load') this.tables.set(name, this.#numbered(input.trim()));
     if (command === 'remove') this.tables.delete(last);
+    if (command === 'info' && args.includes('uuid')) return `${this.uuid}\n`;
     if (command === 'info') return 'L--w';
     if (command === 'status') {
       const [, n = '0', legs = ''] = / (\d) ((?:\d+:\d+ 0 )+)/.exec(this.tables.get(last) ?? '') ?? [];
       return `0 16384 mirror ${n} ${legs.replaceAll(' 0 ', ' ')}${this.inSync}/16 1 ${'A'.repeat(Number(n))} 3 disk 8:64 A`;
     }
     const table = this.tables.get(last);
-    if (command === 'table' && table === undefined) throw new Error(`no device ${last}`);
+    if (command === 'table' && table === undefined) throw noDevice(last);
     return table ?? '';
   };
 
@@ -133,6 +151,7 @@ export class Computer {
       writeRecord: async (_, record) => {
         this.written = record;
       },
+      ...this.parts,
     });
   }
 

@@ -156,6 +156,12 @@ function u64s(values: readonly number[]): Uint8Array {
   return data;
 }
 
+/** What dmsetup 1.02.185 says of the table of a device that is not there. */
+export const noDevice = (name: string): Error =>
+  new Error(
+    `dmsetup table ${name}: device-mapper: table ioctl on ${name}  failed: No such device or address`,
+  );
+
 /** A dmsetup that answers from a table of its own and keeps what it was told. */
 export function fakeDmsetup(answers: Readonly<Record<string, string>>): {
   dmsetup: Dmsetup;
@@ -168,6 +174,7 @@ export function fakeDmsetup(answers: Readonly<Record<string, string>>): {
       const line = args.join(' ');
       calls.push(input === undefined ? line : `${line} < ${input.trim()}`);
       const answer = answers[line] ?? answers[args[0] as string];
+      if (answer === undefined && args.length === 2 && args[0] === 'table') throw noDevice(args[1] as string);
       if (answer === undefined) throw new Error(`dmsetup ${line}: no such device`);
       return answer;
     },

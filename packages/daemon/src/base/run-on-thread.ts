@@ -1,4 +1,4 @@
-import { Worker } from 'node:worker_threads';
+import { SHARE_ENV, Worker } from 'node:worker_threads';
 
 /**
  * Starting a process blocks the thread until the program was read from its disk. That may be the very mirror
@@ -26,7 +26,7 @@ function takeThread(): Worker {
     idle.delete(thread);
     return thread;
   }
-  const thread = new Worker(THREAD, { eval: true });
+  const thread = new Worker(THREAD, { eval: true, env: SHARE_ENV });
   return thread.on('error', () => idle.delete(thread));
 }
 

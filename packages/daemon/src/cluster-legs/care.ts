@@ -361,8 +361,7 @@ export class LegCare {
     const sought = [...due, ...wished.filter(({ identity }) => reaches[identity] === undefined)];
     if (sought.length === 0) return;
     this.#chores.run('probe', async () => {
-      // A leg that reads and fails writes would flap.
-      await follower.probe(sought, 'works');
+      await follower.probeNew(sought, legs);
       this.#probeAtMs = performance.now() + LOOK_MS;
       return undefined;
     });

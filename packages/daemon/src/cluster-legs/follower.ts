@@ -135,6 +135,8 @@ export class LegFollower {
     if (report.key === keyOf(legs)) return false;
     report.key = keyOf(legs);
     report.reaches = {};
+    report.mismatches = [];
+    this.#init.table.forgetMissing();
     this.#setFailed(report.failed);
     this.#retryAtMs = 0;
     return true;
@@ -181,10 +183,23 @@ export class LegFollower {
     };
   }
 
+  /** Tries legs that are to be added to `legs`, and reports the result. One that reads and fails writes would flap. */
+  async probeNew(sought: readonly SharedLeg[], legs: SharedLegs): Promise<void> {
+    const { report } = this;
+    const { key } = report;
+    const found = await Promise.all(sought.map((leg) => this.#init.table.fitness(leg, legs)));
+    if (key !== report.key) return;
+    for (const [i, { identity }] of sought.entries()) {
+      report.reaches[identity] = found[i] !== 'away';
+      const others = report.mismatches?.filter((other) => other !== identity) ?? [];
+      report.mismatches = found[i] === 'mismatch' ? [...others, identity] : others;
+    }
+  }
+
   /** Tries these legs, and reports the result. Returns those that are out of reach. */
-  async probe(legs: readonly SharedLeg[], test: 'reaches' | 'works' = 'reaches'): Promise<SharedLeg[]> {
+  async probe(legs: readonly SharedLeg[]): Promise<SharedLeg[]> {
     const { reaches } = this.report;
-    const reached = await Promise.all(legs.map((leg) => this.#init.table[test](leg)));
+    const reached = await Promise.all(legs.map((leg) => this.#init.table.reaches(leg)));
     for (const [i, { identity }] of legs.entries()) reaches[identity] = reached[i] === true;
     return legs.filter((_, i) => !reached[i]);
   }

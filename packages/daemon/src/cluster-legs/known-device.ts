@@ -1,10 +1,11 @@
-import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
+import { type Dmsetup, isLvmUuid, type LiveDevice } from '@dmlog/device-mapper';
+import type { MapperDevice } from '../device/mapper-control.js';
 import type { Steered } from '../fencing/gate.js';
 import { deviceOf } from '../legs/tables.js';
 
 export interface NamedHost extends Steered {
-  /** The name that the mirror has now, found without a process. Null: unknown. Never rejects. */
-  mirrorName(): Promise<string | null>;
+  /** The mirror's device as it is now, found without a process. Null: unknown. Never rejects. */
+  mapperDevice(): Promise<MapperDevice | null>;
 }
 
 /**
@@ -12,6 +13,8 @@ export interface NamedHost extends Steered {
  * process. So the answers are kept: no table changes without a RESUME.
  */
 export class KnownDevice {
+  /** As of the last {@link read}. */
+  belongsToLvm = false;
   readonly #ask: Dmsetup;
   readonly #host: NamedHost;
   /** Replaced at each RESUME, so that a late answer is not kept. */
@@ -25,7 +28,8 @@ export class KnownDevice {
   /** Null: no device has this log in its live table. */
   async read(): Promise<LiveDevice | null> {
     const { uuid, replica } = this.#host;
-    const name = await this.#host.mirrorName();
+    const { name = null, uuid: mapperUuid } = (await this.#host.mapperDevice()) ?? {};
+    this.belongsToLvm ||= isLvmUuid(mapperUuid);
     const known = this.#known;
     const { mirror } = replica;
     if (known.device?.name === name && mirror === (known.device.state === 'busy' ? 'suspended' : 'live'))

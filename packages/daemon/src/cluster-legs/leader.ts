@@ -175,7 +175,7 @@ export class LegLeader {
       return;
     }
     const { id } = change;
-    const copy = copyOf(legs, next);
+    const copy = copyOf(legs, next, [...reports.values()]);
     // A mark would keep its region from being doubted.
     const standsStill = [...state.nodes.values()].every(
       ({ nodeId, marks }) => reports.get(nodeId)?.halted === id && (copy === null || marks.count === 0),

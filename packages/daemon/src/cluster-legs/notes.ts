@@ -40,6 +40,8 @@ const Report = z.object({
   failed: z.array(Identity),
   /** Whether this node could read a leg at its last try. */
   reaches: z.record(Identity, z.boolean()),
+  /** Missing legs for whose identity this node reaches a disk without the mirror's data. Absent: it does not compare. */
+  mismatches: z.array(Identity).optional(),
   /** The last halt for which this node has suspended its mirror. */
   halted: z.string().nullable(),
   /** Why clusterd leaves this node's table alone. */

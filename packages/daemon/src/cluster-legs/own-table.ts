@@ -15,6 +15,7 @@ import type { NamedLeg } from '../device/found-legs.js';
 import { NO_TABLE_LOCK } from '../device/table-lock.js';
 import { inTurn } from '../legs/in-turn.js';
 import { refuseStart } from '../legs/refusal.js';
+import { ReturnCheck } from '../legs/return-check.js';
 import { lineOf, lookAtLegs } from '../legs/tables.js';
 import { KnownDevice, type NamedHost } from './known-device.js';
 import { keyOf, recordedOf, type SharedLeg, type SharedLegs } from './notes.js';
@@ -61,6 +62,8 @@ export class OwnTable {
   readonly #site: LegSite;
   readonly #uuid: string;
   readonly #logDevice: string;
+  readonly #sectors: number;
+  readonly #check: ReturnCheck;
   readonly #logger: Logger;
   /** A read that hangs keeps its thread, so a leg gets one at a time. */
   readonly #probes = new Map<string, Promise<string | null>>();
@@ -71,6 +74,8 @@ export class OwnTable {
     this.#uuid = host.uuid;
     this.device = new KnownDevice(site.ask, host);
     this.#logDevice = logDevice;
+    this.#sectors = host.replica.parameters.targetSectors;
+    this.#check = new ReturnCheck(site.search, logger, host.uuid);
   }
 
   /**
@@ -97,8 +102,8 @@ export class OwnTable {
         this.#found(identity, deviceNumber);
     const mirror = parseMirrorLine(line);
     const isCareless = mirror !== null && acknowledgesWithout(mirror) && !legs.some((leg) => leg.isStandIn);
-    const oddity =
-      device.lines.length > 1 ? 'has several segments' : isCareless ? 'lacks handle_errors' : null;
+    const flaw = device.lines.length > 1 ? 'has several segments' : isCareless ? 'lacks handle_errors' : null;
+    const oddity = this.device.belongsToLvm ? 'belongs to LVM' : flaw;
     const places = new Set(legsIn(line).map((leg) => `${leg.device} ${leg.offsetSectors}`));
     return { device, legs, repeatsLeg: places.size < legs.length, oddity };
   }
@@ -150,6 +155,35 @@ export class OwnTable {
       () => true,
       () => false,
     );
+  }
+
+  /** Whether a leg can be added to `legs`. `mismatch`: it works, but needs a whole copy. Never rejects. */
+  async fitness(leg: SharedLeg, { used, missing }: SharedLegs): Promise<'fit' | 'mismatch' | 'away'> {
+    if (!(await this.works(leg))) {
+      this.#check.forget(leg.identity);
+      return 'away';
+    }
+    const known = missing.find(({ identity }) => identity === leg.identity);
+    if (known === undefined) return 'fit';
+    const placeOf = ({ identity, offsetSectors }: SharedLeg) => ({
+      deviceNumber: this.numbers.get(identity) ?? '',
+      offsetSectors,
+    });
+    const source = used[0] as SharedLeg;
+    // The source may have been plugged again, under another number.
+    if (!(await this.reaches(source))) return 'away';
+    const holdsData = await this.#check.holdsData(leg.identity, {
+      candidate: placeOf(known),
+      source: placeOf(source),
+      sectors: this.#sectors,
+      logDevice: this.#logDevice,
+    });
+    return holdsData === null ? 'away' : holdsData ? 'fit' : 'mismatch';
+  }
+
+  /** The legs have changed. */
+  forgetMissing(): void {
+    for (const identity of this.numbers.keys()) this.#check.forget(identity);
   }
 
   /** Whether the leg is there, and can be read. Never rejects. */

@@ -68,6 +68,10 @@ export function planDrop(
     : `leg ${namesOf(losses[0])} has failed, and no other leg has all data`;
 }
 
+/** Some node has found that the disk with this leg's identity does not hold the mirror's data. */
+const isMismatch = (reports: readonly Report[], { identity }: SharedLeg): boolean =>
+  reports.some(({ mismatches }) => mismatches?.includes(identity));
+
 /** How many nodes could go on if this missing leg were taken back. */
 export function supportOf(
   legs: SharedLegs,
@@ -78,7 +82,7 @@ export function supportOf(
     (report) =>
       reachOf(report, legs, leg) === true && legs.used.every((used) => reachOf(report, legs, used) !== false),
   );
-  if (2 * length < reports.length) return 'few';
+  if (2 * length < reports.length || isMismatch(reports, leg)) return 'few';
   return length === reports.length ? 'all' : 'half';
 }
 
@@ -116,10 +120,16 @@ export function planWish(legs: SharedLegs, wish: Wish): SharedLegs | string | nu
 }
 
 /** What has to be copied before `next` is in sync, beyond what has to be now. */
-export function copyOf(before: SharedLegs, next: SharedLegs): 'all' | 'missed' | null {
+export function copyOf(
+  before: SharedLegs,
+  next: SharedLegs,
+  reports: readonly Report[] = [],
+): 'all' | 'missed' | null {
   const added = next.used.filter(({ identity }) => !has(before.used, identity));
   if (added.length === 0) return null;
-  return added.every(({ identity }) => has(before.missing, identity)) ? 'missed' : 'all';
+  return added.every((leg) => has(before.missing, leg.identity) && !isMismatch(reports, leg))
+    ? 'missed'
+    : 'all';
 }
 
 /** The mirror could go on without the legs of these identities. */

@@ -2,6 +2,7 @@ import type { Dmsetup } from '@dmlog/device-mapper';
 import { DmsetupShell } from '../device/dmsetup-shell.js';
 import { dmsetupOnThread } from '../device/dmsetup-thread.js';
 import { findLeg } from '../device/found-legs.js';
+import { whyNotLeg } from '../device/leg-content.js';
 import { findReadable, flushDevices } from '../device/missing-legs.js';
 import { holdersOf } from '../device/sysfs.js';
 import type { TableLock } from '../device/table-lock.js';
@@ -34,7 +35,7 @@ export function openLegSite(): LegSite {
     ask: shells[0].run,
     act: shells[1].run,
     actAlone: dmsetupOnThread,
-    search: { look: findLeg, flush: flushDevices, find: findReadable },
+    search: { look: findLeg, flush: flushDevices, find: findReadable, whyNotLeg },
     lock: DAEMON_TABLE_LOCK,
     isFree: async (deviceNumber) => (await holdersOf(deviceNumber)).length === 0,
     prepare: () => shells[1].prepare(),

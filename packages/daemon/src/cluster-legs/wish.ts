@@ -12,11 +12,15 @@ const POLL_MS = 50;
 /** `major:minor` on this node. */
 export const DeviceNumber = z.string().regex(/^\d+:\d+$/);
 
-/** `remove`: a leg's identity. `first`: the leg to put first, as a change of its own. */
+/**
+ * `remove`: a leg's identity. `first`: the leg to put first, as a change of its own. `isNew`: the added
+ * disk has the identity of a missing leg, and not its data.
+ */
 export const LegChange = z.strictObject({
   add: DeviceNumber.optional(),
   first: DeviceNumber.optional(),
   remove: Identity.optional(),
+  isNew: z.boolean().optional(),
   loseWrites: z.boolean().default(false),
 });
 
@@ -32,6 +36,9 @@ export async function changeSharedLegs(
   const { add, first, remove = null, loseWrites: force } = change;
   if (first !== undefined && (add !== undefined || remove !== null))
     return 'first goes without add and remove';
+  const [older] = [...care.reports].find(([, { mismatches }]) => mismatches === undefined) ?? [];
+  if (change.isNew === true && older !== undefined)
+    return `clusterd of node ${older} is older, and would copy only what the missing leg lacks: upgrade it first`;
   const named = add ?? first;
   const { identity, name = '' } = named === undefined ? {} : await care.site.search.look(named);
   if (identity === null)

@@ -1,10 +1,11 @@
+import { isLvmUuid } from '@dmlog/device-mapper';
 import { type ImageSubject, readImageRecord } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { until } from '../base/until.js';
 import type { LegCare } from '../cluster-legs/care.js';
+import type { NamedHost } from '../cluster-legs/known-device.js';
 import { keyOf, sharedOf } from '../cluster-legs/notes.js';
 import type { SharedStandby } from '../cluster-log/standby.js';
-import type { Steered } from '../fencing/gate.js';
 import { stopStart } from '../legs/refusal.js';
 import type { ImageRead } from '../logs/device-io.js';
 
@@ -15,17 +16,18 @@ import type { ImageRead } from '../logs/device-io.js';
 const RESTART_MS = 3000;
 const LOOK_MS = 100;
 
-interface Founder extends Steered {
+interface Founder extends NamedHost {
   readonly care: LegCare | null;
   readonly standby: SharedStandby | null;
 }
 
 /** Looks at the table with which this node founds the log, and stops it if its first leg may be stale. */
 export function judgeFounder(
-  { uuid, replica, care, standby }: Founder,
+  founder: Founder,
   image: Uint8Array,
   logger: Logger,
 ): NonNullable<ImageRead['judge']> | null {
+  const { uuid, replica, care, standby } = founder;
   if (care === null && standby === null) return null;
   return async (isRead, check) => {
     // A halted table may be older than the record, and is never resumed.
@@ -33,7 +35,11 @@ export function judgeFounder(
     const found = isRead ? await refusePulled(await check(), care) : null;
     const subject = standby === null ? found : await standby.judge(isRead ? image : null, found);
     const doubt = subject?.doubt;
-    if (care !== null && doubt?.rightFirst !== undefined) {
+    if (
+      care !== null &&
+      doubt?.rightFirst !== undefined &&
+      !isLvmUuid((await founder.mapperDevice())?.uuid)
+    ) {
       const { ask, actAlone: act } = care.site;
       await stopStart({ ask, act }, logger, { uuid, why: doubt.reason, rightFirst: doubt.rightFirst });
     }

@@ -4,6 +4,7 @@ import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { LegCare } from '../cluster-legs/care.js';
 import type { SharedStandby } from '../cluster-log/standby.js';
+import type { MapperDevice } from '../device/mapper-control.js';
 import type { FenceGate } from '../fencing/gate.js';
 import { DeviceIo } from '../logs/device-io.js';
 import { mirrorOf } from '../logs/served.js';
@@ -252,8 +253,8 @@ export class ReplicaHost {
     this.#step((effects) => this.replica.legsSeen(true, effects));
   }
 
-  async mirrorName(): Promise<string | null> {
-    return (await mirrorOf(this.#current?.legs ?? null))?.name ?? null;
+  mapperDevice(): Promise<MapperDevice | null> {
+    return mirrorOf(this.#current?.legs ?? null);
   }
 
   hurryReload(): void {

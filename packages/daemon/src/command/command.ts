@@ -94,6 +94,12 @@ export async function runCommand(args: readonly string[], environment: CommandEn
     .action(async (flags: { json?: boolean }) => {
       await status(flags.json === true, program.opts<RunFlags>(), environment);
     });
+  program
+    .command('config')
+    .description('check the configuration, and print it as JSON, with defaults and options applied')
+    .action(() =>
+      environment.out(`${JSON.stringify(configOf(program.opts<RunFlags>(), environment), null, 2)}\n`),
+    );
   addCompletion(program, environment.out);
   program
     .command('man')

@@ -38,7 +38,8 @@ function failureOf(log: LogStatus, legs: string): Condition | null {
   if ((cluster?.unfenced?.length ?? 0) > 0) return bad('not fenced');
   // The daemon exchanges the table of a log that it has found again by itself.
   if ((needsTable ?? 'reconnected') !== 'reconnected') return bad('in doubt');
-  return null;
+  const [fault] = log.deviceFaults ?? [];
+  return fault === undefined ? null : bad(`${fault.role} ${fault.kind}`);
 }
 
 function delayOf(log: LogStatus): Condition | null {

@@ -1,3 +1,4 @@
+import { downTroubles, faultTroubles } from '../health/words.js';
 import { fencingTroubles } from '../status/fencing-trouble.js';
 import type { ClusterStatus, DaemonStatus, LogStatus } from '../status/schema.js';
 import { briefTable } from './brief-table.js';
@@ -29,7 +30,12 @@ const IN_A_PIPE: readonly Column[] = [
 export function formatStatus(program: string, status: DaemonStatus, display: Display | null = null): string {
   const { transport } = status;
   const head = `${program} ${status.version}, pid ${status.pid}, up ${formatUptime(status.uptimeSeconds)}, transport ${transport.name}`;
-  if (status.logs.length === 0) return `${head}\nno logs\n`;
+  const troubles = [
+    ...downTroubles(status.declaredMirrors),
+    ...status.logs.flatMap((log) => faultTroubles(log)),
+    ...fencingTroubles(status.logs),
+  ].map(({ what, advice }) => `${what}\n  → ${advice}`);
+  if (status.logs.length === 0) return `${[head, 'no logs', ...troubles].join('\n')}\n`;
   const rows = status.logs.map((log) => ({ log, progress: null, mirrors: [] }));
   const lines =
     display === null
@@ -41,8 +47,7 @@ export function formatStatus(program: string, status: DaemonStatus, display: Dis
   const clusters = status.logs.flatMap((log) =>
     log.cluster === undefined ? [] : formatCluster(log, log.cluster),
   );
-  const fencing = fencingTroubles(status.logs).map(({ what, advice }) => `${what}\n  → ${advice}`);
-  return `${[head, ...lines, ...clusters, ...fencing].join('\n')}\n`;
+  return `${[head, ...lines, ...clusters, ...troubles].join('\n')}\n`;
 }
 
 function formatCluster(log: LogStatus, cluster: ClusterStatus): string[] {

@@ -4,6 +4,7 @@ import { parse, TomlError } from 'smol-toml';
 import type { z } from 'zod';
 import { plainReason, reason } from '../device/errors.js';
 import { ConfigError } from './errors.js';
+import { FileLimitError } from './limited-file.js';
 import {
   CLUSTER_RELOAD_DEFAULT,
   type ClusterConfig,
@@ -22,8 +23,6 @@ import {
 import { readTextFile } from './text-file.js';
 
 const COMMAND_LINE = 'the command line';
-/** A configuration is a page; a larger file is the wrong file. */
-const CONFIG_BYTES_MAX = 1 << 20;
 
 /** The default directory of `singled.toml` and `clusterd.toml`. */
 export const CONFIG_DIR = '/etc/dmlog';
@@ -66,6 +65,7 @@ export function loadConfig(sources: ConfigSources = {}): DaemonConfig {
       regionsMax: file.lazyClear?.regionsMax ?? LAZY_CLEAR_REGIONS_DEFAULT,
     },
     markAheadBytes: flags.markAheadBytes ?? file.markAheadBytes ?? MARK_AHEAD_BYTES_DEFAULT,
+    resyncRateMax: file.resyncRateMax ?? 0,
     cluster: clusterOf(file),
     deadLegs: flags.deadLegs ?? file.deadLegs ?? DEAD_LEGS_DEFAULT,
     stateDir: file.stateDir ?? STATE_DIR,
@@ -100,22 +100,16 @@ function controlSocketOf(file: FileConfig, flags: Flags, beside: string): string
 function readConfigFile(path: string): FileConfig {
   let text: string;
   try {
-    text = readTextFile(path);
+    text = readTextFile(path, { kind: 'a configuration file', allowStream: true });
   } catch (cause) {
+    if (cause instanceof FileLimitError)
+      throw new ConfigError('ERR_CONFIG_FILE', path, null, cause.message, { cause });
     throw new ConfigError(
       'ERR_CONFIG_FILE',
       path,
       null,
       `cannot read configuration file ${path}: ${plainReason(cause)}`,
       { cause },
-    );
-  }
-  if (text.length > CONFIG_BYTES_MAX) {
-    throw new ConfigError(
-      'ERR_CONFIG_FILE',
-      path,
-      null,
-      `${path} has ${text.length} characters: this is no configuration file`,
     );
   }
   return parseConfig(text, path);

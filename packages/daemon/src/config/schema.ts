@@ -25,6 +25,8 @@ export interface DaemonConfig {
   readonly lazyClear: LazyClearConfig;
   /** So many bytes of a mirror at most are marked ahead of sequential writes. Absent or 0: none. */
   readonly markAheadBytes?: number;
+  /** The most bytes a second that the daemon copies in the background of each mirror. Absent or 0: no limit. */
+  readonly resyncRateMax?: number;
   /** Of clusterd only. */
   readonly cluster: ClusterConfig;
   /**
@@ -123,6 +125,12 @@ export const FileSchema = z.strictObject({
     .int()
     .min(0)
     .max(2 ** 39)
+    .optional(),
+  resyncRateMax: z
+    .number()
+    .int()
+    .min(0)
+    .max(2 ** 40)
     .optional(),
   cluster: z
     .strictObject({

@@ -2,7 +2,9 @@ import { outageWords } from '../cluster-log/words.js';
 import { missingOf, sinceWhen } from '../legs/status.js';
 import { withoutLog } from '../legs/troubles.js';
 import { logAdvice } from '../legs/words.js';
-import type { ClusterStatus, DaemonStatus, LogStatus } from '../status/schema.js';
+import type { ClusterStatus, DaemonStatus, DeclaredMirror, LogStatus } from '../status/schema.js';
+import { declaredChanges, faultChanges, HEALTH_EVENTS } from './health-events.js';
+
 /** How often the status is compared with the previous status, while a client watches. */
 export const WATCH_MS = 250;
 
@@ -32,6 +34,7 @@ export const LOG_EVENTS = [
   'recovered',
   'writer-changed',
   'log-device-missing',
+  ...HEALTH_EVENTS,
 ] as const;
 export type LogEventName = (typeof LOG_EVENTS)[number];
 
@@ -40,6 +43,7 @@ export interface LogEvent {
   /** ISO 8601, when it was seen: at most {@link WATCH_MS} after it happened. */
   readonly time: string;
   readonly event: LogEventName;
+  /** Both are empty in `mirror-down` and `mirror-up`. */
   readonly uuid: string;
   readonly luid: string;
   /** Device-mapper name, where it is known. */
@@ -62,6 +66,7 @@ export class EventWatch {
   readonly #status: () => DaemonStatus;
   readonly #emit: (event: LogEvent) => void;
   #before = new Map<string, LogStatus>();
+  #declared: readonly DeclaredMirror[] = [];
   #first = true;
 
   constructor(status: () => DaemonStatus, emit: (event: LogEvent) => void) {
@@ -80,7 +85,8 @@ export class EventWatch {
   }
 
   look(): void {
-    const looked = this.#status().logs.map((log): [string, LogStatus] => [`${log.uuid} ${log.luid}`, log]);
+    const { logs, declaredMirrors = [] } = this.#status();
+    const looked = logs.map((log): [string, LogStatus] => [`${log.uuid} ${log.luid}`, log]);
     const now = new Map(looked.map(([key, log]) => [key, withKnownState(log, this.#before.get(key))]));
     for (const [key, log] of now) {
       const before = this.#before.get(key);
@@ -94,11 +100,17 @@ export class EventWatch {
       if (!now.has(key))
         this.#tell(log, { event: 'removed', message: 'the kernel has given up the table of this log' });
     }
+    for (const { name, ...change } of declaredChanges(this.#declared, declaredMirrors))
+      this.#tell({ uuid: '', luid: '', dmName: name }, change);
+    this.#declared = declaredMirrors;
     this.#before = now;
     this.#first = false;
   }
 
-  #tell({ uuid, luid, dmName }: LogStatus, { event, message, ...rest }: Change): void {
+  #tell(
+    { uuid, luid, dmName }: Pick<LogStatus, 'uuid' | 'luid' | 'dmName'>,
+    { event, message, ...rest }: Change,
+  ): void {
     this.#emit({ time: new Date().toISOString(), event, uuid, luid, name: dmName, message, ...rest });
   }
 }
@@ -168,6 +180,7 @@ function* foundChanges(before: LogStatus | null, now: LogStatus): Iterable<Chang
     };
   }
   yield* legChanges(before, now);
+  yield* faultChanges(before, now);
   if (now.notBelieved == null || before?.notBelieved === now.notBelieved) return;
   yield {
     event: 'out-of-sync',

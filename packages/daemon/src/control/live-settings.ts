@@ -9,6 +9,7 @@ export const SettingsChange = z.strictObject({
   lazyClearMs: FileSchema.shape.lazyClear.unwrap().shape.milliseconds,
   lazyClearRegionsMax: FileSchema.shape.lazyClear.unwrap().shape.regionsMax,
   markAheadBytes: FileSchema.shape.markAheadBytes,
+  resyncRateMax: FileSchema.shape.resyncRateMax,
   logLevel: z.enum(LOG_LEVELS).optional(),
 });
 export type SettingsChange = z.infer<typeof SettingsChange>;
@@ -18,15 +19,19 @@ export interface Settings {
   readonly lazyClearRegionsMax: number;
   /** Absent: an older daemon, which marks nothing ahead. */
   readonly markAheadBytes?: number;
+  /** Absent: an older daemon, which leaves all copies to the kernel. */
+  readonly resyncRateMax?: number;
   readonly logLevel: string;
 }
 
 /** Settings of a daemon that runs. A change lasts until its end: its configuration is not written. */
 export class LiveSettings {
   #lazyClear: LazyClearOptions;
+  #resyncRateMax: number;
   readonly #logger: Logger;
 
-  constructor(lazyClear: LazyClearOptions, logger: Logger) {
+  constructor(lazyClear: LazyClearOptions, logger: Logger, resyncRateMax = 0) {
+    this.#resyncRateMax = resyncRateMax;
     this.#lazyClear = lazyClear;
     this.#logger = logger;
   }
@@ -42,6 +47,7 @@ export class LiveSettings {
       lazyClearMs: milliseconds,
       lazyClearRegionsMax: regionsMax,
       markAheadBytes,
+      resyncRateMax: this.#resyncRateMax,
       logLevel: this.#logger.level,
     };
   }
@@ -55,6 +61,7 @@ export class LiveSettings {
       markAheadBytes: change.markAheadBytes ?? markAheadBytes,
     };
     for (const log of logs) setLazyClear(log, this.#lazyClear);
+    this.#resyncRateMax = change.resyncRateMax ?? this.#resyncRateMax;
     if (change.logLevel !== undefined) this.#logger.level = change.logLevel;
     return this.read();
   }

@@ -1,7 +1,7 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import type { Readable, Writable } from 'node:stream';
-import type { Dmsetup } from '@dmlog/device-mapper';
+import { type Dmsetup, withoutUdevWait } from '@dmlog/device-mapper';
 
 /** A suspend waits for all I/O of the device. A longer wait is a fault that needs the operator. */
 const DMSETUP_MS_MAX = 60_000;
@@ -82,7 +82,7 @@ export class DmsetupShell {
         },
       };
       this.#answer = answer;
-      const command = ['dmsetup', ...args].map(quoted).join(' ');
+      const command = ['dmsetup', ...withoutUdevWait(args)].map(quoted).join(' ');
       // No here-document: some shells put those into files. A pipe costs a process.
       const fed = input === '' ? `${command} </dev/null` : `printf %s ${quoted(input)} | ${command}`;
       shell.stdin.write(`${fed}\nprintf '%s %s\\n' ${this.#mark} $?; echo ${this.#mark} >&2\n`);

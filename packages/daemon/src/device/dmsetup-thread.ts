@@ -1,4 +1,4 @@
-import type { Dmsetup } from '@dmlog/device-mapper';
+import { type Dmsetup, withoutUdevWait } from '@dmlog/device-mapper';
 import { runOnThread } from '../base/run-on-thread.js';
 
 /** A suspend waits for all I/O of the device. A longer wait is a fault that needs the operator. */
@@ -6,4 +6,4 @@ const DMSETUP_MS_MAX = 60_000;
 
 /** Runs `dmsetup` as `dmsetup` of @dmlog/device-mapper does, for the daemon that the mirrors wait for. */
 export const dmsetupOnThread: Dmsetup = (args, input = '') =>
-  runOnThread('dmsetup', args, input, DMSETUP_MS_MAX);
+  runOnThread('dmsetup', withoutUdevWait(args), input, DMSETUP_MS_MAX);

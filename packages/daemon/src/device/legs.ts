@@ -7,19 +7,13 @@
  */
 
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { closeDescriptor, O, openDescriptor, statDescriptor, syncDescriptor } from './descriptor.js';
+import { closeDescriptor, O, syncDescriptor } from './descriptor.js';
 import { DeviceError, LostWritesError, mayHaveLostWrites, reason, systemCode } from './errors.js';
 import { hasFailedLeg, hidesFailures } from './leg-letters.js';
 import { type SurveyedLeg, surveyLegs } from './leg-survey.js';
 import type { MapperControl, MapperDevice } from './mapper-control.js';
-import {
-  deviceNumberOf,
-  mapperHoldersOf,
-  nodePathsOf,
-  SYSTEM_ROOTS,
-  type SystemRoots,
-  siblingsOf,
-} from './sysfs.js';
+import { openNumbered } from './numbered-device.js';
+import { mapperHoldersOf, SYSTEM_ROOTS, type SystemRoots, siblingsOf } from './sysfs.js';
 
 /**
  * A mirror has at most 9 legs (MAX_NR_MIRRORS + 1, dm-raid1.c), and a reload shows two tables; the rest is
@@ -251,25 +245,18 @@ export class LegFlusher {
  * opened.
  */
 async function openLeg(deviceNumber: string, logDevice: string, roots: SystemRoots): Promise<Leg> {
-  let cause: unknown;
-  for (const path of await nodePathsOf(deviceNumber, roots)) {
-    try {
-      const fd = await openDescriptor(path, O.O_RDONLY | O.O_NONBLOCK);
-      const found = await statDescriptor(fd);
-      if (found.isBlockDevice() && deviceNumberOf(found.rdev) === deviceNumber)
-        return { deviceNumber, path, fd };
-      await closeDescriptor(fd);
-    } catch (error) {
-      cause = error;
-    }
+  try {
+    return { deviceNumber, ...(await openNumbered(deviceNumber, O.O_RDONLY | O.O_NONBLOCK, roots)) };
+  } catch (cause) {
+    // The device has left sysfs.
+    if (cause instanceof DeviceError) throw cause;
+    throw new DeviceError(
+      AWAY.includes(systemCode(cause)) ? 'ERR_LEG_LOST_WRITES' : 'ERR_LEG_FLUSH',
+      deviceNumber,
+      `cannot open leg ${deviceNumber} of the mirror with log device ${logDevice}: ${reason(cause)}; cleared regions stay dirty on the log`,
+      { cause },
+    );
   }
-  const why = cause === undefined ? 'it has no device node' : reason(cause);
-  throw new DeviceError(
-    AWAY.includes(systemCode(cause)) ? 'ERR_LEG_LOST_WRITES' : 'ERR_LEG_FLUSH',
-    deviceNumber,
-    `cannot open leg ${deviceNumber} of the mirror with log device ${logDevice}: ${why}; cleared regions stay dirty on the log`,
-    { cause },
-  );
 }
 
 async function closeAll(legs: readonly Leg[]): Promise<void> {

@@ -19,6 +19,7 @@
  * |          32 |    4 | event_nr     | out                                                           |
  * |          40 |    8 | dev          | in: which device, as name (at 48) and uuid (at 176) are empty |
  * |          48 |  128 | name         | out                                                           |
+ * |         176 |  129 | uuid         | out                                                           |
  *
  * | dm_target_spec at | size | field        | note                                  |
  * |                 0 |    8 | sector_start |                                       |
@@ -42,10 +43,12 @@ const AT = {
   events: 32,
   dev: 40,
   name: 48,
+  uuid: 176,
 } as const;
 const TARGET_AT = { start: 0, sectors: 8, next: 20, type: 24 } as const;
 const TYPE_BYTES = 16;
 const NAME_BYTES = 128;
+const UUID_BYTES = 129;
 
 /** `_IOWR(0xfd, …, struct dm_ioctl)`. */
 const DEV_STATUS = 0xc138_fd07;
@@ -70,6 +73,8 @@ export interface IoctlBinding {
 /** A device-mapper device as a whole. */
 export interface MapperDevice {
   readonly name: string;
+  /** The device's own, not its log's. Empty or absent: it has none. */
+  readonly uuid?: string;
   /** Counts events: a leg failed, the mirror came into sync (first or again), or the device was renamed. */
   readonly events: number;
   /** The letter of a leg says so. Absent: the letters were not looked at. */
@@ -140,7 +145,11 @@ function viewOf(answer: Uint8Array): DataView {
 
 /** Exported for tests. */
 export function decodeDevice(answer: Uint8Array): MapperDevice {
-  return { name: textAt(answer, AT.name, NAME_BYTES), events: viewOf(answer).getUint32(AT.events, true) };
+  return {
+    name: textAt(answer, AT.name, NAME_BYTES),
+    uuid: textAt(answer, AT.uuid, UUID_BYTES),
+    events: viewOf(answer).getUint32(AT.events, true),
+  };
 }
 
 /** Null where the answer had no room. Exported for tests. */

@@ -10,28 +10,33 @@ import {
   syncDescriptor,
   writeDescriptor,
 } from './descriptor.js';
+import { systemCode } from './errors.js';
 import { currentBoot, findLeg } from './found-legs.js';
 import { nodePathsOf, SECTOR_BYTES, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
 
 /** A page: direct I/O accepts it on every disk. */
 const PROBE_BYTES = 4096;
 
-/** The leg's current `major:minor`, or null. `boot` is the boot in which the recorded number is valid. */
+/**
+ * The leg's current `major:minor`, or null. `boot` is the boot in which the recorded number is valid. An
+ * identity that two devices have names neither.
+ */
 export async function findMissing(
   leg: FoundLeg,
   boot: string | null,
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<string | null> {
-  const isIt = async (deviceNumber: string): Promise<boolean> => {
-    const found = await findLeg(deviceNumber, roots).catch(() => null);
-    if (found === null || found.identity !== leg.identity) return false;
-    return found.identity !== null || (boot === currentBoot() && found.sequence === leg.sequence);
-  };
-  if (leg.deviceNumber !== null && (await isIt(leg.deviceNumber))) return leg.deviceNumber;
+  const look = (deviceNumber: string) => findLeg(deviceNumber, roots).catch(() => null);
+  const inPlace = leg.deviceNumber === null ? null : await look(leg.deviceNumber);
+  if (inPlace?.identity === leg.identity) {
+    const isSameDisk = boot === currentBoot() && inPlace.sequence === leg.sequence;
+    if (isSameDisk || (leg.identity !== null && leg.sequence === null)) return leg.deviceNumber;
+  }
   if (leg.identity === null) return null;
+  const bearers: string[] = [];
   for (const deviceNumber of await readdir(`${roots.sysfsRoot}/dev/block`))
-    if (await isIt(deviceNumber)) return deviceNumber;
-  return null;
+    if ((await look(deviceNumber))?.identity === leg.identity) bearers.push(deviceNumber);
+  return bearers.length === 1 ? (bearers[0] as string) : null;
 }
 
 /** As {@link findMissing}, but null too where the leg cannot be read. Nothing is written. */
@@ -90,4 +95,34 @@ export async function canRead(deviceNumber: string, offsetSectors: number): Prom
     closeDescriptor(fd),
   );
   return count === PROBE_BYTES;
+}
+
+/** Errors of this process, which say nothing of a device. */
+const OWN_FAULTS: readonly string[] = [
+  'EMFILE',
+  'ENFILE',
+  'ENOMEM',
+  'EAGAIN',
+  'EINTR',
+  'EACCES',
+  'EPERM',
+  'ENOENT',
+];
+
+/**
+ * Whether the leg fails a flush, or reads of both its first two pages: a single bad sector is no dead disk.
+ * Never rejects.
+ */
+export async function isFailing(leg: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>): Promise<boolean> {
+  const failure = (error: unknown): boolean => !OWN_FAULTS.includes(systemCode(error));
+  const failsRead = (page: number): Promise<boolean> =>
+    canRead(leg.deviceNumber ?? '', leg.offsetSectors + (page * PROBE_BYTES) / SECTOR_BYTES).then(
+      (isRead) => !isRead,
+      failure,
+    );
+  const [failsFlush, failsFirst] = await Promise.all([
+    flushDevices([leg]).then(() => false, failure),
+    failsRead(0),
+  ]);
+  return failsFlush || (failsFirst && failsRead(1));
 }

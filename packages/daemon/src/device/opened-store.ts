@@ -2,6 +2,7 @@ import { imageBytes, judgeHeader, type LogParameters, readHeader } from '@dmlog/
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { ImageStore, Legs } from '../logs/served.js';
+import type { MapperDevice } from './mapper-control.js';
 
 /** A device that was opened for a log, and what it is like. */
 export interface OpenedStore {
@@ -13,6 +14,8 @@ export interface OpenedStore {
   readonly kernelName: string | null;
   /** Whether a mirror holds the device in the kernel; null where that cannot be told. */
   readonly held: boolean | null;
+  /** That mirror, if it was looked up ahead of a hand-over. */
+  readonly holder?: MapperDevice;
   readonly sizeBytes: number;
   readonly logicalBlockBytes: number;
   /** Best unit of writes, at least the logical block. */

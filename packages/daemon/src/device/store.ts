@@ -3,12 +3,13 @@ import type { ImageStore, Legs } from '../logs/served.js';
 import { loadMappingBinding } from '../state/binding.js';
 import { alignedBuffer } from './aligned.js';
 import { DmsetupShell } from './dmsetup-shell.js';
+import { systemCode } from './errors.js';
 import { compareLegs } from './leg-survey.js';
 import { LegFlusher } from './legs.js';
 import { LogDevice } from './log-device.js';
 import { MapperControl, type MapperDevice } from './mapper-control.js';
 import type { OpenedStore } from './opened-store.js';
-import { mapperHoldersOf, SYSTEM_ROOTS } from './sysfs.js';
+import { mapperHoldersOf, SYSTEM_ROOTS, stackedDevicesOf } from './sysfs.js';
 
 /** `LogDevice` says so of regular files, which have no device number. */
 const NO_DEVICE_NUMBER = '0:0';
@@ -32,7 +33,7 @@ let control: MapperControl | null | undefined;
 /** Asks for the letters of legs. Its shell starts with the first question, and ends with this process. */
 const letters = new DmsetupShell();
 
-function mapperControl(onBlind?: (error: unknown) => void): MapperControl | null {
+export function mapperControl(onBlind?: (error: unknown) => void): MapperControl | null {
   if (control !== undefined) return control;
   control = null;
   try {
@@ -63,16 +64,48 @@ export async function openStore(path: string, options: OpenStoreOptions): Promis
 }
 
 /**
- * Finds the mirror that has this log and holds the device `below`. Returns a function that reads its event
- * count with one ioctl. Null if there is no such mirror, or device-mapper cannot be asked.
+ * Finds the mirror that has this log and holds the device `below`, with its live table. Null if there is no
+ * such mirror, or device-mapper cannot be asked.
  */
-export async function findEvents(uuid: string, below: string): Promise<(() => Promise<MapperDevice>) | null> {
-  for (const holder of await mapperHoldersOf(below)) {
-    const mapper = mapperControl();
-    if (mapper !== null && uuidsOf(await mapper.table(holder)).includes(uuid))
-      return () => mapper.device(holder);
+export async function findMirror(
+  uuid: string,
+  below: string,
+): Promise<{ readonly deviceNumber: string; readonly lines: readonly string[] } | null> {
+  for (const deviceNumber of await mapperHoldersOf(below)) {
+    const lines = (await mapperControl()?.table(deviceNumber).catch(noneIfRemoved)) ?? [];
+    if (uuidsOf(lines).includes(uuid)) return { deviceNumber, lines };
   }
   return null;
+}
+
+/** Another device on the same disk may be removed at any moment. */
+function noneIfRemoved(error: unknown): string[] {
+  if (systemCode(error) === 'ENXIO') return [];
+  throw error;
+}
+
+/** As {@link findMirror}. Returns a function that reads the mirror's event count with one ioctl. */
+export async function findEvents(uuid: string, below: string): Promise<(() => Promise<MapperDevice>) | null> {
+  const found = await findMirror(uuid, below);
+  const mapper = found === null ? null : mapperControl();
+  return found === null || mapper === null ? null : () => mapper.device(found.deviceNumber);
+}
+
+/**
+ * False if a leg was pulled, is a mirror with a userspace log, or lies on one. A write to such a mirror would
+ * wait for the daemon, and a daemon that is killed during that write could never end.
+ */
+export async function mayWriteLegs(legs: readonly { readonly deviceNumber: string }[]): Promise<boolean> {
+  try {
+    for (const { deviceNumber } of legs)
+      for (const below of await stackedDevicesOf(deviceNumber)) {
+        const table = await mapperControl()?.table(below);
+        if (table === undefined || uuidsOf(table).length > 0) return false;
+      }
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Memory for an image that direct I/O accepts. */
@@ -111,6 +144,7 @@ function legs(flusher: LegFlusher): Legs {
     },
     survey: (uuid) => flusher.survey(uuid),
     compare: (surveyed, places) => compareLegs(surveyed, places),
+    mayWrite: mayWriteLegs,
     invalidate: () => flusher.invalidate(),
     close: () => void flusher.close().catch(() => undefined),
   };

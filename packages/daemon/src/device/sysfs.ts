@@ -181,6 +181,30 @@ export async function siblingsOf(deviceNumber: string, roots: SystemRoots = SYST
   return [...found].sort();
 }
 
+/** The device-mapper devices that stand on several devices, among this device and all below it. */
+export async function stackedDevicesOf(
+  deviceNumber: string,
+  roots: SystemRoots = SYSTEM_ROOTS,
+): Promise<string[]> {
+  const directory = await blockDirectory(deviceNumber, roots);
+  const isPartition = (await readTrimmed(`${directory}/partition`)) !== null;
+  const slaves = `${directory}${isPartition ? '/..' : ''}/slaves`;
+  const names = await readNames(slaves);
+  const found =
+    names.length > 1 && (await readTrimmed(`${directory}/dm/name`)) !== null ? [deviceNumber] : [];
+  for (const name of names) {
+    const number = await readTrimmed(`${slaves}/${name}/dev`);
+    if (number !== null) found.push(...(await stackedDevicesOf(number, roots)));
+  }
+  return found;
+}
+
+/** The percentage of time that the kernel may spend on the resync of mirrors (dm-raid1.c). */
+export async function readResyncThrottle(roots: SystemRoots = SYSTEM_ROOTS): Promise<number> {
+  const text = await readTrimmed(`${roots.sysfsRoot}/module/dm_mirror/parameters/raid1_resync_throttle`);
+  return text !== null && /^\d+$/.test(text) ? Number(text) : 100;
+}
+
 /**
  * Paths at which the device's node may be, the likeliest first: devtmpfs names it as the kernel does
  * (`DEVNAME` of `uevent`), udev adds `block/<major>:<minor>`. A caller opens one and compares the number: the

@@ -143,12 +143,12 @@ async function look() {
 
 function draw() {
   const { version, pid, uptimeSeconds, transport, logs, host } = now.status;
-  const bad = logs.filter(({ condition }) => condition.level === 'bad').length;
+  const bad = logs.filter(({ condition }) => condition.level === 'bad').length + now.status.troubles.length;
   document.title = (bad > 0 ? '✗ ' + bad + ' · ' : '') + host + ' · dmlog';
   element('host').textContent = host;
   document.body.classList.remove('silent');
   element('none').hidden = logs.length > 0;
-  const troubles = logs.flatMap((log) => log.troubles).map(({ what, advice }) => what + '\\n→ ' + advice).join('\\n');
+  const troubles = [now.status, ...logs].flatMap((each) => each.troubles).map(({ what, advice }) => what + '\\n→ ' + advice).join('\\n');
   // An unchanged text keeps what the reader has selected.
   if (element('troubles').textContent !== troubles) element('troubles').textContent = troubles;
   element('troubles').hidden = troubles === '';

@@ -10,6 +10,7 @@ import { MAP_CELLS_MAX } from '../control/region-map.js';
 import { bindPrivately, removeStale } from '../control/server.js';
 import { STREAM_BACKLOG_BYTES_MAX } from '../control/stream.js';
 import { reason, systemCode } from '../device/errors.js';
+import { downTroubles } from '../health/words.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
 import type { DaemonStatus } from '../status/schema.js';
@@ -71,6 +72,7 @@ function forPage(status: DaemonStatus, host: string): unknown {
   return {
     ...status,
     host,
+    troubles: downTroubles(status.declaredMirrors),
     logs: status.logs.map((log) => ({ ...log, condition: conditionOf(log), troubles: deviceTroubles(log) })),
   };
 }

@@ -23,7 +23,7 @@ export class EventPoll {
   readonly #mirror: Polled;
   #read: (() => Promise<MapperDevice>) | null = null;
   #lastLook: Promise<void> = Promise.resolve();
-  /** All was in sync at the first look. The next event may only say that the kernel has noticed. */
+  /** All was in sync at the first look. An event until the next poll may only say that the kernel has noticed. */
   #mayOweSyncEvent = false;
   #seen: EventWords = [0, 0];
   #state: 'new' | 'polling' | 'closed' = 'new';
@@ -59,7 +59,9 @@ export class EventPoll {
   }
 
   async #poll(): Promise<void> {
+    const isFirst = this.#seen[1] === 0;
     await this.#lookNext();
+    this.#mayOweSyncEvent &&= isFirst;
     if (this.#state !== 'closed') setTimeout(() => void this.#poll(), POLL_MS).unref();
   }
 

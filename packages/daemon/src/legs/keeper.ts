@@ -1,24 +1,25 @@
-import type { Dmsetup } from '@dmlog/device-mapper';
+import { type Dmsetup, isLvmUuid, mapperUuidOf } from '@dmlog/device-mapper';
 import { type ImageDoubt, isCopying, type RecordedLeg, type SyncMode, wholeLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import type { DmsetupShell } from '../device/dmsetup-shell.js';
 import { reason } from '../device/errors.js';
-import { currentBoot } from '../device/found-legs.js';
 import { subjectOf } from '../device/leg-survey.js';
 import { NO_TABLE_LOCK, type TableLock } from '../device/table-lock.js';
-import { type Comebacks, LOOK_MS, legFailed, legSeen, NO_COMEBACKS } from './comebacks.js';
+import { LOOK_MS } from './comebacks.js';
 import { doubtDeadFirst } from './dead-first.js';
 import { leaveLogDevice, withLogInMemory } from './failed-log.js';
 import { inTurn } from './in-turn.js';
 import { insist } from './insist.js';
 import type { KeptMirror } from './kept-mirror.js';
 import { LeftTable } from './left-table.js';
-import { describes, missingLegs, planLoss } from './plan.js';
-import { probeLegs } from './probe.js';
+import { LegReturns } from './leg-returns.js';
+import { describes, missingLegs, planLoss, withFailed } from './plan.js';
+import { probeLegs, withProvenSurvivor } from './probe.js';
 import { type Beside, stopStart } from './refusal.js';
 import { type LegSearch, SEARCH } from './search.js';
 import { planStart } from './start-plan.js';
-import { exchangeLegs, lookAtLegs, putFirst, surveyTable } from './tables.js';
+import { deviceOf, exchangeLegs, lookAtLegs, putFirst, surveyTable } from './tables.js';
+import { legName } from './words.js';
 
 /** After an exchange that failed, the next attempt comes this much later. */
 export const RETRY_MS = 2000;
@@ -47,8 +48,7 @@ interface Care {
   /** Called where all legs seem to work all the same. */
   otherwise: (() => void) | null;
   timer: NodeJS.Timeout | null;
-  /** By what tells the leg from others. */
-  readonly comebacks: Map<string, Comebacks>;
+  readonly returns: LegReturns;
   isStuck: boolean;
   readonly left: LeftTable;
 }
@@ -124,7 +124,7 @@ export class LegKeeper {
     if (memory == null || memory.legs !== null || mirror.facts.rightFirst !== null || this.#isClosed) return;
     try {
       const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
-      if (found === null) return;
+      if (found === null || isLvmUuid(await mapperUuidOf(this.#beside.ask, found.name))) return;
       const before = memory.note ?? mirror.previousLegs ?? null;
       const subject = { ...subjectOf(found.legs, before), recordsResync: start !== null };
       memory.identify(found.name, subject.devices);
@@ -145,6 +145,24 @@ export class LegKeeper {
       this.#logger.warn(
         { uuid, err: error },
         'the legs of a mirror cannot be looked at: it does not go on by itself when one dies',
+      );
+    }
+  }
+
+  /**
+   * Unless the mirror's device is suspended, calls `onResumed` and then has the kernel ask the log of the live
+   * table for its status. Never rejects.
+   */
+  async askLiveLog(uuid: string, onResumed: () => void): Promise<void> {
+    try {
+      const device = await deviceOf(this.#beside.ask, uuid);
+      if (device === null || device.state === 'busy') return;
+      onResumed();
+      await this.#beside.ask(['status', '--noflush', device.name]);
+    } catch (error) {
+      this.#logger.warn(
+        { uuid, err: error },
+        'a mirror cannot be looked at: its resync waits for its next I/O',
       );
     }
   }
@@ -220,7 +238,7 @@ export class LegKeeper {
       suspectSince: 0,
       otherwise: null,
       timer: null,
-      comebacks: new Map(),
+      returns: new LegReturns(this.#search, this.#logger, mirror.uuid),
       isStuck: false,
       left: new LeftTable(),
     };
@@ -291,7 +309,7 @@ export class LegKeeper {
     if (!mirror.isLive || recorded === null) return null;
     const found = await care.left.deviceOf(this.#run, uuid, true);
     if (found === null) return null;
-    const seen = await lookAtLegs(this.#run, found, uuid);
+    const seen = withFailed(await lookAtLegs(this.#run, found, uuid), mirror.failedLegs ?? []);
     let plan = planLoss(seen, recorded, mirror.isInSync, seconds());
     if (plan.kind === 'none' && describes(recorded, seen))
       plan = planLoss(
@@ -300,6 +318,10 @@ export class LegKeeper {
         mirror.isInSync,
         seconds(),
       );
+    const wouldLeave = plan.kind === 'leave';
+    plan = await withProvenSurvivor(plan, this.#search, (failed) =>
+      planLoss(withFailed(seen, failed), mirror.recorded ?? recorded, mirror.isInSync, seconds()),
+    );
     // Another table has come meanwhile.
     if (care.mirror !== mirror) return null;
     const about = { uuid, mirror: found.name };
@@ -320,7 +342,8 @@ export class LegKeeper {
           `LEG ${dead} IS DEAD, and no other leg has all data: writes to ${found.name} ${plan.dead.length < seen.length ? 'wait' : 'fail'}. Repair it, then: dmlogctl recover ${found.name}`,
         );
       care.isStuck = true;
-      return null;
+      // The kernel has seen no failure of the survivor, which may work again.
+      return wouldLeave ? RETRY_MS : null;
     }
     // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
     if (!(await mirror.record(plan.record))) return RETRY_MS;
@@ -328,11 +351,7 @@ export class LegKeeper {
     const device = mirror.hasLeftLog === true ? withLogInMemory(found, uuid) : found;
     const { legs } = plan;
     if (!(await this.#inTurn(mirror, () => exchangeLegs(this.#run, device, uuid, legs)))) return BUSY_MS;
-    for (const leg of plan.dead)
-      care.comebacks.set(
-        keyOf(leg),
-        legFailed(care.comebacks.get(keyOf(leg)) ?? NO_COMEBACKS, performance.now()),
-      );
+    for (const leg of plan.dead) care.returns.failed(leg);
     this.#logger.error(
       { ...about, dead, afterMs: Math.round(performance.now() - care.suspectSince) },
       `LEG ${dead} IS DEAD: ${found.name} goes on with ${namesOf(plan.legs)}${plan.legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${found.name} <old> <new>`,
@@ -345,22 +364,9 @@ export class LegKeeper {
     const { mirror } = care;
     const { recorded, uuid } = mirror;
     if (!mirror.isLive || recorded === null) return null;
-    const missing = missingLegs(recorded);
-    if (missing.length === 0) return null;
+    if (missingLegs(recorded).length === 0) return null;
     if (!care.left.isRuledOut) await care.left.deviceOf(this.#run, uuid, false);
-    const back: RecordedLeg[] = [];
-    for (const leg of missing) {
-      const deviceNumber = await this.#search.find(leg, recorded.boot);
-      const before = care.comebacks.get(keyOf(leg)) ?? NO_COMEBACKS;
-      const { next, verdict } = legSeen(before, deviceNumber !== null, performance.now());
-      care.comebacks.set(keyOf(leg), next);
-      if (verdict === 'take') back.push({ ...leg, deviceNumber });
-      else if (verdict === 'given-up' && before.thereSince === null)
-        this.#logger.error(
-          { uuid, leg: leg.name },
-          `leg ${nameOf(leg)} is there again, and has failed ${next.failedAt.length} times: it is not taken back. Replace it`,
-        );
-    }
+    const back = await care.returns.due(mirror, recorded);
     if (back.length === 0) return LOOK_MS;
     // The next table copies from its first leg, and calls all others stale. That leg may have died unseen.
     const probed = await probeLegs(recorded, this.#search.flush);
@@ -382,8 +388,4 @@ export class LegKeeper {
 
 const seconds = (): number => Math.floor(Date.now() / 1000);
 
-const keyOf = ({ identity, deviceNumber, sequence }: RecordedLeg): string =>
-  identity ?? `${deviceNumber} ${sequence} ${currentBoot()}`;
-
-const nameOf = ({ name, deviceNumber }: RecordedLeg): string => name || deviceNumber || '?';
-const namesOf = (legs: readonly RecordedLeg[]): string => legs.map(nameOf).join(' and ');
+const namesOf = (legs: readonly RecordedLeg[]): string => legs.map(legName).join(' and ');

@@ -5,6 +5,9 @@ import type { TableFacts } from './table-facts.js';
 /** A mirror whose log says which legs lack data. */
 export interface KeptMirror {
   readonly uuid: string;
+  readonly sectors: number;
+  /** `major:minor` of the device whose image says which regions are dirty; null: none does. */
+  readonly logDevice: string | null;
   readonly isLive: boolean;
   readonly isInSync: boolean;
   /** What the log says of the legs; null: nothing. */
@@ -19,6 +22,8 @@ export interface KeptMirror {
   readonly hasEqualLegs?: boolean;
   /** The table lacks `handle_errors`. The keeper sets this for a core log. */
   acknowledgesFailed?: boolean;
+  /** `major:minor` of legs that have failed a write of the daemon. The kernel knows nothing of that. */
+  readonly failedLegs?: readonly string[];
   readonly facts: TableFacts;
   /** A core log must hand out no resync work. */
   withhold?(): void;

@@ -6,6 +6,7 @@ import {
   isOutdated,
   type RecordedLegs,
   readImageRecord,
+  recordFault,
 } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import { subjectOf } from '../device/leg-survey.js';
@@ -21,7 +22,7 @@ export interface LogStandbyInit {
   readonly legs: Legs;
   readonly memory: MemoryLegs;
   /** Whether the mirror may go on without its log device. */
-  readonly mayLeave: boolean;
+  readonly mayLeave: () => boolean;
   readonly findName: () => Promise<string | null>;
   /** The log of the table that this one replaces, during RESUME. */
   readonly previous: () => Served | null;
@@ -67,7 +68,7 @@ export class LogStandby {
     const { disk, memory, mayLeave, findName, isOpen, acknowledgesFailed, onLeft } = this.#init;
     if (error === null && (await this.#pointNote())) return null;
     const legs = memory.legs ?? disk.legs;
-    if (legs === null || !(mayLeave || this.isRenewing)) return error;
+    if (legs === null || !(mayLeave() || this.isRenewing)) return error;
     memory.identify(await findName(), legs.devices);
     let isNoted = false;
     await insist(async () => {
@@ -111,7 +112,7 @@ export class LogStandby {
     memory.identify(await findName(), subject.devices);
     const { note } = memory;
     const record = isRead ? readImageRecord(disk.image) : null;
-    if (note === null && (isRead || !mayLeave)) return null;
+    if (note === null && (isRead || !mayLeave())) return null;
     if (note?.stamp !== undefined && !isOutdated(record, note)) {
       // The note is found by the legs, so it follows them.
       const plan = planStart(null, subject, true);
@@ -122,9 +123,10 @@ export class LogStandby {
     if (disk.parameters.syncMode !== 'default') return this.#begin(null, subject, isRead);
     const before =
       note !== null && note.stamp === undefined ? note : (this.#init.previous()?.recordedLegs ?? null);
+    const fault = isRead ? recordFault(disk.image) : UNREADABLE_LOG;
     // A blank device is a new log, as for any mirror.
-    if (before !== null || (isRead && record === null)) return this.#begin(before, subject, isRead);
-    const reason = isRead ? OUTDATED_LOG : UNREADABLE_LOG;
+    if (before !== null || (fault === null && record === null)) return this.#begin(before, subject, isRead);
+    const reason = fault ?? OUTDATED_LOG;
     return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
   }
 

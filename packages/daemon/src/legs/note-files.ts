@@ -3,12 +3,13 @@
  * note's fields and `"version": 1`.
  */
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { mkdir, open, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { LegNote } from '@dmlog/log';
 import * as z from 'zod';
 import type { Logger } from '../base/logging.js';
+import { readLimitedFile } from '../config/limited-file.js';
 import { STATE_DIR } from '../config/schema.js';
 import { systemCode } from '../device/errors.js';
 import { LegNoteSchema } from './status.js';
@@ -39,7 +40,8 @@ export class NoteFiles {
       for (const name of this.#names(directory)) {
         const path = join(directory, name);
         try {
-          const { version: _version, ...note } = NoteFile.parse(JSON.parse(readFileSync(path, 'utf8')));
+          const text = readLimitedFile(path, { kind: 'a note of legs' }).toString();
+          const { version: _version, ...note } = NoteFile.parse(JSON.parse(text));
           notes.set(name, note);
         } catch (error) {
           this.#logger.error(

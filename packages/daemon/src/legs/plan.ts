@@ -59,6 +59,11 @@ export function planLoss(
   };
 }
 
+/** The legs with those of these device numbers as failed, whatever the kernel's letters say. */
+export function withFailed(seen: readonly SeenLeg[], failed: readonly string[]): SeenLeg[] {
+  return seen.map((leg) => (failed.includes(leg.deviceNumber) ? { ...leg, health: 'S' } : leg));
+}
+
 /** Whether the record is that of a table with these legs. */
 export function describes(
   { devices, inTable }: RecordedLegs,

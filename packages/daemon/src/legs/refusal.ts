@@ -1,8 +1,10 @@
 import {
+  allTables,
   type Dmsetup,
   devicesOf,
   exchangeTable,
   loadCommand,
+  mapperUuidOf,
   parseMirrorLine,
   readDevice,
   withLegFirst,
@@ -85,7 +87,7 @@ export async function refuseStart(
   uuid: string,
   rightFirst: number | null,
 ): Promise<RefusedStart | null> {
-  const [found] = devicesOf(uuid, await ask(['table']));
+  const [found] = devicesOf(uuid, await allTables(ask));
   if (found === undefined) return null;
   const { name } = found;
   const reorder = (lines: readonly string[]): string[] =>
@@ -93,7 +95,7 @@ export async function refuseStart(
       rightFirst !== null && parseMirrorLine(line)?.log.uuid === uuid ? withLegFirst(line, rightFirst) : line,
     );
   const device = await readDevice(ask, name, found.lines);
-  const mapperUuid = (await ask(['info', '-c', '--noheadings', '-o', 'uuid', name])).trim();
+  const mapperUuid = await mapperUuidOf(ask, name);
   // Ends after RESUME was answered.
   const removal = act(['remove', name]).then(
     () => true,

@@ -1,13 +1,25 @@
 import type { RecordedLeg } from '@dmlog/log';
 import { findLeg, type NamedLeg } from '../device/found-legs.js';
-import { findMissing, flushDevices, isUsable } from '../device/missing-legs.js';
+import { type LegReturn, whyNotLeg } from '../device/leg-content.js';
+import { findReadable, flushDevices, isFailing, isUsable } from '../device/missing-legs.js';
 
 /** Finds legs and tries them. */
 export interface LegSearch {
-  /** The number that the leg's device has now; null: it is not there, or does not work. */
-  readonly find: (leg: RecordedLeg, boot: string | null) => Promise<string | null>;
+  /**
+   * The number that the leg's device has now; null: it is not there, or does not work. Nothing is written to a
+   * device that `isLeg` rejects.
+   */
+  readonly find: (
+    leg: RecordedLeg,
+    boot: string | null,
+    isLeg?: (deviceNumber: string) => Promise<boolean>,
+  ) => Promise<string | null>;
+  /** Why a disk does not hold the mirror's data, or null. Absent: its identity is believed. */
+  readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
   /** What there is to know of a device. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
+  /** Whether the leg fails a flush, or reads. Absent: it is believed to work. Never rejects. */
+  readonly fails?: (leg: RecordedLeg) => Promise<boolean>;
   /** Empties the caches of these devices. */
   readonly flush: (legs: readonly RecordedLeg[]) => Promise<void>;
 }
@@ -15,8 +27,11 @@ export interface LegSearch {
 export const SEARCH: LegSearch = {
   look: findLeg,
   flush: flushDevices,
-  find: async (leg, boot) => {
-    const found = await findMissing(leg, boot);
-    return found !== null && (await isUsable(found, leg.offsetSectors)) ? found : null;
+  fails: isFailing,
+  whyNotLeg,
+  find: async (leg, boot, isLeg) => {
+    const found = await findReadable(leg, boot);
+    if (found === null || (await isLeg?.(found)) === false) return null;
+    return (await isUsable(found, leg.offsetSectors)) ? found : null;
   },
 };

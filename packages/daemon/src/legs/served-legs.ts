@@ -1,3 +1,4 @@
+import { isLvmUuid } from '@dmlog/device-mapper';
 import {
   CoreLog,
   type DirtyLog,
@@ -10,7 +11,8 @@ import {
   type SyncMode,
 } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
-import { findEvents } from '../device/store.js';
+import type { MapperDevice } from '../device/mapper-control.js';
+import { findEvents, mapperControl } from '../device/store.js';
 import type { LateReply, Served } from '../logs/served.js';
 import type { LateValues } from '../requests/late-values.js';
 import { doubtDeadFirst } from './dead-first.js';
@@ -20,6 +22,7 @@ import type { LegKeeper } from './keeper.js';
 import type { KeptMirror } from './kept-mirror.js';
 import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
+import { missingLegs } from './plan.js';
 import { TableFacts } from './table-facts.js';
 
 export interface ServedLegsInit {
@@ -33,6 +36,8 @@ export interface ServedLegsInit {
   readonly standby: LogStandby | null;
   /** The log of the table that this one replaces, during RESUME. */
   readonly previous: () => Served | null;
+  /** The places in the table of legs that have failed a copy of the daemon. */
+  readonly failedCopies: () => readonly number[];
   readonly keeper: LegKeeper | null;
   readonly reply: LateReply;
   readonly replyCount: LateValues;
@@ -49,6 +54,8 @@ export class ServedLegs implements KeptMirror {
   readonly uuid: string;
   readonly memory: MemoryLegs | null;
   readonly facts: TableFacts;
+  /** Null: the legs are left to the operator, or to LVM. */
+  keeper: LegKeeper | null;
   readonly #init: ServedLegsInit;
   readonly #core: CoreLog | null;
   readonly #disk: DiskLog | null;
@@ -68,11 +75,20 @@ export class ServedLegs implements KeptMirror {
   constructor(init: ServedLegsInit) {
     this.uuid = init.uuid;
     this.#init = init;
+    this.keeper = init.keeper;
     this.#core = init.log instanceof CoreLog ? init.log : null;
     this.facts = new TableFacts(this.#core);
     this.#disk = init.log instanceof DiskLog ? init.log : null;
     this.memory = this.#disk === null ? init.memory : null;
     this.#held = new HeldFailures(init.reply);
+  }
+
+  get sectors(): number {
+    return this.#init.log.parameters.targetSectors;
+  }
+
+  get logDevice(): string | null {
+    return this.hasLeftLog ? null : this.#init.logDevice;
   }
 
   get isLive(): boolean {
@@ -94,12 +110,26 @@ export class ServedLegs implements KeptMirror {
     return this.#init.previous()?.recordedLegs ?? null;
   }
 
+  get failedLegs(): string[] {
+    return this.#init.failedCopies().flatMap((place) => this.recorded?.devices[place]?.deviceNumber ?? []);
+  }
+
   get hasLeftLog(): boolean {
     return this.#init.standby?.isLeft === true;
   }
 
   get hasEqualLegs(): boolean {
     return this.isInSync && !this.acknowledgesFailed && this.#disk?.needsTable === null;
+  }
+
+  /**
+   * Leaves the legs of a disk log's mirror alone if it belongs to LVM (rule: LVM's legs are LVM's). A leg that
+   * an older daemon has dropped from a live table is still taken back.
+   */
+  noteOwner({ uuid }: MapperDevice): void {
+    const { recorded } = this;
+    const lacksLeg = this.isLive && recorded !== null && missingLegs(recorded).length > 0;
+    if (isLvmUuid(uuid) && !lacksLeg) this.keeper = null;
   }
 
   withhold(): void {
@@ -120,7 +150,8 @@ export class ServedLegs implements KeptMirror {
 
   /** Judges a disk log's table at its first RESUME, and stops a mirror that must not begin. Never rejects. */
   async judge(isRead: boolean, check: () => Promise<ImageSubject | null>): Promise<ImageSubject | null> {
-    const { keeper, standby } = this.#init;
+    const { keeper } = this;
+    const { standby } = this.#init;
     const subject = (standby === null ? null : await standby.judge(isRead)) ?? (await check());
     if (keeper === null || subject === null) return subject;
     const { doubt } = subject;
@@ -153,29 +184,44 @@ export class ServedLegs implements KeptMirror {
   }
 
   lettersRead(): void {
+    // After a failed fsync the kernel writes on, to the first leg alone. A disk log finds that out by itself.
+    if (this.#events.hasFailed && this.acknowledgesFailed && this.#disk === null) this.facts.noteLostWrites();
     this.#events.hasFailed = false;
   }
 
   /** A region could not be written, or copied, to all legs. True if the keeper handles the failure. */
   failed(): boolean {
-    const { keeper } = this.#init;
-    if (keeper === null || this.recorded === null) return false;
+    const { keeper } = this;
+    if (keeper === null || this.recorded === null) {
+      if (this.#disk === null) this.lettersRead();
+      return false;
+    }
     keeper.suspect(this);
     return true;
   }
 
+  /** A core log whose legs are left to the operator, or to LVM, has no other way to its mirror's events. */
+  watchEvents(mirror: string): void {
+    const mapper = this.#disk === null && this.recorded === null && this.isLive ? mapperControl() : null;
+    if (mapper !== null) void this.#events.start(async () => () => mapper.device(mirror));
+  }
+
+  /** A region was copied to all legs. */
+  copied(): void {
+    this.#noted = null;
+    if (this.memory !== null && this.isInSync) this.keeper?.synced(this);
+  }
+
   /** The log has served a request; its answer may have to wait. */
   served(view: FrameView, port: number, effects: Effects): void {
-    const { keeper } = this.#init;
+    const { keeper } = this;
     if (keeper === null) return;
     this.facts.guard(view.type, effects);
     if (view.type === RequestType.GET_SYNC_COUNT) return this.#counts(view.seq, port, effects);
     if (effects.reply !== ReplyKind.ACK) return;
     if (view.type === RequestType.SET_REGION_SYNC) {
-      if (view.inSync()) {
-        this.#noted = null;
-        if (this.memory !== null && this.isInSync) keeper.synced(this);
-      } else if (this.acknowledgesFailed && this.#mayLoseLeg) {
+      if (view.inSync()) this.copied();
+      else if (this.acknowledgesFailed && this.#mayLoseLeg) {
         effects.later();
         this.#held.hold(view.seq, port);
       }
@@ -212,19 +258,19 @@ export class ServedLegs implements KeptMirror {
     this.#start = log.summary().needsTable === 'reconnected' ? 'default' : log.parameters.syncMode;
     if (!this.memory.hasStale && this.previousLegs === null) return;
     effects.later();
-    void this.#learn().then(() => whenServed(() => reply(seq, port, 0)));
+    void this.learn().then(() => whenServed(() => reply(seq, port, 0)));
   }
 
-  /** Once for a table, though the kernel repeats RESUME after 15 s. */
-  #learn(): Promise<void> {
-    this.#learning ??= this.#init.keeper?.learn(this, this.#start) ?? Promise.resolve();
+  /** Finds out the legs of a core log: once for a table, though the kernel repeats RESUME after 15 s. */
+  learn(): Promise<void> {
+    this.#learning ??= this.keeper?.learn(this, this.#start) ?? Promise.resolve();
     return this.#learning;
   }
 
   /** The kernel has a table with this log, or this process has found it again. */
   resumed(acknowledgesFailed: Promise<boolean> | undefined): void {
-    if (this.#init.keeper === null || !this.isLive) return;
-    this.#init.keeper.resumed(this);
+    if (this.keeper === null || !this.isLive) return;
+    this.keeper.resumed(this);
     void this.#watch();
     void acknowledgesFailed?.then((found) => {
       this.acknowledgesFailed = found;
@@ -232,7 +278,7 @@ export class ServedLegs implements KeptMirror {
   }
 
   async #watch(): Promise<void> {
-    await this.#learn();
+    await this.learn();
     this.#hasLearnt = true;
     const { recorded } = this;
     const below = this.#init.logDevice ?? recorded?.devices[0]?.deviceNumber ?? null;
@@ -246,7 +292,7 @@ export class ServedLegs implements KeptMirror {
   }
 
   gone(): void {
-    this.#init.keeper?.gone(this);
+    this.keeper?.gone(this);
   }
 
   close(): void {

@@ -8,6 +8,7 @@ import { Errno, RequestType } from '@dmlog/protocol';
 const RIGHT_FIRST = 0xff;
 const OTHERS_COMPLETE = 0x100;
 const WAS_WHOLE = 0x200;
+const LOST_WRITES = 0x400;
 
 export class TableFacts {
   readonly #log: CoreLog | null;
@@ -35,12 +36,21 @@ export class TableFacts {
     return (this.#word & WAS_WHOLE) !== 0;
   }
 
+  /** A leg of this core log's table has failed a flush, and nothing tells which. Only another table helps. */
+  get hasLostWrites(): boolean {
+    return (this.#word & LOST_WRITES) !== 0;
+  }
+
+  noteLostWrites(): void {
+    this.#note(this.#word | LOST_WRITES);
+  }
+
   noteWrongFirst({ rightFirst, areOthersComplete }: ImageDoubt): void {
     if (rightFirst != null) this.#note(rightFirst | (areOthersComplete ? OTHERS_COMPLETE : 0));
   }
 
   noteWhole(): void {
-    this.#note(WAS_WHOLE);
+    this.#note(WAS_WHOLE | (this.#word & LOST_WRITES));
   }
 
   /**

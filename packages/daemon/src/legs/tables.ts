@@ -1,5 +1,6 @@
 /** What dmsetup is asked and told about the legs of a mirror. */
 import {
+  allTables,
   type Dmsetup,
   devicesOf,
   dropStandIn,
@@ -21,7 +22,7 @@ import type { SeenLeg } from './plan.js';
 
 /** The device whose table has the log of this uuid. */
 export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice | null> {
-  const [device] = devicesOf(uuid, await run(['table']));
+  const [device] = devicesOf(uuid, await allTables(run));
   return device === undefined ? null : readDevice(run, device.name, device.lines);
 }
 
@@ -31,7 +32,7 @@ export async function surveyTable(
   uuid: string,
   look: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<{ name: string; legs: SurveyedLeg[] } | null> {
-  const [found] = devicesOf(uuid, await ask(['table']));
+  const [found] = devicesOf(uuid, await allTables(ask));
   if (found === undefined) return null;
   const line = found.lines[lineOf(found.lines, uuid)] ?? '';
   return { name: found.name, legs: await surveyLine(line, look) };

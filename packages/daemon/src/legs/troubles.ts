@@ -6,6 +6,8 @@ import { missingOf, sinceWhen } from './status.js';
 import { LOG_IN_MEMORY, logAdvice, missingAdvice } from './words.js';
 
 export interface DeviceTrouble {
+  /** Its kind: `leg-missing`, `log-missing`, `rebuild`, … */
+  readonly code: string;
   /** False: the trouble passes by itself. */
   readonly isBad: boolean;
   readonly what: string;
@@ -18,7 +20,7 @@ export function deviceTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'):
   const waits = log.cluster?.legTrouble ?? null;
   const advice = 'repair the leg, or the path to it: I/O then goes on by itself';
   const found: DeviceTrouble[] =
-    waits === null ? [] : [{ isBad: true, what: `I/O of ${name} waits: ${waits}`, advice }];
+    waits === null ? [] : [{ code: 'io-waits', isBad: true, what: `I/O of ${name} waits: ${waits}`, advice }];
   if (log.state !== 'live') return found;
   const sizeOf = (regions: number): string => formatBytes(regions * log.regionSizeSectors * SECTOR_BYTES);
   const missing = missingOf(log).map(sinceWhen).join(' and ');
@@ -27,12 +29,25 @@ export function deviceTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'):
     // A log in memory does not remember what was written.
     const lacks = sizeOf(log.logDevice === null ? log.regionCount : log.dirtyCount);
     const what = `${name} goes on without ${missing}, which lacks up to ${lacks}`;
-    found.push({ isBad: true, what, advice: missingAdvice(word) });
+    found.push({ code: 'leg-missing', isBad: true, what, advice: missingAdvice(word) });
   }
   if (log.failedLog !== undefined)
-    found.push({ isBad: true, what: `${name} ${withoutLog(log.failedLog)}`, advice: logAdvice(word) });
+    found.push({
+      code: 'log-missing',
+      isBad: true,
+      what: `${name} ${withoutLog(log.failedLog)}`,
+      advice: logAdvice(word),
+    });
+  if (log.copyFailure !== undefined && log.inSyncCount < log.regionCount)
+    found.push({
+      code: 'copy-failed',
+      isBad: true,
+      what: `the resync of ${name} has stopped: ${log.copyFailure}`,
+      advice: `repair the leg, or write the unreadable sectors anew through the mirror; then: dmlogctl recover ${word}`,
+    });
   if (copying.length > 0 && log.inSyncCount < log.regionCount && log.legFailures === 0)
     found.push({
+      code: 'rebuild',
       isBad: false,
       what: `${name} copies ${sizeOf(log.regionCount - log.inSyncCount)} more to what is stale: ${copying.map(sinceWhen).join(' and ')}`,
       advice: `keep the first leg in place until then: dmlogctl wait ${word}`,

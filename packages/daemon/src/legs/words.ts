@@ -1,5 +1,13 @@
 import type { LegOrder } from '@dmlog/log';
 
+export const legName = ({
+  name,
+  deviceNumber,
+}: {
+  readonly name: string;
+  readonly deviceNumber: string | null;
+}): string => name || deviceNumber || '?';
+
 /**
  * Explains why a table with these devices in this order is refused: its first leg may lack acknowledged
  * writes. `order` is the log's verdict on them.
@@ -8,16 +16,15 @@ export function staleReason(
   devices: readonly { readonly name: string; readonly deviceNumber: string | null }[],
   { order, standings, missing }: LegOrder,
 ): string {
-  const nameOf = ({ name, deviceNumber }: (typeof devices)[number]): string => name || deviceNumber || '?';
   const [first] = devices;
-  const firstName = first === undefined ? 'the first leg' : nameOf(first);
+  const firstName = first === undefined ? 'the first leg' : legName(first);
   const right = order === null ? undefined : devices[order[0] as number];
   if (right !== undefined)
-    return `${firstName} lacks writes that were acknowledged without it, and ${nameOf(right)} has them: that one has to be the first leg`;
-  const away = missing.map(nameOf).join(' or ');
+    return `${firstName} lacks writes that were acknowledged without it, and ${legName(right)} has them: that one has to be the first leg`;
+  const away = missing.map(legName).join(' or ');
   if (standings.includes('unknown'))
     return `the mirror went on without a leg, and nothing tells which of these disks that was: the one with all data was ${away} then`;
-  return `${devices.map(nameOf).join(' and ')} lack${devices.length === 1 ? 's' : ''} writes that were acknowledged without ${devices.length === 1 ? 'it' : 'them'}; ${away || 'the leg that has them'} is missing`;
+  return `${devices.map(legName).join(' and ')} lack${devices.length === 1 ? 's' : ''} writes that were acknowledged without ${devices.length === 1 ? 'it' : 'them'}; ${away || 'the leg that has them'} is missing`;
 }
 
 export const OUTDATED_LOG =
@@ -42,4 +49,4 @@ export const deadDiskAdvice = (mirror: string): string =>
   `if the disk is dead: dmlogctl leg replace ${mirror} <old> <new>`;
 
 export const missingAdvice = (mirror: string): string =>
-  `the daemon takes the leg back when it reads and writes again, and copies what it missed; ${deadDiskAdvice(mirror)}`;
+  `the daemon takes the leg back when it works again and still holds the mirror's data, and copies what it missed; ${deadDiskAdvice(mirror)}`;

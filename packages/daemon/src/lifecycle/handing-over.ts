@@ -4,7 +4,7 @@ import { monotonicMs } from '../base/monotonic.js';
 import type { Ticker } from '../base/ticker.js';
 import { until } from '../base/until.js';
 import type { Served } from '../logs/served.js';
-import { isFlushing, isWriting, legsAnswer } from '../logs/under-way.js';
+import { holdCopies, isFlushing, isWriting, legsAnswer } from '../logs/under-way.js';
 import type { OwedRequests } from '../requests/owed-requests.js';
 import { poolIsBusy } from './end.js';
 import type { Haste } from './haste.js';
@@ -69,6 +69,7 @@ export class HandingOver implements DaemonHandOver {
     if (isStopping()) return;
     haste?.end();
     for (const [, served] of logs.entries()) served.resume();
+    holdCopies(logs, false);
     socket.resume();
     ticker.resume();
   }

@@ -1,13 +1,22 @@
 import {
   BITMAP_OFFSET,
+  type ImageDoubt,
   type ImageSubject,
   isCleanIn,
   judgeRecord,
   type LogParameters,
   orderLegs,
   readImageRecord,
+  recordFault,
 } from '@dmlog/log';
-import { type LegComparison, PLACE_BYTES, type Places, subjectOf } from '../device/leg-survey.js';
+import { currentBoot } from '../device/found-legs.js';
+import {
+  type LegComparison,
+  PLACE_BYTES,
+  type Places,
+  type SurveyedLeg,
+  subjectOf,
+} from '../device/leg-survey.js';
 import { SECTOR_BYTES } from '../device/sysfs.js';
 import { doubtStaleFirst } from '../legs/start-plan.js';
 import type { Legs } from './served.js';
@@ -34,6 +43,8 @@ export async function checkImage(
   const subject = subjectOf(found, readImageRecord(image));
   const { devices } = subject;
   // `sync` or `nosync` in the table overrules the image.
+  const fault = parameters.syncMode === 'default' ? recordFault(image) : null;
+  if (fault !== null) return { ...subject, doubt: { reason: fault, copies: false, rightFirst: null } };
   const verdict =
     parameters.syncMode === 'default'
       ? judgeRecord(image, parameters, subject.legs)
@@ -43,7 +54,9 @@ export async function checkImage(
   if (order !== null && order.order?.[0] !== 0) return { ...subject, doubt: doubtStaleFirst(devices, order) };
   // Nothing is there to be compared with.
   if (devices.length === 1 && verdict.kind === 'unsure') return subject;
-  if (verdict.kind === 'same' || (verdict.kind === 'other' && !verdict.isFirstLeg)) return subject;
+  if (verdict.kind === 'same')
+    return { ...subject, doubt: await doubtIdentities(image, parameters, found, legs) };
+  if (verdict.kind === 'other' && !verdict.isFirstLeg) return subject;
   const held = (await legs.compare?.(found, placesToCompare(image, parameters))) ?? 'unknown';
   onCompared(held);
   if (verdict.kind === 'other') {
@@ -53,12 +66,50 @@ export async function checkImage(
     };
     return { ...subject, doubt };
   }
-  if (held === 'equal' || held === 'unknown') return subject;
-  const isEmpty = held === 'first-empty';
-  const reason = isEmpty
-    ? `the first leg, ${found[0]?.deviceNumber}, is empty, and another one is not`
-    : 'the legs differ where the log calls them equal';
-  return { ...subject, doubt: { reason, copies: !isEmpty } };
+  return { ...subject, doubt: doubtOf(held, found) };
+}
+
+function doubtOf(held: LegComparison, [first]: readonly SurveyedLeg[]): ImageDoubt | null {
+  if (held === 'equal' || held === 'unknown') return null;
+  if (held !== 'first-empty')
+    return { reason: 'the legs differ where the log calls them equal', copies: true };
+  return { reason: `the first leg, ${first?.deviceNumber}, is empty, and another one is not`, copies: false };
+}
+
+/**
+ * Another disk can have the identity of a leg. So legs are compared unless the last table had these very
+ * devices. The image is not believed if a leg is empty, or if a leg that was missing differs. Other differences
+ * are left to scrub: nothing tells which leg is right.
+ */
+async function doubtIdentities(
+  image: Uint8Array,
+  parameters: LogParameters,
+  found: readonly SurveyedLeg[],
+  legs: Legs,
+): Promise<ImageDoubt | null> {
+  const record = parameters.syncMode === 'default' ? readImageRecord(image) : null;
+  if (record === null || legs.compare === undefined) return null;
+  const had = record.boot === currentBoot() ? record.devices.slice(0, record.inTable) : [];
+  const real = found.filter(({ isStandIn }) => isStandIn !== true);
+  const wasThere = ({ deviceNumber, sequence }: SurveyedLeg): boolean =>
+    had.some((leg) => leg.deviceNumber === deviceNumber && leg.sequence === sequence);
+  if (real.length < 2 || real.every(wasThere)) return null;
+  const places = placesToCompare(image, parameters);
+  const held = await legs.compare(real, places);
+  if (held === 'differ') {
+    const returns = record.legs
+      .slice(record.inTable)
+      .some((id) => real.some(({ identity }) => identity === id));
+    if (returns && !record.madeByNosync) return doubtOf(held, real);
+    for (const other of real.slice(1))
+      if ((await legs.compare([other, real[0] as SurveyedLeg], places)) === 'first-empty')
+        return doubtOf(held, real);
+    return null;
+  }
+  if (held !== 'first-empty') return null;
+  // The first write of a new mirror may have reached the other legs only.
+  const clean = { sectors: places.sectors.slice(places.isHeadDirty ? 1 : 0), isHeadDirty: false };
+  return !record.madeByNosync && (await legs.compare(real, clean)) === held ? doubtOf(held, real) : null;
 }
 
 /** The head of the mirror, and places all over it in regions that the image calls clean. */

@@ -12,6 +12,7 @@ import type { Logger } from '../base/logging.js';
 import type { LegKeeper } from '../legs/keeper.js';
 import type { LegsDirectory } from '../legs/memory-legs.js';
 import type { LateValues } from '../requests/late-values.js';
+import type { CopierParts } from '../resync/copier.js';
 import type { FoundLogInit, LogInit, LogKind } from './kinds.js';
 import type { LateReply, Served } from './served.js';
 import { ServedLog } from './served-log.js';
@@ -34,6 +35,7 @@ export interface LocalLogsInit {
   readonly allocateImage: (bytes: number) => Uint8Array;
   readonly reply: LateReply;
   readonly replyCount: LateValues;
+  readonly copies: CopierParts;
   /** Asks for the repetition of a request that was left unanswered. */
   readonly again: (seq: number, port: number) => void;
   /** Called for a log whose mirror needs another table. */
@@ -99,7 +101,7 @@ export class LocalLogs implements LogKind {
   }
 
   #serve({ name, opened, file, findName }: LogInit, log: DirtyLog): ServedLog {
-    const { reply, replyCount, again, logger, onTableNeeded, keeper, legsDirectory } = this.#init;
+    const { reply, replyCount, copies, again, logger, onTableNeeded, keeper, legsDirectory } = this.#init;
     return new ServedLog({
       name,
       log,
@@ -107,6 +109,7 @@ export class LocalLogs implements LogKind {
       kept: file,
       reply,
       replyCount,
+      copies,
       again,
       logger,
       findName,

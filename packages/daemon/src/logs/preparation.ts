@@ -53,8 +53,8 @@ export class Preparation {
     const opened = await this.#making.openUnshared({ ...parameters, device: identity.device }, true);
     // If no mirror holds the device, its log is being made or was given up. Look at it later, once its state
     // is certain.
-    if (opened.held !== false) this.#opened.set(JSON.stringify(identity), opened);
-    else closeStore(opened);
+    if (opened.held === false) return closeStore(opened);
+    this.#opened.set(JSON.stringify(identity), await withHolder(opened));
   }
 
   #rehearse(file: StateFile): void {
@@ -69,4 +69,11 @@ export class Preparation {
       this.#logger.debug({ uuid: identity.uuid, err: error }, 'a rehearsal failed');
     }
   }
+}
+
+function withHolder(opened: OpenedStore): Promise<OpenedStore> {
+  return new Promise((resolve) => {
+    if (opened.legs.mirror === undefined) return resolve(opened);
+    opened.legs.mirror((_error, holder) => resolve(holder === null ? opened : { ...opened, holder }));
+  });
 }

@@ -30,6 +30,8 @@ export interface LogRestorerInit {
 export class LogRestorer {
   readonly #init: LogRestorerInit;
   readonly #preparation: Preparation;
+  /** State files that {@link restoreAll} has not begun with, by log name. */
+  readonly #queued = new Map<string, StateFile>();
   /** Logs that are being found again, by name. */
   readonly #underWay = new Map<string, Promise<void>>();
   /** Uuids, by log name, of the previous daemon's logs that are not served, or not yet. */
@@ -60,23 +62,38 @@ export class LogRestorer {
    */
   async restoreAll(): Promise<void> {
     const files = this.#found();
-    for (const { identity } of files) this.#unserved.set(keyOf(identity), identity.uuid);
-    await atOnce(files, (file) => this.#restoreOnce(file));
+    for (const file of files) {
+      this.#unserved.set(keyOf(file.identity), file.identity.uuid);
+      this.#queued.set(keyOf(file.identity), file);
+    }
+    await atOnce(files, ({ identity }) => this.settled(identity));
     this.#init.cluster?.logs.restored(new Set(this.#unserved.values()));
     this.#preparation.close();
   }
 
   /** Tries once more to find this log, whose device may be there by now. Never rejects. */
   async restoreNamed(name: LogName): Promise<void> {
-    const underWay = this.#underWay.get(keyOf(name));
-    if (underWay !== undefined) return underWay;
+    const pending = this.pending(name);
+    if (pending !== null) return pending;
     const file = this.#init.state?.find(name) ?? null;
     if (file !== null) await this.#restoreOnce(file);
   }
 
   /** Resolves when this log is not being found again, or not any more. */
   async settled(name: LogName): Promise<void> {
-    await this.#underWay.get(keyOf(name));
+    await this.pending(name);
+  }
+
+  /**
+   * The end of the attempt to find this log, or null if none is due. A log that is asked for leaves the queue,
+   * so it does not wait for the devices of others. The promise never rejects.
+   */
+  pending(name: LogName): Promise<void> | null {
+    const key = keyOf(name);
+    const file = this.#queued.get(key);
+    if (file === undefined) return this.#underWay.get(key) ?? null;
+    this.#queued.delete(key);
+    return this.#restoreOnce(file);
   }
 
   /**
@@ -158,7 +175,7 @@ export class LogRestorer {
       served.discard();
       return this.#sayNotUsed(file, 'no mirror holds its device any more');
     }
-    await served.restoreImage?.();
+    await served.restoreImage?.(opened?.holder);
     logs.add(name, served)?.close();
     const { state, inSyncCount, regionCount, dirtyCount } = served.log.summary();
     logger.info(

@@ -21,6 +21,8 @@ import { ServedLegs } from '../legs/served-legs.js';
 import { disbelief } from '../legs/words.js';
 import type { LateValues } from '../requests/late-values.js';
 import { Unanswered } from '../requests/unanswered.js';
+import type { Copier, CopierParts } from '../resync/copier.js';
+import { LocalResync } from '../resync/local-resync.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { EventWatch } from './event-watch.js';
 import { NameLookup } from './name-lookup.js';
@@ -40,6 +42,8 @@ interface ServedLogInit {
   kept?: KeptLog | null;
   reply: LateReply;
   replyCount: LateValues;
+  /** What the daemon needs to copy regions itself. Absent: the kernel copies. */
+  copies?: CopierParts;
   /** Asks for the repetition of a request that was left unanswered. */
   again?: (seq: number, port: number) => void;
   logger: Logger;
@@ -65,6 +69,7 @@ export class ServedLog implements Served, IoTable {
   readonly counters = newServedCounters();
   readonly store: ImageStore | null;
   readonly legs: Legs | null;
+  readonly copier: Copier | undefined;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
   readonly #kept: KeptLog | null;
@@ -76,11 +81,12 @@ export class ServedLog implements Served, IoTable {
   /** For the ends of I/O; requests bring their own. */
   readonly #effects = new Effects();
   readonly #onTableNeeded: (served: ServedLog) => void;
-  readonly #keeper: LegKeeper | null;
   readonly #mirrorLegs: ServedLegs;
   readonly #memory: MemoryLegs | null;
   readonly #standby: LogStandby | null;
   readonly #events: EventWatch | null;
+  readonly #resync: LocalResync | null;
+  readonly #otherTables: () => readonly Served[];
   #closed = false;
 
   constructor(init: ServedLogInit) {
@@ -95,24 +101,43 @@ export class ServedLog implements Served, IoTable {
     this.#logger = init.logger;
     this.#lookup = new NameLookup(init.name.uuid, init.findName ?? (async () => null), init.logger);
     this.#onTableNeeded = init.onTableNeeded ?? (() => {});
-    const keeper = init.keeper ?? null;
-    this.#keeper = keeper;
     this.#memory = init.memoryLegs ?? null;
+    this.#otherTables = () => init.tables?.().filter((served) => served !== this) ?? [];
     this.#standby = this.#openStandby(init);
-    this.#mirrorLegs = new ServedLegs({
+    const serving = {
+      isServed: () => !this.#closed && !this.#io.isPaused,
+      whenServed: (run: () => void) => this.#io.whenServing(() => this.#closed || run()),
+      step: <Result>(change: (effects: Effects) => Result) => this.#step(change),
+      reply: init.reply,
       uuid: init.name.uuid,
+    };
+    this.#mirrorLegs = new ServedLegs({
+      ...serving,
       log: init.log,
       logDevice: this.device,
       memory: this.#memory,
       standby: this.#standby,
-      previous: () => this.#previous(init.tables),
-      keeper,
-      reply: init.reply,
+      previous: () => this.#previous(),
+      failedCopies: () => this.copier?.failedLegs ?? [],
+      keeper: init.keeper ?? null,
       replyCount: init.replyCount,
-      isServed: () => !this.#closed && !this.#io.isPaused,
-      whenServed: (run) => this.#io.whenServing(() => this.#closed || run()),
-      step: (change) => this.#step(change),
     });
+    this.#resync =
+      init.copies === undefined
+        ? null
+        : LocalResync.of(init.log, {
+            ...serving,
+            ...init.copies,
+            mirror: this.#mirrorLegs,
+            legs: this.legs,
+            otherTables: this.#otherTables,
+            onFailed: () => {
+              this.counters.legFailures++;
+              this.legFailed();
+            },
+            logger: init.logger,
+          });
+    this.copier = this.#resync?.copier;
     this.#io = new DeviceIo({
       uuid: init.name.uuid,
       device: this.device,
@@ -122,7 +147,7 @@ export class ServedLog implements Served, IoTable {
         'log device cannot be written: the kernel is told so at every FLUSH and holds or fails writes to this mirror; repair the device, then exchange the table: dmlogctl refresh',
       afterLoss: () =>
         `Regions written since stay dirty until another table has copied them, whatever the next flush says. Repair the leg, then exchange the table: dmlogctl refresh ${this.dmName ?? this.uuid}`,
-      ...(keeper === null ? {} : { onLoss: (say) => keeper.suspect(this.#mirrorLegs, say) }),
+      onLoss: (say) => (this.#keeper === null ? say() : this.#keeper.suspect(this.#mirrorLegs, say)),
       standby: this.#standby,
       logger: init.logger,
     });
@@ -131,6 +156,10 @@ export class ServedLog implements Served, IoTable {
 
   get parameters(): LogParameters {
     return this.log.parameters;
+  }
+
+  get #keeper(): LegKeeper | null {
+    return this.#mirrorLegs.keeper;
   }
 
   get imageKeeper(): object {
@@ -143,7 +172,12 @@ export class ServedLog implements Served, IoTable {
 
   /** A read counts, because a write may follow it. */
   get writing(): boolean {
-    return this.#io.isWriting || this.#io.isReading || this.#memory?.isWriting === true;
+    return (
+      this.#io.isWriting ||
+      this.#io.isReading ||
+      this.#memory?.isWriting === true ||
+      this.copier?.isBusy === true
+    );
   }
 
   get flushing(): boolean {
@@ -174,6 +208,14 @@ export class ServedLog implements Served, IoTable {
     return this.#mirrorLegs.recorded;
   }
 
+  get hasLostWrites(): boolean {
+    return this.#mirrorLegs.facts.hasLostWrites;
+  }
+
+  watchEvents(mirror: string): void {
+    this.#mirrorLegs.watchEvents(mirror);
+  }
+
   legFailed(): boolean {
     return this.#mirrorLegs.failed();
   }
@@ -188,8 +230,11 @@ export class ServedLog implements Served, IoTable {
 
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
-    if (view.type === RequestType.RESUME) this.#resumes();
-    else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.lookSoon();
+    if (this.copier?.isActive === true && this.copier.takes(view, port, effects)) return;
+    if (view.type === RequestType.RESUME) {
+      if (this.#resync?.resumes(view.seq, port, effects) === 'later') return;
+      this.#resumes();
+    } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.lookSoon();
     this.log.request(view, port, effects);
     if (effects.reply === ReplyKind.SILENT && this.log.state === 'resuming')
       this.#unanswered.add(view.seq, port);
@@ -219,6 +264,7 @@ export class ServedLog implements Served, IoTable {
     if (this.#closed) return;
     this.#closed = true;
     this.#events?.close();
+    this.copier?.close();
     this.#mirrorLegs.close();
     this.#io.close();
     this.store?.close();
@@ -231,10 +277,10 @@ export class ServedLog implements Served, IoTable {
     this.#kept?.discard();
   }
 
-  /** Reads the image of a restored log and tells it. Resolves when the log can be asked; never rejects. */
-  restoreImage(): Promise<void> {
+  restoreImage(holder?: MapperDevice): Promise<void> {
     const disk = this.#disk;
     this.#lookup.look();
+    this.#resync?.restored();
     if (!disk?.needsImage) {
       this.#lookAtTable();
       return Promise.resolve();
@@ -242,9 +288,12 @@ export class ServedLog implements Served, IoTable {
     this.#standby?.restored();
     const cannotRead =
       'log device cannot be read: all of the log is written again before the next FLUSH is answered';
+    let mirror = holder;
+    const read: ImageRead = holder ? { cannotRead } : { cannotRead, onMirror: (found) => (mirror = found) };
     return new Promise((resolve) => {
-      this.#io.read(disk.image, { cannotRead }, (errno) => {
+      this.#io.read(disk.image, read, (errno) => {
         this.#step((effects) => disk.imageRestored(errno, effects));
+        if (mirror !== undefined) this.#mirrorLegs.noteOwner(mirror);
         this.#lookAtTable();
         // A leg may have died just before the process that served this log.
         if (!this.#mirrorLegs.isInSync) this.legFailed();
@@ -254,6 +303,8 @@ export class ServedLog implements Served, IoTable {
   }
 
   giveUpImage(): boolean {
+    this.copier?.stop();
+    if (this.copier?.isBusy === true) return false;
     return this.#step((effects) => (this.#disk as DiskLog).giveUpImage(effects));
   }
 
@@ -265,7 +316,7 @@ export class ServedLog implements Served, IoTable {
     return result;
   }
 
-  #openStandby({ findName, tables }: ServedLogInit): LogStandby | null {
+  #openStandby({ findName }: ServedLogInit): LogStandby | null {
     const { uuid, legs } = this;
     if (this.#disk === null || legs === null || this.#memory === null) return null;
     return new LogStandby({
@@ -273,9 +324,9 @@ export class ServedLog implements Served, IoTable {
       legs,
       disk: this.#disk,
       memory: this.#memory,
-      mayLeave: this.#keeper !== null,
+      mayLeave: () => this.#keeper !== null,
       findName: async () => (await findName?.().catch(() => null)) ?? this.dmName,
-      previous: () => this.#previous(tables),
+      previous: () => this.#previous(),
       isOpen: () => !this.#closed,
       acknowledgesFailed: () => this.#mirrorLegs.acknowledgesFailed,
       onLeft: () => this.legFailed(),
@@ -283,8 +334,8 @@ export class ServedLog implements Served, IoTable {
     });
   }
 
-  #previous(tables: ServedLogInit['tables']): Served | null {
-    const [only, ...more] = tables?.().filter((served) => served !== this) ?? [];
+  #previous(): Served | null {
+    const [only, ...more] = this.#otherTables();
     return only?.log.state === 'suspended' && more.length === 0 ? only : null;
   }
 
@@ -364,13 +415,19 @@ export class ServedLog implements Served, IoTable {
     const read: ImageRead = {
       cannotRead:
         'log device cannot be read: no region is taken to be in sync, so the kernel copies everything; repair the device before it fails for good',
-      onMirror: (mirror) => disk.note(firstEvents(mirror)),
+      onMirror: (mirror) => {
+        disk.note(firstEvents(mirror));
+        this.#mirrorLegs.noteOwner(mirror);
+      },
       // A kernel that reconnects has been using these legs.
       subjectOf: () => (disk.needsTable === 'reconnected' ? null : disk.parameters),
       judge:
         this.#memory === null && this.#keeper === null
           ? null
-          : (...given) => this.#mirrorLegs.judge(...given),
+          : async (isRead, check) => {
+              const subject = await this.#mirrorLegs.judge(isRead, check);
+              return this.#resync === null ? subject : this.#resync.plan(disk, isRead, subject);
+            },
     };
     this.#io.read(disk.image, read, (errno, subject) => this.#imageRead(disk, errno, subject));
   }

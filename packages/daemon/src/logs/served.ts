@@ -39,6 +39,8 @@ export interface Legs {
   survey?(uuid: string): Promise<readonly SurveyedLeg[] | null>;
   /** Compares the legs in some places. Takes a tenth of a second, or a second if a leg does not answer. */
   compare?(legs: readonly SurveyedLeg[], places: Places): Promise<LegComparison>;
+  /** Whether the daemon may write to these legs. Absent: it leaves all copies to the kernel. Never rejects. */
+  mayWrite?(legs: readonly SurveyedLeg[]): Promise<boolean>;
   /** The table may have changed: look the legs up again. */
   invalidate(): void;
   close(): void;
@@ -79,6 +81,23 @@ export function newServedCounters(): ServedCounters {
   };
 }
 
+/** What the rest of the daemon knows of the copies that it makes for one table. */
+export interface ServedCopier {
+  /** A leg is being read or written. */
+  readonly isBusy: boolean;
+  /** The first region that is still to be copied, or null. */
+  readonly nextRegion: number | null;
+  /** Why the copies have stopped, or null. */
+  readonly failure: string | null;
+  /** While it is held no copy begins, as another process is about to take over. */
+  hold(isHeld: boolean): void;
+  /**
+   * The table is not in use any more. True: copies are under way, and the kernel is made to repeat this
+   * request after them.
+   */
+  stopFor(seq: number, port: number, effects: Effects): boolean;
+}
+
 /** A log as the dispatcher sees it: what answers the requests of one table. */
 export interface Served {
   readonly name: LogName;
@@ -94,6 +113,8 @@ export interface Served {
   readonly imageKeeper: object;
   /** Whether a write to the log device is under way. Absent where the log does not know. */
   readonly writing?: boolean;
+  /** Absent: the daemon never copies between this log's legs. */
+  readonly copier?: ServedCopier | undefined;
   /** Whether a flush of the legs is under way. Absent: none. */
   readonly flushing?: boolean;
   /** Whether requests were left unanswered that are to be repeated when there is an answer. Absent: none. */
@@ -103,14 +124,18 @@ export interface Served {
   /** Serves a request. `effects` holds the reply; all I/O that it asks for has begun when this returns. */
   request(view: FrameView, port: number, effects: Effects): void;
   /**
-   * Reads what only the log device knows, after the log was restored. Absent: it is read later. Never
-   * rejects.
+   * Reads what only the log device knows, after the log was restored. `holder`: its mirror, if that is known.
+   * Absent: it is read later. Never rejects.
    */
-  restoreImage?(): Promise<void>;
+  restoreImage?(holder?: MapperDevice): Promise<void>;
   /** The kernel has repeated its CTR, and says RESUME next: that table may be in use or not. */
   reconnects?(): void;
   /** What its log device says of the legs. Absent or null: nothing. */
   readonly recordedLegs?: RecordedLegs | null;
+  /** The legs may differ until the next table, and the log does not know it. */
+  readonly hasLostWrites?: boolean;
+  /** Its table lacks `handle_errors`, so only events of the device `mirror` (`major:minor`) tell of lost writes. */
+  watchEvents?(mirror: string): void;
   /** The log device that the mirror goes on without. */
   readonly failedLog?: LegNote['failedLog'];
   /**

@@ -19,9 +19,17 @@ export function isFlushing(logs: LogRegistry<Served>): boolean {
   return some(logs, ({ flushing }) => flushing === true);
 }
 
-/** Resolves when no log waits for a flush of its legs, with true; or with false after {@link LEGS_MS_MAX}. */
+export function holdCopies(logs: LogRegistry<Served>, isHeld: boolean): void {
+  for (const [, served] of logs.entries()) served.copier?.hold(isHeld);
+}
+
+/**
+ * Holds the copies. Resolves when no log waits for a flush or a copy of its legs, with true; or with false
+ * after {@link LEGS_MS_MAX}.
+ */
 export function legsAnswer(logs: LogRegistry<Served>): Promise<boolean> {
-  return until(() => !isFlushing(logs), LEGS_MS_MAX);
+  holdCopies(logs, true);
+  return until(() => !isFlushing(logs) && !some(logs, ({ copier }) => copier?.isBusy === true), LEGS_MS_MAX);
 }
 
 function some(logs: LogRegistry<Served>, isSo: (served: Served) => boolean): boolean {

@@ -81,6 +81,7 @@ export function daemonMetrics(status: () => DaemonStatus, operable: Operable | n
   for (const [name, help, read] of LOG_TOTALS) metrics.labelledCounter(name, help, LOG_LABELS, ofLogs(read));
   clusterDetails(metrics, take);
   legDetails(metrics, take);
+  healthDetails(metrics, take);
   return metrics;
 }
 
@@ -160,6 +161,31 @@ function legDetails(metrics: Metrics, take: () => DaemonStatus): void {
           return staleSince === null ? [] : [{ labels, value: Date.parse(staleSince) / 1000 }];
         }),
       ),
+  );
+}
+
+function healthDetails(metrics: Metrics, take: () => DaemonStatus): void {
+  metrics.labelledGauge(
+    'dmlog_device_fault_since_seconds',
+    'Since when a leg or log device is gone or hangs, in seconds since 1970. A device that works has no sample.',
+    ['uuid', 'luid', 'name', 'role', 'device', 'kind'],
+    () =>
+      take().logs.flatMap(({ uuid, luid, dmName, deviceFaults = [] }) =>
+        deviceFaults.map(({ role, name, device, kind, since }) => ({
+          labels: { uuid, luid, name: dmName ?? '', role, device: name || device, kind },
+          value: Date.parse(since) / 1000,
+        })),
+      ),
+  );
+  metrics.labelledGauge(
+    'dmlog_declared_mirror_up',
+    '1 where a declared mirror is up, 0 where it is down.',
+    ['name', 'at_boot'],
+    () =>
+      (take().declaredMirrors ?? []).map(({ name, isUp, atBoot }) => ({
+        labels: { name, at_boot: String(atBoot) },
+        value: isUp ? 1 : 0,
+      })),
   );
 }
 

@@ -1,5 +1,5 @@
 import { type FrameHandler, NO_REPLY, REPLY_LATER, SLOT_BYTES, type Transport } from '@dmlog/connector';
-import { Effects, LogRegistry, ReplyKind } from '@dmlog/log';
+import { Effects, type LogName, LogRegistry, ReplyKind } from '@dmlog/log';
 import {
   ACK_BYTES,
   DecodeCode,
@@ -69,6 +69,7 @@ export class Dispatcher {
   readonly #send: (bytes: Uint8Array, port: number) => void;
   readonly #logger: Logger;
   readonly #onTickNeeded: () => void;
+  readonly #restoring: (name: LogName) => Promise<void> | null;
   readonly #lastSeq: Uint32Array;
   readonly #reads: ReadRuns;
   #answersCtr: Constructor | null = null;
@@ -79,6 +80,8 @@ export class Dispatcher {
     logger: Logger;
     /** Called when a log wants ticks; often. */
     onTickNeeded: () => void;
+    /** The end of the attempt to find this log of the previous daemon, or null if none is due. */
+    restoring?: (name: LogName) => Promise<void> | null;
     /** `[0]` is told the sequence number of each request of the kernel. */
     lastSeq?: Uint32Array;
     transport?: Pick<Transport, 'repeatReply'>;
@@ -88,6 +91,7 @@ export class Dispatcher {
     this.#send = init.send;
     this.#logger = init.logger;
     this.#onTickNeeded = init.onTickNeeded;
+    this.#restoring = init.restoring ?? (() => null);
     this.#lastSeq = init.lastSeq ?? new Uint32Array(1);
     this.#reads = new ReadRuns(init.transport ?? {}, this.counters.requests);
     this.handle = (offset, length, port) => this.#handle(offset, length, port);
@@ -113,7 +117,7 @@ export class Dispatcher {
     this.counters.requests[type] = (this.counters.requests[type] as number) + 1;
     const served = this.logs.find(view);
     if (type === RequestType.CTR) return this.#construct(offset, length, port, served);
-    if (served === null) return this.#unknown(type);
+    if (served === null) return this.#notServed(view, port);
     if (type === RequestType.RESUME && served.device !== null) {
       const verdict = settleImage(this.logs, served, this.#used.has(served));
       if (verdict !== ImageVerdict.OURS)
@@ -175,7 +179,7 @@ export class Dispatcher {
     if (++counters.legFailures > 1 || isSeenTo) return;
     this.#logger.error(
       { uuid: name.uuid, mirror: dmName, region: this.#view.region(0) },
-      `a leg failed: a region could not be written or copied to all of them, and is out of sync. Writes that met the failure wait in the kernel (handle_errors) until the table is exchanged. dmsetup status marks the leg with D; repair it, then: dmlogctl recover ${dmName ?? name.uuid}`,
+      `a leg failed: a region could not be written or copied to all of them, and is out of sync. Writes that met the failure wait in the kernel (handle_errors) until the table is exchanged. dmsetup status marks the leg with D; repair it, then: dmlogctl recover ${dmName ?? name.uuid}. In a mirror of LVM, dmeventd or lvconvert --repair drops the leg`,
     );
   }
 
@@ -203,6 +207,18 @@ export class Dispatcher {
         ? 'request left unanswered, because no answer would be true: the kernel repeats it, and the I/O that asked waits'
         : "request refused, and the kernel told so: what it was for fails there, and the kernel's log says what; where no line before this one says why, please report it",
     );
+  }
+
+  /**
+   * A request for a log that is still being restored waits, and the kernel repeats it then. "Unknown" would
+   * cost a reconnect of 2 s, and lose a suspend or a DTR, which the kernel does not repeat.
+   */
+  #notServed(view: FrameView, port: number): number {
+    const { seq, type, luidLow, luidHigh } = view;
+    const restored = this.#restoring({ uuid: view.uuidText(), luidLow, luidHigh });
+    if (restored === null) return this.#unknown(type);
+    void restored.then(() => this.replyLate(seq, port, Errno.EAGAIN));
+    return REPLY_LATER;
   }
 
   /**

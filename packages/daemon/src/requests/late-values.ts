@@ -11,6 +11,7 @@ type Send = (bytes: Uint8Array, port: number) => void;
 export type LateValues = (seq: number, port: number, first: number, second?: number) => void;
 
 export const latePairs = (send: Send): LateValues => lateValues(send, RequestType.GET_RESYNC_WORK, 2);
+export const lateInSync = (send: Send): LateValues => lateValues(send, RequestType.IN_SYNC, 1);
 export const lateCounts = (send: Send): LateValues => lateValues(send, RequestType.GET_SYNC_COUNT, 1);
 
 function lateValues(send: Send, type: RequestType, count: 1 | 2): LateValues {

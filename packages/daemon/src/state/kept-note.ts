@@ -1,5 +1,6 @@
-import { readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
+import { renameSync, unlinkSync, writeFileSync } from 'node:fs';
 import type { Logger } from '../base/logging.js';
+import { readLimitedFile } from '../config/limited-file.js';
 import { reason, systemCode } from '../device/errors.js';
 
 /** A small text that outlives the daemon, and not the boot. The file has the boot id, a newline, the text. */
@@ -17,7 +18,7 @@ export class KeptNote {
   /** Null: there is none of this boot. */
   read(): string | null {
     try {
-      const text = Buffer.from(readFileSync(this.#path)).toString();
+      const text = readLimitedFile(this.#path, { kind: 'a note of the runtime state' }).toString();
       return text.startsWith(this.#head) ? text.slice(this.#head.length) : null;
     } catch (error) {
       this.#complain(error);

@@ -226,7 +226,8 @@ function digestOf(text: string): string {
 function readHead(path: string): Uint8Array | null {
   let fd: number;
   try {
-    fd = openSync(path, 'r');
+    // A pipe must not block the start.
+    fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   } catch (error) {
     return systemCode(error) === 'ENOENT' ? null : new Uint8Array(0);
   }

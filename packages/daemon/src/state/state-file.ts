@@ -1,9 +1,13 @@
-import { closeSync, fstatSync, ftruncateSync, openSync, readFileSync, statSync, unlinkSync } from 'node:fs';
+import { closeSync, fstatSync, ftruncateSync, openSync, statSync, unlinkSync } from 'node:fs';
 import type { LogMemory } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
+import { readLimitedFile } from '../config/limited-file.js';
 import { reason } from '../device/errors.js';
 import type { MappingBinding } from './binding.js';
 import { HEAD_BYTES, IDENTITY_AREA_BYTES, type LogIdentity } from './format.js';
+
+/** A clustered log of 2^32 regions needs half of this. Mapping a file allocates all of it. */
+export const STATE_BYTES_MAX = 16 * 2 ** 30;
 
 /** The runtime state of one log: a file in the runtime directory whose bytes are the log's memory. */
 export class StateFile {
@@ -55,7 +59,7 @@ export class StateFile {
    */
   copy(bytesMax: number): LogMemory | null {
     if (statSync(this.path).size > bytesMax) return null;
-    const bytes = new Uint8Array(readFileSync(this.path));
+    const bytes = new Uint8Array(readLimitedFile(this.path, { kind: 'a rehearsal', bytesMax }));
     if (bytes.byteLength <= HEAD_BYTES) return null;
     return { control: bytes.slice(IDENTITY_AREA_BYTES, HEAD_BYTES), body: bytes.slice(HEAD_BYTES) };
   }
@@ -81,6 +85,8 @@ export class StateFile {
       if (emptied) ftruncateSync(fd, HEAD_BYTES);
       const size = bytes ?? fstatSync(fd).size;
       if (size < HEAD_BYTES) throw new Error(`it is cut: ${size} bytes`);
+      if (size > STATE_BYTES_MAX)
+        throw new Error(`it has ${size} bytes, and the limit is ${STATE_BYTES_MAX}`);
       const memory = this.#binding.map(fd, size);
       this.#memory = memory;
       return {

@@ -44,6 +44,7 @@ export function clusterStatusOf({ replica, seat, times, fence, care, standby }: 
     legsOff:
       care === null ? 'its log is in memory, or this daemon is configured so' : (care.order?.off ?? null),
     legTrouble: care?.trouble ?? null,
+    ...(care?.order?.halt == null ? {} : { changesLegs: true }),
     ...(standby?.outage == null ? {} : { logOutage: standby.outage }),
     fencing: fence !== null,
     unfenced: fence?.unfenced ?? [],

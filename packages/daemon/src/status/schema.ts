@@ -77,6 +77,8 @@ export const ClusterStatus = z.object({
   legsOff: z.string().nullable().optional(),
   /** Why I/O of this node waits for the sake of a leg. */
   legTrouble: z.string().nullable().optional(),
+  /** True while the nodes halt their mirrors to change the legs. Absent otherwise, and in older daemons. */
+  changesLegs: z.boolean().optional(),
   /**
    * The writer's log device fails: the nodes are `agreeing` to go on, the log is in `memory`, or writes are
    * `held` for the reason `why`. `noted`: the device works, and this node would not believe it yet.
@@ -92,6 +94,33 @@ export const ClusterStatus = z.object({
   counters: z.record(z.string(), z.number()),
 });
 export type ClusterStatus = z.infer<typeof ClusterStatus>;
+
+/** A leg or log device in a live table that does no I/O, as sysfs shows it. */
+export const DeviceFault = z.object({
+  /** `leg` or `log`. `mirror`: its own requests hang, and no device shows why. */
+  role: z.string(),
+  /** `major:minor` */
+  device: z.string(),
+  /** `sdb`, or a device-mapper name; empty where it is not known. */
+  name: z.string(),
+  /** `gone`: it was removed or is offline. `hangs`: it completes no request, and fails none. */
+  kind: z.string(),
+  /** Names the device at fault, which may lie below this one: `sdb was removed`. */
+  why: z.string(),
+  /** When it was noticed, ISO 8601. */
+  since: z.string(),
+});
+export type DeviceFault = z.infer<typeof DeviceFault>;
+
+/** A mirror with a file in `/etc/dmlog/mirrors.d`. */
+export const DeclaredMirror = z.object({
+  name: z.string(),
+  /** A device of this name has a live table. */
+  isUp: z.boolean(),
+  /** False: it may be down by right. */
+  atBoot: z.boolean(),
+});
+export type DeclaredMirror = z.infer<typeof DeclaredMirror>;
 
 /** A `LogSummary` of @dmlog/log and what the daemon knows besides. */
 export const LogStatus = z.object({
@@ -139,6 +168,10 @@ export const LogStatus = z.object({
   legs: z.array(LegStatus).optional(),
   /** The log device that the mirror goes on without (empty: unknown), and since when, ISO 8601. */
   failedLog: z.object({ device: z.string(), since: z.string() }).optional(),
+  /** Absent before the daemon's first look at this table's devices, and in older daemons. */
+  deviceFaults: z.array(DeviceFault).optional(),
+  /** How long no region has come into sync although some are not. Absent below half a minute. */
+  resyncStalledSeconds: Count.optional(),
   /** Regions that the kernel has cleared and lazy clear keeps dirty. */
   lazyCount: Count,
   /** Totals since the log was created. */
@@ -149,6 +182,8 @@ export const LogStatus = z.object({
   legFlushFailures: Count,
   /** Regions that the kernel could not write to, or copy to, every leg. */
   legFailures: Count.default(0),
+  /** Why the daemon has stopped its resync of this table. Absent: it has not. */
+  copyFailure: z.string().optional(),
   /** Marks of regions that lazy clear still kept dirty: none of them cost a write, or a message. */
   lazyHits: Count.default(0),
   /** Of clustered logs only. */
@@ -200,5 +235,7 @@ export const DaemonStatus = z.object({
   refusals: z.array(Refusal).optional(),
   /** What `stateDir` says of mirrors, whether they are up or not. Absent: nothing. */
   legNotes: z.array(LegNoteSchema).optional(),
+  /** As of the daemon's last look, some seconds ago. Absent: none, or an older daemon. */
+  declaredMirrors: z.array(DeclaredMirror).optional(),
 });
 export type DaemonStatus = z.infer<typeof DaemonStatus>;

@@ -1,6 +1,6 @@
 import { adoptBits } from '../image.js';
 import { readImageRecord } from '../image-record.js';
-import { believeOwn, describeImage, type ImageSubject } from '../image-subject.js';
+import { believeOwn, describeImage, type ImageSubject, stopTrackingLegs } from '../image-subject.js';
 import type { DiskCore } from './disk-core.js';
 
 /** Null when the image in memory was taken over, else why it must be left alone. */
@@ -26,9 +26,11 @@ export function adoptImage(
   const isOld = mode === 'default' && core.inSync.count > 0;
   const isBelieved = mode === 'default' && core.doubts.notBelieved === null;
   const isWhole = core.isAllInSync;
-  const isNewRecord =
-    !reconnected && describeImage(image, parameters, subject, { isOld, isBelieved, isWhole });
-  core.awaitsRecord = isNewRecord && subject?.recordsResync === true;
+  // A kernel that has reconnected writes dirty regions to its first leg alone.
+  const isNewRecord = reconnected
+    ? stopTrackingLegs(image)
+    : describeImage(image, parameters, subject, { isOld, isBelieved, isWhole });
+  core.awaitsRecord = isNewRecord && (subject?.recordsResync === true || subject?.tracksLegs === true);
   const record = readImageRecord(image);
   core.doubts.legMissing = record !== null && record.devices.length > record.inTable;
   core.doubts.oneLeg = record?.inTable === 1;

@@ -69,6 +69,11 @@ export class Doubts {
     if (this.refused) this.deviceStatus = 'D';
   }
 
+  /** No region is copied before the next table. For `writesLost` see the rule: no resync after a failure. */
+  get forbidsCopies(): boolean {
+    return this.withheld || this.oneLeg || this.writesLost;
+  }
+
   /** Nothing becomes clean any more before the next table. */
   get staysDirty(): boolean {
     return this.flushFailed || this.writesLost || this.legMissing;

@@ -1,5 +1,5 @@
 import { type RecordedLegs, readImageRecord } from '../image-record.js';
-import { changeLegs, isCopying, wholeLegs } from '../image-subject.js';
+import { changeLegs, isCopying, stopTrackingLegs, wholeLegs } from '../image-subject.js';
 import type { DiskCore } from './disk-core.js';
 
 /**
@@ -39,8 +39,17 @@ export class LegRecord {
   stage(): void {
     if (this.#newLegs === null) return;
     changeLegs(this.#core.shadow.image, this.#core.log.parameters, this.#newLegs);
+    if (this.#core.doubts.writesLost) stopTrackingLegs(this.#core.shadow.image);
     this.#newLegs = null;
     this.#writingLegs = true;
+  }
+
+  /** If a leg may have lost writes, the record must say that it does not know which. True: a write is due. */
+  noteLostWrites(): boolean {
+    const record = this.#core.doubts.writesLost ? readImageRecord(this.#core.shadow.image) : null;
+    if (record?.tracksLegs !== true) return false;
+    this.change(this.#newLegs ?? record);
+    return true;
   }
 
   /** Block 0 is on stable media. */

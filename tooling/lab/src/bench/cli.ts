@@ -1,5 +1,5 @@
 /**
- * `bench.js [machine|cluster]`: what mirrors cost on Debian's kernel with two processors, by who keeps their
+ * `bench.js [machine|cluster|rebuild]`: what mirrors cost on Debian's kernel with two processors, by who keeps their
  * log. `DMLOG_CMIRRORD` adds the reference daemon.
  */
 import { formatTable } from '@dmlog/daemon';
@@ -11,6 +11,7 @@ import { type Lab, openLab } from '../lab.js';
 import type { Machine } from '../machine.js';
 import { appPath } from '../programs.js';
 import { startSingled } from '../singled.js';
+import { REBUILD_COLUMNS, rebuildRates } from './rebuild.js';
 import { JOBS, LEG_BYTES, type LogChoice, rateOf, resyncRate, slowLog, tableOf } from './workloads.js';
 
 const ROUNDS = 3;
@@ -162,10 +163,22 @@ async function threeMachines(lab: Lab): Promise<void> {
   print('Three machines that all write, log device behind 5 ms: a second and machine', [job], rows);
 }
 
+async function rebuilds(lab: Lab): Promise<void> {
+  for (const delayMs of [0, 4]) {
+    const rows = await rebuildRates(lab, delayMs, ROUNDS);
+    const medians = [...rows].map(([name, rates]): [string, number[]] => [name, rates.map(median)]);
+    print(`A rebuild on disks of ${delayMs} ms: a second`, REBUILD_COLUMNS, new Map(medians));
+  }
+}
+
 const lab = await openLab();
 try {
-  if (process.argv[2] !== 'cluster') await oneMachine(lab);
-  if (process.argv[2] !== 'machine') await threeMachines(lab);
+  for (const [name, part] of Object.entries({
+    machine: oneMachine,
+    cluster: threeMachines,
+    rebuild: rebuilds,
+  }))
+    if ((process.argv[2] ?? name) === name) await part(lab);
 } finally {
   await lab.close();
 }

@@ -16,6 +16,16 @@ export interface FaultSite extends Site {
 
 /** While a table is being exchanged, faults are so many times as likely. */
 const EXCHANGE_FACTOR = 3;
+const RESYNC_CHANCE = 0.05;
+const RESYNC_FAULTS = [
+  'cutPath',
+  'cutPath',
+  'unplug',
+  'destroy',
+  'killDaemon',
+  'handOver',
+  'reload',
+] as const;
 /** Longer than a daemon watches a leg that has failed three times. */
 const WAIT_MS = 300_000;
 
@@ -32,7 +42,16 @@ export class LegFaults {
 
   /** The fault of this step, if it has one. */
   draw(): LegFault | null {
-    const { random, parameters, hosts } = this.#site;
+    const { random, parameters, hosts, ledger } = this.#site;
+    // A resync after a power cut is short, and must be met by faults all the same.
+    if (parameters.meetsResyncs && ledger.isEveryLegComplete) {
+      if (ledger.faultCount === 0 && ledger.busy.size > 0 && random.chance(RESYNC_CHANCE)) return 'powerCut';
+      const isResyncing = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.live?.inSync === false);
+      if (isResyncing && random.chance(RESYNC_CHANCE)) {
+        this.#site.coverage.saw('fault during the resync after a power cut');
+        return random.pick(RESYNC_FAULTS);
+      }
+    }
     const factor = hosts.some(({ mapper }) => mapper.isOpen && (mapper.isBusy || mapper.kernel.suspended))
       ? EXCHANGE_FACTOR
       : 1;
@@ -64,6 +83,7 @@ export class LegFaults {
       case 'killDaemon':
         if (host.daemon === null || host.kernel.wide.reconnecting > 0) return;
         this.#count(`node ${host.nodeId}: the daemon dies`);
+        site.ledger.harmlessCount++;
         host.killDaemon(false);
         return host.startDaemon();
       case 'handOver':
@@ -165,9 +185,10 @@ export class LegFaults {
     return this.#isDispensable(null);
   }
 
-  /** Another disk works, has all data, is in every table, and the mirror knows that. */
+  /** Another disk works, has all data, is in every table, and the mirror knows that or has to. */
   #isDispensable(disk: Disk | null): boolean {
     const { disks, ledger, hosts, operator } = this.#site;
+    if (ledger.isEveryLegComplete) return true;
     const record = hosts[0]?.record;
     // While dirty regions are copied, a cluster writes no leg alone.
     const isShared =
@@ -199,6 +220,7 @@ export class LegFaults {
     const site = this.#site;
     const { hosts, disks, random, ledger, coverage } = site;
     this.#count('the power is cut');
+    ledger.harmlessCount++;
     coverage.saw('power cut of all machines');
     if (hosts.some(({ mapper }) => mapper.isOpen && mapper.isBusy))
       coverage.saw('power cut while a table is exchanged');

@@ -11,8 +11,9 @@ import type { Thread } from '../kernel/thread.js';
 import type { BlockWrite, LogDisk } from '../log-disk.js';
 import { memoryFiles } from '../memory-fs.js';
 import type { Random } from '../random.js';
-import type { System } from '../system/system.js';
+import type { BlockDevice, System } from '../system/system.js';
 import { describeRequest } from '../text.js';
+import type { Disk, DiskPath } from './disk.js';
 import { Mapper, MIRROR_NAME } from './mapper.js';
 import type { Site } from './site.js';
 import { Turns } from './turns.js';
@@ -68,6 +69,18 @@ export class Host implements System, MirrorIo {
     return this.#site.parameters.logWriteMsMax;
   }
 
+  get legWriteMsMax(): number {
+    return this.#site.parameters.legWriteMsMax;
+  }
+
+  get readErrorChance(): number {
+    return this.#site.parameters.readErrorChance;
+  }
+
+  get hasStackedLegs(): boolean {
+    return this.#site.parameters.hasStackedLegs;
+  }
+
   get devices(): System['devices'] {
     return this.mapper.devices;
   }
@@ -104,7 +117,32 @@ export class Host implements System, MirrorIo {
     if (offset === 0) ledger.checkRecord(this.logDisk, disks);
   }
 
+  beginCopy(device: BlockDevice): (region: number) => void {
+    const { story, ledger, fail } = this.#site;
+    const { nodeId: node, kernel } = this;
+    const table = kernel.live;
+    return (region) => {
+      const { name, disk } = device as DiskPath;
+      story?.(`node ${node}  daemon writes region ${region} of ${name}`);
+      this.coverage.saw('region copied by the daemon');
+      // The daemon would take an exception for an error of the disk.
+      try {
+        if (table === null || table.isAtRest || (table.hash.lookup(region)?.pending ?? 0) > 0) {
+          const when = table?.isAtRest === false ? 'under a write' : 'for a table that is not in use';
+          throw new SimulationFailure('I7', `the daemon copies to ${name} ${when}`, { node, region });
+        }
+        ledger.checkCopy(node, region, disk as Disk);
+      } catch (error) {
+        fail(error);
+      }
+    };
+  }
+
   // The file system
+
+  readMirror(region: number): void {
+    if (this.mapper.isOpen) this.submit(region, false);
+  }
 
   submit(region: number, isWrite: boolean): void {
     const bio = this.#site.ledger.begin(region, isWrite);

@@ -16,6 +16,8 @@ export class Ledger {
   readonly busy = new Set<number>();
   /** Faults since the mirror was last seen whole. It hides a single one from its users. */
   faultCount = Number.POSITIVE_INFINITY;
+  /** Of those, the ones that harm no leg: power cuts, and deaths of the daemon. */
+  harmlessCount = 0;
   /** The daemon has seen all legs in sync, and so can tell which of them falls behind. */
   wasWhole = false;
   /** All nodes have noted that the log device is right about the first leg only. */
@@ -24,6 +26,8 @@ export class Ledger {
   readonly #settled = new Set<Disk>();
   readonly #parameters: LegParameters;
   #writes = 0;
+  /** When the mirror was last seen whole, no disk had failed under its table. */
+  #isUnharmed = false;
 
   constructor(parameters: LegParameters) {
     this.#parameters = parameters;
@@ -60,12 +64,22 @@ export class Ledger {
   }
 
   /** All these disks work, are in every table, and are in sync on the log device. */
-  sawWhole(disks: readonly Disk[]): void {
+  sawWhole(disks: readonly Disk[], hasTableSeenFault: boolean): void {
     this.faultCount = 0;
+    this.harmlessCount = 0;
+    this.#isUnharmed = !hasTableSeenFault;
     this.wasWhole = true;
     const { kind, clustered } = this.#parameters;
     // A core log is copied whole. A cluster doubts what was copied before a failed flush, or a node's death.
     if (kind === 'disk' && !clustered) for (const disk of disks) this.#settled.add(disk);
+  }
+
+  /** The mirror must know that every leg has all data, and go on with any of them. */
+  get isEveryLegComplete(): boolean {
+    const { kind, clustered, handlesErrors, logFaultRate, hasStackedLegs, haveIdentities } = this.#parameters;
+    const isPromised =
+      kind === 'disk' && !clustered && handlesErrors && logFaultRate === 0 && !hasStackedLegs;
+    return isPromised && haveIdentities && this.#isUnharmed && this.faultCount === this.harmlessCount;
   }
 
   /** There is a reason to copy everything. */
@@ -85,6 +99,8 @@ export class Ledger {
   checkRecord(logDisk: LogDisk, disks: readonly Disk[]): void {
     const legs = readImageRecord(logDisk.media)?.devices ?? [];
     for (const { name, staleSince } of this.isLogOutdated ? legs.slice(0, 1) : legs) {
+      if (staleSince !== null && this.isEveryLegComplete)
+        throw new SimulationFailure('I6', `${name} has never failed, and the log device calls it stale`);
       const disk = disks.find((one) => one.name === name);
       const block = staleSince === null && disk !== undefined ? lacking(disk.durable, this.#synced) : -1;
       if (block < 0) continue;

@@ -6,7 +6,7 @@ const on = 'dead log and shared dead legs';
 export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
-    seed: 4_000_021,
+    seed: 4_000_041,
     file: 'packages/daemon/src/cluster-log/pact.ts',
     on,
     find: 'nodes?.every((nodeId) => words.has',

@@ -38,6 +38,9 @@ export interface LegParameters {
   readonly startsByHand: boolean;
   readonly lazyClear: { readonly milliseconds: number; readonly regionsMax: number };
   readonly logWriteMsMax: number;
+  /** Of the daemon's copies. */
+  readonly legWriteMsMax: number;
+  readonly readErrorChance: number;
   readonly steps: number;
   /** Chance per step of a read, a write or an fsync. */
   readonly load: number;
@@ -45,6 +48,10 @@ export interface LegParameters {
   readonly faultRate: number;
   /** Chance per step that the log device fails, or works again. */
   readonly logFaultRate: number;
+  /** The legs lie on another mirror of the daemon, so the kernel copies. */
+  readonly hasStackedLegs: boolean;
+  /** Power cuts come while writes are under way, and further faults during the resync. */
+  readonly meetsResyncs: boolean;
   /** Each fault as often as its weight. */
   readonly faults: readonly LegFault[];
 }
@@ -87,6 +94,10 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
     ],
     logWriteMsMax: random.pick([1, 10, 60]),
     logFaultRate: familyOf(seed).startsWith('dead log') ? random.pick([0.0005, 0.002]) : 0,
+    legWriteMsMax: clustered ? 0 : ([0, 30, 300][seed % 3] as number),
+    readErrorChance: !clustered && seed % 5 === 0 ? 0.3 : 0,
+    meetsResyncs: seed % 2 === 1,
+    hasStackedLegs: !clustered && seed % 8 === 0,
   };
   if (drawn.logFaultRate > 0) {
     // A dead first leg would need an operator who says `sync`. Any failed leg waits for the log device.
@@ -106,6 +117,7 @@ export function describeLegWorld(one: LegParameters): string {
     ...(one.haveIdentities ? [] : ['nameless disks']),
     ...(one.haveCaches ? ['volatile caches'] : []),
     ...(one.handlesErrors ? [] : ['no handle_errors']),
+    ...(one.hasStackedLegs ? ['copied by the kernel'] : []),
     ...(one.startsByHand ? ['started by hand'] : []),
   ].join(', ');
 }

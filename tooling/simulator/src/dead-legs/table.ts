@@ -17,6 +17,8 @@ export class Table implements TableLegs, LegIo {
   readonly paths: readonly DiskPath[];
   readonly io: LegIo = this;
   readonly readsAny = false;
+  /** A disk has failed while this table was live. The daemon may drop it even after its repair. */
+  hasSeenFault = false;
   readonly #site: Site;
   readonly #nodeId: number;
   readonly #transfers: Transfer[];

@@ -161,10 +161,12 @@ export class LegWorld implements FaultSite {
         Math.min(this.nowMs + SLEEP_MS_MAX, ...hosts.map(({ nextMs }) => nextMs)),
       );
     this.operator.noteNewLegs(hosts);
+    const table = hosts[0]?.mapper.table;
+    if (table != null) table.hasSeenFault ||= this.disks.some(({ worksForAll }) => !worksForAll);
     this.#deadLog?.check();
     if (this.#failure !== null) throw this.#failure;
     if (!moved && this.stepNumber % 8 === 0 && this.ledger.faultCount > 0 && this.#unfinished() === null)
-      this.ledger.sawWhole(this.disks);
+      this.ledger.sawWhole(this.disks, table?.hasSeenFault === true);
   }
 
   /** A machine starts its daemon and its mirror. Then it opens the mirror, and reads all of it. */

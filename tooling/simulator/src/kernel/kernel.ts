@@ -239,6 +239,7 @@ export class Kernel {
     this.suspended = true;
     yield () => this.#inFlight === 0;
     yield* mirror.log.postsuspend();
+    mirror.isAtRest = true;
     return 0;
   }
 

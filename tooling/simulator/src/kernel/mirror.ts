@@ -37,6 +37,8 @@ export class Mirror {
   logFailure = false;
   legFailure = false;
   suspending = false;
+  /** Not the kernel's: the table is not resumed yet, or its suspend has ended. */
+  isAtRest = true;
   /** Held bios go to the next table; else they fail. */
   noflush = true;
   defaultLeg = 0;
@@ -115,6 +117,7 @@ export class Mirror {
 
   /** The machine's end of mirror_resume(). */
   startRecovery(): void {
+    this.isAtRest = false;
     this.hash.permits++;
     this.#woken = true;
   }

@@ -66,10 +66,9 @@ export class RegionHash {
     const region = this.regions.get(key);
     if (region === undefined) throw new Error(`region ${key} is not in the hash while it is written`);
     if (--region.pending > 0) return false;
-    if (region.state === RegionState.RECOVERING) this.quiesced.push(region);
-    // The kernel does so to a region that is to be recovered, too, and can never suspend the mirror again. No
-    // daemon can help there.
-    else if (this.flushFailure) region.state = RegionState.NOSYNC;
+    // A region that waits to be recovered is never quiesced then, and the next suspend waits for ever.
+    if (this.flushFailure) region.state = RegionState.NOSYNC;
+    else if (region.state === RegionState.RECOVERING) this.quiesced.push(region);
     else if (region.state === RegionState.DIRTY) {
       region.state = RegionState.CLEAN;
       this.clean.unshift(region);

@@ -1,30 +1,54 @@
-/** In the place of the daemon's `device/descriptor.ts`: I/O to legs. A descriptor is the device itself. */
+/** In the place of the daemon's `device/descriptor.ts`: I/O to legs. */
 import { constants } from 'node:fs';
 import { basename } from 'node:path';
 import { BLOCKS, EMPTY } from '../legs.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { FAILURE } from '../store-io.js';
-import { type BlockDevice, caller, NO_ENTRY } from './system.js';
+import { type BlockDevice, caller, LOG_NUMBER, NO_ENTRY, type System } from './system.js';
 
 export const O = constants;
 
 const BUSY = Object.assign(new Error('EBUSY (simulated)'), { code: 'EBUSY' });
 
-export function openDescriptor(path: string, flags: number): Promise<BlockDevice> {
+interface Descriptor {
+  readonly device: BlockDevice;
+  /** The daemon tries a disk that no table has. */
+  readonly isExclusive: boolean;
+}
+
+export function openDescriptor(path: string, flags: number): Promise<Descriptor> {
   const { system } = caller();
   return caller().later(() => {
-    const device = system.devices.get(basename(path));
+    const device = basename(path) === LOG_NUMBER ? logDeviceOf(system) : system.devices.get(basename(path));
     if (device === undefined) throw NO_ENTRY;
-    if ((flags & O.O_EXCL) !== 0 && system.held.includes(device.number)) throw BUSY;
-    return device;
+    const isExclusive = (flags & O.O_EXCL) !== 0;
+    if (isExclusive && system.held.includes(device.number)) throw BUSY;
+    return { device, isExclusive };
   });
+}
+
+/** Only {@link readDescriptor} can use it. */
+function logDeviceOf({ logDisk, nodeId }: System): BlockDevice {
+  const unused = (): never => {
+    throw new Error('the log device has no regions');
+  };
+  return {
+    number: LOG_NUMBER,
+    attributes: {},
+    get works() {
+      return !logDisk.cutFor.has(nodeId);
+    },
+    read: unused,
+    write: unused,
+    flush: unused,
+  };
 }
 
 export async function closeDescriptor(): Promise<void> {}
 
 export async function statDescriptor({
-  number,
-}: BlockDevice): Promise<{ isBlockDevice(): boolean; rdev: number }> {
+  device: { number },
+}: Descriptor): Promise<{ isBlockDevice(): boolean; rdev: number }> {
   const [major = 0, minor = 0] = number.split(':').map(Number);
   return { isBlockDevice: () => true, rdev: (major << 8) | (minor & 0xff) | ((minor & ~0xff) << 12) };
 }
@@ -36,36 +60,54 @@ function whileItWorks<T>(device: BlockDevice, act: () => T): Promise<T> {
   });
 }
 
-export function syncDescriptor(device: BlockDevice): Promise<void> {
+export function syncDescriptor({ device }: Descriptor): Promise<void> {
   return whileItWorks(device, () => device.flush());
 }
 
 /** A page is one region. An empty disk reads as zeros. */
 export function readDescriptor(
-  device: BlockDevice,
+  { device }: Descriptor,
   target: Uint8Array,
   offset: number,
   length: number,
   position: number,
 ): Promise<number> {
   return whileItWorks(device, () => {
-    const values = device.read(position / 512 / REGION_SECTORS).map((value) => value - EMPTY);
-    target.fill(0, offset, offset + length).set(new Uint8Array(Uint32Array.from(values).buffer), offset);
+    const { random, readErrorChance } = caller().system;
+    if (readErrorChance > 0 && length > 512 * REGION_SECTORS && random.chance(readErrorChance)) throw FAILURE;
+    target.fill(0, offset, offset + length);
+    if (device.number === LOG_NUMBER)
+      target.set(caller().system.logDisk.media.subarray(position, position + length), offset);
+    else
+      for (let at = 0; at < length; at += 512 * REGION_SECTORS) {
+        const values = device.read((position + at) / 512 / REGION_SECTORS).map((value) => value - EMPTY);
+        target.set(new Uint8Array(Uint32Array.from(values).buffer), offset + at);
+      }
     return length;
   });
 }
 
-export function writeDescriptor(
-  device: BlockDevice,
+/** On a slow disk the data lands late, and the daemon may die before it hears of that. */
+export async function writeDescriptor(
+  { device, isExclusive }: Descriptor,
   source: Uint8Array,
   offset: number,
   length: number,
   position: number,
 ): Promise<number> {
-  return whileItWorks(device, () => {
-    const first = (position / 512 / REGION_SECTORS) * BLOCKS;
-    const values = new Uint32Array(source.slice(offset, offset + 4 * BLOCKS).buffer);
-    for (const [i, value] of values.entries()) device.write(first + i, value + EMPTY);
-    return length;
+  const process = caller();
+  const { random, legWriteMsMax } = process.system;
+  const slow = () => new Promise<void>((resolve) => process.io.after(random.below(legWriteMsMax), resolve));
+  const lands = isExclusive ? () => {} : process.system.beginCopy(device);
+  if (legWriteMsMax > 0) await slow();
+  await whileItWorks(device, () => {
+    for (let at = 0; at < length; at += 512 * REGION_SECTORS) {
+      const region = (position + at) / 512 / REGION_SECTORS;
+      const values = new Uint32Array(source.slice(offset + at, offset + at + 4 * BLOCKS).buffer);
+      lands(region);
+      for (const [i, value] of values.entries()) device.write(region * BLOCKS + i, value + EMPTY);
+    }
   });
+  if (legWriteMsMax > 0) await process.later(() => {});
+  return length;
 }

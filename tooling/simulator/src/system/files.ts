@@ -27,6 +27,9 @@ export function readFileSync(path: string): string {
   return text;
 }
 
+/** In the place of `config/limited-file.ts`. No file here is near a limit. */
+export const readLimitedFile = (path: string): Buffer => Buffer.from(readFileSync(path));
+
 interface OpenFile {
   writeFile(text: string): Promise<void>;
   sync(): Promise<void>;

@@ -37,6 +37,7 @@ export function readdir(path: string): Promise<string[]> {
     if (path === BLOCK) return [...system.devices.keys()];
     if (file === 'holders') return system.held.includes(number) ? ['dm-0'] : [];
     if (file === 'holders/dm-0/slaves') return [...system.held];
+    if (file === 'slaves' && system.hasStackedLegs) return ['dm-1', 'dm-2'];
     throw NO_ENTRY;
   });
 }

@@ -29,6 +29,10 @@ export interface System {
   readonly logDisk: LogDisk;
   /** A block takes up to so long to reach the log device. */
   readonly logWriteMsMax: number;
+  /** A write of the daemon takes up to so long to reach a leg. */
+  readonly legWriteMsMax: number;
+  /** Of a read of several regions by the daemon: it fails though the disk works, as at a weak sector. */
+  readonly readErrorChance: number;
   /** Files on a disk that outlives a power cut, by path. */
   readonly files: Map<string, string>;
   readonly devices: ReadonlyMap<string, BlockDevice>;
@@ -36,7 +40,13 @@ export interface System {
   readonly held: readonly string[];
   /** The mirror with its live table; null: there is none. */
   readonly mirror: (MapperDevice & { readonly line: string }) | null;
+  /** A process of the daemon reads a region of the mirror. */
+  readMirror(region: number): void;
+  /** The legs lie on another mirror of the daemon, so it leaves all copies to the kernel. */
+  readonly hasStackedLegs: boolean;
   onLogWritten(block: BlockWrite): void;
+  /** The daemon begins to write to a leg. Call the result for each region, just before it lands. */
+  beginCopy(device: BlockDevice): (region: number) => void;
 }
 
 /** A process that may run on a {@link System}. */

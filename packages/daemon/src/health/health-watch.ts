@@ -1,0 +1,69 @@
+import type { Logger } from '../base/logging.js';
+import { CONFIG_DIR } from '../config/load.js';
+import { mapperControl } from '../device/store.js';
+import { SYSTEM_ROOTS } from '../device/sysfs.js';
+import type { DaemonStatus } from '../status/schema.js';
+import { DeclaredMirrors } from './declared.js';
+import { DeviceWatch, type LogHealth, type WatchedLog } from './device-watch.js';
+
+/** The pause between two looks. */
+const LOOK_MS = 2000;
+/** With many mirrors the pause is longer, so that looking takes little of the daemon's time. */
+const PAUSE_MS_PER_MIRROR = 50;
+
+/**
+ * Looks for trouble that no request of the kernel tells of. All reads run on the thread pool. No device is
+ * opened, nothing is written, and no process is started.
+ */
+export class HealthWatch {
+  readonly #logs: () => readonly WatchedLog[];
+  readonly #logger: Logger;
+  readonly #devices: DeviceWatch;
+  readonly #declarations = new DeclaredMirrors(`${CONFIG_DIR}/mirrors.d`, SYSTEM_ROOTS.sysfsRoot);
+  #declared: DaemonStatus['declaredMirrors'] = [];
+  #isClosed = false;
+
+  constructor(logs: () => readonly WatchedLog[], logger: Logger) {
+    this.#logs = logs;
+    this.#logger = logger;
+    const readTable = async (device: string): Promise<string[]> =>
+      (await mapperControl()?.table(device)) ?? [];
+    this.#devices = new DeviceWatch(readTable, SYSTEM_ROOTS.sysfsRoot, logger);
+  }
+
+  /** Declarations have a loop of their own, because the disk that holds them may hang. */
+  start(): void {
+    this.#repeat('legs and log devices', () => this.#devices.look(this.#logs(), performance.now()));
+    this.#repeat('declared mirrors', async () => {
+      this.#declared = await this.#declarations.look();
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  healthOf(served: WatchedLog): LogHealth {
+    return this.#devices.healthOf(served);
+  }
+
+  get status(): Pick<DaemonStatus, 'declaredMirrors'> {
+    return this.#declared?.length ? { declaredMirrors: this.#declared } : {};
+  }
+
+  #repeat(subject: string, look: () => Promise<void>): void {
+    let hasFailed = false;
+    const next = async (): Promise<void> => {
+      if (this.#isClosed) return;
+      try {
+        await look();
+        hasFailed = false;
+      } catch (error) {
+        if (!hasFailed) this.#logger.warn({ err: error }, `the ${subject} cannot be watched`);
+        hasFailed = true;
+      }
+      setTimeout(next, Math.max(LOOK_MS, this.#logs().length * PAUSE_MS_PER_MIRROR)).unref();
+    };
+    setTimeout(next, LOOK_MS).unref();
+  }
+}

@@ -1,0 +1,340 @@
+import { type CoreLog, Effects } from '@dmlog/log';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import type { Logger } from '../base/logging.js';
+import { type LegPlace, openLegs } from '../device/leg-io.js';
+import type { LateReply, ServedCopier } from '../logs/served.js';
+import type { LateValues } from '../requests/late-values.js';
+import type { CopyLimits } from './copy-limits.js';
+import type { CopyFailure } from './copy-range.js';
+import { CopyReport } from './copy-report.js';
+import { CopyRuns, type OpenLegs, type Run } from './copy-runs.js';
+import {
+  BY_KERNEL,
+  decodeResync,
+  encodeResync,
+  failedLegsOf,
+  isDaemonCopying,
+  ResyncMode,
+  type ResyncState,
+  withoutCopier,
+} from './resync-state.js';
+
+/** What the copiers of one daemon share. */
+export interface CopierParts {
+  readonly limits: CopyLimits;
+  /** Late answers to IN_SYNC and to GET_RESYNC_WORK. */
+  readonly replyValue: LateValues;
+  readonly replyWork: LateValues;
+}
+
+export interface CopierInit extends CopierParts {
+  readonly uuid: string;
+  /** New, or restored. */
+  readonly log: CoreLog;
+  /** The legs of the table, in its order. Null: the daemon must leave them to the kernel. */
+  readonly findLegs: () => Promise<readonly LegPlace[] | null>;
+  /** Whether this process may do anything for the log now. */
+  readonly isServed: () => boolean;
+  /** Runs `run` now, or after a hand-over that fails. */
+  readonly whenServed: (run: () => void) => void;
+  /** Has the log do something, and performs what it asks for. */
+  readonly step: (change: (effects: Effects) => void) => void;
+  readonly onCopied: () => void;
+  /** Has the kernel read this region, so that it asks for work. Never rejects. */
+  readonly wakeKernel: (region: number, isNeeded: () => boolean) => Promise<void>;
+  /** A copy has failed, or could not begin. */
+  readonly onFailed: () => void;
+  readonly reply: LateReply;
+  readonly logger: Logger;
+}
+
+/** In the place of a region: the kernel asks for resync work. */
+const WORK = -1;
+
+interface Question {
+  readonly seq: number;
+  readonly port: number;
+  readonly region: number;
+}
+
+/**
+ * Copies the regions of a local mirror that are out of sync, in the kernel's place (rule: every write goes to
+ * every leg).
+ *
+ * The kernel asks IN_SYNC before it reads or writes a region. For a region that is out of sync that answer
+ * waits until the region is copied. So no write is under way in such a region, and the kernel never writes
+ * one leg alone. After a failure the copier gives up for the rest of the table's life: see `ResyncMode`.
+ */
+export class Copier implements ServedCopier {
+  readonly #init: CopierInit;
+  readonly #runs: CopyRuns;
+  readonly #report: CopyReport;
+  readonly #effects = new Effects();
+  #state: ResyncState;
+  #legs: OpenLegs | 'closed' | 'opening' = 'closed';
+  /**
+   * Whether the table is known to be in use (rule: copy only under a table in use). `if-asked`: the device is
+   * not suspended, so the table is in use if the kernel still asks this log for its status.
+   */
+  #inUse: 'yes' | 'if-asked' | 'unknown' = 'unknown';
+  /**
+   * The last region of the resync, if it is copied and the log was not told yet. The kernel is to be the first
+   * to see a full count: whoever waits for the end then finds the mirror closed again.
+   */
+  #last: number | null = null;
+  /** Since the last copy has ended. The kernel then asks for the count, too. */
+  #hasAskedForWork = false;
+  #questions: Question[] = [];
+  #whenIdle: (() => void)[] = [];
+  #isHeld = false;
+  #isClosed = false;
+
+  constructor(init: CopierInit) {
+    this.#init = init;
+    this.#state = decodeResync(init.log.resyncNote);
+    this.#report = new CopyReport(init.uuid, init.logger);
+    this.#runs = new CopyRuns({
+      log: init.log,
+      limits: init.limits,
+      isAborted: () => this.#isClosed,
+      onRewritten: (...found) => this.#report.rewritten(...found),
+      onEnded: (run, failure) => this.#ended(run, failure),
+      onReady: () => this.#advance(),
+    });
+  }
+
+  /** False: the log answers all requests by itself. */
+  get isActive(): boolean {
+    return this.#state.mode !== ResyncMode.KERNEL || !this.#runs.isIdle || this.#last !== null;
+  }
+
+  get isBusy(): boolean {
+    return !this.#runs.isIdle;
+  }
+
+  get nextRegion(): number | null {
+    const { log } = this.#init;
+    const region = isDaemonCopying(this.#state) && log.state === 'live' ? log.nextOutOfSync(0) : -1;
+    return region < 0 ? null : region;
+  }
+
+  /** The places in the table of legs that have failed a write. */
+  get failedLegs(): readonly number[] {
+    return failedLegsOf(this.#state);
+  }
+
+  get failure(): string | null {
+    return this.#report.failure;
+  }
+
+  /** Call it before the table's first RESUME is answered. */
+  plan(state: ResyncState): void {
+    this.#state = state;
+    this.#init.log.noteResync(encodeResync(state));
+  }
+
+  /** True: the request is answered by `effects`, and the log must not see it. */
+  takes(view: FrameView, port: number, effects: Effects): boolean {
+    const { log } = this.#init;
+    switch (view.type) {
+      case RequestType.IN_SYNC: {
+        const region = view.region(0);
+        const isOutOfSync = log.state === 'live' && region < log.regionCount && !log.isInSync(region);
+        return isOutOfSync && this.#ask({ seq: view.seq, port, region }, effects);
+      }
+      case RequestType.GET_RESYNC_WORK:
+        if (log.state !== 'live') return false;
+        // The kernel asks this only between a resume and the next suspend.
+        this.#inUse = 'yes';
+        this.#hasAskedForWork = true;
+        return this.#ask({ seq: view.seq, port, region: WORK }, effects);
+      case RequestType.STATUS_INFO:
+        if (this.#inUse === 'if-asked') this.#inUse = 'yes';
+        this.#advance();
+        return false;
+      case RequestType.SET_REGION_SYNC:
+        // The kernel keeps that region as out of sync, and may write it without a question.
+        if (!view.inSync()) this.#giveUp();
+        this.#advance();
+        return false;
+      case RequestType.PRESUSPEND:
+        this.#inUse = 'unknown';
+        return false;
+      case RequestType.POSTSUSPEND:
+      case RequestType.DTR:
+        return this.stopFor(view.seq, port, effects);
+      default:
+        return false;
+    }
+  }
+
+  /** The mirror's device was seen to be resumed, after this process began to listen. */
+  deviceIsResumed(): void {
+    if (this.#inUse === 'unknown') this.#inUse = 'if-asked';
+  }
+
+  /** The table is not in use any more: no further copy begins. */
+  stop(): void {
+    this.#inUse = 'unknown';
+    this.#finish();
+    for (const { seq, port } of this.#questions.splice(0)) this.#init.reply(seq, port, Errno.EAGAIN);
+    this.#closeLegs();
+  }
+
+  stopFor(seq: number, port: number, effects: Effects): boolean {
+    this.stop();
+    if (this.#runs.isIdle) return false;
+    this.#whenIdle.push(() => this.#init.reply(seq, port, Errno.EAGAIN));
+    effects.later();
+    return true;
+  }
+
+  hold(isHeld: boolean): void {
+    this.#isHeld = isHeld;
+    this.#advance();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#closeLegs();
+  }
+
+  #ask(question: Question, effects: Effects): boolean {
+    this.#finish();
+    this.#review();
+    if (!this.#answer(question.region, effects)) {
+      this.#questions.push(question);
+      effects.later();
+    }
+    this.#advance();
+    return true;
+  }
+
+  /** False: the answer has to wait. */
+  #answer(region: number, effects: Effects): boolean {
+    const { log } = this.#init;
+    const isCopying = isDaemonCopying(this.#state);
+    if (region !== WORK) {
+      if (!log.isInSync(region) && (isCopying || this.#runs.has(region))) return false;
+      effects.value(log.isInSync(region) || this.#state.mode === ResyncMode.HALTED ? 1 : 0);
+      return true;
+    }
+    // An idle kernel does not ask again. So it waits until it is known that the daemon can copy.
+    if (isCopying && typeof this.#legs === 'string') return false;
+    if (this.isActive) effects.pair(0, 0);
+    else log.offerWork(effects);
+    return true;
+  }
+
+  /** Does all that has become possible. */
+  #advance(): void {
+    const { log, isServed, replyValue, replyWork } = this.#init;
+    if (this.#isClosed || !isServed()) return;
+    if (this.#runs.isIdle) for (const run of this.#whenIdle.splice(0)) run();
+    if (log.state !== 'live') return this.#closeLegs();
+    this.#review();
+    const effects = this.#effects;
+    for (const question of this.#questions.splice(0)) {
+      const { seq, port, region } = question;
+      if (!this.#answer(region, effects)) this.#questions.push(question);
+      else if (region === WORK) replyWork(seq, port, effects.first, effects.second);
+      else replyValue(seq, port, effects.first);
+    }
+    const isWanted = isDaemonCopying(this.#state) && (this.#inUse === 'yes' || this.#questions.length > 0);
+    if (!isWanted) return this.#closeLegs();
+    const legs = this.#legs;
+    if (legs === 'closed') void this.#open();
+    if (typeof legs === 'string' || this.#isHeld || this.#last !== null) return;
+    for (const { region } of this.#questions) this.#runs.beginUrgent(region, legs);
+    if (this.#inUse === 'yes' && this.#questions.length === 0) this.#runs.beginBackground(legs);
+  }
+
+  /** Ends the copier's work if there is none left, or the log forbids it. */
+  #review(): void {
+    const { log } = this.#init;
+    if (!isDaemonCopying(this.#state)) return;
+    if (log.inSyncCount === log.regionCount) this.plan(BY_KERNEL);
+    else if (!log.mayResync) this.#giveUp();
+  }
+
+  #giveUp(): void {
+    const { log } = this.#init;
+    if (!isDaemonCopying(this.#state)) return;
+    this.plan(log.inSyncCount === log.regionCount ? BY_KERNEL : withoutCopier(this.#state));
+  }
+
+  async #open(): Promise<void> {
+    const { findLegs, limits, whenServed, onFailed } = this.#init;
+    this.#legs = 'opening';
+    let error: unknown = null;
+    const [legs] = await Promise.all([
+      findLegs()
+        .then((places) => (places === null ? null : openLegs(places)))
+        .catch((cause: unknown) => {
+          error = cause;
+          return null;
+        }),
+      limits.readPercent(),
+    ]);
+    this.#legs =
+      legs === null ? 'closed' : { legs, sources: this.#state.legs.flatMap((at) => legs[at] ?? []) };
+    if (this.#isClosed) return this.#closeLegs();
+    whenServed(() => {
+      if (legs === null && isDaemonCopying(this.#state) && !this.#isClosed) {
+        this.#giveUp();
+        const isHalted = this.#state.mode === ResyncMode.HALTED;
+        this.#report.notOpened(error, isHalted);
+        if (isHalted) onFailed();
+      }
+      this.#advance();
+    });
+  }
+
+  #ended({ from, to }: Run, failure: CopyFailure | null): void {
+    const { log, onFailed, wakeKernel, whenServed } = this.#init;
+    if (this.#isClosed || failure?.kind === 'aborted') return this.#closeLegs();
+    if (log.state === 'live' && failure === null) {
+      const isLast = log.inSyncCount + to - from === log.regionCount && this.#inUse === 'yes';
+      const isWithheld = isLast && this.#questions.length === 0;
+      this.#tell(from, isWithheld ? to - 1 : to);
+      if (isWithheld) this.#last = to - 1;
+      this.#hasAskedForWork = false;
+      const isNeeded = (): boolean => !this.#isClosed && !this.#hasAskedForWork;
+      if (isLast) void wakeKernel(to - 1, isNeeded).then(() => whenServed(() => this.#finish()));
+    } else if (log.state === 'live' && failure !== null) {
+      // In this order: a daemon that follows must not give the kernel work while a leg is failing.
+      log.copyFailed();
+      this.plan(withoutCopier(this.#state, failure.kind === 'write' ? failure.places : []));
+      this.#report.failed(failure);
+      onFailed();
+      // If the source is dead, the kernel has to meet that: it then holds writes, and does not fail them. The
+      // read avoids this run, where there may be just a bad sector.
+      if (failure.kind === 'read') void wakeKernel(from > 0 ? 0 : log.regionCount - 1, () => !this.#isClosed);
+    }
+    this.#advance();
+  }
+
+  #tell(from: number, to: number): void {
+    const { log, step, onCopied } = this.#init;
+    step((effects) => {
+      for (let region = from; region < to; region++) log.copied(region, effects);
+    });
+    onCopied();
+  }
+
+  #finish(): void {
+    const last = this.#last;
+    if (last === null) return;
+    this.#last = null;
+    if (this.#init.log.state === 'live') this.#tell(last, last + 1);
+    this.#advance();
+  }
+
+  /** An open leg could not be removed after its table. */
+  #closeLegs(): void {
+    const legs = this.#legs;
+    if (typeof legs === 'string' || !this.#runs.isIdle) return;
+    this.#legs = 'closed';
+    for (const leg of legs.legs) void leg.close();
+  }
+}

@@ -1,0 +1,58 @@
+import type { Logger } from '../base/logging.js';
+import { reason } from '../device/errors.js';
+import type { LegIo } from '../device/leg-io.js';
+import { SECTOR_BYTES } from '../device/sysfs.js';
+import type { CopyFailure, Range } from './copy-range.js';
+
+/** A disk that fails all reads must not fill the journal. */
+const REWRITES_LOGGED_FIRST = 10;
+const REWRITES_LOGGED_EVERY = 1000;
+
+const nameOf = ({ place }: LegIo): string => place.name || place.deviceNumber;
+
+const sectorsOf = ({ from, length }: Range): string =>
+  `sectors ${from / SECTOR_BYTES} to ${(from + length) / SECTOR_BYTES - 1} of the mirror`;
+
+/** What operators are told of one table's copies. */
+export class CopyReport {
+  /** Why the copies have stopped, or null. */
+  failure: string | null = null;
+  readonly #uuid: string;
+  readonly #logger: Logger;
+  #rewrites = 0;
+
+  constructor(uuid: string, logger: Logger) {
+    this.#uuid = uuid;
+    this.#logger = logger;
+  }
+
+  rewritten(leg: LegIo, source: LegIo, range: Range): void {
+    const rewrites = ++this.#rewrites;
+    if (rewrites > REWRITES_LOGGED_FIRST && rewrites % REWRITES_LOGGED_EVERY !== 0) return;
+    this.#logger.warn(
+      { uuid: this.#uuid, leg: nameOf(leg), rewrites },
+      `leg ${nameOf(leg)} could not read some of ${sectorsOf(range)}: they were rewritten from ${nameOf(source)}. Look at the health of that disk`,
+    );
+  }
+
+  failed(failure: CopyFailure): void {
+    if (failure.kind === 'read')
+      this.#stop(`no complete leg can read ${sectorsOf(failure.range)} (${reason(failure.error)})`);
+    else if (failure.kind === 'write')
+      this.#stop(`leg ${failure.legs.map(nameOf).join(' and ')} failed a write (${reason(failure.error)})`);
+  }
+
+  /** `error` null: the table is of a kind that the kernel copies. */
+  notOpened(error: unknown, isHalted: boolean): void {
+    if (isHalted) this.#stop(`the legs cannot be opened${error === null ? '' : ` (${reason(error)})`}`);
+    else if (error !== null)
+      this.#logger.warn({ uuid: this.#uuid, err: error }, 'the legs cannot be opened: the kernel copies');
+  }
+
+  /** Only the first failure counts: the other copies under way mostly meet the same. */
+  #stop(why: string): void {
+    if (this.failure !== null) return;
+    this.failure = why;
+    this.#logger.warn({ uuid: this.#uuid }, `the resync has stopped: ${why}`);
+  }
+}

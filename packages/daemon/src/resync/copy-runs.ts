@@ -1,0 +1,113 @@
+import type { CoreLog } from '@dmlog/log';
+import { SECTOR_BYTES } from '../device/sysfs.js';
+import type { CopyLimits } from './copy-limits.js';
+import { BLOCK_BYTES, type CopyFailure, type CopyJob, copyRange } from './copy-range.js';
+import { BUFFER_BYTES_MAX } from './copy-slots.js';
+import { Pace } from './pace.js';
+
+/** Background copies of one mirror that are under way: some read while others write. */
+const BACKGROUND_RUNS = 3;
+/** A read or write may have to wait for a whole run. */
+const RUN_REGIONS_MAX = 4;
+
+/** Regions `from..to-1`, which are copied together. */
+export interface Run {
+  readonly from: number;
+  readonly to: number;
+}
+
+export interface CopyRunsInit extends Pick<CopyJob, 'isAborted' | 'onRewritten'> {
+  readonly log: CoreLog;
+  readonly limits: CopyLimits;
+  /** A copy has ended, and {@link CopyRuns.has} no longer knows its regions. */
+  readonly onEnded: (run: Run, failure: CopyFailure | null) => void;
+  /** A copy that had to wait may begin now. */
+  readonly onReady: () => void;
+}
+
+export type OpenLegs = Pick<CopyJob, 'legs' | 'sources'>;
+
+/** The copies of one table that are under way, and the choice of the next ones. */
+export class CopyRuns {
+  readonly #init: CopyRunsInit;
+  readonly #runs = new Set<Run>();
+  readonly #pace = new Pace();
+  readonly #regionBytes: number;
+  /** Regions below it are in sync, or being copied. */
+  #cursor = 0;
+  #timer: NodeJS.Timeout | null = null;
+
+  constructor(init: CopyRunsInit) {
+    this.#init = init;
+    this.#regionBytes = init.log.parameters.regionSizeSectors * SECTOR_BYTES;
+  }
+
+  get isIdle(): boolean {
+    return this.#runs.size === 0;
+  }
+
+  has(region: number): boolean {
+    for (const { from, to } of this.#runs) if (region >= from && region < to) return true;
+    return false;
+  }
+
+  /** Copies a region that the kernel waits for, whatever the limits of speed say. */
+  beginUrgent(region: number, legs: OpenLegs): void {
+    if (this.#isDue(region)) this.#begin({ from: region, to: region + 1 }, legs, true);
+  }
+
+  /** Begins the next copies in ascending order, as far as the limits allow. */
+  beginBackground(legs: OpenLegs): void {
+    const { limits, onReady } = this.#init;
+    const most = limits.percent < 100 ? 1 : BACKGROUND_RUNS;
+    while (this.#runs.size < most && this.#timer === null) {
+      const run = this.#next();
+      if (run === null) return;
+      const waitMs = this.#pace.waitMs(performance.now(), limits.bytesPerSecond());
+      if (waitMs > 0) {
+        this.#timer = setTimeout(() => {
+          this.#timer = null;
+          onReady();
+        }, waitMs).unref();
+      } else if (this.#begin(run, legs, false)) this.#cursor = run.to;
+      else return;
+    }
+  }
+
+  #isDue(region: number): boolean {
+    const { log } = this.#init;
+    return region < log.regionCount && !log.isInSync(region) && !this.has(region);
+  }
+
+  #next(): Run | null {
+    const { log } = this.#init;
+    let from = log.nextOutOfSync(this.#cursor);
+    while (from >= 0 && this.has(from)) from = log.nextOutOfSync(from + 1);
+    if (from < 0) return null;
+    const end = from + Math.min(RUN_REGIONS_MAX, Math.floor(BUFFER_BYTES_MAX / this.#regionBytes));
+    let to = from + 1;
+    while (to < end && this.#isDue(to)) to++;
+    return { from, to };
+  }
+
+  /** False: the daemon has too many copies under way. */
+  #begin(run: Run, legs: OpenLegs, isUrgent: boolean): boolean {
+    const { log, limits, isAborted, onRewritten, onEnded, onReady } = this.#init;
+    const from = run.from * this.#regionBytes;
+    const length = Math.min(run.to * this.#regionBytes, log.parameters.targetSectors * SECTOR_BYTES) - from;
+    const buffer = limits.slots.take(Math.ceil(length / BLOCK_BYTES) * BLOCK_BYTES, isUrgent, onReady);
+    if (buffer === null) return false;
+    const beganMs = performance.now();
+    if (!isUrgent) this.#pace.began(length);
+    this.#runs.add(run);
+    void copyRange({ ...legs, buffer, isAborted, onRewritten }, { from, length }).then((failure) => {
+      if (isUrgent) this.#pace.endedUrgent(beganMs, performance.now());
+      else this.#pace.ended(beganMs, performance.now(), limits.percent);
+      // Other mirrors that wait come first. This run still counts meanwhile.
+      limits.slots.give(buffer);
+      this.#runs.delete(run);
+      onEnded(run, failure);
+    });
+    return true;
+  }
+}

@@ -1,0 +1,144 @@
+import {
+  CoreLog,
+  type DirtyLog,
+  DiskLog,
+  type Effects,
+  type ImageRecord,
+  type ImageSubject,
+  judgeRecord,
+  type RecordedLegs,
+  readImageRecord,
+} from '@dmlog/log';
+import { within } from '../base/within.js';
+import type { LegPlace } from '../device/leg-io.js';
+import { mayWriteLegs } from '../device/store.js';
+import { wakeMirror } from '../device/wake-mirror.js';
+import { describes } from '../legs/plan.js';
+import type { ServedLegs } from '../legs/served-legs.js';
+import type { Legs, Served } from '../logs/served.js';
+import { Copier, type CopierInit } from './copier.js';
+import { BY_KERNEL, FROM_FIRST_LEG, planResync, ResyncMode, suitsCopier } from './resync-state.js';
+
+/** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
+const LEARN_MS_MAX = 5000;
+
+export interface LocalResyncInit extends Omit<CopierInit, 'log' | 'findLegs' | 'onCopied' | 'wakeKernel'> {
+  readonly mirror: ServedLegs;
+  /** Null for a log in memory. */
+  readonly legs: Legs | null;
+  /** The logs of the mirror's other tables. */
+  readonly otherTables: () => readonly Served[];
+}
+
+/** Gives the log of one machine's mirror a {@link Copier}, and plans its work when the table begins. */
+export class LocalResync {
+  readonly copier: Copier;
+  readonly #log: CoreLog;
+  readonly #init: LocalResyncInit;
+
+  /** Null for other log types: they see every request. */
+  static of(log: DirtyLog, init: LocalResyncInit): LocalResync | null {
+    const isOwn = log.constructor === CoreLog || log.constructor === DiskLog;
+    return isOwn ? new LocalResync(log as CoreLog, init) : null;
+  }
+
+  private constructor(log: CoreLog, init: LocalResyncInit) {
+    const { mirror } = init;
+    this.#log = log;
+    this.#init = init;
+    this.copier = new Copier({
+      ...init,
+      log,
+      findLegs: () => this.#findLegs(),
+      onCopied: () => mirror.copied(),
+      wakeKernel: (region, isNeeded) =>
+        wakeMirror(
+          init.uuid,
+          mirror.recorded?.devices.flatMap(({ deviceNumber }) => deviceNumber ?? []) ?? [],
+          region * log.parameters.regionSizeSectors,
+          isNeeded,
+        ),
+    });
+  }
+
+  /** The log is about to see a RESUME. `later`: it must not yet, and `effects` has the answer. */
+  resumes(seq: number, port: number, effects: Effects): 'now' | 'later' {
+    const { mirror, otherTables } = this.#init;
+    if (this.#log.state !== 'constructed') return 'now';
+    // The suspend of the previous table may have been lost. Its copies must end before this table is written.
+    if (otherTables().some(({ copier }) => copier?.stopFor(seq, port, effects))) return 'later';
+    if (mirror.memory !== null && this.#isWanted) this.copier.plan(FROM_FIRST_LEG);
+    return 'now';
+  }
+
+  /** Plans for a disk log, and returns what its record has to say. Never rejects. */
+  async plan(disk: DiskLog, isRead: boolean, subject: ImageSubject | null): Promise<ImageSubject | null> {
+    if (subject === null || subject.doubt?.copies === false || !(await this.#mayCopy())) {
+      this.copier.plan(BY_KERNEL);
+      return subject;
+    }
+    const verdict = judgeRecord(disk.image, disk.parameters, subject.legs);
+    const record = isRead ? this.#trustedRecord(disk, subject) : null;
+    const state = planResync(
+      record,
+      subject,
+      verdict.kind !== 'other' && disk.parameters.syncMode === 'default',
+    );
+    this.copier.plan(state);
+    return { ...subject, tracksLegs: true, recordsResync: state.mode !== ResyncMode.RESYNC };
+  }
+
+  /** This process has found the log again. An idle kernel would not tell that its table is still in use. */
+  restored(): void {
+    const { mirror, uuid } = this.#init;
+    if (this.copier.nextRegion !== null)
+      void mirror.keeper?.askLiveLog(uuid, () => this.copier.deviceIsResumed());
+  }
+
+  /** A kernel that has reconnected may be writing regions that are out of sync. */
+  get #isWanted(): boolean {
+    const log = this.#log;
+    return this.#init.mirror.keeper !== null && log.needsTable === null && suitsCopier(log.parameters);
+  }
+
+  /** Of a disk log. Under `handle_errors` no write is acknowledged that a leg has failed. */
+  async #mayCopy(): Promise<boolean> {
+    const { legs, uuid } = this.#init;
+    if (!this.#isWanted || legs?.mayWrite === undefined) return false;
+    const found = await legs.survey?.(uuid).catch(() => null);
+    return found?.every(({ holdsWrites }) => holdsWrites !== false) === true && legs.mayWrite(found);
+  }
+
+  /** The image's record, unless a leg that it calls complete may lack acknowledged data. */
+  #trustedRecord(disk: DiskLog, { doubt, renewal }: ImageSubject): ImageRecord | null {
+    const record = doubt === null && renewal === undefined ? readImageRecord(disk.image) : null;
+    const others = this.#init.otherTables();
+    // A leg that fails may lose its cache, and the record may not know of that yet. The end of a device is
+    // like a power cut: it takes from each leg only what no fsync has covered.
+    if (others.some(hasMetFailure)) return null;
+    // With `sync` a new device may have a log of other data.
+    return disk.parameters.syncMode === 'default' || others.length > 0 ? record : null;
+  }
+
+  async #findLegs(): Promise<readonly LegPlace[] | null> {
+    const { mirror, legs, uuid } = this.#init;
+    if (legs === null) await within(mirror.learn(), LEARN_MS_MAX);
+    const found = legs === null ? null : ((await legs.survey?.(uuid)) ?? []);
+    const { recorded, keeper, facts } = mirror;
+    if (recorded === null || keeper === null || facts.rightFirst !== null) return null;
+    const places = placesOf(recorded);
+    if (found !== null) return describes(recorded, found) ? places : null;
+    return places !== null && !mirror.acknowledgesFailed && (await mayWriteLegs(places)) ? places : null;
+  }
+}
+
+const hasMetFailure = ({ counters, log }: Served): boolean =>
+  counters.legFailures + counters.legFlushFailures > 0 || log.summary().needsTable != null;
+
+/** The legs that the table has, or null if a device number is not known. */
+function placesOf({ devices, inTable }: RecordedLegs): LegPlace[] | null {
+  const places = devices
+    .slice(0, inTable)
+    .flatMap(({ deviceNumber, ...leg }) => (deviceNumber === null ? [] : { ...leg, deviceNumber }));
+  return places.length === inTable ? places : null;
+}

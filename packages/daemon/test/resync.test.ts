@@ -1,0 +1,250 @@
+import type { ImageRecord, ImageSubject, RecordedLeg } from '@dmlog/log';
+import { describe, expect, it } from 'vitest';
+import type { LegIo } from '../src/device/leg-io.js';
+import { type CopyJob, copyRange } from '../src/resync/copy-range.js';
+import { BUFFER_BYTES_MAX, CopySlots } from '../src/resync/copy-slots.js';
+import { Pace } from '../src/resync/pace.js';
+import {
+  BY_KERNEL,
+  decodeResync,
+  encodeResync,
+  FROM_FIRST_LEG,
+  planResync,
+  ResyncMode,
+  withoutCopier,
+} from '../src/resync/resync-state.js';
+
+const PAGE = 4096;
+const PAGES = 8;
+
+/** Eight pages, filled with one byte. A bad page cannot be read until it is written. */
+class Leg implements LegIo {
+  readonly place: LegIo['place'];
+  readonly data: Uint8Array;
+  readonly bad: Set<number>;
+  failsWrites = false;
+
+  constructor(name: string, fill: number, ...bad: number[]) {
+    this.place = { name, deviceNumber: `8:${fill}`, offsetSectors: 0 };
+    this.data = new Uint8Array(PAGES * PAGE).fill(fill);
+    this.bad = new Set(bad);
+  }
+
+  /** The first byte of each page. */
+  get pages(): string {
+    return Array.from({ length: PAGES }, (_, page) => this.data[page * PAGE]).join('');
+  }
+
+  #badIn(position: number, length: number): number[] {
+    return [...this.bad].filter((page) => page * PAGE >= position && page * PAGE < position + length);
+  }
+
+  async read(target: Uint8Array, position: number): Promise<void> {
+    target.fill(9);
+    if (this.#badIn(position, target.length).length > 0) throw new Error('EIO');
+    target.set(this.data.subarray(position, position + target.length));
+  }
+
+  async write(source: Uint8Array, position: number): Promise<void> {
+    if (this.failsWrites) throw new Error('EIO');
+    this.data.set(source, position);
+    for (const page of this.#badIn(position, source.length)) this.bad.delete(page);
+  }
+
+  async close(): Promise<void> {}
+}
+
+async function copy(sources: Leg[], others: Leg[], more: Partial<CopyJob> = {}, length = PAGES * PAGE) {
+  const rewritten: string[] = [];
+  const job: CopyJob = {
+    legs: [...sources, ...others],
+    sources,
+    buffer: new Uint8Array(4 * PAGE),
+    isAborted: () => false,
+    onRewritten: (leg, source, range) =>
+      rewritten.push(
+        `${leg.place.name} from ${source.place.name} at ${range.from / PAGE}+${range.length / PAGE}`,
+      ),
+    ...more,
+  };
+  return { failure: await copyRange(job, { from: 0, length }), rewritten };
+}
+
+describe('a copy', () => {
+  it('gives all legs what the first source has, up to the last sector of the range', async () => {
+    const [a, b, c] = [new Leg('a', 1), new Leg('b', 2), new Leg('c', 3)];
+    expect(await copy([a, b], [c], {}, 6 * PAGE + 512)).toEqual({ failure: null, rewritten: [] });
+    expect([b.pages, c.pages, c.data[6 * PAGE + 512]]).toEqual(['11111112', '11111113', 3]);
+  });
+
+  it('takes what the first source cannot read from the second, and rewrites it', async () => {
+    const [a, b, c] = [new Leg('a', 1, 5), new Leg('b', 2), new Leg('c', 3)];
+    expect(await copy([a, b], [c])).toEqual({ failure: null, rewritten: ['a from b at 4+4'] });
+    expect([a.pages, b.pages, c.pages, a.bad.size]).toEqual(['11112222', '11112222', '11112222', 0]);
+  });
+
+  it('finds every page where each source lacks another', async () => {
+    const [a, b, c] = [new Leg('a', 1, 2), new Leg('b', 1, 3), new Leg('c', 3)];
+    expect(await copy([a, b], [c])).toEqual({ failure: null, rewritten: ['a from b at 2+1'] });
+    expect([c.pages, a.bad.size, b.bad.size]).toEqual(['11111111', 0, 0]);
+  });
+
+  it('names the page that no source has, and never reads a leg that is no source', async () => {
+    const [a, c] = [new Leg('a', 1, 2), new Leg('c', 3)];
+    const { failure } = await copy([a], [c]);
+    expect(failure).toMatchObject({ kind: 'read', range: { from: 2 * PAGE, length: PAGE } });
+    expect([c.pages, [...a.bad]]).toEqual(['11333333', [2]]);
+  });
+
+  it('names the legs that fail a write, and calls nothing rewritten then', async () => {
+    const [a, b, c] = [new Leg('a', 1, 0), new Leg('b', 2), new Leg('c', 3)];
+    a.failsWrites = true;
+    expect(await copy([a, b], [c])).toMatchObject({ failure: { kind: 'write', legs: [a] }, rewritten: [] });
+  });
+
+  it('writes nothing once it is aborted', async () => {
+    const c = new Leg('c', 3);
+    const { failure } = await copy([new Leg('a', 1)], [c], { isAborted: () => true });
+    expect([failure, c.pages]).toEqual([{ kind: 'aborted' }, '33333333']);
+  });
+});
+
+describe('the plan of a resync', () => {
+  const found = (name: string) => ({
+    identity: name.repeat(32),
+    deviceNumber: null,
+    sequence: null,
+    offsetSectors: 0,
+    name,
+  });
+  const subjectOf = (names: string): ImageSubject => {
+    const devices = [...names].map(found);
+    return { devices, legs: devices.map(({ identity }) => identity), doubt: null };
+  };
+  const recordOf = (names: string, stale = ''): ImageRecord => ({
+    devices: [...names].map((name) => ({
+      ...found(name),
+      staleSince: stale.includes(name) ? 1 : null,
+      isNew: false,
+    })),
+    legs: subjectOf(names).legs,
+    inTable: names.length,
+    boot: null,
+    targetSectors: 64,
+    regionSizeSectors: 8,
+    regionCount: 8,
+    madeByNosync: false,
+    tracksLegs: true,
+  });
+
+  it('keeps all legs complete, in any order, if the record calls them so', () => {
+    expect(planResync(recordOf('ab'), subjectOf('ba'), true)).toEqual({
+      mode: ResyncMode.RESYNC,
+      legs: [0, 1],
+    });
+  });
+
+  it('rebuilds a stale or new leg from all complete ones', () => {
+    const rebuild = { mode: ResyncMode.REBUILD, legs: [0, 2] };
+    expect(planResync(recordOf('abc', 'b'), subjectOf('abc'), true)).toEqual(rebuild);
+    expect(planResync(recordOf('ac'), subjectOf('abc'), false)).toEqual(rebuild);
+  });
+
+  it('believes only the first leg after a daemon that did not track the legs', () => {
+    expect(planResync({ ...recordOf('ab'), tracksLegs: undefined }, subjectOf('ab'), true)).toBe(
+      FROM_FIRST_LEG,
+    );
+    expect(planResync(null, subjectOf('ab'), true)).toBe(FROM_FIRST_LEG);
+  });
+
+  it('believes only the first leg if the operator overrules the log, and adds no leg', () => {
+    expect(planResync(recordOf('ab'), subjectOf('ab'), false)).toBe(FROM_FIRST_LEG);
+    expect(planResync(recordOf('abc'), subjectOf('abd'), false)).toBe(FROM_FIRST_LEG);
+  });
+
+  it.each([null, 'f'.repeat(32)])(
+    'knows disks with the identity %s by their numbers, in one boot',
+    (identity) => {
+      const [a, b, c] = ['8:0', '8:16', '8:32'].map((deviceNumber) => ({
+        ...found('x'),
+        identity,
+        deviceNumber,
+        staleSince: null,
+        isNew: false,
+      })) as [RecordedLeg, RecordedLeg, RecordedLeg];
+      const legs = [identity, identity];
+      const record = { ...recordOf('ab'), devices: [a, b], legs, boot: '01' };
+      const plan = (second: RecordedLeg, boot: string) =>
+        planResync(record, { devices: [a, second], legs, boot, doubt: null }, true).legs;
+      expect([plan(b, '01'), plan(c, '01'), plan(b, '02')]).toEqual([[0, 1], [0], [0]]);
+    },
+  );
+
+  it('does not take a leg for complete that begins elsewhere on its disk', () => {
+    const subject = { ...subjectOf('ab'), devices: [found('a'), { ...found('b'), offsetSectors: 8 }] };
+    expect(planResync(recordOf('ab'), subject, true)).toEqual(FROM_FIRST_LEG);
+  });
+
+  it('gives the kernel a rebuild that fails, and never a resync', () => {
+    expect(withoutCopier(FROM_FIRST_LEG)).toEqual(BY_KERNEL);
+    expect(withoutCopier({ mode: ResyncMode.RESYNC, legs: [0, 1] }).mode).toBe(ResyncMode.HALTED);
+  });
+
+  it('remembers every leg that has failed a copy', () => {
+    const state = withoutCopier(withoutCopier({ mode: ResyncMode.RESYNC, legs: [0, 1, 2] }, [2]), [1, 2]);
+    expect(decodeResync(encodeResync(state))).toEqual({ mode: ResyncMode.HALTED, legs: [1, 2] });
+  });
+
+  it('is kept in 16 bits, and zero means the kernel', () => {
+    const state = { mode: ResyncMode.RESYNC, legs: [0, 3, 8] };
+    expect(encodeResync(state)).toBe(0b100_0010_0110);
+    expect(decodeResync(encodeResync(state))).toEqual(state);
+    expect(decodeResync(0)).toEqual(BY_KERNEL);
+  });
+});
+
+describe('the limits of copies', () => {
+  it('let as many bytes pass as the rate says, and no more after a rest', () => {
+    const pace = new Pace();
+    let bytes = 0;
+    for (let nowMs = 60_000; nowMs < 70_000; nowMs += Math.max(1, pace.waitMs(nowMs, 1000)))
+      if (pace.waitMs(nowMs, 1000) === 0) {
+        pace.began(250);
+        bytes += 250;
+      }
+    expect(bytes).toBe(10_000);
+  });
+
+  it('follow a new rate within a second', () => {
+    const pace = new Pace();
+    pace.began(2 ** 20);
+    expect([pace.waitMs(0, 1), pace.waitMs(1000, 0)]).toEqual([1000, 0]);
+  });
+
+  it("rest as the kernel's throttle says", () => {
+    const pace = new Pace();
+    pace.ended(0, 10, 25);
+    expect([pace.waitMs(10, 0), pace.waitMs(40, 0)]).toEqual([30, 0]);
+  });
+
+  it('leave the disks to reads and writes that wait for copies', () => {
+    const pace = new Pace();
+    pace.endedUrgent(0, 8);
+    pace.ended(0, 9, 100);
+    expect([pace.waitMs(9, 0), pace.waitMs(16, 0)]).toEqual([7, 0]);
+  });
+
+  it('keep slots for regions that the kernel waits for, and use buffers again', () => {
+    const slots = new CopySlots();
+    let woken = 0;
+    const wake = () => woken++;
+    const take = (isUrgent: boolean) => Array.from({ length: 9 }, () => slots.take(PAGE, isUrgent, wake));
+    const [background, urgent] = [take(false), take(true)];
+    expect([background.indexOf(null), urgent.indexOf(null)]).toEqual([8, 8]);
+    slots.give(urgent[0] as Uint8Array);
+    expect(woken).toBe(1);
+    expect(slots.take(PAGE, false, wake)).toBeNull();
+    expect(slots.take(PAGE, true, wake)).toBe(urgent[0]);
+    expect(new CopySlots().take(2 ** 30, true, wake)).toHaveLength(BUFFER_BYTES_MAX);
+  });
+});

@@ -1,0 +1,42 @@
+import { cpSync, existsSync, rmSync } from 'node:fs';
+import { cached, missingLibraryPackages, unpackPackages } from './packages.js';
+
+/** udev, and the programs that look for their own signatures on disks. */
+const STORAGE_PACKAGES = [
+  'udev',
+  'dmsetup',
+  'kmod',
+  'lvm2',
+  'dmeventd',
+  'mdadm',
+  'btrfs-progs',
+  'cryptsetup-bin',
+  'kpartx',
+  'fdisk',
+];
+
+export const ensureStoragePackages = (): Promise<string> => ensureTree('storage-system', STORAGE_PACKAGES);
+
+/** corosync with a quorum device and its server. */
+export const ensureQuorumPackages = (): Promise<string> =>
+  ensureTree('quorum-system', ['corosync', 'corosync-qdevice', 'corosync-qnetd']);
+
+/**
+ * A tree with Debian's packages and the libraries that the host lacks, to be copied over a guest's root.
+ * Unpacked, not installed: they would act on the host.
+ */
+async function ensureTree(name: string, packages: readonly string[]): Promise<string> {
+  const directory = await cached(`tools/${name}`, async (target) => {
+    const root = `${target}/root`;
+    await unpackPackages([...packages, ...(await missingLibraryPackages(...packages))], root);
+    // In a guest these are links into /usr.
+    for (const top of ['bin', 'sbin', 'lib'].filter((entry) => existsSync(`${root}/${entry}`))) {
+      cpSync(`${root}/${top}`, `${root}/usr/${top}`, { recursive: true, verbatimSymlinks: true });
+      rmSync(`${root}/${top}`, { recursive: true });
+    }
+    // The hardware database is about keyboards and the like.
+    for (const unused of ['share/doc', 'share/locale', 'share/man', 'lib/udev/hwdb.d'])
+      rmSync(`${root}/usr/${unused}`, { recursive: true, force: true });
+  });
+  return `${directory}/root`;
+}

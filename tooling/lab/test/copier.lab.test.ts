@@ -1,0 +1,157 @@
+import { beforeAll, describe, expect, it } from 'vitest';
+import { disk, legsEqual } from '../src/index.js';
+import { startSingled } from '../src/singled.js';
+import { type Disks, type Leg, Rig, SLOW } from './legs-rig.js';
+import { useLab } from './support.js';
+
+/** singled copies the regions of a mirror itself. */
+const lab = useLab();
+const MIB = 2 ** 20;
+const NEEDS = { modules: ['dm-dust'] };
+let disks: Disks;
+let rig: Rig;
+
+const log = async () => (await rig.singled.status()).logs[0];
+const legs = async () => (await log())?.legs?.map(({ name, state }) => `${name} ${state}`);
+const write = (mib: number) =>
+  rig.machine.run(
+    `dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=${mib * 256} oflag=direct conv=fsync`,
+  );
+const restart = async () => {
+  rig.singled = await startSingled(rig.machine, { args: ['--log-level', 'info'] });
+};
+
+/** Makes a mirror whose first copy stands still after one step. */
+async function beginSlowCopy(table = rig.table('a', 'b')): Promise<void> {
+  disks.b.randomize(2);
+  await rig.singled.set({ resyncRateMax: 1 });
+  await rig.machine.run(`dd if=/dev/zero of=${rig.machine.device('log')} bs=4k count=1 oflag=direct`);
+  await rig.machine.dmCreate('m', table);
+  await expect.poll(async () => (await log())?.inSyncCount, SLOW).toBe(2);
+}
+
+/** The sector cannot be read until it is written. */
+async function spoil(leg: Leg, sector: number): Promise<void> {
+  await rig.machine.run(
+    `dmsetup load ${leg} --table "0 ${rig.sectors} dust ${rig.machine.device(leg)} 0 512" && dmsetup resume ${leg}
+    dmsetup message ${leg} 0 addbadblock ${sector} && dmsetup message ${leg} 0 enable`,
+  );
+  expect(await canRead(leg)).toBe(false);
+}
+
+async function canRead(leg: Leg): Promise<boolean> {
+  const read = `dd if=/dev/mapper/${leg} of=/dev/null bs=1M iflag=direct && echo read`;
+  return (await rig.machine.run(read, { check: false })).stdout.includes('read');
+}
+
+/** Regions of these MiB are dirty, and differ on the legs, as after writes that only reached the second. */
+async function cutPowerAfterWrites(...mibs: number[]): Promise<void> {
+  await rig.singled.set({ lazyClearMs: 3_600_000 });
+  for (const mib of mibs) await write(mib);
+  await rig.machine.powerCut();
+  for (const mib of mibs) disks.b.write(mib * MIB + 8192, Buffer.alloc(512, mib));
+  rig = await Rig.boot(lab(), disks, ['a', 'b', 'c'], NEEDS);
+}
+
+beforeAll(async () => {
+  disks = { a: disk('16M'), b: disk('16M'), c: disk('16M'), log: disk('1M'), copy: disk('16M') };
+  disks.a.randomize(1);
+  rig = await Rig.boot(lab(), disks, ['a', 'b', 'c'], NEEDS);
+});
+
+describe('during a rebuild', () => {
+  it.for(['disk', 'core'])('a write goes to every leg, and the end raises an event: %s log', async (type) => {
+    const table = rig.table('a', 'b');
+    await beginSlowCopy(type === 'disk' ? table : table.replace(/4 LVM-m disk \S+/, '3 core core'));
+    await write(9);
+    expect(disks.b.read(9 * MIB, MIB / 2).equals(disks.a.read(9 * MIB, MIB / 2))).toBe(true);
+    expect(await log()).toMatchObject({ inSyncCount: 3, recovering: 2 });
+    await rig.singled.set({ resyncRateMax: 0 });
+    await rig.machine.run('dmsetup wait --noflush m 0', { timeoutMs: SLOW.timeout });
+    expect(await rig.look()).toBe('a b in sync');
+    await rig.machine.dmRemove('m');
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+
+  it('the next daemon writes nothing to the legs of a mirror that was removed meanwhile', async () => {
+    await beginSlowCopy();
+    await rig.singled.stop('SIGKILL');
+    await rig.machine.dmRemove('m');
+    const before = disks.b.read();
+    await restart();
+    // The same daemon copies another mirror from end to end meanwhile.
+    await rig.machine.dmCreate('n', rig.table('a', 'c').replace(/4 LVM-m disk \S+/, '3 other core'));
+    await rig.machine.waitInSync('n');
+    await rig.machine.dmRemove('n');
+    expect(disks.b.read().equals(before)).toBe(true);
+    await rig.singled.stop();
+    await rig.machine.run('rm -r /run/dmlog/state');
+    await restart();
+  });
+
+  it('the next daemon goes on with the copy of an idle mirror', async () => {
+    await beginSlowCopy();
+    await rig.singled.stop('SIGKILL');
+    await restart();
+    await expect.poll(legs, SLOW).toEqual(['a complete', 'b complete']);
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+});
+
+describe('after a power cut', () => {
+  it('every leg is complete, and the first may die during the resync', async () => {
+    await cutPowerAfterWrites(1, 5, 9, 13);
+    await rig.singled.set({ resyncRateMax: 1 });
+    await rig.machine.dmCreate('m', rig.table('a', 'b'));
+    await expect.poll(async () => (await log())?.recovering, SLOW).toBe(10);
+    expect(await legs()).toEqual(['a complete', 'b complete']);
+    await rig.kill('a');
+    await write(9);
+    await rig.becomes(/^b m-missing/);
+    expect(legsEqual(await rig.readBack(), disks.b)).toBe(true);
+    await rig.singled.set({ resyncRateMax: 0 });
+    await rig.heal('a');
+    await expect.poll(legs, SLOW).toEqual(['b complete', 'a complete']);
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+
+  it('a dirty region is taken from the second leg where the first cannot read it', async () => {
+    await cutPowerAfterWrites(3);
+    await spoil('a', 3 * 2048 + 100);
+    await rig.machine.dmCreate('m', rig.table('a', 'b'));
+    await rig.becomes('a b in sync');
+    expect(await canRead('a')).toBe(true);
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+    expect(rig.singled.lines().filter(({ leg }) => leg === 'a')).toMatchObject([
+      { level: 'warn', msg: expect.stringMatching(/^leg a could not read .* rewritten from b/) },
+    ]);
+  });
+});
+
+it('a new leg is built from two legs that each have a bad sector, and both are mended', async () => {
+  const data = disks.a.read();
+  disks.c.randomize(3);
+  await spoil('a', 7 * 2048 + 8);
+  await spoil('b', 7 * 2048 + 900);
+  await rig.ctl('leg add m /dev/mapper/c --force');
+  await rig.becomes('a b c in sync');
+  expect([await canRead('a'), await canRead('b')]).toEqual([true, true]);
+  expect(disks.c.read().equals(data)).toBe(true);
+  expect([disks.a, disks.b].map((leg) => legsEqual(leg, disks.c))).toEqual([true, true]);
+});
+
+it('a sector that no complete leg has stops a rebuild and is named, and the mirror works on', async () => {
+  await rig.machine.dmRemove('m');
+  await spoil('a', 5000);
+  await rig.machine.dmCreate('m', rig.table('a', 'b').replace(/4 (LVM-m disk \S+ 1024)/, '5 $1 sync'));
+  const { code, stderr } = await rig.ctl('wait m', false);
+  expect([code, stderr]).toEqual([
+    75,
+    expect.stringContaining('no complete leg can read sectors 5000 to 5007'),
+  ]);
+  await rig.machine.run(`set -e
+    dd if=/dev/mapper/m of=/dev/null bs=1M skip=3 iflag=direct
+    dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=625 oflag=direct conv=fsync`);
+  await rig.ctl('recover m');
+  expect(legsEqual(disks.a, disks.b)).toBe(true);
+});

@@ -1,0 +1,63 @@
+import { beforeAll, expect, it } from 'vitest';
+import { disk, legsEqual } from '../src/index.js';
+import { startSingled } from '../src/singled.js';
+import { type Disks, Rig, SLOW } from './legs-rig.js';
+import { useLab } from './support.js';
+
+/**
+ * Without `handle_errors` a leg fails one fsync. The kernel then forgets the failure, and writes each region that
+ * it has written once to the first leg alone.
+ */
+const lab = useLab();
+const WRITE = 'dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 oflag=direct';
+let disks: Disks;
+let rig: Rig;
+
+beforeAll(async () => {
+  disks = { a: disk('4M'), b: disk('4M'), c: disk('1M'), log: disk('1M') };
+  rig = await Rig.boot(lab(), disks, ['a', 'b'], { modules: ['dm-flakey'] });
+});
+
+/** The daemon tends the legs of neither of the last two. */
+const MIRRORS = [
+  { type: 'disk', of: 'dmlog' },
+  { type: 'core', of: 'dmlog' },
+  { type: 'core', of: 'LVM' },
+  { type: 'core', of: 'the operator' },
+] as const;
+
+async function restartWithHold(): Promise<void> {
+  await rig.singled.stop();
+  await rig.machine.run(`mkdir -p /etc/dmlog; echo 'deadLegs = "hold"' >/etc/dmlog/singled.toml`);
+  rig.singled = await startSingled(rig.machine, { args: ['--log-level', 'info'] });
+}
+
+it.for(MIRRORS)(
+  'doctor tells that the legs differ, and recover copies: $type log, legs of $of',
+  async ({ type, of }) => {
+    if (of === 'the operator') await restartWithHold();
+    const { machine, singled } = rig;
+    const table = rig.table('a', 'b').replace(' 1 handle_errors', '');
+    await machine.run(`dmsetup create m${of === 'LVM' ? ' --uuid LVM-m' : ''}`, {
+      input: type === 'disk' ? table : table.replace(/4 LVM-m disk \S+/, '3 core core'),
+    });
+    await machine.waitInSync('m');
+    if (of === 'dmlog') await expect.poll(() => rig.isWhole(), SLOW).toBe(true);
+    else await expect.poll(async () => (await singled.status()).logs[0], SLOW).toHaveProperty('deviceFaults');
+    await rig.ctl('flush');
+    await rig.failWrites('b');
+    await machine.run('sync /dev/mapper/m');
+    await rig.heal('b');
+    await machine.run(`${WRITE}; ${WRITE}; dmsetup suspend m; dmsetup resume m`);
+    await expect.poll(async () => (await singled.status()).logs[0]?.needsTable, SLOW).toBe('lost-writes');
+    expect(legsEqual(disks.a, disks.b)).toBe(false);
+    expect(await rig.ctl('doctor', false)).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/^problem .*flush/m),
+    });
+    expect((await rig.ctl('recover m')).stdout).toContain('table reloaded');
+    expect((await singled.status()).logs[0]?.needsTable).toBeNull();
+    await machine.dmRemove('m');
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  },
+);

@@ -1,0 +1,60 @@
+import { rm } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { bundle, Coverage, type Order, type Report, runAll, seedsOfRound } from '../src/index.js';
+
+const SEEDS_DEFAULT = 34;
+/** A longer run: DMLOG_SIMULATOR_SEEDS=2000. */
+const SEEDS = Number(process.env['DMLOG_SIMULATOR_SEEDS'] ?? SEEDS_DEFAULT);
+/** Local mirrors whose legs fail flushes of the kernel's, and are exchanged. */
+const DISK_SEEDS = [112, 145, 161, 166, 175, 187, 9892];
+/** The other families. A longer run has its share of each. */
+const FAMILY_SEEDS = [
+  1_000_001, 1_000_002, 1_000_020, 1_000_084, 1_000_264, 1_003_605, 1_004_640, 1_011_721, 2_000_004,
+  3_000_114, 4_003_461, 4_004_573,
+];
+const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
+
+let path: string;
+
+beforeAll(async () => {
+  path = await bundle();
+});
+
+afterAll(async () => {
+  await rm(path);
+});
+
+it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, async () => {
+  const coverage = new Coverage();
+  const failures: Report[] = [];
+  const rounds = Array.from({ length: SEEDS }, (_, i) =>
+    SEEDS > SEEDS_DEFAULT ? seedsOfRound(i + 1) : i + 1,
+  );
+  const seeds = new Set([...rounds.flat(), ...DISK_SEEDS, ...FAMILY_SEEDS]);
+  await runAll(path, [...seeds].map(orderOf).values(), {
+    threads: Math.min(2, availableParallelism()),
+    onReport: (report) => {
+      coverage.add(report.coverage);
+      if (report.failure !== null) failures.push(report);
+      return true;
+    },
+  });
+  expect(
+    failures.map(({ seed, failure }) => `seed ${seed}: ${failure?.invariant} ${failure?.message}`),
+  ).toEqual([]);
+  for (const situation of [
+    'write acknowledged',
+    'region recovered',
+    'region copied by the daemon',
+    'machine crash',
+    'daemon death',
+    'leg lost writes by a failed flush',
+    'leg exchanged for an empty one',
+    'leg came back stale',
+    'leg replaced',
+    'boot with a stale leg first',
+    'late write while recovery waits for fencing',
+  ] as const)
+    expect(coverage.counts[situation], situation).toBeGreaterThan(0);
+});
