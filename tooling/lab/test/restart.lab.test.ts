@@ -296,7 +296,8 @@ describe(`singled is killed ${KILLS} times (DMLOG_RESTART_SEED=${SEED})`, () => 
       for (const kind of KINDS) {
         const recovered = (await recoveredSectors(machine, kind)) / REGION_SECTORS;
         expect(recovered).toBeGreaterThanOrEqual(REGIONS);
-        expect(recovered).toBeLessThanOrEqual(REGIONS + RESYNC_KILLS);
+        // A kill loses the copies under way: three runs of four regions at most.
+        expect(recovered).toBeLessThanOrEqual(REGIONS + 3 * 4 * RESYNC_KILLS);
         await machine.dmRemove(kind);
         await machine.dmRemove(`slow-${kind}`);
       }
