@@ -1,10 +1,11 @@
 import { readdir } from 'node:fs/promises';
 import { currentBoot, findLeg, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/daemon';
-import { isClustered, legsIn, logDeviceOf, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
+import { isClustered, legsIn, logDeviceOf, parseMirrorLine } from '@dmlog/device-mapper';
 import { chooseLegs, type Declaration, matchOf } from '@dmlog/mirrors';
 import type { Environment } from './environment.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 import { type Knowledge, type KnownLegs, knowledgeOf } from './known-legs.js';
+import { readMirror } from './live-table.js';
 import { lookAtDevice, lookAtLeg, type TypedDevice } from './typed-device.js';
 
 /** What the names of a declaration lead to now. */
@@ -79,8 +80,8 @@ export async function allDevicesOf({ allDevices }: Environment): Promise<readonl
 }
 
 /** A mirror that was made without a declaration, as one would say it. */
-export async function liveDeclaration(name: string, { dmsetup }: Environment): Promise<Declaration> {
-  const { lines } = await readDevice(dmsetup, name);
+export async function liveDeclaration(name: string, environment: Environment): Promise<Declaration> {
+  const { lines } = await readMirror(name, environment);
   const mirror = parseMirrorLine(lines[0] ?? '');
   const log = mirror === null ? null : logDeviceOf(mirror.log);
   return {

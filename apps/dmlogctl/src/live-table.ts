@@ -1,16 +1,25 @@
 /** Asks device-mapper about one device. Only its "no such device" means that the device is absent. */
-import { isDeviceAbsent, parseLines, parseMirrorLine } from '@dmlog/device-mapper';
+import {
+  innerName,
+  isDeviceAbsent,
+  type LiveDevice,
+  mangledName,
+  parseLines,
+  parseMirrorLine,
+  readDevice,
+} from '@dmlog/device-mapper';
+import { names, read } from './commands/system-files.js';
 import type { Environment } from './environment.js';
 import { CommandFailure, ExitCode, exitCodeFor } from './exit-codes.js';
 
-type Mapper = Pick<Environment, 'dmsetup'>;
+type Mapper = Pick<Environment, 'dmsetup' | 'sysfsRoot'>;
 
 /** The exit code for a failure of dmsetup. */
 export const dmsetupExitCode = (cause: unknown): ExitCode =>
   exitCodeFor(cause) === ExitCode.NO_RIGHTS ? ExitCode.NO_RIGHTS : ExitCode.SYSTEM;
 
 /** The lines of the device's table. Null: there is no such device. @throws CommandFailure if dmsetup fails. */
-export async function linesOf(name: string, { dmsetup }: Mapper): Promise<string[] | null> {
+export async function deviceLinesOf(name: string, { dmsetup }: Mapper): Promise<string[] | null> {
   try {
     return parseLines(await dmsetup(['table', name]));
   } catch (cause) {
@@ -24,6 +33,27 @@ export async function linesOf(name: string, { dmsetup }: Mapper): Promise<string
 
 export const hasMirror = (lines: readonly string[]): boolean =>
   lines.some((line) => parseMirrorLine(line) !== null);
+
+/** The sysfs directory of the device-mapper device with this name. */
+export const mapperDirectoryOf = (name: string, sysfsRoot: string): string | undefined =>
+  names(`${sysfsRoot}/block`)
+    .map((device) => `${sysfsRoot}/block/${device}`)
+    .find((directory) => read(`${directory}/dm/name`) === mangledName(name));
+
+/** The device that has the mirror's legs and log: with direct reads an inner one, else the mirror's own. */
+export async function logHolderOf(name: string, mapper: Mapper): Promise<string> {
+  const inner = innerName(name, 'writes');
+  if (mapperDirectoryOf(inner, mapper.sysfsRoot) === undefined) return name;
+  return hasMirror((await deviceLinesOf(name, mapper)) ?? []) ? name : inner;
+}
+
+/** {@link deviceLinesOf} the mirror's {@link logHolderOf | log holder}. */
+export const linesOf = async (name: string, mapper: Mapper): Promise<string[] | null> =>
+  deviceLinesOf(await logHolderOf(name, mapper), mapper);
+
+/** Reads the mirror's {@link logHolderOf | log holder}, whose name the result has. */
+export const readMirror = async (name: string, mapper: Mapper): Promise<LiveDevice> =>
+  readDevice(mapper.dmsetup, await logHolderOf(name, mapper));
 
 /** The lines of a device that has a mirror. @throws CommandFailure if there is no such mirror. */
 export async function mirrorLinesOf(name: string, mapper: Mapper): Promise<string[]> {

@@ -5,6 +5,7 @@
 import { isLvmUuid, mapperUuidOf } from '@dmlog/device-mapper';
 import type { Environment } from './environment.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
+import { logHolderOf } from './live-table.js';
 
 /** What LVM's own commands are for each change, by the volume's name. */
 const COMMANDS = {
@@ -22,16 +23,16 @@ export type LvmChange = keyof typeof COMMANDS;
 
 export async function belongsToLvm(
   name: string,
-  { dmsetup }: Pick<Environment, 'dmsetup'>,
+  environment: Pick<Environment, 'dmsetup' | 'sysfsRoot'>,
 ): Promise<boolean> {
-  return isLvmUuid(await mapperUuidOf(dmsetup, name));
+  return isLvmUuid(await mapperUuidOf(environment.dmsetup, await logHolderOf(name, environment)));
 }
 
 /** @throws CommandFailure if the live mirror belongs to LVM. */
 export async function requireNotLvm(
   name: string,
   change: LvmChange,
-  environment: Pick<Environment, 'dmsetup'>,
+  environment: Pick<Environment, 'dmsetup' | 'sysfsRoot'>,
 ): Promise<void> {
   if (!(await belongsToLvm(name, environment))) return;
   throw new CommandFailure(

@@ -2,7 +2,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import { posix } from 'node:path';
 import { deviceNumberOf } from '@dmlog/daemon';
-import { mangledName } from '@dmlog/device-mapper';
+import { mangledName, mirrorNameOf } from '@dmlog/device-mapper';
 import type { Environment } from './environment.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 
@@ -31,6 +31,8 @@ export async function mirrorName(word: string, roots: Roots): Promise<string> {
   const name = unmangled(word.includes('/') ? await nameAt(word, roots) : word);
   if (name.startsWith('-')) throw refusal(name, 'dmsetup would take it for an option');
   if (['.', '..', 'control'].includes(name)) throw refusal(name, `/dev/mapper/${name} is taken`);
+  if (mirrorNameOf(name) !== name)
+    throw refusal(name, `that is an inner device of the mirror ${mirrorNameOf(name)}`);
   if (/\p{Cc}/u.test(name)) throw refusal(name, 'it has a control character');
   if (/[^\w#+\-.:=@]/.test(mangledName(name).replace(ESCAPE, '')))
     throw refusal(name, 'it is partly mangled. Write all special characters as \\xNN, or none');

@@ -7,7 +7,7 @@ import { unsafeStart } from './complete-leg.js';
 import type { Connection } from './connection.js';
 import type { Environment } from './environment.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
-import { hasMirror, linesOf } from './live-table.js';
+import { hasMirror, linesOf, logHolderOf } from './live-table.js';
 import type { MirrorDevices } from './mirror-checks.js';
 import type { TypedDevice } from './typed-device.js';
 
@@ -93,7 +93,8 @@ export async function requireFounder(
   const others = await otherMembers(uuid, connection, environment);
   if (others?.length === 0) return;
   // clusterd may have removed the device, and be about to make it again with the group's legs.
-  if (await comesUp(name, environment)) await environment.dmsetup(['remove', '--retry', name]);
+  if (await comesUp(name, environment))
+    await environment.dmsetup(['remove', '--retry', await logHolderOf(name, environment)]);
   throw notFounder(
     name,
     others === null ? 'its log has not joined the cluster' : `node ${others.join(', ')} has it`,

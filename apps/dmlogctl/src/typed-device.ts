@@ -1,6 +1,6 @@
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { blockFacts, deviceNumberOf, findLeg, type NamedLeg, nodePathsOf, SYSTEM_ROOTS } from '@dmlog/daemon';
-import { isNumber } from '@dmlog/device-mapper';
+import { isNumber, mirrorNameOf } from '@dmlog/device-mapper';
 import { examine } from './device-content.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 import { openDevice } from './image-source.js';
@@ -81,7 +81,7 @@ async function describe(word: string): Promise<TypedDevice> {
     sectorBytes: logicalBlockBytes,
     isReadOnly: readOnly,
     isClaimed: content === 'claimed',
-    holders,
+    holders: [...new Set(holders.map(mirrorNameOf))],
     below: [...(await devicesBelow(directory))],
     leg: await findLeg(number),
     content: content === 'claimed' ? { isLog: false, signatures: [] } : content,

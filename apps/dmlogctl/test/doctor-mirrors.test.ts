@@ -73,6 +73,15 @@ const [FIRST, SECOND] = CLUSTER.members as [ClusterStatus['members'][0], Cluster
 const withFault = (role: string, kind: string, why: string): State => ({
   log: { deviceFaults: [{ role, kind, why, device: '8:16', name: 'sdb', since: SINCE }] },
 });
+const READS = { path: 'direct', legs: ['sda', 'sdb'], repairs: [] };
+const withRepair = (repair: object): State => ({
+  log: {
+    reads: {
+      ...READS,
+      repairs: [{ leg: 'sda', isRunning: false, repairedSectors: 0, lostSectors: 0, ...repair }],
+    },
+  },
+});
 const DECLARED = 'legs = ["/dev/a", "/dev/b"]\n';
 /** The files of sysfs for these disks. */
 const disks = (...numbers: string[]): Record<string, string> =>
@@ -90,6 +99,17 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
   down: [
     [{ files: { 'mirrors.d/n.toml': DECLARED } }, /n is declared, and is down dmlogctl up n/],
     [{ files: { 'mirrors.d/m.toml': DECLARED, 'block/dm-0/size': '0' } }, /m is declared, and is down/],
+  ],
+  'half-made': [[{ attributes: 'L--w m-dmlog-writes\nL--w' }, /devices of m half made.* dmlogctl adjust m/]],
+  'leg-repair': [[withRepair({ isRunning: true }), /leg sda of m \(U\) has failed a read.* leg replace m/]],
+  'sectors-lost': [
+    [
+      withRepair({ isRunning: true, lostSectors: 8, firstLostSector: 64 }),
+      /8 sectors, from sector 64.* backup/,
+    ],
+  ],
+  'read-path': [
+    [{ log: { reads: { ...READS, failure: 'no memory' } } }, /cannot change the read path of m.*no memory/],
   ],
   'no-declarations': [[{ files: { 'mirrors.d': 'a file' } }, /not a directory/]],
   declaration: [[{ files: { 'mirrors.d/m.toml': 'legs = [' } }, /m\.toml.* correct the file/]],

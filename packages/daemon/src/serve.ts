@@ -27,7 +27,10 @@ import { LocalLogs, type LogTypes } from './logs/local-logs.js';
 import { LocalReloads } from './logs/local-reloads.js';
 import { LogMaking } from './logs/making.js';
 import { LogRestorer } from './logs/restore.js';
+import type { Served } from './logs/served.js';
 import { legsAnswer } from './logs/under-way.js';
+import { ReadPaths } from './read-path/read-paths.js';
+import { openReadSite } from './read-path/site.js';
 import { askAgain } from './requests/ask-again.js';
 import { Dispatcher } from './requests/dispatcher.js';
 import { lateCounts, lateInSync, latePairs } from './requests/late-values.js';
@@ -92,6 +95,7 @@ class Daemon implements RunningDaemon {
   readonly #cluster: ClusterService | null;
   readonly #reloads: LocalReloads;
   readonly #keeper: LegKeeper | null;
+  readonly #readPaths: ReadPaths;
   readonly #notes: LegsDirectory | null;
   readonly #health: HealthWatch | null;
   readonly #startedAt = performance.now();
@@ -141,7 +145,17 @@ class Daemon implements RunningDaemon {
       logger,
       onTickNeeded: this.#ticker.start,
       restoring: (name) => this.#restorer.pending(name),
+      defers: (served, view, port) => this.#readPaths.defers(served, view, port),
       lastSeq,
+    });
+    const bytesPerSecond = (): number => settings.read().resyncRateMax ?? 0;
+    this.#readPaths = new ReadPaths({
+      logs: this.#dispatcher.logs,
+      openSite: () => parts.readSite ?? openReadSite(),
+      isPaused: () => this.#ticker.isPaused,
+      bytesPerSecond,
+      reply: this.#dispatcher.replyLate,
+      logger,
     });
     const again = (seq: number, port: number) => {
       // It was not counted when it was left unanswered.
@@ -161,6 +175,7 @@ class Daemon implements RunningDaemon {
             again,
             send: sendLate,
             onTickNeeded: this.#ticker.start,
+            stopDirectReads: (uuid) => this.#readPaths.notDirect(uuid),
           });
     const allowRegularFile = config.unsafeAcceptUserRequests;
     const onBlind = (error: unknown) =>
@@ -187,7 +202,7 @@ class Daemon implements RunningDaemon {
         reply: replyLate,
         replyCount: lateCounts(sendLate),
         copies: {
-          limits: new CopyLimits(() => settings.read().resyncRateMax ?? 0),
+          limits: new CopyLimits(bytesPerSecond),
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
         },
@@ -203,10 +218,15 @@ class Daemon implements RunningDaemon {
       openStore: parts.openStore ?? ((device) => openStore(device, { allowRegularFile, onBlind })),
       allocateImage,
       findName: parts.findName ?? mirrorName,
+      requireReadPaths: () => this.#readPaths.requireSite(),
       logger,
     });
     const around = { making: this.#making, logs, state: this.#state, cluster: this.#cluster, logger };
-    this.#restorer = new LogRestorer({ ...around, onRestored: this.#ticker.start });
+    const onRestored = (log: Served): void => {
+      this.#ticker.start();
+      this.#readPaths.restored(log);
+    };
+    this.#restorer = new LogRestorer({ ...around, onRestored });
     this.#constructs = new LogConstructor({ ...around, restorer: this.#restorer, send: sendLate });
     this.#dispatcher.constructWith(this.#constructs);
     this.handOver = this.#openHandOver();
@@ -302,7 +322,9 @@ class Daemon implements RunningDaemon {
   }
 
   status(): DaemonStatus {
-    const logs = [...this.#dispatcher.logs.entries()].map(([, served]) => statusOf(served, this.#health));
+    const logs = [...this.#dispatcher.logs.entries()].map(([, served]) =>
+      statusOf(served, this.#health, this.#readPaths.statusOf(served)),
+    );
     return {
       version: manifest.version,
       pid: process.pid,
@@ -337,6 +359,7 @@ class Daemon implements RunningDaemon {
       logs: this.#dispatcher.logs,
       owed: this.#owed,
       ticker: this.#ticker,
+      readPaths: this.#readPaths,
       haste: this.#start.haste,
       isStopping: () => this.#stopping !== null,
       leaveGroups: async () => this.#cluster?.leave(),
@@ -382,7 +405,8 @@ class Daemon implements RunningDaemon {
   }
 
   #closeParts(): void {
-    for (const part of [this.#cluster, this.#reloads, this.#keeper, this.#health]) part?.close();
+    for (const part of [this.#cluster, this.#reloads, this.#keeper, this.#readPaths, this.#health])
+      part?.close();
   }
 
   #dispatchTotals(): Record<string, number> {

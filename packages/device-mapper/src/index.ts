@@ -14,6 +14,18 @@
  */
 export { type DeviceState, type LiveDevice, readDevice, TableError, withLogDevice } from './device.js';
 export {
+  hasDirectReads,
+  type InnerRole,
+  indirectLine,
+  innerName,
+  innerUuid,
+  isInnerUuid,
+  mirrorNameOf,
+  outerLine,
+  readsLine,
+  withDirectReads,
+} from './direct-reads.js';
+export {
   type DeviceLines,
   isNumber,
   mangledName,

@@ -92,6 +92,11 @@ export class DiskLog extends CoreLog {
     return this.#core.lazy.count;
   }
 
+  /** Whether this is one of those regions. */
+  isLazy(region: number): boolean {
+    return this.#core.lazy.has(region);
+  }
+
   /**
    * Marks that cost no write because lazy clear held their regions. Counted since this log's first RESUME in
    * this process.

@@ -32,6 +32,8 @@ export interface LogParameters {
   /** Regions of the target, the last one possibly short: 1 … {@link REGION_COUNT_MAX}. */
   readonly regionCount: number;
   readonly syncMode: SyncMode;
+  /** `direct_reads`: the mirror is read past its log, and the daemon has to keep that path right. */
+  readonly directReads?: true;
   /** Everything after the target length, for STATUS_TABLE and for messages. */
   readonly argumentText: string;
 }
@@ -82,7 +84,7 @@ const MEMORY_TYPE = { kind: 'core', clustered: false } as const;
  *
  * Types and arguments: `core <region_size> [sync|nosync]`, `disk <dev> <region_size> [sync|nosync]`, the same
  * with `clustered-` or `clustered_` in front, each with an optional last `block_on_error` (LVM wrote it once;
- * it has no effect). The checks are those of `create_log_context`, drivers/md/dm-log.c. Types of one's own:
+ * it has no effect). `direct_reads` may stand anywhere among the arguments. The checks are those of `create_log_context`, drivers/md/dm-log.c. Types of one's own:
  * `memoryTypes`.
  *
  * @throws ConstructorError naming the argument that is wrong.
@@ -103,7 +105,9 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
       EOPNOTSUPP,
     );
   }
-  const args = rest.at(-1) === 'block_on_error' ? rest.slice(0, -1) : [...rest];
+  const args = rest.filter((word) => word !== 'direct_reads');
+  const directReads = args.length < rest.length;
+  if (args.at(-1) === 'block_on_error') args.pop();
   const device = known.kind === 'disk' ? args.shift() : null;
   if (device === undefined || args.length < 1 || args.length > 2) {
     const form =
@@ -127,6 +131,7 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
     regionSizeSectors,
     regionCount,
     syncMode: parseSyncMode(args[1]),
+    ...(directReads ? { directReads } : {}),
     argumentText: [typeName, ...rest].join(' '),
   };
 }

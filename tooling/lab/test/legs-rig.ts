@@ -137,7 +137,8 @@ export class Rig {
   /** The mirror's legs by name, in the table's order, and whether all is in sync; `-`: there is no mirror. */
   async look(): Promise<string> {
     const { stdout } = await this.machine.run(
-      'dmsetup info -c --noheadings --separator " " -o major,minor,name; dmsetup status --noflush m',
+      `dmsetup info -c --noheadings --separator " " -o major,minor,name
+      dmsetup status --noflush m-dmlog-writes 2>/dev/null || dmsetup status --noflush m`,
       { check: false },
     );
     const lines = stdout.trim().split('\n');

@@ -1,6 +1,6 @@
 /** Decides which devices are hidden. Pure. */
 import { posix } from 'node:path';
-import { STAND_IN_UUID } from '@dmlog/device-mapper';
+import { isInnerUuid, STAND_IN_UUID } from '@dmlog/device-mapper';
 import { type BlockDevice, mirrorDevice, partitionsOf } from './block-devices.js';
 import { type DeclaredMirror, startsAtBoot } from './declared.js';
 
@@ -77,9 +77,14 @@ function planMirror(
 
 /** The legs and the log device of a live mirror. */
 export const membersOf = (mirror: BlockDevice, devices: readonly BlockDevice[]): BlockDevice[] =>
-  devices.filter(
-    ({ name, properties }) =>
-      mirror.below.includes(name) && !properties['DM_UUID']?.startsWith(STAND_IN_UUID),
+  unique(
+    devices
+      .filter(({ name }) => mirror.below.includes(name))
+      .flatMap((device) => {
+        const { DM_UUID: uuid = '' } = device.properties;
+        if (isInnerUuid(uuid)) return membersOf(device, devices);
+        return uuid.startsWith(STAND_IN_UUID) ? [] : device;
+      }),
   );
 
 /** Links that stay with a device, the best first. */
@@ -114,4 +119,4 @@ export function devicesToHide(mirror: HiddenMirror, devices: readonly BlockDevic
     .flatMap((device) => [device, ...partitionsOf(devices, device)]);
 }
 
-const unique = (paths: readonly string[]): string[] => [...new Set(paths)];
+const unique = <T>(all: readonly T[]): T[] => [...new Set(all)];

@@ -2,10 +2,11 @@
 import { writeFile } from 'node:fs/promises';
 import { names, read } from '../commands/system-files.js';
 import type { Environment } from '../environment.js';
+import { mapperDirectoryOf } from '../live-table.js';
 
 /** Device-mapper names of the mapped partitions. They hold the mirror open. */
 export function mappedPartitions(mirror: string, { sysfsRoot }: Environment): string[] {
-  const directory = directoryOf(mirror, sysfsRoot);
+  const directory = mapperDirectoryOf(mirror, sysfsRoot);
   if (directory === undefined) return [];
   return names(`${directory}/holders`)
     .filter((holder) => /^part\d+-/.test(read(`${sysfsRoot}/block/${holder}/dm/uuid`)))
@@ -14,11 +15,6 @@ export function mappedPartitions(mirror: string, { sysfsRoot }: Environment): st
 
 /** Has udev map the partitions again, after a removal that has failed halfway. */
 export async function remapPartitions(mirror: string, { sysfsRoot }: Environment): Promise<void> {
-  const directory = directoryOf(mirror, sysfsRoot);
+  const directory = mapperDirectoryOf(mirror, sysfsRoot);
   if (directory !== undefined) await writeFile(`${directory}/uevent`, 'change').catch(() => {});
 }
-
-const directoryOf = (mirror: string, sysfsRoot: string): string | undefined =>
-  names(`${sysfsRoot}/block`)
-    .map((name) => `${sysfsRoot}/block/${name}`)
-    .find((directory) => read(`${directory}/dm/name`) === mirror);

@@ -3,9 +3,11 @@ import {
   type ChangeLines,
   exchangeTable,
   formatMirrorLine,
+  hasDirectReads,
   type LiveDevice,
   legsIn,
   logDeviceOf,
+  type MirrorLine,
   parseLines,
   parseMirrorLine,
   parseMirrorStatus,
@@ -22,12 +24,13 @@ import type { Connection } from '../connection.js';
 import { readDeclaration } from '../declarations.js';
 import { type DeclaredDevices, findDeclared } from '../declared-legs.js';
 import { requireFit, requireRoom } from '../device-fit.js';
+import { requireDirectable, switchDirectReads, untilGrown } from '../direct-reads.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { inTurn } from '../in-turn.js';
 import type { KnownLegs } from '../known-legs.js';
 import { isFalseReturn, likenessOf } from '../leg-likeness.js';
-import { isUp } from '../live-table.js';
+import { isUp, mirrorLinesOf, readMirror } from '../live-table.js';
 import { requireNotLvm } from '../lvm-mirrors.js';
 import { requireEmpty } from '../mirror-checks.js';
 import { liveSectorBytes, requireNewLegsApart } from '../new-legs.js';
@@ -36,7 +39,8 @@ import { parseBytes } from '../sizes.js';
 import type { TypedDevice } from '../typed-device.js';
 import { nodeOf } from './live-mirrors.js';
 import { adjustLog } from './log-device.js';
-import { type DeclaredFlags, eachDeclared, leaveDown, start } from './up.js';
+import { atWork } from './mirror-log.js';
+import { type DeclaredFlags, eachDeclared, finishBrokenOff, leaveDown, start } from './up.js';
 
 const SECTOR_BYTES = 512;
 
@@ -49,6 +53,7 @@ export function adjust(
 ): Promise<number> {
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
+    await finishBrokenOff(name, flags, environment);
     if (!(await isUp(name, environment)))
       return declaration.atBoot === false
         ? leaveDown(name, environment)
@@ -57,12 +62,37 @@ export function adjust(
     const changes = [
       ...(await adjustLog(declaration, flags, environment)),
       ...(await adjustLive(declaration, flags, environment)),
+      ...(await adjustReads(declaration, flags, environment)),
     ];
     environment.out(
       changes.length === 0
         ? `${name} is as declared\n`
         : changes.map((text) => `${name}: ${text}\n`).join(''),
     );
+  });
+}
+
+/** Switches direct reads on or off, on this machine. Returns what changed. */
+async function adjustReads(
+  { name, directReads = false }: Declaration,
+  { dryRun = false }: DeclaredFlags,
+  environment: Environment,
+): Promise<string[]> {
+  const isAsDeclared = (mirror: MirrorLine | null): boolean =>
+    mirror === null || hasDirectReads(mirror.log) === directReads;
+  if (isAsDeclared(parseMirrorLine((await mirrorLinesOf(name, environment))[0] ?? ''))) return [];
+  return inTurn(environment, async () => {
+    const device = await readMirror(name, environment);
+    const [line = ''] = device.lines;
+    const mirror = parseMirrorLine(line);
+    if (mirror === null || isAsDeclared(mirror)) return [];
+    if (device.state !== 'live') throw atWork(device.name);
+    const lacksLeg = legsIn(line).some(
+      (leg) => nodeOf(environment.sysfsRoot, leg.device) === standInPath(name),
+    );
+    if (directReads) requireDirectable(name, mirror, lacksLeg);
+    await switchDirectReads(name, device, environment, dryRun);
+    return dryRun ? [] : [`direct reads are ${directReads ? 'on' : 'off'}`];
   });
 }
 
@@ -78,8 +108,7 @@ export async function adjustLive(
   typed: readonly string[] = [],
 ): Promise<string[]> {
   const { name } = declaration;
-  const { dmsetup, out } = environment;
-  const device = await readDevice(dmsetup, name);
+  const device = await readMirror(name, environment);
   const mirror = device.lines.length === 1 ? parseMirrorLine(device.lines[0] as string) : null;
   if (mirror === null)
     throw new CommandFailure(ExitCode.USAGE, `${name} has several segments, which no declaration has`);
@@ -127,13 +156,14 @@ export async function adjustLive(
     log: { ...mirror.log, args },
   });
   const next = async (): Promise<string[]> => [
-    withLegs(line, inOrder(name, plan, found.known, await sourcesOf(name, environment)), true),
+    withLegs(line, inOrder(name, plan, found.known, await sourcesOf(device.name, environment)), true),
   ];
   if (flags.dryRun === true) {
-    out(loadLine(device, await next()) + commandLine(resumeCommand(name)));
+    environment.out(loadLine(device, await next()) + commandLine(resumeCommand(device.name)));
     return [];
   }
   await inTurn(environment, () => exchangeUnchanged(device, next, environment));
+  if (device.name !== name) await untilGrown(name, lengthSectors, environment);
   return changes;
 }
 

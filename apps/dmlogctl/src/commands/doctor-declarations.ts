@@ -1,12 +1,12 @@
 /** Compares live mirrors with their declarations: the next start makes what is declared. */
 import { type LogStatus, missingOf } from '@dmlog/daemon';
 import {
+  hasDirectReads,
   isClustered,
   legsIn,
   logDeviceOf,
   type MirrorLine,
   parseMirrorLine,
-  readDevice,
   standInPath,
 } from '@dmlog/device-mapper';
 import type { Declaration } from '@dmlog/mirrors';
@@ -14,6 +14,7 @@ import { bareLegsOf, choice } from '../bare-legs.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, readDeclaration } from '../declarations.js';
 import { requireFit, requireWritable } from '../device-fit.js';
 import type { Environment } from '../environment.js';
+import { readMirror } from '../live-table.js';
 import { belongsToLvm } from '../lvm-mirrors.js';
 import { liveSectorBytes } from '../new-legs.js';
 import { parseBytes } from '../sizes.js';
@@ -51,7 +52,7 @@ async function liveFindings(
   const { name } = declaration;
   if (await belongsToLvm(name, environment))
     return [['problem', `${name} belongs to LVM, and is declared, too`, `remove ${file}`, 'not-as-declared']];
-  const [line = '', ...more] = (await readDevice(environment.dmsetup, name)).lines;
+  const [line = '', ...more] = (await readMirror(name, environment)).lines;
   const mirror = parseMirrorLine(line);
   // The mirror has gone since the daemon was asked.
   if (mirror === null && more.length === 0) return [];
@@ -105,7 +106,7 @@ async function deviceDifferences(
 }
 
 function settingDifferences(
-  { size, regionSize, uuid, clustered = false }: Declaration,
+  { size, regionSize, uuid, clustered = false, directReads = false }: Declaration,
   { lengthSectors, log }: MirrorLine,
 ): string[] {
   const sectorsOf = (text: string | undefined, key: string): string | undefined =>
@@ -115,6 +116,7 @@ function settingDifferences(
     ['regionSize', sectorsOf(regionSize, 'regionSize'), `${log.args[logDeviceOf(log) === null ? 0 : 1]}s`],
     ['uuid', uuid, log.uuid],
     ['clustered', clustered, isClustered(log)],
+    ['directReads', directReads, hasDirectReads(log)],
   ] as const;
   return settings.flatMap(([key, declared, live]) =>
     declared === undefined || declared === live ? [] : `${key} is ${live}, and ${declared} is declared`,

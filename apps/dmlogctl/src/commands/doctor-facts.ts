@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { type DaemonStatus, type DeclaredMirror, type Dmsetup, goneDevices, reason } from '@dmlog/daemon';
-import { allTables, parseDevices, uuidsOf } from '@dmlog/device-mapper';
+import { allTables, mirrorNameOf, parseDevices, uuidsOf } from '@dmlog/device-mapper';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { inTime, lookAtDeclared, lookAtMirrors, type MirrorView } from './live-mirrors.js';
@@ -94,6 +94,13 @@ async function askKernel(environment: Environment, status: DaemonStatus | null):
 /** Reads tables only. The kernel needs no daemon for that. */
 async function listMirrors(dmsetup: Dmsetup): Promise<MirrorView[]> {
   return parseDevices(await inTime(allTables(dmsetup))).flatMap(({ name, lines }) =>
-    uuidsOf(lines).map((uuid) => ({ name, uuid, legs: [], holdsWrites: true, lacksLeg: false, log: null })),
+    uuidsOf(lines).map((uuid) => ({
+      name: mirrorNameOf(name),
+      uuid,
+      legs: [],
+      holdsWrites: true,
+      lacksLeg: false,
+      log: null,
+    })),
   );
 }

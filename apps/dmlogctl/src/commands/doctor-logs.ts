@@ -40,6 +40,10 @@ const shared =
 const hasFailedLetter = ({ mirrors }: LogFacts): boolean =>
   mirrors.some((mirror) => failedLegs(mirror).length > 0);
 
+/** With direct reads a mirror has two devices that an operator may have to resume. */
+const deviceWord = (log: LogStatus, device: DeviceState | undefined): string =>
+  shellWord(device?.name ?? log.dmName ?? 'NAME');
+
 const FIRST_LEG =
   'The first leg is copied to the others: if that one failed, load a table with a healthy leg first';
 
@@ -51,11 +55,17 @@ export const LOG_PROBLEMS = {
     return when(
       (log.state === 'suspended' && !isReplaced) || devices.some(({ isSuspended }) => isSuspended),
       `${title} is suspended: all I/O to it waits`,
-      `if no command and no daemon is changing its table: dmsetup resume ${shellWord(log.dmName ?? 'NAME')}`,
+      `if no command and no daemon is changing its table: dmsetup resume ${deviceWord(
+        log,
+        devices.find(({ isSuspended }) => isSuspended),
+      )}`,
     );
   },
   'table-loaded': ({ log, devices, title }) => {
-    const name = shellWord(log.dmName ?? 'NAME');
+    const name = deviceWord(
+      log,
+      devices.find(({ hasLoadedTable }) => hasLoadedTable),
+    );
     return when(
       log.state === 'constructed' || devices.some(({ hasLoadedTable }) => hasLoadedTable),
       `${title} has a table that is loaded and not in use`,
@@ -106,6 +116,9 @@ export const LOG_PROBLEMS = {
     );
   },
   'copy-failed': shared('copy-failed'),
+  'leg-repair': shared('leg-repair'),
+  'sectors-lost': shared('sectors-lost'),
+  'read-path': shared('read-path'),
   'lost-writes': ({ log, title, word }) =>
     when(
       log.needsTable === 'lost-writes',

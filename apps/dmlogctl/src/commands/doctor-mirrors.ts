@@ -1,9 +1,11 @@
 /** Judges the mirrors of a machine. Pure: the facts come in, findings go out. */
 import { conditionOf, downTroubles, fencingTroubles, type LogStatus } from '@dmlog/daemon';
+import { innerName, mirrorNameOf } from '@dmlog/device-mapper';
 import { shellWord } from '../shell-line.js';
 import type { Facts } from './doctor-facts.js';
 import { LOG_PROBLEMS, type LogFacts, type Problem } from './doctor-logs.js';
 import type { ProcessFinding } from './doctor-process.js';
+import { readNotes } from './doctor-reads.js';
 import { mirrorWord } from './leg-advice.js';
 
 /** The problems that belong to no single log, by their codes. {@link LOG_PROBLEMS} has the others. */
@@ -30,6 +32,11 @@ export const MACHINE_PROBLEMS = {
         `the kernel has the mirror ${name}, and the daemon does not know its log (${uuid}): I/O to it waits`,
         "the kernel offers the log again by itself; if this lasts, the daemon's log says why it refuses",
       ]),
+  'half-made': (facts) =>
+    halfMade(facts).map((name) => [
+      `a command has left the devices of ${name} half made, so its I/O may wait`,
+      `if no command is at work on it: dmlogctl adjust ${shellWord(name)}; if it is not declared: dmlogctl mirror remove ${shellWord(name)}`,
+    ]),
   down: ({ declared }) => downTroubles(declared ?? []).map(({ what, advice }) => [what, advice]),
   'no-declarations': ({ declared, declaredError }) =>
     declared === null
@@ -42,18 +49,39 @@ export const MACHINE_PROBLEMS = {
       : [],
 } satisfies Record<string, (facts: Facts) => Problem[]>;
 
+/** Mirrors with inner devices that lack one of their three devices, or whose log is not on the inner one. */
+function halfMade({ kernel, status }: Facts): string[] {
+  const names = kernel?.devices.map(({ name }) => name) ?? [];
+  const stacks = new Set(names.filter((name) => mirrorNameOf(name) !== name).map(mirrorNameOf));
+  return [...stacks].filter((name) => {
+    const uuid = kernel?.mirrors.find((mirror) => mirror.name === name)?.uuid;
+    const isPlain = status?.logs.some((log) => log.uuid === uuid && log.reads === undefined) === true;
+    const parts = [name, innerName(name, 'reads'), innerName(name, 'writes')];
+    return uuid === undefined || isPlain || !parts.every((part) => names.includes(part));
+  });
+}
+
 /** One problem for each way in which a mirror is down, degraded, in doubt or waiting. */
 export function mirrorFindings(facts: Facts): ProcessFinding[] {
   const { program, status } = facts;
   const all = status?.logs ?? [];
   const leftOver = all.filter((log) => isLeftOver(log, facts));
-  const logs = all.filter((log) => !leftOver.includes(log)).map((log) => logFacts(log, facts));
+  const logs = all
+    .filter((log) => !leftOver.includes(log))
+    .map((log) => logFacts(log, facts))
+    // What helps a table that is loaded or suspended would be wrong for these.
+    .filter(({ log }) => !halfMade(facts).includes(log.dmName ?? ''));
   const problems = distinct([...problemsOf(MACHINE_PROBLEMS, facts), ...logs.flatMap(logProblems)]);
   const found: ProcessFinding[] = [];
   if (status !== null)
     found.push(['ok', `${program} ${status.version} answers (pid ${status.pid}), ${all.length} logs`, '']);
   if (logs.length > 0 && problems.length === 0) found.push(['ok', 'all legs are alive and in sync', '']);
-  return [...found, ...problems, ...distinct(notes(logs, leftOver))];
+  return [
+    ...found,
+    ...problems,
+    ...distinct(notes(logs, leftOver)),
+    ...readNotes(logs.map(({ log }) => log)),
+  ];
 }
 
 function problemsOf<Seen>(table: Record<string, (seen: Seen) => Problem[]>, seen: Seen): ProcessFinding[] {
@@ -74,12 +102,14 @@ function logProblems(facts: LogFacts): ProcessFinding[] {
 
 function logFacts(log: LogStatus, { status, kernel }: Facts): LogFacts {
   const mirrors = kernel?.mirrors.filter(({ uuid }) => uuid === log.uuid) ?? [];
+  // The daemon suspends the device for reads by itself.
+  const names = mirrors.flatMap(({ name }) => [name, innerName(name, 'writes')]);
   const dmName = log.dmName ?? mirrors[0]?.name ?? null;
   return {
     log: { ...log, dmName },
     logs: status?.logs ?? [],
     mirrors,
-    devices: kernel?.devices.filter(({ name }) => mirrors.some((mirror) => mirror.name === name)) ?? [],
+    devices: kernel?.devices.filter(({ name }) => names.includes(name)) ?? [],
     title: dmName === null ? log.uuid : `${dmName} (${log.uuid})`,
     word: dmName === null ? shellWord(log.uuid) : mirrorWord(dmName),
   };

@@ -1,4 +1,4 @@
-import { isClustered, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
+import { isClustered, parseMirrorLine } from '@dmlog/device-mapper';
 import type { Declaration } from '@dmlog/mirrors';
 import { followDeclarations } from '../boot/hide.js';
 import type { Connection } from '../connection.js';
@@ -7,7 +7,7 @@ import { liveDeclaration } from '../declared-legs.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { lastingName } from '../lasting-names.js';
-import { isUp } from '../live-table.js';
+import { isUp, readMirror } from '../live-table.js';
 import { requireNotLvm } from '../lvm-mirrors.js';
 import { lookAtDevice, type TypedDevice } from '../typed-device.js';
 import { adjustLive } from './adjust.js';
@@ -50,7 +50,7 @@ export async function changeLegs(
   const before = isDeclared
     ? await readDeclaration(directory, name)
     : await liveDeclaration(name, environment);
-  const log = parseMirrorLine((await readDevice(environment.dmsetup, name)).lines[0] ?? '')?.log;
+  const log = parseMirrorLine((await readMirror(name, environment)).lines[0] ?? '')?.log;
   const uuid = log?.uuid ?? name;
   const isShared = log !== undefined && isClustered(log);
   const legs = isShared

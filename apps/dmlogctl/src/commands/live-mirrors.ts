@@ -16,6 +16,7 @@ import {
   type LiveMirror,
   type LogHealth,
   legsIn,
+  mirrorNameOf,
   readMirrors,
   standInPath,
 } from '@dmlog/device-mapper';
@@ -110,7 +111,8 @@ export function lookAtDeclared({
   return new DeclaredMirrors(mirrorsDirectory, sysfsRoot).look();
 }
 
-function viewOf({ name, line, status }: LiveMirror, sysfsRoot: string): MirrorView[] {
+function viewOf({ name: device, line, status }: LiveMirror, sysfsRoot: string): MirrorView[] {
+  const name = mirrorNameOf(device);
   const { uuid } = line.log;
   if (uuid === undefined) return [];
   // What stands in for a missing leg fails everything: of the leg itself the daemon tells.

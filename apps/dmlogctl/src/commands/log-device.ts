@@ -12,7 +12,7 @@ import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { inTurn } from '../in-turn.js';
 import { recordOn } from '../known-legs.js';
 import { lastingName } from '../lasting-names.js';
-import { mirrorLinesOf } from '../live-table.js';
+import { mirrorLinesOf, readMirror } from '../live-table.js';
 import { requireNotLvm } from '../lvm-mirrors.js';
 import { requireApart, requireEmpty } from '../mirror-checks.js';
 import { commandLine, loadLine } from '../shell-line.js';
@@ -76,7 +76,7 @@ async function planMove(
 ): Promise<() => Promise<string[]>> {
   const { dmsetup, out } = environment;
   const { note, named } = await findDeclared(await liveDeclaration(name, environment), environment);
-  const device = await readDevice(dmsetup, name);
+  const device = await readMirror(name, environment);
   const [line = '', ...more] = device.lines;
   const mirror = parseMirrorLine(line);
   if (note?.failedLog === undefined || mirror?.log.type !== 'core' || more.length > 0)
@@ -100,15 +100,15 @@ async function planMove(
     );
   return async () => {
     if (flags.dryRun === true) {
-      out(loadLine(device, [withLogOn(line, log.number)]) + commandLine(resumeCommand(name)));
+      out(loadLine(device, [withLogOn(line, log.number)]) + commandLine(resumeCommand(device.name)));
       return [];
     }
     // The daemon may have changed the legs meanwhile.
     const exchange = async (): Promise<boolean> =>
-      exchangeTable(dmsetup, await readDevice(dmsetup, name), (lines) =>
+      exchangeTable(dmsetup, await readDevice(dmsetup, device.name), (lines) =>
         lines.map((one) => withLogOn(one, log.number)),
       );
-    if (!(await inTurn(environment, exchange))) throw atWork(name);
+    if (!(await inTurn(environment, exchange))) throw atWork(device.name);
     return [`its log is on ${log.word} now`];
   };
 }

@@ -3,6 +3,7 @@ import {
   completeLegsFirst,
   exchangeTable,
   formatMirrorLine,
+  hasDirectReads,
   type LiveDevice,
   loadCommand,
   type MirrorLine,
@@ -92,6 +93,12 @@ async function moveLogs(
 ): Promise<number> {
   const { dmsetup, out } = environment;
   const typed = await mirrorLinesOf(name, environment);
+  const log = parseMirrorLine(typed[0] ?? '')?.log;
+  if (log !== undefined && hasDirectReads(log))
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} has direct reads, which need a log of the daemon. To switch them off: write directReads = false in its declaration, then dmlogctl adjust ${shellWord(name)}; nothing was changed`,
+    );
   const device = await readDevice(dmsetup, name, typed);
   const moved = device.lines.map((line) => {
     const mirror = parseMirrorLine(line);

@@ -4,18 +4,27 @@ import {
   formatMirrorLine,
   makeStandIn,
   mangledName,
+  parseMirrorLine,
   standInCommand,
   standInPath,
   type TableLog,
+  withDirectReads,
 } from '@dmlog/device-mapper';
 import { distrustUnservedLog, forgetBareLegs, forgetSharedFindings, hasBareLegs } from '../bare-legs.js';
 import { mappedPartitions, remapPartitions } from '../boot/partitions.js';
 import type { Connection } from '../connection.js';
 import { requireDataKept } from '../device-fit.js';
+import {
+  buildOuter,
+  createInner,
+  innerDirectories,
+  removeInner,
+  requireDirectable,
+} from '../direct-reads.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { recordFaultOf } from '../known-legs.js';
-import { dmsetupExitCode, mirrorLinesOf } from '../live-table.js';
+import { deviceLinesOf, dmsetupExitCode, mirrorLinesOf } from '../live-table.js';
 import { clusteredUuid } from '../log-group.js';
 import { requireShortArguments, requireUuid, requireWord } from '../mirror-checks.js';
 import { type CheckedDevices, checkedDevices, type DeviceFlags, MISSING } from '../mirror-devices.js';
@@ -38,6 +47,7 @@ export interface CreateFlags extends DryRun, DeviceFlags {
   readonly regionSize: string;
   readonly size?: string;
   readonly integratedFlush?: boolean;
+  readonly directReads?: boolean;
   readonly handleErrors: boolean;
   /** The operator has chosen the first leg as the right one. */
   readonly isSourceChosen?: boolean;
@@ -86,13 +96,19 @@ export async function createMirror(
       ...(isAlone ? [standInPath(mangledName(name)), '0'] : flags.handleErrors ? ['1', 'handle_errors'] : []),
     ],
   };
-  requireShortArguments(line);
-  const command = ['create', name, '--table', formatMirrorLine(line)];
+  const isDirect = flags.directReads === true;
+  const table = withDirectReads(formatMirrorLine(line), isDirect);
+  requireShortArguments(parseMirrorLine(table) ?? line);
+  if (isDirect) requireDirectable(name, line, isAlone);
+  if (isDirect && (await deviceLinesOf(name, environment)) !== null)
+    throw new CommandFailure(ExitCode.SYSTEM, `there is a device ${name} already (dmsetup ls)`);
+  const command = [...(isDirect ? createInner(name, 'writes', line) : ['create', name]), '--table', table];
   const lacksLog = devices.log?.word === logStandIn(name);
   const standIns = [...(isAlone ? [name] : []), ...(lacksLog ? [logName(name)] : [])];
   if (flags.dryRun === true) {
     for (const absent of standIns) environment.out(commandLine(standInCommand(absent, lengthSectors)));
     environment.out(commandLine(command));
+    if (isDirect) await buildOuter(name, line, environment, true);
     return ExitCode.OK;
   }
   const repeatsLeg = new Set(devices.legs.map(({ word }) => word)).size < devices.legs.length;
@@ -116,6 +132,7 @@ export async function createMirror(
   }
   if (checked?.isShared === true) await requireAdmitted(name, environment);
   if (mustFound) await requireFounder(name, log.uuid ?? '', connection(), environment);
+  if (isDirect) await buildOuter(name, line, environment);
   if (flags.sync === 'sync') await forgetBareLegs(name, environment);
   if (settlesFindings) await forgetSharedFindings(logDevice, findings, environment);
   if (mistaken !== undefined)
@@ -211,15 +228,21 @@ function logOf(name: string, flags: CreateFlags, regionSectors: number, device: 
 
 /** `mirror remove`. */
 export async function removeMirror(name: string, flags: DryRun, environment: Environment): Promise<number> {
-  await mirrorLinesOf(name, environment);
+  const inner = innerDirectories(name, environment);
+  if (inner.length === 0) await mirrorLinesOf(name, environment);
   // udev opens the device for a moment after each close of a writer.
   const partitions = mappedPartitions(name, environment);
   const command = ['remove', '--retry', ...partitions, name];
-  if (flags.dryRun === true) environment.out(commandLine(command));
-  else
+  if (flags.dryRun === true) {
+    environment.out(commandLine(command));
+    return ExitCode.OK;
+  }
+  // A start that was ended half way leaves inner devices only.
+  if (inner.length === 0 || (await deviceLinesOf(name, environment)) !== null)
     await change(environment, command).finally(
       () => partitions.length > 0 && remapPartitions(name, environment),
     );
+  await removeInner(name, inner, environment);
   return ExitCode.OK;
 }
 

@@ -1,5 +1,5 @@
 import type { LogStatus } from '@dmlog/daemon';
-import { allTables, type Dmsetup, devicesOf, mangledName, uuidsOf } from '@dmlog/device-mapper';
+import { allTables, type Dmsetup, devicesOf, mangledName, mirrorNameOf, uuidsOf } from '@dmlog/device-mapper';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 
 /**
@@ -21,7 +21,9 @@ export async function namedLogs(
     let its = logs.filter(isIt);
     if (its.length === 0) {
       const all = logs.map(({ uuid }) => uuid);
-      const device = devicesOf(all, await allTables(dmsetup)).find((one) => mangledName(one.name) === name);
+      const device = devicesOf(all, await allTables(dmsetup)).find(
+        (one) => mangledName(mirrorNameOf(one.name)) === name,
+      );
       const uuids = uuidsOf(device?.lines ?? []);
       its = logs.filter(({ uuid }) => uuids.includes(uuid));
     }

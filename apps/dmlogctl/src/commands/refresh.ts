@@ -4,6 +4,7 @@ import {
   type ChangeLines,
   completeLegsFirst,
   devicesOf,
+  mirrorNameOf,
   parseMirrorLine,
   type Reload,
   readDevice,
@@ -58,7 +59,7 @@ export async function refresh(
   const devices = await inTurn(environment, () => reloadMirrors(dmsetup, uuids, change));
   for (const { name, uuids: its, outcome } of devices)
     if (outcome === 'reloaded')
-      out(`${name} (${its.join(', ')}): table reloaded${plugged.has(name) ? PLUGGED : ''}\n`);
+      out(`${mirrorNameOf(name)} (${its.join(', ')}): table reloaded${plugged.has(name) ? PLUGGED : ''}\n`);
   const failed = devices.flatMap((device) => (device.outcome === 'failed' ? device.uuids : []));
   requireAll(uuids, devices, failed.length === 0 ? null : await refusalOf(connection, failed, sinceMs));
   return ExitCode.OK;
@@ -73,7 +74,7 @@ function legsOf(line: string, logs: readonly LogStatus[]): NonNullable<LogStatus
 function requireAll(uuids: readonly string[], devices: readonly Reload[], refusal: string | null): void {
   const found = new Set(devices.flatMap((device) => device.uuids));
   const problems = devices.flatMap(({ name, uuids: its, outcome, error }) => {
-    const what = `${name} (${its.join(', ')})`;
+    const what = `${mirrorNameOf(name)} (${its.join(', ')})`;
     if (outcome === 'failed') return [`${what} was not reloaded: ${error?.message}`];
     if (outcome === 'reloaded') return [];
     return [

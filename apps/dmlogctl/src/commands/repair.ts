@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { RegionBitmap } from '@dmlog/bitmap';
 import { deviceNumberOf, holderNamesOf } from '@dmlog/daemon';
+import { mirrorNameOf } from '@dmlog/device-mapper';
 import { BITMAP_OFFSET, imageBytes } from '@dmlog/log';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
@@ -70,7 +71,7 @@ async function refuseInUse(path: string, { held }: ImageSource, { sysfsRoot }: E
     const names = await holderNamesOf(deviceNumberOf(found.rdev)).catch(() => []);
     throw new CommandFailure(
       ExitCode.SYSTEM,
-      `${path} is in use by ${names.join(', ') || 'a mirror'}, whose log is in the daemon's or the kernel's memory: what is written here would be overwritten. Take the mirror down first (dmsetup remove)`,
+      `${path} is in use by ${names.map(mirrorNameOf).join(', ') || 'a mirror'}, whose log is in the daemon's or the kernel's memory: what is written here would be overwritten. Take the mirror down first (dmsetup remove)`,
     );
   }
   if (!found.isFile()) return;

@@ -1,13 +1,15 @@
-import { parseLines, parseMirrorLine } from '@dmlog/device-mapper';
+import { parseMirrorLine } from '@dmlog/device-mapper';
 import { type Declaration, formatDeclaration } from '@dmlog/mirrors';
 import { gatherBootFacts } from '../boot/facts.js';
 import { bootFindings } from '../boot/findings.js';
 import { followDeclarations } from '../boot/hide.js';
 import type { Connection } from '../connection.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, writeDeclaration } from '../declarations.js';
+import { SLOW_READS } from '../direct-reads.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { lastingName } from '../lasting-names.js';
+import { mirrorLinesOf } from '../live-table.js';
 import { lookAtDevice } from '../typed-device.js';
 import { type CreateFlags, createMirror, MISSING } from './mirror.js';
 
@@ -38,6 +40,12 @@ export async function createAndSave(
     );
   }
   const exitCode = await createMirror(name, flags, connection, environment);
+  if (flags.directReads !== true && flags.dryRun !== true && environment.terminal !== null) {
+    const advice = isSaved
+      ? `write directReads = true in ${fileOf(directory, name)}, then: dmlogctl adjust ${name}`
+      : 'make the mirror with --direct-reads';
+    environment.error(`dmlogctl: files on ${name} are ${SLOW_READS}\n  → ${advice}\n`);
+  }
   if (!isSaved) return exitCode;
   const declaration = await declarationOf(name, flags, environment);
   await writeDeclaration(directory, name, formatDeclaration(declaration));
@@ -58,7 +66,7 @@ async function adviseOnBoot(name: string, directory: string, { host, error }: En
 /** The mirror that was just made, by names that last, and with the length and uuid that it has. */
 async function declarationOf(
   name: string,
-  { leg, log, regionSize, clustered, integratedFlush }: CreateFlags,
+  { leg, log, regionSize, clustered, integratedFlush, directReads }: CreateFlags,
   environment: Environment,
 ): Promise<Declaration> {
   const lasting = async (word: string): Promise<string> => {
@@ -70,7 +78,7 @@ async function declarationOf(
       );
     return found ?? (word.startsWith('/dev/') ? word : `/dev/block/${number}`);
   };
-  const [line = ''] = parseLines(await environment.dmsetup(['table', name]));
+  const [line = ''] = await mirrorLinesOf(name, environment);
   const made = parseMirrorLine(line);
   const legs: string[] = [];
   for (const word of leg) legs.push(await lasting(word));
@@ -83,5 +91,6 @@ async function declarationOf(
     regionSize,
     ...(clustered === undefined ? {} : { clustered }),
     ...(integratedFlush === undefined ? {} : { integratedFlush }),
+    ...(directReads === undefined ? {} : { directReads }),
   };
 }

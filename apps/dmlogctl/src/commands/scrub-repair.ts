@@ -1,10 +1,11 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { WISH_MS_MAX } from '@dmlog/daemon';
-import { exchangeTable, parseMirrorLine, readDevice, withLegFirst } from '@dmlog/device-mapper';
+import { exchangeTable, parseMirrorLine, withLegFirst } from '@dmlog/device-mapper';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode } from '../exit-codes.js';
 import { inTurn } from '../in-turn.js';
+import { readMirror } from '../live-table.js';
 import { requireNotLvm } from '../lvm-mirrors.js';
 import { shellWord } from '../shell-line.js';
 import { requireResyncs } from '../stopped-resync.js';
@@ -118,9 +119,9 @@ function* requestsFor(
   if (runs.length > 0) yield runs;
 }
 
-async function putFirst(leg: string, name: string, uuid: string, { dmsetup }: Environment): Promise<void> {
-  const device = await readDevice(dmsetup, name);
-  const isDone = await exchangeTable(dmsetup, device, (lines) =>
+async function putFirst(leg: string, name: string, uuid: string, environment: Environment): Promise<void> {
+  const device = await readMirror(name, environment);
+  const isDone = await exchangeTable(environment.dmsetup, device, (lines) =>
     lines.map((line) => {
       const mirror = parseMirrorLine(line);
       if (mirror?.log.uuid !== uuid) return line;
@@ -133,6 +134,6 @@ async function putFirst(leg: string, name: string, uuid: string, { dmsetup }: En
   if (isDone) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(name)}): somebody is at work on it; nothing was copied`,
+    `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(device.name)}): somebody is at work on it; nothing was copied`,
   );
 }

@@ -1,6 +1,12 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { formatBytes, type LogRegions } from '@dmlog/daemon';
-import { type LiveMirror, mangledName, readMirrors } from '@dmlog/device-mapper';
+import {
+  hasDirectReads,
+  type LiveMirror,
+  mangledName,
+  mirrorNameOf,
+  readMirrors,
+} from '@dmlog/device-mapper';
 import { type RegionState, type ScrubReport, scrub } from '@dmlog/mirrors';
 import type { Connection } from '../connection.js';
 import type { Environment } from '../environment.js';
@@ -63,7 +69,9 @@ function rateOf(text: string): number | null {
 }
 
 async function mirrorsNamed(word: string, { dmsetup }: Environment): Promise<ScrubbedMirror[]> {
-  const all = await readMirrors(dmsetup);
+  const all = (await readMirrors(dmsetup)).map((mirror) =>
+    hasDirectReads(mirror.line.log) ? { ...mirror, name: mirrorNameOf(mirror.name) } : mirror,
+  );
   const found = all.filter(
     ({ name, line }) => mangledName(name) === mangledName(word) || line.log.uuid === word,
   );

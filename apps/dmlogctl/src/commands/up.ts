@@ -7,8 +7,10 @@ import { hasNoCompleteLeg, NO_COMPLETE_LEG } from '../complete-leg.js';
 import { answering, type Connection } from '../connection.js';
 import { declaredNames, MIRRORS_DIRECTORY, readDeclaration } from '../declarations.js';
 import { type DeclaredDevices, findDeclared } from '../declared-legs.js';
+import { finishSwitch, innerDirectories } from '../direct-reads.js';
 import type { Environment } from '../environment.js';
 import { CommandFailure, ExitCode, exitCodeFor } from '../exit-codes.js';
+import { inTurn } from '../in-turn.js';
 import { isUp } from '../live-table.js';
 import { writeRecord } from '../log-head.js';
 import { namesEachLeg } from '../shared-start.js';
@@ -78,6 +80,7 @@ export function up(
     );
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
+    await finishBrokenOff(name, flags, environment);
     const isThere = await isUp(name, environment);
     if (isThere && flags.from !== undefined)
       throw new CommandFailure(
@@ -88,6 +91,17 @@ export function up(
     else if (flags.all === true && declaration.atBoot === false) leaveDown(name, environment);
     else await start(declaration, flags, connect, environment);
   });
+}
+
+/** See {@link finishSwitch}. */
+export async function finishBrokenOff(
+  name: string,
+  { dryRun }: DryRun,
+  environment: Environment,
+): Promise<void> {
+  if (dryRun === true || innerDirectories(name, environment).length === 0) return;
+  if (await inTurn(environment, () => finishSwitch(name, environment)))
+    environment.out(`${name}: a command had left its devices half made, and they are in order now\n`);
 }
 
 /** A mirror with `atBoot = false` may be in use on another node: only `up` with its name starts it. */
@@ -104,7 +118,8 @@ export function down(
   return eachDeclared(names, flags, environment, async (name, directory) => {
     // A name without a file is a mistake of typing.
     await readDeclaration(directory, name);
-    if (await isUp(name, environment)) await removeMirror(name, flags, environment);
+    if (innerDirectories(name, environment).length > 0 || (await isUp(name, environment)))
+      await removeMirror(name, flags, environment);
     else environment.out(`${name} is down\n`);
   });
 }
@@ -166,7 +181,7 @@ export async function start(
 }
 
 function wantedMirror(
-  { log, uuid, clustered, integratedFlush, regionSize, size }: Declaration,
+  { log, uuid, clustered, integratedFlush, directReads, regionSize, size }: Declaration,
   { legs, log: logDevice, known: record }: DeclaredDevices,
   ordered: readonly TypedDevice[],
   { dryRun, force, from }: DeclaredFlags,
@@ -190,6 +205,7 @@ function wantedMirror(
     ...(length === undefined ? {} : { size: length }),
     ...(clustered === undefined ? {} : { clustered }),
     ...(integratedFlush === undefined ? {} : { integratedFlush }),
+    ...(directReads === undefined ? {} : { directReads }),
     ...(dryRun === undefined ? {} : { dryRun }),
     ...(force === true && !hasSource && (clustered !== true || there.length === legs.length)
       ? { sync: 'sync' }

@@ -42,6 +42,8 @@ export interface LegCareInit {
   readonly unfenced: () => readonly number[];
   /** Whether clusterd is reloading this table. */
   readonly isReloading: () => boolean;
+  /** Resolves when no read of the mirror reaches a leg directly. */
+  readonly stopDirectReads?: () => Promise<void>;
   readonly logger: Logger;
 }
 
@@ -106,6 +108,21 @@ export class LegCare {
     return this.order?.off === null;
   }
 
+  /** The nodes are changing the legs, or this node has not resumed its mirror since. */
+  get isHalted(): boolean {
+    return this.order?.halt != null || this.#follower.isHalted;
+  }
+
+  /** This node's table was found to have the ordered legs. */
+  get followsOrder(): boolean {
+    return this.#follower.followed !== null && this.#follower.followed === orderedKey(this.order);
+  }
+
+  /** On any node. */
+  get mayHaveFailedLeg(): boolean {
+    return this.#hasFailure || this.#init.host.replica.mayHaveLostWrites;
+  }
+
   /** Why I/O of this node waits for the sake of a leg, until somebody repairs it. */
   get trouble(): string | null {
     const { aside, report } = this.#follower;
@@ -153,6 +170,12 @@ export class LegCare {
     const numbers = failure instanceof LostWritesError && this.order?.off == null ? failure.legs : [];
     this.#follower.noteFailed(numbers.flatMap((number) => this.#table.identities.get(number) ?? []));
     this.suspect();
+  }
+
+  /** The leg has bad sectors that cannot be repaired. */
+  failLeg(deviceNumber: string): void {
+    this.#follower.noteFailed([this.#table.identities.get(deviceNumber) ?? []].flat());
+    this.#wake();
   }
 
   /** The kernel resumes a table. `isOther`: not the one that had the mirror. */

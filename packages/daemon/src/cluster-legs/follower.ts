@@ -1,4 +1,5 @@
 import { retireTable } from '@dmlog/cluster';
+import { mirrorNameOf } from '@dmlog/device-mapper';
 import * as z from 'zod';
 import type { Logger } from '../base/logging.js';
 import { parseJson } from '../base/parse-json.js';
@@ -41,8 +42,12 @@ interface FollowerInit {
   readonly kept: KeptNote | null;
   /** Called when the report or {@link LegFollower.admitted} has changed. Throws once the log is given up. */
   readonly onChange: () => void;
+  /** Resolves when no read of the mirror reaches a leg directly. */
+  readonly stopDirectReads?: () => Promise<void>;
   readonly logger: Logger;
 }
+
+const nameOf = ({ device }: SeenTable): string => mirrorNameOf(device.name);
 
 /** Makes this node's table what the writer orders, and reports what this node sees of the legs. */
 export class LegFollower {
@@ -210,7 +215,7 @@ export class LegFollower {
     const table = await own.see().catch(() => null);
     if (table?.repeatsLeg === true) {
       this.isTurnedAway = (await own.turnAway().catch(() => null)) !== null;
-      this.#say(`MIRROR ${table.device.name} MUST NOT START: it lacks a leg that the other nodes use`);
+      this.#say(`MIRROR ${nameOf(table)} MUST NOT START: it lacks a leg that the other nodes use`);
     }
     this.isScreened = true;
   }
@@ -233,7 +238,8 @@ export class LegFollower {
     return missing.length > 0 || repeatsLeg || this.#init.table.hasUnused(used);
   }
 
-  async #turnAway({ device: { name } }: SeenTable, legs: SharedLegs, doomed?: SharedLeg[]): Promise<void> {
+  async #turnAway(table: SeenTable, legs: SharedLegs, doomed?: SharedLeg[]): Promise<void> {
+    const name = nameOf(table);
     const away = doomed ?? (await this.probe(legs.used));
     const again = await this.#init.table.turnAway();
     const what = `the other nodes use ${namesOf(legs.used)}, in this order`;
@@ -269,6 +275,8 @@ export class LegFollower {
     });
     this.admitted = null;
     this.#keep(this.followed, this.isHalted);
+    // The suspend has done that, unless it found no daemon.
+    await this.#init.stopDirectReads?.();
     // The next table will not show this. The letters of a table that stood still are old news.
     const failed = wasLive ? await own.failed(table) : [];
     onChange();
@@ -311,7 +319,8 @@ export class LegFollower {
     await this.#suspend(table);
   }
 
-  #stepAside({ device: { name } }: SeenTable, away: readonly SharedLeg[]): void {
+  #stepAside(table: SeenTable, away: readonly SharedLeg[]): void {
+    const name = nameOf(table);
     const why = `this node cannot reach leg ${namesOf(away)}, which the mirror uses`;
     if (this.aside !== why) this.#say(`I/O OF ${name} WAITS: ${why}. It goes on when the path is repaired`);
     this.aside = why;

@@ -61,6 +61,8 @@ export interface ClusterDaemon {
   readonly again: (seq: number, port: number) => void;
   readonly send: (bytes: Uint8Array, port: number) => void;
   readonly onTickNeeded: () => void;
+  /** Resolves when no read of the mirror with this log reaches a leg directly. */
+  readonly stopDirectReads: (uuid: string) => Promise<void>;
 }
 
 /** What serves the clustered logs of a daemon. */
@@ -123,6 +125,7 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],
         isReloading: () => reloader?.isAt(host) === true,
+        stopDirectReads: () => daemon.stopDirectReads(host.uuid),
         logger,
       }),
     standbyOf: standbysOf(access, daemon),

@@ -1,6 +1,7 @@
 import { ClusteredLog } from '@dmlog/cluster';
 import type { Effects, LegNote, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
+import { SharedReads } from '../cluster-legs/shared-reads.js';
 import type { MapperDevice } from '../device/mapper-control.js';
 import type { NameLookup } from '../logs/name-lookup.js';
 import { type ImageStore, type Legs, newServedCounters, type Served } from '../logs/served.js';
@@ -17,6 +18,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly store: ImageStore | null;
   readonly legs: Legs | null;
   readonly counters = newServedCounters();
+  readonly reads: SharedReads | undefined;
   readonly #lookup: NameLookup;
   readonly #onDiscard: () => void;
   readonly #file: { discard(): void } | null;
@@ -44,6 +46,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.log = new ClusteredLog(init.host.replica, init.reconnected, init.memory);
     this.store = init.store;
     this.legs = init.legs;
+    this.reads = init.parameters.directReads && new SharedReads(init.host);
     this.#file = init.file;
     this.#lookup = init.lookup;
     this.#onDiscard = init.onDiscard;

@@ -38,6 +38,8 @@ function failureOf(log: LogStatus, legs: string): Condition | null {
   if ((cluster?.unfenced?.length ?? 0) > 0) return bad('not fenced');
   // The daemon exchanges the table of a log that it has found again by itself.
   if ((needsTable ?? 'reconnected') !== 'reconnected') return bad('in doubt');
+  if (log.reads?.failure !== undefined) return bad('I/O waits');
+  if (log.reads?.repairs.some(({ lostSectors }) => lostSectors > 0)) return bad('sectors lost');
   const [fault] = log.deviceFaults ?? [];
   return fault === undefined ? null : bad(`${fault.role} ${fault.kind}`);
 }
@@ -48,5 +50,5 @@ function delayOf(log: LogStatus): Condition | null {
   if (cluster !== undefined && cluster.phase !== 'active') return busy('joining');
   if (cluster !== undefined && cluster.staleCount + cluster.givenUpCount > 0) return busy('in doubt');
   if (knowsRegions(log) && log.inSyncCount < log.regionCount) return busy('copying');
-  return null;
+  return log.reads?.repairs.some(({ isRunning }) => isRunning) ? busy('repairing') : null;
 }

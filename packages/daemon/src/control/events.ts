@@ -3,7 +3,7 @@ import { missingOf, sinceWhen } from '../legs/status.js';
 import { withoutLog } from '../legs/troubles.js';
 import { logAdvice } from '../legs/words.js';
 import type { ClusterStatus, DaemonStatus, DeclaredMirror, LogStatus } from '../status/schema.js';
-import { declaredChanges, faultChanges, HEALTH_EVENTS } from './health-events.js';
+import { declaredChanges, faultChanges, HEALTH_EVENTS, repairChanges } from './health-events.js';
 
 /** How often the status is compared with the previous status, while a client watches. */
 export const WATCH_MS = 250;
@@ -181,6 +181,7 @@ function* foundChanges(before: LogStatus | null, now: LogStatus): Iterable<Chang
   }
   yield* legChanges(before, now);
   yield* faultChanges(before, now);
+  yield* repairChanges(before, now);
   if (now.notBelieved == null || before?.notBelieved === now.notBelieved) return;
   yield {
     event: 'out-of-sync',

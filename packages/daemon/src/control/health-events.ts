@@ -7,6 +7,9 @@ export const HEALTH_EVENTS = [
   'device-answers',
   'mirror-down',
   'mirror-up',
+  'read-failed',
+  'sectors-repaired',
+  'sectors-lost',
 ] as const;
 
 interface Change {
@@ -29,6 +32,24 @@ export function* faultChanges(before: LogStatus | null, now: LogStatus): Iterabl
     faults.some((other) => role === 'mirror' || other.device === device);
   for (const fault of old.filter((known) => !lasts(known)))
     yield { event: 'device-answers', message: `${faultPlace(fault)} works again` };
+}
+
+/** What the daemon has found and done since a leg failed a read. The repairs go on from table to table. */
+export function* repairChanges(before: LogStatus | null, now: LogStatus): Iterable<Change> {
+  if (before === null || now.state !== 'live') return;
+  for (const { leg, isRunning, repairedSectors, lostSectors } of now.reads?.repairs ?? []) {
+    const old = before.reads?.repairs.find((repair) => repair.leg === leg);
+    if (isRunning && old?.isRunning !== true)
+      yield {
+        event: 'read-failed',
+        message: `leg ${leg} has failed a read: the daemon looks for bad sectors`,
+      };
+    const repaired = repairedSectors - (old?.repairedSectors ?? 0);
+    if (repaired > 0)
+      yield { event: 'sectors-repaired', message: `${repaired} sectors of leg ${leg} were rewritten` };
+    if (lostSectors > (old?.lostSectors ?? 0))
+      yield { event: 'sectors-lost', message: `no leg can read ${lostSectors} sectors: see dmlogctl doctor` };
+  }
 }
 
 /** Declared mirrors that went down, or came up after that. */

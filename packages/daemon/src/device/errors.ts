@@ -102,3 +102,17 @@ export function plainReason(error: unknown): string {
 function isSystemError(error: unknown): error is Error & { code: string } {
   return error instanceof Error && 'syscall' in error && error.message.startsWith(`${systemCode(error)}: `);
 }
+
+const OWN_FAULTS: readonly string[] = [
+  'EMFILE',
+  'ENFILE',
+  'ENOMEM',
+  'EAGAIN',
+  'EINTR',
+  'EACCES',
+  'EPERM',
+  'ENOENT',
+];
+
+/** Whether this is an error of the process, which says nothing of a device. */
+export const isOwnFault = (error: unknown): boolean => OWN_FAULTS.includes(systemCode(error));

@@ -1,6 +1,7 @@
 /** Reads and writes a mirror's legs past the mirror and past the page cache. */
 import type { RecordedLeg } from '@dmlog/log';
 import { closeDescriptor, O, readDescriptor, writeDescriptor } from './descriptor.js';
+import { isOwnFault } from './errors.js';
 import { openNumbered } from './numbered-device.js';
 import { SECTOR_BYTES } from './sysfs.js';
 
@@ -30,6 +31,30 @@ export async function openLegs(places: readonly LegPlace[]): Promise<LegIo[]> {
     await Promise.all(legs.map((leg) => leg.close()));
     throw error;
   }
+}
+
+/** Those of these ranges that the leg fails to read. None is longer than `buffer`, which is aligned. */
+export async function unreadableOf<Range extends { readonly from: number; readonly length: number }>(
+  place: LegPlace,
+  ranges: readonly Range[],
+  buffer: Uint8Array,
+): Promise<Range[]> {
+  if (ranges.length === 0) return [];
+  const leg = await openLeg(place, false).catch(throwOwnFault);
+  const unreadable: Range[] = [];
+  const canRead = ({ from, length }: Range) =>
+    leg?.read(buffer.subarray(0, length), from).then(() => true, throwOwnFault);
+  try {
+    for (const range of ranges) if ((await canRead(range)) !== true) unreadable.push(range);
+  } finally {
+    await leg?.close();
+  }
+  return unreadable;
+}
+
+function throwOwnFault(error: unknown): null {
+  if (isOwnFault(error)) throw error;
+  return null;
 }
 
 async function openLeg(place: LegPlace, isWritable: boolean): Promise<LegIo> {

@@ -6,7 +6,7 @@
  * cache at a power cut would otherwise differ in a region that is already clean on the log.
  */
 
-import type { Dmsetup } from '@dmlog/device-mapper';
+import { type Dmsetup, uuidsOf } from '@dmlog/device-mapper';
 import { closeDescriptor, O, syncDescriptor } from './descriptor.js';
 import { DeviceError, LostWritesError, mayHaveLostWrites, reason, systemCode } from './errors.js';
 import { hasFailedLeg, hidesFailures } from './leg-letters.js';
@@ -105,7 +105,7 @@ export class LegFlusher {
   async mirror(withLetters = false): Promise<MapperDevice | null> {
     if (this.#control === null) return null;
     try {
-      const [holder] = await mapperHoldersOf(this.#logDevice, this.#roots);
+      const holder = await this.#holder();
       if (holder === undefined) return null;
       const run = this.#dmsetup;
       this.#hidesFailures = run !== null && hidesFailures(await this.#control.table(holder));
@@ -131,7 +131,7 @@ export class LegFlusher {
   /** The legs of the live table whose log has this uuid. Null if they cannot be determined. */
   async survey(uuid: string): Promise<SurveyedLeg[] | null> {
     const control = this.#control;
-    const [holder] = control === null ? [] : await mapperHoldersOf(this.#logDevice, this.#roots);
+    const holder = control === null ? undefined : await this.#holder();
     return holder === undefined ? null : surveyLegs((await control?.table(holder)) ?? [], uuid, this.#roots);
   }
 
@@ -174,6 +174,14 @@ export class LegFlusher {
     await this.#waiting?.catch(() => undefined);
     await this.#running?.catch(() => undefined);
     await this.#forget();
+  }
+
+  /** The mirror's device. While direct reads are switched on or off, a second one has loaded the same log. */
+  async #holder(): Promise<string | undefined> {
+    const holders = await mapperHoldersOf(this.#logDevice, this.#roots);
+    for (const holder of holders.length > 1 ? holders : [])
+      if (uuidsOf((await this.#control?.table(holder).catch(() => [])) ?? []).length > 0) return holder;
+    return holders[0];
   }
 
   #run(): Promise<void> {

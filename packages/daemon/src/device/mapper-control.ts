@@ -17,9 +17,9 @@
  * |          20 |    4 | target_count | out                                                           |
  * |          28 |    4 | flags        | in and out                                                    |
  * |          32 |    4 | event_nr     | out                                                           |
- * |          40 |    8 | dev          | in: which device, as name (at 48) and uuid (at 176) are empty |
- * |          48 |  128 | name         | out                                                           |
- * |         176 |  129 | uuid         | out                                                           |
+ * |          40 |    8 | dev          | in and out. One of these three says which device is meant     |
+ * |          48 |  128 | name         | in and out                                                    |
+ * |         176 |  129 | uuid         | in and out                                                    |
  *
  * | dm_target_spec at | size | field        | note                                  |
  * |                 0 |    8 | sector_start |                                       |
@@ -30,7 +30,9 @@
  */
 import fs from 'node:fs';
 import { getSystemErrorName } from 'node:util';
-import { SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
+import { parseLines } from '@dmlog/device-mapper';
+import { systemCode } from './errors.js';
+import { deviceNumberOf, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
 
 const HEAD_BYTES = 312;
 const TARGET_BYTES = 40;
@@ -54,6 +56,8 @@ const UUID_BYTES = 129;
 const DEV_STATUS = 0xc138_fd07;
 const TABLE_STATUS = 0xc138_fd0c;
 const FLAGS = {
+  readOnly: 1 << 0,
+  suspended: 1 << 1,
   /** The table line, not the status. */
   statusTable: 1 << 4,
   bufferFull: 1 << 8,
@@ -81,6 +85,18 @@ export interface MapperDevice {
   readonly hasFailedLeg?: boolean;
 }
 
+/** Names a device: by `major:minor`, by its name as the kernel has it, or by its uuid. */
+export type DeviceKey = string | { readonly name: string } | { readonly uuid: string };
+
+/** A device with its live table, at one moment. */
+export interface InspectedDevice extends MapperDevice {
+  readonly deviceNumber: string;
+  readonly readOnly: boolean;
+  /** False until a suspend has ended. */
+  readonly isSuspended: boolean;
+  readonly lines: readonly string[];
+}
+
 /** /dev/mapper/control, open for as long as the process lives. */
 export class MapperControl {
   readonly #fd: number;
@@ -102,17 +118,41 @@ export class MapperControl {
 
   /** The lines of the device's live table, as `dmsetup table` prints them. Rejects like {@link device}. */
   async table(deviceNumber: string): Promise<string[]> {
-    for (let bytes = TABLE_BYTES; bytes <= TABLE_BYTES_MAX; bytes *= 4) {
-      const question = encodeQuestion(deviceNumber, bytes, FLAGS.noFlush | FLAGS.statusTable);
-      await this.#ask(TABLE_STATUS, question);
-      const lines = decodeLines(question);
-      if (lines !== null) return lines;
+    return (await this.#askTable(deviceNumber)).lines;
+  }
+
+  /** Null: there is no such device. */
+  async inspect(key: DeviceKey): Promise<InspectedDevice | null> {
+    try {
+      const { answer, lines } = await this.#askTable(key);
+      const data = viewOf(answer);
+      const flags = data.getUint32(AT.flags, true);
+      return {
+        ...decodeDevice(answer),
+        deviceNumber: deviceNumberOf(data.getUint32(AT.dev, true)),
+        readOnly: (flags & FLAGS.readOnly) !== 0,
+        isSuspended: (flags & FLAGS.suspended) !== 0,
+        lines: parseLines(lines.join('\n')),
+      };
+    } catch (error) {
+      if (systemCode(error) === 'ENXIO') return null;
+      throw error;
     }
-    throw new Error(`the table of ${deviceNumber} has more than ${TABLE_BYTES_MAX} bytes`);
   }
 
   close(): void {
     fs.closeSync(this.#fd);
+  }
+
+  async #askTable(key: DeviceKey): Promise<{ answer: Uint8Array; lines: string[] }> {
+    for (let bytes = TABLE_BYTES; bytes <= TABLE_BYTES_MAX; bytes *= 4) {
+      const answer = encodeQuestion(key, bytes, FLAGS.noFlush | FLAGS.statusTable);
+      await this.#ask(TABLE_STATUS, answer);
+      const lines = decodeLines(answer);
+      if (lines !== null) return { answer, lines };
+    }
+    const device = typeof key === 'string' ? key : Object.values(key).join();
+    throw new Error(`the table of ${device} has more than ${TABLE_BYTES_MAX} bytes`);
   }
 
   #ask(request: number, question: Uint8Array): Promise<void> {
@@ -127,9 +167,11 @@ export class MapperControl {
 }
 
 /** `dev` as the kernel's huge_encode_dev() has it (include/linux/kdev_t.h). */
-function encodeQuestion(deviceNumber: string, bytes: number, flags: number): Uint8Array {
-  const [major = 0, minor = 0] = deviceNumber.split(':').map(Number);
+function encodeQuestion(key: DeviceKey, bytes: number, flags: number): Uint8Array {
+  const [major = 0, minor = 0] = typeof key === 'string' ? key.split(':').map(Number) : [];
   const question = new Uint8Array(bytes);
+  if (typeof key !== 'string' && 'name' in key) question.set(Buffer.from(key.name, 'latin1'), AT.name);
+  else if (typeof key !== 'string') question.set(Buffer.from(key.uuid, 'latin1'), AT.uuid);
   const data = new DataView(question.buffer);
   data.setUint32(AT.version, 4, true);
   data.setUint32(AT.dataSize, bytes, true);

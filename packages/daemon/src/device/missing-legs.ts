@@ -10,7 +10,7 @@ import {
   syncDescriptor,
   writeDescriptor,
 } from './descriptor.js';
-import { systemCode } from './errors.js';
+import { isOwnFault } from './errors.js';
 import { currentBoot, findLeg } from './found-legs.js';
 import { nodePathsOf, SECTOR_BYTES, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
 
@@ -97,24 +97,12 @@ export async function canRead(deviceNumber: string, offsetSectors: number): Prom
   return count === PROBE_BYTES;
 }
 
-/** Errors of this process, which say nothing of a device. */
-const OWN_FAULTS: readonly string[] = [
-  'EMFILE',
-  'ENFILE',
-  'ENOMEM',
-  'EAGAIN',
-  'EINTR',
-  'EACCES',
-  'EPERM',
-  'ENOENT',
-];
-
 /**
  * Whether the leg fails a flush, or reads of both its first two pages: a single bad sector is no dead disk.
  * Never rejects.
  */
 export async function isFailing(leg: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>): Promise<boolean> {
-  const failure = (error: unknown): boolean => !OWN_FAULTS.includes(systemCode(error));
+  const failure = (error: unknown): boolean => !isOwnFault(error);
   const failsRead = (page: number): Promise<boolean> =>
     canRead(leg.deviceNumber ?? '', leg.offsetSectors + (page * PROBE_BYTES) / SECTOR_BYTES).then(
       (isRead) => !isRead,

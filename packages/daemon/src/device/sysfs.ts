@@ -4,6 +4,7 @@
  */
 import { readdir, readFile, realpath } from 'node:fs/promises';
 import { basename } from 'node:path';
+import { isInnerUuid, mirrorNameOf } from '@dmlog/device-mapper';
 import { DeviceError, systemCode } from './errors.js';
 
 /** Where the kernel's trees are mounted. Tests give a tree of their own. */
@@ -151,7 +152,7 @@ export async function mirrorName(
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<string | null> {
   const holders = logDeviceNumber === null ? [] : await holderNamesOf(logDeviceNumber, roots).catch(() => []);
-  if (holders.length > 0) return holders[0] as string;
+  if (holders.length > 0) return mirrorNameOf(holders[0] as string);
   for (const device of await readNames(`${roots.sysfsRoot}/block`)) {
     const directory = `${roots.sysfsRoot}/block/${device}/dm`;
     if (device.startsWith('dm-') && (await readTrimmed(`${directory}/uuid`)) === uuid)
@@ -171,6 +172,8 @@ export async function siblingsOf(deviceNumber: string, roots: SystemRoots = SYST
     if (!holder.startsWith('dm-')) continue;
     const slaves = `${directory}/holders/${holder}/slaves`;
     for (const slave of await readNames(slaves)) {
+      // While direct reads are switched on or off, one device has both kinds of table.
+      if (isInnerUuid((await readTrimmed(`${slaves}/${slave}/dm/uuid`)) ?? '')) continue;
       const number = await readTrimmed(`${slaves}/${slave}/dev`);
       if (number !== null && isDeviceNumber(number)) found.add(number);
       // The link of a pulled disk stays while a table holds it. Its cache is gone, and nothing can flush it.
@@ -197,6 +200,16 @@ export async function stackedDevicesOf(
     if (number !== null) found.push(...(await stackedDevicesOf(number, roots)));
   }
   return found;
+}
+
+/** Whether a whole device takes flushes and discards, as a text to compare. */
+export async function queueTraitsOf(
+  deviceNumber: string,
+  roots: SystemRoots = SYSTEM_ROOTS,
+): Promise<string> {
+  const queue = `${await blockDirectory(deviceNumber, roots)}/queue`;
+  const discards = Number(await readTrimmed(`${queue}/discard_max_bytes`)) > 0;
+  return `${await readTrimmed(`${queue}/write_cache`)}, discards ${discards}`;
 }
 
 /** The percentage of time that the kernel may spend on the resync of mirrors (dm-raid1.c). */

@@ -1,4 +1,4 @@
-import { type Dmsetup, isLvmUuid, mapperUuidOf } from '@dmlog/device-mapper';
+import { type Dmsetup, isLvmUuid, mapperUuidOf, mirrorNameOf } from '@dmlog/device-mapper';
 import { type ImageDoubt, isCopying, type RecordedLeg, type SyncMode, wholeLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import type { DmsetupShell } from '../device/dmsetup-shell.js';
@@ -127,7 +127,7 @@ export class LegKeeper {
       if (found === null || isLvmUuid(await mapperUuidOf(this.#beside.ask, found.name))) return;
       const before = memory.note ?? mirror.previousLegs ?? null;
       const subject = { ...subjectOf(found.legs, before), recordsResync: start !== null };
-      memory.identify(found.name, subject.devices);
+      memory.identify(mirrorNameOf(found.name), subject.devices);
       const { note } = memory;
       const plan = planStart(start === 'sync' || note?.stamp !== undefined ? null : note, subject, isWhole);
       if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withhold?.();
@@ -324,7 +324,8 @@ export class LegKeeper {
     );
     // Another table has come meanwhile.
     if (care.mirror !== mirror) return null;
-    const about = { uuid, mirror: found.name };
+    const name = mirrorNameOf(found.name);
+    const about = { uuid, mirror: name };
     const { otherwise } = care;
     care.otherwise = null;
     if (plan.kind !== 'leave') mirror.failuresNoted();
@@ -339,7 +340,7 @@ export class LegKeeper {
       if (!care.isStuck)
         this.#logger.error(
           about,
-          `LEG ${dead} IS DEAD, and no other leg has all data: writes to ${found.name} ${plan.dead.length < seen.length ? 'wait' : 'fail'}. Repair it, then: dmlogctl recover ${found.name}`,
+          `LEG ${dead} IS DEAD, and no other leg has all data: writes to ${name} ${plan.dead.length < seen.length ? 'wait' : 'fail'}. Repair it, then: dmlogctl recover ${name}`,
         );
       care.isStuck = true;
       // The kernel has seen no failure of the survivor, which may work again.
@@ -354,7 +355,7 @@ export class LegKeeper {
     for (const leg of plan.dead) care.returns.failed(leg);
     this.#logger.error(
       { ...about, dead, afterMs: Math.round(performance.now() - care.suspectSince) },
-      `LEG ${dead} IS DEAD: ${found.name} goes on with ${namesOf(plan.legs)}${plan.legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${found.name} <old> <new>`,
+      `LEG ${dead} IS DEAD: ${name} goes on with ${namesOf(plan.legs)}${plan.legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${name} <old> <new>`,
     );
     return null;
   }
@@ -378,9 +379,10 @@ export class LegKeeper {
     const exchange = async () =>
       !care.isSuspect && exchangeLegs(this.#run, found, uuid, [...staying, ...back]);
     if (!(await this.#inTurn(mirror, exchange))) return care.isSuspect ? null : RETRY_MS;
+    const name = mirrorNameOf(found.name);
     this.#logger.warn(
-      { uuid, mirror: found.name, legs: namesOf(back) },
-      `leg ${namesOf(back)} of ${found.name} is back: it gets what was written without it`,
+      { uuid, mirror: name, legs: namesOf(back) },
+      `leg ${namesOf(back)} of ${name} is back: it gets what was written without it`,
     );
     return null;
   }

@@ -5,6 +5,7 @@ import {
   exchangeTable,
   loadCommand,
   mapperUuidOf,
+  mirrorNameOf,
   parseMirrorLine,
   readDevice,
   withLegFirst,
@@ -48,7 +49,8 @@ export async function stopStart(
   try {
     const refused = await refuseStart(beside, uuid, rightFirst);
     if (refused === null) return true;
-    const { kind, name, again } = refused;
+    const { kind, again } = refused;
+    const name = mirrorNameOf(refused.name);
     const what =
       kind === 'removed'
         ? `MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS`

@@ -68,6 +68,8 @@ export class ServedLegs implements KeptMirror {
   /** How a core log began. Null: before this process. */
   #start: SyncMode | null = null;
   #hasLearnt = false;
+  /** `major:minor` of legs that a repair has given up. */
+  readonly #beyondRepair: string[] = [];
   #learning: Promise<void> | null = null;
   /** Called when the write of the legs' record has ended. */
   #onRecorded: ((isRecorded: boolean) => void) | null = null;
@@ -111,7 +113,14 @@ export class ServedLegs implements KeptMirror {
   }
 
   get failedLegs(): string[] {
-    return this.#init.failedCopies().flatMap((place) => this.recorded?.devices[place]?.deviceNumber ?? []);
+    const devices = this.recorded?.devices ?? [];
+    const failedCopies = this.#init.failedCopies().flatMap((place) => devices[place]?.deviceNumber ?? []);
+    return [...failedCopies, ...this.#beyondRepair];
+  }
+
+  /** The kernel's events or the daemon's own I/O say so. */
+  get mayHaveFailedLeg(): boolean {
+    return this.#events.hasFailed || this.facts.hasLostWrites || this.failedLegs.length > 0;
   }
 
   get hasLeftLog(): boolean {
@@ -198,6 +207,12 @@ export class ServedLegs implements KeptMirror {
     }
     keeper.suspect(this);
     return true;
+  }
+
+  /** The leg has bad sectors that cannot be repaired. */
+  failLeg(deviceNumber: string): void {
+    this.#beyondRepair.push(deviceNumber);
+    this.failed();
   }
 
   /** A core log whose legs are left to the operator, or to LVM, has no other way to its mirror's events. */

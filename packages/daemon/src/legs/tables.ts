@@ -8,6 +8,7 @@ import {
   type LiveDevice,
   legsIn,
   makeStandIn,
+  mirrorNameOf,
   parseLines,
   parseMirrorLine,
   parseMirrorStatus,
@@ -59,7 +60,8 @@ export async function exchangeLegs(
   legs: readonly Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>[],
 ): Promise<boolean> {
   if (device.state === 'busy') return false;
-  const { name, lines } = device;
+  const { lines } = device;
+  const name = mirrorNameOf(device.name);
   const places: TableLeg[] = legs.map(({ deviceNumber, offsetSectors }) => ({
     device: deviceNumber as string,
     offsetSectors,

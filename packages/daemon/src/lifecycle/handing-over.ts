@@ -18,6 +18,7 @@ export interface HandingOverInit {
   readonly logs: LogRegistry<Served>;
   readonly owed: OwedRequests;
   readonly ticker: Ticker;
+  readonly readPaths: { readonly isBusy: boolean };
   readonly haste: Haste | undefined;
   /** The daemon is stopping, so it hands nothing over. */
   readonly isStopping: () => boolean;
@@ -39,7 +40,7 @@ export class HandingOver implements DaemonHandOver {
   }
 
   async pause(): Promise<PreviousDaemon | null> {
-    const { socket, logs, owed, ticker, haste, isStopping } = this.#init;
+    const { socket, logs, owed, ticker, readPaths, haste, isStopping } = this.#init;
     if (isStopping()) return null;
     // Requests are answered meanwhile.
     const haveLegsAnswered = await legsAnswer(logs);
@@ -49,7 +50,7 @@ export class HandingOver implements DaemonHandOver {
     const pausedAtMs = monotonicMs();
     socket.pause();
     // The end of a write may have begun another flush.
-    const isBusy = () => isWriting(logs) || (haveLegsAnswered && isFlushing(logs));
+    const isBusy = () => isWriting(logs) || readPaths.isBusy || (haveLegsAnswered && isFlushing(logs));
     await until(() => owed.count <= 0 && !isBusy(), PAUSE_MS_MAX);
     // A write of this process must not reach the device after one of the next. A missing answer does no harm,
     // as the kernel is asked to repeat its request. But a CTR that waits for a device counts as a write: both

@@ -8,6 +8,7 @@ import type { OpenedStore } from '../device/opened-store.js';
 import type { TableLock } from '../device/table-lock.js';
 import type { LogTypes } from '../logs/local-logs.js';
 import type { Served } from '../logs/served.js';
+import type { ReadSite } from '../read-path/site.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 
 /** What tests and tools may exchange: faults are injected here, never in the daemon itself. */
@@ -22,6 +23,8 @@ export interface ServeParts {
   readonly dmsetup?: Dmsetup;
   /** Taken for exchanges by `dmsetup`, if that is given. */
   readonly tableLock?: TableLock;
+  /** The devices of mirrors with direct reads. Default: this machine's. */
+  readonly readSite?: ReadSite;
   /**
    * Log types besides `core` and `disk`, by their name in the table line. They live in memory and take the
    * arguments of `core`.

@@ -23,6 +23,8 @@ export interface LogMakingInit {
   readonly allocateImage: (bytes: number) => Uint8Array;
   /** The mirror's device-mapper name by its log's uuid and log device, or null. */
   readonly findName: (uuid: string, logDeviceNumber: string | null) => Promise<string | null>;
+  /** Throws if the daemon cannot keep a read path. */
+  readonly requireReadPaths: () => void;
   readonly logger: Logger;
 }
 
@@ -48,7 +50,10 @@ export class LogMaking {
   /** @throws ConstructorError that names the argument. */
   parse(text: string): LogParameters {
     const { clustered, logTypes } = this.#init;
-    return parseConstructor(text, { clustered: clustered !== null, memoryTypes: [...logTypes.keys()] });
+    const options = { clustered: clustered !== null, memoryTypes: [...logTypes.keys()] };
+    const parameters = parseConstructor(text, options);
+    if (parameters.directReads) this.#init.requireReadPaths();
+    return parameters;
   }
 
   kindOf({ clustered }: LogParameters): LogKind {

@@ -1,5 +1,5 @@
 import { Presence, type Replica } from '@dmlog/cluster';
-import { completeLegsFirst, type Dmsetup, reloadMirrors } from '@dmlog/device-mapper';
+import { completeLegsFirst, type Dmsetup, mirrorNameOf, reloadMirrors } from '@dmlog/device-mapper';
 import type { Logger } from '../base/logging.js';
 import { reason } from '../device/errors.js';
 
@@ -107,7 +107,7 @@ export class Reloader {
       );
       if (mirrors.length === 0) throw new Error(`no mirror has a log of this uuid`);
       for (const { name, outcome } of mirrors) {
-        const about = { uuid, mirror: name };
+        const about = { uuid, mirror: mirrorNameOf(name) };
         if (outcome === 'reloaded') this.#logger.info(about, 'table reloaded');
         else if (outcome === 'at-work')
           this.#logger.warn(about, `table not reloaded: ${name} ${AT_WORK}; ${AGAIN}`);

@@ -19,7 +19,7 @@ export interface LogRestorerInit {
   readonly state: RuntimeState | null;
   readonly cluster: Pick<ClusterService, 'logs' | 'prepare'> | null;
   /** Called for each log that was found again: it may want ticks. */
-  readonly onRestored: () => void;
+  readonly onRestored: (served: Served) => void;
   readonly logger: Logger;
 }
 
@@ -182,7 +182,7 @@ export class LogRestorer {
       { uuid, state, inSync: inSyncCount, regions: regionCount, dirty: dirtyCount },
       'log found again as it was',
     );
-    this.#init.onRestored();
+    this.#init.onRestored(served);
   }
 
   #sayNotUsed({ identity, path }: StateFile, problem: string): void {

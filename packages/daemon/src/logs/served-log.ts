@@ -19,6 +19,7 @@ import { LogStandby } from '../legs/log-standby.js';
 import type { MemoryLegs } from '../legs/memory-legs.js';
 import { ServedLegs } from '../legs/served-legs.js';
 import { disbelief } from '../legs/words.js';
+import { LocalReads } from '../read-path/local-reads.js';
 import type { LateValues } from '../requests/late-values.js';
 import { Unanswered } from '../requests/unanswered.js';
 import type { Copier, CopierParts } from '../resync/copier.js';
@@ -70,6 +71,7 @@ export class ServedLog implements Served, IoTable {
   readonly store: ImageStore | null;
   readonly legs: Legs | null;
   readonly copier: Copier | undefined;
+  readonly reads: LocalReads | undefined;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
   readonly #kept: KeptLog | null;
@@ -138,6 +140,7 @@ export class ServedLog implements Served, IoTable {
             logger: init.logger,
           });
     this.copier = this.#resync?.copier;
+    this.reads = this.parameters.directReads && new LocalReads(init.log, this.#mirrorLegs, this.counters);
     this.#io = new DeviceIo({
       uuid: init.name.uuid,
       device: this.device,

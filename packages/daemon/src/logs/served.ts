@@ -1,7 +1,9 @@
 import type { DirtyLog, Effects, LegNote, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import type { FrameView } from '@dmlog/protocol';
+import type { LegPlace } from '../device/leg-io.js';
 import type { LegComparison, Places, SurveyedLeg } from '../device/leg-survey.js';
 import type { MapperDevice } from '../device/mapper-control.js';
+import type { Range } from '../resync/copy-range.js';
 
 /**
  * What a disk log needs of its device. `LogDevice` is the real one; tests and other log types bring their
@@ -98,6 +100,37 @@ export interface ServedCopier {
   stopFor(seq: number, port: number, effects: Effects): boolean;
 }
 
+/** Where the reads of a live mirror may go. */
+export type ReadVerdict =
+  /** Each of these has all acknowledged data for as long as the table is live. In the table's order. */
+  | { readonly kind: 'legs'; readonly legs: readonly LegPlace[] }
+  /** Only the mirror itself knows which leg to read. */
+  | { readonly kind: 'unsure'; readonly why: string }
+  /** The nodes of a cluster are changing the legs. */
+  | { readonly kind: 'halted' };
+
+/** Blocks that `leg` cannot read, and `source` can. */
+export interface Rewrite {
+  readonly leg: LegPlace;
+  readonly source: LegPlace;
+  readonly blocks: readonly Range[];
+  /** Aligned for direct I/O, and at least one block long. */
+  readonly buffer: Uint8Array;
+  /** Runs `work` at once. No request of the mirror is answered until it has ended. */
+  readonly withoutRequests: (work: () => Promise<void>) => Promise<void>;
+  /** No write begins while this is true. */
+  readonly isStopped: () => boolean;
+}
+
+/** What the read path of a mirror needs of its live log. */
+export interface DirectReads {
+  verdict(): ReadVerdict;
+  /** Resolves with the blocks that were given to the leg. The others have to wait. */
+  rewrite(job: Rewrite): Promise<Range[]>;
+  /** Has the mirror go on without this leg, if another one works. */
+  dropLeg(deviceNumber: string): void;
+}
+
 /** A log as the dispatcher sees it: what answers the requests of one table. */
 export interface Served {
   readonly name: LogName;
@@ -115,6 +148,8 @@ export interface Served {
   readonly writing?: boolean;
   /** Absent: the daemon never copies between this log's legs. */
   readonly copier?: ServedCopier | undefined;
+  /** Absent: the mirror has no direct reads. */
+  readonly reads?: DirectReads | undefined;
   /** Whether a flush of the legs is under way. Absent: none. */
   readonly flushing?: boolean;
   /** Whether requests were left unanswered that are to be repeated when there is an answer. Absent: none. */

@@ -162,6 +162,26 @@ function legDetails(metrics: Metrics, take: () => DaemonStatus): void {
         }),
       ),
   );
+  const labels = ['uuid', 'luid', 'name', 'leg'];
+  const ofRepairs = (field: 'repairedSectors' | 'lostSectors') => () =>
+    take().logs.flatMap(({ uuid, luid, dmName, reads }) =>
+      (reads?.repairs ?? []).map((repair) => ({
+        labels: { uuid, luid, name: dmName ?? '', leg: repair.leg },
+        value: repair[field],
+      })),
+    );
+  metrics.labelledCounter(
+    'dmlog_leg_repaired_sectors_total',
+    'Sectors that a leg could not read, and that were rewritten from another. Only after a failed direct read.',
+    labels,
+    ofRepairs('repairedSectors'),
+  );
+  metrics.labelledGauge(
+    'dmlog_leg_lost_sectors',
+    'Sectors that neither this leg nor another can read.',
+    labels,
+    ofRepairs('lostSectors'),
+  );
 }
 
 function healthDetails(metrics: Metrics, take: () => DaemonStatus): void {

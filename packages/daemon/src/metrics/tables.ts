@@ -48,6 +48,11 @@ export const LOG_GAUGES: readonly LogMetric[] = [
     (log) => (log.deviceStatus === 'D' || log.deviceStatus === 'F' ? 0 : 1),
   ],
   [
+    'dmlog_log_direct_reads',
+    '1 while reads go straight to the legs.',
+    (log) => (log.reads?.path === 'direct' ? 1 : 0),
+  ],
+  [
     'dmlog_log_needs_table',
     '1 where a leg may have lost writes, until another table has copied what is in doubt.',
     (log) => ((log.needsTable ?? 'reconnected') === 'reconnected' ? 0 : 1),

@@ -32,6 +32,9 @@ export interface Constructor {
   construct(frame: Uint8Array, port: number, found: Served | null): void;
 }
 
+/** Sees the requests of mirrors with direct reads first. True: it has the kernel repeat the request later. */
+type Defers = (served: Served, view: FrameView, port: number) => boolean;
+
 /** Plain counters, read by metrics and status; never reset. */
 export interface DispatchCounters {
   /** By request type. */
@@ -70,6 +73,7 @@ export class Dispatcher {
   readonly #logger: Logger;
   readonly #onTickNeeded: () => void;
   readonly #restoring: (name: LogName) => Promise<void> | null;
+  readonly #defers: Defers;
   readonly #lastSeq: Uint32Array;
   readonly #reads: ReadRuns;
   #answersCtr: Constructor | null = null;
@@ -82,6 +86,7 @@ export class Dispatcher {
     onTickNeeded: () => void;
     /** The end of the attempt to find this log of the previous daemon, or null if none is due. */
     restoring?: (name: LogName) => Promise<void> | null;
+    defers?: Defers;
     /** `[0]` is told the sequence number of each request of the kernel. */
     lastSeq?: Uint32Array;
     transport?: Pick<Transport, 'repeatReply'>;
@@ -92,6 +97,7 @@ export class Dispatcher {
     this.#logger = init.logger;
     this.#onTickNeeded = init.onTickNeeded;
     this.#restoring = init.restoring ?? (() => null);
+    this.#defers = init.defers ?? (() => false);
     this.#lastSeq = init.lastSeq ?? new Uint32Array(1);
     this.#reads = new ReadRuns(init.transport ?? {}, this.counters.requests);
     this.handle = (offset, length, port) => this.#handle(offset, length, port);
@@ -118,6 +124,7 @@ export class Dispatcher {
     const served = this.logs.find(view);
     if (type === RequestType.CTR) return this.#construct(offset, length, port, served);
     if (served === null) return this.#notServed(view, port);
+    if (served.reads !== undefined && this.#defers(served, view, port)) return REPLY_LATER;
     if (type === RequestType.RESUME && served.device !== null) {
       const verdict = settleImage(this.logs, served, this.#used.has(served));
       if (verdict !== ImageVerdict.OURS)

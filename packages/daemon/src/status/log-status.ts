@@ -4,9 +4,10 @@ import { legStatuses } from '../legs/status.js';
 import { lazyCountOf, lazyHitsOf } from '../logs/lazy-clear.js';
 import type { Served } from '../logs/served.js';
 import { clusterStatusOf } from './cluster-status.js';
-import type { LogStatus } from './schema.js';
+import type { LogStatus, ReadsStatus } from './schema.js';
+
 /** What a daemon tells of one of its logs. */
-export function statusOf(served: Served, health: HealthWatch | null): LogStatus {
+export function statusOf(served: Served, health: HealthWatch | null, reads?: ReadsStatus): LogStatus {
   const { log, name, counters, failedLog, copier } = served;
   const summary = log.summary();
   // In a cluster only the image knows what a missing leg lacks.
@@ -42,6 +43,7 @@ export function statusOf(served: Served, health: HealthWatch | null): LogStatus 
     legFailures: counters.legFailures,
     ...(copier?.failure == null ? {} : { copyFailure: copier.failure }),
     lazyHits: lazyHitsOf(log),
+    ...(reads === undefined ? {} : { reads }),
     ...(served instanceof ServedClusteredLog ? { cluster: clusterStatusOf(served.host) } : {}),
   };
 }

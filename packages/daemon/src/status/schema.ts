@@ -122,6 +122,36 @@ export const DeclaredMirror = z.object({
 });
 export type DeclaredMirror = z.infer<typeof DeclaredMirror>;
 
+/** What the daemon has done about a leg that failed a read. */
+export const RepairStatus = z.object({
+  /** `sdb` */
+  leg: z.string(),
+  /** It still looks for bad sectors, or has found some that it could not rewrite yet. */
+  isRunning: z.boolean(),
+  /** Totals since this daemon began to serve the mirror. */
+  repairedSectors: Count,
+  /** Sectors that no leg can read now, and the first of them. */
+  lostSectors: Count,
+  firstLostSector: Count.optional(),
+});
+export type RepairStatus = z.infer<typeof RepairStatus>;
+
+/** The way that the reads of a mirror with direct reads take. */
+export const ReadsStatus = z.object({
+  /**
+   * `direct`: to `legs`. `indirect`: through the mirror, for the reason `why`. `closed`: they wait for the
+   * mirror's next table. For a moment also `changing` or `unknown`.
+   */
+  path: z.string(),
+  /** Names. The first is read until it fails. */
+  legs: z.array(z.string()),
+  why: z.string().optional(),
+  /** Why the daemon cannot change the path. */
+  failure: z.string().optional(),
+  repairs: z.array(RepairStatus),
+});
+export type ReadsStatus = z.infer<typeof ReadsStatus>;
+
 /** A `LogSummary` of @dmlog/log and what the daemon knows besides. */
 export const LogStatus = z.object({
   uuid: z.string(),
@@ -186,6 +216,8 @@ export const LogStatus = z.object({
   copyFailure: z.string().optional(),
   /** Marks of regions that lazy clear still kept dirty: none of them cost a write, or a message. */
   lazyHits: Count.default(0),
+  /** Of mirrors with direct reads only. */
+  reads: ReadsStatus.optional(),
   /** Of clustered logs only. */
   cluster: ClusterStatus.optional(),
 });

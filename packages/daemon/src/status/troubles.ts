@@ -1,6 +1,7 @@
 import { outageWords } from '../cluster-log/words.js';
 import { faultTroubles } from '../health/words.js';
 import { type DeviceTrouble, deviceTroubles as localTroubles } from '../legs/troubles.js';
+import { readTroubles } from '../read-path/troubles.js';
 import type { LogStatus } from './schema.js';
 
 /**
@@ -9,7 +10,7 @@ import type { LogStatus } from './schema.js';
  * @param word the mirror as the operator types it.
  */
 export function deviceTroubles(log: LogStatus, word?: string): DeviceTrouble[] {
-  return [...missingDevices(log, word), ...faultTroubles(log, word)];
+  return [...missingDevices(log, word), ...faultTroubles(log, word), ...readTroubles(log, word)];
 }
 
 function missingDevices(log: LogStatus, word?: string): DeviceTrouble[] {

@@ -1,0 +1,84 @@
+import { until } from '../base/until.js';
+import { unreadableOf } from '../device/leg-io.js';
+import { SECTOR_BYTES } from '../device/sysfs.js';
+import type { Steered } from '../fencing/gate.js';
+import type { DirectReads, ReadVerdict, Rewrite } from '../logs/served.js';
+import { regionsOf, verdictOf } from '../read-path/local-reads.js';
+import type { Range } from '../resync/copy-range.js';
+import type { LegCare } from './care.js';
+import { copySharedRegions } from './repair.js';
+import { changeSharedLegs } from './wish.js';
+
+/** The nodes reload their tables in turn before they copy, and a node may put that off for half a minute. */
+const COPIED_MS_MAX = 120_000;
+const POLL_MS = 100;
+
+type Host = Steered & { readonly care: LegCare | null };
+
+const unsure = (why: string): ReadVerdict => ({ kind: 'unsure', why });
+
+/** What a clustered log tells this node's read path, and does for it. */
+export class SharedReads implements DirectReads {
+  readonly #host: Host;
+
+  constructor(host: Host) {
+    this.#host = host;
+  }
+
+  verdict(): ReadVerdict {
+    const { care, replica } = this.#host;
+    if (care === null) return unsure('clusterd does not look after its legs (log device, deadLegs)');
+    if (care.isHalted) return { kind: 'halted' };
+    const { order, recorded } = care;
+    if (order === null) return unsure('this node has no quorum, or has not caught up');
+    if (order.off !== null) return unsure(order.off);
+    if (recorded === null || !care.followsOrder) return unsure('its table is changing');
+    if (care.mayHaveFailedLeg) return verdictOf(recorded, 'a leg has failed');
+    return verdictOf(
+      recorded,
+      replica.steering.writesAllLegs ? null : 'a node may write the first leg alone',
+    );
+  }
+
+  /** Other nodes may write the blocks. So the group has a kernel copy their regions, from the first leg. */
+  async rewrite({ source, blocks, buffer, isStopped }: Rewrite): Promise<Range[]> {
+    const { care, replica } = this.#host;
+    const copied: Range[] = [];
+    // A copy that cannot read its source would have the source dropped.
+    for (const block of blocks)
+      if ((await unreadableOf(source, this.#regionsAround(block, buffer.byteLength), buffer)).length === 0)
+        copied.push(block);
+    if (care === null || copied.length === 0 || isStopped() || !this.#isInSync) return [];
+    const runs = copied
+      .map((block) => regionsOf(block, replica))
+      .map(([from, to]) => [from, to - 1] as const);
+    const obstacle =
+      (await changeSharedLegs(care, { first: source.deviceNumber, loseWrites: false })) ??
+      (await copySharedRegions(this.#host, source.deviceNumber, runs));
+    if (obstacle !== null) throw new Error(obstacle);
+    await until(() => this.#isInSync || isStopped(), COPIED_MS_MAX, POLL_MS);
+    return this.#isInSync ? copied : [];
+  }
+
+  dropLeg(deviceNumber: string): void {
+    this.#host.care?.failLeg(deviceNumber);
+  }
+
+  get #isInSync(): boolean {
+    const { state } = this.#host.replica;
+    return state !== null && state.inSync.count === state.regionCount && state.stale.count === 0;
+  }
+
+  /** The regions of a block, in pieces of `step` bytes at most. */
+  #regionsAround(block: Range, step: number): Range[] {
+    const { replica } = this.#host;
+    const { regionSizeSectors, targetSectors } = replica.parameters;
+    const [from = 0, to = 0] = regionsOf(block, replica).map(
+      (region) => Math.min(region * regionSizeSectors, targetSectors) * SECTOR_BYTES,
+    );
+    return Array.from({ length: Math.ceil((to - from) / step) }, (_, i) => ({
+      from: from + i * step,
+      length: Math.min(step, to - from - i * step),
+    }));
+  }
+}

@@ -1,0 +1,89 @@
+import { type DirtyLog, DiskLog, type RecordedLegs } from '@dmlog/log';
+import { openLegs } from '../device/leg-io.js';
+import { SECTOR_BYTES } from '../device/sysfs.js';
+import type { ServedLegs } from '../legs/served-legs.js';
+import type { DirectReads, ReadVerdict, Rewrite, ServedCounters } from '../logs/served.js';
+import type { Range } from '../resync/copy-range.js';
+
+const unsure = (why: string): ReadVerdict => ({ kind: 'unsure', why });
+
+/** The verdict for a record that holds. `doubt`: why a second leg may miss writes all the same, or null. */
+export function verdictOf({ devices, inTable }: RecordedLegs, doubt: string | null): ReadVerdict {
+  const complete = devices.slice(0, inTable).filter(({ staleSince }) => staleSince === null);
+  const legs = complete.flatMap(({ deviceNumber, name, offsetSectors }) =>
+    deviceNumber === null ? [] : { deviceNumber, name: name || deviceNumber, offsetSectors },
+  );
+  if (legs.length === 0 || legs.length < complete.length) return unsure('its legs are not known yet');
+  return legs.length > 1 && doubt !== null ? unsure(doubt) : { kind: 'legs', legs };
+}
+
+/** The regions that a range of bytes touches: `from..to-1`. */
+export function regionsOf({ from, length }: Range, log: Pick<DirtyLog, 'parameters'>): [number, number] {
+  const regionBytes = log.parameters.regionSizeSectors * SECTOR_BYTES;
+  return [Math.floor(from / regionBytes), Math.ceil((from + length) / regionBytes)];
+}
+
+/** What the log of one machine's mirror tells its read path, and does for it. */
+export class LocalReads implements DirectReads {
+  readonly #log: DirtyLog;
+  readonly #mirror: ServedLegs;
+  readonly #counters: ServedCounters;
+
+  constructor(log: DirtyLog, mirror: ServedLegs, counters: ServedCounters) {
+    this.#log = log;
+    this.#mirror = mirror;
+    this.#counters = counters;
+  }
+
+  verdict(): ReadVerdict {
+    const { keeper, recorded, facts, acknowledgesFailed, mayHaveFailedLeg } = this.#mirror;
+    const { needsTable } = this.#log.summary();
+    if (keeper === null) return unsure('the daemon does not look after its legs (deadLegs, cluster.reload)');
+    if (recorded === null || facts.rightFirst !== null || needsTable === 'reconnected')
+      return unsure('its legs are not known yet');
+    if (acknowledgesFailed && recorded.inTable > 1) return unsure('its table lacks handle_errors');
+    const hasFailed = mayHaveFailedLeg || needsTable != null || this.#counters.legFailures > 0;
+    return verdictOf(recorded, hasFailed ? 'a leg has failed' : null);
+  }
+
+  /**
+   * A region that is not marked has no write under way, and its next write needs a request. So a block of it is
+   * copied while no request is answered.
+   */
+  async rewrite({ leg, source, blocks, buffer, withoutRequests, isStopped }: Rewrite): Promise<Range[]> {
+    const written: Range[] = [];
+    const [from, to] = await openLegs([source, leg]);
+    try {
+      for (const block of blocks) {
+        if (isStopped() || !this.#isUnmarked(block) || !this.#isComplete(source.deviceNumber)) continue;
+        const data = buffer.subarray(0, block.length);
+        await withoutRequests(async () => {
+          await from?.read(data, block.from);
+          // The block then stays unreadable, which tells the caller.
+          await to?.write(data, block.from).catch(() => {});
+        });
+        written.push(block);
+      }
+    } finally {
+      await Promise.all([from?.close(), to?.close()]);
+    }
+    return written;
+  }
+
+  dropLeg(deviceNumber: string): void {
+    this.#mirror.failLeg(deviceNumber);
+  }
+
+  #isUnmarked(block: Range): boolean {
+    const log = this.#log;
+    const [from, to] = regionsOf(block, log);
+    const isCleared = (region: number): boolean =>
+      log.countRegions(region, region + 1).clean === 1 || (log instanceof DiskLog && log.isLazy(region));
+    return this.#mirror.isLive && Array.from({ length: to - from }, (_, i) => from + i).every(isCleared);
+  }
+
+  #isComplete(deviceNumber: string): boolean {
+    const verdict = this.verdict();
+    return verdict.kind === 'legs' && verdict.legs.some((leg) => leg.deviceNumber === deviceNumber);
+  }
+}

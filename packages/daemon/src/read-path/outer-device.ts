@@ -1,0 +1,39 @@
+import { loadCommand, mirrorNameOf, outerLine, resumeCommand } from '@dmlog/device-mapper';
+import type { Logger } from '../base/logging.js';
+import type { InspectedDevice } from '../device/mapper-control.js';
+import { inTurn } from '../legs/in-turn.js';
+import { sectorsOf } from './plan.js';
+import type { ReadSite } from './site.js';
+
+/**
+ * Gives the device that users open the length and the traits of the mirror below it. A device learns at its
+ * resume whether it has a write cache, and drops every flush if it has none. So a new leg with a cache needs
+ * a reload of the outer device.
+ *
+ * The reload waits for writes that the mirror holds. False: somebody has suspended the device.
+ */
+export async function followMirror(
+  site: ReadSite,
+  { reads, writes }: { readonly reads: InspectedDevice; readonly writes: InspectedDevice },
+  uuid: string,
+  logger: Logger,
+): Promise<boolean> {
+  const lineFor = (sectors: number): string => outerLine(sectors, reads.deviceNumber, writes.deviceNumber);
+  const line = lineFor(sectorsOf(writes));
+  const outdated = async (): Promise<InspectedDevice | null> => {
+    const outer = await site.inspect({ name: mirrorNameOf(writes.name) });
+    if (outer === null || outer.lines[0] !== lineFor(sectorsOf(outer))) return null;
+    const traits = await Promise.all(
+      [outer, writes].map(({ deviceNumber }) => site.queueTraits(deviceNumber)),
+    );
+    return outer.lines[0] === line && traits[0] === traits[1] ? null : outer;
+  };
+  if ((await outdated()) === null) return true;
+  return inTurn(site.lock, logger, uuid, async () => {
+    const outer = await outdated();
+    if (outer === null || outer.isSuspended) return outer === null;
+    await site.actAlone(loadCommand(outer), `${line}\n`);
+    await site.actAlone(resumeCommand(outer.name));
+    return true;
+  });
+}

@@ -1,0 +1,79 @@
+/** Decides which table the device for a mirror's reads gets, and by which step. Pure. */
+import { indirectLine, legsIn, readsLine } from '@dmlog/device-mapper';
+import type { LegPlace } from '../device/leg-io.js';
+import type { InspectedDevice } from '../device/mapper-control.js';
+import type { ReadVerdict } from '../logs/served.js';
+
+/** What the read path is to be. `line` is the table of its device. */
+export type WantedPath =
+  | { readonly path: 'closed' }
+  | { readonly path: 'indirect'; readonly line: string; readonly why: string }
+  | { readonly path: 'direct'; readonly line: string; readonly legs: readonly LegPlace[] };
+
+export const CLOSED: WantedPath = { path: 'closed' };
+
+export const sectorsOf = ({ lines }: InspectedDevice): number => Number(lines[0]?.split(' ')[1]);
+
+/**
+ * @param verdicts of the mirror's live logs. There are two only while a lost suspend is not noticed.
+ * @param writes the device that has the log.
+ * @param demoted numbers of legs that have failed a read, in the order of their failures. They are read last.
+ */
+export function wantedPath(
+  verdicts: readonly ReadVerdict[],
+  writes: InspectedDevice | null,
+  demoted: readonly string[],
+): WantedPath {
+  const [verdict] = verdicts;
+  if (verdict === undefined || verdict.kind === 'halted' || writes?.lines.length !== 1) return CLOSED;
+  const sectors = sectorsOf(writes);
+  const indirect = (why: string): WantedPath => ({
+    path: 'indirect',
+    line: indirectLine(sectors, writes.deviceNumber),
+    why,
+  });
+  if (verdict.kind === 'unsure') return indirect(verdict.why);
+  const inTable = legsIn(writes.lines[0] as string);
+  const places = verdict.legs.map(({ deviceNumber, offsetSectors }) =>
+    inTable.findIndex((leg) => leg.device === deviceNumber && leg.offsetSectors === offsetSectors),
+  );
+  // Only the first leg of a table gets every write for certain.
+  if (verdicts.length > 1 || places[0] !== 0 || places.includes(-1)) return indirect('its table is changing');
+  const rank = ({ deviceNumber }: LegPlace): number => demoted.indexOf(deviceNumber);
+  const legs = [...verdict.legs].sort((a, b) => rank(a) - rank(b));
+  const tableLegs = legs.map(({ deviceNumber, offsetSectors }) => ({ device: deviceNumber, offsetSectors }));
+  return { path: 'direct', line: readsLine(sectors, tableLegs), legs };
+}
+
+/** Which way reads take now. */
+export function pathOf(reads: InspectedDevice | null, writes: InspectedDevice | null): WantedPath['path'] {
+  if (reads === null || reads.isSuspended || reads.lines.length === 0) return 'closed';
+  const isIndirect =
+    writes !== null && reads.lines[0] === indirectLine(sectorsOf(reads), writes.deviceNumber);
+  return isIndirect ? 'indirect' : 'direct';
+}
+
+/**
+ * The next step toward `wanted`; null: none is needed.
+ *
+ * An indirect path is suspended before it gets another table. That suspend waits for reads in the mirror, which
+ * may wait for the mirror's next table. An exchange in one step would then bring the legs of the old table.
+ */
+export function nextStep(
+  reads: InspectedDevice | null,
+  writes: InspectedDevice | null,
+  wanted: WantedPath,
+): 'suspend' | 'exchange' | null {
+  const path = pathOf(reads, writes);
+  if (reads === null) return null;
+  if (wanted.path === 'closed') return path === 'direct' ? 'suspend' : null;
+  if (path !== 'closed' && reads.lines[0] === wanted.line) return null;
+  return path === 'indirect' ? 'suspend' : 'exchange';
+}
+
+/** Of `legs` in the mirror's order, those that a previous daemon has put behind others in the table `reads`. */
+export function demotedIn(reads: InspectedDevice, legs: readonly LegPlace[]): string[] {
+  const numbers = legs.map(({ deviceNumber }) => deviceNumber);
+  const [first] = legsIn(reads.lines[0] ?? '');
+  return numbers.slice(0, Math.max(0, numbers.indexOf(first?.device ?? '')));
+}

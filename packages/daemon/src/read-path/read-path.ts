@@ -1,0 +1,258 @@
+import { innerUuid, loadCommand, parseMirrorStatus, resumeCommand } from '@dmlog/device-mapper';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import type { Logger } from '../base/logging.js';
+import { reason } from '../device/errors.js';
+import type { InspectedDevice } from '../device/mapper-control.js';
+import type { LateReply, Served } from '../logs/served.js';
+import type { ReadsStatus } from '../status/schema.js';
+import { followMirror } from './outer-device.js';
+import { CLOSED, demotedIn, nextStep, pathOf, type WantedPath, wantedPath } from './plan.js';
+import { Repairs } from './repairs.js';
+import type { ReadSite } from './site.js';
+
+/** Between two looks at the devices. */
+const LOOK_MS = 500;
+/** The same for a while after a RESUME, as reads wait or are slow until the log knows its legs. */
+const EAGER_LOOK_MS = 20;
+const EAGER_LOOKS = 250;
+
+export interface ReadPathInit {
+  readonly uuid: string;
+  readonly site: ReadSite;
+  /** The logs of the mirror's tables with direct reads. */
+  readonly tables: () => readonly Served[];
+  /** Another process may be about to take over, so nothing begins. */
+  readonly isPaused: () => boolean;
+  /** Limits the search for bad sectors. 0: no limit. */
+  readonly bytesPerSecond: () => number;
+  readonly reply: LateReply;
+  /** The mirror has no such table any more. */
+  readonly onEnded: () => void;
+  readonly logger: Logger;
+}
+
+/**
+ * Keeps the device for one mirror's reads as `plan.ts` wants it (rule: reads come from complete legs).
+ *
+ * Legs change with the mirror's table only, whoever loads it. So the log hears of a suspend or a resume only
+ * when no read reaches a leg directly. The path opens again when the log is live and knows its legs.
+ */
+export class ReadPath {
+  readonly #init: ReadPathInit;
+  readonly #shell: ReturnType<ReadSite['openShell']>;
+  readonly #keys: { readonly uuid: string }[];
+  readonly #repairs: Repairs;
+  /** As of the last look, or of the command under way. Only this class makes a path direct. */
+  #path: WantedPath['path'] | 'unknown' = 'unknown';
+  #wanted: WantedPath = CLOSED;
+  /** Logs that are about to get a suspend or a resume. */
+  readonly #changing = new Set<Served>();
+  #whenNotDirect: (() => void)[] = [];
+  /** Requests that wait for the end of a rewrite. Null: none is under way. */
+  #afterRewrite: (() => void)[] | null = null;
+  /** The event count of the device for reads when its letters were read last. Null: they never were. */
+  #events: number | null = null;
+  #outer: 'due' | 'following' | 'current' = 'due';
+  #eagerLooks = 0;
+  #lastProblem = '';
+  #timer: NodeJS.Timeout | null = null;
+  #isExchanging = false;
+  #isClosed = false;
+
+  constructor(init: ReadPathInit) {
+    this.#init = init;
+    this.#shell = init.site.openShell();
+    this.#keys = (['reads', 'writes'] as const).map((role) => ({ uuid: innerUuid(init.uuid, role) }));
+    this.#repairs = new Repairs({
+      ...init,
+      live: () => this.#live[0] ?? null,
+      withoutRequests: (work) => this.#withoutRequests(work),
+    });
+    // Not at once: a clustered log that is found again knows its legs only when it has joined its group.
+    this.#lookIn(LOOK_MS);
+  }
+
+  /** A command or a write is under way that must not end after the next daemon has begun. */
+  get isBusy(): boolean {
+    return this.#isExchanging || this.#afterRewrite !== null;
+  }
+
+  get status(): ReadsStatus {
+    const wanted = this.#wanted;
+    const path = this.#isExchanging ? 'changing' : this.#path;
+    return {
+      path,
+      legs: path === 'direct' && wanted.path === 'direct' ? wanted.legs.map(({ name }) => name) : [],
+      ...(wanted.path === 'indirect' ? { why: wanted.why } : {}),
+      ...(this.#lastProblem === '' ? {} : { failure: this.#lastProblem }),
+      repairs: this.#repairs.status,
+    };
+  }
+
+  /** True: the log must not see this request yet. The kernel is made to repeat it. */
+  defers(served: Served, view: FrameView, port: number): boolean {
+    const { type } = view;
+    if (this.#afterRewrite !== null) {
+      this.#afterRewrite.push(this.#again(view.seq, port));
+      return true;
+    }
+    if (type !== RequestType.POSTSUSPEND && type !== RequestType.RESUME) return false;
+    const { state } = served.log;
+    // A kernel that reconnects resumes a live log.
+    const isChange = type === RequestType.POSTSUSPEND || (state !== 'live' && state !== 'resuming');
+    if (isChange && this.#mayBeDirect) {
+      this.#changing.add(served);
+      void this.notDirect().then(this.#again(view.seq, port));
+      return true;
+    }
+    this.#changing.delete(served);
+    if (type === RequestType.RESUME) {
+      // The repetition of a suspend may have been lost.
+      if (isChange) this.#changing.clear();
+      this.#eagerLooks = EAGER_LOOKS;
+      this.#outer = 'due';
+      this.#hurry();
+    }
+    return false;
+  }
+
+  /** Resolves when no read reaches a leg directly. The log's verdict must keep it so. */
+  notDirect(): Promise<void> {
+    if (!this.#mayBeDirect) return Promise.resolve();
+    this.#hurry();
+    return new Promise((resolve) => this.#whenNotDirect.push(resolve));
+  }
+
+  /** Leaves the devices as they are. */
+  close(): void {
+    this.#isClosed = true;
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#shell.close();
+    this.#repairs.close();
+  }
+
+  get #mayBeDirect(): boolean {
+    return this.#path === 'direct' || this.#path === 'unknown';
+  }
+
+  get #live(): Served[] {
+    return this.#init.tables().filter(({ log }) => log.state === 'live');
+  }
+
+  #again(seq: number, port: number): () => void {
+    return () => void (this.#isClosed || this.#init.reply(seq, port, Errno.EAGAIN));
+  }
+
+  async #withoutRequests(work: () => Promise<void>): Promise<void> {
+    const deferred: (() => void)[] = [];
+    this.#afterRewrite = deferred;
+    await work().finally(() => {
+      this.#afterRewrite = null;
+      for (const again of deferred) again();
+    });
+  }
+
+  /** A look that is under way is followed by another at once if anything waits for it. */
+  #hurry(): void {
+    if (this.#timer !== null) this.#lookIn(0);
+  }
+
+  #lookIn(ms: number): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    const look = async (): Promise<void> => {
+      this.#timer = null;
+      const nextMs = await this.#look().catch((error: unknown) => this.#failed(error));
+      if (!this.#isClosed) this.#lookIn(nextMs);
+    };
+    this.#timer = setTimeout(look, ms).unref();
+  }
+
+  /** Takes one step, if one is needed. Returns when to look again. */
+  async #look(): Promise<number> {
+    const { site, tables, isPaused, onEnded } = this.#init;
+    const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => site.inspect(key)));
+    if (this.#isClosed || isPaused()) return EAGER_LOOK_MS;
+    this.#path = pathOf(reads, writes);
+    if (!this.#mayBeDirect) for (const resolve of this.#whenNotDirect.splice(0)) resolve();
+    const wanted = this.#plan(reads, writes);
+    this.#wanted = wanted;
+    const step = nextStep(reads, writes, wanted);
+    if (reads !== null && step !== null) {
+      if (step === 'suspend') await this.#shell.run(['suspend', '--noflush', '--nolockfs', reads.name]);
+      else await this.#exchange(reads, wanted);
+      return 0;
+    }
+    this.#lastProblem = '';
+    if (tables().length === 0) onEnded();
+    if (reads !== null && writes !== null && wanted.path !== 'closed') {
+      this.#tendOuter(reads, writes);
+      if (wanted.path === 'direct') {
+        this.#eagerLooks = 0;
+        if (wanted.legs.length > 1 && reads.events !== this.#events) return this.#readLetters(reads, wanted);
+      }
+    }
+    return this.#eagerLooks-- > 0 ? EAGER_LOOK_MS : LOOK_MS;
+  }
+
+  #plan(reads: InspectedDevice | null, writes: InspectedDevice | null): WantedPath {
+    const isChanging = this.#init.tables().some((served) => this.#changing.has(served));
+    if (isChanging || this.#whenNotDirect.length > 0) return CLOSED;
+    const verdicts = this.#live.flatMap((served) => served.reads?.verdict() ?? []);
+    const [verdict] = verdicts;
+    // The order of the legs is all that the previous daemon has left of its repairs.
+    if (this.#events === null && this.#path === 'direct' && reads !== null && verdict?.kind === 'legs')
+      for (const leg of demotedIn(reads, verdict.legs)) this.#repairs.begin(leg);
+    return wantedPath(verdicts, writes, this.#repairs.legs);
+  }
+
+  async #exchange(reads: InspectedDevice, wanted: WantedPath): Promise<void> {
+    if (wanted.path === 'closed') return;
+    if (wanted.path === 'direct') this.#path = 'direct';
+    this.#events ??= reads.events;
+    this.#isExchanging = true;
+    try {
+      await this.#shell.run(loadCommand(reads), `${wanted.line}\n`);
+      await this.#shell.run(resumeCommand(reads.name));
+    } finally {
+      this.#isExchanging = false;
+    }
+  }
+
+  /** The kernel reads no leg again that has failed once. Only another table brings that failover back. */
+  async #readLetters(reads: InspectedDevice, wanted: WantedPath): Promise<number> {
+    const status = parseMirrorStatus(await this.#shell.run(['status', '--noflush', reads.name]));
+    this.#events = reads.events;
+    const before = this.#repairs.legs.join();
+    const failed = (status?.legs ?? []).filter(({ health }) => health !== 'A');
+    for (const { device } of failed) this.#repairs.begin(device);
+    // With another order of the legs the next look exchanges the table.
+    const isOrderKept = failed.length === status?.legs.length || before === this.#repairs.legs.join();
+    if (failed.length > 0 && isOrderKept && !this.#init.isPaused()) await this.#exchange(reads, wanted);
+    return 0;
+  }
+
+  /** Runs beside the looks: it may wait for writes, which wait for this class. */
+  #tendOuter(reads: InspectedDevice, writes: InspectedDevice): void {
+    if (this.#outer !== 'due') return;
+    const { site, uuid, logger } = this.#init;
+    this.#outer = 'following';
+    void followMirror(site, { reads, writes }, uuid, logger)
+      .catch((error: unknown) => void this.#failed(error))
+      .then((isDone) => {
+        if (this.#outer === 'following') this.#outer = isDone === true ? 'current' : 'due';
+      });
+  }
+
+  #failed(error: unknown): number {
+    const { uuid, logger } = this.#init;
+    const problem = reason(error);
+    // A mirror that is removed takes its inner devices along.
+    const isNews = problem !== this.#lastProblem && this.#live.length > 0;
+    logger[isNews ? 'warn' : 'debug'](
+      { uuid, err: error },
+      `the read path of a mirror cannot be changed: ${problem}; it is tried again`,
+    );
+    this.#lastProblem = problem;
+    return isNews || this.#whenNotDirect.length > 0 ? EAGER_LOOK_MS * 5 : LOOK_MS;
+  }
+}

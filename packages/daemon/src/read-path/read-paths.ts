@@ -1,0 +1,85 @@
+import type { LogRegistry } from '@dmlog/log';
+import { Errno, type FrameView } from '@dmlog/protocol';
+import { RefusedError } from '../device/opened-store.js';
+import type { Served } from '../logs/served.js';
+import type { ReadsStatus } from '../status/schema.js';
+import { ReadPath, type ReadPathInit } from './read-path.js';
+import type { ReadSite } from './site.js';
+
+export interface ReadPathsInit
+  extends Pick<ReadPathInit, 'isPaused' | 'bytesPerSecond' | 'reply' | 'logger'> {
+  readonly logs: LogRegistry<Served>;
+  /** Called when the first mirror needs it. */
+  readonly openSite: () => ReadSite | null;
+}
+
+/** The read paths of a daemon's mirrors, by the uuids of their logs. */
+export class ReadPaths {
+  readonly #init: ReadPathsInit;
+  readonly #paths = new Map<string, ReadPath>();
+  #site: ReadSite | null = null;
+  #isClosed = false;
+
+  constructor(init: ReadPathsInit) {
+    this.#init = init;
+  }
+
+  get isBusy(): boolean {
+    return [...this.#paths.values()].some(({ isBusy }) => isBusy);
+  }
+
+  /** Call it before a log with direct reads is made or found again. @throws RefusedError */
+  requireSite(): ReadSite {
+    this.#site ??= this.#init.openSite();
+    if (this.#site !== null) return this.#site;
+    throw new RefusedError(
+      'direct reads need /dev/mapper/control and the addon of this package: load dm_mod, or install dmlog anew',
+      Errno.EINVAL,
+    );
+  }
+
+  /** A log is served that an earlier daemon has left. */
+  restored(served: Served): void {
+    if (served.reads !== undefined) this.#pathOf(served.name.uuid);
+  }
+
+  /** For a log with direct reads: see {@link ReadPath.defers}. */
+  defers(served: Served, view: FrameView, port: number): boolean {
+    return this.#pathOf(served.name.uuid)?.defers(served, view, port) === true;
+  }
+
+  /** See {@link ReadPath.notDirect}. */
+  async notDirect(uuid: string): Promise<void> {
+    await this.#paths.get(uuid)?.notDirect();
+  }
+
+  statusOf({ name, reads }: Served): ReadsStatus | undefined {
+    return reads && (this.#paths.get(name.uuid)?.status ?? { path: 'unknown', legs: [], repairs: [] });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const path of this.#paths.values()) path.close();
+  }
+
+  #pathOf(uuid: string): ReadPath | undefined {
+    const known = this.#paths.get(uuid);
+    return known !== undefined || this.#isClosed ? known : this.#open(uuid);
+  }
+
+  #open(uuid: string): ReadPath {
+    const { logs } = this.#init;
+    const path: ReadPath = new ReadPath({
+      ...this.#init,
+      uuid,
+      site: this.requireSite(),
+      tables: () => logs.withUuid(uuid).filter(({ reads }) => reads !== undefined),
+      onEnded: () => {
+        path.close();
+        this.#paths.delete(uuid);
+      },
+    });
+    this.#paths.set(uuid, path);
+    return path;
+  }
+}

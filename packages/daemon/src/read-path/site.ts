@@ -1,0 +1,42 @@
+import type { Dmsetup } from '@dmlog/device-mapper';
+import { DmsetupShell } from '../device/dmsetup-shell.js';
+import { dmsetupOnThread } from '../device/dmsetup-thread.js';
+import type { DeviceKey, InspectedDevice } from '../device/mapper-control.js';
+import { mapperControl, mayWriteLegs } from '../device/store.js';
+import { queueTraitsOf } from '../device/sysfs.js';
+import type { TableLock } from '../device/table-lock.js';
+import { DAEMON_TABLE_LOCK } from '../legs/in-turn.js';
+
+/** The devices of one machine, as read paths use them. */
+export interface ReadSite {
+  /** Null: there is no such device. Starts no process, and needs no answer of the daemon. */
+  inspect(key: DeviceKey): Promise<InspectedDevice | null>;
+  /** For the commands of one read path. They wait for those of no other. */
+  openShell(): { readonly run: Dmsetup; close(): void };
+  /** For a command that may wait for the mirror's writes. */
+  readonly actAlone: Dmsetup;
+  /** Keeps dmlogctl from exchanging a table meanwhile. */
+  readonly lock: TableLock;
+  /** Equal for two devices that take the same kinds of requests. */
+  queueTraits(deviceNumber: string): Promise<string>;
+  /** Whether the daemon may read and write these legs itself. */
+  mayUse(legs: readonly { readonly deviceNumber: string }[]): Promise<boolean>;
+}
+
+/** This machine. Null: device-mapper cannot be asked without a process. */
+export function openReadSite(): ReadSite | null {
+  const control = mapperControl();
+  if (control === null) return null;
+  return {
+    inspect: (key) => control.inspect(key),
+    openShell: () => {
+      const shell = new DmsetupShell();
+      shell.prepare();
+      return shell;
+    },
+    actAlone: dmsetupOnThread,
+    lock: DAEMON_TABLE_LOCK,
+    queueTraits: queueTraitsOf,
+    mayUse: mayWriteLegs,
+  };
+}

@@ -1,0 +1,213 @@
+import { beforeAll, describe, expect, it, onTestFailed } from 'vitest';
+import { disk, legsEqual } from '../src/index.js';
+import { startSingled } from '../src/singled.js';
+import { lostWrites, type Writer } from './block-writer.js';
+import { ALL_THREE, devicesOfM, get, output, POLL, put, readsFrom, readsOf } from './direct-rig.js';
+import { type Disks, DMLOGCTL, type Leg, Rig } from './legs-rig.js';
+import { useLab } from './support.js';
+
+/** A mirror of one machine with direct reads. Each test builds on the last. */
+const lab = useLab();
+const NEEDS = { modules: ['dm-delay', 'dm-dust'] };
+let disks: Disks;
+let rig: Rig;
+
+const sh = (script: string) => output(rig, script);
+const declare = (directReads: boolean, size = '24M') =>
+  rig.declare(`legs = ["/dev/mapper/a", "/dev/mapper/b"]
+    log = "/dev/mapper/log"\nuuid = "m"\nsize = "${size}"\ndirectReads = ${directReads}\n`);
+const problems = async (): Promise<string[]> =>
+  JSON.parse((await rig.ctl('doctor --json', false)).stdout).findings.flatMap(
+    ({ code }: { code?: string }) => code ?? [],
+  );
+const restart = async () => {
+  rig.singled = await startSingled(rig.machine, { args: ['--log-level', 'info'] });
+};
+const tell = () => onTestFailed(() => console.log(rig.singled.process.output().slice(-6000)));
+
+/** These sectors cannot be read until they are written. */
+const spoil = (leg: Leg, ...sectors: number[]) =>
+  sh(`dmsetup table ${leg} | grep -q dust || {
+      dmsetup load ${leg} --table "0 ${rig.sectors} dust ${rig.machine.device(leg)} 0 512"; dmsetup resume ${leg}
+      dmsetup message ${leg} 0 enable; }
+    ${sectors.map((sector) => `dmsetup message ${leg} 0 addbadblock ${sector}`).join('\n')}`);
+const repairOf = async (leg: Leg) => (await readsOf(rig))?.repairs.find((repair) => repair.leg === leg);
+
+/** Runs dmlogctl, and kills it after its `count`th call of dmsetup that changes anything. True if it got so far. */
+async function breakOff(command: string, count: number): Promise<boolean> {
+  const said = await sh(`mkdir -p /run/killer; : >/run/killer/calls
+cat >/run/killer/dmsetup <<END
+#!/bin/sh
+$(command -v dmsetup) "\\$@" || exit
+case \\$1 in create | load | suspend | resume | remove) echo >>/run/killer/calls ;; esac
+[ \\$(wc -l </run/killer/calls) -lt ${count} ] || kill -KILL \\$PPID
+END
+    chmod +x /run/killer/dmsetup
+    PATH=/run/killer:$PATH ${DMLOGCTL} ${command} >/dev/null && echo 0 || echo $?`);
+  expect(said).toMatch(/^(0|137)$/);
+  return said === '137';
+}
+
+beforeAll(async () => {
+  disks = { a: disk('32M'), b: disk('32M'), c: disk('32M'), log: disk('1M') };
+  disks.a.randomize(1);
+  rig = await Rig.boot(lab(), disks, ['a', 'b', 'c', 'log'], NEEDS);
+  await rig.singled.set({ lazyClearMs: 300 });
+  await rig.ctl(
+    'mirror create m --leg /dev/mapper/a /dev/mapper/b --log /dev/mapper/log --uuid m --size 24M --direct-reads --save',
+  );
+});
+
+describe('a mirror with direct reads', () => {
+  it('is one mirror in every command, and blkid sees no inner device', async () => {
+    tell();
+    await readsFrom(rig, 'a', 'b');
+    expect(await devicesOfM(rig)).toEqual(ALL_THREE);
+    await sh('mkfs.ext4 -q -F -b 4096 -L data /dev/mapper/m');
+    const said =
+      await sh(`for c in 'status --no-rate' 'wait m' 'scrub m' 'refresh m' 'recover m' 'adjust m' 'up m'
+      do ${DMLOGCTL} $c; done`);
+    expect(said).toMatch(/^m .*\bAA\b.*m: all legs are equal.*m \(m\): table reloaded.*m is as declared/ms);
+    expect(said).not.toContain('dmlog-');
+    await expect.poll(problems, POLL).toEqual([]);
+    const label = (name: string) => sh(`blkid -p -o value -s LABEL /dev/mapper/${name} || true`);
+    expect(await Promise.all(ALL_THREE.map(label))).toEqual(['data', '', '']);
+  });
+
+  it('reads a file with at most twice the requests of a bare disk, while no daemon runs', async () => {
+    await sh('mkdir -p /mnt; mount /dev/mapper/m /mnt; head -c 8M /dev/urandom >/mnt/file; umount /mnt');
+    await readsFrom(rig, 'a', 'b');
+    await rig.singled.stop('SIGKILL');
+    const requests = async (device: string, leg: Leg): Promise<number[]> => {
+      const count = `awk '{ print $1 }' /sys/class/block/$(basename ${rig.machine.device(leg)})/stat`;
+      const said = await sh(`echo 3 >/proc/sys/vm/drop_caches; mount -o ro ${device} /mnt; before=$(${count})
+        cksum </mnt/file; echo $(($(${count}) - before)); umount /mnt`);
+      return said.split(/\s/).map(Number);
+    };
+    await sh(
+      `dd if=/dev/mapper/m of=/dev/mapper/c bs=1M conv=fsync status=none; blockdev --setro /dev/mapper/m`,
+    );
+    const [sum, bytes, bare = 0] = await requests('/dev/mapper/c', 'c');
+    const [mirrorSum, , mirrored] = await requests('/dev/mapper/m', 'a');
+    expect([mirrorSum, bytes]).toEqual([sum, 8 * 2 ** 20]);
+    expect(mirrored).toBeGreaterThan(0);
+    expect(mirrored).toBeLessThanOrEqual(2 * bare);
+    expect(await sh(`${put(5000, 'refused')} 2>&1 || true`)).toMatch(/not permitted|Read-only/);
+    await sh('blockdev --setrw /dev/mapper/m');
+    await restart();
+    await readsFrom(rig, 'a', 'b');
+  });
+
+  it('stops reading a leg before a write is acknowledged without it, and until its copy has ended', async () => {
+    tell();
+    await sh(put(5000, 'old'));
+    await rig.singled.set({ resyncRateMax: 1 });
+    await rig.kill('a');
+    // The daemon gets no time after the acknowledgement.
+    const { pid } = await rig.singled.status();
+    const [state, legs] = (
+      await sh(`${put(1000, 'new')}; kill -STOP ${pid}
+        dmsetup info -c --noheadings -o suspended m-dmlog-reads; dmsetup deps -o devname m-dmlog-reads
+        kill -CONT ${pid}`)
+    ).split('\n');
+    expect(state === 'Suspended' || !legs?.includes('(a)'), `${state} ${legs}`).toBe(true);
+    for (const block of [2000, 3000, 4000, 5000]) await sh(put(block, 'new'));
+    await readsFrom(rig, 'b');
+    await rig.heal('a');
+    await rig.becomes(/^b a$/);
+    await readsFrom(rig, 'b');
+    expect(await sh(`${get(5000, 'a')}; ${get(5000)}`)).toBe('old\nnew');
+    await rig.singled.set({ resyncRateMax: 0 });
+    await readsFrom(rig, 'b', 'a');
+    expect(await sh(get(5000, 'a'))).toBe('new');
+  });
+
+  it('has bad sectors rewritten: the one that a read met, and those that none did', async () => {
+    tell();
+    await spoil('b', 8 * 5000 + 1, 8 * 100);
+    expect(await sh(get(5000))).toBe('new');
+    await expect.poll(() => repairOf('b'), POLL).toMatchObject({ isRunning: false, repairedSectors: 16 });
+    await readsFrom(rig, 'b', 'a');
+    await sh('dd if=/dev/mapper/b of=/dev/null bs=1M iflag=direct status=none');
+    expect(await sh(get(5000, 'b'))).toBe('new');
+    expect(await rig.look()).toBe('b a in sync');
+  });
+
+  it('names a sector that no leg has until it is written, and reads all others', async () => {
+    tell();
+    for (const leg of ['a', 'b'] as const) await spoil(leg, 8 * 4000);
+    expect(await sh(`(set -e; ${get(4000)}) 2>&1 || true`)).toContain('Input/output error');
+    await expect.poll(() => repairOf('a'), POLL).toMatchObject({ lostSectors: 8, firstLostSector: 8 * 4000 });
+    expect(await problems()).toContain('sectors-lost');
+    await expect.poll(() => sh(`${get(5000)} || true`).catch(String), POLL).toBe('new');
+    await sh(put(4000, 'again'));
+    await expect.poll(problems, POLL).toEqual([]);
+    expect(await sh(get(4000))).toBe('again');
+  });
+
+  it('drops a dead leg that only reads have met', async () => {
+    tell();
+    await readsFrom(rig, 'b', 'a');
+    await rig.kill('b');
+    expect(await sh(get(5000))).toBe('new');
+    await rig.becomes('a m-missing');
+    await readsFrom(rig, 'a');
+    await rig.heal('b');
+    await readsFrom(rig, 'a', 'b');
+  });
+
+  it('is switched off and on under writes, wherever the command is ended', async () => {
+    tell();
+    const writers: Writer[] = [];
+    const writer = await rig.write(writers, 2 ** 20);
+    let [isOn, breaks] = [true, 0];
+    for (const isWanted of [false, true]) {
+      for (let count = 1, isBroken = true; isBroken && count < 20; count++) {
+        await declare(!isWanted);
+        if (isOn === isWanted) await rig.ctl('adjust m');
+        await declare(isWanted);
+        isBroken = await breakOff('adjust m', count);
+        if (isBroken) await rig.ctl('adjust m');
+        isOn = isWanted;
+        breaks += Number(isBroken);
+        await writer.more(5);
+        expect(await devicesOfM(rig), `ended after ${count}`).toEqual(isOn ? ALL_THREE : ['m']);
+      }
+    }
+    expect(breaks).toBe(4 + 11);
+    await writer.end();
+    await readsFrom(rig, 'a', 'b');
+    await expect.poll(problems, POLL).toEqual([]);
+    expect([...lostWrites(disks.a, writers), ...lostWrites(disks.b, writers)]).toEqual([]);
+  });
+
+  it('grows, and is frozen and trimmed, under a mounted file system', async () => {
+    tell();
+    await sh('mkfs.ext4 -q -F -b 4096 /dev/mapper/m; mount /dev/mapper/m /mnt; echo kept >/mnt/file');
+    for (const isOn of [false, true]) {
+      await declare(isOn, isOn ? '32M' : '24M');
+      await rig.ctl('adjust m');
+    }
+    await declare(true, '32M');
+    expect(await sh('blockdev --getsize64 /dev/mapper/m')).toBe(String(32 * 2 ** 20));
+    await sh('fsfreeze -f /mnt; fsfreeze -u /mnt; umount /mnt; e2fsck -fn /dev/mapper/m');
+    await readsFrom(rig, 'a', 'b');
+  });
+
+  it('comes and goes as a whole, also after a start that was ended', async () => {
+    tell();
+    await rig.machine.dmRemove('m');
+    await expect.poll(() => devicesOfM(rig), POLL).toEqual([]);
+    for (const count of [1, 2, 3]) {
+      expect(await breakOff('up m', count)).toBe(true);
+      if (count === 1) expect(await problems()).toContain('half-made');
+      if (count === 2) await rig.ctl('down m');
+      await rig.ctl('up m');
+      await readsFrom(rig, 'a', 'b');
+      await rig.ctl('down m');
+      expect(await devicesOfM(rig)).toEqual([]);
+    }
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+    expect(await rig.machine.dmesg()).not.toMatch(/Request timed out/);
+  });
+});

@@ -1,0 +1,36 @@
+/** What the scenarios of direct reads ask of a {@link Rig} with the mirror `m`. */
+import type { DaemonStatus, LogStatus } from '@dmlog/daemon';
+import { expect } from 'vitest';
+import { type Rig, SLOW } from './legs-rig.js';
+
+export const POLL = { ...SLOW, interval: 100 };
+
+export async function readsOf(rig: Rig): Promise<LogStatus['reads']> {
+  const { logs } = (await rig.singled.status()) as DaemonStatus;
+  return logs.find(({ state }) => state === 'live')?.reads;
+}
+
+/** Waits until reads go straight to these legs, in this order. */
+export const readsFrom = (rig: Rig, ...legs: string[]): Promise<void> =>
+  expect.poll(() => readsOf(rig), POLL).toMatchObject({ path: 'direct', legs });
+
+export async function output({ machine }: Rig, script: string): Promise<string> {
+  return (await machine.run(`set -e\n${script}`, { timeoutMs: SLOW.timeout })).stdout.trim();
+}
+
+/** Names of the devices of `m`, sorted. */
+export async function devicesOfM(rig: Rig): Promise<string[]> {
+  const names = await output(rig, 'dmsetup info -c --noheadings -o name');
+  return names
+    .split('\n')
+    .filter((name) => /^m($|-)/.test(name))
+    .sort();
+}
+
+export const ALL_THREE = ['m', 'm-dmlog-reads', 'm-dmlog-writes'];
+
+/** Commands that write a text into a block of 4 KiB of the mirror, and read it past the page cache. */
+export const put = (block: number, text: string): string =>
+  `echo ${text} | dd of=/dev/mapper/m bs=4k seek=${block} oflag=direct conv=sync,notrunc,fsync status=none`;
+export const get = (block: number, device = 'm'): string =>
+  `dd if=/dev/mapper/${device} bs=4k skip=${block} count=1 iflag=direct status=none >/run/block; head -n 1 /run/block`;
