@@ -1,7 +1,7 @@
 import os from 'node:os';
 import { describeUnless } from '@dmlog/config/describe-unless';
 import { RequestType as R } from '@dmlog/protocol';
-import type { Page } from 'playwright-core';
+import type { Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Browser, browserObstacle, picture } from './helpers/browser.js';
 import { TestDaemon } from './helpers/daemon.js';
@@ -136,10 +136,20 @@ describeUnless(browserObstacle())('the status page', () => {
     await page.click('[aria-label="Zoom out"]');
     await rangeShows(page, 'regions 0 to 63 of 64');
     expect(await page.isVisible('#none')).toBe(false);
-    for (const uuid of ['u-2', 'u-large-one']) await daemon.ask(uuid, R.DTR);
+    await page.evaluate(() =>
+      new MutationObserver(() => {
+        if (document.body.classList.contains('silent')) console.error('the page says that nobody answers');
+      }).observe(document.body, { attributes: true }),
+    );
+    // The logs go between the page's two questions: for the status, and for the regions of one of them.
+    const removeLogs = async (route: Route): Promise<void> => {
+      for (const uuid of ['u-2', 'u-large-one']) await daemon.ask(uuid, R.DTR);
+      await route.continue();
+    };
+    await page.route('**/api/regions?*', removeLogs, { times: 1 });
     await page.waitForSelector('#none:has-text("dmlogctl mirror create")', { state: 'visible' });
     expect(await page.isVisible('#map')).toBe(false);
-    expect(errors).toEqual([]);
+    expect(errors).toEqual([expect.stringContaining('404')]);
     await page.close();
   });
 

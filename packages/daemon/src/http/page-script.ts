@@ -12,7 +12,7 @@ const past = [];
 
 const get = async (path) => {
   const response = await fetch(path, { cache: 'no-store' });
-  if (!response.ok) throw new Error((await response.text()).trim());
+  if (!response.ok) throw Object.assign(new Error((await response.text()).trim()), { status: response.status });
   return response.json();
 };
 const bytes = (n) => {
@@ -137,7 +137,9 @@ async function look() {
     view.columns = Math.max(8, Math.floor(canvas.clientWidth / CELL_PX));
     const cells = view.columns * Math.max(1, Math.floor(canvas.clientHeight / CELL_PX));
     const to = Math.min(view.to ?? log.regionCount, log.regionCount), from = Math.min(view.from, Math.max(0, to - 1));
-    view.regions = await get('api/regions?' + new URLSearchParams({ log: log.luid, from, to, cells }));
+    // The log may have gone since the status.
+    view.regions = await get('api/regions?' + new URLSearchParams({ log: log.luid, from, to, cells }))
+      .catch((error) => { if (error.status !== 404) throw error; again = true; return null; });
   }
 }
 
