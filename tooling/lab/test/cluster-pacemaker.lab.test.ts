@@ -20,12 +20,19 @@ interface Failure {
   readonly strike: (node: ClusterNode) => unknown;
   /** What happens on the lost node before its late write lands. Absent: the node is dead. */
   readonly liveOn?: (node: ClusterNode) => unknown;
+  /** The node rejoins before it is fenced. The cluster then loses it a second time, and may fence it again. */
+  readonly rejoins?: boolean;
 }
 
 const CUT: Failure = { name: 'is cut off', strike: (node) => node.cut(), liveOn: expectNoQuorum };
 const FAILURES: readonly Failure[] = [
   CUT,
-  { name: 'freezes and thaws', strike: (node) => node.pause(), liveOn: (node) => node.resume() },
+  {
+    name: 'freezes and thaws',
+    strike: (node) => node.pause(),
+    liveOn: (node) => node.resume(),
+    rejoins: true,
+  },
   { name: 'crashes', strike: (node) => node.kill() },
   { name: 'loses its corosync', strike: (node) => node.killCorosync(), liveOn: expectNoQuorum },
 ];
@@ -72,7 +79,7 @@ async function tearWrite(id: number): Promise<{ block: number; text: string }> {
  * The fence device is held back until the torn write has landed. A recovery before that would copy the old
  * data to the second leg, and the late write would leave the legs different for good.
  */
-async function survive({ name, strike, liveOn }: Failure, id: number): Promise<void> {
+async function survive({ name, strike, liveOn, rejoins }: Failure, id: number): Promise<void> {
   const { rig, mirror, pacemaker, cluster } = managed;
   const node = cluster.node(id);
   const others = NODES.filter((other) => other !== id);
@@ -115,7 +122,8 @@ async function survive({ name, strike, liveOn }: Failure, id: number): Promise<v
   const { leg0, leg1 } = mirror.disks;
   expect(regionsThatDiffer(leg0, leg1, mirror.regionBytes, mirror.regions)).toEqual([]);
   expect(rig.lostWrites(mirror)).toEqual([]);
-  expect(pacemaker.fencings.splice(0), 'one fencing, of that node').toEqual([node.name]);
+  const allowed = [[node.name], ...(rejoins === true ? [[node.name, node.name]] : [])];
+  expect(allowed, 'one fencing for each loss, of that node').toContainEqual(pacemaker.fencings.splice(0));
   for (const other of others) expect(await rig.machine(other).dmesg()).not.toMatch(KERNEL_ERRORS);
 }
 
