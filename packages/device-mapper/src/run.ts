@@ -58,7 +58,7 @@ export const dmsetup: Dmsetup = (args, input = '') =>
  */
 export const isDeviceAbsent = (error: unknown): boolean =>
   error instanceof Error &&
-  /table ioctl on .* failed: No such device or address|Device does not exist/.test(error.message);
+  /(table|remove) ioctl on .* failed: No such device or address|Device does not exist/.test(error.message);
 
 /** Runs a query about all devices. dmsetup fails if one of them is removed meanwhile, and is asked again then. */
 export async function askAboutAll(run: Dmsetup, args: readonly string[]): Promise<string> {
