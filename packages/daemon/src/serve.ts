@@ -14,6 +14,7 @@ import { reason } from './device/errors.js';
 import { allocateImage, openStore } from './device/store.js';
 import { mirrorName } from './device/sysfs.js';
 import { HealthWatch } from './health/health-watch.js';
+import { DAEMON_TABLE_LOCK } from './legs/in-turn.js';
 import type { LegKeeper } from './legs/keeper.js';
 import { type LegsDirectory, openLegsDirectory } from './legs/memory-legs.js';
 import { openLegKeeper } from './legs/open-keeper.js';
@@ -186,7 +187,7 @@ class Daemon implements RunningDaemon {
     // Requests of users come from no mirror.
     const reloads = config.cluster.reload !== 'off' && !config.unsafeAcceptUserRequests;
     const run = reloads ? (parts.dmsetup ?? dmsetupOnThread) : null;
-    this.#reloads = new LocalReloads(run, logger);
+    this.#reloads = new LocalReloads(run, logger, parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK);
     this.#keeper = run === null || config.deadLegs === 'hold' ? null : openLegKeeper(parts, logger);
     this.#notes = openLegsDirectory(config, this.#keeper !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;

@@ -1,9 +1,11 @@
-import { type Dmsetup, isLvmUuid, type LiveDevice } from '@dmlog/device-mapper';
+import { type Dmsetup, isLvmUuid, type LiveDevice, mirrorNameOf } from '@dmlog/device-mapper';
 import type { MapperDevice } from '../device/mapper-control.js';
 import type { Steered } from '../fencing/gate.js';
 import { deviceOf } from '../legs/tables.js';
 
 export interface NamedHost extends Steered {
+  /** Of the table that was resumed last. Its log is on an inner device then. */
+  readonly hasDirectReads?: boolean;
   /** The mirror's device as it is now, found without a process. Null: unknown. Never rejects. */
   mapperDevice(): Promise<MapperDevice | null>;
 }
@@ -37,6 +39,11 @@ export class KnownDevice {
     const device = await deviceOf(this.#ask, uuid);
     if (mirror === 'live' && device?.state === 'live') known.device = device;
     return device;
+  }
+
+  /** False: direct reads were switched on or off since the device was read, so another device has the log. */
+  stillHasLog({ name }: LiveDevice): boolean {
+    return (mirrorNameOf(name) !== name) === (this.#host.hasDirectReads === true);
   }
 
   /** This daemon has suspended the device. */

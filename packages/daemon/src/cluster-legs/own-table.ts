@@ -214,6 +214,7 @@ export class OwnTable {
     const { act, lock = NO_TABLE_LOCK } = this.#site;
     await inTurn(lock, this.#logger, this.#uuid, () => {
       onTurn();
+      if (!this.device.stillHasLog(device)) throw new Error(`the log has left the device ${device.name}`);
       return act(['suspend', '--noflush', '--nolockfs', device.name]);
     });
     this.device.suspended();

@@ -95,7 +95,10 @@ export interface ClusterService {
 
 export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterService {
   const { config, logger, allocateImage, state, reply, again, send, onTickNeeded } = daemon;
-  const reloader = config.cluster.reload === 'off' ? null : new Reloader(access.dmsetup ?? dmsetup, logger);
+  const reloader =
+    config.cluster.reload === 'off'
+      ? null
+      : new Reloader(access.dmsetup ?? dmsetup, logger, access.legSite?.lock);
   const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
   const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
   // Requests of users come from no mirror.

@@ -8,7 +8,7 @@ import type { Fencing } from '../fencing/fencing.js';
 import type { FenceGate } from '../fencing/gate.js';
 import type { IoTable } from '../logs/device-io.js';
 import type { Reloadable } from '../logs/reloader.js';
-import type { LateReply } from '../logs/served.js';
+import type { LateReply, Served } from '../logs/served.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 
 /** The services that all replicas of a daemon share. */
@@ -50,4 +50,5 @@ export interface ClusterParts {
 /** A table that a replica works for. */
 export interface HostedLog extends IoTable {
   readonly log: ClusteredLog;
+  readonly reads?: Served['reads'];
 }

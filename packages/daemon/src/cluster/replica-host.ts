@@ -116,6 +116,10 @@ export class ReplicaHost {
     return this.#logs.size;
   }
 
+  get hasDirectReads(): boolean {
+    return this.#current?.reads !== undefined;
+  }
+
   /** Some requests are to be answered when there is an answer. */
   get owes(): boolean {
     return !this.#unanswered.isEmpty;

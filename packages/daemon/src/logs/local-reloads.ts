@@ -1,5 +1,6 @@
 import type { Dmsetup } from '@dmlog/device-mapper';
 import type { Logger } from '../base/logging.js';
+import type { TableLock } from '../device/table-lock.js';
 import { Reloader } from './reloader.js';
 import type { ServedLog } from './served-log.js';
 
@@ -12,9 +13,9 @@ export class LocalReloads {
   readonly #reloader: Reloader | null;
   readonly #told = new WeakSet<ServedLog>();
 
-  constructor(run: Dmsetup | null, logger: Logger) {
+  constructor(run: Dmsetup | null, logger: Logger, lock?: TableLock) {
     this.#logger = logger;
-    this.#reloader = run === null ? null : new Reloader(run, logger);
+    this.#reloader = run === null ? null : new Reloader(run, logger, lock);
   }
 
   /** Bound: logs are handed this. */

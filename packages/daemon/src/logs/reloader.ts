@@ -2,6 +2,8 @@ import { Presence, type Replica } from '@dmlog/cluster';
 import { completeLegsFirst, type Dmsetup, mirrorNameOf, reloadMirrors } from '@dmlog/device-mapper';
 import type { Logger } from '../base/logging.js';
 import { reason } from '../device/errors.js';
+import { NO_TABLE_LOCK, type TableLock } from '../device/table-lock.js';
+import { inTurn } from '../legs/in-turn.js';
 
 /**
  * A reload waits this long, because several logs may need one after the same event, or several nodes may die
@@ -35,6 +37,7 @@ export interface Reloadable {
  */
 export class Reloader {
   readonly #run: Dmsetup;
+  readonly #lock: TableLock;
   readonly #logger: Logger;
   readonly #notBefore = new WeakMap<Reloadable, number>();
   readonly #wanted = new Set<Reloadable>();
@@ -43,7 +46,8 @@ export class Reloader {
   #current: Reloadable | null = null;
   #closed = false;
 
-  constructor(run: Dmsetup, logger: Logger) {
+  constructor(run: Dmsetup, logger: Logger, lock: TableLock = NO_TABLE_LOCK) {
+    this.#lock = lock;
     this.#run = run;
     this.#logger = logger;
   }
@@ -102,8 +106,9 @@ export class Reloader {
 
   async #reload({ uuid }: Reloadable): Promise<void> {
     try {
-      const mirrors = await reloadMirrors(this.#run, uuid, (lines, name) =>
-        completeLegsFirst(this.#run, name, lines),
+      const run = this.#run;
+      const mirrors = await inTurn(this.#lock, this.#logger, uuid, () =>
+        reloadMirrors(run, uuid, (lines, name) => completeLegsFirst(run, name, lines)),
       );
       if (mirrors.length === 0) throw new Error(`no mirror has a log of this uuid`);
       for (const { name, outcome } of mirrors) {
