@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process';
 import { parseMirrorLine } from '@dmlog/device-mapper';
+import { within } from '../base/within.js';
 import { findMirror } from './store.js';
 import { nodePathsOf, SECTOR_BYTES } from './sysfs.js';
 
@@ -30,16 +31,6 @@ export async function wakeMirror(
   if (path === undefined || line === undefined || !isNeeded()) return;
   const skip = (Number.parseInt(line, 10) + sector) * SECTOR_BYTES;
   const read = 'exec dd "if=$0" "skip=$1" iflag=direct,skip_bytes bs=4096 count=1 of=/dev/null';
-  await new Promise<void>((resolve) => {
-    const timer = setTimeout(resolve, WAKE_MS_MAX).unref();
-    const ended = (): void => {
-      clearTimeout(timer);
-      resolve();
-    };
-    try {
-      execFile('sh', ['-c', read, path, String(skip)], ended).unref();
-    } catch {
-      ended();
-    }
-  });
+  const ended = new Promise((resolve) => execFile('sh', ['-c', read, path, String(skip)], resolve).unref());
+  await within(ended, WAKE_MS_MAX).catch(() => {});
 }
