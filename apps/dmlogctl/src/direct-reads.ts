@@ -29,7 +29,7 @@ import { read } from './commands/system-files.js';
 import type { Environment } from './environment.js';
 import { CommandFailure, ExitCode } from './exit-codes.js';
 import { deviceLinesOf, hasMirror, mapperDirectoryOf } from './live-table.js';
-import { commandLine, loadLine } from './shell-line.js';
+import { commandLine, tableLine } from './shell-line.js';
 
 export const SLOW_READS = 'read a page at a time, many times slower than from a disk';
 
@@ -40,8 +40,7 @@ const POLL_MS = 20;
 
 /** Runs dmsetup, or prints what it would run. */
 interface Builder {
-  run(args: readonly string[]): Promise<unknown>;
-  load(device: Pick<LiveDevice, 'name' | 'readOnly'>, lines: readonly string[]): Promise<unknown>;
+  run(args: readonly string[], table?: readonly string[]): Promise<unknown>;
   /** A device as a table names it. */
   placeOf(name: string): Promise<string>;
 }
@@ -49,13 +48,11 @@ interface Builder {
 function builderOf({ dmsetup, out }: Environment, isDryRun: boolean): Builder {
   if (isDryRun)
     return {
-      run: async (args) => out(commandLine(args)),
-      load: async (device, lines) => out(loadLine(device, lines)),
+      run: async (args, table) => out(table === undefined ? commandLine(args) : tableLine(args, table)),
       placeOf: async (name) => `/dev/mapper/${mangledName(name)}`,
     };
   return {
-    run: (args) => dmsetup(args),
-    load: (device, lines) => dmsetup(loadCommand(device), `${lines.join('\n')}\n`),
+    run: (args, table = []) => dmsetup(args, table.map((line) => `${line}\n`).join('')),
     placeOf: async (name) =>
       (await dmsetup(['info', '-c', '--noheadings', '--separator', ':', '-o', 'major,minor', name])).trim(),
   };
@@ -174,22 +171,24 @@ async function switchOn(
   name: string,
   { lines: [line = ''], readOnly }: LiveDevice,
   mirror: MirrorLine,
-  { run, load, placeOf }: Builder,
+  { run, placeOf }: Builder,
 ): Promise<void> {
   const [reads, writes] = [innerName(name, 'reads'), innerName(name, 'writes')];
   const sectors = Number(mirror.lengthSectors);
   // A suspended device holds I/O only if it has a table. The legs behind its end are never reached: they give
   // the outer device their sector size and write cache.
   const legs = legsIn(line).map((leg, i) => `${sectors + 8 * i} 8 linear ${leg.device} 0`);
-  await run([...createInner(name, 'writes', mirror), '--notable']);
-  await load({ name: writes, readOnly }, [`0 ${sectors} error`, ...legs]);
-  await run(resumeCommand(writes));
+  const create = (role: InnerRole) => [
+    ...createInner(name, role, mirror),
+    ...(readOnly ? ['--readonly'] : []),
+  ];
+  await run(create('writes'), [`0 ${sectors} error`, ...legs]);
+  await run(create('reads'), [indirectLine(sectors, await placeOf(writes))]);
   await run(['suspend', '--nolockfs', writes]);
-  await load({ name: writes, readOnly }, [withDirectReads(line, true)]);
-  await run([...createInner(name, 'reads', mirror), '--notable']);
-  await load({ name: reads, readOnly }, [indirectLine(sectors, await placeOf(writes))]);
-  await run(resumeCommand(reads));
-  await load({ name, readOnly }, [outerLine(sectors, await placeOf(reads), await placeOf(writes))]);
+  await run(loadCommand({ name: writes, readOnly }), [withDirectReads(line, true)]);
+  await run(loadCommand({ name, readOnly }), [
+    outerLine(sectors, await placeOf(reads), await placeOf(writes)),
+  ]);
   await run(followOuter(name));
   await run([...resumeCommand(name), writes]);
 }
@@ -198,11 +197,11 @@ async function switchOff(
   name: string,
   { name: writes, lines: [line = ''], readOnly }: LiveDevice,
   { lengthSectors }: MirrorLine,
-  { run, load }: Builder,
+  { run }: Builder,
 ): Promise<void> {
-  await load({ name, readOnly }, [withDirectReads(line, false)]);
+  await run(loadCommand({ name, readOnly }), [withDirectReads(line, false)]);
   await run(['suspend', '--noflush', '--nolockfs', name]);
-  await load({ name: writes, readOnly }, [`0 ${lengthSectors} error`]);
+  await run(loadCommand({ name: writes, readOnly }), [`0 ${lengthSectors} error`]);
   await run([...resumeCommand(writes), name]);
 }
 
