@@ -219,6 +219,17 @@ describe('doctor', () => {
     });
   });
 
+  it.each<[State, RegExp]>([
+    [{}, /^note .*files on m are read a page at a time.*\n.*directReads = true/m],
+    [
+      { log: { reads: { ...READS, path: 'indirect', why: 'no quorum' } } },
+      /^note .*page at a time.*: no quorum/m,
+    ],
+    [{ log: { reads: READS } }, /^(?!.*page at a time)/s],
+  ])('notes slow reads, and exits 0: %j', async (state, words) => {
+    expect(await ask(['doctor'], state)).toMatchObject({ code: 0, out: expect.stringMatching(words) });
+  });
+
   it('has a case and a row in the manual for each problem', () => {
     const codes = [...Object.keys(MACHINE_PROBLEMS), ...Object.keys(LOG_PROBLEMS), 'declaration', 'other'];
     expect(Object.keys(CASES).sort()).toEqual(codes.sort());

@@ -25,6 +25,19 @@ describe('parseConstructor', () => {
     expect(parseConstructor('16384 core 1024 block_on_error').syncMode).toBe('default');
   });
 
+  it('accepts direct_reads before or after the other options', () => {
+    for (const options of [
+      'direct_reads nosync',
+      'nosync direct_reads',
+      'nosync block_on_error direct_reads',
+    ])
+      expect(parseConstructor(`16384 core 1024 ${options}`)).toMatchObject({
+        syncMode: 'nosync',
+        directReads: true,
+      });
+    expect(parseConstructor('16384 core 1024').directReads).toBeUndefined();
+  });
+
   it('accepts clustered types, in both spellings, only where they can be served', () => {
     for (const type of ['clustered-core', 'clustered_core']) {
       expect(parseConstructor(`16384 ${type} 1024`, { clustered: true })).toMatchObject({

@@ -1,3 +1,4 @@
+import type { DaemonStatus } from '@dmlog/daemon';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { declare, SERVER_WAIT, Server } from './server.js';
 import { useLab } from './support.js';
@@ -7,6 +8,7 @@ const lab = useLab();
 
 /** Mirrors on the partitions of the disks a and b, in their order. */
 const ON_PARTITIONS = ['lvm', 'btrfs', 'swap', 'md', 'luks', 'later'] as const;
+const WITH_DIRECT_READS = ['lvm', 'swap', 'luks', 'par-ted'];
 const LUKS = '22222222-2222-2222-2222-222222222222';
 const PARTITION = '33333333-3333-3333-3333-333333333333';
 const partitionId = (disk: string, index: number): string =>
@@ -28,7 +30,7 @@ function prepare(): string {
     const lines = ON_PARTITIONS.map((_, index) => `size=18M,uuid=${partitionId(disk, index)}`);
     return `printf '%s\\n' label:gpt ${lines.join(' ')} | sfdisk -q ${server.node(disk)}`;
   };
-  return `modprobe -a raid1 dm-crypt xts dm-multipath dm-round-robin
+  return `modprobe -a raid1 dm-delay dm-crypt xts dm-multipath dm-round-robin
     ${table('a')}; ${table('b')}
     a=${server.node('a')} b=${server.node('b')} c=${server.node('c')}
     vgcreate -q vg \${a}1; lvcreate -qy -L 8M -n data vg; mkfs.ext4 -q /dev/mapper/vg-data; vgchange -qan vg
@@ -50,6 +52,7 @@ function prepare(): string {
     cd /etc/dmlog/mirrors.d
     { cat later.toml; echo 'atBoot = false'; } | iconv -t UTF-16 >.new; mv .new later.toml
     echo '"waitSeconds" = 1_800' >>swap.toml
+    for name in ${WITH_DIRECT_READS.join(' ')}; do echo 'directReads = true' >>$name.toml; done
     echo '${FSTAB}' >/etc/fstab
     echo 'plain UUID=${LUKS} /etc/luks.key' >/etc/crypttab
     sed -i 's/# ignore_lvm_mirrors = 1/ignore_lvm_mirrors = 0/' /etc/lvm/lvm.conf
@@ -57,10 +60,12 @@ function prepare(): string {
     mkdir -p /etc/udev/rules.d; mount --bind -o ro /etc/udev /etc/udev`;
 }
 
-/** Names of the device-mapper devices that a device lies on, its own first. */
+/** Names of the device-mapper devices that a device lies on, its own first, without those inside a mirror. */
 async function mappedBelow(device: string): Promise<string[]> {
   const listing = await server.output(`lsblk --inverse --list --noheadings --output NAME,KNAME ${device}`);
-  return [...listing.matchAll(/^(\S+) +dm-\d+$/gm)].map(([, name = '']) => name);
+  return [...listing.matchAll(/^(\S+) +dm-\d+$/gm)].flatMap(([, name = '']) =>
+    name.includes('-dmlog-') ? [] : name,
+  );
 }
 
 describe('a boot with declared mirrors', { sequential: true }, () => {
@@ -93,9 +98,21 @@ describe('a boot with declared mirrors', { sequential: true }, () => {
     expect(await server.hidden()).toEqual(await server.kernelNames(...partitions, ...disks));
   });
 
+  it('reads straight from the legs where that is declared, and hides the inner devices', async () => {
+    const paths = async () =>
+      (JSON.parse(await server.output('dmlogctl status --json')) as DaemonStatus).logs
+        .flatMap(({ dmName, reads }) => (reads?.path === 'direct' ? [dmName] : []))
+        .sort();
+    await expect.poll(paths, SERVER_WAIT).toEqual([...WITH_DIRECT_READS].sort());
+    const inner = await server.output('udevadm info --query=property /dev/mapper/*-dmlog-*');
+    expect(inner.match(/^SYSTEMD_READY=0$/gm)).toHaveLength(2 * WITH_DIRECT_READS.length);
+    expect(inner).not.toMatch(/ID_FS_|ID_PART_|by-uuid|by-label/);
+    expect(await server.output('blkid -c /dev/null')).not.toContain('-dmlog-');
+  });
+
   it('reads declarations as dmlogctl does', async () => {
     expect(await server.systemd.shown('JobTimeoutUSec', 'dev-mapper-swap.device')).toBe('35min');
-    expect(await server.output('dmsetup ls --target mirror | cut -f1 | sort | xargs')).toBe(
+    expect(await server.output('ls /dev/mapper | grep -vE "dmlog-|control|plain|vg-|-part" | xargs')).toBe(
       'btrfs luks lvm md par-ted swap',
     );
   });

@@ -1,3 +1,4 @@
+import { basename } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
@@ -9,6 +10,12 @@ import { useLab } from './support.js';
 /** A mirror of one machine with direct reads. Each test builds on the last. */
 const lab = useLab();
 const NEEDS = { modules: ['dm-delay', 'dm-dust'] };
+const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
+/** From on and from off: after which of its commands a switch is ended. Each of the few leaves another state. */
+const BREAKS: readonly (readonly [boolean, readonly number[]])[] = [
+  [true, process.env['DMLOG_LAB_LONG'] === '1' ? upTo(4) : [3]],
+  [false, process.env['DMLOG_LAB_LONG'] === '1' ? upTo(7) : [1, 6]],
+];
 let disks: Disks;
 let rig: Rig;
 
@@ -160,38 +167,61 @@ describe('a mirror with direct reads', () => {
     tell();
     const writers: Writer[] = [];
     const writer = await rig.write(writers, 2 ** 20);
-    let [isOn, breaks] = [true, 0];
-    for (const isWanted of [false, true]) {
-      for (let count = 1, isBroken = true; isBroken && count < 20; count++) {
-        await declare(!isWanted);
-        if (isOn === isWanted) await rig.ctl('adjust m');
-        await declare(isWanted);
-        isBroken = await breakOff('adjust m', count);
-        if (isBroken) await rig.ctl('adjust m');
-        isOn = isWanted;
-        breaks += Number(isBroken);
+    for (const [isOn, counts] of BREAKS) {
+      for (const count of counts) {
+        await declare(!isOn);
+        expect(await breakOff('adjust m', count)).toBe(true);
+        await declare(isOn);
+        await rig.ctl('adjust m');
         await writer.more(5);
         expect(await devicesOfM(rig), `ended after ${count}`).toEqual(isOn ? ALL_THREE : ['m']);
       }
+      await declare(!isOn);
+      await rig.ctl('adjust m');
+      await writer.more(5);
+      expect(await devicesOfM(rig)).toEqual(isOn ? ['m'] : ALL_THREE);
     }
-    expect(breaks).toBe(4 + 11);
     await writer.end();
     await readsFrom(rig, 'a', 'b');
     await expect.poll(problems, POLL).toEqual([]);
     expect([...lostWrites(disks.a, writers), ...lostWrites(disks.b, writers)]).toEqual([]);
   });
 
-  it('grows, and is frozen and trimmed, under a mounted file system', async () => {
+  it('grows and is frozen under a mounted file system, and passes discards and flushes to each leg', async () => {
     tell();
     await sh('mkfs.ext4 -q -F -b 4096 /dev/mapper/m; mount /dev/mapper/m /mnt; echo kept >/mnt/file');
-    for (const isOn of [false, true]) {
-      await declare(isOn, isOn ? '32M' : '24M');
-      await rig.ctl('adjust m');
-    }
     await declare(true, '32M');
+    await rig.ctl('adjust m');
     expect(await sh('blockdev --getsize64 /dev/mapper/m')).toBe(String(32 * 2 ** 20));
     await sh('fsfreeze -f /mnt; fsfreeze -u /mnt; umount /mnt; e2fsck -fn /dev/mapper/m');
     await readsFrom(rig, 'a', 'b');
+    await rig.ctl('flush');
+    // Only the mirror flushes the legs from now on.
+    await rig.singled.set({ lazyClearMs: 3_600_000 });
+    const [DISCARDS, FLUSHES] = [12, 16];
+    for (const [field, command] of [
+      [DISCARDS, 'blkdiscard -f -o 30M -l 1M /dev/mapper/m'],
+      [FLUSHES, 'sync /dev/mapper/m'],
+      // A disk without FUA gets a flush in its place.
+      [FLUSHES, 'dd if=/dev/zero of=/dev/mapper/m bs=4k count=1 oflag=direct,dsync status=none'],
+    ] as const) {
+      const files = (['a', 'b'] as const).map(
+        (leg) => `/sys/block/${basename(rig.machine.device(leg))}/stat`,
+      );
+      const counts = `awk '{ print $${field} }' ${files.join(' ')}`;
+      const [a = 0, b = 0, ...after] = (await sh(`${counts}; ${command}; ${counts}`)).split('\n').map(Number);
+      expect([(after[0] ?? 0) > a, (after[1] ?? 0) > b], command).toEqual([true, true]);
+    }
+  });
+
+  it('takes flushes as soon as it has a leg with a write cache', async () => {
+    const cache = () => sh('cat /sys/block/dm-$(dmsetup info -c --noheadings -o minor n)/queue/write_cache');
+    await sh('modprobe brd rd_nr=2 rd_size=4096');
+    await rig.ctl('mirror create n --leg /dev/ram0 /dev/ram1 --direct-reads');
+    expect(await cache()).toBe('write through');
+    await rig.ctl('leg add n /dev/mapper/c --force');
+    await expect.poll(cache, POLL).toBe('write back');
+    await rig.ctl('mirror remove n');
   });
 
   it('comes and goes as a whole, also after a start that was ended', async () => {

@@ -6,7 +6,10 @@ import { useLab } from './support.js';
 const lab = useLab();
 
 const MACHINES: readonly [string, StormInit][] = [
-  ['four processors, legs with large sectors', { processors: 4, large: ['a', 'b'], faults: FAULTS }],
+  [
+    'four processors, legs with large sectors, direct reads',
+    { processors: 4, large: ['a', 'b'], faults: FAULTS, directReads: true },
+  ],
   [
     'the real-time kernel, one leg and the log device with large sectors',
     { processors: 2, realTime: true, large: ['b', 'log'], faults: FAULTS },

@@ -4,7 +4,7 @@ import { disk, type Lab, legsEqual, type Needs } from '../src/index.js';
 import { programPath } from '../src/programs.js';
 import { startSingled } from '../src/singled.js';
 import { BLOCK_BYTES, interleaved, lostWrites, Writer } from './block-writer.js';
-import { type Disks, type Leg, Rig } from './legs-rig.js';
+import { type Disks, type Leg, Rig, SLOW } from './legs-rig.js';
 import { between, seededRandom } from './seeded.js';
 import { Succession } from './succession.js';
 
@@ -19,6 +19,9 @@ const ARGS = ['--log-level', 'info', '--lazy-clear-ms', '100'];
 const DMLOGCTL = `node ${programPath('dmlogctl')}`;
 const FSYNCS = `perl -MIO::Handle -e 'open my $m, "+<", "/dev/mapper/m" or die; for (1 .. 1e7) { $m->sync or die "fsync: $!"; select undef, undef, undef, 0.05 }'`;
 
+const READS = `sh -c 'while dd if=/dev/mapper/m of=/dev/null bs=64k count=16 iflag=direct status=none; do sleep 0.2; done'`;
+const UNTIL_DIRECT = "until dmsetup table m-dmlog-reads | grep -q ' mirror '; do sleep 0.2; done";
+
 export const FAULTS = ['kill', 'handOver', 'reload', 'suspend', 'loseLeg'] as const;
 
 export interface StormInit extends Needs {
@@ -26,17 +29,22 @@ export interface StormInit extends Needs {
   /** Disks with sectors of 4,096 bytes. */
   readonly large?: readonly (keyof Disks)[];
   readonly faults: readonly (typeof FAULTS)[number][];
+  /** The mirror has direct reads, and is read all the time. */
+  readonly directReads?: boolean;
 }
 
 /**
  * Writers on every processor share all regions, with fsyncs among them, while the faults come in random
  * order. No write fails or is lost, and the legs are equal afterwards.
  */
-export async function storm(lab: Lab, { large = [], faults, ...needs }: StormInit): Promise<void> {
+export async function storm(
+  lab: Lab,
+  { large = [], faults, directReads, ...needs }: StormInit,
+): Promise<void> {
   const made = (name: keyof Disks) => disk(LEG_BYTES, { sectorBytes: large.includes(name) ? 4096 : 512 });
   const disks = { a: made('a'), b: made('b'), c: made('c'), log: made('log') };
   disks.a.randomize(1);
-  const rig = await Rig.boot(lab, disks, ['a', 'b'], needs, ARGS);
+  const rig = await Rig.boot(lab, disks, ['a', 'b'], { ...needs, modules: ['dm-delay'] }, ARGS);
   const { machine } = rig;
   const [processors, build] = (await machine.run('nproc; uname -v')).stdout.split('\n');
   expect([Number(processors), build?.includes('PREEMPT_RT')]).toEqual([
@@ -44,7 +52,7 @@ export async function storm(lab: Lab, { large = [], faults, ...needs }: StormIni
     needs.realTime === true,
   ]);
   await machine.run(
-    `${DMLOGCTL} mirror create m --leg /dev/mapper/a /dev/mapper/b --log ${machine.device('log')} --region-size 64K`,
+    `${DMLOGCTL} mirror create m --leg /dev/mapper/a /dev/mapper/b --log ${machine.device('log')} --region-size 64K ${directReads ? '--direct-reads' : ''}`,
   );
   const random = seededRandom(STORM_SEED);
   const program = await guestProgram('block-writer');
@@ -63,15 +71,20 @@ export async function storm(lab: Lab, { large = [], faults, ...needs }: StormIni
       }),
     );
     writers.push(...writing);
-    const fsyncs = await machine.start(FSYNCS);
+    const others = await Promise.all(
+      [FSYNCS, ...(directReads ? [READS] : [])].map((job) => machine.start(job)),
+    );
     const goOn = () => Promise.all(writing.map((writer) => writer.more(between(random, 10, 100))));
     await goOn();
     for (const left = [...faults]; left.length > 0; await goOn())
       for (const fault of left.splice(between(random, 0, left.length), 1)) await strike[fault](goOn);
     await Promise.all(writing.map((writer) => writer.end()));
-    expect(fsyncs.running, fsyncs.output()).toBe(true);
-    fsyncs.kill();
+    for (const other of others) {
+      expect(other.running, other.output()).toBe(true);
+      other.kill();
+    }
     await rig.becomes(/^[ab] [ab] in sync/);
+    if (directReads) await rig.machine.run(UNTIL_DIRECT, { timeoutMs: SLOW.timeout });
     expect(lostWrites(disks.a, writers)).toEqual([]);
     expect(legsEqual(disks.a, disks.b)).toBe(true);
     rounds++;

@@ -1,0 +1,93 @@
+import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
+import { startClusterd } from '../src/clusterd.js';
+import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
+import { WAIT } from './cluster-rig.js';
+import { ALL_THREE, devicesOfM, get, output, put, readsFrom, readsOf } from './direct-rig.js';
+import { Rig } from './legs-rig.js';
+import { useLab } from './support.js';
+
+/** Direct reads on the nodes of a cluster. Each test builds on the last. */
+const lab = useLab();
+const shared = (size: string) => disk(size, { shared: true });
+const disks = { a: shared('4M'), b: shared('4M'), c: shared('4M'), log: shared('1M') };
+let cluster: Cluster;
+let first: Rig;
+let second: Rig;
+
+const onBoth = <T>(act: (rig: Rig) => Promise<T>) => Promise.all([first, second].map(act));
+const declare = (rig: Rig, directReads: boolean) =>
+  rig.declare(`legs = ["/dev/mapper/a", "/dev/mapper/b"]
+    log = "/dev/mapper/log"\nclustered = true\ndirectReads = ${directReads}\n`);
+const tell = () =>
+  onTestFailed(() => {
+    for (const rig of [first, second]) console.log(rig.singled.process.output().slice(-6000));
+  });
+
+beforeAll(async () => {
+  disks.a.randomize(1);
+  cluster = await bootCluster(lab(), { machines: 2, disks, modules: ['dm-delay', 'dm-dust'] });
+  const config = '[lazyClear]\nmilliseconds = 300\n';
+  [first, second] = (await Promise.all(
+    cluster.nodes.map(({ machine }) => Rig.ofNode(machine, disks, ['a', 'b', 'log'], config)),
+  )) as [Rig, Rig];
+  await Promise.all([declare(first, true), declare(second, false)]);
+  for (const rig of [first, second]) await rig.ctl('up m');
+});
+afterAll(() => cluster?.powerCut());
+
+describe('a clustered mirror with direct reads', () => {
+  it('is switched on node by node, and each reads what the other wrote', async () => {
+    tell();
+    await readsFrom(first, 'a', 'b');
+    await output(second, put(100, 'old'));
+    expect(await output(first, get(100))).toBe('old');
+    await declare(second, true);
+    await second.ctl('adjust m');
+    expect(await devicesOfM(second)).toEqual(ALL_THREE);
+    await onBoth((rig) => readsFrom(rig, 'a', 'b'));
+  });
+
+  it('is not read from a leg that another node has lost', async () => {
+    tell();
+    await first.kill('a');
+    await output(first, put(100, 'new'));
+    // The second node still reaches that leg.
+    expect(await output(second, `${get(100)}; ${get(100, 'a')}`)).toBe('new\nold');
+    await onBoth((rig) => readsFrom(rig, 'b'));
+    await first.heal('a');
+    await onBoth((rig) => readsFrom(rig, 'b', 'a'));
+    expect(await output(second, get(100, 'a'))).toBe('new');
+  });
+
+  it('is read while the daemon of a node is away', async () => {
+    tell();
+    await second.singled.stop('SIGKILL');
+    expect(await output(second, get(100))).toBe('new');
+    second.singled = await startClusterd(second.machine, { args: ['--log-level', 'info'] });
+    await readsFrom(second, 'b', 'a');
+  });
+
+  it('has a bad sector of its first leg rewritten', async () => {
+    tell();
+    await output(
+      first,
+      `dmsetup load b --table "0 ${first.sectors} dust ${first.machine.device('b')} 0 512"; dmsetup resume b
+      dmsetup message b 0 addbadblock 801; dmsetup message b 0 enable`,
+    );
+    expect(await output(first, get(100))).toBe('new');
+    await expect
+      .poll(async () => (await readsOf(first))?.repairs, WAIT)
+      .toMatchObject([{ leg: 'b', isRunning: false, repairedSectors: 8 }]);
+    expect(await output(first, get(100, 'b'))).toBe('new');
+    await onBoth((rig) => readsFrom(rig, 'a', 'b'));
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+
+  it('is read through the mirror by a node that is out of its group', async () => {
+    tell();
+    await cluster.node(2).killCorosync();
+    await expect
+      .poll(() => readsOf(second), WAIT)
+      .toMatchObject({ path: 'indirect', why: expect.stringContaining('quorum') });
+  });
+});
