@@ -8,6 +8,7 @@ import { runDirectory } from './run-directory.js';
 /** A tool of corosync that waits for a stopped daemon waits for ever. */
 const TOOL_TIMEOUT_MS = 60_000;
 const START_TIMEOUT_MS = 240_000;
+export const CLUSTER_NAME = 'lab';
 
 export interface CorosyncNode {
   readonly id: number;
@@ -45,7 +46,7 @@ export function corosyncConf({ nodes, tokenMs, twoNode }: CorosyncSettings): str
     ...section('system', ['sched_rr: no']),
     ...section('totem', [
       'version: 2',
-      'cluster_name: lab',
+      `cluster_name: ${CLUSTER_NAME}`,
       'transport: udpu',
       'crypto_cipher: none',
       'crypto_hash: none',

@@ -21,6 +21,10 @@ export const ensureStoragePackages = (): Promise<string> => ensureTree('storage-
 export const ensureQuorumPackages = (): Promise<string> =>
   ensureTree('quorum-system', ['corosync', 'corosync-qdevice', 'corosync-qnetd']);
 
+/** gfs2 and its lock manager, and an mdadm that finds the lock manager's library. */
+export const ensureGfs2Packages = (): Promise<string> =>
+  ensureTree('gfs2-system', ['dlm-controld', 'gfs2-utils', 'mdadm']);
+
 /**
  * A tree with Debian's packages and the libraries that the host lacks, to be copied over a guest's root.
  * Unpacked, not installed: they would act on the host.
