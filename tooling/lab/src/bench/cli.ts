@@ -1,7 +1,8 @@
 /**
- * `bench.js [machine|cluster|rebuild]`: what mirrors cost on Debian's kernel with two processors, by who keeps their
- * log. `DMLOG_CMIRRORD` adds the reference daemon.
+ * `bench.js [files|gfs2|machine|cluster|rebuild] [--rounds N]`: what mirrors cost on real kernels, beside md
+ * and by who keeps their log. `DMLOG_CMIRRORD` adds the reference daemon.
  */
+import { parseArgs } from 'node:util';
 import { formatTable } from '@dmlog/daemon';
 import { bootCluster } from '../cluster.js';
 import { startClusterd } from '../clusterd.js';
@@ -11,14 +12,17 @@ import { type Lab, openLab } from '../lab.js';
 import type { Machine } from '../machine.js';
 import { appPath } from '../programs.js';
 import { startSingled } from '../singled.js';
+import { ext4Files, gfs2Files } from './files.js';
+import { median } from './median.js';
 import { REBUILD_COLUMNS, rebuildRates } from './rebuild.js';
 import { JOBS, LEG_BYTES, type LogChoice, rateOf, resyncRate, slowLog, tableOf } from './workloads.js';
 
-const ROUNDS = 3;
 /** For each workload. V8 compiles code after thousands of requests, and the emulator translates it then. */
 const WARM_SECONDS = 10;
 const WARM_JOBS = ['first writes at random', 'hot rewrites', 'reads'] as const;
-const PARTS = 16;
+/** Each measurement has a part of the mirror that no other has written. */
+const PARTS_MIN = 16;
+const partsFor = (count: number): number => Math.max(PARTS_MIN, 2 ** Math.ceil(Math.log2(count)));
 const QUIET = ['--log-level', 'info'];
 
 interface Subject {
@@ -56,11 +60,9 @@ function boot(lab: Lab, machines: number) {
   });
 }
 
-const median = (values: number[]): number => values.sort((a, b) => a - b)[values.length >> 1] as number;
-
-async function medianOf(measure: (round: number) => Promise<number>): Promise<number> {
+async function medianOf(rounds: number, measure: (round: number) => Promise<number>): Promise<number> {
   const values: number[] = [];
-  for (let round = 0; round < ROUNDS; round++) values.push(await measure(round));
+  for (let round = 0; round < rounds; round++) values.push(await measure(round));
   return median(values);
 }
 
@@ -90,7 +92,7 @@ async function prepare(lab: Lab, { name, logs, start }: Subject) {
 }
 
 /** The subjects take turns in each round, so that all meet the same load of the host. */
-async function oneMachine(lab: Lab): Promise<void> {
+async function oneMachine(lab: Lab, rounds: number): Promise<void> {
   const subjects = [];
   for (const subject of SUBJECTS) subjects.push(await prepare(lab, subject));
   const jobs = Object.keys(JOBS) as (keyof typeof JOBS)[];
@@ -104,9 +106,9 @@ async function oneMachine(lab: Lab): Promise<void> {
     }));
     for (const { machine, log } of runs) await machine.dmCreate('m', tableOf(machine, log));
     for (const [i, job] of jobs.entries())
-      for (let round = 0; round < ROUNDS; round++)
+      for (let round = 0; round < rounds; round++)
         for (const { machine, rates } of runs)
-          rates[i]?.push(await rateOf(machine, job, i * ROUNDS + round, PARTS));
+          rates[i]?.push(await rateOf(machine, job, i * rounds + round, partsFor(jobs.length * rounds)));
     for (const { name, machine, log, rates } of runs) {
       await machine.dmRemove('m');
       rows.set(`${name} ${log.type}`, [...rates.map(median), await resyncRate(machine, log)]);
@@ -114,11 +116,11 @@ async function oneMachine(lab: Lab): Promise<void> {
   }
   print('One machine, log device behind 5 ms: a second', [...jobs, 'regions resynced'], rows);
   if (CMIRRORD === undefined) console.log('cmirrord is not measured: DMLOG_CMIRRORD names none');
-  await commands(subjects[0]?.machine as Machine);
+  await commands(subjects[0]?.machine as Machine, rounds);
   for (const { cluster } of subjects) await cluster.powerCut();
 }
 
-async function commands(machine: Machine): Promise<void> {
+async function commands(machine: Machine, rounds: number): Promise<void> {
   await startSingled(machine, { args: QUIET });
   const ctl = `node ${appPath('dmlogctl')}`;
   const legs = `${machine.device('a')} ${machine.device('b')}`;
@@ -137,23 +139,24 @@ async function commands(machine: Machine): Promise<void> {
       if (name.endsWith('create')) await machine.dmRemove('m');
       return ms;
     };
-    rows.set(name, [await medianOf(time)]);
+    rows.set(name, [await medianOf(rounds, time)]);
   }
   print('Commands', ['milliseconds'], rows);
 }
 
-async function threeMachines(lab: Lab): Promise<void> {
+async function threeMachines(lab: Lab, rounds: number): Promise<void> {
   const cluster = await boot(lab, 3);
   const onEach = <T>(act: (machine: Machine, index: number) => Promise<T>): Promise<T[]> =>
     Promise.all(cluster.nodes.map(({ machine }, index) => act(machine, index)));
   await onEach((machine) => slowLog(machine));
   const job = 'first writes in sequence';
+  const parts = partsFor(cluster.nodes.length * rounds);
   const rows = new Map<string, number[]>();
   for (const more of [['--mark-ahead-bytes', '0'], []]) {
     const daemons = await onEach((machine) => startClusterd(machine, { args: [...QUIET, ...more] }));
     await onEach((machine) => machine.dmCreate('m', tableOf(machine, { type: 'clustered-disk' })));
-    const rate = await medianOf(async (round) => {
-      const rates = await onEach((machine, i) => rateOf(machine, job, i * ROUNDS + round, PARTS, 8));
+    const rate = await medianOf(rounds, async (round) => {
+      const rates = await onEach((machine, i) => rateOf(machine, job, i * rounds + round, parts, 8));
       return rates.reduce((sum, one) => sum + one) / rates.length;
     });
     rows.set(['clusterd', ...more].join(' '), [rate]);
@@ -161,24 +164,55 @@ async function threeMachines(lab: Lab): Promise<void> {
     await Promise.all(daemons.map((daemon) => daemon.stop()));
   }
   print('Three machines that all write, log device behind 5 ms: a second and machine', [job], rows);
+  await cluster.powerCut();
 }
 
-async function rebuilds(lab: Lab): Promise<void> {
+async function rebuilds(lab: Lab, rounds: number): Promise<void> {
   for (const delayMs of [0, 4]) {
-    const rows = await rebuildRates(lab, delayMs, ROUNDS);
+    const rows = await rebuildRates(lab, delayMs, rounds);
     const medians = [...rows].map(([name, rates]): [string, number[]] => [name, rates.map(median)]);
     print(`A rebuild on disks of ${delayMs} ms: a second`, REBUILD_COLUMNS, new Map(medians));
   }
 }
 
+const BENCHMARKS = [
+  { name: 'files', run: ext4Files, rounds: 5 },
+  { name: 'gfs2', run: gfs2Files, rounds: 5 },
+  { name: 'machine', run: oneMachine, rounds: 3 },
+  { name: 'cluster', run: threeMachines, rounds: 3 },
+  { name: 'rebuild', run: rebuilds, rounds: 3 },
+];
+
+function usage(): never {
+  console.error(`usage: bench:kernel [${BENCHMARKS.map(({ name }) => name).join('|')}]... [--rounds N]`);
+  process.exit(64);
+}
+
+/** The benchmarks that the command line names, or all. */
+function chosen(): typeof BENCHMARKS {
+  try {
+    const { positionals, values } = parseArgs({
+      options: { rounds: { type: 'string' } },
+      allowPositionals: true,
+    });
+    if (!/^[1-9]\d?$/.test(values.rounds ?? '1')) usage();
+    const named = positionals.map((word) => BENCHMARKS.find(({ name }) => name === word) ?? usage());
+    return (named.length > 0 ? named : BENCHMARKS).map((one) => ({
+      ...one,
+      rounds: Number(values.rounds ?? one.rounds),
+    }));
+  } catch {
+    return usage();
+  }
+}
+
+const benchmarks = chosen();
 const lab = await openLab();
 try {
-  for (const [name, part] of Object.entries({
-    machine: oneMachine,
-    cluster: threeMachines,
-    rebuild: rebuilds,
-  }))
-    if ((process.argv[2] ?? name) === name) await part(lab);
+  for (const { run, rounds } of benchmarks) await run(lab, rounds);
+} catch (error) {
+  lab.noteFailure();
+  throw error;
 } finally {
   await lab.close();
 }

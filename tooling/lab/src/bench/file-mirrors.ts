@@ -1,0 +1,91 @@
+/** The mirrors below the file systems of a benchmark. All are up at once, on slices of three disks. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { DaemonStatus } from '@dmlog/daemon';
+import { STATUS_POLL_MS } from '../constants.js';
+import type { Daemon } from '../daemon.js';
+import { type Disk, disk } from '../disk.js';
+import { LabError } from '../errors.js';
+import type { Machine } from '../machine.js';
+import { programPath } from '../programs.js';
+import type { FileSubject } from './file-loads.js';
+
+const SLICE_SECTORS = { a: 512 * 2048, b: 512 * 2048, log: 2048 } as const;
+const DIRECT_TIMEOUT_MS = 120_000;
+
+export interface FileMirror extends FileSubject {
+  /** The `name` of an md array is that of its device, such as `md0`. */
+  readonly kind: 'md' | 'dmlog' | 'direct reads';
+  readonly lacksLeg?: boolean;
+}
+
+export function slicedDisks(mirrors: readonly FileMirror[], shared: boolean): Record<string, Disk> {
+  return Object.fromEntries(
+    Object.entries(SLICE_SECTORS).map(([key, sectors]) => [
+      key,
+      disk(mirrors.length * sectors * 512, { shared }),
+    ]),
+  );
+}
+
+function slices(machine: Machine, mirrors: readonly FileMirror[], delayMs: number): [string, string][] {
+  return mirrors.flatMap(({ name }, index) =>
+    Object.entries(SLICE_SECTORS).map(([key, sectors]): [string, string] => [
+      `${name}-${key}`,
+      `0 ${sectors} delay ${machine.device(key)} ${index * sectors} ${delayMs}`,
+    ]),
+  );
+}
+
+/** The uuids are what a cluster knows its legs by. */
+export async function createSlices(machine: Machine, mirrors: readonly FileMirror[]): Promise<void> {
+  const devices = slices(machine, mirrors, 0).map(([name, table]) => `${name},SLICE-${name},,,${table}`);
+  await machine.run(`dmsetup create --concise '${devices.join(';')}'`);
+}
+
+/** From now on each request to a leg or a log device takes so long. */
+export async function delaySlices(
+  machine: Machine,
+  mirrors: readonly FileMirror[],
+  ms: number,
+): Promise<void> {
+  const all = slices(machine, mirrors, ms);
+  const loads = all.map(([name, table]) => `dmsetup load ${name} --table '${table}'`);
+  await machine.run(`set -e\n${loads.join('\n')}\ndmsetup resume ${all.map(([name]) => name).join(' ')}`);
+}
+
+export const deviceOf = ({ kind, name }: FileMirror): string =>
+  kind === 'md' ? `/dev/${name}` : `/dev/mapper/${name}`;
+
+/** Makes the mirror on the first machine, and has the others join it. Its legs are equal, as they are new. */
+export async function createMirror(machines: readonly Machine[], mirror: FileMirror): Promise<void> {
+  const { name, kind, lacksLeg } = mirror;
+  const isClustered = machines.length > 1;
+  const legs = `/dev/mapper/${name}-a ${lacksLeg ? 'missing' : `/dev/mapper/${name}-b`}`;
+  const bitmap = isClustered ? `clustered --nodes ${machines.length}` : 'internal';
+  const dmlog = [
+    `node ${programPath('dmlogctl')} mirror create ${name} --leg ${legs} --log /dev/mapper/${name}-log`,
+    ...(isClustered ? ['--clustered'] : []),
+    ...(kind === 'direct reads' ? ['--direct-reads'] : []),
+  ].join(' ');
+  const [create, join] =
+    kind === 'md'
+      ? [
+          `mdadm --create ${deviceOf(mirror)} --run --level 1 --raid-devices 2 --metadata 1.2 --bitmap ${bitmap} --assume-clean ${legs}`,
+          `mdadm --assemble ${deviceOf(mirror)} ${legs}`,
+        ]
+      : [`${dmlog} --sync nosync`, dmlog];
+  for (const [index, machine] of machines.entries()) await machine.run(index === 0 ? create : join);
+}
+
+/** Waits until the daemon has switched the reads of all mirrors that ask for it. */
+export async function readsAreDirect(daemon: Daemon, mirrors: readonly FileMirror[]): Promise<void> {
+  const wanted = mirrors.filter(({ kind }) => kind === 'direct reads').length;
+  const deadline = Date.now() + DIRECT_TIMEOUT_MS;
+  for (;;) {
+    const { logs } = (await daemon.status()) as DaemonStatus;
+    if (logs.filter(({ reads }) => reads?.path === 'direct').length === wanted) return;
+    if (Date.now() > deadline)
+      throw new LabError('ERR_LAB_TIMEOUT', `not ${wanted} mirrors read directly: ${JSON.stringify(logs)}`);
+    await sleep(STATUS_POLL_MS);
+  }
+}

@@ -1,0 +1,90 @@
+/** What programs see on a file system, beside md raid1: ext4 on one machine, and gfs2 on two. */
+import { bootCluster } from '../cluster.js';
+import { startClusterd } from '../clusterd.js';
+import { GFS2_MACHINES, makeGfs2, mountGfs2, startDlm } from '../gfs2.js';
+import type { Lab } from '../lab.js';
+import { startSingled } from '../singled.js';
+import { ensureMdadm } from '../tools.js';
+import { FileLoads, mountPoint } from './file-loads.js';
+import {
+  createMirror,
+  createSlices,
+  delaySlices,
+  deviceOf,
+  type FileMirror,
+  readsAreDirect,
+  slicedDisks,
+} from './file-mirrors.js';
+
+const EXT4_MEASURE_MS = 600;
+const GFS2_MEASURE_MS = 1500;
+const DELAY_MS = 4;
+const QUIET = { args: ['--log-level', 'info'] };
+const NO_UDEV = { MDADM_NO_UDEV: '1' };
+
+const MD: FileMirror = { name: 'md0', title: 'md', kind: 'md' };
+const DMLOG: FileMirror = { name: 'plain', title: 'dmlog', kind: 'dmlog', peer: MD };
+const DIRECT: FileMirror = { name: 'direct', title: 'with direct reads', kind: 'direct reads', peer: MD };
+const DEGRADED = { lacksLeg: true, onlyReads: true };
+const MD_DEGRADED: FileMirror = { ...MD, ...DEGRADED, name: 'md1', title: 'md, a leg missing' };
+const DIRECT_DEGRADED: FileMirror = {
+  ...DIRECT,
+  ...DEGRADED,
+  name: 'direct1',
+  title: 'direct reads, a leg missing',
+  peer: MD_DEGRADED,
+};
+
+function print(what: string, rounds: number, table: string): void {
+  console.log(`\n${what}: multiples of the md to their left, medians of ${rounds} rounds\n\n${table}`);
+}
+
+export async function ext4Files(lab: Lab, rounds: number): Promise<void> {
+  const mirrors = [MD, DMLOG, DIRECT, MD_DEGRADED, DIRECT_DEGRADED];
+  const machine = await lab.boot({
+    disks: slicedDisks(mirrors, false),
+    processors: 2,
+    memoryMiB: 512,
+    modules: ['dm-delay', 'raid1'],
+    path: await ensureMdadm(),
+    env: NO_UDEV,
+  });
+  const [daemon] = await Promise.all([startSingled(machine, QUIET), createSlices(machine, mirrors)]);
+  for (const mirror of mirrors) await createMirror([machine], mirror);
+  await readsAreDirect(daemon, mirrors);
+  // No inode tables are left to be written in the background. The journal is zeroes already.
+  for (const mirror of mirrors)
+    await machine.run(`set -e
+      mkfs.ext4 -q -b 4096 -N 2048 -E nodiscard,lazy_itable_init=0,lazy_journal_init=1 ${deviceOf(mirror)}
+      mkdir ${mountPoint(mirror)}; mount -t ext4 -o noatime ${deviceOf(mirror)} ${mountPoint(mirror)}`);
+  const loads = await FileLoads.prepare([machine], mirrors, DMLOG);
+  print('ext4, disks in memory', rounds, await loads.table(rounds, EXT4_MEASURE_MS));
+  await delaySlices(machine, mirrors, DELAY_MS);
+  await readsAreDirect(daemon, mirrors);
+  print(`ext4, disks of ${DELAY_MS} ms`, rounds, await loads.table(rounds, EXT4_MEASURE_MS));
+  await machine.powerCut();
+}
+
+export async function gfs2Files(lab: Lab, rounds: number): Promise<void> {
+  const mirrors = [MD, DMLOG, DIRECT];
+  const cluster = await bootCluster(lab, {
+    ...GFS2_MACHINES,
+    disks: slicedDisks(mirrors, true),
+    memoryMiB: 512,
+    modules: [...GFS2_MACHINES.modules, 'dm-delay', 'raid1', 'md-cluster'],
+    env: NO_UDEV,
+  });
+  const machines = cluster.nodes.map(({ machine }) => machine);
+  await startDlm(cluster);
+  await Promise.all(machines.map((machine) => createSlices(machine, mirrors)));
+  const daemons = await Promise.all(machines.map((machine) => startClusterd(machine, QUIET)));
+  for (const mirror of mirrors) await createMirror(machines, mirror);
+  for (const daemon of daemons) await readsAreDirect(daemon, mirrors);
+  for (const mirror of mirrors) {
+    await makeGfs2(cluster, deviceOf(mirror), mirror.name);
+    await mountGfs2(cluster, deviceOf(mirror), mountPoint(mirror));
+  }
+  const loads = await FileLoads.prepare(machines, mirrors, DMLOG);
+  print('gfs2, two nodes at once, disks in memory', rounds, await loads.table(rounds, GFS2_MEASURE_MS));
+  await cluster.powerCut();
+}
