@@ -117,6 +117,7 @@ export function openCluster(access: ClusterAccess, daemon: ClusterDaemon): Clust
     onTickNeeded,
     onReloadNeeded: (host) => reloader?.want(host),
     onReloadUrgent: (host) => reloader?.hurry(host),
+    onOutOfTouch: (uuid) => void daemon.stopDirectReads(uuid),
     fencing,
     careOf: (host, logDevice) =>
       site &&

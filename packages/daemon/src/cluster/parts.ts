@@ -35,6 +35,8 @@ export interface ClusterParts {
   readonly onReloadNeeded: (host: Reloadable) => void;
   /** Called when there is a new reason for a reload. */
   readonly onReloadUrgent: (host: Reloadable) => void;
+  /** Called when this node can no longer learn which legs the others use. */
+  readonly onOutOfTouch: (uuid: string) => void;
   /** Null: recovery does not wait for fencing. */
   readonly fencing: Fencing | null;
   /** For a replica with a log device. Null: its legs are left to the operator. */

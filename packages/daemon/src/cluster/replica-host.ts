@@ -363,8 +363,10 @@ export class ReplicaHost {
       },
       confchg: (members, left, joined) =>
         this.#event((effects) => this.replica.confchg(members, left, joined, effects)),
-      ring: (ring, nodes, quorate) =>
-        this.#event((effects) => this.replica.ringChanged(ring, nodes, quorate, effects)),
+      ring: (ring, nodes, quorate) => {
+        this.#event((effects) => this.replica.ringChanged(ring, nodes, quorate, effects));
+        if (!quorate) this.#parts.onOutOfTouch(this.uuid);
+      },
       deliver: (sender, bytes) => {
         this.#effects.reset();
         this.replica.deliver(sender, bytes, this.#effects);
@@ -374,6 +376,7 @@ export class ReplicaHost {
       lost: (error) => {
         const what = `this node is out of the log's group, and writes to the mirror may wait, until it can join again: ${error.message}`;
         this.#step((effects) => this.replica.lostGroup(effects, what));
+        this.#parts.onOutOfTouch(this.uuid);
       },
     });
   }
