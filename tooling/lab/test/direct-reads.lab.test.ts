@@ -9,7 +9,7 @@ import { useLab } from './support.js';
 
 /** A mirror of one machine with direct reads. Each test builds on the last. */
 const lab = useLab();
-const NEEDS = { modules: ['dm-delay', 'dm-dust'] };
+const NEEDS = { modules: ['dm-delay', 'dm-dust', 'dm-flakey'] };
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
 /** From on and from off: after which of its commands a switch is ended. Each of the few leaves another state. */
 const BREAKS: readonly (readonly [boolean, readonly number[]])[] = [
@@ -27,8 +27,8 @@ const problems = async (): Promise<string[]> =>
   JSON.parse((await rig.ctl('doctor --json', false)).stdout).findings.flatMap(
     ({ code }: { code?: string }) => code ?? [],
   );
-const restart = async () => {
-  rig.singled = await startSingled(rig.machine, { args: ['--log-level', 'info'] });
+const restart = async (...args: string[]) => {
+  rig.singled = await startSingled(rig.machine, { args: ['--log-level', 'info', ...args] });
 };
 const tell = () => onTestFailed(() => console.log(rig.singled.process.output().slice(-6000)));
 
@@ -239,5 +239,23 @@ describe('a mirror with direct reads', () => {
     }
     expect(legsEqual(disks.a, disks.b)).toBe(true);
     expect(await rig.machine.dmesg()).not.toMatch(/Request timed out/);
+  });
+
+  it('is not read from a leg that has failed an fsync, where legs are left to the operator', async () => {
+    tell();
+    await rig.singled.stop();
+    await sh(`echo 'deadLegs = "hold"' >/run/hold.toml`);
+    await restart('--config', '/run/hold.toml');
+    await rig.ctl('up m');
+    await readsFrom(rig, 'a', 'b');
+    await rig.failWrites('a');
+    const fsync = await rig.machine.start('sync /dev/mapper/m');
+    await expect.poll(() => readsOf(rig), POLL).toMatchObject({ path: 'indirect', why: 'a leg has failed' });
+    // The kernel still knows the leg. If it had forgotten, it would write one leg alone.
+    expect(await sh('dmsetup status --noflush m-dmlog-writes')).toMatch(/ 63\/64 1 DA /);
+    await rig.heal('a');
+    await rig.ctl('recover m');
+    await fsync.exited;
+    await readsFrom(rig, 'a', 'b');
   });
 });

@@ -227,13 +227,17 @@ export class ServedLegs implements KeptMirror {
     if (this.memory !== null && this.isInSync) this.keeper?.synced(this);
   }
 
+  /** Direct reads need a kernel that forgets no failure, too: it would write one leg alone after that. */
+  get #isWatched(): boolean {
+    return this.keeper !== null || (this.#disk !== null && this.#disk.parameters.directReads === true);
+  }
+
   /** The log has served a request; its answer may have to wait. */
   served(view: FrameView, port: number, effects: Effects): void {
-    const { keeper } = this;
-    if (keeper === null) return;
+    if (!this.#isWatched) return;
     this.facts.guard(view.type, effects);
     if (view.type === RequestType.GET_SYNC_COUNT) return this.#counts(view.seq, port, effects);
-    if (effects.reply !== ReplyKind.ACK) return;
+    if (this.keeper === null || effects.reply !== ReplyKind.ACK) return;
     if (view.type === RequestType.SET_REGION_SYNC) {
       if (view.inSync()) this.copied();
       else if (this.acknowledgesFailed && this.#mayLoseLeg) {
@@ -283,11 +287,11 @@ export class ServedLegs implements KeptMirror {
   }
 
   /** The kernel has a table with this log, or this process has found it again. */
-  resumed(acknowledgesFailed: Promise<boolean> | undefined): void {
-    if (this.keeper === null || !this.isLive) return;
-    this.keeper.resumed(this);
+  resumed(findAcknowledges: () => Promise<boolean> | undefined): void {
+    if (!this.#isWatched || !this.isLive) return;
+    this.keeper?.resumed(this);
     void this.#watch();
-    void acknowledgesFailed?.then((found) => {
+    void findAcknowledges()?.then((found) => {
       this.acknowledgesFailed = found;
     });
   }

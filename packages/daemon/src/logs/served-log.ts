@@ -374,8 +374,9 @@ export class ServedLog implements Served, IoTable {
 
   #lookAtTable(): void {
     this.#events?.lookSoon();
-    if (this.#keeper !== null)
-      this.#mirrorLegs.resumed(this.legs === null ? undefined : acknowledgesFailed(this.legs, this.uuid));
+    this.#mirrorLegs.resumed(() =>
+      this.legs === null ? undefined : acknowledgesFailed(this.legs, this.uuid),
+    );
     if (this.wantsReload) this.#onTableNeeded(this);
   }
 

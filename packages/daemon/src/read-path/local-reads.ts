@@ -36,9 +36,13 @@ export class LocalReads implements DirectReads {
   }
 
   verdict(): ReadVerdict {
-    const { keeper, recorded, facts, acknowledgesFailed, mayHaveFailedLeg } = this.#mirror;
+    const { keeper, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync } = this.#mirror;
     const { needsTable } = this.#log.summary();
-    if (keeper === null) return unsure('the daemon does not look after its legs (deadLegs, cluster.reload)');
+    // Without a keeper the record does not say which legs a copy has still to reach.
+    if (keeper === null && !(this.#log instanceof DiskLog && isInSync))
+      return unsure(
+        'it is not in sync on a log device, and deadLegs or cluster.reload leave its legs to you',
+      );
     if (recorded === null || facts.rightFirst !== null || needsTable === 'reconnected')
       return unsure('its legs are not known yet');
     if (acknowledgesFailed && recorded.inTable > 1) return unsure('its table lacks handle_errors');
