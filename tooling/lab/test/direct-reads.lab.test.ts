@@ -1,5 +1,6 @@
 import { basename } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFailed } from 'vitest';
+import { PACKAGE_DIRECTORY } from '../src/constants.js';
 import { disk, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { lostWrites, type Writer } from './block-writer.js';
@@ -9,7 +10,7 @@ import { useLab } from './support.js';
 
 /** A mirror of one machine with direct reads. Each test builds on the last. */
 const lab = useLab();
-const NEEDS = { modules: ['dm-delay', 'dm-dust', 'dm-flakey'] };
+const NEEDS = { modules: ['dm-delay', 'dm-dust', 'dm-flakey', 'loop'] };
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
 /** From on and from off: after which of its commands a switch is ended. Each of the few leaves another state. */
 const BREAKS: readonly (readonly [boolean, readonly number[]])[] = [
@@ -39,6 +40,16 @@ const spoil = (leg: Leg, ...sectors: number[]) =>
       dmsetup message ${leg} 0 enable; }
     ${sectors.map((sector) => `dmsetup message ${leg} 0 addbadblock ${sector}`).join('\n')}`);
 const repairOf = async (leg: Leg) => (await readsOf(rig))?.repairs.find((repair) => repair.leg === leg);
+
+/** Calls the resource agent. Returns its code and its reason. */
+async function agent(action: string): Promise<string> {
+  const { code, stderr } = await rig.machine.run(
+    `mkdir -p /run/bin; printf '#!/bin/sh\\nexec ${DMLOGCTL} "$@"\\n' >/run/bin/dmlogctl; chmod +x /run/bin/dmlogctl
+    PATH=/run/bin:$PATH OCF_RESKEY_name=m OCF_RESKEY_grace=0 ${PACKAGE_DIRECTORY}/../../packaging/ocf/mirror ${action}`,
+    { check: false, timeoutMs: POLL.timeout },
+  );
+  return `${code} ${stderr.replace('ocf-exit-reason:', '').trim()}`;
+}
 
 /** Runs dmlogctl, and kills it after its `count`th call of dmsetup that changes anything. True if it got so far. */
 async function breakOff(command: string, count: number): Promise<boolean> {
@@ -224,6 +235,18 @@ describe('a mirror with direct reads', () => {
     await rig.ctl('mirror remove n');
   });
 
+  it('keeps sectors of 4,096 bytes when it is switched on', async () => {
+    const legs = await sh(
+      `for leg in 1 2; do truncate -s 4M /run/$leg; losetup -f --show -b 4096 /run/$leg; done`,
+    );
+    const file = '/etc/dmlog/mirrors.d/large.toml';
+    await rig.machine.run(`cat >${file}`, { input: `legs = ${JSON.stringify(legs.split('\n'))}\n` });
+    await rig.ctl('up large --force');
+    const said = await sh(`echo 'directReads = true' >>${file}; ${DMLOGCTL} adjust large
+      blockdev --getss /dev/mapper/large; ${DMLOGCTL} down large; rm ${file}`);
+    expect(said).toBe('large: direct reads are on\n4096');
+  });
+
   it('comes and goes as a whole, also after a start that was ended', async () => {
     tell();
     await rig.machine.dmRemove('m');
@@ -231,10 +254,12 @@ describe('a mirror with direct reads', () => {
     for (const count of [1, 2, 3]) {
       expect(await breakOff('up m', count)).toBe(true);
       if (count === 1) expect(await problems()).toContain('half-made');
+      if (count === 1) expect(await agent('monitor')).toBe('1 m is half made');
       if (count === 2) await rig.ctl('down m');
       await rig.ctl('up m');
       await readsFrom(rig, 'a', 'b');
-      await rig.ctl('down m');
+      if (count === 1) expect([await agent('monitor'), await agent('stop')]).toEqual(['0 ', '0 ']);
+      else await rig.ctl('down m');
       expect(await devicesOfM(rig)).toEqual([]);
     }
     expect(legsEqual(disks.a, disks.b)).toBe(true);
@@ -250,9 +275,11 @@ describe('a mirror with direct reads', () => {
     await readsFrom(rig, 'a', 'b');
     await rig.failWrites('a');
     const fsync = await rig.machine.start('sync /dev/mapper/m');
+    const status = () => sh('dmsetup status --noflush m-dmlog-writes');
+    await expect.poll(status, POLL).toMatch(/ DA /);
     await expect.poll(() => readsOf(rig), POLL).toMatchObject({ path: 'indirect', why: 'a leg has failed' });
     // The kernel still knows the leg. If it had forgotten, it would write one leg alone.
-    expect(await sh('dmsetup status --noflush m-dmlog-writes')).toMatch(/ 63\/64 1 DA /);
+    expect(await status()).toMatch(/ 63\/64 1 DA /);
     await rig.heal('a');
     await rig.ctl('recover m');
     await fsync.exited;
