@@ -62,6 +62,13 @@ groups:
           summary: "{{ $labels.name }} ({{ $labels.uuid }}) goes on without the leg {{ $labels.leg }} since {{ $value | humanizeTimestamp }}"
           description: "dmlogctl doctor on the node says how much the leg lacks. Repair the device, its path or its cable: it is taken back by itself. If the disk is dead: dmlogctl leg replace {{ $labels.name }} OLD NEW"
           runbook: docs/operations.md#dmloglegmissing
+      - alert: DmlogSectorsLost
+        expr: dmlog_leg_lost_sectors > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "No leg of {{ $labels.name }} ({{ $labels.uuid }}) can read {{ $value }} sectors"
+          description: "dmlogctl doctor on the node names the first. Write them anew through the mirror, from a backup if you can."
+          runbook: docs/operations.md#dmlogsectorslost
       - alert: DmlogOutOfSync
         expr: dmlog_log_missing_legs == 0 and dmlog_log_in_sync_regions < dmlog_log_regions and delta(dmlog_log_in_sync_regions[10m]) <= 0
         for: 10m
