@@ -69,6 +69,8 @@ describe('a clustered mirror with direct reads', () => {
 
   it('has a bad sector of its first leg rewritten', async () => {
     tell();
+    // Any node may make the copy, but only this node's write would mend a sector that dm-dust has spoilt.
+    await second.ctl('down m');
     await output(
       first,
       `dmsetup load b --table "0 ${first.sectors} dust ${first.machine.device('b')} 0 512"; dmsetup resume b
@@ -79,6 +81,7 @@ describe('a clustered mirror with direct reads', () => {
       .poll(async () => (await readsOf(first))?.repairs, WAIT)
       .toMatchObject([{ leg: 'b', isRunning: false, repairedSectors: 8 }]);
     expect(await output(first, get(100, 'b'))).toBe('new');
+    await second.ctl('up m');
     await onBoth((rig) => readsFrom(rig, 'a', 'b'));
     expect(legsEqual(disks.a, disks.b)).toBe(true);
   });
