@@ -231,6 +231,7 @@ export class DaemonProcess implements SystemUser {
       inspect: (logs) => {
         this.logs = logs;
       },
+      ...(ground.readSiteOf === undefined ? {} : { readSite: ground.readSiteOf(this) }),
       ...(ground.clusterNetwork === null ? {} : { cluster: clusterAccess(this, ground) }),
     };
     serve(configOf(ground), logger, parts, start).then((running) => {

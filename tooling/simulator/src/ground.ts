@@ -1,9 +1,9 @@
 import type { SimulatedNetwork } from '@dmlog/cluster';
-import type { DaemonConfig, OpenedStore } from '@dmlog/daemon';
+import type { DaemonConfig, OpenedStore, ServeParts } from '@dmlog/daemon';
 import type { Coverage } from './coverage.js';
 import type { Random } from './random.js';
 import type { StoreIo } from './store-io.js';
-import type { System } from './system/system.js';
+import type { System, SystemUser } from './system/system.js';
 
 /** What a daemon stands on: shared with, or owned by, its machine. */
 export interface Ground {
@@ -25,6 +25,10 @@ export interface Ground {
   readonly dmsetup: (args: readonly string[], input: string) => Promise<string>;
   /** Takes the lock of tables for a process, as `TableLock` does. Absent: there is no such lock. */
   readonly lockTables?: (taker: { readonly dead: boolean }) => (() => void) | null;
+  /** How a process reaches the devices of direct reads. Absent: no mirror has them. */
+  readonly readSiteOf?: (
+    user: SystemUser & { readonly dead: boolean },
+  ) => NonNullable<ServeParts['readSite']>;
   /** Asks the fence device about a node. Absent: fencing is off. */
   readonly askFence?: (nodeId: number, answer: (error: Error | null) => void) => void;
   /** All nodes of the cluster. Absent: a failed log device is left to the operator. */

@@ -12,6 +12,8 @@ export class Disk {
   state: 'plugged' | 'unplugged' | 'dead' = 'plugged';
   /** Nodes whose path to the disk fails. The disk keeps its cache. */
   readonly cutFor = new Set<number>();
+  /** Regions that fail reads until they are written. */
+  readonly bad = new Set<number>();
 
   constructor(name: string, regionCount: number, content: number, hasCache: boolean) {
     this.name = name;
@@ -56,12 +58,18 @@ export class DiskPath implements BlockDevice {
     return this.disk?.state === 'plugged' && !this.disk.cutFor.has(this.#nodeId);
   }
 
+  canRead(region: number): boolean {
+    return this.works && !(this.disk as Disk).bad.has(region);
+  }
+
   read(region: number): readonly number[] {
     return (this.disk as Disk).visible.slice(region * BLOCKS, (region + 1) * BLOCKS);
   }
 
   write(block: number, value: number): void {
-    (this.disk as Disk).visible[block] = value;
+    const { visible, bad } = this.disk as Disk;
+    visible[block] = value;
+    bad.delete(Math.floor(block / BLOCKS));
   }
 
   flush(): void {

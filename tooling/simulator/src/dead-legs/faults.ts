@@ -26,6 +26,8 @@ const RESYNC_FAULTS = [
   'handOver',
   'reload',
 ] as const;
+const READ_PATH_CHANCE = 0.01;
+const READ_PATH_FAULTS = ['killDaemon', 'killDaemon', 'repair', 'repair', ...RESYNC_FAULTS] as const;
 /** Longer than a daemon watches a leg that has failed three times. */
 const WAIT_MS = 300_000;
 
@@ -52,6 +54,9 @@ export class LegFaults {
         return random.pick(RESYNC_FAULTS);
       }
     }
+    const isPathChanging = hosts.some(({ mapper }) => mapper.isOpen && mapper.reads?.isBusy);
+    if (isPathChanging && parameters.meetsResyncs && random.chance(READ_PATH_CHANCE / hosts.length))
+      return random.pick(READ_PATH_FAULTS);
     const factor = hosts.some(({ mapper }) => mapper.isOpen && (mapper.isBusy || mapper.kernel.suspended))
       ? EXCHANGE_FACTOR
       : 1;
@@ -209,6 +214,7 @@ export class LegFaults {
         other !== disk &&
         !operator.leaving.includes(other) &&
         other.worksForAll &&
+        other.bad.size === 0 &&
         ledger.hasAllData(other) &&
         hosts.every((host) => isSource(other, host)) &&
         (record?.devices.some(({ name, staleSince }) => name === other.name && staleSince === null) ??

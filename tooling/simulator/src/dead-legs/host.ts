@@ -14,7 +14,8 @@ import type { Random } from '../random.js';
 import type { BlockDevice, System } from '../system/system.js';
 import { describeRequest } from '../text.js';
 import type { Disk, DiskPath } from './disk.js';
-import { Mapper, MIRROR_NAME } from './mapper.js';
+import { Mapper } from './mapper.js';
+import { ReadSites } from './read-site.js';
 import type { Site } from './site.js';
 import { Turns } from './turns.js';
 
@@ -39,6 +40,9 @@ export class Host implements System, MirrorIo {
   /** Reads and writes that have not ended. */
   readonly bios = new Set<Bio>();
   readonly #site: Site;
+  readonly #readSites: ReadSites | null;
+  /** With direct reads: what the daemon has failed to read, and so may rewrite. As `<device> <region>`. */
+  readonly #unreadable = new Set<string>();
 
   /** `files`: what earlier boots have left. */
   constructor(site: Site, nodeId: number, boot: number, files: Map<string, string>) {
@@ -55,8 +59,11 @@ export class Host implements System, MirrorIo {
       send: (thread, frame, length) => this.#send(thread, frame, length),
     });
     this.kernel = new Kernel({ io: this, random, shared });
-    this.mapper = new Mapper(site, nodeId, this.kernel);
+    this.mapper = new Mapper(site, nodeId, this.kernel, (bio, ok) => this.#end(bio, ok));
     this.turns = new Turns(this.mapper);
+    const { reads } = this.mapper;
+    this.#readSites = reads && new ReadSites(this.mapper, reads, this.turns);
+    if (reads !== null) this.#moves.push(() => reads.step());
     for (const disk of random.shuffled(site.disks))
       if (disk.state === 'plugged' && !disk.cutFor.has(nodeId)) this.mapper.plug(disk);
   }
@@ -89,11 +96,14 @@ export class Host implements System, MirrorIo {
     return this.mapper.held;
   }
 
+  get readDevice(): System['readDevice'] {
+    const { reads } = this.mapper;
+    return reads?.live == null ? null : { line: reads.live.line, held: reads.held };
+  }
+
   get mirror(): System['mirror'] {
-    const { exists, table } = this.mapper;
-    return exists && table !== null
-      ? { name: MIRROR_NAME, events: this.kernel.events, line: table.line }
-      : null;
+    const { exists, table, name, uuid } = this.mapper;
+    return exists && table !== null ? { name, uuid, events: this.kernel.events, line: table.line } : null;
   }
 
   /** What stable media say of the legs: the log device, or the note of a core log. Null: nothing. */
@@ -117,6 +127,10 @@ export class Host implements System, MirrorIo {
     if (offset === 0) ledger.checkRecord(this.logDisk, disks);
   }
 
+  onUnreadable({ number }: BlockDevice, region: number): void {
+    if (this.mapper.reads !== null) this.#unreadable.add(`${number} ${region}`);
+  }
+
   beginCopy(device: BlockDevice): (region: number) => void {
     const { story, ledger, fail } = this.#site;
     const { nodeId: node, kernel } = this;
@@ -124,14 +138,21 @@ export class Host implements System, MirrorIo {
     return (region) => {
       const { name, disk } = device as DiskPath;
       story?.(`node ${node}  daemon writes region ${region} of ${name}`);
-      this.coverage.saw('region copied by the daemon');
+      const isRepair = this.#unreadable.delete(`${device.number} ${region}`);
+      this.coverage.saw(
+        disk?.bad.has(region) ? 'bad sector rewritten by the daemon' : 'region copied by the daemon',
+      );
+      // A repair holds a write back by its mark, which the kernel asks for when it has counted the write.
+      const isWritten = isRepair
+        ? [...this.bios].some((bio) => bio.region === region && bio.left > 0)
+        : (table?.hash.lookup(region)?.pending ?? 0) > 0;
       // The daemon would take an exception for an error of the disk.
       try {
-        if (table === null || table.isAtRest || (table.hash.lookup(region)?.pending ?? 0) > 0) {
+        if (table === null || table.isAtRest || isWritten) {
           const when = table?.isAtRest === false ? 'under a write' : 'for a table that is not in use';
           throw new SimulationFailure('I7', `the daemon copies to ${name} ${when}`, { node, region });
         }
-        ledger.checkCopy(node, region, disk as Disk);
+        if (!isRepair) ledger.checkCopy(node, region, disk as Disk);
       } catch (error) {
         fail(error);
       }
@@ -141,20 +162,29 @@ export class Host implements System, MirrorIo {
   // The file system
 
   readMirror(region: number): void {
-    if (this.mapper.isOpen) this.submit(region, false);
+    if (this.mapper.isOpen) this.kernel.submit(this.#begin(region, false));
   }
 
   submit(region: number, isWrite: boolean): void {
+    ((isWrite ? null : this.mapper.reads) ?? this.kernel).submit(this.#begin(region, isWrite));
+  }
+
+  #begin(region: number, isWrite: boolean): Bio {
     const bio = this.#site.ledger.begin(region, isWrite);
     this.#site.story?.(`node ${this.nodeId} begins ${describeBio(bio)}`);
     this.bios.add(bio);
-    this.kernel.submit(bio);
+    return bio;
   }
 
   ended(bio: Bio, ok: boolean): void {
+    this.kernel.bioLeft(null);
+    this.mapper.reads?.left(bio);
+    this.#end(bio, ok);
+  }
+
+  #end(bio: Bio, ok: boolean): void {
     const { ledger, story, disks, parameters } = this.#site;
     story?.(`node ${this.nodeId} ${ok ? 'ends' : 'gets an error for'} ${describeBio(bio)}`);
-    this.kernel.bioLeft(null);
     this.bios.delete(bio);
     ledger.end(bio, ok);
     if (ok) {
@@ -172,7 +202,7 @@ export class Host implements System, MirrorIo {
 
   // Steps
 
-  readonly #moves: readonly (() => boolean)[] = [
+  readonly #moves: (() => boolean)[] = [
     () => this.mapper.step() || this.kernel.step(this.nowMs),
     () => {
       const { transfers } = this.mapper;
@@ -191,7 +221,9 @@ export class Host implements System, MirrorIo {
 
   /** When something happens here by itself. */
   get nextMs(): number {
-    return Math.min(this.kernel.nextMs, ...[this.daemon, this.#other].flatMap((one) => one?.nextMs ?? []));
+    return Math.min(
+      ...[this.kernel, this.mapper.reads, this.daemon, this.#other].flatMap((one) => one?.nextMs ?? []),
+    );
   }
 
   // The daemon
@@ -215,6 +247,7 @@ export class Host implements System, MirrorIo {
     this.daemon?.kill(withMachine);
     this.#other?.kill(withMachine);
     this.daemon = null;
+    this.mapper.reads?.daemonDied();
   }
 
   /** The end of this boot: data on its way gets there in part. */
@@ -253,6 +286,7 @@ export class Host implements System, MirrorIo {
       },
       dmsetup: this.turns.dmsetup,
       lockTables: this.turns.lock,
+      ...(this.#readSites === null ? {} : { readSiteOf: this.#readSites.of }),
       askFence: this.#site.askFence,
       ...(parameters.logFaultRate > 0 ? { nodeIds: parameters.nodeIds } : {}),
       onJoin: () => {},

@@ -3,7 +3,7 @@ import { SimulationFailure } from '../failure.js';
 import { type Bio, FLUSH } from '../kernel/bio.js';
 import { BLOCKS } from '../legs.js';
 import type { LogDisk } from '../log-disk.js';
-import type { Disk } from './disk.js';
+import type { Disk, DiskPath } from './disk.js';
 import type { LegParameters } from './parameters.js';
 
 /** What the mirror has promised to its users, and the checks of that. Each throws a `SimulationFailure`. */
@@ -93,6 +93,16 @@ export class Ledger {
     if (at < 0) return;
     const what = `read write ${values[at]} from ${name}, but ${floor[at]} had been acknowledged`;
     throw new SimulationFailure('I4', what, { node, region });
+  }
+
+  /** I4, for direct reads that no program makes. A disk whose path fails may work again at any moment. */
+  checkReadPath(node: number, paths: readonly DiskPath[]): void {
+    for (const { disk } of paths) {
+      const block = disk?.state === 'plugged' ? lacking(disk.visible, this.acknowledged) : -1;
+      if (block < 0) continue;
+      const what = `reads may go to ${disk?.name}, which lacks write ${this.acknowledged[block]}`;
+      throw new SimulationFailure('I4', what, { node, region: Math.floor(block / BLOCKS) });
+    }
   }
 
   /** I6. */

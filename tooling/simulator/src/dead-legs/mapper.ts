@@ -1,5 +1,7 @@
 import {
   acknowledgesWithout,
+  innerName,
+  innerUuid,
   legsIn,
   logArguments,
   type MirrorLine,
@@ -7,32 +9,35 @@ import {
 } from '@dmlog/device-mapper';
 import { Errno } from '@dmlog/protocol';
 import { SimulationFailure } from '../failure.js';
+import type { Bio } from '../kernel/bio.js';
 import type { Kernel } from '../kernel/kernel.js';
 import type { Mirror } from '../kernel/mirror.js';
 import type { Body } from '../kernel/thread.js';
-import { LOG_NUMBER } from '../system/system.js';
+import { LOG_NUMBER, MIRROR_NUMBER } from '../system/system.js';
 import { type Disk, DiskPath } from './disk.js';
+import { DmsetupError, type Done, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
+import { READS_NAME, ReadDevice } from './read-device.js';
 import type { Site } from './site.js';
 import { Table, type Transfer } from './table.js';
-
-export const MIRROR_NAME = 'm';
-
-/** The kernel has refused a command. */
-export class DmsetupError extends Error {}
 
 /** Options of dmsetup that take a value. */
 const VALUED = ['-o', '--separator', '--uuid', '--table', '--major', '--minor'];
 
-/** Called with what dmsetup prints, or with why it failed. */
-type Done = (result: string | Error) => void;
-
 const tableOf = (mirror: Mirror | null): Table | null => (mirror?.legs ?? null) as Table | null;
 
-/** The block devices of one boot, and `dmsetup` on them: one mirror, and `error` devices. */
+/** The block devices of one boot, and `dmsetup` on them: one mirror, its read path, and `error` devices. */
 export class Mapper {
   readonly site: Site;
   readonly nodeId: number;
   readonly kernel: Kernel;
+  /** Of the device that has the log. */
+  readonly name: string;
+  /** Of the same. Empty: it has none. */
+  readonly uuid: string;
+  /** Null: the mirror has no direct reads. */
+  readonly reads: ReadDevice | null;
+  /** With direct reads, the table of the device that users open. Null: there is none. */
+  outer: string | null = null;
   readonly devices = new Map<string, DiskPath>();
   readonly transfers: Transfer[] = [];
   /** The mirror has its name: it was created, and no removal has begun. */
@@ -48,10 +53,15 @@ export class Mapper {
   #loading: Table | null = null;
   #sequence = 0;
 
-  constructor(site: Site, nodeId: number, kernel: Kernel) {
+  /** `readEnded`: for reads that went to a leg directly. */
+  constructor(site: Site, nodeId: number, kernel: Kernel, readEnded: (bio: Bio, ok: boolean) => void) {
     this.site = site;
     this.nodeId = nodeId;
     this.kernel = kernel;
+    const isDirect = site.parameters.directNodeIds.includes(nodeId);
+    this.name = isDirect ? innerName(MIRROR_NAME, 'writes') : MIRROR_NAME;
+    this.uuid = isDirect ? innerUuid(LOG_UUID, 'writes') : '';
+    this.reads = isDirect ? new ReadDevice(this, readEnded) : null;
   }
 
   get table(): Table | null {
@@ -63,6 +73,11 @@ export class Mapper {
       (one) => one?.paths ?? [],
     );
     return [...paths.map(({ number }) => number), ...(this.kernel.holdsLogDevice ? [LOG_NUMBER] : [])];
+  }
+
+  /** The mirror is there, and a device that belongs above it is not. */
+  get lacksOuter(): boolean {
+    return this.exists && this.reads !== null && this.outer === null;
   }
 
   get isBusy(): boolean {
@@ -88,7 +103,7 @@ export class Mapper {
 
   /** A device gets the lowest number that is free, whichever disk had that before. */
   #add(major: number, attributes: Record<string, string>, disk: Disk | null): void {
-    const taken = [...this.devices.keys(), ...this.held];
+    const taken = [...this.devices.keys(), ...this.held, ...(this.reads?.held ?? [])];
     let minor = 1;
     while (taken.includes(`${major}:${minor}`)) minor++;
     const number = `${major}:${minor}`;
@@ -124,11 +139,29 @@ export class Mapper {
         (word, i) => word[0] !== '-' && !VALUED.includes(args[i - 1] ?? ''),
       );
       this.site.story?.(`node ${this.nodeId}: dmsetup ${args.join(' ')} ${input.trim()}`);
-      if (name === MIRROR_NAME || args.includes('--major')) this.#onMirror(verb, args, input.trim(), done);
+      if (name === this.name || args.includes('--major')) this.#onMirror(verb, args, input.trim(), done);
+      else if (name === MIRROR_NAME) done(this.#onOuter(verb, args, input.trim()));
+      else if (name === READS_NAME)
+        this.reads?.command(verb, input.trim(), done) || done(this.#unknown(args));
       else if (name !== null) done(this.#onStandIn(verb, name, args));
       else if (verb !== 'table') done(this.#unknown(args));
-      else done(this.exists ? `${MIRROR_NAME}: ${this.table?.line ?? ''}` : '');
+      else done(this.#listing);
     });
+
+  get #listing(): string {
+    return [
+      ...(this.outer === null ? [] : [`${MIRROR_NAME}: ${this.outer}`]),
+      ...(this.reads?.live == null ? [] : [`${READS_NAME}: ${this.reads.live.line}`]),
+      ...(this.exists ? [`${this.name}: ${this.table?.line ?? ''}`] : []),
+    ].join('\n');
+  }
+
+  #onOuter(verb: string, args: readonly string[], line: string): string | Error {
+    if (verb !== 'create' && verb !== 'remove') return this.#unknown(args);
+    if (!this.exists) return new DmsetupError(`${this.name}: no such device`);
+    this.outer = verb === 'create' ? line : null;
+    return '';
+  }
 
   #onStandIn(verb: string, name: string, args: readonly string[]): string | Error {
     const path = [...this.devices.values()].find((one) => one.name === name);
@@ -160,7 +193,9 @@ export class Mapper {
         return done(
           args.includes('attr')
             ? `${kernel.live ? 'L' : '-'}${kernel.hasInactive ? 'I' : '-'}${kernel.suspended ? 's' : '-'}w`
-            : '',
+            : args.includes('uuid')
+              ? this.uuid
+              : '',
         );
       case 'status':
         return kernel.live === null ? done('') : kernel.inquire(this.#status(kernel.live, done));
@@ -176,7 +211,8 @@ export class Mapper {
       case 'resume':
         return queue(kernel.resume(args.includes('--noflush')));
       case 'remove':
-        if (this.isOpen) return done(new DmsetupError('the device is busy'));
+        if (this.isOpen || this.outer !== null || this.reads?.held.includes(MIRROR_NUMBER))
+          return done(new DmsetupError('the device is busy'));
         this.exists = false;
         return queue(kernel.remove());
       default:

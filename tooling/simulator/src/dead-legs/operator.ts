@@ -4,24 +4,27 @@ import {
   dropStandIn,
   exchangeTable,
   formatMirrorLine,
+  indirectLine,
   makeStandIn,
+  outerLine,
   parseMirrorStatus,
   readDevice,
   reloadMirrors,
+  withDirectReads,
   withLegs,
 } from '@dmlog/device-mapper';
 import { orderLegs, readImageRecord } from '@dmlog/log';
 import { EMPTY } from '../legs.js';
 import { REGION_SECTORS } from '../parameters.js';
-import { LOG_NUMBER } from '../system/system.js';
+import { LOG_NUMBER, MIRROR_NUMBER, READS_NUMBER } from '../system/system.js';
 import { settleInNameOf } from '../virtual-time.js';
 import { Disk, type DiskPath } from './disk.js';
+import { DmsetupError, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
 import type { Host } from './host.js';
-import { DmsetupError, MIRROR_NAME } from './mapper.js';
+import type { Mapper } from './mapper.js';
+import { READS_NAME } from './read-device.js';
 import type { Site } from './site.js';
 import { prepareStart, type Start, type Survey } from './start.js';
-
-const UUID = 'simulated';
 
 /**
  * Starts the mirror, replaces legs and reloads tables, one command at a time on each machine. The steps are
@@ -76,7 +79,10 @@ export class LegOperator {
 
   /** `dmlogctl up`, or a script's `dmsetup create`. The mirror may be refused. */
   start(host: Host): Promise<void> {
-    return this.#command(host, (survey) => this.#create(host, prepareStart(this.#site, survey)));
+    return this.#command(host, async (survey) => {
+      if (!host.mapper.lacksOuter) await this.#create(host, prepareStart(this.#site, survey));
+      if (host.mapper.lacksOuter) await this.#buildOuter(host.mapper);
+    });
   }
 
   /** `dmlogctl down`, once the file system is at rest. */
@@ -85,7 +91,22 @@ export class LegOperator {
       if (host.bios.size > 0 || !host.mapper.isOpen) return;
       host.mapper.isOpen = false;
       await host.mapper.dmsetup(['remove', MIRROR_NAME]);
+      if (host.mapper.reads !== null) await this.#removeInner(host.mapper);
     });
+  }
+
+  async #buildOuter({ dmsetup, reads }: Mapper): Promise<void> {
+    const sectors = this.#site.parameters.regionCount * REGION_SECTORS;
+    if (reads?.live === null) await dmsetup(['create', READS_NAME], indirectLine(sectors, MIRROR_NUMBER));
+    await dmsetup(['create', MIRROR_NAME], outerLine(sectors, READS_NUMBER, MIRROR_NUMBER));
+  }
+
+  /** They go in any order, but the mirror not while the other one holds it. */
+  async #removeInner(mapper: Mapper): Promise<void> {
+    const { dmsetup, name } = mapper;
+    if (this.#site.random.chance(0.5)) await dmsetup(['remove', name]).catch(() => {});
+    await dmsetup(['remove', READS_NAME]);
+    if (mapper.exists) await dmsetup(['remove', name]);
   }
 
   /** `dmlogctl leg replace` in a cluster: the daemon does the work, and may refuse. */
@@ -101,7 +122,7 @@ export class LegOperator {
     for (const host of hosts) host.mapper.plug(disk);
     const change = async (): Promise<unknown> =>
       operatorMethods(operable, () => running.status())['legs']?.({
-        log: UUID,
+        log: LOG_UUID,
         add: mapper.pathTo(disk)?.number,
         remove,
       });
@@ -113,13 +134,17 @@ export class LegOperator {
     await settleInNameOf(daemon, () => void change().catch(failed).finally(ended));
   }
 
-  async #create({ mapper: { dmsetup } }: Host, { legs, copiesAll = false }: Start): Promise<void> {
+  async #create({ mapper }: Host, { legs, copiesAll = false }: Start): Promise<void> {
     if (legs.length === 0) return;
+    const { dmsetup, name, uuid } = mapper;
     const { regionCount, handlesErrors } = this.#site.parameters;
     const numbers = legs.map(({ deviceNumber }) => deviceNumber as string);
     const isAlone = legs.length === 1;
     if (isAlone) numbers.push(await makeStandIn(dmsetup, MIRROR_NAME, regionCount * REGION_SECTORS));
-    await dmsetup(['create', MIRROR_NAME], this.#line(numbers, copiesAll, handlesErrors && !isAlone));
+    await dmsetup(
+      ['create', name, ...(uuid === '' ? [] : ['--uuid', uuid])],
+      this.#line(mapper, numbers, copiesAll, handlesErrors && !isAlone),
+    );
     if (isAlone) await dropStandIn(dmsetup, MIRROR_NAME);
   }
 
@@ -131,8 +156,8 @@ export class LegOperator {
     const { disks, ledger, story } = this.#site;
     const { mapper } = host;
     return this.#command(host, async ({ legs, record, boot }) => {
-      const device = await readDevice(mapper.dmsetup, MIRROR_NAME);
-      const status = parseMirrorStatus(await mapper.dmsetup(['status', '--noflush', MIRROR_NAME]));
+      const device = await readDevice(mapper.dmsetup, mapper.name);
+      const status = parseMirrorStatus(await mapper.dmsetup(['status', '--noflush', mapper.name]));
       if (status === null || device.state !== 'live') return;
       const sources = status.legs.slice(0, status.inSync < status.regions ? 1 : undefined);
       const kept = legs.filter(({ path }) => !old.includes(path.disk as Disk));
@@ -152,6 +177,7 @@ export class LegOperator {
       ledger.copyAll();
       await exchangeTable(mapper.dmsetup, device, () => [
         this.#line(
+          mapper,
           paths.map(({ number }) => number),
           !byHand,
           true,
@@ -171,7 +197,7 @@ export class LegOperator {
       const idle = hosts.find(
         (one) => one.mapper.isOpen && one.kernel.live?.inSync === false && one.bios.size === 0,
       );
-      return dead[0] ? this.replaceShared(host, dead[0], hosts) : (idle ?? host).submit(0, false);
+      return dead[0] ? this.replaceShared(host, dead[0], hosts) : this.#useMirror(idle ?? host);
     }
     const recorded = host.record?.devices ?? [];
     const known = parameters.haveIdentities ? recorded : [];
@@ -180,11 +206,19 @@ export class LegOperator {
       !mapper.table?.paths.some((path) => path.disk === disk);
     const isGone = ({ name }: { name: string }): boolean => !disks.some((disk) => disk.name === name);
     if (kernel.hasInactive && kernel.live?.letters[0] !== 'A')
-      return this.#command(host, async () => void (await mapper.dmsetup(['clear', MIRROR_NAME])));
+      return this.#command(host, async () => void (await mapper.dmsetup(['clear', mapper.name])));
     if (kernel.live?.letters[0] !== 'A' && random.chance(0.5)) return this.reload(host);
     if (dead.length > 0 || disks.some(isUnknown) || recorded.some(isGone) || recorded.length > disks.length)
       return this.replace(host, dead, false);
     return this.reload(host);
+  }
+
+  /** A direct read does not reach the mirror. */
+  #useMirror(host: Host): void {
+    const { parameters, ledger } = this.#site;
+    const [region = 0] = parameters.hotRegions;
+    if (host.mapper.reads === null) host.submit(0, false);
+    else if (!ledger.busy.has(region)) host.submit(region, true);
   }
 
   /** `dmlogctl refresh` */
@@ -193,14 +227,14 @@ export class LegOperator {
     return this.#command(host, async () => {
       this.#site.story?.(`*** node ${host.nodeId}: the operator reloads the table`);
       const known = host.daemon?.running?.status().logs.find(({ state }) => state === 'live')?.legs ?? [];
-      await reloadMirrors(dmsetup, UUID, async (lines, name) => {
+      await reloadMirrors(dmsetup, LOG_UUID, async (lines, name) => {
         const ordered = await completeLegsFirst(dmsetup, name, lines);
         return Promise.all(ordered.map((line) => withPluggedLegs(line, known)));
       });
     });
   }
 
-  #line(numbers: readonly string[], copiesAll: boolean, handlesErrors: boolean): string {
+  #line({ reads }: Mapper, numbers: readonly string[], copiesAll: boolean, handlesErrors: boolean): string {
     const { kind, clustered, regionCount, integratedFlush } = this.#site.parameters;
     const args = [
       ...(kind === 'disk' ? [LOG_NUMBER] : []),
@@ -209,7 +243,7 @@ export class LegOperator {
     ];
     const log = {
       kind: 'userspace',
-      uuid: UUID,
+      uuid: LOG_UUID,
       integratedFlush,
       type: clustered ? `clustered-${kind}` : kind,
       args,
@@ -221,7 +255,7 @@ export class LegOperator {
       rest: [],
     });
     return withLegs(
-      line,
+      withDirectReads(line, reads !== null),
       numbers.map((device) => ({ device, offsetSectors: 0 })),
       handlesErrors,
     );

@@ -50,20 +50,43 @@ export interface LegParameters {
   readonly logFaultRate: number;
   /** The legs lie on another mirror of the daemon, so the kernel copies. */
   readonly hasStackedLegs: boolean;
-  /** Power cuts come while writes are under way, and further faults during the resync. */
+  /** Power cuts come while writes are under way, and further faults during the resync or a change of the read path. */
   readonly meetsResyncs: boolean;
   /** Each fault as often as its weight. */
   readonly faults: readonly LegFault[];
+  /** The nodes whose mirror has direct reads. */
+  readonly directNodeIds: readonly number[];
+  /** A command for the read path reaches the kernel up to so long after its start. */
+  readonly commandMsMax: number;
+  /** Chance per step that a sector goes bad. */
+  readonly badSectorRate: number;
 }
 
+type ReadParameters = Pick<LegParameters, 'directNodeIds' | 'commandMsMax' | 'badSectorRate'>;
+
 const STREAM = -1;
+/** Another number changes the worlds of the seeds that tests and planted bugs name. */
+const READS_STREAM = -77_036;
+
+function readParametersOf(seed: number, world: Omit<LegParameters, keyof ReadParameters>): ReadParameters {
+  const random = new Random(seed, READS_STREAM);
+  const { nodeIds, handlesErrors, hasStackedLegs } = world;
+  if (!random.chance(1 / 3) || !handlesErrors)
+    return { directNodeIds: [], commandMsMax: 0, badSectorRate: 0 };
+  const count = random.chance(0.5) ? nodeIds.length : 1 + random.below(nodeIds.length);
+  return {
+    directNodeIds: random.shuffled(nodeIds).slice(0, count).sort(),
+    commandMsMax: random.pick([20, 200, 2000]),
+    badSectorRate: hasStackedLegs ? 0 : random.pick([0, 0.002, 0.02]),
+  };
+}
 
 export function legParametersOf(seed: number, steps: number | null, unmended = false): LegParameters {
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed).endsWith('shared dead legs');
   const regionCount = random.pick([3, 6, 12]);
   const drawnSteps = random.pick([1500, 3000, 6000]);
-  const drawn: LegParameters = {
+  const world: Omit<LegParameters, keyof ReadParameters> = {
     kind: random.chance(0.8) || clustered ? 'disk' : 'core',
     clustered,
     unmended,
@@ -99,6 +122,7 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
     meetsResyncs: seed % 2 === 1,
     hasStackedLegs: !clustered && seed % 8 === 0,
   };
+  const drawn = { ...world, ...readParametersOf(seed, world) };
   if (drawn.logFaultRate > 0) {
     // A dead first leg would need an operator who says `sync`. Any failed leg waits for the log device.
     const spared = ['destroy', ...random.pick([[], ['cutOff'], ['cutOff', 'cutPath', 'unplug']])];
@@ -119,5 +143,7 @@ export function describeLegWorld(one: LegParameters): string {
     ...(one.handlesErrors ? [] : ['no handle_errors']),
     ...(one.hasStackedLegs ? ['copied by the kernel'] : []),
     ...(one.startsByHand ? ['started by hand'] : []),
+    ...(one.directNodeIds.length > 0 ? [`direct reads on node ${one.directNodeIds.join(' and ')}`] : []),
+    ...(one.badSectorRate > 0 ? ['bad sectors'] : []),
   ].join(', ');
 }

@@ -47,7 +47,7 @@ export class Table implements TableLegs, LegIo {
   read(leg: number, bio: Bio, done: (ok: boolean) => void): void {
     const check = (path: DiskPath): void =>
       this.#site.ledger.checkRead(this.#nodeId, bio, path.name, path.read(bio.region));
-    this.#transfer(leg, `a read of region ${bio.region}`, check, done);
+    this.#transfer(leg, `a read of region ${bio.region}`, check, done, { reads: bio.region });
   }
 
   copy(from: number, to: number, region: number, done: (readOk: boolean, writeOk: boolean) => void): void {
@@ -62,6 +62,7 @@ export class Table implements TableLegs, LegIo {
       (ok) => {
         if (!ok) done(false, true);
       },
+      { reads: region },
     );
   }
 
@@ -71,13 +72,9 @@ export class Table implements TableLegs, LegIo {
       for (const [i, value] of values.entries())
         if (path.works && this.#site.random.chance(chance)) path.write(region * BLOCKS + i, value);
     };
-    this.#transfer(
-      leg,
-      `write ${values[0]} to region ${region}`,
-      () => put(1),
-      done,
-      () => put(0.5),
-    );
+    this.#transfer(leg, `write ${values[0]} to region ${region}`, () => put(1), done, {
+      tear: () => put(0.5),
+    });
   }
 
   #transfer(
@@ -85,13 +82,14 @@ export class Table implements TableLegs, LegIo {
     what: string,
     act: (path: DiskPath) => void,
     done: (ok: boolean) => void,
-    tear = () => {},
+    { tear = () => {}, reads }: { readonly tear?: () => void; readonly reads?: number } = {},
   ): void {
     const path = this.paths[leg] as DiskPath;
     const run = (): void => {
-      this.#site.story?.(`node ${this.#nodeId}   ${path.name} ${path.works ? 'does' : 'fails'} ${what}`);
-      if (path.works) act(path);
-      done(path.works);
+      const ok = reads === undefined ? path.works : path.canRead(reads);
+      this.#site.story?.(`node ${this.#nodeId}   ${path.name} ${ok ? 'does' : 'fails'} ${what}`);
+      if (ok) act(path);
+      done(ok);
     };
     this.#transfers.push({ run, tear });
   }

@@ -10,6 +10,7 @@ import { memoryFiles } from '../memory-fs.js';
 import { Random } from '../random.js';
 import { lastActor, settleInNameOf, setWorldClock } from '../virtual-time.js';
 import type { RunOptions, RunResult } from '../world.js';
+import { BadSectors } from './bad-sectors.js';
 import { DeadLog } from './dead-log.js';
 import type { Disk } from './disk.js';
 import { type FaultSite, LegFaults } from './faults.js';
@@ -46,6 +47,7 @@ export class LegWorld implements FaultSite {
   readonly story: RunOptions['story'];
   readonly #faults = new LegFaults(this);
   readonly #deadLog: DeadLog | null;
+  readonly #badSectors: BadSectors | null;
   readonly #options: RunOptions;
   nowMs = 1000;
   stepNumber = 0;
@@ -78,6 +80,7 @@ export class LegWorld implements FaultSite {
     this.#isRingForming = clustered;
     this.logDisk = new LogDisk(imageBytes(regionCount, LOG_BLOCK_BYTES));
     this.#deadLog = this.parameters.logFaultRate > 0 ? new DeadLog(this) : null;
+    this.#badSectors = this.parameters.badSectorRate > 0 ? new BadSectors(this) : null;
     this.ledger = new Ledger(this.parameters);
     this.disks = Array.from({ length: legCount }, (_, i) => this.operator.newDisk(i === 0 ? 0 : EMPTY));
   }
@@ -118,6 +121,7 @@ export class LegWorld implements FaultSite {
         const fault = this.#faults.draw();
         if (fault !== null) await this.#faults.happen(fault);
         this.#deadLog?.draw();
+        this.#badSectors?.draw();
         if (this.random.chance(parameters.load)) this.#use(this.random.pick(hosts));
         await this.#step();
       }
@@ -162,10 +166,18 @@ export class LegWorld implements FaultSite {
       );
     this.operator.noteNewLegs(hosts);
     const table = hosts[0]?.mapper.table;
-    if (table != null) table.hasSeenFault ||= this.disks.some(({ worksForAll }) => !worksForAll);
+    if (table != null)
+      table.hasSeenFault ||= this.disks.some(({ worksForAll, bad }) => !worksForAll || bad.size > 0);
     this.#deadLog?.check();
     if (this.#failure !== null) throw this.#failure;
-    if (!moved && this.stepNumber % 8 === 0 && this.ledger.faultCount > 0 && this.#unfinished() === null)
+    for (const { mapper, nodeId } of hosts)
+      if (mapper.outer !== null) this.ledger.checkReadPath(nodeId, mapper.reads?.readable ?? []);
+    if (
+      !moved &&
+      this.stepNumber % 8 === 0 &&
+      this.ledger.faultCount > 0 &&
+      (this.#unfinished() ?? this.#slowReads()) === null
+    )
       this.ledger.sawWhole(this.disks, table?.hasSeenFault === true);
   }
 
@@ -181,10 +193,11 @@ export class LegWorld implements FaultSite {
     // A cluster manager starts nothing before a lost node is fenced.
     if (!mapper.exists && (this.#isRingForming || this.hosts.some(({ isCutOff }) => isCutOff))) return;
     if (mapper.isBusy) return;
-    if (mapper.exists && !kernel.suspended) {
+    const isMade = mapper.exists && !mapper.lacksOuter;
+    if (isMade && !kernel.suspended) {
       mapper.isOpen = true;
       this.#readAll(host);
-    } else if (!mapper.exists && this.random.chance(START_CHANCE)) await this.operator.start(host);
+    } else if (!isMade && this.random.chance(START_CHANCE)) await this.operator.start(host);
   }
 
   #readAll(host: Host): void {
@@ -204,11 +217,16 @@ export class LegWorld implements FaultSite {
     this.story?.('no more faults');
     if (this.logDisk.cutFor.size > 0 && ledger.faultCount === 1) await this.#reach(waiting, false);
     this.#deadLog?.repair();
+    if (this.#badSectors?.mustBeRepaired === true) {
+      for (const host of hosts) this.#readAll(host);
+      await this.#reach(() => this.#badSectors?.left ?? null, false);
+    }
+    this.#badSectors?.repair();
     if (this.#faults.hasSource) await this.#reach(waiting, false);
     this.story?.('the operator repairs');
     if (this.parameters.clustered) this.operator.noteOldLegs(hosts);
     for (const disk of disks) this.#faults.repair(disk);
-    await this.#reach(() => this.#unfinished() ?? waiting(), true);
+    await this.#reach(() => this.#unfinished() ?? waiting() ?? this.#slowReads(), true);
     for (const disk of disks) {
       hosts[0]?.mapper.pathTo(disk)?.flush();
       if (ledger.hasAllData(disk) && disk.visible.join() === disks[0]?.visible.join()) continue;
@@ -234,6 +252,8 @@ export class LegWorld implements FaultSite {
   /** The operator does what no daemon can. */
   async #help(host: Host): Promise<void> {
     if (!host.mapper.isOpen || host.mapper.isBusy) return;
+    // The read path of a whole mirror is the daemon's alone.
+    if (this.#unfinished() === null && this.#slowReads() !== null) return;
     const [region = 0] = this.parameters.hotRegions;
     // Only I/O shows that a device of the table is gone.
     if (this.random.chance(0.3) && !this.ledger.busy.has(region)) host.submit(region, true);
@@ -241,10 +261,23 @@ export class LegWorld implements FaultSite {
     else await this.operator.mend(host, this.hosts);
   }
 
+  /** Why a mirror with direct reads does not read directly from all legs, or null. */
+  #slowReads(): string | null {
+    for (const { mapper, nodeId } of this.hosts) {
+      const { reads } = mapper;
+      if (reads === null) continue;
+      if (reads.isBusy || reads.isSuspended) return `the read path of node ${nodeId} is not open`;
+      const out = this.disks.find((disk) => !reads.readable.some((path) => path.disk === disk));
+      if (out !== undefined) return `the read path of node ${nodeId} lacks ${out.name}`;
+    }
+    return null;
+  }
+
   /** Why the mirror is not whole, or null. */
   #unfinished(): string | null {
     const { disks, logDisk, parameters } = this;
     if (logDisk.cutFor.size > 0) return 'the log device fails';
+    if (this.#badSectors?.left != null) return this.#badSectors.left;
     for (const host of this.hosts) {
       const { mapper, kernel, nodeId } = host;
       if (!mapper.isOpen) return `node ${nodeId} has no mirror`;

@@ -22,7 +22,8 @@ export function openDescriptor(path: string, flags: number): Promise<Descriptor>
     const device = basename(path) === LOG_NUMBER ? logDeviceOf(system) : system.devices.get(basename(path));
     if (device === undefined) throw NO_ENTRY;
     const isExclusive = (flags & O.O_EXCL) !== 0;
-    if (isExclusive && system.held.includes(device.number)) throw BUSY;
+    if (isExclusive && [...system.held, ...(system.readDevice?.held ?? [])].includes(device.number))
+      throw BUSY;
     return { device, isExclusive };
   });
 }
@@ -37,6 +38,9 @@ function logDeviceOf({ logDisk, nodeId }: System): BlockDevice {
     attributes: {},
     get works() {
       return !logDisk.cutFor.has(nodeId);
+    },
+    canRead() {
+      return this.works;
     },
     read: unused,
     write: unused,
@@ -72,8 +76,15 @@ export function readDescriptor(
   length: number,
   position: number,
 ): Promise<number> {
-  return whileItWorks(device, () => {
-    const { random, readErrorChance } = caller().system;
+  return caller().later(() => {
+    const { system } = caller();
+    const { random, readErrorChance } = system;
+    const first = Math.floor(position / 512 / REGION_SECTORS);
+    const regions = Array.from({ length: Math.ceil(length / 512 / REGION_SECTORS) }, (_, i) => first + i);
+    if (!regions.every((region) => device.canRead(region))) {
+      if (regions.length === 1) system.onUnreadable(device, first);
+      throw FAILURE;
+    }
     if (readErrorChance > 0 && length > 512 * REGION_SECTORS && random.chance(readErrorChance)) throw FAILURE;
     target.fill(0, offset, offset + length);
     if (device.number === LOG_NUMBER)

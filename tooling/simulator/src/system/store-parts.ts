@@ -2,7 +2,7 @@
 import type { Dmsetup, MapperDevice } from '@dmlog/daemon';
 import { LOG_BLOCK_BYTES } from '../log-disk.js';
 import { FAILURE, writeBlocks } from '../store-io.js';
-import { caller, LOG_NUMBER, type System } from './system.js';
+import { caller, LOG_NUMBER, READS_NUMBER, type System } from './system.js';
 
 const NO_DEVICE = Object.assign(new Error('ENXIO (simulated)'), { code: 'ENXIO' });
 
@@ -16,11 +16,13 @@ export class DmsetupShell {
 
 export class MapperControl {
   async device(): Promise<MapperDevice> {
-    const { name, events } = await liveMirror();
-    return { name, events };
+    const { name, uuid = '', events } = await liveMirror();
+    return { name, uuid, events };
   }
 
-  async table(): Promise<string[]> {
+  async table(deviceNumber: string): Promise<string[]> {
+    const { system } = caller();
+    if (deviceNumber === READS_NUMBER) return caller().later(() => [system.readDevice?.line ?? []].flat());
     return [(await liveMirror()).line];
   }
 }

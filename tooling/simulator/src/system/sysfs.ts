@@ -1,5 +1,5 @@
 /** In the place of `node:fs` and `node:fs/promises`, where the daemon reads /sys and /proc. */
-import { caller, currentSystem, LOG_NUMBER, MIRROR_NUMBER, NO_ENTRY } from './system.js';
+import { caller, currentSystem, LOG_NUMBER, MIRROR_NUMBER, NO_ENTRY, READS_NUMBER } from './system.js';
 
 const BLOCK = '/sys/dev/block';
 
@@ -22,6 +22,7 @@ export async function realpath(path: string): Promise<string> {
 export async function readFile(path: string): Promise<string> {
   const { number, file } = split(path);
   if (file === 'holders/dm-0/dev') return MIRROR_NUMBER;
+  if (file === 'holders/dm-100/dev') return READS_NUMBER;
   const slave = /^holders\/dm-0\/slaves\/(.*)\/dev$/.exec(file)?.[1];
   if (slave === LOG_NUMBER) return slave;
   const device = caller().system.devices.get(slave ?? number);
@@ -35,7 +36,11 @@ export function readdir(path: string): Promise<string[]> {
   const { number, file } = split(path);
   return caller().later(() => {
     if (path === BLOCK) return [...system.devices.keys()];
-    if (file === 'holders') return system.held.includes(number) ? ['dm-0'] : [];
+    if (file === 'holders')
+      return [
+        ...(system.held.includes(number) ? ['dm-0'] : []),
+        ...(system.readDevice?.held.includes(number) ? ['dm-100'] : []),
+      ];
     if (file === 'holders/dm-0/slaves') return [...system.held];
     if (file === 'slaves' && system.hasStackedLegs) return ['dm-1', 'dm-2'];
     throw NO_ENTRY;

@@ -16,6 +16,8 @@ export interface BlockDevice {
   readonly attributes: Readonly<Record<string, string>>;
   /** False: all I/O fails. */
   readonly works: boolean;
+  /** False, too, where the region has a bad sector. */
+  canRead(region: number): boolean;
   /** The numbers of the writes that a region holds. */
   read(region: number): readonly number[];
   write(block: number, value: number): void;
@@ -38,6 +40,8 @@ export interface System {
   readonly devices: ReadonlyMap<string, BlockDevice>;
   /** Numbers of the devices that the mirror's tables hold open. */
   readonly held: readonly string[];
+  /** With direct reads, the device for reads: its live table, and the numbers of what it holds open. */
+  readonly readDevice: { readonly line: string; readonly held: readonly string[] } | null;
   /** The mirror with its live table; null: there is none. */
   readonly mirror: (MapperDevice & { readonly line: string }) | null;
   /** A process of the daemon reads a region of the mirror. */
@@ -45,6 +49,8 @@ export interface System {
   /** The legs lie on another mirror of the daemon, so it leaves all copies to the kernel. */
   readonly hasStackedLegs: boolean;
   onLogWritten(block: BlockWrite): void;
+  /** The daemon has failed to read this one region. */
+  onUnreadable(device: BlockDevice, region: number): void;
   /** The daemon begins to write to a leg. Call the result for each region, just before it lands. */
   beginCopy(device: BlockDevice): (region: number) => void;
 }
@@ -60,6 +66,7 @@ export interface SystemUser extends TimeOwner {
 
 export const LOG_NUMBER = '7:0';
 export const MIRROR_NUMBER = '253:0';
+export const READS_NUMBER = '253:100';
 
 /** One for all: each error of its own would look at the stack. */
 export const NO_ENTRY = Object.assign(new Error('ENOENT (simulated)'), { code: 'ENOENT' });

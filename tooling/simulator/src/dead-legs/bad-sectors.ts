@@ -1,0 +1,55 @@
+import type { Disk } from './disk.js';
+import type { FaultSite } from './faults.js';
+
+/**
+ * Sectors of a whole mirror's first leg go bad: they fail reads until they are written. Any fault may follow,
+ * but no disk is lost for good that has the only readable copy.
+ */
+export class BadSectors {
+  readonly #site: FaultSite;
+  /** Also those that were replaced: a cluster may get one of them back. */
+  readonly #spoilt = new Set<Disk>();
+
+  constructor(site: FaultSite) {
+    this.#site = site;
+  }
+
+  /** Perhaps the fault of this step. */
+  draw(): void {
+    const { random, parameters, hosts, story, ledger } = this.#site;
+    if (ledger.faultCount > 0 || !random.chance(parameters.badSectorRate)) return;
+    const disk = hosts[0]?.mapper.table?.paths[0]?.disk;
+    if (
+      disk == null ||
+      hosts.some(({ mapper }) => mapper.reads?.live?.paths[0]?.disk !== disk && mapper.reads)
+    )
+      return;
+    for (let i = random.below(3); i >= 0; i--) disk.bad.add(random.below(parameters.regionCount));
+    this.#spoilt.add(disk);
+    story?.(`*** ${disk.name} cannot read region ${[...disk.bad].join(', ')}`);
+    ledger.faultCount++;
+  }
+
+  /**
+   * They are the only fault, and every read that meets one is direct. A cluster drops a leg whose first page
+   * cannot be read.
+   */
+  get mustBeRepaired(): boolean {
+    const { ledger, hosts, disks, parameters } = this.#site;
+    if (parameters.clustered && disks.some(({ bad }) => bad.has(0))) return false;
+    return (
+      this.left !== null && ledger.faultCount === 1 && hosts.every(({ mapper }) => mapper.reads !== null)
+    );
+  }
+
+  /** Says that some are there, or is null. */
+  get left(): string | null {
+    const disk = this.#site.disks.find(({ bad }) => bad.size > 0);
+    return disk === undefined ? null : `${disk.name} keeps a bad sector`;
+  }
+
+  /** They can be read again, with what they had. */
+  repair(): void {
+    for (const { bad } of this.#spoilt) bad.clear();
+  }
+}

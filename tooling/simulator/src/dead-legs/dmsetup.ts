@@ -1,0 +1,12 @@
+/** What the modelled devices share of `dmsetup`. */
+
+/** The name under which users know the mirror. */
+export const MIRROR_NAME = 'm';
+/** Of the mirror's log. */
+export const LOG_UUID = 'simulated';
+
+/** The kernel has refused a command. */
+export class DmsetupError extends Error {}
+
+/** Called with what dmsetup prints, or with why it failed. */
+export type Done = (result: string | Error) => void;

@@ -1,0 +1,95 @@
+import type { ServeParts } from '@dmlog/daemon';
+import { innerUuid } from '@dmlog/device-mapper';
+import { MIRROR_NUMBER, READS_NUMBER, type SystemUser } from '../system/system.js';
+import { LOG_UUID, MIRROR_NAME } from './dmsetup.js';
+import type { Mapper } from './mapper.js';
+import { READS_NAME, type ReadDevice } from './read-device.js';
+import type { Turns } from './turns.js';
+
+type ReadSite = NonNullable<ServeParts['readSite']>;
+type Inspected = NonNullable<Awaited<ReturnType<ReadSite['inspect']>>>;
+type Daemon = SystemUser & { readonly dead: boolean };
+
+const OUTER_NUMBER = '253:101';
+const UUIDS = { reads: innerUuid(LOG_UUID, 'reads'), writes: innerUuid(LOG_UUID, 'writes') };
+
+/** The three devices of a mirror with direct reads, as the daemons of one boot reach them. */
+export class ReadSites {
+  readonly #mapper: Mapper;
+  readonly #reads: ReadDevice;
+  readonly #turns: Turns;
+
+  constructor(mapper: Mapper, reads: ReadDevice, turns: Turns) {
+    this.#mapper = mapper;
+    this.#reads = reads;
+    this.#turns = turns;
+  }
+
+  readonly of = (daemon: Daemon): ReadSite => {
+    const { site, devices } = this.#mapper;
+    return {
+      inspect: (key) => daemon.later(() => this.#inspect(Object.values(key).join(''))),
+      openShell: () => this.#openShell(daemon),
+      actAlone: (args, input = '') => daemon.dmsetup(args, input),
+      lock: () => this.#turns.lock(daemon),
+      // All disks of a world are of one kind.
+      queueTraits: () => daemon.later(() => ''),
+      mayUse: (legs) =>
+        daemon.later(
+          () =>
+            !site.parameters.hasStackedLegs && legs.every(({ deviceNumber }) => devices.has(deviceNumber)),
+        ),
+    };
+  };
+
+  #openShell(daemon: Daemon): ReturnType<ReadSite['openShell']> {
+    const { site, dmsetup } = this.#mapper;
+    return {
+      run: async (args, input) => {
+        const answer = dmsetup(args, input);
+        await answer.catch(() => {});
+        if (daemon.dead) site.coverage.saw('command for the read path outlived its daemon');
+        await daemon.later(() => {});
+        return answer;
+      },
+      close: () => {},
+    };
+  }
+
+  /** `key`: a name, a uuid or a number. */
+  #inspect(key: string): Inspected | null {
+    const { name, exists, table, kernel, outer } = this.#mapper;
+    const { live, isSuspended, events } = this.#reads;
+    const devices: Omit<Inspected, 'readOnly'>[] = [];
+    if (exists)
+      devices.push({
+        name,
+        uuid: UUIDS.writes,
+        deviceNumber: MIRROR_NUMBER,
+        lines: table === null ? [] : [table.line],
+        isSuspended: kernel.live?.isAtRest !== false,
+        events: kernel.events,
+      });
+    if (live !== null) {
+      const uuid = UUIDS.reads;
+      devices.push({
+        name: READS_NAME,
+        uuid,
+        deviceNumber: READS_NUMBER,
+        lines: [live.line],
+        isSuspended,
+        events,
+      });
+    }
+    if (outer !== null)
+      devices.push({
+        name: MIRROR_NAME,
+        deviceNumber: OUTER_NUMBER,
+        lines: [outer],
+        isSuspended: false,
+        events: 0,
+      });
+    const found = devices.find((one) => [one.name, one.uuid, one.deviceNumber].includes(key));
+    return found === undefined ? null : { ...found, readOnly: false };
+  }
+}
