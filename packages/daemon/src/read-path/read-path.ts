@@ -52,6 +52,8 @@ export class ReadPath {
   #afterRewrite: (() => void)[] | null = null;
   /** The event count of the device for reads when its letters were read last. Null: they never were. */
   #events: number | null = null;
+  /** A leg has failed a read under the live table. The kernel does not read it again before the next one. */
+  #isSpent = false;
   #outer: 'due' | 'following' | 'current' = 'due';
   #eagerLooks = 0;
   #lastProblem = '';
@@ -176,7 +178,8 @@ export class ReadPath {
     if (!this.#mayBeDirect) for (const resolve of this.#whenNotDirect.splice(0)) resolve();
     const wanted = this.#plan(reads, writes);
     this.#wanted = wanted;
-    const step = nextStep(reads, writes, wanted);
+    const step =
+      nextStep(reads, writes, wanted) ?? (this.#isSpent && wanted.path === 'direct' ? 'exchange' : null);
     if (reads !== null && step !== null) {
       if (step === 'suspend') await this.#shell.run(['suspend', '--noflush', '--nolockfs', reads.name]);
       else await this.#exchange(reads, wanted);
@@ -188,7 +191,7 @@ export class ReadPath {
       this.#tendOuter(reads, writes);
       if (wanted.path === 'direct') {
         this.#eagerLooks = 0;
-        if (wanted.legs.length > 1 && reads.events !== this.#events) return this.#readLetters(reads, wanted);
+        if (wanted.legs.length > 1 && reads.events !== this.#events) return this.#readLetters(reads);
       }
     }
     return this.#eagerLooks-- > 0 ? EAGER_LOOK_MS : LOOK_MS;
@@ -213,21 +216,18 @@ export class ReadPath {
     try {
       await this.#shell.run(loadCommand(reads), `${wanted.line}\n`);
       await this.#shell.run(resumeCommand(reads.name));
+      this.#isSpent = false;
     } finally {
       this.#isExchanging = false;
     }
   }
 
-  /** The kernel reads no leg again that has failed once. Only another table brings that failover back. */
-  async #readLetters(reads: InspectedDevice, wanted: WantedPath): Promise<number> {
+  async #readLetters(reads: InspectedDevice): Promise<number> {
     const status = parseMirrorStatus(await this.#shell.run(['status', '--noflush', reads.name]));
     this.#events = reads.events;
-    const before = this.#repairs.legs.join();
     const failed = (status?.legs ?? []).filter(({ health }) => health !== 'A');
     for (const { device } of failed) this.#repairs.begin(device);
-    // With another order of the legs the next look exchanges the table.
-    const isOrderKept = failed.length === status?.legs.length || before === this.#repairs.legs.join();
-    if (failed.length > 0 && isOrderKept && !this.#init.isPaused()) await this.#exchange(reads, wanted);
+    this.#isSpent = failed.length > 0;
     return 0;
   }
 
