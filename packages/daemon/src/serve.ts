@@ -152,7 +152,7 @@ class Daemon implements RunningDaemon {
     const bytesPerSecond = (): number => settings.read().resyncRateMax ?? 0;
     this.#readPaths = new ReadPaths({
       logs: this.#dispatcher.logs,
-      openSite: () => parts.readSite ?? openReadSite(),
+      openSite: () => parts.readSite ?? openReadSite(config.runtimeDir),
       isPaused: () => this.#ticker.isPaused,
       bytesPerSecond,
       reply: this.#dispatcher.replyLate,

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RequestType as R } from '@dmlog/protocol';
@@ -98,5 +99,24 @@ describe('dmsetup from a shell that is there before', () => {
     await expect(shell.run(['fail'])).rejects.toThrow('dmsetup fail: no such device');
     await expect(shell.run(['die'])).rejects.toThrow('dmsetup die: its shell ended (SIGKILL)');
     expect(await shell.run(['info', 'm'])).toBe('info.m.');
+  });
+
+  it('runs nothing while a command is left of another shell with the same lock', async () => {
+    const directory = scratchDirectory();
+    const [lock, gate] = [join(directory, 'lock'), join(directory, 'gate')];
+    execFileSync('mkfifo', [gate]);
+    const program = `#!/bin/sh\n[ "$1" = orphan ] || exit 0\nkill -9 $PPID\nread word < '${gate}'\n`;
+    writeFileSync(join(directory, 'dmsetup'), program, { mode: 0o755 });
+    vi.stubEnv('PATH', `${directory}:${process.env['PATH']}`);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const [first, next] = [new DmsetupShell(lock), new DmsetupShell(lock)];
+    onTestFinished(() => next.close());
+    await expect(first.run(['orphan'])).rejects.toThrow('its shell ended');
+    first.close();
+    const refusal = await next.run(['table']).catch(String);
+    writeFileSync(gate, '\n');
+    expect(refusal).toContain('an earlier command has not ended');
+    await expect.poll(() => next.isAlone(), { timeout: 30_000 }).toBe(true);
+    expect(await next.run(['table'])).toBe('');
   });
 });

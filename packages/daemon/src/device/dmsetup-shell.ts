@@ -1,6 +1,9 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { closeSync, openSync } from 'node:fs';
+import { constants } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
+import { loadBinding } from '@dmlog/connector';
 import { type Dmsetup, withoutUdevWait } from '@dmlog/device-mapper';
 
 /** A suspend waits for all I/O of the device. A longer wait is a fault that needs the operator. */
@@ -25,11 +28,35 @@ export class DmsetupShell {
   #shell: Shell | null = null;
   #answer: Answer | null = null;
   #last: Promise<unknown> = Promise.resolve();
+  readonly #lockPath: string | null;
+  /** The shell and its commands inherit it, so the lock lasts until the last of them has ended. */
+  #lock: number | null = null;
+
+  /** @param lockPath of shells that name the same file, one at a time runs commands. */
+  constructor(lockPath: string | null = null) {
+    this.#lockPath = lockPath;
+  }
+
+  /**
+   * False while another shell with the same lock, or a command that has outlived one, is there. True where the
+   * file or the addon cannot be opened.
+   */
+  isAlone(): boolean {
+    this.prepare();
+    try {
+      return this.#lock === null || loadBinding().lockFile(this.#lock) !== constants.errno.EAGAIN;
+    } catch {
+      return true;
+    }
+  }
 
   /** Starts the shell, where it is not there. */
   prepare(): void {
     if (this.#shell !== null) return;
-    const shell = spawn('sh', [], { stdio: ['pipe', 'pipe', 'pipe'] });
+    this.#closeLock();
+    this.#lock = openLock(this.#lockPath);
+    const inherited = this.#lock === null ? [] : [this.#lock];
+    const shell = spawn('sh', [], { stdio: ['pipe', 'pipe', 'pipe', ...inherited] }) as Shell;
     this.#shell = shell;
     const lose = (why: string): void => {
       if (this.#shell !== shell) return;
@@ -59,10 +86,16 @@ export class DmsetupShell {
 
   close(): void {
     this.#shell?.stdin.end();
+    this.#closeLock();
+  }
+
+  #closeLock(): void {
+    if (this.#lock !== null) closeSync(this.#lock);
+    this.#lock = null;
   }
 
   #ask(args: readonly string[], input: string): Promise<string> {
-    this.prepare();
+    if (!this.isAlone()) throw new Error(`dmsetup ${args.join(' ')}: an earlier command has not ended`);
     const shell = this.#shell as Shell;
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
@@ -103,6 +136,14 @@ export class DmsetupShell {
 
   #end(problem: string): void {
     this.#answer?.end(problem);
+  }
+}
+
+function openLock(path: string | null): number | null {
+  try {
+    return path === null ? null : openSync(path, 'a', 0o600);
+  } catch {
+    return null;
   }
 }
 

@@ -63,7 +63,7 @@ export class ReadPath {
 
   constructor(init: ReadPathInit) {
     this.#init = init;
-    this.#shell = init.site.openShell();
+    this.#shell = init.site.openShell(init.uuid);
     this.#keys = (['reads', 'writes'] as const).map((role) => ({ uuid: innerUuid(init.uuid, role) }));
     this.#repairs = new Repairs({
       ...init,
@@ -172,10 +172,14 @@ export class ReadPath {
   /** Takes one step, if one is needed. Returns when to look again. */
   async #look(): Promise<number> {
     const { site, tables, isPaused, onEnded } = this.#init;
+    const isAlone = this.#shell.isAlone();
     const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => site.inspect(key)));
     if (this.#isClosed || isPaused()) return EAGER_LOOK_MS;
-    this.#path = pathOf(reads, writes);
+    const path = pathOf(reads, writes);
+    // An earlier daemon's command may yet resume a suspended device. An indirect path it can only suspend.
+    this.#path = isAlone || path === 'indirect' ? path : 'unknown';
     if (!this.#mayBeDirect) for (const resolve of this.#whenNotDirect.splice(0)) resolve();
+    if (!isAlone) return EAGER_LOOK_MS;
     const wanted = this.#plan(reads, writes);
     this.#wanted = wanted;
     const step =

@@ -1,4 +1,5 @@
-import type { Dmsetup } from '@dmlog/device-mapper';
+import { join } from 'node:path';
+import { type Dmsetup, innerUuid } from '@dmlog/device-mapper';
 import { DmsetupShell } from '../device/dmsetup-shell.js';
 import { dmsetupOnThread } from '../device/dmsetup-thread.js';
 import type { DeviceKey, InspectedDevice } from '../device/mapper-control.js';
@@ -11,8 +12,11 @@ import { DAEMON_TABLE_LOCK } from '../legs/in-turn.js';
 export interface ReadSite {
   /** Null: there is no such device. Starts no process, and needs no answer of the daemon. */
   inspect(key: DeviceKey): Promise<InspectedDevice | null>;
-  /** For the commands of one read path. They wait for those of no other. */
-  openShell(): { readonly run: Dmsetup; close(): void };
+  /**
+   * For the commands of the read path of the log `uuid`. They wait for those of no other. `isAlone` is false
+   * while a command of an earlier daemon may still come.
+   */
+  openShell(uuid: string): Pick<DmsetupShell, 'run' | 'isAlone' | 'close'>;
   /** For a command that may wait for the mirror's writes. */
   readonly actAlone: Dmsetup;
   /** Keeps dmlogctl from exchanging a table meanwhile. */
@@ -24,13 +28,13 @@ export interface ReadSite {
 }
 
 /** This machine. Null: device-mapper cannot be asked without a process. */
-export function openReadSite(): ReadSite | null {
+export function openReadSite(runtimeDir: string): ReadSite | null {
   const control = mapperControl();
   if (control === null) return null;
   return {
     inspect: (key) => control.inspect(key),
-    openShell: () => {
-      const shell = new DmsetupShell();
+    openShell: (uuid) => {
+      const shell = new DmsetupShell(join(runtimeDir, `${innerUuid(uuid, 'reads')}.lock`));
       shell.prepare();
       return shell;
     },

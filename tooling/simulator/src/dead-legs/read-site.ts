@@ -1,7 +1,7 @@
 import type { ServeParts } from '@dmlog/daemon';
 import { innerUuid } from '@dmlog/device-mapper';
 import { MIRROR_NUMBER, READS_NUMBER, type SystemUser } from '../system/system.js';
-import { LOG_UUID, MIRROR_NAME } from './dmsetup.js';
+import { DmsetupError, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
 import type { Mapper } from './mapper.js';
 import { READS_NAME, type ReadDevice } from './read-device.js';
 import type { Turns } from './turns.js';
@@ -18,6 +18,8 @@ export class ReadSites {
   readonly #mapper: Mapper;
   readonly #reads: ReadDevice;
   readonly #turns: Turns;
+  /** Whether a process is left that has the lock of the shells. */
+  #isLocked: () => boolean = () => false;
 
   constructor(mapper: Mapper, reads: ReadDevice, turns: Turns) {
     this.#mapper = mapper;
@@ -44,15 +46,26 @@ export class ReadSites {
 
   #openShell(daemon: Daemon): ReturnType<ReadSite['openShell']> {
     const { site, dmsetup } = this.#mapper;
+    let [isClosed, commands] = [false, 0];
+    const isThere = (): boolean => commands > 0 || !(isClosed || daemon.dead);
     return {
+      isAlone: () => {
+        if (!this.#isLocked()) this.#isLocked = isThere;
+        return this.#isLocked === isThere;
+      },
       run: async (args, input) => {
+        if (isClosed) throw new DmsetupError('the shell has ended');
+        commands++;
         const answer = dmsetup(args, input);
         await answer.catch(() => {});
+        commands--;
         if (daemon.dead) site.coverage.saw('command for the read path outlived its daemon');
         await daemon.later(() => {});
         return answer;
       },
-      close: () => {},
+      close: () => {
+        isClosed = true;
+      },
     };
   }
 
