@@ -329,7 +329,8 @@ export class LegKeeper {
     const { otherwise } = care;
     care.otherwise = null;
     if (plan.kind !== 'leave') mirror.failuresNoted();
-    if (plan.kind !== 'leave' && !care.isSuspect) mirror.lettersRead?.();
+    if (plan.kind !== 'leave' && !care.isSuspect)
+      mirror.lettersRead?.(seen.some(({ health }) => health === 'D'));
     if (plan.kind === 'none') {
       otherwise?.();
       if (mirror.hasLeftLog !== true) return null;

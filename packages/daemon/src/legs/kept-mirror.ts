@@ -31,6 +31,6 @@ export interface KeptMirror {
   record(legs: RecordedLegs): Promise<boolean>;
   /** The record of the failed legs is on stable media, or cannot be written. The kernel may go on. */
   failuresNoted(): void;
-  /** The legs' letters were read, and call for no other table. The kernel may forget them. */
-  lettersRead?(): void;
+  /** The legs' letters were read, and call for no other table. `hasDead`: one of them is `D`. */
+  lettersRead?(hasDead: boolean): void;
 }

@@ -11,12 +11,13 @@ import {
   type SyncMode,
 } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import { within } from '../base/within.js';
 import type { MapperDevice } from '../device/mapper-control.js';
 import { findEvents, mapperControl } from '../device/store.js';
 import type { LateReply, Served } from '../logs/served.js';
 import type { LateValues } from '../requests/late-values.js';
 import { doubtDeadFirst } from './dead-first.js';
-import { EventPoll } from './event-poll.js';
+import { EventPoll, LOOK_MS_MAX } from './event-poll.js';
 import { HeldFailures } from './held-failures.js';
 import type { LegKeeper } from './keeper.js';
 import type { KeptMirror } from './kept-mirror.js';
@@ -68,6 +69,12 @@ export class ServedLegs implements KeptMirror {
   /** How a core log began. Null: before this process. */
   #start: SyncMode | null = null;
   #hasLearnt = false;
+  /** The kernel's letters may tell of a failure that this process has not seen. */
+  #areLettersDue: boolean;
+  /** With direct reads: the letters of this table have told of a failed write or flush. */
+  #hasDeadLetter = false;
+  /** Resolves when the mirror's events were looked at. Null: that is not under way. */
+  #watching: Promise<void> | null = null;
   /** `major:minor` of legs that a repair has given up. */
   readonly #beyondRepair: string[] = [];
   #learning: Promise<void> | null = null;
@@ -83,6 +90,13 @@ export class ServedLegs implements KeptMirror {
     this.#disk = init.log instanceof DiskLog ? init.log : null;
     this.memory = this.#disk === null ? init.memory : null;
     this.#held = new HeldFailures(init.reply);
+    // A core log has to ask for its letters after each restart, and its status would be one short meanwhile.
+    const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
+    this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.#hasDirectReads);
+  }
+
+  get #hasDirectReads(): boolean {
+    return this.#init.log.parameters.directReads === true;
   }
 
   get sectors(): number {
@@ -120,7 +134,9 @@ export class ServedLegs implements KeptMirror {
 
   /** The kernel's events or the daemon's own I/O say so. */
   get mayHaveFailedLeg(): boolean {
-    return this.#events.hasFailed || this.facts.hasLostWrites || this.failedLegs.length > 0;
+    return (
+      this.#events.hasFailed || this.#hasDeadLetter || this.facts.hasLostWrites || this.failedLegs.length > 0
+    );
   }
 
   get hasLeftLog(): boolean {
@@ -192,7 +208,9 @@ export class ServedLegs implements KeptMirror {
     this.#held.answer();
   }
 
-  lettersRead(): void {
+  lettersRead(hasDead = false): void {
+    this.#areLettersDue = false;
+    this.#hasDeadLetter ||= hasDead && this.#hasDirectReads;
     // After a failed fsync the kernel writes on, to the first leg alone. A disk log finds that out by itself.
     if (this.#events.hasFailed && this.acknowledgesFailed && this.#disk === null) this.facts.noteLostWrites();
     this.#events.hasFailed = false;
@@ -205,6 +223,7 @@ export class ServedLegs implements KeptMirror {
       if (this.#disk === null) this.lettersRead();
       return false;
     }
+    this.#areLettersDue ||= this.#hasDirectReads && this.recorded.inTable > 1;
     keeper.suspect(this);
     return true;
   }
@@ -250,14 +269,18 @@ export class ServedLegs implements KeptMirror {
   /**
    * After a failed fsync the kernel asks whether all is in sync. If so, it forgets which leg failed
    * (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the keeper knows the leg.
+   * The kernel would also go on to write one leg alone, which direct reads cannot allow under this table.
    */
   #counts(seq: number, port: number, effects: Effects): void {
     const { log, reply, replyCount, isServed, whenServed } = this.#init;
     const { regionCount } = log.parameters;
-    if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount || !this.#events.isPolling) return;
+    if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount) return;
+    const watching = this.#areLettersDue ? this.#watching : null;
+    if (watching === null && !this.#events.isPolling) return;
     effects.later();
-    void this.#events.lookNow().then(() => {
-      const most = regionCount - (this.#events.hasFailed ? 1 : 0);
+    void (watching === null ? this.#events.lookNow() : within(watching, LOOK_MS_MAX)).then(() => {
+      const most =
+        regionCount - (this.#events.hasFailed || this.#areLettersDue || this.#hasDeadLetter ? 1 : 0);
       if (isServed()) replyCount(seq, port, Math.min(most, log.summary().inSyncCount));
       else whenServed(() => reply(seq, port, Errno.EAGAIN));
     });
@@ -290,7 +313,9 @@ export class ServedLegs implements KeptMirror {
   resumed(findAcknowledges: () => Promise<boolean> | undefined): void {
     if (!this.#isWatched || !this.isLive) return;
     this.keeper?.resumed(this);
-    void this.#watch();
+    this.#watching = this.#watch().finally(() => {
+      this.#watching = null;
+    });
     void findAcknowledges()?.then((found) => {
       this.acknowledgesFailed = found;
     });
@@ -301,13 +326,20 @@ export class ServedLegs implements KeptMirror {
     this.#hasLearnt = true;
     const { recorded } = this;
     const below = this.#init.logDevice ?? recorded?.devices[0]?.deviceNumber ?? null;
-    if (below === null || (recorded?.inTable ?? 0) < 2) return this.#held.answer();
+    if (below === null || (recorded?.inTable ?? 0) < 2) {
+      this.#areLettersDue = false;
+      return this.#held.answer();
+    }
     await this.#events.start(() => findEvents(this.uuid, below), this.#disk?.notes);
     // A leg may have failed before the first look. A disk log has counted events since its RESUME, but
     // the daemon before this one may have ended between a failure and the next table.
     const isLeftOver =
       this.#disk?.needsTable === 'lost-writes' || (recorded !== null && isCopying(recorded) && this.isInSync);
-    if ((this.memory !== null || isLeftOver || this.#events.hasFailed) && this.isLive) this.failed();
+    if (!this.isLive) return;
+    const isSuspect = this.memory !== null || isLeftOver || this.#events.hasFailed;
+    // Without a keeper nobody reads the letters.
+    this.#areLettersDue &&= this.keeper === null ? this.#disk?.needsTable === 'lost-writes' : isSuspect;
+    if (isSuspect) this.failed();
   }
 
   gone(): void {
