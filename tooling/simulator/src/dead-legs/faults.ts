@@ -54,7 +54,11 @@ export class LegFaults {
         return random.pick(RESYNC_FAULTS);
       }
     }
-    const isPathChanging = hosts.some(({ mapper }) => mapper.isOpen && mapper.reads?.isBusy);
+    // A write that is held will change the path.
+    const isPathChanging = hosts.some(
+      ({ mapper: { isOpen, reads }, kernel }) =>
+        isOpen && reads !== null && (reads.isBusy || (kernel.live?.heldCount ?? 0) > 0),
+    );
     if (isPathChanging && parameters.meetsResyncs && random.chance(READ_PATH_CHANCE / hosts.length))
       return random.pick(READ_PATH_FAULTS);
     const factor = hosts.some(({ mapper }) => mapper.isOpen && (mapper.isBusy || mapper.kernel.suspended))

@@ -252,8 +252,9 @@ export class LegWorld implements FaultSite {
   /** The operator does what no daemon can. */
   async #help(host: Host): Promise<void> {
     if (!host.mapper.isOpen || host.mapper.isBusy) return;
-    // The read path of a whole mirror is the daemon's alone.
-    if (this.#unfinished() === null && this.#slowReads() !== null) return;
+    // The read path of a whole mirror is the daemon's alone, unless its status asks for another table.
+    const asksForTable = host.daemon?.running?.status().logs.some(({ needsTable }) => needsTable != null);
+    if (this.#unfinished() === null && this.#slowReads() !== null && asksForTable !== true) return;
     const [region = 0] = this.parameters.hotRegions;
     // Only I/O shows that a device of the table is gone.
     if (this.random.chance(0.3) && !this.ledger.busy.has(region)) host.submit(region, true);
