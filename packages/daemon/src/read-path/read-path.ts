@@ -15,6 +15,8 @@ const LOOK_MS = 500;
 /** The same for a while after a RESUME, as reads wait or are slow until the log knows its legs. */
 const EAGER_LOOK_MS = 20;
 const EAGER_LOOKS = 250;
+/** A table that the kernel has refused, as when it names a pulled disk, is loaded again after this time. */
+const REFUSED_MS = 30_000;
 
 export interface ReadPathInit {
   readonly uuid: string;
@@ -54,6 +56,8 @@ export class ReadPath {
   #events: number | null = null;
   /** A leg has failed a read under the live table. The kernel does not read it again before the next one. */
   #isSpent = false;
+  /** The direct table that could not be loaded. Reads take the indirect path meanwhile. */
+  #refused: { readonly line: string; readonly untilMs: number } | null = null;
   #outer: 'due' | 'following' | 'current' = 'due';
   #eagerLooks = 0;
   #lastProblem = '';
@@ -112,6 +116,7 @@ export class ReadPath {
       // The repetition of a suspend may have been lost.
       if (isChange) this.#changing.clear();
       this.#eagerLooks = EAGER_LOOKS;
+      this.#refused = null;
       this.#outer = 'due';
       this.#hurry();
     }
@@ -209,7 +214,11 @@ export class ReadPath {
     // The order of the legs is all that the previous daemon has left of its repairs.
     if (this.#events === null && this.#path === 'direct' && reads !== null && verdict?.kind === 'legs')
       for (const leg of demotedIn(reads, verdict.legs)) this.#repairs.begin(leg);
-    return wantedPath(verdicts, writes, this.#repairs.legs);
+    const wanted = wantedPath(verdicts, writes, this.#repairs.legs);
+    const refused = this.#refused;
+    if (wanted.path !== 'direct' || wanted.line !== refused?.line || performance.now() >= refused.untilMs)
+      return wanted;
+    return wantedPath([{ kind: 'unsure', why: 'the kernel has refused a table of its legs' }], writes, []);
   }
 
   async #exchange(reads: InspectedDevice, wanted: WantedPath): Promise<void> {
@@ -218,7 +227,11 @@ export class ReadPath {
     this.#events ??= reads.events;
     this.#isExchanging = true;
     try {
-      await this.#shell.run(loadCommand(reads), `${wanted.line}\n`);
+      await this.#shell.run(loadCommand(reads), `${wanted.line}\n`).catch((error: unknown) => {
+        if (wanted.path === 'direct')
+          this.#refused = { line: wanted.line, untilMs: performance.now() + REFUSED_MS };
+        throw error;
+      });
       await this.#shell.run(resumeCommand(reads.name));
       this.#isSpent = false;
     } finally {
