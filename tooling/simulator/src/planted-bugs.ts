@@ -1,5 +1,6 @@
 import { LEG_BUGS } from './dead-legs/bugs.js';
 import { LOG_BUGS } from './dead-legs/log-bugs.js';
+import { READ_BUGS } from './dead-legs/read-bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
 import type { Mutation } from './mutate.js';
 
@@ -312,4 +313,5 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...LEG_BUGS,
   ...FENCE_BUGS,
   ...LOG_BUGS,
+  ...READ_BUGS,
 ];

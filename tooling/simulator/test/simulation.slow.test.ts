@@ -13,6 +13,8 @@ const FAMILY_SEEDS = [
   1_000_001, 1_000_002, 1_000_020, 1_000_084, 1_000_264, 1_003_605, 1_004_640, 1_011_721, 2_000_004,
   3_000_114, 4_003_461, 4_004_573,
 ];
+/** Worlds with direct reads. */
+const READ_SEEDS = [1_000_017, 1_000_068, 1_000_100, 1_000_679, 1_000_826, 1_001_062, 1_001_201, 3_000_003];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
 let path: string;
@@ -31,7 +33,7 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, async () => {
   const rounds = Array.from({ length: SEEDS }, (_, i) =>
     SEEDS > SEEDS_DEFAULT ? seedsOfRound(i + 1) : i + 1,
   );
-  const seeds = new Set([...rounds.flat(), ...DISK_SEEDS, ...FAMILY_SEEDS]);
+  const seeds = new Set([...rounds.flat(), ...DISK_SEEDS, ...FAMILY_SEEDS, ...READ_SEEDS]);
   await runAll(path, [...seeds].map(orderOf).values(), {
     threads: Math.min(2, availableParallelism()),
     onReport: (report) => {
@@ -54,6 +56,14 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, async () => {
     'leg came back stale',
     'leg replaced',
     'boot with a stale leg first',
+    'read went to a leg directly',
+    'direct read went to the next leg',
+    'direct read beside a stale leg that works',
+    'read took the indirect path',
+    'read waited for the read path',
+    'suspend of the read path waited for the mirror',
+    'command for the read path outlived its daemon',
+    'bad sector rewritten by the daemon',
     'late write while recovery waits for fencing',
   ] as const)
     expect(coverage.counts[situation], situation).toBeGreaterThan(0);

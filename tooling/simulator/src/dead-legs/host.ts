@@ -248,6 +248,7 @@ export class Host implements System, MirrorIo {
     this.#other?.kill(withMachine);
     this.daemon = null;
     this.mapper.reads?.daemonDied();
+    this.turns.daemonDied();
   }
 
   /** The end of this boot: data on its way gets there in part. */

@@ -109,17 +109,30 @@ export class LegOperator {
     if (mapper.exists) await dmsetup(['remove', name]);
   }
 
-  /** `dmlogctl leg replace` in a cluster: the daemon does the work, and may refuse. */
-  async replaceShared({ daemon, mapper }: Host, old: Disk, hosts: readonly Host[]): Promise<void> {
-    const { logDisk, ledger, story, fail } = this.#site;
+  /** `dmlogctl leg replace` in a cluster. */
+  async replaceShared(host: Host, old: Disk, hosts: readonly Host[]): Promise<void> {
+    const { logDisk, story } = this.#site;
     const remove = readImageRecord(logDisk.media)?.devices.find(({ name }) => name === old.name)?.identity;
+    if (host.daemon?.running?.operable === undefined) return;
+    const disk = this.#successors.get(old) ?? this.newDisk();
+    story?.(`*** node ${host.nodeId}: the operator replaces ${old.name} by ${disk.name}`);
+    this.#successors.set(old, disk);
+    for (const { mapper } of hosts) mapper.plug(disk);
+    this.leaving.push(old);
+    await this.#addShared(host, disk, remove, () => this.leaving.splice(this.leaving.indexOf(old), 1));
+  }
+
+  /** The daemon does the work, and may refuse. `remove`: the identity of a leg that is to go. */
+  async #addShared(
+    { daemon, mapper }: Host,
+    disk: Disk,
+    remove?: string | null,
+    ended = () => {},
+  ): Promise<void> {
+    const { ledger, story, fail } = this.#site;
     const running = daemon?.running;
     if (running?.operable === undefined) return;
     const { operable } = running;
-    const disk = this.#successors.get(old) ?? this.newDisk();
-    story?.(`*** node ${mapper.nodeId}: the operator replaces ${old.name} by ${disk.name}`);
-    this.#successors.set(old, disk);
-    for (const host of hosts) host.mapper.plug(disk);
     const change = async (): Promise<unknown> =>
       operatorMethods(operable, () => running.status())['legs']?.({
         log: LOG_UUID,
@@ -129,8 +142,6 @@ export class LegOperator {
     ledger.copyAll();
     const failed = (error: unknown): void =>
       error instanceof ControlError ? story?.(error.message) : fail(error);
-    this.leaving.push(old);
-    const ended = () => this.leaving.splice(this.leaving.indexOf(old), 1);
     await settleInNameOf(daemon, () => void change().catch(failed).finally(ended));
   }
 
@@ -197,6 +208,9 @@ export class LegOperator {
       const idle = hosts.find(
         (one) => one.mapper.isOpen && one.kernel.live?.inSync === false && one.bios.size === 0,
       );
+      // A founder that does not believe the log forgets the legs that are missing then.
+      const lost = disks.find(({ name }) => host.record?.devices.every((leg) => leg.name !== name));
+      if (dead.length === 0 && lost !== undefined && idle === undefined) return this.#addShared(host, lost);
       return dead[0] ? this.replaceShared(host, dead[0], hosts) : this.#useMirror(idle ?? host);
     }
     const recorded = host.record?.devices ?? [];
@@ -229,7 +243,7 @@ export class LegOperator {
       const known = host.daemon?.running?.status().logs.find(({ state }) => state === 'live')?.legs ?? [];
       await reloadMirrors(dmsetup, LOG_UUID, async (lines, name) => {
         const ordered = await completeLegsFirst(dmsetup, name, lines);
-        return Promise.all(ordered.map((line) => withPluggedLegs(line, known)));
+        return host.turns.whileDaemonLives(Promise.all(ordered.map((line) => withPluggedLegs(line, known))));
       });
     });
   }

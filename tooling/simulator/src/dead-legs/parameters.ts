@@ -60,9 +60,14 @@ export interface LegParameters {
   readonly commandMsMax: number;
   /** Chance per step that a sector goes bad. */
   readonly badSectorRate: number;
+  /** The share of reads in all I/O, and with caches that of fsyncs in the rest. */
+  readonly shares: { readonly reads: number; readonly fsyncs: number };
 }
 
-type ReadParameters = Pick<LegParameters, 'directNodeIds' | 'commandMsMax' | 'badSectorRate'>;
+type ReadParameters = Pick<LegParameters, 'directNodeIds' | 'commandMsMax' | 'badSectorRate' | 'shares'>;
+
+const MIXED = { reads: 0.4, fsyncs: 0.3 };
+const MANY_FSYNCS = { reads: 0.2, fsyncs: 0.8 };
 
 const STREAM = -1;
 /** Another number changes the worlds of the seeds that tests and planted bugs name. */
@@ -72,12 +77,14 @@ function readParametersOf(seed: number, world: Omit<LegParameters, keyof ReadPar
   const random = new Random(seed, READS_STREAM);
   const { nodeIds, handlesErrors, hasStackedLegs } = world;
   if (!random.chance(1 / 3) || !handlesErrors)
-    return { directNodeIds: [], commandMsMax: 0, badSectorRate: 0 };
+    return { directNodeIds: [], commandMsMax: 0, badSectorRate: 0, shares: MIXED };
   const count = random.chance(0.5) ? nodeIds.length : 1 + random.below(nodeIds.length);
   return {
     directNodeIds: random.shuffled(nodeIds).slice(0, count).sort(),
     commandMsMax: random.pick([20, 200, 2000]),
     badSectorRate: hasStackedLegs ? 0 : random.pick([0, 0.002, 0.02]),
+    // Without writes the mirror itself notices no dead leg, and with many fsyncs it notices by an event alone.
+    shares: random.pick([MIXED, MIXED, MIXED, { reads: 1, fsyncs: 0 }, MANY_FSYNCS, MANY_FSYNCS]),
   };
 }
 

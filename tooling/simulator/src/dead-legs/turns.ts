@@ -1,3 +1,4 @@
+import { DmsetupError } from './dmsetup.js';
 import type { Mapper } from './mapper.js';
 
 /** A daemon that has not run dmsetup for so long is between two exchanges. */
@@ -10,6 +11,7 @@ export class Turns {
   /** A daemon's lock ends with it, though its last command goes on. */
   #holder: { readonly dead: boolean } | null = null;
   #daemonAtMs = 0;
+  #breakOff: () => void = () => {};
 
   constructor(mapper: Mapper) {
     this.#mapper = mapper;
@@ -30,6 +32,18 @@ export class Turns {
 
   end(): void {
     this.isOperatorAtWork = false;
+  }
+
+  /** The operator reads sysfs in the daemon's name. If that dies meanwhile, the command fails. */
+  whileDaemonLives<T>(look: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#breakOff = () => reject(new DmsetupError('the daemon has died'));
+      look.then(resolve, reject);
+    });
+  }
+
+  daemonDied(): void {
+    this.#breakOff();
   }
 
   get #isLocked(): boolean {

@@ -138,8 +138,8 @@ export class LegWorld implements FaultSite {
     const { random, parameters, ledger } = this;
     if (!host.mapper.isOpen || host.bios.size >= BIOS_MAX) return;
     const region = random.pick(parameters.hotRegions);
-    if (random.chance(0.4)) host.submit(random.below(parameters.regionCount), false);
-    else if (parameters.haveCaches && random.chance(0.3)) host.submit(FLUSH, true);
+    if (random.chance(parameters.shares.reads)) host.submit(random.below(parameters.regionCount), false);
+    else if (parameters.haveCaches && random.chance(parameters.shares.fsyncs)) host.submit(FLUSH, true);
     else if (!ledger.busy.has(region)) host.submit(region, true);
   }
 
