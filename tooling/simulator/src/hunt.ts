@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { bundle } from './bundle.js';
+import { legParametersOf } from './dead-legs/parameters.js';
 import { FAMILIES } from './families.js';
 import type { Mutation } from './mutate.js';
 import type { Report } from './orders.js';
@@ -67,8 +68,11 @@ function isPlayedOn({ on }: Mutation, seed: number): boolean {
 function* seedsFor(mutation: Mutation): Generator<number> {
   if (mutation.seed !== undefined) yield mutation.seed;
   const before = Object.entries(FAMILIES).find(([name]) => name === mutation.on)?.[1];
-  for (let seed = (before ?? 0) + 1; ; seed++)
-    if (seed !== mutation.seed && (before !== undefined || isPlayedOn(mutation, seed))) yield seed;
+  const fits = (seed: number): boolean =>
+    before === undefined
+      ? isPlayedOn(mutation, seed)
+      : (mutation.needs?.(legParametersOf(seed, null)) ?? true);
+  for (let seed = (before ?? 0) + 1; ; seed++) if (seed !== mutation.seed && fits(seed)) yield seed;
 }
 
 /**

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import type { LegParameters } from './dead-legs/parameters.js';
 import type { Family } from './families.js';
 import type { PlotName } from './plot-names.js';
 
@@ -13,6 +14,8 @@ export interface Mutation {
   readonly replace: string;
   /** A seed that found it: played first. */
   readonly seed?: number;
+  /** Of the worlds in which legs die, those that are worth a try. Default: all. */
+  readonly needs?: (world: LegParameters) => boolean;
   /** Worlds that run this code, or in which the plot of this name is played. Default: all. */
   readonly on?:
     | 'cluster'

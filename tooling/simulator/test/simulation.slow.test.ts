@@ -14,7 +14,7 @@ const FAMILY_SEEDS = [
   3_000_114, 4_003_461, 4_004_573,
 ];
 /** Worlds with direct reads. */
-const READ_SEEDS = [1_000_017, 1_000_068, 1_000_100, 1_000_679, 1_000_826, 1_001_062, 1_001_201, 3_000_003];
+const READ_SEEDS = [1_000_017, 1_000_068, 1_000_100, 1_001_297, 1_002_373, 1_002_967, 1_004_321, 3_000_003];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
 let path: string;

@@ -1,14 +1,20 @@
 import type { Mutation } from '../mutate.js';
+import type { LegParameters } from './parameters.js';
 
 const READ_PATH = 'packages/daemon/src/read-path/read-path.ts';
+
+const isDirect = ({ directNodeIds }: LegParameters): boolean => directNodeIds.length > 0;
+const isWritten = (world: LegParameters): boolean =>
+  isDirect(world) && world.shares.reads < 1 && world.load >= 0.1;
 
 /** Planted bugs of direct reads. */
 export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: lose a leg after the acknowledgement',
-    seed: 1_000_068,
+    seed: 1_000_289,
     file: READ_PATH,
     on: 'dead legs',
+    needs: isWritten,
     find: 'if (isChange && this.#mayBeDirect) {',
     replace: 'if (false) {',
   },
@@ -17,6 +23,7 @@ export const READ_BUGS: readonly Mutation[] = [
     seed: 3_000_126,
     file: READ_PATH,
     on: 'shared dead legs',
+    needs: (world) => isWritten(world) && world.commandMsMax >= 200,
     find: "return this.#path === 'direct' || this.#path === 'unknown';",
     replace: 'return false;',
   },
@@ -25,6 +32,7 @@ export const READ_BUGS: readonly Mutation[] = [
     seed: 1_000_005,
     file: 'packages/daemon/src/read-path/local-reads.ts',
     on: 'dead legs',
+    needs: isDirect,
     find: '.filter(({ staleSince }) => staleSince === null)',
     replace: '',
   },
@@ -33,6 +41,7 @@ export const READ_BUGS: readonly Mutation[] = [
     seed: 3_000_003,
     file: 'packages/daemon/src/cluster-legs/shared-reads.ts',
     on: 'shared dead legs',
+    needs: isDirect,
     find: '    if (care.mayHaveFailedLeg) return',
     replace: `    const devices = recorded.devices.map((leg) => ({ ...leg, staleSince: null }));
     if (!care.mayHaveFailedLeg) return verdictOf({ ...recorded, devices }, null);
@@ -40,49 +49,55 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: exchange an indirect path in one step',
-    seed: 1_000_693,
+    seed: 1_000_555,
     file: 'packages/daemon/src/read-path/plan.ts',
     on: 'dead legs',
+    needs: (world) => isWritten(world) && world.commandMsMax >= 200 && world.faultRate >= 0.005,
     find: "return path === 'indirect' ? 'suspend' : 'exchange';",
     replace: "return 'exchange';",
   },
   {
     name: "read path: overlook a dead daemon's command",
-    seed: 1_000_679,
+    seed: 1_002_373,
     file: READ_PATH,
     on: 'dead legs',
+    needs: (world) => isWritten(world) && world.meetsResyncs && world.commandMsMax >= 200,
     find: 'this.#shell.isAlone()',
     replace: 'true',
   },
   {
     name: 'read path: keep a table in which a leg has failed',
-    seed: 1_000_826,
+    seed: 1_004_321,
     file: READ_PATH,
     on: 'dead legs',
+    needs: (world) => isWritten(world) && world.badSectorRate > 0 && world.faultRate < 0.005,
     find: 'this.#isSpent = failed.length > 0;',
     replace: '',
   },
   {
     name: 'read path: insist on a table that the kernel refuses',
-    seed: 1_001_062,
+    seed: 1_001_297,
     file: READ_PATH,
     on: 'dead legs',
+    needs: (world) => world.shares.reads === 1 && world.faults.includes('unplug') && world.meetsResyncs,
     find: 'performance.now() + REFUSED_MS',
     replace: '0',
   },
   {
     name: 'read path: let the kernel forget a failed fsync after a restart',
-    seed: 1_001_201,
+    seed: 1_002_967,
     file: 'packages/daemon/src/legs/served-legs.ts',
     on: 'dead legs',
+    needs: (world) => isWritten(world) && world.haveCaches && world.shares.fsyncs > 0.5 && world.meetsResyncs,
     find: 'this.#areLettersDue = isFoundAgain &&',
     replace: 'this.#areLettersDue = false &&',
   },
   {
     name: 'read path: answer requests while a sector is rewritten',
-    seed: 1_000_100,
+    seed: 1_003_562,
     file: READ_PATH,
     on: 'dead legs',
+    needs: (world) => isWritten(world) && world.badSectorRate > 0 && world.legWriteMsMax > 0,
     find: 'this.#afterRewrite = deferred;',
     replace: '',
   },
