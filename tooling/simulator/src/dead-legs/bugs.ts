@@ -20,7 +20,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'copier: call a region in sync before it is copied',
-    seed: 1_000_007,
+    seed: 1_000_006,
     file: 'packages/daemon/src/resync/copier.ts',
     on: 'dead legs',
     find: 'if (!log.isInSync(region) && (isCopying || this.#runs.has(region))) return false;',
@@ -28,7 +28,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'copier: let the kernel write one leg after a failed resync',
-    seed: 1_000_239,
+    seed: 1_000_293,
     file: 'packages/daemon/src/resync/resync-state.ts',
     on: 'dead legs',
     find: 'isHalted ? ResyncMode.HALTED',
@@ -44,7 +44,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'copier: take a stale leg for a source',
-    seed: 1_000_085,
+    seed: 1_000_205,
     file: 'packages/daemon/src/resync/resync-state.ts',
     on: 'dead legs',
     find: 'entry?.staleSince === null &&',
