@@ -3,7 +3,7 @@ import { unreadableOf } from '../device/leg-io.js';
 import { SECTOR_BYTES } from '../device/sysfs.js';
 import type { Steered } from '../fencing/gate.js';
 import type { DirectReads, ReadVerdict, Rewrite } from '../logs/served.js';
-import { regionsOf, verdictOf } from '../read-path/local-reads.js';
+import { regionsOf, unsure, verdictOf } from '../read-path/verdict.js';
 import type { Range } from '../resync/copy-range.js';
 import type { LegCare } from './care.js';
 import { copySharedRegions } from './repair.js';
@@ -14,8 +14,6 @@ const COPIED_MS_MAX = 120_000;
 const POLL_MS = 100;
 
 type Host = Steered & { readonly care: LegCare | null };
-
-const unsure = (why: string): ReadVerdict => ({ kind: 'unsure', why });
 
 /** What a clustered log tells this node's read path, and does for it. */
 export class SharedReads implements DirectReads {

@@ -30,7 +30,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: gain a leg before the copy has ended',
     seed: 1_000_005,
-    file: 'packages/daemon/src/read-path/local-reads.ts',
+    file: 'packages/daemon/src/read-path/verdict.ts',
     on: 'dead legs',
     needs: isDirect,
     find: '.filter(({ staleSince }) => staleSince === null)',

@@ -1,0 +1,23 @@
+/** What local and clustered logs share in their answers to a read path. Pure. */
+import type { DirtyLog, RecordedLegs } from '@dmlog/log';
+import { SECTOR_BYTES } from '../device/sysfs.js';
+import type { ReadVerdict } from '../logs/served.js';
+import type { Range } from '../resync/copy-range.js';
+
+export const unsure = (why: string): ReadVerdict => ({ kind: 'unsure', why });
+
+/** The verdict for a record that holds. `doubt`: why a second leg may miss writes all the same, or null. */
+export function verdictOf({ devices, inTable }: RecordedLegs, doubt: string | null): ReadVerdict {
+  const complete = devices.slice(0, inTable).filter(({ staleSince }) => staleSince === null);
+  const legs = complete.flatMap(({ deviceNumber, name, offsetSectors }) =>
+    deviceNumber === null ? [] : { deviceNumber, name: name || deviceNumber, offsetSectors },
+  );
+  if (legs.length === 0 || legs.length < complete.length) return unsure('its legs are not known yet');
+  return legs.length > 1 && doubt !== null ? unsure(doubt) : { kind: 'legs', legs };
+}
+
+/** The regions that a range of bytes touches: `from..to-1`. */
+export function regionsOf({ from, length }: Range, log: Pick<DirtyLog, 'parameters'>): [number, number] {
+  const regionBytes = log.parameters.regionSizeSectors * SECTOR_BYTES;
+  return [Math.floor(from / regionBytes), Math.ceil((from + length) / regionBytes)];
+}
