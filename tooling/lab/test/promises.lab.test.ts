@@ -21,9 +21,10 @@ const LEG_DELAY_MS = 150;
 
 /**
  * Regions are called clean sooner than by default, as the power is to be cut when some are and others are
- * not.
+ * not. Marks ahead end well before the last region. Otherwise that region can be the only clean one that is
+ * left for the comparison of the legs at a start, which then finds the canary.
  */
-const DAEMON = { args: ['--lazy-clear-ms', '300'] };
+const DAEMON = { args: ['--lazy-clear-ms', '300', '--mark-ahead-bytes', String(16 * REGION_BYTES)] };
 
 const disks = { leg0: disk('4M'), leg1: disk('4M'), log: disk('64K') };
 const writers: Writer[] = [];
