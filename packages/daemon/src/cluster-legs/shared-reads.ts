@@ -4,7 +4,7 @@ import { SECTOR_BYTES } from '../device/sysfs.js';
 import type { Steered } from '../fencing/gate.js';
 import type { DirectReads, ReadVerdict, Rewrite } from '../logs/served.js';
 import { regionsOf, unsure, verdictOf } from '../read-path/verdict.js';
-import type { Range } from '../resync/copy-range.js';
+import { piecesOf, type Range } from '../resync/copy-range.js';
 import type { LegCare } from './care.js';
 import { copySharedRegions } from './repair.js';
 import { changeSharedLegs } from './wish.js';
@@ -74,9 +74,6 @@ export class SharedReads implements DirectReads {
     const [from = 0, to = 0] = regionsOf(block, replica).map(
       (region) => Math.min(region * regionSizeSectors, targetSectors) * SECTOR_BYTES,
     );
-    return Array.from({ length: Math.ceil((to - from) / step) }, (_, i) => ({
-      from: from + i * step,
-      length: Math.min(step, to - from - i * step),
-    }));
+    return piecesOf({ from, length: to - from }, step);
   }
 }

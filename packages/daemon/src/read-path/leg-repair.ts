@@ -4,7 +4,7 @@ import { reason } from '../device/errors.js';
 import { type LegPlace, unreadableOf } from '../device/leg-io.js';
 import { SECTOR_BYTES } from '../device/sysfs.js';
 import type { DirectReads, Rewrite, Served } from '../logs/served.js';
-import { BLOCK_BYTES, type Range } from '../resync/copy-range.js';
+import { BLOCK_BYTES, piecesOf, type Range } from '../resync/copy-range.js';
 import { BUFFER_BYTES_MAX } from '../resync/copy-slots.js';
 import { Pace } from '../resync/pace.js';
 import type { RepairStatus } from '../status/schema.js';
@@ -144,10 +144,7 @@ export class LegRepair {
     const beganMs = performance.now();
     this.#pace.began(length);
     if ((await unreadableOf(leg, [{ from, length }], buffer)).length > 0) {
-      const blocks = Array.from({ length: Math.ceil(length / BLOCK_BYTES) }, (_, i) => ({
-        from: from + i * BLOCK_BYTES,
-        length: Math.min(BLOCK_BYTES, length - i * BLOCK_BYTES),
-      }));
+      const blocks = piecesOf({ from, length }, BLOCK_BYTES);
       for (const block of await unreadableOf(leg, blocks, buffer)) {
         if (!this.#bad.has(block.from)) this.#retryAtMs = 0;
         this.#bad.set(block.from, block);

@@ -10,6 +10,13 @@ export interface Range {
   readonly length: number;
 }
 
+/** The range in pieces of `step` bytes. The last piece may be shorter. */
+export const piecesOf = ({ from, length }: Range, step: number): Range[] =>
+  Array.from({ length: Math.ceil(length / step) }, (_, i) => ({
+    from: from + i * step,
+    length: Math.min(step, length - i * step),
+  }));
+
 export type CopyFailure =
   /** No source can read this range. */
   | { readonly kind: 'read'; readonly range: Range; readonly error: unknown }
@@ -36,10 +43,9 @@ export interface CopyJob {
 }
 
 /** Nothing else may write to the range meanwhile. Resolves when no I/O is under way; never rejects. */
-export async function copyRange(job: CopyJob, { from, length }: Range): Promise<CopyFailure | null> {
-  const step = job.buffer.byteLength;
-  for (let done = 0; done < length; done += step) {
-    const failure = await copyPart(job, { from: from + done, length: Math.min(step, length - done) });
+export async function copyRange(job: CopyJob, range: Range): Promise<CopyFailure | null> {
+  for (const piece of piecesOf(range, job.buffer.byteLength)) {
+    const failure = await copyPart(job, piece);
     if (failure !== null) return failure;
   }
   return null;
