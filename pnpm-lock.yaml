@@ -379,6 +379,12 @@ importers:
         specifier: 3.11.6
         version: 3.11.6
 
+  tooling/models:
+    devDependencies:
+      '@dmlog/config':
+        specifier: workspace:*
+        version: link:../config
+
   tooling/packed:
     devDependencies:
       '@arethetypeswrong/core':

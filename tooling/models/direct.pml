@@ -1,0 +1,294 @@
+/*
+ * The read path and hot extents: one machine with power cuts, two legs with volatile caches, and one extent
+ * of one region of one block. A block holds the number of a write. The legs stand in two kernel mirrors:
+ *
+ *   reads, fsyncs ---------------------> DIRECT: has no log of ours, and asks the daemon nothing
+ *   writes -> switch -+- hot extent ---> DIRECT
+ *                     +- cold extent --> LOGGED: marks each write
+ *
+ * README.md has the rules and what is left out.
+ */
+
+/* The counter-checks. `without` names the one that is played; 0 plays the design. */
+#define READ_PATH_LOSES_FIRST 1
+#define READ_PATH_GAINS_AFTER_COPY 2
+#define FSYNCS_BEFORE_COMPLETE 3
+#define RECORD_BEFORE_TABLE 4
+#define CHECK_SEES_LOGGED 5
+#define CHECK_SEES_DIRECT 6
+#define LETTERS_BEFORE_RELOAD 7
+#define DURABLE_BEFORE_HOT 8
+#define DRAIN_BEFORE_CLEAN 9
+#define COLD_DURING_REBUILD 10
+#define COLD_DURING_COPY 11
+#define COOL_BEFORE_COPY 12
+#define RESTART_READS_SWITCH 13
+#define RESTART_DRAINS 14
+#define RESTART_WAITS_FOR_COMMANDS 15
+#define A_WITNESS_LIVES 16
+#define KEEPS(rule) (without != rule)
+
+#include "settings.pml"
+
+#define BIT(leg) (1 << (leg))
+#define BOTH 3
+
+/* ---- The disks, and what programs were told */
+
+byte cache[2], media[2];
+/* `synced` is the last write that an fsync has covered. Only that one has to outlast a power cut. */
+byte issued, acknowledged, synced, faults;
+/* Legs that have lost their cache, and have not been taken back since. */
+byte emptied;
+/* The power failed before a lost cache was on record. Nobody can know better from here on. */
+bit isExcused;
+
+/* ---- The log device. It outlasts a power cut. */
+
+bit isDirty;
+byte complete = BOTH;
+
+/* ---- The kernel */
+
+#define LOGGED 0
+#define DIRECT 1
+byte tableLegs[2] = BOTH;
+/* For each mirror, the legs that `dmsetup status` shows as failed. */
+byte letters[2];
+/* The mirror to which the switch sends a write. */
+bit switchTo = LOGGED;
+/* The region is in the hash of LOGGED: it is marked, and a write asks nothing. */
+bit isHashed;
+
+/* The one write that may be under way. A mirror holds it if a leg fails it. */
+#define IDLE 0
+#define QUEUED 1
+#define ON_ITS_WAY 2
+#define HELD 3
+byte write, writeLegs, writeErrors;
+bit writeMirror;
+#define WRITE_IS(mirror, phase) (write == phase && writeMirror == mirror)
+
+/* ---- The daemon's runtime state. It outlasts the daemon, but no power cut. */
+
+/* The legs that are to be written. A member that is not complete is being rebuilt. */
+byte members = BOTH;
+byte failed;
+bit isUnequal, isRebuilt;
+#define REBUILDING (members != complete)
+
+/* ---- The daemon's memory */
+
+#define COLD 0
+#define WARMING 1
+#define HOT 2
+#define DRAINING 3
+byte heat;
+/* A command that makes the extent hot has been started, and has not reached the switch yet. */
+bit isCommandDue;
+
+#define FLUSHED 1
+#define SAW_LOGGED 2
+#define PASSED 3
+byte check;
+/* No write can have been under way since the check began. */
+bit isQuiet;
+
+#define LEASED 1
+#define READ 2
+byte copy, copied;
+bit source;
+
+/* ---- The promises. Each has a name of its own, which the verifier prints. */
+
+hidden byte staleRead, cleanButUnequal, completeLegLacksWrite;
+
+/* A leg that has lost its cache is read until it is dropped. No mirror can prevent that. */
+#define IS_STALE(legs, l) ((legs & BIT(l)) && !(emptied & BIT(l)) && cache[l] < acknowledged)
+
+#define STEP(guard) :: d_step { !isExcused && (guard) ->
+
+proctype promises() {
+end: do
+  STEP(true)
+    completeLegLacksWrite = IS_STALE(complete, 0) || IS_STALE(complete, 1);
+    assert(!completeLegLacksWrite);
+    /* A bad sector sends a read to the other leg at any time, so every leg of the table counts. */
+    staleRead = IS_STALE(tableLegs[DIRECT], 0) || IS_STALE(tableLegs[DIRECT], 1);
+    assert(!staleRead);
+    cleanButUnequal = !isDirty && (cache[0] != cache[1] || media[0] != media[1] || media[0] < acknowledged);
+    assert(!cleanButUnequal) }
+  od
+}
+
+inline flush(legs) {
+  if :: legs & BIT(0) -> media[0] = cache[0] :: else fi;
+  if :: legs & BIT(1) -> media[1] = cache[1] :: else fi
+}
+inline endWrite() { write = IDLE; writeMirror = LOGGED; writeLegs = 0; writeErrors = 0 }
+inline endCheck() { check = IDLE; isQuiet = 0 }
+inline endCopy() { copy = IDLE; copied = 0; source = 0 }
+
+proctype kernel() {
+end: do
+  /* A program writes, and the switch chooses the mirror. */
+  STEP(write == IDLE && issued < writesMax) issued++; writeMirror = switchTo; write = QUEUED }
+  /* MARK and FLUSH. The answer waits for a copy of the region, and for the log device. */
+  STEP(WRITE_IS(LOGGED, QUEUED) && !isHashed && !copy) isDirty = 1; isHashed = 1; isQuiet = 0 }
+  /* Rule 1: the write goes to every leg of its mirror's table. */
+  STEP(write == QUEUED && (writeMirror == DIRECT || isHashed))
+    writeLegs = tableLegs[writeMirror]; write = ON_ITS_WAY }
+  /* All legs have answered. */
+  STEP(write == ON_ITS_WAY && !writeLegs)
+    if
+    :: writeErrors -> letters[writeMirror] = letters[writeMirror] | writeErrors; writeErrors = 0; write = HELD
+    :: else -> acknowledged = issued; endWrite()
+    fi }
+  /* CLEAR. The region stays dirty until the check has passed. */
+  STEP(isHashed && !WRITE_IS(LOGGED, ON_ITS_WAY) && !WRITE_IS(LOGGED, HELD)) isHashed = 0 }
+  /* An fsync. It succeeds also on a leg that has failed an earlier one. */
+  STEP(true) flush(tableLegs[DIRECT]); synced = acknowledged }
+  od
+}
+
+/* A suspend waits for writes on their way. The next table gets the held ones, and shows no failed leg. */
+inline reload(mirror, legs) {
+  if :: KEEPS(LETTERS_BEFORE_RELOAD) -> failed = failed | (letters[mirror] & members) :: else fi;
+  if :: WRITE_IS(mirror, HELD) -> write = QUEUED :: else fi;
+  tableLegs[mirror] = legs; letters[mirror] = 0
+}
+
+/* Rule 2. A rebuilt leg enters DIRECT before it is recorded as complete, because fsyncs go that way. */
+#define MAY_BE_READ (isRebuilt && KEEPS(FSYNCS_BEFORE_COMPLETE) || !KEEPS(READ_PATH_GAINS_AFTER_COPY))
+
+/* Rule 5: tables are a function of the state. A table may be loaded again at any time. */
+proctype tables() {
+end: do
+  STEP(!WRITE_IS(DIRECT, ON_ITS_WAY) && MAY_BE_READ) reload(DIRECT, members) }
+  STEP(!WRITE_IS(DIRECT, ON_ITS_WAY) && !MAY_BE_READ) reload(DIRECT, complete) }
+  /* Rule 2: LOGGED loses a leg, and so acknowledges writes without it, only after DIRECT has lost it. */
+  STEP(!WRITE_IS(LOGGED, ON_ITS_WAY) && !copy && (!(tableLegs[DIRECT] & ~members) || !KEEPS(READ_PATH_LOSES_FIRST)))
+    reload(LOGGED, members); isHashed = 0 }
+  /* Counter-check only: DIRECT loses a failed leg that the record still calls complete. */
+  STEP(!KEEPS(RECORD_BEFORE_TABLE) && !WRITE_IS(DIRECT, ON_ITS_WAY) && failed) reload(DIRECT, complete & ~failed) }
+  od
+}
+
+#define SHOWN ((letters[LOGGED] | letters[DIRECT]) & members)
+#define UNUSED (!isHashed && heat == COLD)
+/* What is flushed now stays flushed: each later fsync reaches the rebuilt leg, too. */
+#define GETS_FSYNCS (tableLegs[DIRECT] == BOTH || !KEEPS(FSYNCS_BEFORE_COMPLETE))
+#define MAY_CHECK (!check && !copy && (complete == BOTH && isDirty && UNUSED || isRebuilt && GETS_FSYNCS))
+
+/* Rule 6: the daemon flushes the legs, and then sees them alive in both mirrors, one after the other. */
+proctype checks() {
+end: do
+  STEP(MAY_CHECK) flush(BOTH); isQuiet = UNUSED; check = FLUSHED }
+  STEP(check == FLUSHED && (!letters[LOGGED] || !KEEPS(CHECK_SEES_LOGGED))) check = SAW_LOGGED }
+  STEP(check == SAW_LOGGED && (!letters[DIRECT] || !KEEPS(CHECK_SEES_DIRECT)) && !failed) check = PASSED }
+  /* The check ends a rebuild, or makes the region clean, or came to nothing. */
+  STEP(check == PASSED && isRebuilt) complete = BOTH; isRebuilt = 0; endCheck() }
+  STEP(check == PASSED && complete == BOTH && isQuiet && !isUnequal) isDirty = 0; endCheck() }
+  STEP(check == PASSED && complete == BOTH && !isQuiet) endCheck() }
+  /* An event, or a look at the letters, tells the daemon of a failed leg. */
+  STEP(SHOWN & ~failed) failed = failed | SHOWN }
+  od
+}
+
+#define MAY_REBUILD (REBUILDING && !isRebuilt && !copy && tableLegs[LOGGED] == BOTH)
+
+/* Rule 3: the daemon copies. */
+proctype copier() {
+end: do
+  /* A leg that was away lacks the region if that is dirty. */
+  STEP(MAY_REBUILD && !isDirty) isRebuilt = 1 }
+  STEP(MAY_REBUILD && isDirty && !isHashed && (heat == COLD || !KEEPS(COOL_BEFORE_COPY)))
+    source = (complete == BIT(1)); copy = LEASED }
+  /* An unequal region is copied from either leg, after the check has shown that none has lost its cache. */
+  STEP(isUnequal && check == PASSED && isQuiet) endCheck(); source = 0; copy = LEASED }
+  STEP(isUnequal && check == PASSED && isQuiet) endCheck(); source = 1; copy = LEASED }
+  STEP(copy == LEASED) copied = cache[source]; copy = READ }
+  STEP(copy == READ) cache[1 - source] = copied; isUnequal = 0; isRebuilt = REBUILDING; endCopy() }
+  od
+}
+
+#define DURABLY_DIRTY (isDirty || !KEEPS(DURABLE_BEFORE_HOT))
+#define ALL_COMPLETE (complete == BOTH && tableLegs[DIRECT] == BOTH || REBUILDING && !KEEPS(COLD_DURING_REBUILD))
+#define NOBODY_COPIES (!copy || !KEEPS(COLD_DURING_COPY))
+#define DRAINED (write == IDLE || writeMirror != DIRECT)
+
+proctype hotExtents() {
+end: do
+  /* The daemon marks the extent for itself, and the mark reaches the log device. Or it gives up. */
+  STEP(heat == COLD) heat = WARMING; isQuiet = 0 }
+  STEP(heat == WARMING) isDirty = 1 }
+  STEP(heat == WARMING) heat = COLD }
+  /* It starts the command for the switch, which takes effect later. */
+  STEP(heat == WARMING && DURABLY_DIRTY && ALL_COMPLETE && NOBODY_COPIES) heat = HOT; isCommandDue = 1 }
+  STEP(isCommandDue) switchTo = DIRECT; isCommandDue = 0 }
+  /* It cools the extent: a message, and a suspend of the switch, which waits also for a held write. */
+  STEP(heat == HOT && !isCommandDue) switchTo = LOGGED; heat = DRAINING }
+  STEP(heat == DRAINING && (DRAINED || !KEEPS(DRAIN_BEFORE_CLEAN))) heat = COLD }
+  od
+}
+
+/* Here a leg fails only while the other one is complete and sound. drops.pml has legs that fail together. */
+#define TROUBLED (failed | emptied | letters[LOGGED] | letters[DIRECT] | writeErrors)
+#define MAY_FAIL(l) (faults < faultsMax && (complete & ~TROUBLED & BIT(1 - l)))
+
+inline loseCache(l) { faults++; cache[l] = media[l]; emptied = emptied | BIT(l) }
+
+proctype leg(byte l) {
+end: do
+  /* The leg takes a write into its cache, writes its cache back, or fails the write. */
+  STEP(writeLegs & BIT(l)) cache[l] = issued; writeLegs = writeLegs & ~BIT(l) }
+  STEP(media[l] != cache[l]) media[l] = cache[l] }
+  STEP((writeLegs & BIT(l)) && MAY_FAIL(l))
+    faults++; writeErrors = writeErrors | BIT(l); writeLegs = writeLegs & ~BIT(l) }
+  /* It loses its cache. Only one hears of that: DIRECT at an fsync, LOGGED at another write, or the check. */
+  STEP((tableLegs[DIRECT] & BIT(l)) && MAY_FAIL(l)) loseCache(l); letters[DIRECT] = letters[DIRECT] | BIT(l) }
+  STEP((tableLegs[LOGGED] & BIT(l)) && MAY_FAIL(l)) loseCache(l); letters[LOGGED] = letters[LOGGED] | BIT(l) }
+  STEP(MAY_CHECK && MAY_FAIL(l)) loseCache(l); failed = failed | BIT(l) }
+
+  /* Rule 4: the record drops the leg. That waits for no cooling, as a held hot write keeps the drain from ending. */
+  STEP((failed & BIT(l)) && !copy)
+    complete = BIT(1 - l); members = complete; failed = 0; isUnequal = 0; isRebuilt = 0; endCheck() }
+  /* The leg is taken back, after both tables have lost it. */
+  STEP(!((members | tableLegs[LOGGED] | tableLegs[DIRECT]) & BIT(l))) members = BOTH; emptied = 0 }
+  od
+}
+
+#define LOST_SYNCED_WRITE(l) ((complete & emptied & BIT(l)) && media[l] < synced)
+
+proctype machine() {
+end: do
+  /*
+   * The daemon dies, any number of times, and the next one asks the switch what is hot. The switch shows an
+   * extent that still drains as cold, so the next daemon drains once. It waits for its predecessor's commands.
+   */
+  STEP(!isCommandDue || !KEEPS(RESTART_WAITS_FOR_COMMANDS))
+    endCheck(); endCopy();
+    if
+    :: switchTo == DIRECT -> heat = (KEEPS(RESTART_READS_SWITCH) -> HOT : DRAINING)
+    :: else -> heat = (KEEPS(RESTART_DRAINS) -> DRAINING : COLD)
+    fi }
+
+  /* The power fails. The machine starts with the complete legs, and a dirty region is unequal. */
+  STEP(faults < faultsMax)
+    faults++;
+    isExcused = (LOST_SYNCED_WRITE(0) || LOST_SYNCED_WRITE(1)) && KEEPS(A_WITNESS_LIVES);
+    cache[0] = media[0]; cache[1] = media[1]; acknowledged = synced; emptied = 0;
+    tableLegs[LOGGED] = complete; tableLegs[DIRECT] = complete; letters[LOGGED] = 0; letters[DIRECT] = 0;
+    switchTo = LOGGED; isHashed = 0; endWrite();
+    members = complete; failed = 0; isUnequal = isDirty && complete == BOTH; isRebuilt = 0;
+    heat = COLD; isCommandDue = 0; endCheck(); endCopy() }
+  od
+}
+
+init {
+  atomic {
+    readSettings();
+    run promises(); run kernel(); run tables(); run checks(); run copier(); run hotExtents();
+    run leg(0); run leg(1); run machine()
+  }
+}

@@ -1,0 +1,75 @@
+/** The models, and the verdict that each search has to end with. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+
+export interface Model {
+  readonly file: string;
+  /** So many writes and faults are played. With all rules kept, every promise holds. */
+  readonly writes: number;
+  readonly faults: number;
+  /** For each rule, the promise that the search finds broken first when the rule is taken out. */
+  readonly counterChecks: Readonly<Record<string, string>>;
+}
+
+export const MODELS: readonly Model[] = [
+  {
+    file: 'writes.pml',
+    writes: 3,
+    faults: 3,
+    counterChecks: {
+      WRITE_ALL_LEGS: 'cleanButUnequal',
+      COPY_BEFORE_READ: 'staleRead',
+      FLUSH_WAITS_FOR_COPY: 'cleanButUnequal',
+      CHECK_BEFORE_COPY: 'staleRead',
+      LEGS_WITH_REGIONS: 'cleanButUnequal',
+      HALT_ALL_NODES: 'staleRead',
+      FLUSH_BEFORE_CLEAN: 'cleanButUnequal',
+      CHECK_ON_ALL_NODES: 'cleanButUnequal',
+      WAIT_FOR_FENCE: 'cleanButUnequal',
+      DEATH_VOIDS_COPY: 'cleanButUnequal',
+      ERRORS_COME_FIRST: 'cleanButUnequal',
+      A_WITNESS_LIVES: 'staleRead',
+    },
+  },
+  {
+    file: 'drops.pml',
+    writes: 3,
+    faults: 5,
+    counterChecks: {
+      PROVE_SURVIVORS: 'deadLegKept',
+      AVOID_PULLED_LEGS: 'completeLegLacksWrite',
+    },
+  },
+  {
+    file: 'direct.pml',
+    writes: 3,
+    faults: 3,
+    counterChecks: {
+      READ_PATH_LOSES_FIRST: 'staleRead',
+      READ_PATH_GAINS_AFTER_COPY: 'staleRead',
+      FSYNCS_BEFORE_COMPLETE: 'completeLegLacksWrite',
+      RECORD_BEFORE_TABLE: 'staleRead',
+      CHECK_SEES_LOGGED: 'completeLegLacksWrite',
+      CHECK_SEES_DIRECT: 'completeLegLacksWrite',
+      LETTERS_BEFORE_RELOAD: 'cleanButUnequal',
+      DURABLE_BEFORE_HOT: 'cleanButUnequal',
+      DRAIN_BEFORE_CLEAN: 'cleanButUnequal',
+      COLD_DURING_REBUILD: 'completeLegLacksWrite',
+      COLD_DURING_COPY: 'completeLegLacksWrite',
+      COOL_BEFORE_COPY: 'completeLegLacksWrite',
+      RESTART_READS_SWITCH: 'cleanButUnequal',
+      RESTART_DRAINS: 'cleanButUnequal',
+      RESTART_WAITS_FOR_COMMANDS: 'cleanButUnequal',
+      A_WITNESS_LIVES: 'completeLegLacksWrite',
+    },
+  },
+];
+
+export const pathOf = (file: string): string => join(import.meta.dirname, '..', file);
+
+/** The numbers of a model's rules, by name: the defines above its `KEEPS`. */
+export async function rulesOf(file: string): Promise<ReadonlyMap<string, number>> {
+  const [head = ''] = (await readFile(pathOf(file), 'utf8')).split('#define KEEPS');
+  const defines = [...head.matchAll(/^#define (\w+) (\d+)$/gm)];
+  return new Map(defines.map(([, name = '', number]) => [name, Number(number)]));
+}
