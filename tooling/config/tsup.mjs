@@ -1,4 +1,4 @@
-import { copyFileSync, renameSync } from 'node:fs';
+import { copyFileSync, existsSync, renameSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'tsup';
 import { addonsInPackages, lateLibraries, licencesIn, PROGRAM_OPTIONS } from './program.mjs';
@@ -16,8 +16,11 @@ export function packageBuild({ addon = false, ...options } = {}) {
     copyFileSync(fileURLToPath(new URL('./addon-build.mjs', import.meta.url)), fresh);
     renameSync(fresh, 'native/build.mjs');
   }
+  const entry = ['src/index.ts', 'src/internal.ts'].filter(existsSync);
   return defineConfig({
-    entry: ['src/index.ts'],
+    entry,
+    // Both entries share one copy of each class.
+    ...(entry.length > 1 ? { splitting: true } : {}),
     format: ['esm', 'cjs'],
     dts: true,
     sourcemap: true,

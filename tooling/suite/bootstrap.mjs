@@ -67,6 +67,11 @@ const GOALS = {
       build(),
       run({ title: 'lint', command: join(root, 'node_modules/.bin/biome'), args: ['check', '.'] }),
       run({ title: 'tidy', command: process.execPath, args: ['tooling/suite/tidy.mjs'] }),
+      run({
+        title: 'imports',
+        command: join(root, 'node_modules/.bin/depcruise'),
+        args: ['packages/*/src/**/*.ts', 'apps/*/src/**/*.ts'],
+      }),
       run({ title: 'types', command: process.execPath, args: ['tooling/suite/types.mjs'] }),
     ]);
     await node('quick tests, and what is promised, on real kernels', 'tooling/suite/dist/run.js', 'quick');

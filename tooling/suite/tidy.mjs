@@ -2,7 +2,7 @@
 /**
  * The repository checks itself. Each ban names its replacement and the bug behind it.
  *
- * Exit status 1 with one line per finding; long files and functions are reported without failing.
+ * Exit status 1 with one line per finding.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -11,8 +11,13 @@ import { brokenLinks, ruleNames, unknownRules, unsaidLines } from './references.
 import { filesIn } from './workspace.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
-const PURE = ['packages/protocol/src', 'packages/bitmap/src', 'packages/log/src', 'packages/cluster/src'];
-const LINES_PER_FILE_MAX = 400;
+const PURE = [
+  'packages/protocol/src',
+  'packages/bitmap/src',
+  'packages/log/src',
+  'packages/cluster/src',
+  'packages/legs/src',
+];
 const SOURCE = /\.(ts|mjs|c|h|sh)$/;
 
 const PURE_BANS = [
@@ -67,8 +72,6 @@ for (const top of ['packages', 'apps', 'tooling', 'examples']) {
       }
     });
     if (!name.startsWith('tooling/suite/')) report(unknownRules(rules, name, source));
-    if (lines.length > LINES_PER_FILE_MAX)
-      console.log(`note: ${name} has ${lines.length} lines, over ${LINES_PER_FILE_MAX}`);
   }
 }
 for (const path of filesIn(root, /\.md$/))

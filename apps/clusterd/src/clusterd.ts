@@ -1,5 +1,12 @@
 import { corosyncGroup } from '@dmlog/cluster';
-import { listCorosyncNodes, openLegSite, type Program, serve } from '@dmlog/daemon';
+import {
+  clusterHost,
+  listCorosyncNodes,
+  openLegSite,
+  openRuntimeState,
+  type Program,
+  startDaemon,
+} from '@dmlog/daemon';
 import manifest from '../package.json';
 import { checkCorosync } from './check-corosync.js';
 
@@ -11,7 +18,12 @@ export const clusterd: Program = {
   serve: (config, logger, start) => {
     const { pollMicroseconds } = config;
     const joinGroup = corosyncGroup(pollMicroseconds === undefined ? {} : { pollMicroseconds });
-    const cluster = { joinGroup, check: checkCorosync, legSite: openLegSite(), listNodes: listCorosyncNodes };
-    return serve(config, logger, { cluster }, start);
+    const openCluster = clusterHost({
+      joinGroup,
+      check: checkCorosync,
+      legSite: openLegSite(),
+      listNodes: listCorosyncNodes,
+    });
+    return startDaemon(config, logger, { openState: openRuntimeState, openCluster }, start);
   },
 };

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
+import { ExitCode } from '@dmlog/mirrors';
 import { dmlogctl, systemEnvironment } from './dmlogctl.js';
-import { ExitCode } from './exit-codes.js';
 
 // Node ends when it has nothing to wait for. A command that has not answered by then has not succeeded.
 process.exitCode = ExitCode.INTERNAL;

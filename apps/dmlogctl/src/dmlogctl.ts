@@ -1,16 +1,13 @@
-import { dmsetup, openTableLock, reason, standardDisplay, whyNotLeg, writeAll } from '@dmlog/daemon';
+import { errorText } from '@dmlog/base';
+import { standardDisplay } from '@dmlog/control/internal';
+import { exitCodeOf, writeAll } from '@dmlog/daemon/internal';
+import { CommandFailure, ExitCode } from '@dmlog/mirrors';
+import { exitCodeFor, thisMachine } from '@dmlog/mirrors/internal';
 import { type Command, CommanderError } from 'commander';
-import { THIS_HOST } from './boot/host.js';
-import { unitProperties } from './commands/doctor-unit.js';
-import { detachedReader } from './detached-reader.js';
-import { deviceBytes, type Environment } from './environment.js';
-import { CommandFailure, ExitCode, exitCodeFor } from './exit-codes.js';
-import { openDevice } from './image-source.js';
-import { sampleLegs } from './leg-samples.js';
-import { isLogServed } from './log-group.js';
+import { unitProperties } from './doctor/unit.js';
 import { commandLine } from './program.js';
-import { processTerminal } from './terminal.js';
-import { lookAtDevice } from './typed-device.js';
+import type { Environment } from './shell/environment.js';
+import { processTerminal } from './shell/terminal.js';
 
 /** Runs the command line `args` (without node and script) and resolves with the exit code. Never rejects. */
 export async function dmlogctl(args: readonly string[], environment: Environment): Promise<number> {
@@ -26,8 +23,10 @@ export async function dmlogctl(args: readonly string[], environment: Environment
   } catch (error) {
     // Commander has already printed its own errors, and help and version end so too.
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
-    environment.error(`dmlogctl: ${reason(error)}\n`);
-    return exitCodeFor(error);
+    environment.error(`dmlogctl: ${errorText(error)}\n`);
+    const own = exitCodeFor(error);
+    // `demo` and `replay` run a daemon, and fail as it does.
+    return own === ExitCode.INTERNAL ? exitCodeOf(error) : own;
   }
 }
 
@@ -47,25 +46,14 @@ function quietly(command: Command, environment: Environment): void {
   for (const child of command.commands) quietly(child, environment);
 }
 
-/** This machine. */
+/** This machine, with the process's output and terminal. */
 export function systemEnvironment(signal: AbortSignal): Environment {
   return {
+    ...thisMachine(signal),
     out: (text) => writeAll(1, text),
     error: (text) => writeAll(2, text),
-    dmsetup,
-    tableLock: openTableLock(),
-    deviceBytes,
-    lookAtDevice,
-    sampleLegs,
-    whyNotLeg,
-    isLogServed,
-    openLogDevice: openDevice,
-    detachedReader,
     unitProperties,
-    host: THIS_HOST,
     procRoot: '/proc',
-    sysfsRoot: '/sys',
-    signal,
     terminal: processTerminal(),
     display: standardDisplay(),
   };

@@ -11,8 +11,9 @@
  *
  * @packageDocumentation
  */
+
+export type { Content, Signature } from '@dmlog/block-device';
+export { ExitCode, type TypedDevice } from '@dmlog/mirrors';
 export { dmlogctl, systemEnvironment } from './dmlogctl.js';
-export type { Environment, Terminal } from './environment.js';
-export { EXIT_CODE_TEXTS, ExitCode } from './exit-codes.js';
-export type { Content, Signature } from './signatures.js';
-export type { TypedDevice } from './typed-device.js';
+export type { Environment, Terminal } from './shell/environment.js';
+export { EXIT_CODE_TEXTS } from './shell/exit-codes.js';

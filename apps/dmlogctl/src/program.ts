@@ -1,25 +1,31 @@
-import { addCompletion, COLUMNS, LOG_EVENTS, LOG_LEVELS, manPage } from '@dmlog/daemon';
+import { Connection, LOG_EVENTS } from '@dmlog/control';
+import { answering, COLUMNS } from '@dmlog/control/internal';
+import { addCompletion, LOG_LEVELS, manPage } from '@dmlog/daemon/internal';
+import {
+  logName,
+  logNames,
+  recover,
+  refresh,
+  SCRUB_RATE_DEFAULT,
+  scrubMirror,
+  waitInSync,
+} from '@dmlog/mirrors/internal';
 import { RequestType } from '@dmlog/protocol';
 import { Command, Option } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
 import { fenced, flush, settings, trace, watch } from './commands/daemon-commands.js';
 import { doctor } from './commands/doctor.js';
 import { inspect, verify } from './commands/inspect.js';
-import { recover } from './commands/recover.js';
-import { refresh } from './commands/refresh.js';
 import { repair } from './commands/repair.js';
-import { SCRUB_RATE_DEFAULT, scrubMirror } from './commands/scrub.js';
 import { type StatusFlags, status } from './commands/status.js';
-import { CLUSTER_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from './commands/status-table.js';
-import { top } from './commands/top.js';
-import { waitInSync } from './commands/wait.js';
-import { answering, Connection } from './connection.js';
-import type { Environment } from './environment.js';
-import { EXIT_CODE_TEXTS } from './exit-codes.js';
-import { logName, logNames } from './mirror-name.js';
-import { columnNames, number, upperCase, wholeNumber } from './option-values.js';
-import { addBootCommands } from './program-boot.js';
-import { type Action, addDeclaredCommands, addMirrorCommands } from './program-mirrors.js';
+import type { Action } from './program/action.js';
+import { addBootCommands } from './program/boot-commands.js';
+import { addDeclaredCommands, addMirrorCommands } from './program/mirror-commands.js';
+import type { Environment } from './shell/environment.js';
+import { EXIT_CODE_TEXTS } from './shell/exit-codes.js';
+import { columnNames, number, upperCase, wholeNumber } from './shell/option-values.js';
+import { CLUSTER_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from './views/status-table.js';
+import { top } from './views/top-screen.js';
 
 export const EXIT_CODES_HELP = `\nExit codes:\n${EXIT_CODE_TEXTS.map(([code, text]) => `  ${String(code).padEnd(4)} ${text}`).join('\n')}`;
 

@@ -2,9 +2,9 @@ import { existsSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from '@dmlog/bitmap';
 import { writeHeader } from '@dmlog/log';
+import { type ImageSource, openSource, readFindings } from '@dmlog/mirrors/internal';
 import { describe, expect, it } from 'vitest';
-import { type ImageSource, openSource } from '../src/image-source.js';
-import { addFindings, clearFindings, readFindings } from '../src/log-findings.js';
+import { addFindings, clearFindings } from '../../../packages/mirrors/src/devices/log-findings.js';
 import { Computer } from './helpers/computer.js';
 import { scratch } from './helpers/daemon.js';
 

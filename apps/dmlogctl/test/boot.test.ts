@@ -1,13 +1,12 @@
 import fs from 'node:fs';
 import { dirname } from 'node:path';
+import { type BlockDevice, type DeclaredMirror, formatDeviceList } from '@dmlog/mirrors/internal';
 import { describe, expect, it } from 'vitest';
-import type { BlockDevice } from '../src/boot/block-devices.js';
-import type { DeclaredMirror } from '../src/boot/declared.js';
-import { formatDeviceList, parseDeviceList } from '../src/boot/device-list.js';
-import { type BootFacts, gatherBootFacts } from '../src/boot/facts.js';
-import { bootFindings } from '../src/boot/findings.js';
-import { planHiding } from '../src/boot/hiding-plan.js';
-import { quorumUnitFindings } from '../src/commands/doctor-unit.js';
+import { parseDeviceList } from '../../../packages/mirrors/src/udev/device-list.js';
+import { planHiding } from '../../../packages/mirrors/src/udev/hiding-plan.js';
+import { type BootFacts, gatherBootFacts } from '../src/doctor/boot-facts.js';
+import { bootFindings } from '../src/doctor/boot-findings.js';
+import { quorumUnitFindings } from '../src/doctor/unit.js';
 import { run, scratch } from './helpers/daemon.js';
 
 const id = (name: string): string => `/dev/disk/by-id/wwn-${name}`;

@@ -1,8 +1,8 @@
 import path from 'node:path';
-import { ControlServer } from '@dmlog/daemon';
+import { ControlServer } from '@dmlog/daemon/internal';
+import type { TypedDevice } from '@dmlog/mirrors';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { TypedDevice } from '../src/index.js';
 import { fakeDmsetup, run, scratch } from './helpers/daemon.js';
 import { daemonStatus, logStatus } from './helpers/status.js';
 

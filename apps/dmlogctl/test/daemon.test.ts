@@ -1,11 +1,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { ControlServer } from '@dmlog/daemon';
+import { ControlServer } from '@dmlog/daemon/internal';
 import { imageBytes } from '@dmlog/log';
 import { parseTrace, RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { STATUS_COLUMNS } from '../src/commands/status-table.js';
+import { STATUS_COLUMNS } from '../src/views/status-table.js';
 import { BOUND, run, scratch, start, TestDaemon } from './helpers/daemon.js';
 import { daemonStatus } from './helpers/status.js';
 

@@ -2,12 +2,11 @@ import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
-import { systemProgramEnvironment } from '@dmlog/device-mapper';
+import { blkidSignatures, type Content } from '@dmlog/block-device';
+import { systemProgramEnvironment } from '@dmlog/device-mapper/internal';
+import { openSource } from '@dmlog/mirrors/internal';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { blkidSignatures } from '../src/blkid.js';
-import { examine } from '../src/device-content.js';
-import { openSource } from '../src/image-source.js';
-import type { Content } from '../src/index.js';
+import { examine } from '../../../packages/mirrors/src/devices/device-content.js';
 import { Computer } from './helpers/computer.js';
 import { scratch } from './helpers/daemon.js';
 

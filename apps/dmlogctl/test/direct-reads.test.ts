@@ -1,6 +1,6 @@
-import { innerUuid } from '@dmlog/device-mapper';
+import { innerUuid } from '@dmlog/device-mapper/internal';
 import { describe, expect, it } from 'vitest';
-import type { Environment } from '../src/environment.js';
+import type { Environment } from '../src/shell/environment.js';
 import { noDevice, run } from './helpers/daemon.js';
 
 const CREATE = ['mirror', 'create', 'm', '--leg', '/dev/a', '/dev/b', '--uuid', 'U'];

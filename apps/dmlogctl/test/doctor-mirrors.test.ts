@@ -1,10 +1,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { ClusterStatus, type Dmsetup, LogStatus } from '@dmlog/daemon';
+import { ClusterStatus, LogStatus } from '@dmlog/control';
+import type { Dmsetup } from '@dmlog/device-mapper';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Finding } from '../src/commands/doctor.js';
-import { LOG_PROBLEMS } from '../src/commands/doctor-logs.js';
-import { MACHINE_PROBLEMS } from '../src/commands/doctor-mirrors.js';
+import { LOG_PROBLEMS } from '../src/doctor/logs.js';
+import { MACHINE_PROBLEMS } from '../src/doctor/mirrors.js';
 import { run, scratch } from './helpers/daemon.js';
 import { CLUSTER, logStatus, serveStatus } from './helpers/status.js';
 

@@ -1,10 +1,10 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { ControlServer } from '@dmlog/daemon';
+import { ControlServer } from '@dmlog/daemon/internal';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { processFindings } from '../src/commands/doctor-process.js';
-import { unitOrderFindings } from '../src/commands/doctor-unit.js';
+import { processFindings } from '../src/doctor/process.js';
+import { unitOrderFindings } from '../src/doctor/unit.js';
 import { fakeDmsetup, run, scratch, TestDaemon } from './helpers/daemon.js';
 import { CLUSTER, daemonStatus, logStatus } from './helpers/status.js';
 

@@ -1,8 +1,8 @@
 import fs from 'node:fs';
-import { LOG_EVENTS } from '@dmlog/daemon';
+import { LOG_EVENTS } from '@dmlog/control';
 import { describe, expect, it } from 'vitest';
-import { CLUSTER_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from '../src/commands/status-table.js';
-import { EXIT_CODE_TEXTS } from '../src/exit-codes.js';
+import { EXIT_CODE_TEXTS } from '../src/shell/exit-codes.js';
+import { CLUSTER_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from '../src/views/status-table.js';
 import { run } from './helpers/daemon.js';
 
 const read = (path: string): string => fs.readFileSync(new URL(path, import.meta.url), 'utf8');
@@ -29,7 +29,7 @@ describe('the page of dmlogctl', () => {
   });
 
   it('has every word for the health of a mirror', () => {
-    const source = read('../../../packages/daemon/src/command/condition.ts');
+    const source = read('../../../packages/control/src/status/condition.ts');
     const words = [...source.matchAll(/\b(?:bad|busy)\('([a-z ]+)'\)/g)].map(([, word]) => `\`${word}\``);
     const named = firstCells(section(page, 'Columns of status')).join(' ');
     expect(words.length).toBeGreaterThan(5);

@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { BITMAP_OFFSET, imageBytes, writeHeader } from '@dmlog/log';
+import { imageBytes, writeHeader } from '@dmlog/log';
+import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { PNG } from 'pngjs';
 import { describe, expect, it } from 'vitest';
 import { run, scratch } from './helpers/daemon.js';

@@ -1,4 +1,5 @@
-import type { Dmsetup, LogStatus } from '@dmlog/daemon';
+import type { LogStatus } from '@dmlog/control';
+import type { Dmsetup } from '@dmlog/device-mapper';
 import { describe, expect, it } from 'vitest';
 import { run } from './helpers/daemon.js';
 import { CLUSTER, logStatus, serveStatus } from './helpers/status.js';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { judgeSamples } from '../src/leg-likeness.js';
+import { judgeSamples } from '../../../packages/mirrors/src/checks/leg-likeness.js';
 import { Computer } from './helpers/computer.js';
 
 const holding = (id: string) => ({ isLog: false, signatures: [{ what: 'an ext file system', id }] });

@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import type { Dmsetup } from '@dmlog/daemon';
+import type { Dmsetup } from '@dmlog/device-mapper';
 import { describe, expect, it } from 'vitest';
 import { scratch, TestDaemon } from './helpers/daemon.js';
 

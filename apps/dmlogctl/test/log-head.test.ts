@@ -3,12 +3,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeUnless } from '@dmlog/config/describe-unless';
 import { type ImageRecord, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
+import { lookAtDevice, readFindings } from '@dmlog/mirrors/internal';
 import { expect, it, onTestFinished } from 'vitest';
-import { detachedReader } from '../src/detached-reader.js';
-import { openDevice } from '../src/image-source.js';
-import { addFindings, readFindings } from '../src/log-findings.js';
-import { writeRecord } from '../src/log-head.js';
-import { lookAtDevice } from '../src/typed-device.js';
+import { detachedReader } from '../../../packages/mirrors/src/devices/detached-reader.js';
+import { openDevice } from '../../../packages/mirrors/src/devices/image-source.js';
+import { addFindings } from '../../../packages/mirrors/src/devices/log-findings.js';
+import { writeRecord } from '../../../packages/mirrors/src/devices/log-head.js';
 import { scratch } from './helpers/daemon.js';
 
 function loopObstacle(): string | null {

@@ -1,5 +1,6 @@
 import path from 'node:path';
-import { ControlServer, createLogger } from '@dmlog/daemon';
+import { createLogger } from '@dmlog/daemon';
+import { ControlServer } from '@dmlog/daemon/internal';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { fakeDmsetup, run, scratch, TestDaemon } from './helpers/daemon.js';

@@ -2,11 +2,12 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { bitmapBytes, RegionBitmap } from '@dmlog/bitmap';
-import { adoptBits, BITMAP_OFFSET, imageBytes, readHeader, writeHeader } from '@dmlog/log';
+import { imageBytes, readHeader, writeHeader } from '@dmlog/log';
+import { adoptBits, BITMAP_OFFSET } from '@dmlog/log/internal';
+import { type ImageSource, readWhatCan } from '@dmlog/mirrors/internal';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type ImageSource, readWhatCan } from '../src/image-source.js';
-import { judge, planRepair } from '../src/repair-plan.js';
+import { judge, planRepair } from '../src/images/repair-plan.js';
 import { run, scratch } from './helpers/daemon.js';
 
 const BLOCK = 512;

@@ -1,6 +1,6 @@
+import type { TypedDevice } from '@dmlog/mirrors';
 import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import type { TypedDevice } from '../src/index.js';
 import { fakeDmsetup, TestDaemon } from './helpers/daemon.js';
 
 const REGIONS = 16;

@@ -1,4 +1,4 @@
-import type { LogStatus } from '@dmlog/daemon';
+import type { LogStatus } from '@dmlog/control';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Computer } from './helpers/computer.js';
 import { run } from './helpers/daemon.js';

@@ -1,7 +1,7 @@
-import type { NamedLeg } from '@dmlog/daemon';
+import type { NamedLeg } from '@dmlog/block-device/internal';
 import type { ImageRecord, RecordedLeg } from '@dmlog/log';
+import type { TypedDevice } from '@dmlog/mirrors';
 import { expect, it } from 'vitest';
-import type { TypedDevice } from '../src/index.js';
 import { fakeDmsetup, run } from './helpers/daemon.js';
 
 /** The log of a mirror of a and b that went on without b. */

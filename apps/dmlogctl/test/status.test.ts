@@ -1,14 +1,14 @@
 import { mkdirSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
+import type { Connection } from '@dmlog/control';
+import type { MirrorView } from '@dmlog/mirrors/internal';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it, vi } from 'vitest';
-import type { MirrorView } from '../src/commands/live-mirrors.js';
 import { status } from '../src/commands/status.js';
-import { formatForTerminal } from '../src/commands/status-table.js';
-import { top } from '../src/commands/top.js';
-import { frame } from '../src/commands/top-frame.js';
-import type { Connection } from '../src/connection.js';
-import type { Environment } from '../src/environment.js';
+import type { Environment } from '../src/shell/environment.js';
+import { formatForTerminal } from '../src/views/status-table.js';
+import { frame } from '../src/views/top-frame.js';
+import { top } from '../src/views/top-screen.js';
 import { BOUND, fakeDmsetup, scratch, start, TestDaemon } from './helpers/daemon.js';
 import { CLUSTER, daemonStatus, logStatus } from './helpers/status.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { formatStatusTable } from '../src/commands/status-table.js';
-import { frame } from '../src/commands/top-frame.js';
-import type { Look } from '../src/commands/top-look.js';
+import { formatStatusTable } from '../src/views/status-table.js';
+import { frame } from '../src/views/top-frame.js';
+import type { Look } from '../src/views/top-logs.js';
 import { CLUSTER, daemonStatus, logStatus } from './helpers/status.js';
 
 const look = (parts: Partial<Look> = {}): Look => ({

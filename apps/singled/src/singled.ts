@@ -1,10 +1,10 @@
-import { type Program, serve } from '@dmlog/daemon';
+import { openRuntimeState, type Program, startDaemon } from '@dmlog/daemon';
 import manifest from '../package.json';
 
-/** Serves local logs only. */
+/** Serves `core` and `disk` logs, and keeps their state for its successor. It has no code of a cluster. */
 export const singled: Program = {
   name: 'singled',
   description: 'Serves device-mapper userspace dirty logs on one machine',
   version: manifest.version,
-  serve: (config, logger, start) => serve(config, logger, {}, start),
+  serve: (config, logger, start) => startDaemon(config, logger, { openState: openRuntimeState }, start),
 };

@@ -2,7 +2,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { THREAD_POOL_THREADS } from '@dmlog/daemon';
+import { THREAD_POOL_THREADS } from '@dmlog/daemon/internal';
 import { build } from 'tsup';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import manifest from '../package.json';

@@ -8,22 +8,30 @@
  * @packageDocumentation
  */
 
-export { leasedRuns, markedRuns, type RegionRun } from './agreed/holdings.js';
-export { LEASE_MAX } from './agreed/leases.js';
-export { type NodeState, Presence } from './agreed/node-state.js';
 export { ReplicatedState } from './agreed/state.js';
 export { ClusterEffects } from './cluster-effects.js';
-export * from './group/index.js';
-export { ImageWriter } from './image/image-writer.js';
+export * from './deprecated.js';
+export { type SimulationChances, TAME_NETWORK, WILD_NETWORK } from './group/chances.js';
+export {
+  type GroupHandlers,
+  type GroupMember,
+  type JoinedMember,
+  type JoinGroup,
+  JoinReason,
+  LeaveReason,
+  type LeftMember,
+  type OrderedGroup,
+  RING_SEQ_STEP,
+  type RingId,
+} from './group/contract.js';
+export { type CorosyncGroupOptions, corosyncGroup } from './group/corosync.js';
+export { SimulatedMember } from './group/member.js';
+export { SimulatedNetwork } from './group/network.js';
+export type { SimulatedNetworkInit } from './group/network-options.js';
 export { KeptReplica, keptReplicaBytes } from './kept/kept-replica.js';
-export type { MirrorState } from './kept/mirror-state.js';
 export { Member } from './membership/member.js';
-export type { MemberCounters, MemberInit, MemberListener, MemberPhase } from './membership/member-types.js';
-export { type Geometry, MESSAGE_VERSION } from './membership/messages.js';
-export { type Notes, Topic } from './membership/notes.js';
+export type { MemberInit, MemberListener } from './membership/member-types.js';
+export { MESSAGE_VERSION } from './membership/messages.js';
 export { ClusteredLog } from './node/clustered-log.js';
-export { doubtLacking, doubtRegions, retireTable } from './node/leg-changes.js';
-export { rehearse } from './node/rehearsal.js';
 export { Replica } from './node/replica.js';
 export type { ReplicaInit } from './node/replica-core.js';
-export type { Steering } from './node/steering.js';

@@ -1,6 +1,6 @@
 import type { CpgBinding } from 'corosync-cpg-napi';
 import { describe, expect, it } from 'vitest';
-import { corosyncGroup } from '../src/group/index.js';
+import { corosyncGroup } from '../src/group/corosync.js';
 import { Recorder } from './group-recorder.js';
 
 const { handlers } = new Recorder(() => {});

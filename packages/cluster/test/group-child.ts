@@ -1,4 +1,5 @@
 /** A member of a corosync group in a process of its own. */
+
 import { serveLines } from '@dmlog/corosync-lab';
 import { corosyncGroup } from '../src/group/corosync.js';
 import { type Command, type RecordedEvent, Recorder } from './group-recorder.js';

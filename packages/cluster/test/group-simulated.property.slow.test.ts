@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SimulationCounters, TAME_NETWORK, WILD_NETWORK } from '../src/group/index.js';
+import { TAME_NETWORK, WILD_NETWORK } from '../src/group/chances.js';
+import { SimulationCounters } from '../src/group/counters.js';
 import { differences, numbers, type Play, play } from './group-play.js';
 
 const SEEDS = Array.from({ length: 150 }, (_, index) => index + 1);

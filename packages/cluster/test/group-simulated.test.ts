@@ -1,4 +1,5 @@
-import { SimulatedNetwork, type SimulationChances, TAME_NETWORK, WILD_NETWORK } from '../src/group/index.js';
+import { type SimulationChances, TAME_NETWORK, WILD_NETWORK } from '../src/group/chances.js';
+import { SimulatedNetwork } from '../src/group/network.js';
 import { describeOrderedGroup } from './group-compliance.js';
 import type { Participant, TestCluster } from './group-participants.js';
 import { randomFrom } from './group-random.js';

@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { freshControl } from '@dmlog/log';
+import { freshControl } from '@dmlog/log/internal';
 import { expect, it } from 'vitest';
 import { KeptReplica } from '../src/kept/kept-replica.js';
 import { ClusteredLog } from '../src/node/clustered-log.js';

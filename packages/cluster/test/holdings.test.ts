@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { leasedRuns, markedRuns } from '../src/agreed/holdings.js';
 import { TrackedBitmap } from '../src/agreed/tracked-bitmap.js';
-import { leasedRuns, markedRuns } from '../src/index.js';
 
 const REGIONS = 2 ** 20;
 

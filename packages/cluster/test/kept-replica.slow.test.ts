@@ -1,4 +1,5 @@
-import { freshControl, KeptState, type LogMemory, SealedBitmap } from '@dmlog/log';
+import type { LogMemory } from '@dmlog/log';
+import { freshControl, KeptState, SealedBitmap } from '@dmlog/log/internal';
 import type { RequestType } from '@dmlog/protocol';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { encodeSnapshot } from '../src/agreed/snapshot.js';

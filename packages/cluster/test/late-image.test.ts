@@ -1,9 +1,10 @@
-import { BITMAP_OFFSET, isCleanIn } from '@dmlog/log';
+import { isCleanIn } from '@dmlog/log';
+import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
 import { bootIdWords, EntryType, entry } from '../src/agreed/entries.js';
 import type { StateWatcher } from '../src/agreed/watcher.js';
-import { Evidence } from '../src/membership/evidence.js';
+import { CommitTracker } from '../src/membership/commit-tracker.js';
 import { NO_POSITIONS } from '../src/membership/messages.js';
 import { ClusteredLog } from '../src/node/clustered-log.js';
 import { LoneDaemon } from './lone-daemon.js';
@@ -78,7 +79,7 @@ it('a write that nobody overtook is not spoken of', () => {
 });
 
 it('what a member has written as the writer in one history says nothing about another one', () => {
-  const evidence = new Evidence();
+  const evidence = new CommitTracker();
   evidence.disk = { marks: 7, clears: 7, failed: 0 };
   evidence.ownDisk = evidence.disk;
   evidence.newHistory();

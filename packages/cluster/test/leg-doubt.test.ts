@@ -1,4 +1,5 @@
-import { freshControl, type LogMemory } from '@dmlog/log';
+import type { LogMemory } from '@dmlog/log';
+import { freshControl } from '@dmlog/log/internal';
 import { describe, expect, it } from 'vitest';
 import type { NodeState } from '../src/agreed/node-state.js';
 import type { ReplicatedState } from '../src/agreed/state.js';

@@ -1,15 +1,11 @@
-import {
-  freshControl,
-  imageBytes,
-  type LogMemory,
-  parseConstructor,
-  ReplyKind,
-  writeHeader,
-} from '@dmlog/log';
+import { imageBytes, type LogMemory, parseConstructor, ReplyKind, writeHeader } from '@dmlog/log';
+import { freshControl } from '@dmlog/log/internal';
 import { Errno, RequestType } from '@dmlog/protocol';
 import type { Entry } from '../src/agreed/entries.js';
 import { ClusterEffects } from '../src/cluster-effects.js';
-import { type SimulatedMember, SimulatedNetwork, TAME_NETWORK } from '../src/group/simulated.js';
+import { TAME_NETWORK } from '../src/group/chances.js';
+import type { SimulatedMember } from '../src/group/member.js';
+import { SimulatedNetwork } from '../src/group/network.js';
 import type { ImageWriter } from '../src/image/image-writer.js';
 import { type KeptReplica, keptReplicaBytes } from '../src/kept/kept-replica.js';
 import type { ClusteredLog } from '../src/node/clustered-log.js';

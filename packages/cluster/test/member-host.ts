@@ -2,10 +2,11 @@ import { RegionBitmap } from '@dmlog/bitmap';
 import { type Entry, EntryType, entry, regionEntries } from '../src/agreed/entries.js';
 import type { ReplicatedState } from '../src/agreed/state.js';
 import type { GroupHandlers } from '../src/group/contract.js';
-import type { SimulatedMember, SimulatedNetwork } from '../src/group/simulated.js';
-import { bringAlong } from '../src/membership/bring-along.js';
+import type { SimulatedMember } from '../src/group/member.js';
+import type { SimulatedNetwork } from '../src/group/network.js';
 import type { History } from '../src/membership/history.js';
 import { Member } from '../src/membership/member.js';
+import { mergeHistories } from '../src/membership/merge-histories.js';
 import type { Geometry } from '../src/membership/messages.js';
 import { Notes } from '../src/membership/notes.js';
 
@@ -102,7 +103,7 @@ export class MemberHost {
           for (const one of this.pending) if (one.position > 0) one.position = this.state.position;
         },
         applied: (number) => this.#applied(number),
-        bringAlong: (state) => bringAlong(state, this, this.held, [], null, 0),
+        bringAlong: (state) => mergeHistories(state, this, this.held, [], null, 0),
         refused: (reason) => {
           this.refusedBecause = reason;
         },

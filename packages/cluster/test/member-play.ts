@@ -1,6 +1,7 @@
 import { expect } from 'vitest';
 import { checkState } from '../src/agreed/state-invariants.js';
-import { SimulatedNetwork, TAME_NETWORK, WILD_NETWORK } from '../src/group/simulated.js';
+import { TAME_NETWORK, WILD_NETWORK } from '../src/group/chances.js';
+import { SimulatedNetwork } from '../src/group/network.js';
 import { randomFrom } from './group-random.js';
 import { MemberHost, REGIONS } from './member-host.js';
 

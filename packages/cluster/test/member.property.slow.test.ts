@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { TAME_NETWORK } from '../src/group/simulated.js';
+import { TAME_NETWORK } from '../src/group/chances.js';
 import { play, reached } from './member-play.js';
 
 const SEEDS = Number(process.env['DMLOG_MEMBER_SEEDS'] ?? 300);

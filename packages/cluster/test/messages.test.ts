@@ -12,7 +12,7 @@ import {
 import { decodeSnapshot, encodeSnapshot } from '../src/agreed/snapshot.js';
 import { ReplicatedState } from '../src/agreed/state.js';
 import { checkState } from '../src/agreed/state-invariants.js';
-import { SimulatedNetwork } from '../src/group/simulated.js';
+import { SimulatedNetwork } from '../src/group/network.js';
 import {
   decodeChunk,
   decodeHello,

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SimulatedNetwork, TAME_NETWORK } from '../src/group/simulated.js';
+import { TAME_NETWORK } from '../src/group/chances.js';
+import { SimulatedNetwork } from '../src/group/network.js';
 import { Topic } from '../src/membership/notes.js';
 import { randomFrom } from './group-random.js';
 import { MemberHost } from './member-host.js';

@@ -1,5 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
-import { BITMAP_OFFSET, changeLegs, imageBytes, type RecordedLeg, writeHeader } from '@dmlog/log';
+import { imageBytes, type RecordedLeg, writeHeader } from '@dmlog/log';
+import { BITMAP_OFFSET, changeLegs } from '@dmlog/log/internal';
 import { expect, it } from 'vitest';
 import { MirrorRecord } from '../src/image/mirror-record.js';
 import { parametersOf } from '../src/image/writer-init.js';

@@ -1,8 +1,11 @@
-import { type Effects, freshControl, type LogMemory, parseConstructor, ReplyKind } from '@dmlog/log';
+import { type Effects, type LogMemory, parseConstructor, ReplyKind } from '@dmlog/log';
+import { freshControl } from '@dmlog/log/internal';
 import { RequestType } from '@dmlog/protocol';
 import { expect } from 'vitest';
 import { ClusterEffects } from '../src/cluster-effects.js';
-import { type SimulatedMember, SimulatedNetwork, WILD_NETWORK } from '../src/group/simulated.js';
+import { WILD_NETWORK } from '../src/group/chances.js';
+import type { SimulatedMember } from '../src/group/member.js';
+import { SimulatedNetwork } from '../src/group/network.js';
 import { KeptReplica, keptReplicaBytes } from '../src/kept/kept-replica.js';
 import { ClusteredLog } from '../src/node/clustered-log.js';
 import { Replica } from '../src/node/replica.js';

@@ -1,4 +1,5 @@
-import { freshControl, type LogMemory } from '@dmlog/log';
+import type { LogMemory } from '@dmlog/log';
+import { freshControl } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
 import { Presence } from '../src/agreed/node-state.js';

@@ -4,7 +4,7 @@ import { EntryType, forRuns } from '../src/agreed/entries.js';
 import { Presence } from '../src/agreed/node-state.js';
 import { ReplicatedState } from '../src/agreed/state.js';
 import { checkState } from '../src/agreed/state-invariants.js';
-import { bringAlong } from '../src/membership/bring-along.js';
+import { mergeHistories } from '../src/membership/merge-histories.js';
 
 const REGIONS = 8;
 const BOOTS = ['1', '2', '3'].map((id) => id.padStart(32, '0')) as [string, string, string];
@@ -148,7 +148,7 @@ it('of what was given up, a node brings along as such what its kernel may write 
   for (const region of [3, 5]) state.bringGivenUp(region);
   const brought = (oneLeg: ReadonlySet<number> | null, hint = 0) => {
     const self = { nodeId: 1, bootId: BOOTS[0] };
-    const entries = bringAlong(state, self, new RegionBitmap(REGIONS), [6], oneLeg, hint);
+    const entries = mergeHistories(state, self, new RegionBitmap(REGIONS), [6], oneLeg, hint);
     const regionsOf = (type: EntryType) => {
       const regions: number[] = [];
       for (const { type: its, words } of entries)

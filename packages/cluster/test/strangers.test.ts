@@ -1,6 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { checkState } from '../src/agreed/state-invariants.js';
-import { type SimulatedMember, SimulatedNetwork, TAME_NETWORK } from '../src/group/simulated.js';
+import { TAME_NETWORK } from '../src/group/chances.js';
+import type { SimulatedMember } from '../src/group/member.js';
+import { SimulatedNetwork } from '../src/group/network.js';
 import { MESSAGE_VERSION } from '../src/membership/messages.js';
 import { randomFrom } from './group-random.js';
 import { MemberHost } from './member-host.js';

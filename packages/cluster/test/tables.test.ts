@@ -1,4 +1,5 @@
-import { BITMAP_OFFSET, freshControl, isCleanIn, ReplyKind } from '@dmlog/log';
+import { isCleanIn, ReplyKind } from '@dmlog/log';
+import { BITMAP_OFFSET, freshControl } from '@dmlog/log/internal';
 import { Errno, RequestType } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
 import { ClusterEffects } from '../src/cluster-effects.js';

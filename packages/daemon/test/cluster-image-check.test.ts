@@ -1,7 +1,8 @@
+import type { LegComparison, SurveyedLeg } from '@dmlog/block-device/internal';
 import { readImageRecord } from '@dmlog/log';
 import { Errno, RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import type { LegComparison, SurveyedLeg } from '../src/device/leg-survey.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { openLegSite } from '../src/index.js';
 import { replyTo } from './cluster-nodes.js';
 import {
@@ -15,7 +16,6 @@ import {
   value,
   write,
 } from './clustered-machines.js';
-import { scratchDirectory } from './helpers/scratch.js';
 import { errnoOf, type Kernel, type TestLog, values } from './kernel.js';
 
 /** A clustered log that nobody has in use is resumed, by a mirror that may have other legs or regions. */

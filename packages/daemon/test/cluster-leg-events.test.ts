@@ -1,6 +1,6 @@
 import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import type { Legs } from '../src/logs/served.js';
+import type { Legs } from '../src/devices/opened-store.js';
 import { clusterOf, replyTo } from './cluster-nodes.js';
 import { becomes, expectOk, KINDS, Machines, REGIONS, value, write } from './clustered-machines.js';
 import type { Kernel, TestLog } from './kernel.js';

@@ -1,13 +1,19 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LegNote } from '@dmlog/log';
+import {
+  NO_VOTE,
+  OutageAgreement,
+  type OutageStep,
+  type OutageVote,
+  outdatedRefusal,
+} from '@dmlog/legs/internal';
+import type { LegNote } from '@dmlog/log/internal';
 import pino from 'pino';
 import { describe, expect, it } from 'vitest';
-import { parseNodeList } from '../src/cluster-log/nodes.js';
-import { OutdatedLogs } from '../src/cluster-log/outdated-logs.js';
-import { NO_WORD, Pact, type PactStep, type PactView, type Word } from '../src/cluster-log/pact.js';
-import { refusalOf } from '../src/cluster-log/start.js';
-import { scratchDirectory } from './helpers/scratch.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import type { OutageView } from '../../legs/src/cluster/outage-agreement.js';
+import { parseNodeList } from '../src/cluster/log-device-failover/corosync-nodes.js';
+import { OutdatedLogs } from '../src/cluster/log-device-failover/outdated-logs.js';
 
 describe('the pact', () => {
   const OFFER = { offers: 'a,b' };
@@ -15,12 +21,16 @@ describe('the pact', () => {
   const FAILS = { ...PROMISE, image: 'agreeing' } as const;
 
   /** One node of three. Each step names the words of the nodes that are there, the writer's first. */
-  function node(): (file: PactView['file'], words: Partial<Word>[], more?: Partial<PactView>) => PactStep {
+  function node(): (
+    file: OutageView['file'],
+    words: Partial<OutageVote>[],
+    more?: Partial<OutageView>,
+  ) => OutageStep {
     let names = 0;
-    const pact = new Pact(() => `request ${++names}`);
+    const agreement = new OutageAgreement(() => `request ${++names}`);
     return (file, said, more) => {
-      const words = new Map(said.map((word, i) => [i + 1, { ...NO_WORD, ...word }]));
-      return pact.step({ nodes: [1, 2, 3], writer: 1, key: 'a,b', file, words, ...more });
+      const words = new Map(said.map((word, i) => [i + 1, { ...NO_VOTE, ...word }]));
+      return agreement.step({ nodes: [1, 2, 3], writer: 1, key: 'a,b', file, words, ...more });
     };
   }
 
@@ -78,7 +88,7 @@ it.each([
   ['a new log device and another leg first', null, 'ba', null],
   ['an unreadable log device', 'unreadable', 'ab', null],
 ] as const)('judges a start after an outage with %s', (_, record, legs, outcome) => {
-  const refusal = refusalOf({ record, noted: noteOf('ab'), isLeft: false, legs: [...legs] });
+  const refusal = outdatedRefusal({ record, noted: noteOf('ab'), isLeft: false, legs: [...legs] });
   expect(refusal === null ? 'begins' : refusal.rightFirst).toBe(outcome);
 });
 

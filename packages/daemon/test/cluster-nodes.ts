@@ -1,8 +1,9 @@
 import { type GroupHandlers, type JoinGroup, SimulatedNetwork, TAME_NETWORK } from '@dmlog/cluster';
+import type { ClusterStatus } from '@dmlog/control';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import type { Reply } from '@dmlog/protocol';
 import { onTestFinished } from 'vitest';
-import type { ClusterAccess, ClusterStatus, DaemonConfig, ServeParts, ServeStart } from '../src/index.js';
+import type { ClusterAccess, DaemonConfig, ServeParts, ServeStart } from '../src/index.js';
 import { Kernel, type MemoryDevice, type TestLog } from './kernel.js';
 
 /** Turns of the event loop that anything may take; ticks come every 100 ms. */

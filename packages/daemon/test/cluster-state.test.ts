@@ -2,7 +2,7 @@ import { readFileSync, renameSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import { HEAD_BYTES } from '../src/index.js';
+import { HEAD_BYTES } from '../src/state/format.js';
 import {
   ask,
   becomes,

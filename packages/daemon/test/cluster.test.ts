@@ -1,6 +1,7 @@
+import { DaemonStatus, formatStatus } from '@dmlog/control';
 import { type Reply, RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import { DaemonStatus, daemonMetrics, formatStatus } from '../src/index.js';
+import { daemonMetrics } from '../src/metrics/daemon-metrics.js';
 import { ClusterNodes, clusterOf, replyTo, until } from './cluster-nodes.js';
 import { errnoOf, Kernel, log, MemoryDevice, type TestLog, u64s, values } from './kernel.js';
 

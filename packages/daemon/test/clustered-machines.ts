@@ -2,9 +2,10 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Errno, type Reply, RequestType } from '@dmlog/protocol';
 import { expect } from 'vitest';
-import { type DaemonConfig, RuntimeState, type ServeStart } from '../src/index.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import type { DaemonConfig, ServeStart } from '../src/index.js';
+import { RuntimeState } from '../src/state/runtime-state.js';
 import { ClusterNodes, clusterOf, replyTo } from './cluster-nodes.js';
-import { scratchDirectory } from './helpers/scratch.js';
 import { errnoOf, type Kernel, log, MemoryDevice, type TestLog, u64s, values } from './kernel.js';
 
 export const REGIONS = 20;

@@ -2,7 +2,9 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { ControlServer, createLogger, EXIT_CODE_TEXTS, runCommand } from '../src/index.js';
+import { ControlServer } from '../src/admin/control-server.js';
+import { EXIT_CODE_TEXTS } from '../src/base/exit-codes.js';
+import { createLogger, runCommand } from '../src/index.js';
 import { STATUS } from './helpers/status.js';
 
 interface Result {

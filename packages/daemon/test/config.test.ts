@@ -1,8 +1,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { ConfigError, loadConfig, parseConfig } from '../src/index.js';
-import { scratchDirectory } from './helpers/scratch.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { parseConfig } from '../src/config/load.js';
+import { ConfigError, loadConfig } from '../src/index.js';
 
 function file(text: string): string {
   const name = path.join(scratchDirectory(), 'singled.toml');

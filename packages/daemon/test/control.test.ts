@@ -1,12 +1,13 @@
 import fs from 'node:fs';
 import net from 'node:net';
 import path from 'node:path';
+import { controlRequest } from '@dmlog/control';
+import { LINE_BYTES_MAX, LineCutter, TOO_LONG } from '@dmlog/control/internal';
 import fc from 'fast-check';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { LineCutter, TOO_LONG } from '../src/control/lines.js';
-import { ControlServer, type ControlServerOptions, controlRequest, LINE_BYTES_MAX } from '../src/index.js';
-import { rejection, scratchDirectory } from './helpers/scratch.js';
+import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { ControlServer, type ControlServerOptions } from '../src/admin/control-server.js';
 
 const logger = pino({ level: 'silent' });
 

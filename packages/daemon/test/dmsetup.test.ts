@@ -1,5 +1,5 @@
+import { mirrorsOf, reloadTable } from '@dmlog/device-mapper/internal';
 import { describe, expect, it } from 'vitest';
-import { mirrorsOf, reloadTable } from '../src/index.js';
 
 const legs = '2 8:0 0 8:16 0 1 handle_errors';
 

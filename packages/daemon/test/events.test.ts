@@ -1,6 +1,6 @@
+import type { LogEvent, LogStatus } from '@dmlog/control';
+import { EventWatch } from '@dmlog/control/internal';
 import { describe, expect, it } from 'vitest';
-import { EventWatch, type LogEvent } from '../src/control/events.js';
-import type { LogStatus } from '../src/index.js';
 import { CLUSTER, LOG, STATUS } from './helpers/status.js';
 
 /** What a watcher hears of logs that looked so, one after the other. */

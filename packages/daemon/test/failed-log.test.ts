@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { readImageRecord } from '@dmlog/log';
 import { Errno, RequestType as R } from '@dmlog/protocol';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import type { DaemonConfig } from '../src/index.js';
 import { leg, Machine } from './helpers/mirror-machine.js';
-import { scratchDirectory } from './helpers/scratch.js';
 import { errnoOf, Kernel, log, MemoryDevice, u64s } from './kernel.js';
 
 const SLOW = { timeout: 30_000 };

@@ -1,16 +1,16 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fencingTroubles } from '@dmlog/control/internal';
 import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { operatorMethods } from '../src/admin/methods.js';
+import type { Operable } from '../src/admin/operable.js';
+import { type ConfirmFenced, confirmationOf } from '../src/cluster/fencing/confirm.js';
+import { Losses } from '../src/cluster/fencing/losses.js';
 import { parseConfig } from '../src/config/load.js';
-import { operatorMethods } from '../src/control/methods.js';
-import type { Operable } from '../src/control/operable.js';
-import { confirmationOf } from '../src/fencing/confirm.js';
-import { Losses } from '../src/fencing/losses.js';
-import { type ConfirmFenced, fencingTroubles } from '../src/index.js';
 import { clusterOf, replyTo } from './cluster-nodes.js';
 import { ask, becomes, expectOk, isLive, KINDS, Machines, value, write } from './clustered-machines.js';
-import { scratchDirectory } from './helpers/scratch.js';
 import { errnoOf, type Kernel, u64s, values } from './kernel.js';
 
 const byHand = ({ daemon }: Kernel, node: number): unknown =>

@@ -1,14 +1,8 @@
+import { formatBytes } from '@dmlog/base';
+import { type ClusterStatus, formatStatus, type LogStatus } from '@dmlog/control';
+import { formatDirty, formatInSync, formatUptime } from '@dmlog/control/internal';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import {
-  type ClusterStatus,
-  formatBytes,
-  formatDirty,
-  formatInSync,
-  formatStatus,
-  formatUptime,
-  type LogStatus,
-} from '../src/index.js';
 import { CLUSTER, LOG, STATUS } from './helpers/status.js';
 
 describe('formatStatus', () => {

@@ -3,15 +3,11 @@ import { EventEmitter } from 'node:events';
 import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { describe, expect, it, vi } from 'vitest';
-import {
-  type DaemonHandOver,
-  ExitCode,
-  giveWayToSuccessor,
-  type HandOverMessage,
-  inheritedPredecessor,
-  type PreviousDaemon,
-  SUCCESSOR_VARIABLE,
-} from '../src/index.js';
+import { ExitCode } from '../src/index.js';
+import { inheritedPredecessor } from '../src/upgrade/predecessor.js';
+import { type HandOverMessage, SUCCESSOR_VARIABLE } from '../src/upgrade/protocol.js';
+import type { DaemonHandOver, PreviousDaemon } from '../src/upgrade/running-daemon.js';
+import { giveWayToSuccessor } from '../src/upgrade/successor.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 
 const silent = pino({ level: 'silent' });

@@ -1,12 +1,12 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { DeclaredMirrors } from '@dmlog/mirrors/internal';
 import pino from 'pino';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { DeclaredMirrors } from '../src/health/declared.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
 import { DeviceWatch, RESYNC_STALL_MS, type WatchedLog } from '../src/health/device-watch.js';
 import { HANG_MS } from '../src/health/judge.js';
-import { scratchDirectory } from './helpers/scratch.js';
-import { SysfsTree } from './helpers/sysfs-tree.js';
 
 const stat = (writes: number, busyMs: number, inFlight: number): string =>
   `0 0 0 0 ${writes} 0 0 ${busyMs} ${inFlight} 0 0 0 0 0 0 0 0`;

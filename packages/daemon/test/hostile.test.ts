@@ -3,20 +3,15 @@ import { EventEmitter } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import { batchTransport } from '@dmlog/connector';
+import { controlRequest, type DaemonStatus } from '@dmlog/control';
 import { encodeRequestInto, RequestType } from '@dmlog/protocol';
 import pino from 'pino';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import {
-  acquireInstanceLock,
-  controlRequest,
-  type DaemonStatus,
-  loadConfig,
-  runDaemon,
-  type SignalSource,
-  serve,
-} from '../src/index.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { loadConfig, runDaemon, serve } from '../src/index.js';
+import { acquireInstanceLock } from '../src/process/instance-lock.js';
+import type { SignalSource } from '../src/process/signals.js';
 import { describeAsRoot } from './helpers/root.js';
-import { scratchDirectory } from './helpers/scratch.js';
 import { u64s } from './kernel.js';
 
 /** A daemon on the real connector, alone with its attackers: on this host no kernel asks it anything. */

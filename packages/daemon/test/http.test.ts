@@ -1,16 +1,17 @@
 import fs from 'node:fs';
 import http from 'node:http';
-import type { AddressInfo } from 'node:net';
-import net from 'node:net';
+import net, { type AddressInfo } from 'node:net';
 import path from 'node:path';
 import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import type { Operable } from '../src/admin/operable.js';
 import { parseHttpAddress } from '../src/config/http-address.js';
 import { HttpServer } from '../src/http/server.js';
-import { daemonMetrics, loadConfig, type Operable } from '../src/index.js';
+import { loadConfig } from '../src/index.js';
+import { daemonMetrics } from '../src/metrics/daemon-metrics.js';
 import { TIMED_EVERY } from '../src/requests/request-observer.js';
-import { rejection, scratchDirectory } from './helpers/scratch.js';
 import { Kernel, log, MemoryDevice } from './kernel.js';
 
 const A = log('LVM-aaaa', 0x1000);

@@ -1,11 +1,10 @@
+import { identityOf } from '@dmlog/block-device';
+import { type LegComparison, type SurveyedLeg, surveyLegs } from '@dmlog/block-device/internal';
 import { parseConstructor } from '@dmlog/log';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import type { LegComparison, SurveyedLeg } from '../src/device/leg-survey.js';
-import { surveyLegs } from '../src/device/leg-survey.js';
-import { identityOf } from '../src/device/sysfs.js';
+import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
 import { placesToCompare } from '../src/logs/image-check.js';
-import { SysfsTree } from './helpers/sysfs-tree.js';
 import { errnoOf, Kernel, log, MemoryDevice, values } from './kernel.js';
 
 const A = log('LVM-aaaa', 0x1000);

@@ -9,7 +9,7 @@ import {
   lockFilePages,
   scarceBelowKib,
   scarcityProblem,
-} from '../src/lifecycle/io-path.js';
+} from '../src/base/io-path.js';
 import { addMemoryMetrics, observePauses } from '../src/metrics/memory.js';
 import { Metrics } from '../src/metrics/metrics.js';
 

@@ -1,15 +1,14 @@
+import type { LegComparison, SurveyedLeg } from '@dmlog/block-device/internal';
 import { type LoopbackTransport, loopbackTransport } from '@dmlog/connector';
 import { imageBytes } from '@dmlog/log';
 import { decodeReply, encodeRequestInto, type FullReply, type Reply, RequestType } from '@dmlog/protocol';
 import pino from 'pino';
 import { onTestFinished } from 'vitest';
 import type { DaemonConfig } from '../src/config/schema.js';
-import type { LegComparison, SurveyedLeg } from '../src/device/leg-survey.js';
-import type { MapperDevice } from '../src/device/mapper-control.js';
-import type { OpenedStore } from '../src/device/opened-store.js';
-import type { RunningDaemon, ServeStart } from '../src/lifecycle/running-daemon.js';
-import type { ServeParts } from '../src/lifecycle/serve-parts.js';
-import { serve } from '../src/serve.js';
+import type { MapperDevice } from '../src/devices/mapper-control.js';
+import type { OpenedStore } from '../src/devices/opened-store.js';
+import { type ServeParts, serve } from '../src/serve.js';
+import type { RunningDaemon, ServeStart } from '../src/upgrade/running-daemon.js';
 
 const CONFIG: DaemonConfig = {
   runtimeDir: '/nonexistent',

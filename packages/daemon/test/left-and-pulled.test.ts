@@ -1,12 +1,12 @@
 import { rmSync } from 'node:fs';
+import { subjectOf, surveyLegs } from '@dmlog/block-device/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
+import { planStart } from '@dmlog/legs/internal';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { subjectOf, surveyLegs } from '../src/device/leg-survey.js';
-import { legsOf } from '../src/device/legs.js';
-import { LeftTable } from '../src/legs/left-table.js';
-import { planStart } from '../src/legs/start-plan.js';
+import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
+import { legsOf } from '../src/devices/leg-flusher.js';
+import { AbandonedTable } from '../src/failover/abandoned-table.js';
 import { leg, Machine, mirror } from './helpers/mirror-machine.js';
-import { SysfsTree } from './helpers/sysfs-tree.js';
 
 afterEach(() => void vi.useRealTimers());
 
@@ -55,7 +55,7 @@ describe('after a daemon has ended in the middle of an exchange', () => {
       if (args.includes('--inactive')) return waiting;
       return args.includes('attr') ? 'LI-w' : machine.run(args);
     };
-    const left = new LeftTable();
+    const left = new AbandonedTable();
     await left.deviceOf(run, 'LVM-m', isUrgent);
     expect(machine.did).toEqual([]);
     vi.advanceTimersByTime(5000);

@@ -3,27 +3,17 @@ import { EventEmitter } from 'node:events';
 import fs from 'node:fs';
 import net from 'node:net';
 import path from 'node:path';
+import { controlRequest, type DaemonStatus } from '@dmlog/control';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import {
-  acquireInstanceLock,
-  type BugSource,
-  controlRequest,
-  type DaemonStatus,
-  EXIT_CODE_TEXTS,
-  ExitCode,
-  ensureRuntimeDir,
-  exitCodeOf,
-  type InstanceLockOptions,
-  loadConfig,
-  onStopSignals,
-  type RunningDaemon,
-  type RunOptions,
-  runDaemon,
-  ServiceManager,
-  type SignalSource,
-} from '../src/index.js';
-import { rejection, scratchDirectory } from './helpers/scratch.js';
+import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { EXIT_CODE_TEXTS, exitCodeOf } from '../src/base/exit-codes.js';
+import { ExitCode, loadConfig, type RunningDaemon, type RunOptions, runDaemon } from '../src/index.js';
+import type { BugSource } from '../src/process/bugs.js';
+import { acquireInstanceLock, type InstanceLockOptions } from '../src/process/instance-lock.js';
+import { ensureRuntimeDir } from '../src/process/runtime-dir.js';
+import { ServiceManager } from '../src/process/service-manager.js';
+import { onStopSignals, type SignalSource } from '../src/process/signals.js';
 
 const silent = pino({ level: 'silent' });
 let locks = 0;

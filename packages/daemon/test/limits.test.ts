@@ -2,14 +2,16 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { keptReplicaBytes } from '@dmlog/cluster';
-import { REGION_COUNT_MAX } from '@dmlog/log';
+import { REGION_COUNT_MAX } from '@dmlog/log/internal';
 import { pino } from 'pino';
 import { beforeEach, expect, it } from 'vitest';
-import { exitCodeOf, loadConfig, RuntimeState } from '../src/index.js';
-import { NoteFiles } from '../src/legs/note-files.js';
-import { KeptNote } from '../src/state/kept-note.js';
+import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { exitCodeOf } from '../src/base/exit-codes.js';
+import { StateDirFiles } from '../src/failover/state-dir.js';
+import { loadConfig } from '../src/index.js';
+import { RuntimeRecord } from '../src/state/runtime-record.js';
+import { RuntimeState } from '../src/state/runtime-state.js';
 import { STATE_BYTES_MAX } from '../src/state/state-file.js';
-import { rejection, scratchDirectory } from './helpers/scratch.js';
 
 const MIB = 2 ** 20;
 
@@ -56,7 +58,7 @@ it('a configuration is read to its last byte at the limit, and refused one byte 
 });
 
 it('a note of legs that is too large, or a pipe, is logged, and the other notes are read', async () => {
-  const files = new NoteFiles(folder, logger);
+  const files = new StateDirFiles(folder, logger);
   await files.write('good.json', { uuid: 'u', devices: [], inTable: 0, boot: null });
   sparseFile('large.json', 1024 * MIB);
   pipe('pipe.json');
@@ -66,7 +68,7 @@ it('a note of legs that is too large, or a pipe, is logged, and the other notes 
 });
 
 it('a note of the runtime state that is too large is logged and ignored', () => {
-  expect(new KeptNote(sparseFile('a.legs', 1024 * MIB), 'boot', logger).read()).toBeNull();
+  expect(new RuntimeRecord(sparseFile('a.legs', 1024 * MIB), 'boot', logger).read()).toBeNull();
   expect(logged).toContain('a.legs has 1073741824 bytes');
 });
 

@@ -3,9 +3,9 @@ import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { DmsetupShell } from '../src/device/dmsetup-shell.js';
-import { dmsetupOnThread } from '../src/device/dmsetup-thread.js';
-import { scratchDirectory } from './helpers/scratch.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { DmsetupShell } from '../src/devices/dmsetup-shell.js';
+import { dmsetupOnThread } from '../src/devices/dmsetup-thread.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 
 const A = log('LVM-aaaa', 0x1000);

@@ -1,20 +1,14 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
+import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/control';
 import { describe, expect, it } from 'vitest';
-import { nameMirrors } from '../src/base/logging.js';
-import {
-  type ClusterStatus,
-  ConfigError,
-  createLogger,
-  type DaemonStatus,
-  daemonMetrics,
-  LOG_BACKLOG_BYTES_MAX,
-  type LogStatus,
-  Metrics,
-} from '../src/index.js';
-import { described } from '../src/lifecycle/exit-codes.js';
-import { scratchDirectory } from './helpers/scratch.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { described } from '../src/base/exit-codes.js';
+import { LOG_BACKLOG_BYTES_MAX, nameMirrors } from '../src/base/logging.js';
+import { ConfigError, createLogger } from '../src/index.js';
+import { daemonMetrics } from '../src/metrics/daemon-metrics.js';
+import { Metrics } from '../src/metrics/metrics.js';
 import { CLUSTER } from './helpers/status.js';
 
 describe('createLogger', () => {
@@ -95,7 +89,7 @@ describe('createLogger', () => {
 });
 
 describe('endProcess', () => {
-  const source = new URL('../src/lifecycle/end.ts', import.meta.url).pathname;
+  const source = new URL('../src/base/end-process.ts', import.meta.url).pathname;
 
   /** Runs endProcess in a process whose thread pool is stuck in the open of a FIFO, or is idle. */
   function end(code: number, stuck: boolean): { status: number | null; signal: string | null } {

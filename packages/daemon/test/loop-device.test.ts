@@ -1,12 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
+import { alignedBuffer, deviceNumberOf, LogDevice } from '@dmlog/block-device';
+import { compareLegs } from '@dmlog/block-device/internal';
 import { describeUnless } from '@dmlog/config/describe-unless';
 import { expect, it } from 'vitest';
-import { compareLegs } from '../src/device/leg-survey.js';
-import { deviceNumberOf } from '../src/device/sysfs.js';
-import { alignedBuffer, LegFlusher, LogDevice, type MapperDevice } from '../src/index.js';
-import { loopDevice, loopProblem, rejection } from './helpers/scratch.js';
-import { SysfsTree } from './helpers/sysfs-tree.js';
+import { loopDevice, loopProblem, rejection } from '../../block-device/test/helpers/scratch.js';
+import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
+import { LegFlusher } from '../src/devices/leg-flusher.js';
+import type { MapperDevice } from '../src/devices/mapper-control.js';
 
 const problem = loopProblem();
 const describeLoops = describeUnless(

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { decodeDevice, decodeLines } from '../src/device/mapper-control.js';
+import { decodeDevice, decodeLines } from '../src/devices/mapper-control.js';
 
 describe("device-mapper's answer", () => {
   const answer = new Uint8Array(1024);

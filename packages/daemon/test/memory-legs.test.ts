@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import pino from 'pino';
 import { describe, expect, it } from 'vitest';
-import { LegKeeper } from '../src/legs/keeper.js';
-import type { KeptMirror } from '../src/legs/kept-mirror.js';
-import { LegsDirectory, type MemoryLegs } from '../src/legs/memory-legs.js';
-import { NoteFiles } from '../src/legs/note-files.js';
-import { TableFacts } from '../src/legs/table-facts.js';
-import { scratchDirectory } from './helpers/scratch.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { LegFailover } from '../src/failover/leg-failover.js';
+import { LegsDirectory, type MemoryLegs } from '../src/failover/memory-legs.js';
+import { StateDirFiles } from '../src/failover/state-dir.js';
+import { TableFacts } from '../src/failover/table-facts.js';
+import type { WatchedMirror } from '../src/failover/watched-mirror.js';
 
 /** Mirrors with their log in memory: which legs lack data stands in a file, as long as one does. */
 const leg = (n: number, more: Partial<RecordedLeg> = {}): RecordedLeg => ({
@@ -53,8 +53,8 @@ it('a note is kept where the next boot sees it before /var is mounted', async ()
   const late = '/proc/no-such-directory';
   const early = join(scratchDirectory(), 'etc');
   const note = { uuid: 'U', ...legs(leg(0, { staleSince: 5 }), leg(1)) };
-  await new NoteFiles(late, logger, early).write('u.json', note);
-  expect(new NoteFiles(late, logger, early).read().get('u.json')).toEqual(note);
+  await new StateDirFiles(late, logger, early).write('u.json', note);
+  expect(new StateDirFiles(late, logger, early).read().get('u.json')).toEqual(note);
 });
 
 it('a note is found by a leg, and for legs without identity by the name of the mirror', async () => {
@@ -93,12 +93,12 @@ describe('a mirror that begins', () => {
       did.push([command, ...rest].join(' '));
       return '';
     };
-    const keeper = new LegKeeper(run, logger, {
+    const failover = new LegFailover(run, logger, {
       find: async () => null,
       look: async (number) => ({ ...leg(number === '8:0' ? 0 : 1), isStandIn: false }),
       flush: async () => {},
     });
-    const mirror: KeptMirror = {
+    const mirror: WatchedMirror = {
       uuid: 'U',
       sectors: 64,
       logDevice: null,
@@ -113,13 +113,13 @@ describe('a mirror that begins', () => {
       failuresNoted: () => {},
       withhold: () => void did.push('withhold'),
     };
-    await keeper.learn(mirror, start);
+    await failover.learn(mirror, start);
     if (memory.legs !== null) {
       Object.assign(mirror, { isInSync: true });
-      keeper.synced(mirror);
+      failover.synced(mirror);
       await expect.poll(() => memory.legs?.devices[1]?.staleSince).toBeNull();
     }
-    keeper.close();
+    failover.close();
     return { did, memory };
   }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type EventWords, firstEvents, judgeEvents } from '../src/device/mirror-events.js';
+import { type EventWords, firstEvents, judgeEvents } from '../src/devices/mirror-events.js';
 
 const device = (events: number, name = 'm') => ({ name, events });
 const UNKNOWN: EventWords = [0, 0];

@@ -1,7 +1,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { daemonMetrics, type Operable } from '../src/index.js';
+import type { Operable } from '../src/admin/operable.js';
+import { daemonMetrics } from '../src/metrics/daemon-metrics.js';
 import { addMemoryMetrics } from '../src/metrics/memory.js';
 import { Kernel, log } from './kernel.js';
 

@@ -1,26 +1,27 @@
 import path from 'node:path';
+import { DeviceError } from '@dmlog/block-device';
+import {
+  controlRequest,
+  controlStream,
+  type DaemonStatus,
+  type LogEvent,
+  type LogRegions,
+} from '@dmlog/control';
+import { EventWatch, type RequestTotals } from '@dmlog/control/internal';
 import { parseTrace, RequestType as R, TRACE_FORMAT } from '@dmlog/protocol';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { operatorMethods } from '../src/control/methods.js';
-import { DeviceError } from '../src/device/errors.js';
+import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import {
   type ControlMethod,
   ControlServer,
   ControlStream,
-  controlRequest,
-  controlStream,
-  type DaemonConfig,
-  type DaemonStatus,
-  EventWatch,
-  type LogEvent,
-  type LogRegions,
-  type Operable,
-  type RequestTotals,
   STREAM_BACKLOG_BYTES_MAX,
-} from '../src/index.js';
+} from '../src/admin/control-server.js';
+import { operatorMethods } from '../src/admin/methods.js';
+import type { Operable } from '../src/admin/operable.js';
+import type { DaemonConfig } from '../src/index.js';
 import { TIMED_EVERY } from '../src/requests/request-observer.js';
-import { rejection, scratchDirectory } from './helpers/scratch.js';
 import { LOG, STATUS } from './helpers/status.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { askPacemaker } from '../src/fencing/pacemaker.js';
+import { askPacemaker } from '../src/cluster/fencing/pacemaker.js';
 
 const LOST = { nodeId: 7, lostAtMs: Date.parse('2024-03-01T10:00:00.900Z') };
 

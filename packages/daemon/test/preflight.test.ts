@@ -1,9 +1,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { exitCodeOf } from '../src/lifecycle/exit-codes.js';
-import { preflight } from '../src/lifecycle/preflight.js';
-import { rejection, scratchDirectory } from './helpers/scratch.js';
+import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { exitCodeOf } from '../src/base/exit-codes.js';
+import { preflight } from '../src/process/preflight.js';
 
 function host(options: { capabilities: string; module?: boolean; namespaces?: [string, string] }) {
   const root = scratchDirectory();

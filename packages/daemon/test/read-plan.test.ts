@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { InspectedDevice } from '../src/device/mapper-control.js';
-import type { ReadVerdict } from '../src/logs/served.js';
+import type { InspectedDevice } from '../src/devices/mapper-control.js';
 import { CLOSED, demotedIn, nextStep, wantedPath } from '../src/read-path/plan.js';
+import type { ReadVerdict } from '../src/requests/served.js';
 
 const device = (line: string, more: Partial<InspectedDevice> = {}): InspectedDevice => ({
   ...{ name: 'm', events: 0, deviceNumber: '254:1', readOnly: false, isSuspended: false },

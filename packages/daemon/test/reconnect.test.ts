@@ -2,7 +2,7 @@ import { DiskLog, Effects, imageBytes, parseConstructor, ReplyKind } from '@dmlo
 import { encodeRequestInto, FrameView, RequestType } from '@dmlog/protocol';
 import { pino } from 'pino';
 import { expect, it } from 'vitest';
-import type { ImageStore } from '../src/logs/served.js';
+import type { ImageStore } from '../src/devices/opened-store.js';
 import { ServedLog } from '../src/logs/served-log.js';
 
 const BLOCK_BYTES = 512;

@@ -1,6 +1,7 @@
+import { MAP_CELLS_MAX } from '@dmlog/control/internal';
 import type { DirtyLog } from '@dmlog/log';
 import { describe, expect, it } from 'vitest';
-import { MAP_CELLS_MAX, regionMap } from '../src/control/region-map.js';
+import { regionMap } from '../src/admin/region-map.js';
 
 const REGIONS = 2 ** 32 - 1;
 /** So many may be counted before others get their turn. */

@@ -2,16 +2,11 @@ import { readdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path';
 import { Errno, RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it, vi } from 'vitest';
-import {
-  HEAD_BYTES,
-  loadMappingBinding,
-  type MappingBinding,
-  openRuntimeState,
-  RuntimeState,
-  type ServeParts,
-  type ServeStart,
-} from '../src/index.js';
-import { scratchDirectory } from './helpers/scratch.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { openRuntimeState, type ServeParts, type ServeStart } from '../src/index.js';
+import { loadMappingBinding, type MappingBinding } from '../src/state/binding.js';
+import { HEAD_BYTES } from '../src/state/format.js';
+import { RuntimeState } from '../src/state/runtime-state.js';
 import { errnoOf, Kernel, log, MemoryDevice, u64s, values } from './kernel.js';
 
 /** One daemon after the other on one runtime directory. The first is left standing where it died. */

@@ -1,9 +1,4 @@
-import type { ImageRecord, ImageSubject, RecordedLeg } from '@dmlog/log';
-import { describe, expect, it } from 'vitest';
-import type { LegIo } from '../src/device/leg-io.js';
-import { type CopyJob, copyRange } from '../src/resync/copy-range.js';
-import { BUFFER_BYTES_MAX, CopySlots } from '../src/resync/copy-slots.js';
-import { Pace } from '../src/resync/pace.js';
+import { type CopyJob, copyRange, type LegIo } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
   decodeResync,
@@ -12,7 +7,11 @@ import {
   planResync,
   ResyncMode,
   withoutCopier,
-} from '../src/resync/resync-state.js';
+} from '@dmlog/legs/internal';
+import type { ImageRecord, RecordedLeg } from '@dmlog/log';
+import type { ImageSubject } from '@dmlog/log/internal';
+import { describe, expect, it } from 'vitest';
+import { BUFFER_BYTES_MAX, CopySlots, Pace } from '../src/resync/copy-limits.js';
 
 const PAGE = 4096;
 const PAGES = 8;

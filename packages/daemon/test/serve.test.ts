@@ -1,6 +1,6 @@
+import { DaemonStatus } from '@dmlog/control';
 import { encodeRequestInto, RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import { DaemonStatus } from '../src/status/schema.js';
 import { errnoOf, Kernel, log, MemoryDevice, text, values } from './kernel.js';
 
 const A = log('LVM-aaaa', 0x1000);

@@ -1,7 +1,7 @@
 import { constants } from 'node:os';
 import pino from 'pino';
 import { describe, expect, it, vi } from 'vitest';
-import { ServiceManager } from '../src/index.js';
+import { ServiceManager } from '../src/process/service-manager.js';
 
 const silent = pino({ level: 'silent' });
 

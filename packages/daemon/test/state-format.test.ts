@@ -4,14 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
+import { scratchFile } from '../../block-device/test/helpers/scratch.js';
+import { loadMappingBinding } from '../src/state/binding.js';
 import {
   decodeIdentity,
   encodeIdentity,
   IDENTITY_AREA_BYTES,
   type LogIdentity,
-  loadMappingBinding,
-} from '../src/index.js';
-import { scratchFile } from './helpers/scratch.js';
+} from '../src/state/format.js';
 
 const IDENTITY: LogIdentity = {
   bootId: '6f3b7a34-0000-4000-8000-000000000001',

@@ -1,10 +1,12 @@
 import { cpSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import type { DaemonStatus } from '@dmlog/control';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type DaemonStatus, RuntimeState, type ServeParts } from '../src/index.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import type { ServeParts } from '../src/index.js';
 import { decodeIdentity } from '../src/state/format.js';
+import { RuntimeState } from '../src/state/runtime-state.js';
 import { ClusterNodes } from './cluster-nodes.js';
-import { scratchDirectory } from './helpers/scratch.js';
 import { Kernel, MemoryDevice } from './kernel.js';
 
 /** What real daemons of the releases left when they were killed. The README of tooling/promises says how. */

@@ -2,8 +2,10 @@ import { cpSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { RequestType as R } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
-import { loadMappingBinding, RuntimeState, type ServeParts } from '../src/index.js';
-import { scratchDirectory } from './helpers/scratch.js';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import type { ServeParts } from '../src/index.js';
+import { loadMappingBinding } from '../src/state/binding.js';
+import { RuntimeState } from '../src/state/runtime-state.js';
 import { Kernel, log, MemoryDevice, values } from './kernel.js';
 
 /** What a daemon of a release left behind when it was killed; its README says how. */

@@ -1,16 +1,10 @@
 import fs from 'node:fs';
+import { blockFacts, deviceNumberOf, holdersOf, nodePathsOf } from '@dmlog/block-device';
+import { holderNamesOf, mirrorName } from '@dmlog/block-device/internal';
 import { describe, expect, it } from 'vitest';
-import { LegFlusher, legsOf } from '../src/device/legs.js';
-import {
-  blockFacts,
-  deviceNumberOf,
-  holderNamesOf,
-  holdersOf,
-  mirrorName,
-  nodePathsOf,
-} from '../src/device/sysfs.js';
-import { rejection } from './helpers/scratch.js';
-import { QUEUE, SysfsTree } from './helpers/sysfs-tree.js';
+import { rejection } from '../../block-device/test/helpers/scratch.js';
+import { QUEUE, SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
+import { LegFlusher, legsOf } from '../src/devices/leg-flusher.js';
 
 describe('deviceNumberOf', () => {
   // Values of glibc's makedev; the last was read from a node made by mknod.

@@ -1,8 +1,8 @@
 import { CoreLog, Effects, parseConstructor, ReplyKind } from '@dmlog/log';
 import { RequestType as R } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
-import { firstEvents } from '../src/device/mirror-events.js';
-import { TableFacts } from '../src/legs/table-facts.js';
+import { firstEvents } from '../src/devices/mirror-events.js';
+import { TableFacts } from '../src/failover/table-facts.js';
 
 const newLog = (): CoreLog => new CoreLog(parseConstructor('16384 core 1024'));
 

@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Ticker } from '../src/base/ticker.js';
-import { daemonMetrics, type Operable, TICK_MS } from '../src/index.js';
+import type { Operable } from '../src/admin/operable.js';
+import { TICK_MS, Ticker } from '../src/base/ticker.js';
+import { daemonMetrics } from '../src/metrics/daemon-metrics.js';
 import { Kernel } from './kernel.js';
 
 /** The event loop turns to nothing else for so long. */

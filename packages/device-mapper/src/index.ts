@@ -12,55 +12,13 @@
  *
  * @packageDocumentation
  */
-export { type DeviceState, type LiveDevice, readDevice, TableError, withLogDevice } from './device.js';
+
+export * from './deprecated.js';
+export { type DeviceState, type LiveDevice, readDevice, TableError } from './device.js';
+export { parseLines } from './lines.js';
+export { legsIn, type TableLeg, withLegs } from './mirror-legs.js';
+export { formatMirrorLine, type MirrorLine, parseMirrorLine, type TableLog } from './mirror-line.js';
 export {
-  hasDirectReads,
-  type InnerRole,
-  indirectLine,
-  innerName,
-  innerUuid,
-  isInnerUuid,
-  mirrorNameOf,
-  outerLine,
-  readsLine,
-  withDirectReads,
-} from './direct-reads.js';
-export {
-  type DeviceLines,
-  isNumber,
-  mangledName,
-  parseDependencies,
-  parseDevices,
-  parseLines,
-} from './lines.js';
-export {
-  dropStandIn,
-  legsIn,
-  makeStandIn,
-  STAND_IN_UUID,
-  standInCommand,
-  standInPath,
-  type TableLeg,
-  withLegs,
-} from './mirror-legs.js';
-export {
-  acknowledgesWithout,
-  asOldLog,
-  formatMirrorLine,
-  isClustered,
-  LOG_ARGUMENT_BYTES_MAX,
-  logArguments,
-  logDeviceOf,
-  type MirrorLine,
-  parseMirrorLine,
-  type TableLog,
-  withLegFirst,
-  withLogOn,
-  withoutSyncMode,
-} from './mirror-line.js';
-export {
-  hasLostWrites,
-  LEG_HEALTH_TEXTS,
   type LegHealth,
   type LogHealth,
   type MirrorLeg,
@@ -68,24 +26,5 @@ export {
   parseMirrorStatus,
 } from './mirror-status.js';
 export { completeLegsFirst, type LiveMirror, readMirrors } from './mirrors.js';
-export { isLvmUuid, mapperUuidOf } from './owner.js';
-export {
-  type ChangeLines,
-  devicesOf,
-  exchangeTable,
-  loadCommand,
-  mirrorsOf,
-  type Reload,
-  reloadMirrors,
-  reloadTable,
-  resumeCommand,
-  uuidsOf,
-} from './reload.js';
-export {
-  allTables,
-  type Dmsetup,
-  dmsetup,
-  isDeviceAbsent,
-  systemProgramEnvironment,
-  withoutUdevWait,
-} from './run.js';
+export { type ChangeLines, exchangeTable, type Reload, reloadMirrors } from './reload.js';
+export { allTables, type Dmsetup, dmsetup, isDeviceAbsent } from './run.js';

@@ -1,15 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import {
-  formatMirrorLine,
-  logArguments,
-  logDeviceOf,
-  mangledName,
-  parseDependencies,
-  parseDevices,
-  parseMirrorLine,
-  parseMirrorStatus,
-  withLegFirst,
-} from '../src/index.js';
+import { formatMirrorLine, parseMirrorLine, parseMirrorStatus } from '../src/index.js';
+import { mangledName, parseDependencies, parseDevices } from '../src/lines.js';
+import { logArguments, logDeviceOf, withLegFirst } from '../src/mirror-line.js';
 
 describe('a list of devices', () => {
   it('has all lines of each, under names as they are, and nothing of devices without a table', () => {

@@ -1,12 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import {
-  completeLegsFirst,
-  mirrorsOf,
-  readDevice,
-  readMirrors,
-  reloadMirrors,
-  reloadTable,
-} from '../src/index.js';
+import { completeLegsFirst, readDevice, readMirrors, reloadMirrors } from '../src/index.js';
+import { mirrorsOf, reloadTable } from '../src/reload.js';
 import { DeviceMapper } from './device-mapper.js';
 
 const LEGS = '2 8:0 0 8:16 0 1 handle_errors';

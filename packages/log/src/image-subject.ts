@@ -1,4 +1,5 @@
 /** Judges by an image's record whether the image belongs to the mirror that resumes with it. */
+
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { readHeader } from './image.js';
 import {

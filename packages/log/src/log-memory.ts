@@ -19,6 +19,7 @@
  * meanwhile leaves one record whole, with the state before or after. If a record is damaged later, the other
  * says the same. Host byte order.
  */
+
 import { bitmapBytes, RegionBitmap } from '@dmlog/bitmap';
 import { isWhole, SEAL_WORDS, SealedBitmap } from './sealed-bitmap.js';
 

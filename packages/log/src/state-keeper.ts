@@ -1,7 +1,6 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { LogState } from './dirty-log.js';
-import type { KeptValues } from './kept-record.js';
-import { keepValues, NOTES, NOTES_AT, readKeptValues } from './kept-record.js';
+import { type KeptValues, keepValues, NOTES, NOTES_AT, readKeptValues } from './kept-record.js';
 import {
   bodyBytes,
   heapBitmap,

@@ -1,13 +1,9 @@
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import {
-  CLEAR_RUNS_PER_WRITE_MAX,
-  IMAGE_MAGIC,
-  ReplyKind,
-  readHeader,
-  SUSPEND_FLUSH_MS_MAX,
-  writeHeader,
-} from '../src/index.js';
+import { SUSPEND_FLUSH_MS_MAX } from '../src/disk/drain.js';
+import { IMAGE_MAGIC } from '../src/image.js';
+import { ReplyKind, readHeader, writeHeader } from '../src/index.js';
+import { CLEAR_RUNS_PER_WRITE_MAX } from '../src/shadow-image.js';
 import { resumed, TestHost } from './host.js';
 
 const NOSYNC = '16384 disk /dev/log 1024 nosync';

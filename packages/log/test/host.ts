@@ -1,10 +1,9 @@
 import { encodeRequestInto, FrameView, RequestType } from '@dmlog/protocol';
+import type { ImageSubject } from '../src/image-subject.js';
 import {
   CoreLog,
   DiskLog,
   Effects,
-  freshControl,
-  type ImageSubject,
   imageBytes,
   type LazyClearOptions,
   type LogMemory,
@@ -14,6 +13,7 @@ import {
   type RecordedLegs,
   ReplyKind,
 } from '../src/index.js';
+import { freshControl } from '../src/log-memory.js';
 
 /** What came back for one request. */
 export interface Answer {

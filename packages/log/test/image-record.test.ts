@@ -1,7 +1,9 @@
 import { crc32 } from '@dmlog/bitmap';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import { type ImageSubject, type LegIdentity, readImageRecord, recordFault } from '../src/index.js';
+import { type LegIdentity, recordFault } from '../src/image-record.js';
+import type { ImageSubject } from '../src/image-subject.js';
+import { readImageRecord } from '../src/index.js';
 import { TestHost } from './host.js';
 
 /** An image is believed only for the mirror that it describes. */

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { ConstructorError, parseConstructor, REGION_COUNT_MAX } from '../src/index.js';
+import { ConstructorError, parseConstructor } from '../src/index.js';
+import { REGION_COUNT_MAX } from '../src/parameters.js';
 
 describe('parseConstructor', () => {
   it('reads core and disk', () => {

@@ -1,14 +1,8 @@
 import { RequestType as R } from '@dmlog/protocol';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import {
-  CONTROL_BYTES,
-  freshControl,
-  KeptState,
-  type LogMemory,
-  ReplyKind,
-  readRecord,
-  SealedBitmap,
-} from '../src/index.js';
+import { type LogMemory, ReplyKind } from '../src/index.js';
+import { CONTROL_BYTES, freshControl, KeptState, readRecord } from '../src/log-memory.js';
+import { SealedBitmap } from '../src/sealed-bitmap.js';
 import { resumed, TestHost } from './host.js';
 
 /** What a daemon that died left, and what the next one makes of it. */

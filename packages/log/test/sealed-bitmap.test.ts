@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isWhole, SealedBitmap } from '../src/index.js';
+import { isWhole, SealedBitmap } from '../src/sealed-bitmap.js';
 
 const REGIONS = 200;
 const SEAL_BYTES = 16;

@@ -1,14 +1,9 @@
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
-import {
-  type FoundLeg,
-  type ImageRecord,
-  type ImageSubject,
-  type LegIdentity,
-  orderLegs,
-  type RecordedLeg,
-  readImageRecord,
-} from '../src/index.js';
+import type { LegIdentity } from '../src/image-record.js';
+import type { ImageSubject } from '../src/image-subject.js';
+import { type FoundLeg, type ImageRecord, type RecordedLeg, readImageRecord } from '../src/index.js';
+import { orderLegs } from '../src/leg-order.js';
 import { TestHost } from './host.js';
 
 /**

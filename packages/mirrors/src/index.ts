@@ -1,33 +1,21 @@
 /**
- * Mirrors as an administrator means them: declared in files, and compared leg by leg while they are in use.
+ * Makes, starts, repairs and compares mirrors, as `dmlogctl` does, and reads their declarations.
  *
  * @packageDocumentation
  */
+
+export { CommandFailure, ExitCode } from './common/failure.js';
 export {
-  DECLARATION_SUFFIX,
   type Declaration,
-  declaredName,
+  DeclarationError,
   formatDeclaration,
-  isKernelName,
   parseDeclaration,
-  SPARE_AFTER_SECONDS_DEFAULT,
-  WAIT_SECONDS_DEFAULT,
   withDeclared,
   withDeclaredLegs,
-} from './declaration.js';
-export { DeclarationError } from './errors.js';
-export {
-  type ChosenLegs,
-  chooseLegs,
-  type LegMatch,
-  matchOf,
-  recordAfterBareUse,
-  recordWithout,
-} from './legs.js';
-export {
-  type RegionState,
-  type ScrubInit,
-  type ScrubIo,
-  type ScrubReport,
-  scrub,
-} from './scrub.js';
+} from './declarations/schema.js';
+export * from './deprecated.js';
+export type { TypedDevice } from './devices/block-device.js';
+export type { MirrorEnvironment } from './environment/environment.js';
+export { type BareMirror, Mirrors, type MirrorsOptions } from './mirrors.js';
+export type { LegChange } from './operations/change-legs.js';
+export { type RegionState, type ScrubInit, type ScrubIo, type ScrubReport, scrub } from './scrub/compare.js';

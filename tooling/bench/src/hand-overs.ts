@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { controlRequest, DaemonStatus } from '@dmlog/daemon';
+import { controlRequest, DaemonStatus } from '@dmlog/control';
 import type { RunSpec } from './driver.js';
 import { allowedCpus, compileNative } from './native.js';
 import { REGION_COUNTS } from './rounds.js';

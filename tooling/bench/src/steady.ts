@@ -1,5 +1,5 @@
+import { controlRequest } from '@dmlog/control';
 import { startCluster } from '@dmlog/corosync-lab';
-import { controlRequest } from '@dmlog/daemon';
 import { placeEngines } from './cluster/place.js';
 import type { RunSpec, Summary } from './driver.js';
 import { allowedCpus, compileNative } from './native.js';

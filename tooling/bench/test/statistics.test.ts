@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { isJudged, judgeStateCost, type StateRatios } from '../src/cluster/state-verdicts.js';
-import type { Footprint, RunReport, Summary } from '../src/index.js';
-import { median, ratioOfRounds } from '../src/index.js';
+import { type Footprint, median, type RunReport, ratioOfRounds, type Summary } from '../src/index.js';
 import type { RoundReports } from '../src/rounds.js';
 import { medianWithin } from '../src/statistics.js';
 import { judgeFootprint, judgeOneCore, judgeSizes } from '../src/targets.js';

@@ -3,6 +3,7 @@
  * driving process models the kernel below it. Requests go in and replies come out as lines, as they would
  * over netlink.
  */
+
 import { mkdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
@@ -15,18 +16,16 @@ import {
 } from '@dmlog/cluster';
 import { type LoopbackTransport, loopbackTransport } from '@dmlog/connector';
 import { serveLines } from '@dmlog/corosync-lab';
+import { type DaemonConfig, type RunningDaemon, serve } from '@dmlog/daemon';
 import {
   ControlServer,
-  type DaemonConfig,
   loadMappingBinding,
   type Operable,
   openStore,
   operatorMethods,
-  type RunningDaemon,
   RuntimeState,
-  serve,
   serveHttp,
-} from '@dmlog/daemon';
+} from '@dmlog/daemon/internal';
 import { decodeReply, encodeRequestInto, type Reply } from '@dmlog/protocol';
 import { loadBinding } from 'corosync-cpg-napi';
 import pino from 'pino';

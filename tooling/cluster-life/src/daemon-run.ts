@@ -1,8 +1,8 @@
 import type { ChildProcess } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
+import { controlRequest, type DaemonStatus } from '@dmlog/control';
 import { type LabNode, waitUntil } from '@dmlog/corosync-lab';
-import { controlRequest, type DaemonStatus } from '@dmlog/daemon';
 
 const WAIT_MS_MAX = 60_000;
 

@@ -2,18 +2,19 @@
  * Another program in a log's group, on a node with a daemon or without: hears everything, and says whatever
  * it is told to.
  */
+
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import type { GroupMember } from '@dmlog/cluster';
-import { serveLines } from '@dmlog/corosync-lab';
-import { type CpgGroup, loadBinding, openCpg } from 'corosync-cpg-napi';
 import {
   decodeMessage,
   encodeChunk,
   encodeMessage,
   encodeTarget,
   MessageKind,
-} from '../../../packages/cluster/src/membership/messages.js';
+} from '@dmlog/cluster/internal';
+import { serveLines } from '@dmlog/corosync-lab';
+import { type CpgGroup, loadBinding, openCpg } from 'corosync-cpg-napi';
 
 /** A message of another process. */
 export interface Heard {

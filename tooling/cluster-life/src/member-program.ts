@@ -3,6 +3,7 @@
  * time, in small messages and in large ones, which corosync cuts into packets. It tells what the state was
  * after each event, and which messages of other rings came.
  */
+
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { RegionBitmap } from '@dmlog/bitmap';
@@ -14,11 +15,18 @@ import {
   type ReplicatedState,
   type RingId,
 } from '@dmlog/cluster';
+import {
+  decodeMessage,
+  type Entry,
+  EntryType,
+  entry,
+  type Geometry,
+  mergeHistories,
+  regionEntries,
+  sameRing,
+} from '@dmlog/cluster/internal';
 import { serveLines } from '@dmlog/corosync-lab';
 import { loadBinding } from 'corosync-cpg-napi';
-import { type Entry, EntryType, entry, regionEntries } from '../../../packages/cluster/src/agreed/entries.js';
-import { bringAlong } from '../../../packages/cluster/src/membership/bring-along.js';
-import { decodeMessage, type Geometry, sameRing } from '../../../packages/cluster/src/membership/messages.js';
 import type { Stated } from './daemon-types.js';
 import { digestOf } from './state-digest.js';
 
@@ -159,7 +167,8 @@ const methods = {
         applied: (number) => {
           if (number !== 0) applied = number;
         },
-        bringAlong: (state) => bringAlong(state, { nodeId: group.self.nodeId, bootId }, held, [], null, 0),
+        bringAlong: (state) =>
+          mergeHistories(state, { nodeId: group.self.nodeId, bootId }, held, [], null, 0),
         refused: (reason) => {
           throw new Error(reason);
         },

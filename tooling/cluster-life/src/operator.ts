@@ -1,4 +1,4 @@
-import type { LogEvent } from '@dmlog/daemon';
+import type { LogEvent } from '@dmlog/control';
 import { dmlogctl, type Environment, type Terminal } from '@dmlog/dmlogctl';
 import type { Machine } from './machine.js';
 

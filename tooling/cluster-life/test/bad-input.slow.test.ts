@@ -1,20 +1,22 @@
 import type { GroupMember } from '@dmlog/cluster';
-import { describeUnless } from '@dmlog/config/describe-unless';
-import { clusterObstacle, type LineClient, waitUntil } from '@dmlog/corosync-lab';
-import { afterAll, beforeAll, expect, it } from 'vitest';
-import { EntryType, encodeEntries, entry } from '../../../packages/cluster/src/agreed/entries.js';
-import { decodeSnapshot } from '../../../packages/cluster/src/agreed/snapshot.js';
 import {
   decodeChunk,
   decodeMessage,
+  decodeSnapshot,
   decodeTarget,
+  EntryType,
+  encodeEntries,
   encodeMessage,
   encodePositions,
+  entry,
   type Message,
   MessageKind,
   NO_POSITIONS,
   stamp,
-} from '../../../packages/cluster/src/membership/messages.js';
+} from '@dmlog/cluster/internal';
+import { describeUnless } from '@dmlog/config/describe-unless';
+import { clusterObstacle, type LineClient, waitUntil } from '@dmlog/corosync-lab';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { randomFrom } from '../../../packages/cluster/test/group-random.js';
 import { buildDaemon, buildIntruder, ClusterWorld } from '../src/cluster-world.js';
 import type { Heard, IntruderMethods } from '../src/intruder-program.js';

@@ -1,6 +1,6 @@
 import { describeUnless } from '@dmlog/config/describe-unless';
+import type { LogEvent } from '@dmlog/control';
 import { clusterObstacle } from '@dmlog/corosync-lab';
-import type { LogEvent } from '@dmlog/daemon';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { buildDaemon, ClusterWorld, type ClusterWorldOptions } from '../src/cluster-world.js';
 import type { View } from '../src/daemon-types.js';

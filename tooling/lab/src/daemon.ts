@@ -1,4 +1,5 @@
-import { MAP_CELLS_MAX, type RegionMap, type SettingsChange } from '@dmlog/daemon';
+import { MAP_CELLS_MAX, type RegionMap } from '@dmlog/control/internal';
+import type { SettingsChange } from '@dmlog/daemon/internal';
 import { LabError } from './errors.js';
 import type { GuestProcess } from './guest-process.js';
 import type { Machine } from './machine.js';

@@ -3,6 +3,7 @@
  * middle of writes, and what is copied afterwards. Ends with status 0 only if the legs are equal and no clean
  * region was touched.
  */
+
 import cliProgress from 'cli-progress';
 import { disk, type Lab, legsEqual, type Machine, mirrorTable, openLab, regionsThatDiffer } from './index.js';
 import { dirtyRegions, readImageState, regionMap } from './region-map.js';

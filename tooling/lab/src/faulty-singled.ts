@@ -3,6 +3,7 @@
  * loses replies and devices that lie. The daemon itself knows nothing of it. Faults come as JSON in
  * `DMLOG_FAULTS`; the command line is singled's own.
  */
+
 import { close as closeFile, constants, open, read, write } from 'node:fs';
 import {
   NO_REPLY,
@@ -11,16 +12,8 @@ import {
   type Transport,
   type TransportOptions,
 } from '@dmlog/connector';
-import {
-  createLogger,
-  endProcess,
-  loadConfig,
-  type OpenedStore,
-  openStore,
-  runDaemon,
-  type ServeParts,
-  serve,
-} from '@dmlog/daemon';
+import { createLogger, endProcess, loadConfig, runDaemon, type ServeParts, serve } from '@dmlog/daemon';
+import { type OpenedStore, openStore } from '@dmlog/daemon/internal';
 import { Errno, FrameView, RequestType } from '@dmlog/protocol';
 import { RequestFaultPlan, type RequestFaults } from './request-faults.js';
 

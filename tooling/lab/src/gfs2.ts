@@ -1,4 +1,5 @@
 /** Debian's dlm_controld and gfs2 on a cluster of two machines. */
+
 import { shellQuote } from './channel.js';
 import { type Cluster, type ClusterNode, PATIENT_TOKEN_MS } from './cluster.js';
 import { CLUSTER_NAME } from './corosync.js';

@@ -1,4 +1,5 @@
-import { BITMAP_OFFSET, readHeader } from '@dmlog/log';
+import { readHeader } from '@dmlog/log';
+import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import type { Disk } from './disk.js';
 
 /** What a log image on a disk says, read from the host. */

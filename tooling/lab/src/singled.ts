@@ -1,4 +1,4 @@
-import type { LegNote } from '@dmlog/log';
+import type { LegNote } from '@dmlog/log/internal';
 import { type Daemon as AnyDaemon, startDaemon } from './daemon.js';
 import type { Machine } from './machine.js';
 import { programPath } from './programs.js';

@@ -1,4 +1,4 @@
-import type { DaemonStatus } from '@dmlog/daemon';
+import type { DaemonStatus } from '@dmlog/control';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { declare, SERVER_WAIT, Server } from './server.js';
 import { useLab } from './support.js';

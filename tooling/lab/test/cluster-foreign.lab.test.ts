@@ -1,4 +1,4 @@
-import type { DaemonStatus } from '@dmlog/daemon';
+import type { DaemonStatus } from '@dmlog/control';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
 import { Rig, SLOW } from './legs-rig.js';

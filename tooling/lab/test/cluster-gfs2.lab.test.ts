@@ -1,4 +1,4 @@
-import type { DaemonStatus } from '@dmlog/daemon';
+import type { DaemonStatus } from '@dmlog/control';
 import { expect, it } from 'vitest';
 import { FENCE_COMMAND, GFS2_MACHINES, killAndFence, makeGfs2, mountGfs2, startDlm } from '../src/gfs2.js';
 import { bootCluster, disk, legsEqual } from '../src/index.js';

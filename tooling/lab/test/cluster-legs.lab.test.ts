@@ -1,5 +1,5 @@
-import type { DaemonStatus } from '@dmlog/daemon';
-import { BITMAP_OFFSET } from '@dmlog/log';
+import type { DaemonStatus } from '@dmlog/control';
+import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';

@@ -1,5 +1,6 @@
 /** What the scenarios of direct reads ask of a {@link Rig} with the mirror `m`. */
-import type { DaemonStatus, LogStatus } from '@dmlog/daemon';
+
+import type { DaemonStatus, LogStatus } from '@dmlog/control';
 import { expect } from 'vitest';
 import { type Rig, SLOW } from './legs-rig.js';
 

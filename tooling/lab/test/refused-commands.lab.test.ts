@@ -1,4 +1,4 @@
-import type { DaemonStatus } from '@dmlog/daemon';
+import type { DaemonStatus } from '@dmlog/control';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { disk, type Machine } from '../src/index.js';
 import { programPath } from '../src/programs.js';

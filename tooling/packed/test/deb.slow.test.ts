@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseConfig } from '@dmlog/daemon';
+import { parseConfig } from '@dmlog/daemon/internal';
 import { beforeAll, describe, expect, inject, it } from 'vitest';
 import { buildDeb } from '../src/deb.js';
 import { REPOSITORY, readManifest } from '../src/packages.js';

@@ -30,7 +30,10 @@ export function brokenTypes(release: string, repository = REPOSITORY): string[] 
       ...recorded.flatMap((name) => there.get(name) ?? []).flatMap((one) => comparison(release, one)),
     ];
     writeFileSync(join(work, 'check.ts'), check.join('\n'));
-    const paths = packages.map(({ name, folder }) => [name, [`./now/${folder}/src/index.d.ts`]]);
+    const paths = packages.flatMap(({ name, folder }) => [
+      [name, [`./now/${folder}/src/index.d.ts`]],
+      [`${name}/internal`, [`./now/${folder}/src/internal.d.ts`]],
+    ]);
     const options = { customConditions: [], types: ['node'], paths: Object.fromEntries(paths) };
     return [...gone, ...complaints(compile(work, options, ['check.ts']), check)];
   } finally {

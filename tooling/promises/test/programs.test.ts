@@ -1,7 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { clusterd } from '@dmlog/clusterd';
-import { parseConfig, runCommand } from '@dmlog/daemon';
+import { runCommand } from '@dmlog/daemon';
+import { parseConfig } from '@dmlog/daemon/internal';
 import { singled } from '@dmlog/singled';
 import { describe, expect, it } from 'vitest';
 import { commandsOf, missingCommands } from '../src/commands.js';

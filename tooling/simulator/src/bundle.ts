@@ -37,27 +37,31 @@ export async function bundle(mutation: Mutation | null = null): Promise<string> 
   return outfile;
 }
 
-/** Which import, by which files of the daemon, gets which file of this package. */
+/** Which import, by which files of the product, gets which file of this package. */
 const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
-  [/^node:fs$|\/limited-file\.js$/, /^state\//, 'memory-fs.ts'],
-  [/^node:crypto$/, /^cluster\//, 'drawn-crypto.ts'],
-  [/^node:fs(\/promises)?$/, /^device\/(sysfs|found-legs|missing-legs)\.ts/, 'system/sysfs.ts'],
+  [/^node:fs$|^@dmlog\/base$/, /daemon\/src\/state\//, 'memory-fs.ts'],
+  [/^node:crypto$/, /daemon\/src\/cluster\/replicas\//, 'drawn-crypto.ts'],
+  [/^node:fs(\/promises)?$/, /block-device\/src\/(sysfs|leg-identity|missing-legs)\.ts/, 'system/sysfs.ts'],
   [
-    /^node:fs(\/promises)?$|\/limited-file\.js$/,
-    /^(legs\/note-files|cluster-log\/outdated-logs)\.ts/,
+    /^node:fs(\/promises)?$|^@dmlog\/base$/,
+    /daemon\/src\/.*\/(state-dir|outdated-logs)\.ts/,
     'system/files.ts',
   ],
-  [/\/blkid\.js$/, /./, 'system/blkid.ts'],
+  [/\/leg-signature\.js$/, /./, 'system/blkid.ts'],
   [/\/wake-mirror\.js$/, /./, 'system/wake-mirror.ts'],
   [/\/health-watch\.js$/, /./, 'system/health-watch.ts'],
   [/\/descriptor\.js$/, /./, 'system/descriptor.ts'],
-  [/\/(binding|dmsetup-shell|log-device|mapper-control)\.js$/, /^device\/store\.ts/, 'system/store-parts.ts'],
+  [
+    /\/(binding|dmsetup-shell|mapper-control)\.js$|^@dmlog\/block-device$/,
+    /daemon\/src\/devices\/store\.ts/,
+    'system/store-parts.ts',
+  ],
 ];
 
 /** A real process lives in one boot, and reads its id once. A simulating thread sees many boots. */
 const MANY_BOOTS: Mutation = {
   name: 'many boots',
-  file: 'packages/daemon/src/device/found-legs.ts',
+  file: 'packages/block-device/src/leg-identity.ts',
   find: 'boot ??= ',
   replace: 'boot = ',
 };
@@ -68,7 +72,7 @@ function standIns(): Plugin {
     setup({ onResolve }) {
       for (const [filter, importers, file] of STAND_INS) {
         onResolve({ filter }, ({ importer }) =>
-          importers.test(importer.split('/packages/daemon/src/')[1] ?? '')
+          importers.test(importer.split(`${ROOT}/packages/`)[1] ?? '')
             ? { path: join(HERE, 'src', file) }
             : undefined,
         );

@@ -1,4 +1,5 @@
-import { ClusteredLog, type Member, Presence, type Replica, type ReplicatedState } from '@dmlog/cluster';
+import { ClusteredLog, type Member, type Replica, type ReplicatedState } from '@dmlog/cluster';
+import { Presence } from '@dmlog/cluster/internal';
 import { CoreLog, type DirtyLog } from '@dmlog/log';
 import { Agreement } from './agreement.js';
 import { Constancy } from './constancy.js';

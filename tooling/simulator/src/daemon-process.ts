@@ -1,14 +1,7 @@
 import type { GroupMember, SimulatedMember } from '@dmlog/cluster';
 import { emptyStats, type FrameHandler, SLOT_BYTES, type Transport } from '@dmlog/connector';
-import {
-  type PreviousDaemon,
-  type RunningDaemon,
-  RuntimeState,
-  type Served,
-  type ServeParts,
-  type ServeStart,
-  serve,
-} from '@dmlog/daemon';
+import { type RunningDaemon, type ServeParts, type ServeStart, serve } from '@dmlog/daemon';
+import { type PreviousDaemon, RuntimeState, type Served } from '@dmlog/daemon/internal';
 import type { DirtyLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';

@@ -4,7 +4,7 @@ import type { Mutation } from './mutate.js';
 export const FENCE_BUGS: readonly Mutation[] = [
   {
     name: 'fencing: confirm wrongly, though the fence device has failed',
-    file: 'packages/daemon/src/fencing/fencing.ts',
+    file: 'packages/daemon/src/cluster/fencing/fencing.ts',
     seed: 2_000_159,
     on: 'fencing',
     find: 'await confirm({ nodeId, lostAtMs: inquiry.lostAtMs });',

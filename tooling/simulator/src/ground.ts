@@ -1,5 +1,6 @@
 import type { SimulatedNetwork } from '@dmlog/cluster';
-import type { DaemonConfig, OpenedStore, ServeParts } from '@dmlog/daemon';
+import type { DaemonConfig, ServeParts } from '@dmlog/daemon';
+import type { OpenedStore } from '@dmlog/daemon/internal';
 import type { Coverage } from './coverage.js';
 import type { Random } from './random.js';
 import type { StoreIo } from './store-io.js';

@@ -5,7 +5,8 @@ import {
   type SimulatedMember,
   type SimulatedNetwork,
 } from '@dmlog/cluster';
-import { type ClusterAccess, type Dmsetup, openLegSite } from '@dmlog/daemon';
+import { type ClusterAccess, openLegSite } from '@dmlog/daemon';
+import type { Dmsetup } from '@dmlog/device-mapper';
 import type { Ground } from './ground.js';
 import type { SystemUser } from './system/system.js';
 import { inNameOf } from './virtual-time.js';

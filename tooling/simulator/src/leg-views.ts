@@ -1,4 +1,4 @@
-import type { OpenedStore } from '@dmlog/daemon';
+import type { OpenedStore } from '@dmlog/daemon/internal';
 import type { Device } from './device.js';
 import { BLOCKS, EMPTY, LEG_COUNT } from './legs.js';
 import { REGION_SECTORS } from './parameters.js';

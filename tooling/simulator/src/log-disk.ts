@@ -1,4 +1,5 @@
-import { IMAGE_MAGIC, readHeader, writeHeader } from '@dmlog/log';
+import { readHeader, writeHeader } from '@dmlog/log';
+import { IMAGE_MAGIC } from '@dmlog/log/internal';
 
 /** Logical block: written whole or not at all. */
 export const LOG_BLOCK_BYTES = 512;

@@ -1,4 +1,4 @@
-import type { OpenedStore } from '@dmlog/daemon';
+import type { OpenedStore } from '@dmlog/daemon/internal';
 import type { Device } from './device.js';
 import { legViews } from './leg-views.js';
 import { type BlockWrite, LOG_BLOCK_BYTES } from './log-disk.js';

@@ -133,3 +133,6 @@ export const memoryFiles = {
     nextFd = 100;
   },
 };
+
+/** What this file does not replace is the real thing. */
+export * from '@dmlog/base';

@@ -31,7 +31,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'answer FLUSH before media (cluster)',
     seed: 3,
-    file: 'packages/cluster/src/membership/evidence.ts',
+    file: 'packages/cluster/src/membership/commit-tracker.ts',
     on: 'cluster',
     find: 'return hasImage ? Math.min(elsewhere, this.disk.marks) : elsewhere;',
     replace: 'return hasImage ? elsewhere : elsewhere;',
@@ -47,7 +47,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'answer FLUSH at own delivery',
     seed: 18,
-    file: 'packages/cluster/src/membership/evidence.ts',
+    file: 'packages/cluster/src/membership/commit-tracker.ts',
     on: 'cluster',
     find: 'let elsewhere = alone ? Number.POSITIVE_INFINITY : 0;',
     replace: 'let elsewhere = Number.POSITIVE_INFINITY;',
@@ -201,7 +201,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'a log waits for the seat of another one in the group',
     seed: 19,
-    file: 'packages/daemon/src/cluster/group-seat.ts',
+    file: 'packages/daemon/src/cluster/replicas/group-connection.ts',
     on: 'several mirrors',
     find: 'const before = this.#seats.get(this.name) ?? Promise.resolve();',
     replace: 'const before = [...this.#seats.values()].at(-1) ?? Promise.resolve();',

@@ -1,14 +1,17 @@
 /** The commands that systemd and Pacemaker call to learn what is declared. */
+
 import { mkdir, writeFile } from 'node:fs/promises';
-import { formatDeclaration } from '@dmlog/mirrors';
-import { declaredMirrors } from '../boot/declared.js';
-import { hideDevices } from '../boot/hide.js';
-import { THIS_HOST } from '../boot/host.js';
-import { enabledDaemon } from '../boot/installed.js';
-import { unitSettings } from '../boot/units.js';
-import { MIRRORS_DIRECTORY, readDeclaration } from '../declarations.js';
-import type { Environment } from '../environment.js';
-import { ExitCode } from '../exit-codes.js';
+import { ExitCode, formatDeclaration } from '@dmlog/mirrors';
+import {
+  declaredMirrors,
+  enabledDaemon,
+  hideDevices,
+  MIRRORS_DIRECTORY,
+  readDeclaration,
+  THIS_HOST,
+  unitSettings,
+} from '@dmlog/mirrors/internal';
+import type { Environment } from '../shell/environment.js';
 
 /** `hide`: tells udev which devices belong to declared mirrors. */
 export async function hide({ host = THIS_HOST, mirrorsDirectory, out }: Environment): Promise<number> {

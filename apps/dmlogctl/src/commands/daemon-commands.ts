@@ -1,11 +1,11 @@
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { arch, release } from 'node:os';
-import type { LogEvent, Settings, SettingsChange } from '@dmlog/daemon';
+import type { Connection, LogEvent, Settings } from '@dmlog/control';
+import type { SettingsChange } from '@dmlog/daemon/internal';
+import { CommandFailure, ExitCode } from '@dmlog/mirrors';
 import { TRACE_FORMAT } from '@dmlog/protocol';
-import type { Connection } from '../connection.js';
-import type { Environment } from '../environment.js';
-import { CommandFailure, ExitCode } from '../exit-codes.js';
-import { type TracedFrame, TracePrinter } from './trace-printer.js';
+import type { Environment } from '../shell/environment.js';
+import { type TracedFrame, TracePrinter } from '../views/trace-printer.js';
 
 /** More than the daemon waits. */
 const ANSWER_MARGIN_MS = 5000;

@@ -1,8 +1,8 @@
-import { Connection } from '../connection.js';
+import { Connection } from '@dmlog/control';
+import { ExitCode } from '@dmlog/mirrors';
 import { startDemo } from '../demo/demo-daemon.js';
-import type { Environment } from '../environment.js';
-import { ExitCode } from '../exit-codes.js';
-import { top } from './top.js';
+import type { Environment } from '../shell/environment.js';
+import { top } from '../views/top-screen.js';
 
 /** `demo`: page, `status` and `top` where there is no device-mapper. On a terminal `top` is shown at once. */
 export async function demo({ http }: { readonly http: string }, environment: Environment): Promise<number> {

@@ -1,17 +1,17 @@
-import { type DaemonStatus, reason, within } from '@dmlog/daemon';
-import type { Connection } from '../connection.js';
-import type { Environment } from '../environment.js';
-import { ExitCode } from '../exit-codes.js';
-import { sharedBareLegFindings } from './doctor-bare-legs.js';
-import { nextBootFindings } from './doctor-boot.js';
-import { cacheFindings } from './doctor-caches.js';
-import { declarationFindings } from './doctor-declarations.js';
-import { type Facts, gatherFacts } from './doctor-facts.js';
-import { machineFindings } from './doctor-machine.js';
-import { mirrorFindings } from './doctor-mirrors.js';
-import { isInItsUnit, type ProcessFinding, processFindings } from './doctor-process.js';
-import { spareFindings } from './doctor-spares.js';
-import { unitOrderFindings } from './doctor-unit.js';
+import { errorText, withTimeout } from '@dmlog/base';
+import type { Connection, DaemonStatus } from '@dmlog/control';
+import { ExitCode } from '@dmlog/mirrors';
+import { sharedBareLegFindings } from '../doctor/bare-legs.js';
+import { cacheFindings } from '../doctor/caches.js';
+import { declarationFindings } from '../doctor/declarations.js';
+import { type Facts, gatherFacts } from '../doctor/facts.js';
+import { machineFindings } from '../doctor/machine.js';
+import { mirrorFindings } from '../doctor/mirrors.js';
+import { nextBootFindings } from '../doctor/next-boot.js';
+import { isInItsUnit, type ProcessFinding, processFindings } from '../doctor/process.js';
+import { spareFindings } from '../doctor/spares.js';
+import { unitOrderFindings } from '../doctor/unit.js';
+import type { Environment } from '../shell/environment.js';
 
 export interface Finding {
   /** `note`: advice on the set-up. It does not change the exit code. */
@@ -63,10 +63,10 @@ export async function doctor(
 async function bounded(subject: string, check: () => Promise<ProcessFinding[]>): Promise<ProcessFinding[]> {
   try {
     const late = `the check of the ${subject} has not ended in ${CHECK_MS_MAX / 1000} s`;
-    const found = await within(check(), CHECK_MS_MAX);
+    const found = await withTimeout(check(), CHECK_MS_MAX);
     return found ?? [['problem', late, "look for a device that hangs in the kernel's log (dmesg)"]];
   } catch (error) {
-    return [['problem', `the ${subject} cannot be checked: ${reason(error)}`, 'run this as root']];
+    return [['problem', `the ${subject} cannot be checked: ${errorText(error)}`, 'run this as root']];
   }
 }
 

@@ -1,12 +1,13 @@
 import { writeFileSync } from 'node:fs';
+import { formatBytes } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
-import { formatBytes } from '@dmlog/daemon';
-import { IMAGE_VERSION, imageBytes } from '@dmlog/log';
-import type { Environment } from '../environment.js';
-import { ExitCode } from '../exit-codes.js';
-import { type Image, readImage } from '../image-file.js';
-import { type PictureCell, pngPicture, textPicture } from '../region-picture.js';
-import { RUNS_SHOWN, runsOf, runsText } from '../runs.js';
+import { imageBytes } from '@dmlog/log';
+import { IMAGE_VERSION } from '@dmlog/log/internal';
+import { ExitCode } from '@dmlog/mirrors';
+import { RUNS_SHOWN, runsOf, runsText } from '@dmlog/mirrors/internal';
+import { type Image, readImage } from '../images/image-file.js';
+import type { Environment } from '../shell/environment.js';
+import { type PictureCell, pngPicture, textPicture } from '../views/region-picture.js';
 
 /** Cells of a picture in text: 16 lines. */
 const TEXT_COLUMNS = 64;

@@ -2,12 +2,20 @@ import { closeSync, fsyncSync, openSync, readdirSync, readFileSync, realpathSync
 import { stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { RegionBitmap } from '@dmlog/bitmap';
-import { deviceNumberOf, holderNamesOf } from '@dmlog/daemon';
-import { mirrorNameOf } from '@dmlog/device-mapper';
-import { BITMAP_OFFSET, imageBytes } from '@dmlog/log';
-import type { Environment } from '../environment.js';
-import { CommandFailure, ExitCode } from '../exit-codes.js';
-import { type ImageSource, openSource, readWhatCan } from '../image-source.js';
+import { deviceNumberOf } from '@dmlog/block-device';
+import { holderNamesOf } from '@dmlog/block-device/internal';
+import { mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { imageBytes } from '@dmlog/log';
+import { BITMAP_OFFSET } from '@dmlog/log/internal';
+import { CommandFailure, ExitCode } from '@dmlog/mirrors';
+import {
+  type ImageSource,
+  openSource,
+  RUNS_SHOWN,
+  readWhatCan,
+  runsOf,
+  runsText,
+} from '@dmlog/mirrors/internal';
 import {
   judge,
   parseRuns,
@@ -15,8 +23,8 @@ import {
   type Repair,
   type RepairWishes,
   WRITE_BYTES_MAX,
-} from '../repair-plan.js';
-import { RUNS_SHOWN, runsOf, runsText } from '../runs.js';
+} from '../images/repair-plan.js';
+import type { Environment } from '../shell/environment.js';
 
 export interface RepairFlags {
   readonly tentative?: boolean;

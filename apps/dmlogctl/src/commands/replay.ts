@@ -1,6 +1,7 @@
 import { type LoopbackTransport, loopbackTransport } from '@dmlog/connector';
-import { createLogger, loadConfig, serve } from '@dmlog/daemon';
+import { createLogger, loadConfig, startDaemon } from '@dmlog/daemon';
 import { imageBytes, parseConstructor } from '@dmlog/log';
+import { ExitCode } from '@dmlog/mirrors';
 import {
   decodeReply,
   decodeRequest,
@@ -9,13 +10,12 @@ import {
   RequestType,
   type TraceRecord,
 } from '@dmlog/protocol';
-import { DaemonCopies } from '../daemon-copies.js';
-import type { Environment } from '../environment.js';
-import { ExitCode } from '../exit-codes.js';
-import { memoryStore } from '../memory-store.js';
-import { TraceFile } from '../trace-file.js';
-import { type Exchange, TraceWindow } from '../trace-window.js';
-import { answerText, TracePrinter } from './trace-printer.js';
+import { memoryStore } from '../demo/memory-store.js';
+import type { Environment } from '../shell/environment.js';
+import { DaemonCopies } from '../traces/daemon-copies.js';
+import { TraceFile } from '../traces/trace-file.js';
+import { type Exchange, TraceWindow } from '../traces/trace-window.js';
+import { answerText, TracePrinter } from '../views/trace-printer.js';
 
 /** Turns of the event loop that an answer may take: everything is in memory. */
 const TURNS_MAX = 1000;
@@ -36,7 +36,7 @@ export async function replay(
   const totals = { requests: 0, same: 0, different: 0, unanswered: 0, notRecorded: 0 };
   const copies = new DaemonCopies();
   let isClustered = false;
-  const daemon = await startDaemon();
+  const daemon = await startReplayDaemon();
   const play = async ({ request, reply }: Exchange): Promise<void> => {
     const answer = await daemon.ask(request.frame);
     const { type } = decodeRequest(request.frame);
@@ -89,13 +89,13 @@ interface ReplayDaemon {
 }
 
 /** A daemon without a kernel, whose log devices are in memory. */
-async function startDaemon(): Promise<ReplayDaemon> {
+async function startReplayDaemon(): Promise<ReplayDaemon> {
   const answers = new Map<number, Uint8Array>();
   let transport: LoopbackTransport | undefined;
   let deviceBytes = BLOCK_BYTES;
   const logging = createLogger({ name: 'replay', level: 'silent' });
   const config = loadConfig({ flags: { logLevel: 'silent', lazyClearMs: 0, deadLegs: 'hold' } });
-  const daemon = await serve(config, logging.logger, {
+  const daemon = await startDaemon(config, logging.logger, {
     openTransport: (options) => {
       transport = loopbackTransport({
         ...options,

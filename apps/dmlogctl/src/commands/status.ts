@@ -1,23 +1,18 @@
+import { sleep } from '@dmlog/base';
+import { type Connection, conditionOf, type DaemonStatus, type LogStatus } from '@dmlog/control';
 import {
   type ColumnName,
-  conditionOf,
-  type DaemonStatus,
   fencingTroubles,
+  isResyncing,
   knowsRegions,
-  type LogStatus,
   type Progress,
-  SECTOR_BYTES,
   wrap,
-} from '@dmlog/daemon';
-import type { Connection } from '../connection.js';
-import type { Environment } from '../environment.js';
-import { ExitCode } from '../exit-codes.js';
-import { lookAtDeclared, type MirrorView, mirrorsToShow, nodeOf } from './live-mirrors.js';
-import { byName, keyOf, lettersOf, type Seen } from './status-rows.js';
-import { formatChosen, formatForTerminal, formatStatusTable, formatWide } from './status-table.js';
-
-/** Between the two looks that tell the rate of a resync. */
-export const RATE_MS = 1000;
+} from '@dmlog/control/internal';
+import { ExitCode } from '@dmlog/mirrors';
+import { lookAtDeclared, type MirrorView, mirrorsToShow, nodeOfNumber } from '@dmlog/mirrors/internal';
+import type { Environment } from '../shell/environment.js';
+import { byName, keyOf, lettersOf, progressOf, RATE_MS, type Seen } from '../views/status-rows.js';
+import { formatChosen, formatForTerminal, formatStatusTable, formatWide } from '../views/status-table.js';
 
 export interface StatusFlags {
   readonly json?: boolean;
@@ -38,7 +33,7 @@ export async function status(
   let { raw, status: now } = first;
   let progress = new Map<string, Progress>();
   if (flags.rate && first.status.logs.some(isResyncing)) {
-    await pause(RATE_MS, signal);
+    await sleep(RATE_MS, { signal });
     ({ raw, status: now } = await connection.status());
     progress = progressOf(first.status, now, (performance.now() - firstAt) / 1000);
   }
@@ -56,7 +51,7 @@ export async function status(
             status: byName({ ...now, declaredMirrors }),
             progress,
             mirrors: mirrors ?? [],
-            nodeOf: (device) => nodeOf(environment.sysfsRoot, device),
+            nodeOf: (device) => nodeOfNumber(environment.sysfsRoot, device),
           },
           environment,
         ),
@@ -88,23 +83,6 @@ function toText(
   return formatStatusTable(program, seen.status, seen.progress, seen.mirrors);
 }
 
-export function isResyncing(log: LogStatus): boolean {
-  return log.state === 'live' && knowsRegions(log) && log.inSyncCount < log.regionCount;
-}
-
-/** The progress of each log that is being resynced. */
-export function progressOf(before: DaemonStatus, now: DaemonStatus, seconds: number): Map<string, Progress> {
-  const old = new Map(before.logs.map((log) => [keyOf(log), log]));
-  return new Map(
-    now.logs.filter(isResyncing).map((log) => {
-      const done = Math.max(0, log.inSyncCount - (old.get(keyOf(log))?.inSyncCount ?? log.inSyncCount));
-      const bytesPerSecond = (done * log.regionSizeSectors * SECTOR_BYTES) / seconds;
-      const left = (log.regionCount - log.inSyncCount) * log.regionSizeSectors * SECTOR_BYTES;
-      return [keyOf(log), { bytesPerSecond, secondsLeft: left / bytesPerSecond }];
-    }),
-  );
-}
-
 function toJson(
   raw: unknown,
   progress: ReadonlyMap<string, Progress>,
@@ -127,18 +105,4 @@ function toJson(
     };
   });
   return `${JSON.stringify({ ...rest, logs: withProgress }, null, 2)}\n`;
-}
-
-/** Ends early, without an error, when `signal` says so. */
-export function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', done);
-      resolve();
-    };
-    const timer = setTimeout(done, ms);
-    signal.addEventListener('abort', done);
-    if (signal.aborted) done();
-  });
 }

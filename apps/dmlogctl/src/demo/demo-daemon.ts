@@ -1,19 +1,18 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { sleep } from '@dmlog/base';
+import { createLogger, loadConfig, startDaemon } from '@dmlog/daemon';
 import {
   ControlServer,
-  createLogger,
   daemonMetrics,
   HttpServer,
-  loadConfig,
   type Operable,
   operatorMethods,
   parseHttpAddress,
-  serve,
-} from '@dmlog/daemon';
+} from '@dmlog/daemon/internal';
 import { imageBytes } from '@dmlog/log';
-import { memoryStore } from '../memory-store.js';
+import { memoryStore } from './memory-store.js';
 import { ModelledKernel, ModelledMirror } from './modelled-kernel.js';
 
 /** A major number that Linux leaves to experiments. */
@@ -47,7 +46,7 @@ export async function startDemo(http: string): Promise<DemoDaemon> {
   const { logger, close } = createLogger({ name: 'singled', level: 'silent' });
   const config = loadConfig({ flags: { runtimeDir, http, logLevel: 'silent' } });
   const media = new Map(PLANS.map(({ device, regionCount }) => [device, mediaFor(regionCount)]));
-  const daemon = await serve(config, logger, {
+  const daemon = await startDaemon(config, logger, {
     openTransport: kernel.openTransport,
     openState: () => null,
     openStore: async (device) => memoryStore(device, media.get(device) ?? mediaFor(1)),
@@ -102,6 +101,6 @@ async function live(kernel: ModelledKernel, signal: AbortSignal): Promise<void> 
     if (step % ROUND.steps === ROUND.legFails) await unlucky.loseLeg();
     if (step % ROUND.steps === ROUND.legReturns) await unlucky.recover();
     for (const mirror of mirrors) await mirror.step();
-    await new Promise((resolve) => setTimeout(resolve, STEP_MS));
+    await sleep(STEP_MS);
   }
 }

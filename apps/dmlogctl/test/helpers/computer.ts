@@ -1,8 +1,9 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ImageRecord, LegNote } from '@dmlog/log';
-import { CommandFailure, ExitCode } from '../../src/exit-codes.js';
-import type { Environment, TypedDevice } from '../../src/index.js';
+import type { ImageRecord } from '@dmlog/log';
+import type { LegNote } from '@dmlog/log/internal';
+import { CommandFailure, ExitCode, type TypedDevice } from '@dmlog/mirrors';
+import type { Environment } from '../../src/index.js';
 import { noDevice, scratch, TestDaemon } from './daemon.js';
 
 const MIB = 1 << 20;

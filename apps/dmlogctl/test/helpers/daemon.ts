@@ -2,23 +2,21 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { type LoopbackTransport, loopbackTransport } from '@dmlog/connector';
+import { createLogger, loadConfig, serve } from '@dmlog/daemon';
 import {
   ControlServer,
-  createLogger,
-  type Dmsetup,
   daemonMetrics,
-  loadConfig,
   type Operable,
   openStore,
   operatorMethods,
-  serve,
   serveHttp,
-} from '@dmlog/daemon';
+} from '@dmlog/daemon/internal';
+import type { Dmsetup } from '@dmlog/device-mapper';
 import { decodeReply, encodeRequestInto, type Reply, RequestType } from '@dmlog/protocol';
 import pino from 'pino';
 import { onTestFinished, vi } from 'vitest';
 import { dmlogctl } from '../../src/dmlogctl.js';
-import type { Environment } from '../../src/environment.js';
+import type { Environment } from '../../src/shell/environment.js';
 
 export const BOUND = { timeout: 30_000, interval: 20 };
 

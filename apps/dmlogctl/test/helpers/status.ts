@@ -1,6 +1,6 @@
 import path from 'node:path';
-import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/daemon';
-import { ControlServer } from '@dmlog/daemon';
+import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/control';
+import { ControlServer } from '@dmlog/daemon/internal';
 import pino from 'pino';
 import { onTestFinished } from 'vitest';
 import { scratch } from './daemon.js';

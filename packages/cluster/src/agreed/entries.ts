@@ -3,6 +3,7 @@
  * of the body) and a body of u32 words. Every member applies them in order. All members ignore the whole
  * message if one entry is bad.
  */
+
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { getU32, setU32 } from './bytes.js';
 

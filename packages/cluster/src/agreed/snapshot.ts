@@ -15,7 +15,6 @@ import { RegionBitmap } from '@dmlog/bitmap';
 import type { RingId } from '../group/contract.js';
 import { getU32, getU64, setU32, setU64 } from './bytes.js';
 import { bootIdText, bootIdWords } from './entries.js';
-
 import { LEASE_MAX } from './leases.js';
 import type { Presence } from './node-state.js';
 import { LINEAGE_MAX, ReplicatedState } from './state.js';

@@ -1,5 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
-import { adoptBits, BITMAP_OFFSET, type ImageSubject, type LogParameters } from '@dmlog/log';
+import type { LogParameters } from '@dmlog/log';
+import { adoptBits, BITMAP_OFFSET, type ImageSubject } from '@dmlog/log/internal';
 import type { Entry } from '../agreed/entries.js';
 import type { MirrorRecord } from './mirror-record.js';
 

@@ -1,5 +1,5 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
-import { ShadowImage } from '@dmlog/log';
+import { ShadowImage } from '@dmlog/log/internal';
 
 /**
  * The image of a clustered log, as its writer keeps it: what to write next, and up to which position of the

@@ -1,5 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
-import { BITMAP_OFFSET, type ImageSubject, imageBytes } from '@dmlog/log';
+import { imageBytes } from '@dmlog/log';
+import { BITMAP_OFFSET, type ImageSubject } from '@dmlog/log/internal';
 import { EntryType, runEntries } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Member } from '../membership/member.js';

@@ -1,4 +1,5 @@
 import { RegionBitmap } from '@dmlog/bitmap';
+import { type LogParameters, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import {
   type Belief,
   BITMAP_OFFSET,
@@ -7,11 +8,8 @@ import {
   describeImage,
   type ImageSubject,
   isCopying,
-  type LogParameters,
-  type RecordedLegs,
-  readImageRecord,
   wholeLegs,
-} from '@dmlog/log';
+} from '@dmlog/log/internal';
 import { ImageKeeper } from './image-keeper.js';
 import type { ImageOutage } from './outage.js';
 

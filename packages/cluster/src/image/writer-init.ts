@@ -1,4 +1,5 @@
-import { type LogParameters, REGION_SIZE_SECTORS_MIN, type SyncMode } from '@dmlog/log';
+import type { LogParameters, SyncMode } from '@dmlog/log';
+import { REGION_SIZE_SECTORS_MIN } from '@dmlog/log/internal';
 import type { KeptClears } from './unwritten-clears.js';
 
 export interface ImageWriterInit {

@@ -1,4 +1,4 @@
-import { digestChange } from '@dmlog/log';
+import { change } from '@dmlog/log/internal';
 import { AT, CONTROL, JOURNAL_PAIRS } from './state-copy-layout.js';
 
 const U32 = 2 ** 32;
@@ -56,7 +56,7 @@ export class CopyJournal {
     const now = value >>> 0;
     if (before === now) return;
     if (this.#direct) {
-      this.#digest ^= digestChange(index, before, now);
+      this.#digest ^= change(index, before, now);
       this.#store(this.#data, index, now);
       return;
     }
@@ -75,7 +75,7 @@ export class CopyJournal {
     let digest = this.#digest;
     for (let i = 0; i < this.#pairs; i++) {
       const index = journal[2 * i] as number;
-      digest ^= digestChange(index, this.#data[index] as number, journal[2 * i + 1] as number);
+      digest ^= change(index, this.#data[index] as number, journal[2 * i + 1] as number);
     }
     this.#store(journal, 2 * this.#pairs, AT.digest);
     this.#store(journal, 2 * this.#pairs + 1, digest);

@@ -1,5 +1,5 @@
 import { bitmapBytes } from '@dmlog/bitmap';
-import { digestChange } from '@dmlog/log';
+import { change } from '@dmlog/log/internal';
 import { bootIdText } from '../agreed/entries.js';
 import { LEASE_MAX } from '../agreed/leases.js';
 import type { Presence } from '../agreed/node-state.js';
@@ -44,12 +44,12 @@ export class CopyReader {
   isWhole(): boolean {
     const data = this.#data;
     let digest = 0;
-    for (let i = AT.digest + 1; i < HEAD_WORDS; i++) digest ^= digestChange(i, 0, data[i] as number);
-    for (let i = this.#firstJoiner; i < data.length; i++) digest ^= digestChange(i, 0, data[i] as number);
+    for (let i = AT.digest + 1; i < HEAD_WORDS; i++) digest ^= change(i, 0, data[i] as number);
+    for (let i = this.#firstJoiner; i < data.length; i++) digest ^= change(i, 0, data[i] as number);
     for (let index = 0; index < STATE_BITMAPS + this.#places; index++) {
       if (this.#countOf(index) === 0) continue;
       const base = HEAD_WORDS + index * this.#bitmapWords;
-      for (let i = base; i < base + this.#bitmapWords; i++) digest ^= digestChange(i, 0, data[i] as number);
+      for (let i = base; i < base + this.#bitmapWords; i++) digest ^= change(i, 0, data[i] as number);
     }
     return digest >>> 0 === data[AT.digest];
   }

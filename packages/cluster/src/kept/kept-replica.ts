@@ -1,5 +1,6 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
-import { bodyBytes, KeptState, type LogMemory, readRecord, type Section } from '@dmlog/log';
+import type { LogMemory, Section } from '@dmlog/log';
+import { bodyBytes, KeptState, readRecord } from '@dmlog/log/internal';
 import type { History } from '../membership/history.js';
 import type { MirrorState } from './mirror-state.js';
 import { StateCopy } from './state-copy.js';

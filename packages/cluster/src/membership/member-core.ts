@@ -2,18 +2,23 @@ import type { Entry } from '../agreed/entries.js';
 import type { Waiting } from '../agreed/snapshot.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember, RingId } from '../group/contract.js';
-import { Evidence } from './evidence.js';
+import { CommitTracker } from './commit-tracker.js';
 import type { History } from './history.js';
 import { Introductions } from './introductions.js';
 import { Joiners } from './joiners.js';
-import type { Activation, MemberInit, MemberListener, MemberPhase } from './member-types.js';
-import { newMemberCounters } from './member-types.js';
+import {
+  type Activation,
+  type MemberInit,
+  type MemberListener,
+  type MemberPhase,
+  newMemberCounters,
+} from './member-types.js';
 import { MessageKind } from './messages.js';
 import { Notes } from './notes.js';
 import { Outgoing } from './outgoing.js';
-import { Past } from './past.js';
 import type { PendingClears } from './pending-clears.js';
 import { step } from './phases.js';
+import { PreviousState } from './previous-state.js';
 import { NO_RING, RingView } from './ring-view.js';
 import { Transfers } from './transfers.js';
 
@@ -29,9 +34,9 @@ export class MemberCore {
   readonly joiners = new Joiners();
   readonly ring = new RingView();
   readonly introductions: Introductions;
-  readonly past: Past;
+  readonly past: PreviousState;
   readonly outgoing: Outgoing;
-  readonly evidence = new Evidence();
+  readonly evidence = new CommitTracker();
   owesPosition = false;
   /**
    * Clears that the image may lack. Noted between the arrival of a disk log's snapshot and this member's
@@ -50,7 +55,7 @@ export class MemberCore {
     this.notes = init.notes ?? new Notes();
     this.listener = init.listener;
     this.introductions = new Introductions(this.ring, init.bootId, init.geometry);
-    this.past = new Past(init.former ?? null, (state) => init.listener.bringAlong(state));
+    this.past = new PreviousState(init.former ?? null, (state) => init.listener.bringAlong(state));
     this.recall();
     this.outgoing = new Outgoing(init.self, init.nonce, this.counters);
     this.transfers = new Transfers(init.self.nodeId, init.nonce, (kind, payload) => this.emit(kind, payload));

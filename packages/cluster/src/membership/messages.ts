@@ -17,6 +17,7 @@
  * A message is decoded and checked as a whole before any of it is applied. The group says which process it
  * came from. If another process repeats the message, all members find its checksum wrong.
  */
+
 import { crc32 } from '@dmlog/bitmap';
 import { getU16, getU32, getU64, hexText, setU16, setU32, setU64 } from '../agreed/bytes.js';
 import type { GroupMember, RingId } from '../group/contract.js';

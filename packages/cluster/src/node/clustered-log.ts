@@ -1,6 +1,4 @@
 import {
-  asksOfRegions,
-  countWithin,
   type DirtyLog,
   type Effects,
   type LogMemory,
@@ -8,8 +6,8 @@ import {
   type LogState,
   type LogSummary,
   ReplyKind,
-  startsWork,
 } from '@dmlog/log';
+import { asksOfRegions, countWithin, startsWork } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Replica } from './replica.js';

@@ -1,5 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
-import { type LazyClearOptions, LazyClears, LazyClearTimer, type LogParameters, MarkAhead } from '@dmlog/log';
+import type { LazyClearOptions, LogParameters } from '@dmlog/log';
+import { LazyClears, LazyClearTimer, MarkAhead } from '@dmlog/log/internal';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 

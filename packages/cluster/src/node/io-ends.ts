@@ -1,4 +1,4 @@
-import type { ImageSubject } from '@dmlog/log';
+import type { ImageSubject } from '@dmlog/log/internal';
 import { EntryType, entry } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { ImageWriter } from '../image/image-writer.js';

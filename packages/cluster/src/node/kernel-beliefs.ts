@@ -1,8 +1,8 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import type { Entry } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
-import type { Patience } from './patience.js';
 import type { Recovery } from './recovery.js';
+import type { RecoveryTimeouts } from './recovery-timeouts.js';
 import type { Steering } from './steering.js';
 
 /** More regions than this that a kernel may write on one leg count as all. */
@@ -16,7 +16,7 @@ const ONE_LEG_MAX = 65_536;
 export class KernelBeliefs {
   readonly #regionCount: number;
   readonly #recovery: Recovery;
-  readonly #patience: Patience;
+  readonly #patience: RecoveryTimeouts;
   readonly #steering: Steering;
   #writesOneLeg = false;
   #oneLeg: Set<number> | null = new Set();
@@ -24,7 +24,7 @@ export class KernelBeliefs {
   readonly #bothLegs = new Set<number>();
   #hint = 0;
 
-  constructor(regionCount: number, recovery: Recovery, patience: Patience, steering: Steering) {
+  constructor(regionCount: number, recovery: Recovery, patience: RecoveryTimeouts, steering: Steering) {
     this.#steering = steering;
     this.#regionCount = regionCount;
     this.#recovery = recovery;

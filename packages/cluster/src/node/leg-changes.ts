@@ -1,4 +1,5 @@
 /** What the group has to hear when the legs of a mirror change, or are found to differ. */
+
 import { RegionBitmap } from '@dmlog/bitmap';
 import { EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
 import type { Replica } from './replica.js';

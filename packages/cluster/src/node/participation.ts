@@ -3,10 +3,10 @@ import { Errno } from '@dmlog/protocol';
 import { type Entry, EntryType, entry } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { GroupMember } from '../group/contract.js';
-import { bringAlong } from '../membership/bring-along.js';
 import type { History } from '../membership/history.js';
 import { Member } from '../membership/member.js';
 import type { Activation, MemberListener } from '../membership/member-types.js';
+import { mergeHistories } from '../membership/merge-histories.js';
 import type { Geometry } from '../membership/messages.js';
 import type { MirrorLife } from './mirror-life.js';
 import type { ReplicaCore } from './replica-core.js';
@@ -138,7 +138,7 @@ export class Participation {
       applied: (number) => this.#applied(number),
       bringAlong: (state): Entry[] => {
         const { oneLeg, hint } = beliefs;
-        return bringAlong(
+        return mergeHistories(
           state,
           { nodeId: self.nodeId, bootId },
           marks.regions,

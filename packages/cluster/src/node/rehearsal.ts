@@ -1,4 +1,5 @@
-import { freshControl, imageBytes, type LogMemory, type LogParameters, parseConstructor } from '@dmlog/log';
+import { imageBytes, type LogMemory, type LogParameters, parseConstructor } from '@dmlog/log';
+import { freshControl } from '@dmlog/log/internal';
 import { DecodeCode, encodeRequestInto, FrameView, RequestType } from '@dmlog/protocol';
 import { ClusterEffects } from '../cluster-effects.js';
 import { type GroupMember, JoinReason, LeaveReason, RING_SEQ_STEP } from '../group/contract.js';

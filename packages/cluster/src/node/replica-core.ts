@@ -9,8 +9,8 @@ import { Commits } from './commits.js';
 import { HeldMarks } from './held-marks.js';
 import { KernelBeliefs } from './kernel-beliefs.js';
 import { LegDoubt } from './leg-doubt.js';
-import { Patience } from './patience.js';
 import { Recovery } from './recovery.js';
+import { RecoveryTimeouts } from './recovery-timeouts.js';
 import { Steering } from './steering.js';
 
 export interface ReplicaInit {
@@ -41,7 +41,7 @@ export class ReplicaCore {
   readonly steering = new Steering();
   readonly recovery = new Recovery(this.steering.recoveryHolds);
   readonly legDoubt: LegDoubt;
-  readonly patience: Patience;
+  readonly patience: RecoveryTimeouts;
   readonly beliefs: KernelBeliefs;
   readonly image: ImageWriter | null;
   /** Null while this node is not in the group. */
@@ -59,7 +59,7 @@ export class ReplicaCore {
     this.marks = new HeldMarks(parameters, lazyClear, kept);
     this.image = parameters.kind === 'disk' ? new ImageWriter({ parameters, blockBytes, kept }) : null;
     this.legDoubt = new LegDoubt(regionCount, kept?.legsFailed === true);
-    this.patience = new Patience(kept?.hadStopped === true);
+    this.patience = new RecoveryTimeouts(kept?.hadStopped === true);
     this.beliefs = new KernelBeliefs(regionCount, this.recovery, this.patience, this.steering);
     if (kept !== null && kept.history !== null) this.beliefs.inherits(kept.wasLive);
   }

@@ -1,4 +1,5 @@
-import type { ImageSubject, LazyClearOptions, LogParameters, LogState } from '@dmlog/log';
+import type { LazyClearOptions, LogParameters, LogState } from '@dmlog/log';
+import type { ImageSubject } from '@dmlog/log/internal';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { GroupMember, JoinedMember, LeftMember, RingId } from '../group/contract.js';

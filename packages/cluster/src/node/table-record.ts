@@ -1,13 +1,5 @@
-import {
-  KeptState,
-  keepValues,
-  type LogMemory,
-  type LogState,
-  NOTES,
-  NOTES_AT,
-  readKeptValues,
-  readRecord,
-} from '@dmlog/log';
+import type { LogMemory, LogState } from '@dmlog/log';
+import { KeptState, keepValues, NOTES, NOTES_AT, readKeptValues, readRecord } from '@dmlog/log/internal';
 
 /** What is kept of a table besides its state. */
 const Flag = { RECONNECTED: 1, WRITES_ONE_LEG: 2, EXCHANGED: 4, TOLD_ALL: 8 } as const;

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
+import { errorText, FileLimitError, parseToml, plainErrorText, readTextFile } from '@dmlog/base';
 import { RECEIVE_BUFFER_BYTES } from '@dmlog/connector';
-import { parse, TomlError } from 'smol-toml';
+import { RUNTIME_DIR, socketIn } from '@dmlog/control/internal';
+import { TomlError } from 'smol-toml';
 import type { z } from 'zod';
-import { plainReason, reason } from '../device/errors.js';
-import { ConfigError } from './errors.js';
-import { FileLimitError } from './limited-file.js';
+import { ConfigError } from '../base/errors.js';
 import {
   CLUSTER_RELOAD_DEFAULT,
   type ClusterConfig,
@@ -17,15 +17,10 @@ import {
   LAZY_CLEAR_MS_DEFAULT,
   LAZY_CLEAR_REGIONS_DEFAULT,
   MARK_AHEAD_BYTES_DEFAULT,
-  RUNTIME_DIR,
   STATE_DIR,
 } from './schema.js';
-import { readTextFile } from './text-file.js';
 
 const COMMAND_LINE = 'the command line';
-
-/** The default directory of `singled.toml` and `clusterd.toml`. */
-export const CONFIG_DIR = '/etc/dmlog';
 
 export interface ConfigSources {
   /** TOML file. */
@@ -54,8 +49,7 @@ export function loadConfig(sources: ConfigSources = {}): DaemonConfig {
   return {
     runtimeDir,
     controlSocket:
-      flags.controlSocket ??
-      controlSocketOf(file, flags, `${runtimeDir.replace(/\/+$/, '')}/${sources.program ?? 'singled'}.sock`),
+      flags.controlSocket ?? controlSocketOf(file, flags, socketIn(runtimeDir, sources.program ?? 'singled')),
     logLevel: flags.logLevel ?? file.logLevel ?? 'info',
     ...(http === undefined ? {} : { http }),
     ...(pollMicroseconds === undefined ? {} : { pollMicroseconds }),
@@ -108,7 +102,7 @@ function readConfigFile(path: string): FileConfig {
       'ERR_CONFIG_FILE',
       path,
       null,
-      `cannot read configuration file ${path}: ${plainReason(cause)}`,
+      `cannot read configuration file ${path}: ${plainErrorText(cause)}`,
       { cause },
     );
   }
@@ -119,11 +113,10 @@ function readConfigFile(path: string): FileConfig {
 export function parseConfig(text: string, source: string): FileConfig {
   let value: unknown;
   try {
-    // Lines of an old Mac, and the hard spaces of a page that was copied from.
-    value = parse(text.replace(/\r\n?/g, '\n').replaceAll('\u00a0', ' '));
+    value = parseToml(text);
   } catch (cause) {
     const where = cause instanceof TomlError ? `${source}:${cause.line}:${cause.column}` : source;
-    const said = (reason(cause).split('\n')[0] ?? '').replace('Invalid TOML document: ', '');
+    const said = (errorText(cause).split('\n')[0] ?? '').replace('Invalid TOML document: ', '');
     const what = said === 'invalid value' ? 'text stands in quotes: key = "value"' : said;
     throw new ConfigError('ERR_CONFIG_SYNTAX', source, null, `${where}: ${what}`, { cause });
   }

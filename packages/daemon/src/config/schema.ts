@@ -1,4 +1,4 @@
-import { POLL_MICROSECONDS_MAX, RECEIVE_BUFFER_BYTES } from '@dmlog/connector';
+import { POLL_MICROSECONDS_MAX } from '@dmlog/connector';
 import * as z from 'zod';
 import { LOG_LEVELS, type LogLevel } from '../base/logging.js';
 import { parseHttpAddress } from './http-address.js';
@@ -85,8 +85,6 @@ export const DEAD_LEGS_DEFAULT: DeadLegs = 'leave';
 
 export const TRANSPORT_CHOICES = ['auto', 'batch', 'netlink'] as const;
 export type TransportChoice = (typeof TRANSPORT_CHOICES)[number];
-
-export const RUNTIME_DIR = '/run/dmlog';
 export const STATE_DIR = '/var/lib/dmlog';
 /**
  * Matches the 3 s after which the kernel flushes its own clears (dm-log-userspace-base.c,

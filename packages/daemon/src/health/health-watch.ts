@@ -1,9 +1,9 @@
+import { SYSTEM_ROOTS } from '@dmlog/block-device/internal';
+import type { DaemonStatus } from '@dmlog/control';
+import { CONFIG_DIR } from '@dmlog/control/internal';
+import { DeclaredMirrors } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
-import { CONFIG_DIR } from '../config/load.js';
-import { mapperControl } from '../device/store.js';
-import { SYSTEM_ROOTS } from '../device/sysfs.js';
-import type { DaemonStatus } from '../status/schema.js';
-import { DeclaredMirrors } from './declared.js';
+import { mapperControl } from '../devices/store.js';
 import { DeviceWatch, type LogHealth, type WatchedLog } from './device-watch.js';
 
 /** The pause between two looks. */

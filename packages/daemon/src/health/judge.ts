@@ -1,5 +1,5 @@
 /** Tells from samples whether a device is gone or hangs. Pure. */
-import type { DeviceSample, Traffic } from './samples.js';
+import type { DeviceSample, Traffic } from '@dmlog/block-device/internal';
 
 /** A device hangs if it has completed nothing for so long. That is less than the timeout of a SCSI command. */
 export const HANG_MS = 10_000;

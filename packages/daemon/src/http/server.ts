@@ -1,20 +1,15 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { hostname } from 'node:os';
+import { errorText, systemCode } from '@dmlog/base';
+import { conditionOf, type DaemonStatus, deviceTroubles } from '@dmlog/control';
+import { downTroubles, EventWatch, MAP_CELLS_MAX } from '@dmlog/control/internal';
+import { bindPrivately, removeStale, STREAM_BACKLOG_BYTES_MAX } from '../admin/control-server.js';
+import { regionsOf } from '../admin/methods.js';
+import type { Operable } from '../admin/operable.js';
 import type { Logger } from '../base/logging.js';
-import { conditionOf } from '../command/condition.js';
 import { type HttpAddress, isOwnHost } from '../config/http-address.js';
-import { EventWatch } from '../control/events.js';
-import { regionsOf } from '../control/methods.js';
-import type { Operable } from '../control/operable.js';
-import { MAP_CELLS_MAX } from '../control/region-map.js';
-import { bindPrivately, removeStale } from '../control/server.js';
-import { STREAM_BACKLOG_BYTES_MAX } from '../control/stream.js';
-import { reason, systemCode } from '../device/errors.js';
-import { downTroubles } from '../health/words.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
-import type { DaemonStatus } from '../status/schema.js';
-import { deviceTroubles } from '../status/troubles.js';
 import { PAGE_CSS, PAGE_HTML } from './page.js';
 import { PAGE_SCRIPT } from './page-script.js';
 
@@ -143,7 +138,7 @@ export class HttpServer {
       if (this.#retry === null)
         logger.error(
           { err: error, address },
-          `no status page and no metrics: ${reason(error)}; trying again`,
+          `no status page and no metrics: ${errorText(error)}; trying again`,
         );
       this.#retry = setTimeout(() => void this.open(), LISTEN_RETRY_MS);
       this.#retry.unref();
@@ -192,7 +187,7 @@ export class HttpServer {
       if (response.statusCode === 500)
         this.#options.logger.error({ err: error, url: request.url }, 'status page failed');
       response.setHeader('Content-Type', 'text/plain; charset=utf-8');
-      response.end(`${reason(error)}\n`);
+      response.end(`${errorText(error)}\n`);
     }
   }
 

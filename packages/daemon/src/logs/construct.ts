@@ -1,24 +1,23 @@
+import { errorText } from '@dmlog/base';
+import type { Refusal } from '@dmlog/control/internal';
 import { ConstructorError, type LogName, type LogParameters, type LogRegistry } from '@dmlog/log';
 import { DecodeCode, Errno, FrameView } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
-import type { ClusterService } from '../cluster/access.js';
-import { reason } from '../device/errors.js';
-import type { OpenedStore } from '../device/opened-store.js';
+import type { OpenedStore } from '../devices/opened-store.js';
 import type { Constructor } from '../requests/dispatcher.js';
+import type { Served } from '../requests/served.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 import type { StateFile } from '../state/state-file.js';
-import type { LogInit } from './kinds.js';
-import { keyOf, type LogMaking } from './making.js';
-import { Refusals } from './refusals.js';
-import { refuseLongText } from './refuse.js';
+import type { ClusterService } from './cluster-service.js';
+import { refuseLongText } from './ctr-checks.js';
+import { keyOf, type LogFactory, type LogInit } from './log-factory.js';
 import type { LogRestorer } from './restore.js';
-import type { Served } from './served.js';
 
 /** CTR's answer may name a device from this version of the protocol on (dm-log-userspace.h). */
 const DEVICE_NAME_VERSION = 2;
 
 export interface LogConstructorInit {
-  readonly making: LogMaking;
+  readonly factory: LogFactory;
   readonly restorer: LogRestorer;
   /** The logs that are served. */
   readonly logs: LogRegistry<Served>;
@@ -31,7 +30,7 @@ export interface LogConstructorInit {
 
 /** Answers CTR: makes a log for a new table, or finds the one to which the kernel reconnects. */
 export class LogConstructor implements Constructor {
-  readonly refusals = new Refusals();
+  readonly refusals = new RecentRefusals();
   readonly #init: LogConstructorInit;
   /** Constructions under way by name: a CTR that the kernel repeats joins the first one. */
   readonly #underWay = new Map<string, Promise<OpenedStore | null>>();
@@ -48,7 +47,7 @@ export class LogConstructor implements Constructor {
       (deviceName) => this.#send(view, port, frame, 0, deviceName),
       (error: unknown) => {
         const errno = errnoOf(error);
-        const message = reason(error);
+        const message = errorText(error);
         // The kernel's first CTR comes from a table load, a reconnecting one from a mirror that is live.
         const follows = view.nulTerminated
           ? 'requests of its mirror wait, and the kernel tries again every 2 s'
@@ -68,7 +67,7 @@ export class LogConstructor implements Constructor {
   async #answer(view: FrameView, found: Served | null): Promise<string | null> {
     const name: LogName = { uuid: view.uuidText(), luidLow: view.luidLow, luidHigh: view.luidHigh };
     const reconnecting = view.nulTerminated;
-    const { making, restorer, logs, logger } = this.#init;
+    const { factory, restorer, logs, logger } = this.#init;
     let known = found;
     if (known === null) {
       // The previous daemon may have left this log, with a device that was missing when this daemon started.
@@ -78,7 +77,7 @@ export class LogConstructor implements Constructor {
     }
     if (known !== null && reconnecting) {
       const about = { uuid: name.uuid };
-      if (isSame(known, making.parse(view.text()))) {
+      if (isSame(known, factory.parse(view.text()))) {
         logger.info(about, 'the kernel reconnected to a log that is known');
         known.reconnects?.();
         return null;
@@ -106,8 +105,8 @@ export class LogConstructor implements Constructor {
     reconnected: boolean,
     found: Served | null,
   ): Promise<OpenedStore | null> {
-    const { making, logs, logger, cluster } = this.#init;
-    const parameters = making.parse(text);
+    const { factory, logs, logger, cluster } = this.#init;
+    const parameters = factory.parse(text);
     if (!reconnected) refuseLongText(text);
     // A failed `dmsetup create` is better than a mirror that waits for an unreachable group. A log that is
     // already in use joins later.
@@ -117,9 +116,9 @@ export class LogConstructor implements Constructor {
       found.discard();
       logs.remove(name);
     }
-    const opened = await making.open(name, parameters, reconnected);
-    const parts = making.partsOf(name, parameters, opened, reconnected);
-    const served = making.kindOf(parameters).make({ ...parts, file: this.#keep(parts, text) });
+    const opened = await factory.open(name, parameters, reconnected);
+    const parts = factory.partsOf(name, parameters, opened, reconnected);
+    const served = factory.kindOf(parameters).make({ ...parts, file: this.#keep(parts, text) });
     logs.add(name, served)?.close();
     logger.info(
       {
@@ -179,4 +178,29 @@ function errnoOf(error: unknown): number {
 function isSame(served: Served, told: LogParameters): boolean {
   const { targetSectors, argumentText } = served.parameters;
   return told.targetSectors === targetSectors && told.argumentText === argumentText;
+}
+
+/** So many are kept. */
+export const REFUSALS_MAX = 16;
+
+/** The last logs that were refused. dmsetup tells its user no more than "Invalid argument". */
+export class RecentRefusals {
+  readonly #refusals: Refusal[] = [];
+
+  get list(): readonly Refusal[] {
+    return [...this.#refusals];
+  }
+
+  /** A kernel that reconnects in vain tries every 2 s, so a repeated refusal replaces the one before. */
+  add(refusal: Refusal): void {
+    const same = this.#refusals.findIndex(
+      (other) =>
+        other.uuid === refusal.uuid &&
+        other.arguments === refusal.arguments &&
+        other.message === refusal.message,
+    );
+    if (same >= 0) this.#refusals.splice(same, 1);
+    else if (this.#refusals.length === REFUSALS_MAX) this.#refusals.shift();
+    this.#refusals.push(refusal);
+  }
 }

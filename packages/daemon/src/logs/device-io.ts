@@ -1,11 +1,14 @@
-import type { ImageSubject, LogParameters } from '@dmlog/log';
+import { errorText } from '@dmlog/base';
+import { mayHaveLostWrites } from '@dmlog/block-device/internal';
+import type { LogParameters } from '@dmlog/log';
+import type { ImageSubject } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
-import { mayHaveLostWrites, reason } from '../device/errors.js';
-import type { MapperDevice } from '../device/mapper-control.js';
-import type { LogStandby } from '../legs/log-standby.js';
+import type { MapperDevice } from '../devices/mapper-control.js';
+import type { ImageStore, Legs } from '../devices/opened-store.js';
+import type { LogStandby } from '../failover/log-standby.js';
+import { type ServedCounters, WRITTEN_AGAIN } from '../requests/served.js';
 import { checkImage } from './image-check.js';
-import { type ImageStore, type Legs, type ServedCounters, WRITTEN_AGAIN } from './served.js';
 
 /**
  * `missed`: the legs could not be asked, and nothing is lost by that. `lost`: a leg may have lost what was
@@ -240,7 +243,7 @@ export class DeviceIo {
     const next = isTended?.()
       ? 'The mirror gets another table, and what is in doubt is copied'
       : `${afterLoss()}. The first leg of the table is copied to the others: where that is the one which failed, load a table that names another leg first`;
-    logger.error({ uuid, err: failure }, `A LEG MAY HAVE LOST WRITES: ${reason(failure)}. ${next}`);
+    logger.error({ uuid, err: failure }, `A LEG MAY HAVE LOST WRITES: ${errorText(failure)}. ${next}`);
   }
 
   get #about(): { uuid: string; device: string | null } {

@@ -1,5 +1,5 @@
-import { type EventWords, judgeEvents } from '../device/mirror-events.js';
-import type { Legs } from './served.js';
+import { type EventWords, judgeEvents } from '../devices/mirror-events.js';
+import type { Legs } from '../devices/opened-store.js';
 
 /** The kernel raises its event after it has the reply. The delay also bounds what `dmsetup status` costs. */
 const DELAY_MS = 2000;

@@ -1,25 +1,23 @@
+import { SECTOR_BYTES } from '@dmlog/base';
 import {
-  BITMAP_OFFSET,
-  type ImageDoubt,
-  type ImageSubject,
-  isCleanIn,
-  judgeRecord,
-  type LogParameters,
-  orderLegs,
-  readImageRecord,
-  recordFault,
-} from '@dmlog/log';
-import { currentBoot } from '../device/found-legs.js';
-import {
+  currentBoot,
   type LegComparison,
   PLACE_BYTES,
   type Places,
   type SurveyedLeg,
   subjectOf,
-} from '../device/leg-survey.js';
-import { SECTOR_BYTES } from '../device/sysfs.js';
-import { doubtStaleFirst } from '../legs/start-plan.js';
-import type { Legs } from './served.js';
+} from '@dmlog/block-device/internal';
+import { doubtStaleFirst } from '@dmlog/legs/internal';
+import { isCleanIn, type LogParameters, readImageRecord } from '@dmlog/log';
+import {
+  BITMAP_OFFSET,
+  type ImageDoubt,
+  type ImageSubject,
+  judgeRecord,
+  orderLegs,
+  recordFault,
+} from '@dmlog/log/internal';
+import type { Legs } from '../devices/opened-store.js';
 
 /** Where the legs are compared: more would not be read in time on a disk that turns. */
 const PLACES = 32;

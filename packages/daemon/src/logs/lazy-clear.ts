@@ -1,20 +1,23 @@
-import { ClusteredLog } from '@dmlog/cluster';
-import { type DirtyLog, DiskLog, type LazyClearOptions } from '@dmlog/log';
+import type { DirtyLog, LazyClearOptions } from '@dmlog/log';
+
+/** What disk logs and clustered logs have. */
+interface LazyLog {
+  setLazyClear(options: LazyClearOptions): void;
+  readonly lazyCount: number;
+  readonly lazyHits: number;
+}
+
+function lazyPartOf(log: DirtyLog): LazyLog | null {
+  const part = 'replica' in log ? (log.replica as object) : log;
+  return 'setLazyClear' in part ? (part as LazyLog) : null;
+}
 
 /** Changes lazy clear of a log; one that has none stays as it is. */
-export function setLazyClear(log: DirtyLog, options: LazyClearOptions): void {
-  if (log instanceof DiskLog) log.setLazyClear(options);
-  else if (log instanceof ClusteredLog) log.replica.setLazyClear(options);
-}
+export const setLazyClear = (log: DirtyLog, options: LazyClearOptions): void =>
+  lazyPartOf(log)?.setLazyClear(options);
 
 /** Regions that the kernel has cleared and lazy clear keeps dirty. */
-export function lazyCountOf(log: DirtyLog): number {
-  if (log instanceof DiskLog) return log.lazyCount;
-  return log instanceof ClusteredLog ? log.replica.lazyCount : 0;
-}
+export const lazyCountOf = (log: DirtyLog): number => lazyPartOf(log)?.lazyCount ?? 0;
 
 /** Marks of regions that lazy clear kept dirty. */
-export function lazyHitsOf(log: DirtyLog): number {
-  if (log instanceof DiskLog) return log.lazyHits;
-  return log instanceof ClusteredLog ? log.replica.lazyHits : 0;
-}
+export const lazyHitsOf = (log: DirtyLog): number => lazyPartOf(log)?.lazyHits ?? 0;

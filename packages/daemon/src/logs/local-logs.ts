@@ -9,12 +9,12 @@ import {
   type MemoryHome,
 } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
-import type { LegKeeper } from '../legs/keeper.js';
-import type { LegsDirectory } from '../legs/memory-legs.js';
+import type { LegFailover } from '../failover/leg-failover.js';
+import type { LegsDirectory } from '../failover/memory-legs.js';
 import type { LateValues } from '../requests/late-values.js';
+import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
-import type { FoundLogInit, LogInit, LogKind } from './kinds.js';
-import type { LateReply, Served } from './served.js';
+import type { FoundLogInit, LogInit, LogKind } from './log-factory.js';
 import { ServedLog } from './served-log.js';
 
 /**
@@ -41,7 +41,7 @@ export interface LocalLogsInit {
   /** Called for a log whose mirror needs another table. */
   readonly onTableNeeded: (served: ServedLog) => void;
   /** Exchanges tables when a leg dies. Null: that is left to the operator. */
-  readonly keeper: LegKeeper | null;
+  readonly failover: LegFailover | null;
   /** Where it is noted which legs lack data, of logs in memory; null: nowhere. */
   readonly legsDirectory: LegsDirectory | null;
   /** The logs of all tables with a uuid. */
@@ -101,7 +101,7 @@ export class LocalLogs implements LogKind {
   }
 
   #serve({ name, opened, file, findName }: LogInit, log: DirtyLog): ServedLog {
-    const { reply, replyCount, copies, again, logger, onTableNeeded, keeper, legsDirectory } = this.#init;
+    const { reply, replyCount, copies, again, logger, onTableNeeded, failover, legsDirectory } = this.#init;
     return new ServedLog({
       name,
       log,
@@ -114,7 +114,7 @@ export class LocalLogs implements LogKind {
       logger,
       findName,
       onTableNeeded,
-      keeper,
+      failover,
       memoryLegs: legsDirectory?.of(name.uuid, log.parameters.targetSectors) ?? null,
       tables: () => this.#init.tablesOf(name.uuid),
     });

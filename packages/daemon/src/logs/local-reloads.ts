@@ -1,6 +1,6 @@
 import type { Dmsetup } from '@dmlog/device-mapper';
+import type { TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
-import type { TableLock } from '../device/table-lock.js';
 import { Reloader } from './reloader.js';
 import type { ServedLog } from './served-log.js';
 

@@ -1,9 +1,9 @@
+import { forEachLimited } from '@dmlog/base';
 import type { Logger } from '../base/logging.js';
-import { closeStore, type OpenedStore } from '../device/opened-store.js';
+import { closeStore, type OpenedStore } from '../devices/opened-store.js';
 import type { LogIdentity } from '../state/format.js';
 import type { StateFile } from '../state/state-file.js';
-import { atOnce } from './at-once.js';
-import type { LogMaking } from './making.js';
+import type { LogFactory } from './log-factory.js';
 
 /** Logs that are rehearsed, and how large their state may be. */
 const REHEARSALS_MAX = 4;
@@ -11,13 +11,13 @@ const REHEARSAL_BYTES_MAX = 16 << 20;
 
 /** The work that a new daemon can do while the old daemon still serves the logs. It changes nothing. */
 export class Preparation {
-  readonly #making: LogMaking;
+  readonly #factory: LogFactory;
   readonly #logger: Logger;
   /** Log devices that were opened, by what the log's state file says. */
   readonly #opened = new Map<string, OpenedStore>();
 
-  constructor(making: LogMaking, logger: Logger) {
-    this.#making = making;
+  constructor(factory: LogFactory, logger: Logger) {
+    this.#factory = factory;
     this.#logger = logger;
   }
 
@@ -25,7 +25,7 @@ export class Preparation {
    * Opens the devices of these logs. One that cannot be opened now is tried again when its log is restored.
    */
   async open(files: readonly StateFile[]): Promise<void> {
-    await atOnce(files, (file) => this.#openOne(file).catch(() => undefined));
+    await forEachLimited(files, (file) => this.#openOne(file).catch(() => undefined));
   }
 
   /** Runs the code that will restore these logs. */
@@ -48,9 +48,9 @@ export class Preparation {
   }
 
   async #openOne({ identity }: StateFile): Promise<void> {
-    const parameters = this.#making.parse(identity.constructorText);
+    const parameters = this.#factory.parse(identity.constructorText);
     if (parameters.device === null) return;
-    const opened = await this.#making.openUnshared({ ...parameters, device: identity.device }, true);
+    const opened = await this.#factory.openUnshared({ ...parameters, device: identity.device }, true);
     // If no mirror holds the device, its log is being made or was given up. Look at it later, once its state
     // is certain.
     if (opened.held === false) return closeStore(opened);
@@ -60,10 +60,10 @@ export class Preparation {
   #rehearse(file: StateFile): void {
     const { identity } = file;
     try {
-      const parameters = this.#making.parse(identity.constructorText);
+      const parameters = this.#factory.parse(identity.constructorText);
       const opened = this.#opened.get(JSON.stringify(identity)) ?? null;
-      const parts = this.#making.partsOf(identity, parameters, opened, identity.reconnected);
-      this.#making.kindOf(parameters).rehearse({ ...parts, file }, REHEARSAL_BYTES_MAX);
+      const parts = this.#factory.partsOf(identity, parameters, opened, identity.reconnected);
+      this.#factory.kindOf(parameters).rehearse({ ...parts, file }, REHEARSAL_BYTES_MAX);
     } catch (error) {
       // The file changed while it was copied. Real damage shows when the log is restored.
       this.#logger.debug({ uuid: identity.uuid, err: error }, 'a rehearsal failed');

@@ -1,9 +1,9 @@
-import { Presence, type Replica } from '@dmlog/cluster';
-import { completeLegsFirst, type Dmsetup, mirrorNameOf, reloadMirrors } from '@dmlog/device-mapper';
+import { errorText } from '@dmlog/base';
+import { completeLegsFirst, type Dmsetup, reloadMirrors } from '@dmlog/device-mapper';
+import { mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
-import { reason } from '../device/errors.js';
-import { NO_TABLE_LOCK, type TableLock } from '../device/table-lock.js';
-import { inTurn } from '../legs/in-turn.js';
+import { withDaemonLock } from '../devices/table-lock.js';
 
 /**
  * A reload waits this long, because several logs may need one after the same event, or several nodes may die
@@ -17,11 +17,12 @@ const AT_WORK =
   'is suspended, or a different table waits in it (dmsetup info), so another command is at work on it, or broke off (dmsetup resume, dmsetup clear)';
 const AGAIN = `regions in doubt stay dirty until it is, and it is tried again in ${RELOAD_RETRY_MS / 1000} s`;
 
-/** A log whose table may have to be reloaded. If it has a replica, this node takes turns with the others. */
+/** A log whose table may have to be reloaded. */
 export interface Reloadable {
   readonly uuid: string;
   readonly wantsReload: boolean;
-  readonly replica?: Replica;
+  /** Another node has to reload its table first. */
+  readonly waitsForTurn?: boolean;
 }
 
 /**
@@ -107,7 +108,7 @@ export class Reloader {
   async #reload({ uuid }: Reloadable): Promise<void> {
     try {
       const run = this.#run;
-      const mirrors = await inTurn(this.#lock, this.#logger, uuid, () =>
+      const mirrors = await withDaemonLock(this.#lock, this.#logger, uuid, () =>
         reloadMirrors(run, uuid, (lines, name) => completeLegsFirst(run, name, lines)),
       );
       if (mirrors.length === 0) throw new Error(`no mirror has a log of this uuid`);
@@ -122,22 +123,11 @@ export class Reloader {
     } catch (error) {
       this.#logger.error(
         { uuid, err: error },
-        `the table of a mirror has to be reloaded, which failed: ${reason(error)}; ${AGAIN}; by hand: dmlogctl refresh ${uuid}`,
+        `the table of a mirror has to be reloaded, which failed: ${errorText(error)}; ${AGAIN}; by hand: dmlogctl refresh ${uuid}`,
       );
     }
   }
 }
 
 /** Whether this node's table is to be reloaded, and no participant's before it. */
-function isTurnOf(host: Reloadable): boolean {
-  if (host.replica === undefined || !host.wantsReload) return host.wantsReload;
-  const { member, state } = host.replica;
-  if (member === null || state === null) return false;
-  const { nodeId } = member.self;
-  if (!state.needReload.has(nodeId)) return true;
-  for (const node of state.nodes.values()) {
-    if (node.nodeId < nodeId && node.presence === Presence.LIVE && state.needReload.has(node.nodeId))
-      return false;
-  }
-  return true;
-}
+const isTurnOf = (host: Reloadable): boolean => host.wantsReload && host.waitsForTurn !== true;

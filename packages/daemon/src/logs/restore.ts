@@ -1,18 +1,17 @@
+import { errorText, forEachLimited } from '@dmlog/base';
 import type { LogName, LogRegistry } from '@dmlog/log';
+import { LifecycleError } from '../base/errors.js';
 import type { Logger } from '../base/logging.js';
-import type { ClusterService } from '../cluster/access.js';
-import { reason } from '../device/errors.js';
-import { closeStore } from '../device/opened-store.js';
-import { LifecycleError } from '../lifecycle/errors.js';
+import { closeStore } from '../devices/opened-store.js';
+import type { Served } from '../requests/served.js';
 import { type RuntimeState, stateNotUsed } from '../state/runtime-state.js';
 import type { StateFile } from '../state/state-file.js';
-import { atOnce } from './at-once.js';
-import { blocksProblem, keyOf, type LogMaking } from './making.js';
+import type { ClusterService } from './cluster-service.js';
+import { blocksProblem, keyOf, type LogFactory } from './log-factory.js';
 import { Preparation } from './preparation.js';
-import type { Served } from './served.js';
 
 export interface LogRestorerInit {
-  readonly making: LogMaking;
+  readonly factory: LogFactory;
   /** The logs that are served. */
   readonly logs: LogRegistry<Served>;
   /** What outlives this process. Null: nothing does, and no log is found. */
@@ -39,7 +38,7 @@ export class LogRestorer {
 
   constructor(init: LogRestorerInit) {
     this.#init = init;
-    this.#preparation = new Preparation(init.making, init.logger);
+    this.#preparation = new Preparation(init.factory, init.logger);
   }
 
   /**
@@ -66,7 +65,7 @@ export class LogRestorer {
       this.#unserved.set(keyOf(file.identity), file.identity.uuid);
       this.#queued.set(keyOf(file.identity), file);
     }
-    await atOnce(files, ({ identity }) => this.settled(identity));
+    await forEachLimited(files, ({ identity }) => this.settled(identity));
     this.#init.cluster?.logs.restored(new Set(this.#unserved.values()));
     this.#preparation.close();
   }
@@ -106,7 +105,7 @@ export class LogRestorer {
 
   #isClustered({ identity }: StateFile): boolean {
     try {
-      return this.#init.making.parse(identity.constructorText).clustered;
+      return this.#init.factory.parse(identity.constructorText).clustered;
     } catch {
       // The reason is logged when the log is to be served.
       return false;
@@ -129,7 +128,7 @@ export class LogRestorer {
     try {
       return this.#init.state?.peek() ?? [];
     } catch (cause) {
-      throw new LifecycleError('ERR_HANDOVER', `the daemon before this one serves on: ${reason(cause)}`, {
+      throw new LifecycleError('ERR_HANDOVER', `the daemon before this one serves on: ${errorText(cause)}`, {
         cause,
       });
     }
@@ -149,21 +148,21 @@ export class LogRestorer {
   }
 
   async #restore(file: StateFile): Promise<void> {
-    const { making, logs, logger } = this.#init;
+    const { factory, logs, logger } = this.#init;
     const { identity } = file;
     const { uuid, luidLow, luidHigh, reconnected } = identity;
     const name: LogName = { uuid, luidLow, luidHigh };
-    const parameters = making.parse(identity.constructorText);
+    const parameters = factory.parse(identity.constructorText);
     // By number, where the device has one: the kernel holds it, while a path may lead elsewhere by now.
     const opened =
       this.#preparation.take(identity) ??
-      (await making.open(
+      (await factory.open(
         name,
         parameters.device === null ? parameters : { ...parameters, device: identity.device },
         true,
       ));
-    const parts = making.partsOf(name, parameters, opened, reconnected);
-    const served = blocksProblem(parts, file) ?? making.kindOf(parameters).restore({ ...parts, file });
+    const parts = factory.partsOf(name, parameters, opened, reconnected);
+    const served = blocksProblem(parts, file) ?? factory.kindOf(parameters).restore({ ...parts, file });
     this.#unserved.delete(keyOf(name));
     if (typeof served === 'string') {
       file.discard();

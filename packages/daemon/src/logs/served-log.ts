@@ -1,33 +1,33 @@
+import { disbelief } from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
   DiskLog,
   Effects,
-  type ImageSubject,
-  type LegNote,
   type LogName,
   type LogParameters,
   type RecordedLegs,
   ReplyKind,
 } from '@dmlog/log';
+import type { ImageSubject, LegNote } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
-import type { MapperDevice } from '../device/mapper-control.js';
-import { firstEvents, judgeEvents, legFailure } from '../device/mirror-events.js';
-import type { LegKeeper } from '../legs/keeper.js';
-import { LogStandby } from '../legs/log-standby.js';
-import type { MemoryLegs } from '../legs/memory-legs.js';
-import { ServedLegs } from '../legs/served-legs.js';
-import { disbelief } from '../legs/words.js';
+import type { MapperDevice } from '../devices/mapper-control.js';
+import { firstEvents, judgeEvents, legFailure } from '../devices/mirror-events.js';
+import type { ImageStore, Legs } from '../devices/opened-store.js';
+import type { LegFailover } from '../failover/leg-failover.js';
+import { LogStandby } from '../failover/log-standby.js';
+import type { MemoryLegs } from '../failover/memory-legs.js';
+import { ServedLegs } from '../failover/served-legs.js';
 import { LocalReads } from '../read-path/local-reads.js';
 import type { LateValues } from '../requests/late-values.js';
-import { Unanswered } from '../requests/unanswered.js';
+import { Unanswered } from '../requests/owed-requests.js';
+import { type LateReply, newServedCounters, type Served } from '../requests/served.js';
 import type { Copier, CopierParts } from '../resync/copier.js';
 import { LocalResync } from '../resync/local-resync.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { EventWatch } from './event-watch.js';
 import { NameLookup } from './name-lookup.js';
-import { type ImageStore, type LateReply, type Legs, newServedCounters, type Served } from './served.js';
 
 /** Keeps a log's state for the next daemon. */
 export interface KeptLog {
@@ -53,7 +53,7 @@ interface ServedLogInit {
   /** Called if the mirror needs another table: at each RESUME, and when a restored log becomes ready. */
   onTableNeeded?: (served: ServedLog) => void;
   /** Exchanges the table when a leg dies. Null: that is left to the operator. */
-  keeper?: LegKeeper | null;
+  failover?: LegFailover | null;
   /** Records stale legs while no log device does. */
   memoryLegs?: MemoryLegs | null;
   /** The logs of all tables with this uuid. */
@@ -121,7 +121,7 @@ export class ServedLog implements Served, IoTable {
       standby: this.#standby,
       previous: () => this.#previous(),
       failedCopies: () => this.copier?.failedLegs ?? [],
-      keeper: init.keeper ?? null,
+      failover: init.failover ?? null,
       replyCount: init.replyCount,
     });
     this.#resync =
@@ -150,7 +150,7 @@ export class ServedLog implements Served, IoTable {
         'log device cannot be written: the kernel is told so at every FLUSH and holds or fails writes to this mirror; repair the device, then exchange the table: dmlogctl refresh',
       afterLoss: () =>
         `Regions written since stay dirty until another table has copied them, whatever the next flush says. Repair the leg, then exchange the table: dmlogctl refresh ${this.dmName ?? this.uuid}`,
-      onLoss: (say) => (this.#keeper === null ? say() : this.#keeper.suspect(this.#mirrorLegs, say)),
+      onLoss: (say) => (this.#failover === null ? say() : this.#failover.suspect(this.#mirrorLegs, say)),
       standby: this.#standby,
       logger: init.logger,
     });
@@ -161,8 +161,8 @@ export class ServedLog implements Served, IoTable {
     return this.log.parameters;
   }
 
-  get #keeper(): LegKeeper | null {
-    return this.#mirrorLegs.keeper;
+  get #failover(): LegFailover | null {
+    return this.#mirrorLegs.failover;
   }
 
   get imageKeeper(): object {
@@ -327,7 +327,7 @@ export class ServedLog implements Served, IoTable {
       legs,
       disk: this.#disk,
       memory: this.#memory,
-      mayLeave: () => this.#keeper !== null,
+      mayLeave: () => this.#failover !== null,
       findName: async () => (await findName?.().catch(() => null)) ?? this.dmName,
       previous: () => this.#previous(),
       isOpen: () => !this.#closed,
@@ -426,7 +426,7 @@ export class ServedLog implements Served, IoTable {
       // A kernel that reconnects has been using these legs.
       subjectOf: () => (disk.needsTable === 'reconnected' ? null : disk.parameters),
       judge:
-        this.#memory === null && this.#keeper === null
+        this.#memory === null && this.#failover === null
           ? null
           : async (isRead, check) => {
               const subject = await this.#mirrorLegs.judge(isRead, check);
@@ -443,7 +443,7 @@ export class ServedLog implements Served, IoTable {
     else if (errno === 0) {
       const { notBelieved: reason, needsTable } = disk.summary();
       // The keeper reports a wrong first leg.
-      if (reason != null && (this.#keeper === null || subject?.doubt?.rightFirst === undefined))
+      if (reason != null && (this.#failover === null || subject?.doubt?.rightFirst === undefined))
         this.#logger.error({ ...about, reason }, disbelief(reason, needsTable === 'first-leg'));
       this.#logger.info(
         { ...about, inSync: disk.inSyncCount, regions: disk.regionCount },

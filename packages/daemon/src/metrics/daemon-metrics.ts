@@ -1,9 +1,10 @@
 import { performance } from 'node:perf_hooks';
-import type { LoopDelays } from '../base/loop-delay.js';
-import type { Operable } from '../control/operable.js';
+import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/control';
+import { knowsRegions } from '@dmlog/control/internal';
+import type { Operable } from '../admin/operable.js';
+import type { LoopDelays } from '../base/ticker.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
-import { type ClusterStatus, type DaemonStatus, knowsRegions, type LogStatus } from '../status/schema.js';
 import { Metrics, type Sample } from './metrics.js';
 import {
   CLUSTER_GAUGES,

@@ -1,6 +1,6 @@
-import { SECTOR_BYTES } from '../device/sysfs.js';
-import { missingOf } from '../legs/status.js';
-import type { ClusterStatus, LogStatus } from '../status/schema.js';
+import { SECTOR_BYTES } from '@dmlog/base';
+import type { ClusterStatus, LogStatus } from '@dmlog/control';
+import { missingOf } from '@dmlog/control/internal';
 
 /** What {@link daemonMetrics} reads of a daemon's status, by name. docs/metrics.md has the same names. */
 

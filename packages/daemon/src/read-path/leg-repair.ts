@@ -1,14 +1,11 @@
+import { errorText, SECTOR_BYTES, sleep } from '@dmlog/base';
+import { alignedBuffer } from '@dmlog/block-device';
+import { BLOCK_BYTES, type LegPlace, piecesOf, type Range, unreadableOf } from '@dmlog/block-device/internal';
+import type { RepairStatus } from '@dmlog/control/internal';
 import type { Logger } from '../base/logging.js';
-import { alignedBuffer } from '../device/aligned.js';
-import { reason } from '../device/errors.js';
-import { type LegPlace, unreadableOf } from '../device/leg-io.js';
-import { SECTOR_BYTES } from '../device/sysfs.js';
-import type { DirectReads, Rewrite, Served } from '../logs/served.js';
-import { BLOCK_BYTES, piecesOf, type Range } from '../resync/copy-range.js';
-import { BUFFER_BYTES_MAX } from '../resync/copy-slots.js';
-import { Pace } from '../resync/pace.js';
-import type { RepairStatus } from '../status/schema.js';
-import type { ReadSite } from './site.js';
+import type { DirectReads, Rewrite, Served } from '../requests/served.js';
+import { BUFFER_BYTES_MAX, Pace } from '../resync/copy-limits.js';
+import type { ReadDevices } from './read-devices.js';
 
 /** A leg with more unreadable blocks than this at one time is dropped: 4 MiB. */
 export const BAD_BLOCKS_MAX = 1024;
@@ -21,7 +18,7 @@ const RETRY_MS_MAX = 600_000;
 export interface LegRepairInit {
   readonly uuid: string;
   readonly deviceNumber: string;
-  readonly site: Pick<ReadSite, 'mayUse'>;
+  readonly site: Pick<ReadDevices, 'mayUse'>;
   /** The log of the mirror's live table. */
   readonly live: () => Served | null;
   readonly withoutRequests: Rewrite['withoutRequests'];
@@ -99,10 +96,10 @@ export class LegRepair {
     this.#say('warn', 'has failed a read. Reads go to another leg, and the daemon looks for bad sectors');
     while (!this.#isClosed && (this.#bytesLeft > 0 || this.#bad.size > 0)) {
       const waitMs = await this.#step(buffer).catch((error: unknown) => {
-        logger.debug({ uuid, err: error }, `a repair has to wait: ${reason(error)}`);
+        logger.debug({ uuid, err: error }, `a repair has to wait: ${errorText(error)}`);
         return RETRY_MS;
       });
-      if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs).unref());
+      if (waitMs > 0) await sleep(waitMs, { ref: false });
     }
     this.isRunning = false;
   }
@@ -205,5 +202,37 @@ export class LegRepair {
 
   #say(level: 'warn' | 'error', what: string): void {
     this.#init.logger[level]({ uuid: this.#init.uuid, leg: this.#name }, `leg ${this.#name} ${what}`);
+  }
+}
+
+/** The repairs of one mirror's legs: those under way, and what the ended ones have counted. */
+export class Repairs {
+  readonly #init: Omit<LegRepairInit, 'deviceNumber'>;
+  /** By device number, in the order of the last failures. */
+  readonly #repairs = new Map<string, LegRepair>();
+
+  constructor(init: Omit<LegRepairInit, 'deviceNumber'>) {
+    this.#init = init;
+  }
+
+  /** The numbers of the legs under repair. The last has failed a read most recently. */
+  get legs(): string[] {
+    return [...this.#repairs].flatMap(([number, { isRunning }]) => (isRunning ? number : []));
+  }
+
+  get status(): RepairStatus[] {
+    return [...this.#repairs.values()].map(({ status }) => status);
+  }
+
+  /** The leg has failed a read. */
+  begin(deviceNumber: string): void {
+    const repair = this.#repairs.get(deviceNumber) ?? new LegRepair({ ...this.#init, deviceNumber });
+    this.#repairs.delete(deviceNumber);
+    this.#repairs.set(deviceNumber, repair);
+    repair.begin();
+  }
+
+  close(): void {
+    for (const repair of this.#repairs.values()) repair.close();
   }
 }

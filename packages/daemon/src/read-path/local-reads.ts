@@ -1,8 +1,7 @@
+import { openLegs, type Range } from '@dmlog/block-device/internal';
 import { type DirtyLog, DiskLog } from '@dmlog/log';
-import { openLegs } from '../device/leg-io.js';
-import type { ServedLegs } from '../legs/served-legs.js';
-import type { DirectReads, ReadVerdict, Rewrite, ServedCounters } from '../logs/served.js';
-import type { Range } from '../resync/copy-range.js';
+import type { ServedLegs } from '../failover/served-legs.js';
+import type { DirectReads, ReadVerdict, Rewrite, ServedCounters } from '../requests/served.js';
 import { regionsOf, unsure, verdictOf } from './verdict.js';
 
 /** What the log of one machine's mirror tells its read path, and does for it. */
@@ -18,10 +17,10 @@ export class LocalReads implements DirectReads {
   }
 
   verdict(): ReadVerdict {
-    const { keeper, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync } = this.#mirror;
+    const { failover, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync } = this.#mirror;
     const { needsTable } = this.#log.summary();
     // Without a keeper the record does not say which legs a copy has still to reach.
-    if (keeper === null && !(this.#log instanceof DiskLog && isInSync))
+    if (failover === null && !(this.#log instanceof DiskLog && isInSync))
       return unsure(
         'it is not in sync on a log device, and deadLegs or cluster.reload leave its legs to you',
       );

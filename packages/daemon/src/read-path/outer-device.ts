@@ -1,9 +1,9 @@
-import { loadCommand, mirrorNameOf, outerLine, resumeCommand } from '@dmlog/device-mapper';
+import { loadCommand, mirrorNameOf, outerLine, resumeCommand } from '@dmlog/device-mapper/internal';
 import type { Logger } from '../base/logging.js';
-import type { InspectedDevice } from '../device/mapper-control.js';
-import { inTurn } from '../legs/in-turn.js';
+import type { InspectedDevice } from '../devices/mapper-control.js';
+import { withDaemonLock } from '../devices/table-lock.js';
 import { sectorsOf } from './plan.js';
-import type { ReadSite } from './site.js';
+import type { ReadDevices } from './read-devices.js';
 
 /**
  * Gives the device that users open the length and the traits of the mirror below it. A device learns at its
@@ -13,7 +13,7 @@ import type { ReadSite } from './site.js';
  * The reload waits for writes that the mirror holds. False: somebody has suspended the device.
  */
 export async function followMirror(
-  site: ReadSite,
+  site: ReadDevices,
   { reads, writes }: { readonly reads: InspectedDevice; readonly writes: InspectedDevice },
   uuid: string,
   logger: Logger,
@@ -29,7 +29,7 @@ export async function followMirror(
     return outer.lines[0] === line && traits[0] === traits[1] ? null : outer;
   };
   if ((await outdated()) === null) return true;
-  return inTurn(site.lock, logger, uuid, async () => {
+  return withDaemonLock(site.lock, logger, uuid, async () => {
     const outer = await outdated();
     if (outer === null || outer.isSuspended) return outer === null;
     await site.actAlone(loadCommand(outer), `${line}\n`);

@@ -1,8 +1,9 @@
 /** Decides which table the device for a mirror's reads gets, and by which step. Pure. */
-import { indirectLine, legsIn, readsLine } from '@dmlog/device-mapper';
-import type { LegPlace } from '../device/leg-io.js';
-import type { InspectedDevice } from '../device/mapper-control.js';
-import type { ReadVerdict } from '../logs/served.js';
+import type { LegPlace } from '@dmlog/block-device/internal';
+import { legsIn } from '@dmlog/device-mapper';
+import { indirectLine, readsLine } from '@dmlog/device-mapper/internal';
+import type { InspectedDevice } from '../devices/mapper-control.js';
+import type { ReadVerdict } from '../requests/served.js';
 
 /** What the read path is to be. `line` is the table of its device. */
 export type WantedPath =

@@ -1,14 +1,15 @@
-import { innerUuid, loadCommand, parseMirrorStatus, resumeCommand } from '@dmlog/device-mapper';
+import { errorText } from '@dmlog/base';
+import type { ReadsStatus } from '@dmlog/control/internal';
+import { parseMirrorStatus } from '@dmlog/device-mapper';
+import { innerUuid, loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
-import { reason } from '../device/errors.js';
-import type { InspectedDevice } from '../device/mapper-control.js';
-import type { LateReply, Served } from '../logs/served.js';
-import type { ReadsStatus } from '../status/schema.js';
+import type { InspectedDevice } from '../devices/mapper-control.js';
+import type { LateReply, Served } from '../requests/served.js';
+import { Repairs } from './leg-repair.js';
 import { followMirror } from './outer-device.js';
 import { CLOSED, demotedIn, nextStep, pathOf, type WantedPath, wantedPath } from './plan.js';
-import { Repairs } from './repairs.js';
-import type { ReadSite } from './site.js';
+import type { ReadDevices } from './read-devices.js';
 
 /** Between two looks at the devices. */
 const LOOK_MS = 500;
@@ -20,7 +21,7 @@ const REFUSED_MS = 30_000;
 
 export interface ReadPathInit {
   readonly uuid: string;
-  readonly site: ReadSite;
+  readonly site: ReadDevices;
   /** The logs of the mirror's tables with direct reads. */
   readonly tables: () => readonly Served[];
   /** Another process may be about to take over, so nothing begins. */
@@ -41,7 +42,7 @@ export interface ReadPathInit {
  */
 export class ReadPath {
   readonly #init: ReadPathInit;
-  readonly #shell: ReturnType<ReadSite['openShell']>;
+  readonly #shell: ReturnType<ReadDevices['openShell']>;
   readonly #keys: { readonly uuid: string }[];
   readonly #repairs: Repairs;
   /** As of the last look, or of the command under way. Only this class makes a path direct. */
@@ -262,7 +263,7 @@ export class ReadPath {
 
   #failed(error: unknown): number {
     const { uuid, logger } = this.#init;
-    const problem = reason(error);
+    const problem = errorText(error);
     // A mirror that is removed takes its inner devices along.
     const isNews = problem !== this.#lastProblem && this.#live.length > 0;
     logger[isNews ? 'warn' : 'debug'](

@@ -1,23 +1,23 @@
+import type { ReadsStatus } from '@dmlog/control/internal';
 import type { LogRegistry } from '@dmlog/log';
 import { Errno, type FrameView } from '@dmlog/protocol';
-import { RefusedError } from '../device/opened-store.js';
-import type { Served } from '../logs/served.js';
-import type { ReadsStatus } from '../status/schema.js';
+import { RefusedError } from '../devices/opened-store.js';
+import type { Served } from '../requests/served.js';
+import type { ReadDevices } from './read-devices.js';
 import { ReadPath, type ReadPathInit } from './read-path.js';
-import type { ReadSite } from './site.js';
 
 export interface ReadPathsInit
   extends Pick<ReadPathInit, 'isPaused' | 'bytesPerSecond' | 'reply' | 'logger'> {
   readonly logs: LogRegistry<Served>;
   /** Called when the first mirror needs it. */
-  readonly openSite: () => ReadSite | null;
+  readonly openSite: () => ReadDevices | null;
 }
 
 /** The read paths of a daemon's mirrors, by the uuids of their logs. */
 export class ReadPaths {
   readonly #init: ReadPathsInit;
   readonly #paths = new Map<string, ReadPath>();
-  #site: ReadSite | null = null;
+  #site: ReadDevices | null = null;
   #isClosed = false;
 
   constructor(init: ReadPathsInit) {
@@ -29,7 +29,7 @@ export class ReadPaths {
   }
 
   /** Call it before a log with direct reads is made or found again. @throws RefusedError */
-  requireSite(): ReadSite {
+  requireSite(): ReadDevices {
     this.#site ??= this.#init.openSite();
     if (this.#site !== null) return this.#site;
     throw new RefusedError(

@@ -1,8 +1,9 @@
 /** What local and clustered logs share in their answers to a read path. Pure. */
+
+import { SECTOR_BYTES } from '@dmlog/base';
+import type { Range } from '@dmlog/block-device/internal';
 import type { DirtyLog, RecordedLegs } from '@dmlog/log';
-import { SECTOR_BYTES } from '../device/sysfs.js';
-import type { ReadVerdict } from '../logs/served.js';
-import type { Range } from '../resync/copy-range.js';
+import type { ReadVerdict } from '../requests/served.js';
 
 export const unsure = (why: string): ReadVerdict => ({ kind: 'unsure', why });
 

@@ -1,5 +1,5 @@
 import { ACK_BYTES, Errno, encodeAckInto } from '@dmlog/protocol';
-import { KERNEL_PORT } from './kernel-port.js';
+import { KERNEL_PORT } from './frame-fields.js';
 
 /**
  * This many requests before the last one seen may be owed an answer. Older ones are listed in `OwedAnswers`.

@@ -11,10 +11,10 @@ import {
   requestTypeName,
 } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
-import { ImageVerdict, settleImage } from '../logs/image-owner.js';
-import type { Served } from '../logs/served.js';
-import { KERNEL_PORT } from './kernel-port.js';
+import { KERNEL_PORT } from './frame-fields.js';
+import { ImageVerdict, settleImage } from './image-owner.js';
 import { ReadRuns } from './read-runs.js';
+import type { Served } from './served.js';
 
 /** Request types are 1 … 17; counters are kept for each. */
 const REQUEST_TYPES = 18;

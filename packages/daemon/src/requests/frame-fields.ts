@@ -50,3 +50,6 @@ export function uuidOf(bytes: Uint8Array, offset: number): string {
   const end = field.indexOf(0);
   return String.fromCharCode(...(end < 0 ? field : field.subarray(0, end)));
 }
+
+/** Netlink port of the kernel. Requests of user processes come from other ports. */
+export const KERNEL_PORT = 0;

@@ -1,6 +1,6 @@
 import type { Transport } from '@dmlog/connector';
 import { RequestType } from '@dmlog/protocol';
-import type { Served } from '../logs/served.js';
+import type { Served } from './served.js';
 
 /** A write asks IN_SYNC twice. A longer run comes from reads. */
 export const RUN_MIN = 8;

@@ -1,18 +1,7 @@
+import type { RequestTotals } from '@dmlog/control/internal';
 import { RequestType, requestTypeName } from '@dmlog/protocol';
 import type { DispatchCounters } from './dispatcher.js';
 import type { RequestObserver } from './request-observer.js';
-
-/** What `requests` answers: counters of one request type. */
-export interface RequestTotals {
-  readonly type: string;
-  readonly requests: number;
-  readonly errors: number;
-  /** The number of answers that were timed: all late ones, and a sample of the others. */
-  readonly timed: number;
-  readonly timedSeconds: number;
-  /** Timed answers by upper bound, see `boundsSeconds`; the last one has no bound. Not cumulative. */
-  readonly buckets: readonly number[];
-}
 
 /** Request types that were asked at all. */
 export function requestTotals({

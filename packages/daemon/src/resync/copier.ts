@@ -1,13 +1,4 @@
-import { type CoreLog, Effects } from '@dmlog/log';
-import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
-import type { Logger } from '../base/logging.js';
-import { type LegPlace, openLegs } from '../device/leg-io.js';
-import type { LateReply, ServedCopier } from '../logs/served.js';
-import type { LateValues } from '../requests/late-values.js';
-import type { CopyLimits } from './copy-limits.js';
-import type { CopyFailure } from './copy-range.js';
-import { CopyReport } from './copy-report.js';
-import { CopyRuns, type OpenLegs, type Run } from './copy-runs.js';
+import { type CopyFailure, type LegPlace, openLegs } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
   decodeResync,
@@ -17,7 +8,15 @@ import {
   ResyncMode,
   type ResyncState,
   withoutCopier,
-} from './resync-state.js';
+} from '@dmlog/legs/internal';
+import { type CoreLog, Effects } from '@dmlog/log';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import type { Logger } from '../base/logging.js';
+import type { LateValues } from '../requests/late-values.js';
+import type { LateReply, ServedCopier } from '../requests/served.js';
+import type { CopyLimits } from './copy-limits.js';
+import { CopyReport } from './copy-report.js';
+import { CopyRuns, type OpenLegs, type Run } from './copy-runs.js';
 
 /** What the copiers of one daemon share. */
 export interface CopierParts {

@@ -1,6 +1,5 @@
-import { readResyncThrottle } from '../device/sysfs.js';
-import { CopySlots } from './copy-slots.js';
-import { PAUSE_MS_MAX } from './pace.js';
+import { alignedBuffer } from '@dmlog/block-device';
+import { readResyncThrottle } from '@dmlog/block-device/internal';
 
 /** What the copiers of all mirrors share. */
 export class CopyLimits {
@@ -23,5 +22,81 @@ export class CopyLimits {
   async readPercent(): Promise<void> {
     this.#readAtMs = performance.now();
     this.#percent = await readResyncThrottle();
+  }
+}
+
+/** The most that one read or write of the copier carries. */
+export const BUFFER_BYTES_MAX = 2 ** 20;
+/** Copies of all mirrors that may be under way. Each holds a buffer, and threads of the pool. */
+const SLOTS = 16;
+/** So many of them are kept for regions that the kernel waits for. */
+const URGENT_SLOTS = 8;
+
+/** Bounds the copies of a daemon, and so their memory. */
+export class CopySlots {
+  /** Buffers are made when they are first needed, and kept. */
+  readonly #spare: Uint8Array[] = [];
+  readonly #waiting = new Set<() => void>();
+  #taken = 0;
+
+  /**
+   * A buffer for a copy of `bytes`, which may be shorter than that. Null: all slots are taken, and `onFree` is
+   * called once when a slot was given back.
+   */
+  take(bytes: number, isUrgent: boolean, onFree: () => void): Uint8Array | null {
+    if (this.#taken >= (isUrgent ? SLOTS : SLOTS - URGENT_SLOTS)) {
+      this.#waiting.add(onFree);
+      return null;
+    }
+    const size = Math.min(bytes, BUFFER_BYTES_MAX);
+    const spare = this.#spare.pop();
+    const buffer = spare !== undefined && spare.byteLength >= size ? spare : alignedBuffer(size);
+    this.#taken++;
+    return buffer;
+  }
+
+  /** Mirrors that wait get the slot in the order in which they have asked. */
+  give(buffer: Uint8Array): void {
+    this.#taken--;
+    this.#spare.push(buffer);
+    const waiting = [...this.#waiting];
+    this.#waiting.clear();
+    for (const onFree of waiting) onFree();
+  }
+}
+
+/** A limit that an operator has raised takes effect after this time at the latest. */
+export const PAUSE_MS_MAX = 1000;
+
+/** Keeps the background copies of one mirror within their limits. The caller brings the time. */
+export class Pace {
+  /** What was copied, and the limit has not allowed yet. */
+  #owedBytes = 0;
+  #atMs = 0;
+  #restsUntilMs = 0;
+
+  /** How long to wait before asking again; 0: a copy may begin. `bytesPerSecond` 0: no limit. */
+  waitMs(nowMs: number, bytesPerSecond: number): number {
+    const allowed = bytesPerSecond === 0 ? this.#owedBytes : ((nowMs - this.#atMs) * bytesPerSecond) / 1000;
+    this.#owedBytes = Math.max(0, this.#owedBytes - allowed);
+    this.#atMs = nowMs;
+    const owedMs = this.#owedBytes === 0 ? 0 : (this.#owedBytes * 1000) / bytesPerSecond;
+    return Math.ceil(Math.min(PAUSE_MS_MAX, Math.max(owedMs, this.#restsUntilMs - nowMs)));
+  }
+
+  /** A copy begins, right after {@link waitMs} has said 0. */
+  began(bytes: number): void {
+    this.#owedBytes += bytes;
+  }
+
+  /** A copy has ended that a read or write waited for. The next is likely to follow, and comes first. */
+  endedUrgent(beganMs: number, nowMs: number): void {
+    this.#restsUntilMs = Math.max(this.#restsUntilMs, nowMs + Math.min(PAUSE_MS_MAX, nowMs - beganMs));
+  }
+
+  /** A background copy has ended. Copies may take `percent` of the time. */
+  ended(beganMs: number, nowMs: number, percent: number): void {
+    const restMs = (nowMs - beganMs) * (100 / Math.max(1, Math.min(100, percent)) - 1);
+    this.#restsUntilMs = Math.max(this.#restsUntilMs, nowMs + Math.min(PAUSE_MS_MAX, restMs));
   }
 }

@@ -1,8 +1,6 @@
+import { errorText, SECTOR_BYTES } from '@dmlog/base';
+import type { CopyFailure, LegIo, Range } from '@dmlog/block-device/internal';
 import type { Logger } from '../base/logging.js';
-import { reason } from '../device/errors.js';
-import type { LegIo } from '../device/leg-io.js';
-import { SECTOR_BYTES } from '../device/sysfs.js';
-import type { CopyFailure, Range } from './copy-range.js';
 
 /** A disk that fails all reads must not fill the journal. */
 const REWRITES_LOGGED_FIRST = 10;
@@ -37,14 +35,16 @@ export class CopyReport {
 
   failed(failure: CopyFailure): void {
     if (failure.kind === 'read')
-      this.#stop(`no complete leg can read ${sectorsOf(failure.range)} (${reason(failure.error)})`);
+      this.#stop(`no complete leg can read ${sectorsOf(failure.range)} (${errorText(failure.error)})`);
     else if (failure.kind === 'write')
-      this.#stop(`leg ${failure.legs.map(nameOf).join(' and ')} failed a write (${reason(failure.error)})`);
+      this.#stop(
+        `leg ${failure.legs.map(nameOf).join(' and ')} failed a write (${errorText(failure.error)})`,
+      );
   }
 
   /** `error` null: the table is of a kind that the kernel copies. */
   notOpened(error: unknown, isHalted: boolean): void {
-    if (isHalted) this.#stop(`the legs cannot be opened${error === null ? '' : ` (${reason(error)})`}`);
+    if (isHalted) this.#stop(`the legs cannot be opened${error === null ? '' : ` (${errorText(error)})`}`);
     else if (error !== null)
       this.#logger.warn({ uuid: this.#uuid, err: error }, 'the legs cannot be opened: the kernel copies');
   }

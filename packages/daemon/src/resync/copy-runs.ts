@@ -1,9 +1,7 @@
+import { SECTOR_BYTES } from '@dmlog/base';
+import { BLOCK_BYTES, type CopyFailure, type CopyJob, copyRange } from '@dmlog/block-device/internal';
 import type { CoreLog } from '@dmlog/log';
-import { SECTOR_BYTES } from '../device/sysfs.js';
-import type { CopyLimits } from './copy-limits.js';
-import { BLOCK_BYTES, type CopyFailure, type CopyJob, copyRange } from './copy-range.js';
-import { BUFFER_BYTES_MAX } from './copy-slots.js';
-import { Pace } from './pace.js';
+import { BUFFER_BYTES_MAX, type CopyLimits, Pace } from './copy-limits.js';
 
 /** Background copies of one mirror that are under way: some read while others write. */
 const BACKGROUND_RUNS = 3;

@@ -1,23 +1,29 @@
+import { withTimeout } from '@dmlog/base';
+import type { LegPlace } from '@dmlog/block-device/internal';
+import {
+  BY_KERNEL,
+  describes,
+  FROM_FIRST_LEG,
+  planResync,
+  ResyncMode,
+  suitsCopier,
+} from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
   DiskLog,
   type Effects,
   type ImageRecord,
-  type ImageSubject,
-  judgeRecord,
   type RecordedLegs,
   readImageRecord,
 } from '@dmlog/log';
-import { within } from '../base/within.js';
-import type { LegPlace } from '../device/leg-io.js';
-import { mayWriteLegs } from '../device/store.js';
-import { wakeMirror } from '../device/wake-mirror.js';
-import { describes } from '../legs/plan.js';
-import type { ServedLegs } from '../legs/served-legs.js';
-import type { Legs, Served } from '../logs/served.js';
+import { type ImageSubject, judgeRecord } from '@dmlog/log/internal';
+import type { Legs } from '../devices/opened-store.js';
+import { mayWriteLegs } from '../devices/store.js';
+import { wakeMirror } from '../devices/wake-mirror.js';
+import type { ServedLegs } from '../failover/served-legs.js';
+import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit } from './copier.js';
-import { BY_KERNEL, FROM_FIRST_LEG, planResync, ResyncMode, suitsCopier } from './resync-state.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
 const LEARN_MS_MAX = 5000;
@@ -92,13 +98,13 @@ export class LocalResync {
   restored(): void {
     const { mirror, uuid } = this.#init;
     if (this.copier.nextRegion !== null)
-      void mirror.keeper?.askLiveLog(uuid, () => this.copier.deviceIsResumed());
+      void mirror.failover?.askLiveLog(uuid, () => this.copier.deviceIsResumed());
   }
 
   /** A kernel that has reconnected may be writing regions that are out of sync. */
   get #isWanted(): boolean {
     const log = this.#log;
-    return this.#init.mirror.keeper !== null && log.needsTable === null && suitsCopier(log.parameters);
+    return this.#init.mirror.failover !== null && log.needsTable === null && suitsCopier(log.parameters);
   }
 
   /** Of a disk log. Under `handle_errors` no write is acknowledged that a leg has failed. */
@@ -122,10 +128,10 @@ export class LocalResync {
 
   async #findLegs(): Promise<readonly LegPlace[] | null> {
     const { mirror, legs, uuid } = this.#init;
-    if (legs === null) await within(mirror.learn(), LEARN_MS_MAX);
+    if (legs === null) await withTimeout(mirror.learn(), LEARN_MS_MAX);
     const found = legs === null ? null : ((await legs.survey?.(uuid)) ?? []);
-    const { recorded, keeper, facts } = mirror;
-    if (recorded === null || keeper === null || facts.rightFirst !== null) return null;
+    const { recorded, failover, facts } = mirror;
+    if (recorded === null || failover === null || facts.rightFirst !== null) return null;
     const places = placesOf(recorded);
     if (found !== null) return describes(recorded, found) ? places : null;
     return places !== null && !mirror.acknowledgesFailed && (await mayWriteLegs(places)) ? places : null;

@@ -1,8 +1,7 @@
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { reason } from '../device/errors.js';
-import type { IoctlBinding } from '../device/mapper-control.js';
+import { errorText } from '@dmlog/base';
 
 /** Memory that outlives the process: see native/dmlog_mapping.c. */
 export interface MappingBinding {
@@ -38,8 +37,13 @@ export function loadMappingBinding(root?: string): MappingBinding & IoctlBinding
     try {
       return require(candidate) as MappingBinding & IoctlBinding;
     } catch (cause) {
-      failures.push(reason(cause).split('\n')[0] as string);
+      failures.push(errorText(cause).split('\n')[0] as string);
     }
   }
   throw new Error(`no addon for ${target}: ${failures.join('; ')}; build it: node native/build.mjs`);
+}
+
+/** What is needed of the addon: one ioctl on the thread pool, `done` called with 0 or a positive errno. */
+export interface IoctlBinding {
+  ioctl(fd: number, request: number, bytes: Uint8Array, done: (errno: number) => void): void;
 }

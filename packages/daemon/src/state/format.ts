@@ -14,8 +14,9 @@
  * changed in place, through shared memory, and have their own integrity checks. The byte order is the host's,
  * because the file is valid for one boot of one machine.
  */
+
 import { crc32 } from 'node:zlib';
-import { CONTROL_BYTES } from '@dmlog/log';
+import { CONTROL_BYTES } from '@dmlog/log/internal';
 import * as z from 'zod';
 
 export const STATE_VERSION = 1;

@@ -12,9 +12,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { freshControl, LOGS_MAX, type LogName } from '@dmlog/log';
+import { errorText, systemCode } from '@dmlog/base';
+import type { LogName } from '@dmlog/log';
+import { freshControl, LOGS_MAX } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
-import { reason, systemCode } from '../device/errors.js';
 import { loadMappingBinding, type MappingBinding } from './binding.js';
 import {
   decodeIdentity,
@@ -23,8 +24,8 @@ import {
   type LogIdentity,
   STATE_VERSION,
 } from './format.js';
-import { KeptNote } from './kept-note.js';
 import { OwedAnswers } from './owed-answers.js';
+import { RuntimeRecord } from './runtime-record.js';
 import { StateFile } from './state-file.js';
 
 const DIRECTORY = 'state';
@@ -161,8 +162,8 @@ export class RuntimeState {
   }
 
   /** What a clustered log keeps about `topic`, for all its tables. A program's own state may lack this. */
-  note?(uuid: string, topic: 'fencing' | 'legs'): KeptNote {
-    return new KeptNote(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
+  note?(uuid: string, topic: 'fencing' | 'legs'): RuntimeRecord {
+    return new RuntimeRecord(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
   }
 
   #create(path: string, identity: Omit<LogIdentity, 'bootId'>): StateFile {
@@ -200,7 +201,7 @@ export class RuntimeState {
     try {
       unlinkSync(path);
     } catch (error) {
-      this.#logger.warn({ path, err: error }, `it cannot be removed either: ${reason(error)}`);
+      this.#logger.warn({ path, err: error }, `it cannot be removed either: ${errorText(error)}`);
     }
   }
 

@@ -1,8 +1,7 @@
 import { closeSync, fstatSync, ftruncateSync, openSync, statSync, unlinkSync } from 'node:fs';
+import { errorText, readLimitedFile } from '@dmlog/base';
 import type { LogMemory } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
-import { readLimitedFile } from '../config/limited-file.js';
-import { reason } from '../device/errors.js';
 import type { MappingBinding } from './binding.js';
 import { HEAD_BYTES, IDENTITY_AREA_BYTES, type LogIdentity } from './format.js';
 
@@ -49,7 +48,7 @@ export class StateFile {
     try {
       return this.#map(null, false);
     } catch (error) {
-      return reason(error);
+      return errorText(error);
     }
   }
 

@@ -1,4 +1,4 @@
-import type { ClusterStatus, DaemonStatus, LogStatus } from '../../src/index.js';
+import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/control';
 
 export const LOG: LogStatus = {
   uuid: 'LVM-abc',

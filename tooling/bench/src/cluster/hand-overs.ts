@@ -1,7 +1,7 @@
 import { closeSync, constants, openSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { DaemonStatus } from '@dmlog/control';
 import { type Cluster, startCluster } from '@dmlog/corosync-lab';
-import type { DaemonStatus } from '@dmlog/daemon';
 import { judgeHandOvers, Line, underLoad, type Waits } from '../hand-overs.js';
 import { allowedCpus, compileNative } from '../native.js';
 import { ensureCacheDirectory } from '../paths.js';

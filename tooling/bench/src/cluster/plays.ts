@@ -1,6 +1,6 @@
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { alignedBuffer } from '@dmlog/daemon';
+import { alignedBuffer } from '@dmlog/block-device';
 import { RequestType } from '@dmlog/protocol';
 import type { Summary } from '../driver.js';
 import { summarize } from '../statistics.js';

@@ -2,8 +2,9 @@
  * `bench.js [files|gfs2|machine|cluster|rebuild] [--rounds N]`: what mirrors cost on real kernels, beside md
  * and by who keeps their log. `DMLOG_CMIRRORD` adds the reference daemon.
  */
+
 import { parseArgs } from 'node:util';
-import { formatTable } from '@dmlog/daemon';
+import { formatTable } from '@dmlog/control/internal';
 import { bootCluster } from '../cluster.js';
 import { startClusterd } from '../clusterd.js';
 import { CMIRRORD, startCmirrord } from '../cmirrord.js';

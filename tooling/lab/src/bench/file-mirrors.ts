@@ -1,6 +1,7 @@
 /** The mirrors below the file systems of a benchmark. All are up at once, on slices of three disks. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { DaemonStatus } from '@dmlog/daemon';
+import type { DaemonStatus } from '@dmlog/control';
 import { STATUS_POLL_MS } from '../constants.js';
 import type { Daemon } from '../daemon.js';
 import { type Disk, disk } from '../disk.js';

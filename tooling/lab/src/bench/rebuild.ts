@@ -1,4 +1,5 @@
 /** The rebuild of a leg beside md raid1: how fast it is, and what is left for programs meanwhile. */
+
 import { disk } from '../disk.js';
 import { fioCommand, fioResult } from '../fio.js';
 import type { Lab } from '../lab.js';

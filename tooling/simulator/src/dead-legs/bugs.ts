@@ -5,7 +5,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: record a stale leg after the acknowledgement',
     seed: 1_000_002,
-    file: 'packages/daemon/src/legs/keeper.ts',
+    file: 'packages/daemon/src/failover/leg-failover.ts',
     on: 'dead legs',
     find: '    if (!(await mirror.record(plan.record)))',
     replace: '    mirror.failuresNoted();\n    if (!(await mirror.record(plan.record)))',
@@ -29,7 +29,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: let the kernel write one leg after a failed resync',
     seed: 1_000_293,
-    file: 'packages/daemon/src/resync/resync-state.ts',
+    file: 'packages/legs/src/resync-state.ts',
     on: 'dead legs',
     find: 'isHalted ? ResyncMode.HALTED',
     replace: 'false ? ResyncMode.HALTED',
@@ -45,7 +45,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: take a stale leg for a source',
     seed: 1_000_205,
-    file: 'packages/daemon/src/resync/resync-state.ts',
+    file: 'packages/legs/src/resync-state.ts',
     on: 'dead legs',
     find: 'entry?.staleSince === null &&',
     replace: 'entry !== undefined &&',
@@ -85,7 +85,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: "legs: take a new leg for a dead leg's return (cluster)",
     seed: 3_000_001,
-    file: 'packages/daemon/src/cluster-legs/leader.ts',
+    file: 'packages/daemon/src/cluster/legs/leader.ts',
     on: 'shared dead legs',
     find: "copy === 'all')",
     replace: "copy === 'all' && legs.missing.length === 0)",
@@ -101,7 +101,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: stay out of the group after a restart during a halt',
     seed: 3_000_011,
-    file: 'packages/daemon/src/cluster-legs/follower.ts',
+    file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
     find: 'steering.joinsSuspended = this.isHalted;',
     replace: '',
@@ -109,7 +109,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: keep the old device of a disk that was plugged again (cluster)',
     seed: 3_000_271,
-    file: 'packages/daemon/src/cluster-legs/follower.ts',
+    file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
     find: 'const needsPulled = this.#hasPulled &&',
     replace: 'const needsPulled = false &&',

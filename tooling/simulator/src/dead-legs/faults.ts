@@ -1,4 +1,4 @@
-import { isCopying } from '@dmlog/log';
+import { isCopying } from '@dmlog/log/internal';
 import type { Disk } from './disk.js';
 import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';

@@ -7,7 +7,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
     seed: 4_000_041,
-    file: 'packages/daemon/src/cluster-log/pact.ts',
+    file: 'packages/legs/src/cluster/outage-agreement.ts',
     on,
     find: 'nodes?.every((nodeId) => words.has',
     replace: 'nodes?.some((nodeId) => words.has',

@@ -1,12 +1,5 @@
-import {
-  acknowledgesWithout,
-  innerName,
-  innerUuid,
-  legsIn,
-  logArguments,
-  type MirrorLine,
-  parseMirrorLine,
-} from '@dmlog/device-mapper';
+import { legsIn, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
+import { acknowledgesWithout, innerName, innerUuid, logArguments } from '@dmlog/device-mapper/internal';
 import { Errno } from '@dmlog/protocol';
 import { SimulationFailure } from '../failure.js';
 import type { Bio } from '../kernel/bio.js';

@@ -1,19 +1,25 @@
-import { ControlError, currentBoot, findLeg, operatorMethods, withPluggedLegs } from '@dmlog/daemon';
+import { currentBoot, findLeg } from '@dmlog/block-device/internal';
+import { ControlError } from '@dmlog/control';
+import { operatorMethods } from '@dmlog/daemon/internal';
 import {
   completeLegsFirst,
-  dropStandIn,
   exchangeTable,
   formatMirrorLine,
-  indirectLine,
-  makeStandIn,
-  outerLine,
   parseMirrorStatus,
   readDevice,
   reloadMirrors,
-  withDirectReads,
   withLegs,
 } from '@dmlog/device-mapper';
-import { orderLegs, readImageRecord } from '@dmlog/log';
+import {
+  dropStandIn,
+  indirectLine,
+  makeStandIn,
+  outerLine,
+  withDirectReads,
+} from '@dmlog/device-mapper/internal';
+import { readImageRecord } from '@dmlog/log';
+import { orderLegs } from '@dmlog/log/internal';
+import { withPluggedLegs } from '@dmlog/mirrors/internal';
 import { EMPTY } from '../legs.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { LOG_NUMBER, MIRROR_NUMBER, READS_NUMBER } from '../system/system.js';

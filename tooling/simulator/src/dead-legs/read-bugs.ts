@@ -39,12 +39,12 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: gain a leg before the copy has ended (cluster)',
     seed: 3_000_003,
-    file: 'packages/daemon/src/cluster-legs/shared-reads.ts',
+    file: 'packages/daemon/src/cluster/legs/shared-reads.ts',
     on: 'shared dead legs',
     needs: isDirect,
-    find: '    if (care.mayHaveFailedLeg) return',
+    find: '    if (coordinator.mayHaveFailedLeg) return',
     replace: `    const devices = recorded.devices.map((leg) => ({ ...leg, staleSince: null }));
-    if (!care.mayHaveFailedLeg) return verdictOf({ ...recorded, devices }, null);
+    if (!coordinator.mayHaveFailedLeg) return verdictOf({ ...recorded, devices }, null);
     return`,
   },
   {
@@ -86,7 +86,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: let the kernel forget a failed fsync after a restart',
     seed: 1_002_967,
-    file: 'packages/daemon/src/legs/served-legs.ts',
+    file: 'packages/daemon/src/failover/served-legs.ts',
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.haveCaches && world.shares.fsyncs > 0.5 && world.meetsResyncs,
     find: 'this.#areLettersDue = isFoundAgain &&',

@@ -1,4 +1,5 @@
-import { innerName, legsIn } from '@dmlog/device-mapper';
+import { legsIn } from '@dmlog/device-mapper';
+import { innerName } from '@dmlog/device-mapper/internal';
 import type { Bio } from '../kernel/bio.js';
 import type { Kernel } from '../kernel/kernel.js';
 import { type Body, Thread, ThreadState } from '../kernel/thread.js';

@@ -1,5 +1,5 @@
 import type { ServeParts } from '@dmlog/daemon';
-import { innerUuid } from '@dmlog/device-mapper';
+import { innerUuid } from '@dmlog/device-mapper/internal';
 import { MIRROR_NUMBER, READS_NUMBER, type SystemUser } from '../system/system.js';
 import { DmsetupError, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
 import type { Mapper } from './mapper.js';

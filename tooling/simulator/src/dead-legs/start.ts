@@ -1,7 +1,9 @@
 /** With which legs the operator starts the mirror. */
-import type { NamedLeg } from '@dmlog/daemon';
-import { type ImageRecord, orderLegs, writeImageRecord } from '@dmlog/log';
-import { chooseLegs, recordWithout } from '@dmlog/mirrors';
+
+import type { NamedLeg } from '@dmlog/block-device/internal';
+import { chooseLegs, recordWithout } from '@dmlog/legs';
+import { type ImageRecord, writeImageRecord } from '@dmlog/log';
+import { orderLegs } from '@dmlog/log/internal';
 import type { Disk, DiskPath } from './disk.js';
 import type { Site } from './site.js';
 

@@ -64,3 +64,6 @@ export function rm(path: string): Promise<void> {
   const { files } = caller().system;
   return caller().later(() => void files.delete(path));
 }
+
+/** What this file does not replace is the real thing. */
+export * from '@dmlog/base';

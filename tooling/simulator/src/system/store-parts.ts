@@ -1,5 +1,7 @@
 /** In the place of the parts of the daemon's `device/store.ts` that need a real kernel. */
-import type { Dmsetup, MapperDevice } from '@dmlog/daemon';
+
+import type { MapperDevice } from '@dmlog/daemon/internal';
+import type { Dmsetup } from '@dmlog/device-mapper';
 import { LOG_BLOCK_BYTES } from '../log-disk.js';
 import { FAILURE, writeBlocks } from '../store-io.js';
 import { caller, LOG_NUMBER, READS_NUMBER, type System } from './system.js';
@@ -74,3 +76,6 @@ export class LogDevice {
 
   async close(): Promise<void> {}
 }
+
+/** What this file does not replace is the real thing. */
+export * from '@dmlog/block-device';

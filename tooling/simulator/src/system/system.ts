@@ -2,7 +2,8 @@
  * Linux below a daemon, as far as the daemon's code for legs and log devices uses it. In the bundle the other
  * files of this folder stand in for the modules that call the real one.
  */
-import type { MapperDevice } from '@dmlog/daemon';
+
+import type { MapperDevice } from '@dmlog/daemon/internal';
 import type { BlockWrite, LogDisk } from '../log-disk.js';
 import type { Random } from '../random.js';
 import type { StoreIo } from '../store-io.js';

@@ -1,0 +1,108 @@
+import { existsSync } from 'node:fs';
+import { errorText } from '@dmlog/base';
+import type { Connection, DaemonStatus, DeclaredMirror } from '@dmlog/control';
+import { goneDevices } from '@dmlog/daemon/internal';
+import { allTables, type Dmsetup } from '@dmlog/device-mapper';
+import { mirrorNameOf, parseDevices, uuidsOf } from '@dmlog/device-mapper/internal';
+import { inTime, lookAtDeclared, lookAtMirrors, type MirrorView } from '@dmlog/mirrors/internal';
+import type { Environment } from '../shell/environment.js';
+
+/** A device-mapper device of any kind. */
+export interface DeviceState {
+  readonly name: string;
+  readonly isSuspended: boolean;
+  /** A table is loaded and waits for a resume. */
+  readonly hasLoadedTable: boolean;
+}
+
+export interface KernelFacts {
+  /** The mirrors with a userspace log. Without a daemon they have no legs: the kernel would wait for it. */
+  readonly mirrors: readonly MirrorView[];
+  readonly devices: readonly DeviceState[];
+}
+
+/** What daemon and kernel say. Each is asked once, and all checks of `doctor` share the answers. */
+export interface Facts {
+  readonly program: string;
+  /** Null: no daemon answers, for the reason `daemonError`. */
+  readonly status: DaemonStatus | null;
+  readonly daemonError?: string;
+  /** Null: dmsetup does not answer, for the reason `kernelError`. */
+  readonly kernel: KernelFacts | null;
+  readonly kernelError?: string;
+  /** Null: the declarations cannot be listed, for the reason `declaredError`. */
+  readonly declared: readonly DeclaredMirror[] | null;
+  readonly declaredError?: string;
+}
+
+/** Never rejects, and ends while daemon, kernel or a device hang. */
+export async function gatherFacts(connection: Connection, environment: Environment): Promise<Facts> {
+  const daemon = await connection.status().then(
+    ({ status }) => ({ status }),
+    (error: Error) => ({ status: null, daemonError: error.message }),
+  );
+  const kernel = await askKernel(environment, daemon.status).then(
+    (answer) => ({ kernel: answer }),
+    (error: unknown) => ({ kernel: null, kernelError: errorText(error) }),
+  );
+  const declared = await lookAtDeclared(environment).then(
+    (answer) => ({ declared: answer }),
+    (error: unknown) => ({ declared: null, declaredError: errorText(error) }),
+  );
+  const status =
+    daemon.status && (await withGoneDevices(daemon.status, kernel.kernel?.mirrors ?? [], environment));
+  return { program: connection.program, ...daemon, status, ...kernel, ...declared };
+}
+
+/** Adds the devices that went since the daemon's last look. An older daemon does not look at all. */
+async function withGoneDevices(
+  status: DaemonStatus,
+  mirrors: readonly MirrorView[],
+  { sysfsRoot }: Environment,
+): Promise<DaemonStatus> {
+  if (!existsSync(`${sysfsRoot}/dev/block`)) return status;
+  const logs = status.logs.map(async (log) => {
+    const known = log.deviceFaults ?? [];
+    const places = mirrors
+      .filter(({ uuid }) => uuid === log.uuid && log.state === 'live')
+      .flatMap((mirror) => [
+        ...mirror.legs.map(({ device }) => ({ role: 'leg', device })),
+        ...(mirror.log?.device == null ? [] : [{ role: 'log', device: mirror.log.device }]),
+      ])
+      .filter(({ device }) => known.every((fault) => fault.device !== device));
+    return { ...log, deviceFaults: [...known, ...(await goneDevices(places, sysfsRoot).catch(() => []))] };
+  });
+  return { ...status, logs: await Promise.all(logs) };
+}
+
+async function askKernel(environment: Environment, status: DaemonStatus | null): Promise<KernelFacts> {
+  const { dmsetup } = environment;
+  const mirrors =
+    status === null ? await listMirrors(dmsetup) : await lookAtMirrors(environment, status.logs);
+  const listing = await inTime(
+    dmsetup(['info', '-c', '--noheadings', '--separator', ' ', '-o', 'attr,name']),
+  );
+  // "LIsw m": a live table, an inactive table, suspended, writable.
+  const devices = [...listing.matchAll(/^[L-]([I-])([s-])[rw] (.+)$/gm)].map(
+    ([, loaded, suspended, name = '']) => ({
+      name,
+      isSuspended: suspended === 's',
+      hasLoadedTable: loaded === 'I',
+    }),
+  );
+  return { mirrors, devices };
+}
+
+/** Reads tables only. The kernel needs no daemon for that. */
+async function listMirrors(dmsetup: Dmsetup): Promise<MirrorView[]> {
+  return parseDevices(await inTime(allTables(dmsetup))).flatMap(({ name, lines }) =>
+    uuidsOf(lines).map((uuid) => ({
+      name: mirrorNameOf(name),
+      uuid,
+      legs: [],
+      holdsWrites: true,
+      lacksLeg: false,
+      log: null,
+    })),
+  );
+}

@@ -1,0 +1,147 @@
+/** Judges the mirrors of a machine. Pure: the facts come in, findings go out. */
+
+import { conditionOf, type LogStatus } from '@dmlog/control';
+import { downTroubles, fencingTroubles } from '@dmlog/control/internal';
+import { innerName, mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { mirrorWord, shellWord } from '@dmlog/mirrors/internal';
+import type { Facts } from './facts.js';
+import { LOG_PROBLEMS, type LogFacts, type Problem } from './logs.js';
+import type { ProcessFinding } from './process.js';
+import { readNotes } from './reads.js';
+
+/** The problems that belong to no single log, by their codes. {@link LOG_PROBLEMS} has the others. */
+export const MACHINE_PROBLEMS = {
+  'no-daemon': ({ status, daemonError = '', kernel }) => {
+    if (status !== null) return [];
+    const waiting =
+      [...new Set(kernel?.mirrors.map(({ name }) => name))].join(', ') || 'mirrors with its logs';
+    return [[daemonError, `start singled or clusterd; writes to ${waiting} wait until then`]];
+  },
+  'no-dmsetup': ({ kernel, kernelError }) =>
+    kernel === null
+      ? [
+          [
+            `the kernel does not tell how the legs are: ${kernelError}`,
+            'run this as root, with dmsetup installed and, in a cluster, with quorum',
+          ],
+        ]
+      : [],
+  'log-unknown': ({ status, kernel }) =>
+    (kernel?.mirrors ?? [])
+      .filter(({ uuid }) => status?.logs.every((log) => log.uuid !== uuid))
+      .map(({ name, uuid }) => [
+        `the kernel has the mirror ${name}, and the daemon does not know its log (${uuid}): I/O to it waits`,
+        "the kernel offers the log again by itself; if this lasts, the daemon's log says why it refuses",
+      ]),
+  'half-made': (facts) =>
+    halfMade(facts).map((name) => [
+      `a command has left the devices of ${name} half made, so its I/O may wait`,
+      `if no command is at work on it: dmlogctl adjust ${shellWord(name)}; if it is not declared: dmlogctl mirror remove ${shellWord(name)}`,
+    ]),
+  down: ({ declared }) => downTroubles(declared ?? []).map(({ what, advice }) => [what, advice]),
+  'no-declarations': ({ declared, declaredError }) =>
+    declared === null
+      ? [
+          [
+            `it is not known whether the declared mirrors are up: ${declaredError}`,
+            'run this as root, with sysfs mounted',
+          ],
+        ]
+      : [],
+} satisfies Record<string, (facts: Facts) => Problem[]>;
+
+/** Mirrors with inner devices that lack one of their three devices, or whose log is not on the inner one. */
+function halfMade({ kernel, status }: Facts): string[] {
+  const names = kernel?.devices.map(({ name }) => name) ?? [];
+  const stacks = new Set(names.filter((name) => mirrorNameOf(name) !== name).map(mirrorNameOf));
+  return [...stacks].filter((name) => {
+    const uuid = kernel?.mirrors.find((mirror) => mirror.name === name)?.uuid;
+    const isPlain = status?.logs.some((log) => log.uuid === uuid && log.reads === undefined) === true;
+    const parts = [name, innerName(name, 'reads'), innerName(name, 'writes')];
+    return uuid === undefined || isPlain || !parts.every((part) => names.includes(part));
+  });
+}
+
+/** One problem for each way in which a mirror is down, degraded, in doubt or waiting. */
+export function mirrorFindings(facts: Facts): ProcessFinding[] {
+  const { program, status } = facts;
+  const all = status?.logs ?? [];
+  const leftOver = all.filter((log) => isLeftOver(log, facts));
+  const logs = all
+    .filter((log) => !leftOver.includes(log))
+    .map((log) => logFacts(log, facts))
+    // What helps a table that is loaded or suspended would be wrong for these.
+    .filter(({ log }) => !halfMade(facts).includes(log.dmName ?? ''));
+  const problems = distinct([...problemsOf(MACHINE_PROBLEMS, facts), ...logs.flatMap(logProblems)]);
+  const found: ProcessFinding[] = [];
+  if (status !== null)
+    found.push(['ok', `${program} ${status.version} answers (pid ${status.pid}), ${all.length} logs`, '']);
+  if (logs.length > 0 && problems.length === 0) found.push(['ok', 'all legs are alive and in sync', '']);
+  return [
+    ...found,
+    ...problems,
+    ...distinct(notes(logs, leftOver)),
+    ...readNotes(logs.map(({ log }) => log)),
+  ];
+}
+
+function problemsOf<Seen>(table: Record<string, (seen: Seen) => Problem[]>, seen: Seen): ProcessFinding[] {
+  return Object.entries(table).flatMap(([code, find]) =>
+    find(seen).map(([what, advice]): ProcessFinding => ['problem', what, advice, code]),
+  );
+}
+
+/** A log that `status` does not call ok is a problem, also where the table has no row for its state. */
+function logProblems(facts: LogFacts): ProcessFinding[] {
+  const found = problemsOf(LOG_PROBLEMS, facts);
+  const { level, text } = conditionOf(facts.log);
+  if (found.length > 0 || level === 'good') return found;
+  return [
+    ['problem', `${facts.title}: ${text}`, "see dmlogctl status --wide, and the daemon's log", 'other'],
+  ];
+}
+
+function logFacts(log: LogStatus, { status, kernel }: Facts): LogFacts {
+  const mirrors = kernel?.mirrors.filter(({ uuid }) => uuid === log.uuid) ?? [];
+  // The daemon suspends the device for reads by itself.
+  const names = mirrors.flatMap(({ name }) => [name, innerName(name, 'writes')]);
+  const dmName = log.dmName ?? mirrors[0]?.name ?? null;
+  return {
+    log: { ...log, dmName },
+    logs: status?.logs ?? [],
+    mirrors,
+    devices: kernel?.devices.filter(({ name }) => names.includes(name)) ?? [],
+    title: dmName === null ? log.uuid : `${dmName} (${log.uuid})`,
+    word: dmName === null ? shellWord(log.uuid) : mirrorWord(dmName),
+  };
+}
+
+/** The kernel does not repeat the removal of a table that found no daemon. No table has that log any more. */
+function isLeftOver({ uuid, state }: LogStatus, { status, kernel }: Facts): boolean {
+  if (kernel === null || (state !== 'constructed' && state !== 'suspended')) return false;
+  if (kernel.devices.some(({ isSuspended, hasLoadedTable }) => isSuspended || hasLoadedTable)) return false;
+  const hasLiveLog = status?.logs.some((log) => log.uuid === uuid && log.state === 'live') === true;
+  return hasLiveLog || kernel.mirrors.every((mirror) => mirror.uuid !== uuid);
+}
+
+function notes(logs: readonly LogFacts[], leftOver: readonly LogStatus[]): ProcessFinding[] {
+  const found: ProcessFinding[] = [];
+  for (const { uuid, luid } of leftOver)
+    found.push(['note', `the daemon keeps the log of a table that is gone (${uuid}, ${luid})`, 'nothing']);
+  for (const { log, title } of logs) {
+    if (log.cluster?.legsOff == null) continue;
+    found.push([
+      'note',
+      `${title}: writes will wait when a leg dies: ${log.cluster.legsOff}`,
+      'to go on it takes a log device, legs with a WWID or device-mapper uuid, handle_errors, and an upgraded clusterd with deadLegs = "leave" on all nodes',
+    ]);
+  }
+  for (const { isUrgent, what, advice } of fencingTroubles(logs.map(({ log }) => log)))
+    if (!isUrgent) found.push(['note', what, advice]);
+  return found;
+}
+
+/** Two tables of one mirror have a log each, and share their problems. */
+const distinct = (found: readonly ProcessFinding[]): ProcessFinding[] => [
+  ...new Map(found.map((finding) => [finding[1], finding])).values(),
+];

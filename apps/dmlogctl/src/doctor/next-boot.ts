@@ -1,0 +1,23 @@
+import { MIRRORS_DIRECTORY, startsAtBoot } from '@dmlog/mirrors/internal';
+import type { Environment } from '../shell/environment.js';
+import { gatherBootFacts } from './boot-facts.js';
+import { bootFindings } from './boot-findings.js';
+import type { Facts } from './facts.js';
+import type { ProcessFinding } from './process.js';
+import { QUORUM_UNITS, quorumUnitFindings } from './unit.js';
+
+/** What the next shutdown and the next boot would do wrong. */
+export async function nextBootFindings(
+  environment: Environment,
+  { status }: Facts,
+): Promise<ProcessFinding[]> {
+  const { host, mirrorsDirectory = MIRRORS_DIRECTORY, unitProperties } = environment;
+  const facts = host === undefined ? null : await gatherBootFacts(host, mirrorsDirectory);
+  const found = facts === null ? [] : bootFindings(facts);
+  // Pacemaker unmounts before corosync stops. Mounts from fstab have no such order.
+  const isAtBoot = facts?.mirrors.some((mirror) => mirror.declaration?.clustered && startsAtBoot(mirror));
+  if (status?.logs.some(({ cluster }) => cluster !== undefined) === true)
+    for (const unit of QUORUM_UNITS)
+      found.push(...quorumUnitFindings(unit, await unitProperties(unit), isAtBoot ? 'problem' : 'note'));
+  return found;
+}

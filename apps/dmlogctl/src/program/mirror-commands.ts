@@ -1,0 +1,174 @@
+/** The commands that make, change and remove mirrors. */
+
+import {
+  adjust,
+  attachMirror,
+  changeLegs,
+  down,
+  handOverMirror,
+  type LegChange,
+  mirrorName,
+  mirrorNames,
+  monitor,
+  newMirrorName,
+  REGION_SIZE_DEFAULT,
+  removeMirror,
+  replaceLog,
+  type SaveFlags,
+  up,
+} from '@dmlog/mirrors/internal';
+import { type Command, Option } from 'commander';
+import { mirrorCreate } from '../commands/mirror-create.js';
+import type { Environment } from '../shell/environment.js';
+import { number } from '../shell/option-values.js';
+import type { Action } from './action.js';
+
+type Add = (parent: Command, name: string, description: string, action: Action) => Command;
+
+export function addDeclaredCommands(program: Command, add: Add, environment: Environment): void {
+  const all = ['--all', 'of all that are declared'] as const;
+  const dryRun = ['--dry-run', 'print the dmsetup commands and do nothing'] as const;
+  const wait = [
+    '--wait <seconds>',
+    'wait so long for devices that are missing (default: as declared)',
+  ] as const;
+  const force = [
+    '--force',
+    'begin though no leg is known to have all data; overwrite what is on new legs',
+  ] as const;
+  add(
+    program,
+    'up [mirrors...]',
+    'make mirrors that are declared in /etc/dmlog/mirrors.d',
+    async ([names], flags, to) => up(await mirrorNames(names, environment), flags, to, environment),
+  )
+    .option(...all)
+    .option(...wait, number)
+    .option(...force)
+    .option('--from <leg>', 'this leg is right: copy it whole to the others, and lose what only they have')
+    .option(...dryRun);
+  add(
+    program,
+    'down [mirrors...]',
+    'remove declared mirrors; their declarations stay',
+    async ([names], flags) => down(await mirrorNames(names, environment), flags, environment),
+  )
+    .option(...all)
+    .option(...dryRun);
+  add(
+    program,
+    'adjust [mirrors...]',
+    'bring mirrors to what their declarations say, while they are in use',
+    async ([names], flags, to) => adjust(await mirrorNames(names, environment), flags, to, environment),
+  )
+    .option(...all)
+    .option(...wait, number)
+    .option(...force)
+    .option(...dryRun);
+  add(
+    program,
+    'monitor',
+    'give declared mirrors their spares when a leg or a log device has failed, until interrupted',
+    (_args, flags, to) => monitor(flags, to, environment),
+  ).option('--once', 'look once and end');
+  const leg = program.command('leg').description('change the legs of a mirror while it is in use');
+  const change = (
+    name: string,
+    description: string,
+    changeOf: (words: readonly string[]) => LegChange,
+  ): void => {
+    add(leg, name, description, async (args, flags, to) => {
+      const [mirror = '', ...words] = args as readonly string[];
+      return changeLegs(await mirrorName(mirror, environment), changeOf(words), flags, to, environment);
+    })
+      .option('--no-wait', 'end at once, and not when the new leg has all data')
+      .option('--timeout <seconds>', 'wait so long at most', number, 7 * 86_400)
+      .option('--force', 'overwrite what stands on the new leg')
+      .option('--lose-writes', 'in a cluster: give up the old leg although no other has all data')
+      .option(...dryRun);
+  };
+  change(
+    'replace <mirror> <old> <new>',
+    'copy a mirror to a new disk, which takes the place of an old one',
+    ([old, next]) => ({
+      old: old as string,
+      new: next as string,
+    }),
+  );
+  change('add <mirror> <new>', 'copy a mirror to one more disk', ([next]) => ({ new: next as string }));
+  change('remove <mirror> <old>', 'take a disk out of a mirror', ([old]) => ({ old: old as string }));
+}
+
+export function addMirrorCommands(program: Command, add: Add): void {
+  const mirror = program
+    .command('mirror')
+    .description("make mirrors with logs of the daemon, and move mirrors between its logs and the kernel's");
+  const dryRun = ['--dry-run', 'print the dmsetup commands and do nothing'] as const;
+  add(mirror, 'create <name>', 'make a mirror', async ([name], flags: SaveFlags, to, environment) =>
+    mirrorCreate(await newMirrorName(name, flags.save === true, environment), flags, to, environment),
+  )
+    .requiredOption(
+      '--leg <device...>',
+      'its legs, the first one holds the data; "missing" in the place of one of two',
+    )
+    .option('--log <device>', "the log's device; without it the log is in memory only")
+    .option(
+      '--region-size <size>',
+      'unit in which it is resynced: 512K, 1024s (sectors)',
+      REGION_SIZE_DEFAULT,
+    )
+    .option('--size <size>', 'of the mirror (default: of its smallest leg)')
+    .option(
+      '--uuid <uuid>',
+      "of the log (default: a new one; of a clustered log the name's own, on all nodes)",
+    )
+    .addOption(
+      new Option('--sync <mode>', 'sync: copy everything; nosync: the legs are equal already').choices([
+        'sync',
+        'nosync',
+      ]),
+    )
+    .option('--clustered', 'a log of clusterd, the same on all nodes')
+    .option('--direct-reads', 'read straight from the legs: files are read many times faster')
+    .option('--integrated-flush', 'marks ride in flushes')
+    .option(
+      '--no-handle-errors',
+      'a failed leg or log lets writes through instead of holding them, and can lose them',
+    )
+    .option('--force', 'overwrite what stands on the log device or on further legs')
+    .option('--save', 'declare it in /etc/dmlog/mirrors.d, so that it is made at each boot')
+    .option(...dryRun);
+  add(
+    mirror,
+    'attach <name>',
+    "move a live mirror from the kernel's own log to the daemon's",
+    async ([name], flags, to, environment) =>
+      attachMirror(await mirrorName(name, environment), flags, to, environment),
+  )
+    .option('--uuid <uuid>', 'of the log (default: a new one)')
+    .option('--integrated-flush', 'marks ride in flushes')
+    .option(...dryRun);
+  add(
+    mirror,
+    'handover <name>',
+    "move a live mirror from the daemon's log to the kernel's own",
+    async ([name], flags, _to, environment) =>
+      handOverMirror(await mirrorName(name, environment), flags, environment),
+  ).option(...dryRun);
+  add(
+    mirror,
+    'log <name> <device>',
+    'give a log device to a live mirror whose own has failed',
+    async ([name, device], flags, _to, environment) =>
+      replaceLog(await mirrorName(name, environment), device ?? '', flags, environment),
+  )
+    .option('--force', 'overwrite what stands on the device')
+    .option(...dryRun);
+  add(
+    mirror,
+    'remove <name>',
+    'remove a mirror; its legs and log stay as they are',
+    async ([name], flags, _to, environment) =>
+      removeMirror(await mirrorName(name, environment), flags, environment),
+  ).option(...dryRun);
+}

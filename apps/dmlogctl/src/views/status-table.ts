@@ -1,0 +1,148 @@
+import type { DaemonStatus, Display } from '@dmlog/control';
+import {
+  briefTable,
+  COLUMNS,
+  type Column,
+  type ColumnName,
+  chosenTable,
+  conditionOfRow,
+  downTroubles,
+  formatTable,
+  formatUptime,
+  nameOfRow,
+  type Progress,
+  printable,
+  wrap,
+} from '@dmlog/control/internal';
+import { legTrouble, type MirrorView, missingTroubles, replaceAdvice } from '@dmlog/mirrors/internal';
+import { rowsOf, type Seen } from './status-rows.js';
+
+/** The columns that a pipe gets: scripts read them, so they stay as they are. New ones come at the end. */
+export const STATUS_COLUMNS: readonly Column[] = [
+  COLUMNS.uuid,
+  { title: 'NAME', cell: (row) => nameOfRow(row) ?? '-' },
+  COLUMNS.type,
+  COLUMNS.state,
+  COLUMNS.size,
+  COLUMNS.region,
+  COLUMNS['in-sync'],
+  COLUMNS.dirty,
+  COLUMNS.recovering,
+  COLUMNS.rate,
+  COLUMNS.left,
+  COLUMNS['log-device'],
+  // The health of the log device alone.
+  { title: 'HEALTH', cell: COLUMNS['log-health'].cell },
+];
+/** Added where a log is clustered. */
+export const CLUSTER_COLUMNS: readonly Column[] = [
+  COLUMNS.node,
+  COLUMNS.live,
+  COLUMNS.quorum,
+  COLUMNS.phase,
+  COLUMNS.writer,
+  COLUMNS['in-doubt'],
+  COLUMNS.reload,
+  COLUMNS['marked-by'],
+  COLUMNS['recovered-by'],
+];
+/** Behind all others, where the kernel tells. */
+export const LEG_COLUMNS: readonly Column[] = [COLUMNS.legs];
+
+/** For a pipe. */
+export function formatStatusTable(
+  program: string,
+  status: DaemonStatus,
+  progress: ReadonlyMap<string, Progress>,
+  mirrors: readonly MirrorView[] = [],
+): string {
+  const head = headOf(program, status);
+  if (status.logs.length === 0) return text([head, 'no logs', ...troublesOf({ status, mirrors }).flat()]);
+  const isClustered = status.logs.some(({ cluster }) => cluster !== undefined);
+  const columns = [
+    ...STATUS_COLUMNS,
+    ...(isClustered ? CLUSTER_COLUMNS : []),
+    ...(mirrors.length > 0 ? LEG_COLUMNS : []),
+  ];
+  const table = formatTable([
+    columns.map(({ title }) => title),
+    ...rowsOf({ status, progress, mirrors }).map((row) => columns.map(({ cell }) => printable(cell(row)))),
+  ]);
+  return text([head, ...table, ...troublesOf({ status, mirrors }).flat()]);
+}
+
+/** For a person: as wide as the terminal, what matters first, what is wrong in red. */
+export function formatForTerminal(program: string, seen: Seen, display: Display): string {
+  const head = wrap(headOf(program, seen.status), display.columns);
+  if (seen.status.logs.length === 0) {
+    const down = troubleText(seen, display.columns);
+    const hint = seen.status.declaredMirrors?.length
+      ? 'no mirror is up'
+      : 'no mirrors yet: see dmlogctl mirror create --help';
+    return text([...head, ...wrap(hint, display.columns), ...down]);
+  }
+  return text([...head, ...briefTable(rowsOf(seen), display), ...advice(seen, display)]);
+}
+
+/** All columns, for a terminal or a pipe. */
+export function formatWide(program: string, seen: Seen, display: Display | null): string {
+  const ofClusters: readonly Column[] = CLUSTER_COLUMNS;
+  const isClustered = seen.status.logs.some(({ cluster }) => cluster !== undefined);
+  const names = (Object.keys(COLUMNS) as ColumnName[]).filter(
+    (name) => name !== 'progress' && (isClustered || !ofClusters.includes(COLUMNS[name])),
+  );
+  const table = chosenTable(rowsOf(seen), names, display?.colours ?? false);
+  return text([headOf(program, seen.status), ...table, ...downLines(seen.status).flat()]);
+}
+
+/** The chosen columns and nothing else. */
+export function formatChosen(seen: Seen, names: readonly ColumnName[], display: Display | null): string {
+  return text(chosenTable(rowsOf(seen), names, display?.colours ?? false));
+}
+
+const text = (lines: readonly string[]): string => `${lines.join('\n')}\n`;
+
+const headOf = (program: string, { version, pid, uptimeSeconds, transport }: DaemonStatus): string =>
+  `${program} ${version}, pid ${pid}, up ${formatUptime(uptimeSeconds)}, transport ${transport.name}`;
+
+type TroubleLines = readonly [what: string, ...steps: string[]];
+
+const troubleLines = (what: string, ...steps: string[]): TroubleLines => [
+  printable(what),
+  ...steps.map((step) => `  → ${printable(step)}`),
+];
+
+/** A mirror that is down has no row in the table. */
+const downLines = ({ declaredMirrors }: DaemonStatus): TroubleLines[] =>
+  downTroubles(declaredMirrors).map((trouble) => troubleLines(trouble.what, trouble.advice));
+
+/** For each mirror that is down, or has trouble with a device: what is wrong, and what to do. */
+function troublesOf(
+  { status, mirrors }: Pick<Seen, 'status' | 'mirrors'>,
+  withCopies = false,
+): TroubleLines[] {
+  const { logs } = status;
+  const missing = missingTroubles(logs, mirrors)
+    .filter(({ isBad }) => isBad || withCopies)
+    .map((trouble) => troubleLines(trouble.what, trouble.advice));
+  const failed = mirrors.flatMap((mirror) => {
+    const trouble = legTrouble(mirror);
+    return trouble === null ? [] : [troubleLines(trouble.what, trouble.advice, replaceAdvice(mirror, logs))];
+  });
+  return [...downLines(status), ...missing, ...failed];
+}
+
+/** The troubles for a terminal, with the legs that are being copied. */
+export const troubleText = (seen: Pick<Seen, 'status' | 'mirrors'>, columns: number): string[] =>
+  troublesOf(seen, true).flatMap(([what, ...steps]) => [
+    ...wrap(what, columns),
+    ...steps.flatMap((step) => wrap(step, columns, '    ')),
+  ]);
+
+function advice(seen: Seen, { columns }: Display): string[] {
+  const lines = troubleText(seen, columns);
+  const bad = rowsOf(seen).filter((row) => conditionOfRow(row).level === 'bad');
+  return bad.length > troublesOf(seen).length - downLines(seen.status).length
+    ? [...lines, '  → dmlogctl doctor says what to do']
+    : lines;
+}

@@ -1,0 +1,168 @@
+import type { LogRegions } from '@dmlog/control';
+import { formatTable, formatUptime, type RequestTotals, truncate } from '@dmlog/control/internal';
+import { cellCharacter } from './region-picture.js';
+import { troubleText } from './status-table.js';
+import { type Look, logTable } from './top-logs.js';
+
+/** Looks that {@link frame} compares. */
+export interface Looks {
+  readonly now: Look;
+  /** The previous look, from which rates are measured. */
+  readonly before: Look;
+  /** An older one: it tells how long requests took since. */
+  readonly earlier: Look;
+}
+
+export interface View {
+  /** Index of the log whose map is shown. */
+  selected: number;
+  paused: boolean;
+  /** Lines at the head. */
+  readonly notes?: readonly string[];
+}
+
+interface Size {
+  readonly columns: number;
+  readonly rows: number;
+  /** Default true. */
+  readonly colours?: boolean;
+}
+
+const MAP_ROWS_MAX = 6;
+/** Logs that are seen however small the terminal is, if it has the lines. */
+const LOGS_SHOWN_MIN = 3;
+const REVERSE = '\x1b[7m';
+const RESET = '\x1b[0m';
+
+/** Cells of the map on such a terminal. */
+export function mapCells({ columns, rows }: Size): number {
+  return mapWidth(columns) * Math.max(1, Math.min(MAP_ROWS_MAX, Math.floor(rows / 5)));
+}
+
+const mapWidth = (columns: number): number => Math.max(8, columns - 2);
+
+/**
+ * The lines of the screen, cut to the terminal's width and height. Of many logs only the neighbours of the
+ * selected log are shown, so that requests and map stay visible.
+ */
+export function frame(program: string, { now, before, earlier }: Looks, view: View, size: Size): string[] {
+  const { columns, rows, colours = true } = size;
+  const seconds = Math.max(0.001, (now.atMs - before.atMs) / 1000);
+  const { version, uptimeSeconds, logs, pid } = now.status;
+  const fit = (line: string): string => truncate(line, columns);
+  const selected = Math.min(view.selected, logs.length - 1);
+  const map = [...troublesOf(now, selected, columns), '', ...mapLines(now.regions, columns)];
+  // Above the logs there are three lines, and their titles.
+  const { notes = [] } = view;
+  const room = Math.max(1, rows - 4 - notes.length);
+  const logsMin = Math.min(LOGS_SHOWN_MIN, logs.length, room);
+  const types = typesShown(now, room - logsMin - map.length - 2);
+  const requests = types.length === 0 ? [] : ['', ...requestTable(types, { now, before, earlier }, seconds)];
+  const window = windowAround(selected, logs.length, Math.max(logsMin, room - requests.length - map.length));
+  const shown = window.to - window.from < logs.length ? `, ${window.from + 1} to ${window.to} shown` : '';
+  const [titles, ...logLines] = logTable(before, now, seconds, { columns, colours });
+  return [
+    fit(
+      `${program} ${version}  pid ${pid}  up ${formatUptime(uptimeSeconds)}  ${logs.length} logs${shown}${view.paused ? '  PAUSED' : ''}`,
+    ),
+    fit('q quits, ↑ ↓ choose a log, space pauses'),
+    ...notes.map(fit),
+    '',
+    fit(titles as string),
+    ...logLines
+      .map((line, i) => (i === selected ? `${REVERSE}${fit(line)}${RESET}` : fit(line)))
+      .slice(window.from, window.to),
+    ...requests.map(fit),
+    ...map,
+  ].slice(0, rows);
+}
+
+/** What is wrong with the devices of the selected log. */
+function troublesOf({ status, mirrors }: Look, selected: number, columns: number): string[] {
+  const logs = status.logs.slice(selected, selected + 1);
+  const own = mirrors.filter(({ uuid }) => uuid === logs[0]?.uuid);
+  const lines = troubleText({ status: { ...status, logs }, mirrors: own }, columns);
+  return lines.length === 0 ? [] : ['', ...lines];
+}
+
+/** `shown` of `count` things, the selected one in their middle where that can be. */
+function windowAround(selected: number, count: number, shown: number): { from: number; to: number } {
+  const from = Math.max(0, Math.min(selected - Math.floor(shown / 2), count - shown));
+  return { from, to: Math.min(count, from + shown) };
+}
+
+/** At most `most` request types: where there are more, those that were asked most. */
+function typesShown({ requests: { types } }: Look, most: number): readonly RequestTotals[] {
+  if (types.length <= most) return types;
+  const busiest = [...types].sort((a, b) => b.requests - a.requests).slice(0, Math.max(0, most));
+  return types.filter((type) => busiest.includes(type));
+}
+
+function requestTable(
+  types: readonly RequestTotals[],
+  { now, before, earlier }: Looks,
+  seconds: number,
+): string[] {
+  const totalsOf = ({ requests }: Look, name: string): RequestTotals | undefined =>
+    requests.types.find(({ type }) => type === name);
+  const rows = types.map((type) => {
+    const buckets = bucketsSince(type.buckets, totalsOf(earlier, type.type)?.buckets);
+    return [
+      type.type,
+      ((type.requests - (totalsOf(before, type.type)?.requests ?? 0)) / seconds).toFixed(0),
+      String(type.errors),
+      quantile(buckets, now.requests.boundsSeconds, 0.5),
+      quantile(buckets, now.requests.boundsSeconds, 0.99),
+    ];
+  });
+  return formatTable([['REQUEST', 'PER SECOND', 'ERRORS', 'MEDIAN', '99 %'], ...rows]);
+}
+
+/** What was counted since `old`: totals since the daemon's start hide a stall after a day. */
+function bucketsSince(buckets: readonly number[], old: readonly number[] = []): readonly number[] {
+  const since = buckets.map((count, i) => count - (old[i] ?? 0));
+  // Another daemon answers now, and began anew.
+  return since.some((count) => count < 0) ? buckets : since;
+}
+
+/** The upper bound of the bucket in which the quantile lies: at most twice too much. */
+export function quantile(buckets: readonly number[], bounds: readonly number[], share: number): string {
+  const total = buckets.reduce((sum, count) => sum + count, 0);
+  if (total === 0) return '-';
+  let seen = 0;
+  const at = buckets.findIndex((count) => {
+    seen += count;
+    return seen >= total * share;
+  });
+  const bound = bounds[at];
+  if (bound === undefined) return `> ${formatSeconds(bounds.at(-1) as number)}`;
+  return `≤ ${formatSeconds(bound)}`;
+}
+
+function formatSeconds(seconds: number): string {
+  if (seconds < 1e-3) return `${Math.round(seconds * 1e6)} µs`;
+  return seconds < 1 ? `${(seconds * 1e3).toFixed(1)} ms` : `${seconds.toFixed(1)} s`;
+}
+
+function mapLines(regions: LogRegions | null, columns: number): string[] {
+  if (regions === null) return [];
+  const { from, to, regionsPerCell, inSync, clean, regionCount } = regions;
+  const cells = inSync.map((inSyncHere, cell) => {
+    const size = Math.min(regionsPerCell, to - from - cell * regionsPerCell);
+    // Out of sync is dirty, too.
+    const character =
+      inSyncHere === size
+        ? cellCharacter({ regions: size, dirty: size - (clean[cell] as number), outOfSync: 0, differing: 0 })
+        : '!';
+    return regions.recovering !== null && Math.floor((regions.recovering - from) / regionsPerCell) === cell
+      ? 'R'
+      : character;
+  });
+  const width = mapWidth(columns);
+  const rows = Array.from(
+    { length: Math.ceil(cells.length / width) },
+    (_, row) => `  ${cells.slice(row * width, (row + 1) * width).join('')}`,
+  );
+  const legend = `${regionCount} regions, ${regionsPerCell} each: █ clean ▓▒░ · dirty ! out of sync R recovering`;
+  return [legend.slice(0, columns), ...rows];
+}

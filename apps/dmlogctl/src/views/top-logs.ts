@@ -1,0 +1,68 @@
+import { formatBytes } from '@dmlog/base';
+import type { DaemonStatus, Display, LogRegions, LogStatus } from '@dmlog/control';
+import {
+  COLUMNS,
+  type Column,
+  fittingTable,
+  type Progress,
+  type RequestTotals,
+  type StatusRow,
+} from '@dmlog/control/internal';
+import type { MirrorView } from '@dmlog/mirrors/internal';
+import { keyOf, progressOf, rowsOf } from './status-rows.js';
+
+/** A log now and one look before. */
+interface LiveRow extends StatusRow {
+  readonly was: LogStatus;
+  readonly seconds: number;
+}
+
+const FIRST: readonly Column<LiveRow>[] = [
+  COLUMNS.name,
+  COLUMNS.health,
+  COLUMNS['in-sync'],
+  COLUMNS.rate,
+  COLUMNS.left,
+];
+/** As many as there is room for. */
+const THEN: readonly Column<LiveRow>[] = [
+  {
+    title: 'REQ/S',
+    cell: ({ log, was, seconds }) => ((log.requests - was.requests) / seconds).toFixed(0),
+  },
+  {
+    title: 'WRITE/S',
+    cell: ({ log, was, seconds }) => formatBytes(Math.round((log.bytesWritten - was.bytesWritten) / seconds)),
+  },
+  COLUMNS.dirty,
+  COLUMNS.type,
+  COLUMNS.state,
+];
+const OF_CLUSTERS: readonly Column<LiveRow>[] = [COLUMNS['recovered-by'], COLUMNS['marked-by']];
+
+/** Titles, then a line for each log, no wider than the terminal. */
+export function logTable(before: Look, now: Look, seconds: number, display: Display): string[] {
+  if (now.status.logs.length === 0) return ['no logs'];
+  const old = new Map(before.status.logs.map((log) => [keyOf(log), log]));
+  // One look gives no rate, and "0 B/s" would mean a stalled copy.
+  const progress =
+    before === now ? new Map<string, Progress>() : progressOf(before.status, now.status, seconds);
+  const rows = rowsOf({ ...now, progress }).map((row) => ({
+    ...row,
+    was: old.get(keyOf(row.log)) ?? row.log,
+    seconds,
+  }));
+  const isClustered = rows.some(({ log }) => log.cluster !== undefined);
+  return fittingTable(rows, FIRST, [...THEN, ...(isClustered ? OF_CLUSTERS : [])], display);
+}
+
+/** One look at a daemon. */
+export interface Look {
+  readonly status: DaemonStatus;
+  /** As the kernel sees them; empty where it does not answer. */
+  readonly mirrors: readonly MirrorView[];
+  readonly requests: { readonly boundsSeconds: readonly number[]; readonly types: readonly RequestTotals[] };
+  /** Of the selected log; null where there is none. */
+  readonly regions: LogRegions | null;
+  readonly atMs: number;
+}

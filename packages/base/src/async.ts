@@ -1,0 +1,82 @@
+/**
+ * Waiting. All of it uses the global timers, not `node:timers/promises`: tests and the simulator replace
+ * those by a clock of their own.
+ */
+
+/**
+ * Resolves after the time, or early and without an error when `signal` aborts.
+ *
+ * @param options.ref false: the wait does not keep the process alive.
+ */
+export function sleep(
+  milliseconds: number,
+  { signal, ref = true }: { readonly signal?: AbortSignal; readonly ref?: boolean } = {},
+): Promise<void> {
+  return new Promise((resolve) => {
+    const done = (): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', done);
+      resolve();
+    };
+    const timer = setTimeout(done, milliseconds);
+    if (!ref) timer.unref();
+    signal?.addEventListener('abort', done);
+    if (signal?.aborted === true) done();
+  });
+}
+
+/** Waits for a promise, `milliseconds` at most: undefined then. Its rejection is the caller's. No timer stays. */
+export async function withTimeout<T>(
+  promise: Promise<T> | undefined,
+  milliseconds: number,
+): Promise<T | undefined> {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<undefined>((resolve) => {
+    timer = setTimeout(() => resolve(undefined), milliseconds);
+  });
+  try {
+    return await Promise.race([promise, late]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+const POLL_MS = 1;
+
+/** Waits for a condition, `milliseconds` at most. Whether it holds. */
+export async function waitUntil(
+  isSo: () => boolean,
+  milliseconds: number,
+  pollMs = POLL_MS,
+): Promise<boolean> {
+  const end = performance.now() + milliseconds;
+  while (!isSo()) {
+    if (performance.now() >= end) return false;
+    await sleep(pollMs);
+  }
+  return true;
+}
+
+const RETRY_MS = 2000;
+
+/** Repeats `attempt` until it succeeds, or is not wanted any more. */
+export async function retry(attempt: () => Promise<boolean>, isWanted: () => boolean): Promise<void> {
+  while (isWanted() && !(await attempt())) await sleep(RETRY_MS, { ref: false });
+}
+
+/** So many calls may use the thread pool without filling it. */
+const CONCURRENCY_MAX = 16;
+
+/** Does `work` for all of them, at most {@link CONCURRENCY_MAX} at a time. */
+export async function forEachLimited<T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> {
+  const left = [...all];
+  const workers = Array.from({ length: CONCURRENCY_MAX }, async () => {
+    for (let next = left.shift(); next !== undefined; next = left.shift()) await work(next);
+  });
+  await Promise.all(workers);
+}
+
+/** One clock for all processes of the machine, in milliseconds (CLOCK_MONOTONIC). */
+export function monotonicMs(): number {
+  return Number(process.hrtime.bigint() / 1000n) / 1000;
+}

@@ -1,0 +1,55 @@
+/** Asks util-linux what a device holds. It knows far more formats than signatures.ts. */
+
+import { execFile } from 'node:child_process';
+import { access } from 'node:fs/promises';
+import { systemProgramEnvironment } from '@dmlog/device-mapper/internal';
+import type { Signature } from './signatures.js';
+
+const BLKID_MS_MAX = 60_000;
+/** Exit codes of blkid(8). It also ends with 2 if it cannot open the device: silently, if the device is gone. */
+const NOTHING_FOUND = 2;
+const AMBIVALENT = 8;
+
+/** Stands for content that nobody could examine: such a device must not count as empty. */
+export const unknownContent = (why: string): Signature => ({ what: `unknown content (${why})`, id: '' });
+
+/**
+ * The signatures that `blkid -p` finds on a device or in a file. Empty only if it ran and found none. blkid
+ * takes a read error for "nothing here", so the caller has to make sure that the device can be read.
+ */
+export function blkidSignatures(path: string): Promise<Signature[]> {
+  const options = { timeout: BLKID_MS_MAX, killSignal: 'SIGKILL', env: systemProgramEnvironment() } as const;
+  return new Promise((resolve) => {
+    execFile('blkid', ['-p', '-o', 'export', path], options, (error, stdout, stderr) => {
+      const said = stderr.trim().replaceAll('\n', '; ');
+      if (error === null) resolve(parseExport(stdout));
+      else if (error.code === NOTHING_FOUND && said === '')
+        resolve(
+          access(path).then(
+            () => [],
+            (cause: Error) => [unknownContent(`blkid -p failed: ${cause.message}`)],
+          ),
+        );
+      else if (error.code === AMBIVALENT)
+        resolve([{ what: 'several signatures (wipefs lists them)', id: '' }]);
+      else if (error.code === 'ENOENT') resolve([unknownContent('blkid is missing: install util-linux')]);
+      else resolve([unknownContent(`blkid -p failed: ${said || error.signal || `exit code ${error.code}`}`)]);
+    });
+  });
+}
+
+/** For an empty partition blkid prints its entry in the partition table, which is no content. */
+function parseExport(text: string): Signature[] {
+  const value = (key: string): string => new RegExp(`^${key}=(.*)$`, 'm').exec(text)?.[1] ?? '';
+  const [type, usage, table] = [value('TYPE'), value('USAGE'), value('PTTYPE')];
+  const found: Signature[] = [];
+  if (type !== '') {
+    const article = /^[aeiou]/i.test(type) ? 'an' : 'a';
+    const what = usage === 'filesystem' ? `${article} ${type} file system` : `a signature of ${type}`;
+    // All members of an array have its uuid, and are no copies of each other.
+    const uuid = usage === 'raid' ? '' : value('UUID') || value('LOGUUID');
+    found.push({ what, id: /[^0-]/.test(uuid) ? `${uuid}${value('UUID_SUB')}` : '' });
+  }
+  if (table !== '') found.push({ what: `a partition table (${table})`, id: value('PTUUID') });
+  return found;
+}

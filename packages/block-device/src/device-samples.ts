@@ -1,0 +1,111 @@
+/**
+ * Reads the state of block devices from sysfs (Documentation/block/stat.rst). No device is opened, so a disk
+ * that hangs cannot hold the caller.
+ */
+import { readdir, readFile, readlink } from 'node:fs/promises';
+import { basename } from 'node:path';
+import { systemCode } from '@dmlog/base';
+
+/** The requests of one direction. */
+export interface Traffic {
+  readonly inFlight: number;
+  /** Requests that the kernel has counted, and the milliseconds that the completed ones took. */
+  readonly requests: number;
+  readonly busyMs: number;
+}
+
+/** One look at a device, and at the devices that its device-mapper table maps to. */
+export interface DeviceSample {
+  /** The device-mapper name, else the kernel's name. Empty for a removed device that had only a number. */
+  readonly name: string;
+  /** `removed`, `suspended`, or the driver's word: `running`, `offline`, `blocked`, … Empty: it has none. */
+  readonly state: string;
+  readonly reads: Traffic;
+  /** With discards and flushes. */
+  readonly writes: Traffic;
+  /** Any one of `below` is enough. */
+  readonly isMultipath: boolean;
+  readonly below: readonly DeviceSample[];
+}
+
+/** sysfs has no cycles, but it may change during the walk. */
+const LEVELS_MAX = 16;
+/** Fields of `stat`. */
+const READS = { requests: [0], busyMs: [3] };
+const WRITES = { requests: [4, 11, 15], busyMs: [7, 14, 16] };
+const IN_FLIGHT = 8;
+
+/**
+ * Rejects if sysfs cannot be read: a device counts as removed only if sysfs says so.
+ *
+ * @param levels how far to follow the devices below.
+ */
+export function sampleDevice(
+  deviceNumber: string,
+  sysfsRoot: string,
+  levels = LEVELS_MAX,
+): Promise<DeviceSample> {
+  const directory = `${sysfsRoot}/dev/block/${deviceNumber}`;
+  return orAbsent(readlink(directory)).then((link) => sampleAt(directory, basename(link ?? ''), levels));
+}
+
+async function sampleAt(directory: string, kernelName: string, levels: number): Promise<DeviceSample> {
+  const stat = await readNumbers(`${directory}/stat`);
+  const [reading = 0, writing = 0] =
+    (stat?.[IN_FLIGHT] ? await readNumbers(`${directory}/inflight`) : null) ?? [];
+  const sum = (fields: readonly number[]): number => fields.reduce((total, i) => total + (stat?.[i] ?? 0), 0);
+  const traffic = ({ requests, busyMs }: typeof READS, inFlight: number): Traffic => ({
+    inFlight,
+    requests: sum(requests),
+    busyMs: sum(busyMs),
+  });
+  const counts = { reads: traffic(READS, reading), writes: traffic(WRITES, writing) };
+  const disk = { ...counts, name: kernelName, isMultipath: false, below: [] };
+  if (stat === undefined) return { ...disk, state: 'removed' };
+  if (!kernelName.startsWith('dm-')) {
+    // A partition has the state of its disk.
+    const own = await readAttribute(`${directory}/device/state`);
+    return { ...disk, state: own ?? (await readAttribute(`${directory}/../device/state`)) ?? '' };
+  }
+  return {
+    ...counts,
+    name: (await readAttribute(`${directory}/dm/name`)) ?? kernelName,
+    state: (await readAttribute(`${directory}/dm/suspended`)) === '1' ? 'suspended' : '',
+    isMultipath: (await readAttribute(`${directory}/dm/uuid`))?.startsWith('mpath-') === true,
+    below: levels > 0 ? await sampleSlaves(`${directory}/slaves`, levels - 1) : [],
+  };
+}
+
+/** The link of a pulled disk stays while a table holds it. A link that went meanwhile means another table. */
+async function sampleSlaves(directory: string, levels: number): Promise<DeviceSample[]> {
+  const samples: DeviceSample[] = [];
+  for (const slave of await listDirectory(directory)) {
+    const sample = await sampleAt(`${directory}/${slave}`, slave, levels);
+    if (sample.state !== 'removed' || (await listDirectory(directory)).includes(slave)) samples.push(sample);
+  }
+  return samples;
+}
+
+/** Null if the file or its device is not there. */
+export const readAttribute = async (path: string): Promise<string | null> =>
+  (await orAbsent(readFile(path, 'utf8')))?.trim() ?? null;
+
+const readNumbers = async (path: string): Promise<number[] | undefined> =>
+  (await readAttribute(path))?.split(/\s+/).map(Number);
+
+/** Empty if the directory is not there. */
+export const listDirectory = async (path: string): Promise<string[]> => (await orAbsent(readdir(path))) ?? [];
+
+/** The directories of all device-mapper devices. Rejects if sysfs is not mounted. */
+export async function mapperDirectories(sysfsRoot: string): Promise<string[]> {
+  const names = await readdir(`${sysfsRoot}/block`);
+  return names.filter((name) => name.startsWith('dm-')).map((name) => `${sysfsRoot}/block/${name}`);
+}
+
+/** A device that is being removed answers ENODEV or EINVAL. */
+function orAbsent<T>(read: Promise<T>): Promise<T | null> {
+  return read.catch((error: unknown) => {
+    if (['ENOENT', 'ENODEV', 'ENOTDIR', 'EINVAL'].includes(systemCode(error))) return null;
+    throw error;
+  });
+}

@@ -1,0 +1,22 @@
+/**
+ * Linux block devices: direct I/O, what sysfs says of them, their lasting identities, and what they hold.
+ *
+ * @packageDocumentation
+ */
+
+export { alignedBuffer } from './aligned.js';
+export { blkidSignatures } from './blkid.js';
+export { DeviceError, type DeviceErrorCode } from './errors.js';
+export { lastingName } from './lasting-names.js';
+export { LogDevice, type LogDeviceOptions } from './log-device.js';
+export type { Content, Signature } from './signatures.js';
+export {
+  type BlockFacts,
+  blockFacts,
+  deviceNumberOf,
+  holdersOf,
+  identityOf,
+  nodePathsOf,
+  type SystemRoots,
+} from './sysfs.js';
+export type { Runs, WriteCallback } from './write-job.js';

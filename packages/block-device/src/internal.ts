@@ -1,0 +1,50 @@
+/** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
+
+export { ALIGNED_BUFFER_BYTES_MAX } from './aligned.js';
+export { unknownContent } from './blkid.js';
+export {
+  BLOCK_BYTES,
+  type CopyFailure,
+  type CopyJob,
+  copyRange,
+  piecesOf,
+  type Range,
+} from './copy-range.js';
+export { closeDescriptor, O, syncDescriptor } from './descriptor.js';
+export {
+  type DeviceSample,
+  listDirectory,
+  mapperDirectories,
+  readAttribute,
+  sampleDevice,
+  type Traffic,
+} from './device-samples.js';
+export { DEVICE_ERRNO, LostWritesError, mayHaveLostWrites } from './errors.js';
+export { type LegReturn, whyNotLeg } from './leg-content.js';
+export { currentBoot, findLeg, type NamedLeg } from './leg-identity.js';
+export { type LegIo, type LegPlace, openLegs, unreadableOf } from './leg-io.js';
+export { type LegReader, openLeg, type ReadLegPlace } from './leg-reader.js';
+export {
+  compareLegs,
+  type LegComparison,
+  PLACE_BYTES,
+  type Places,
+  type SurveyedLeg,
+  subjectOf,
+  surveyLegs,
+  surveyLine,
+} from './leg-survey.js';
+export { requireSize } from './log-device.js';
+export { canRead, findReadable, flushDevices, isFailing, isUsable } from './missing-legs.js';
+export { openNumbered } from './numbered-device.js';
+export { contentOf, HEAD_BYTES, TAIL_BYTES } from './signatures.js';
+export {
+  holderNamesOf,
+  mapperHoldersOf,
+  mirrorName,
+  queueTraitsOf,
+  readResyncThrottle,
+  SYSTEM_ROOTS,
+  siblingsOf,
+  stackedDevicesOf,
+} from './sysfs.js';

@@ -1,0 +1,78 @@
+/** Names that a release has exported, and that are no part of this package's API any more. They stay. */
+
+export {
+  /** @deprecated Internal. */
+  leasedRuns,
+  /** @deprecated Internal. */
+  markedRuns,
+  /** @deprecated Internal. */
+  type RegionRun,
+} from './agreed/holdings.js';
+export {
+  /** @deprecated Internal. */
+  LEASE_MAX,
+} from './agreed/leases.js';
+export {
+  /** @deprecated Internal. */
+  type NodeState,
+  /** @deprecated Internal. */
+  Presence,
+} from './agreed/node-state.js';
+export {
+  /** @deprecated Internal. */
+  SimulationCounters,
+} from './group/counters.js';
+export {
+  /** @deprecated Internal. */
+  checkGroupName,
+  /** @deprecated Internal. */
+  GROUP_NAME_CHARACTERS_MAX,
+} from './group/group-name.js';
+export type {
+  /** @deprecated Internal. */
+  MemberState,
+} from './group/member.js';
+export type {
+  /** @deprecated Internal. */
+  SimulatedJoinOptions,
+} from './group/network-options.js';
+export {
+  /** @deprecated Internal. */
+  ImageWriter,
+} from './image/image-writer.js';
+export type {
+  /** @deprecated Internal. */
+  MirrorState,
+} from './kept/mirror-state.js';
+export type {
+  /** @deprecated Internal. */
+  MemberCounters,
+  /** @deprecated Internal. */
+  MemberPhase,
+} from './membership/member-types.js';
+export type {
+  /** @deprecated Internal. */
+  Geometry,
+} from './membership/messages.js';
+export {
+  /** @deprecated Internal. */
+  Notes,
+  /** @deprecated Internal. */
+  Topic,
+} from './membership/notes.js';
+export {
+  /** @deprecated Internal. */
+  doubtLacking,
+  /** @deprecated Internal. */
+  doubtRegions,
+  /** @deprecated Internal. */
+  retireTable,
+} from './node/leg-changes.js';
+export {
+  /** @deprecated Internal. */
+  rehearse,
+} from './node/rehearsal.js';
+export {
+  /** @deprecated Internal. */
+  Steering,
+} from './node/steering.js';

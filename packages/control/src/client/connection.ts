@@ -1,0 +1,126 @@
+import { existsSync } from 'node:fs';
+import { parseToml, readTextFile, sleep } from '@dmlog/base';
+import * as z from 'zod';
+import type { LogEvent } from '../events/event-watch.js';
+import { DaemonStatus } from '../status/schema.js';
+import { controlRequest, controlStream } from './client.js';
+import { ControlError } from './errors.js';
+
+export interface ConnectionFlags {
+  readonly runtimeDir?: string;
+  readonly controlSocket?: string;
+}
+
+/** The daemons, of which one at most runs on a host. */
+const PROGRAMS = ['singled', 'clusterd'] as const;
+
+/**
+ * The control socket that the daemon's configuration file names. Errors in the file are left for the daemon
+ * to report.
+ */
+function configuredSocket(program: string, directory: string): string {
+  const { runtimeDir = RUNTIME_DIR, controlSocket } = pathsIn(`${directory}/${program}.toml`);
+  return controlSocket ?? socketIn(runtimeDir, program);
+}
+
+const ConfiguredPaths = z.object({ runtimeDir: z.string().optional(), controlSocket: z.string().optional() });
+
+function pathsIn(file: string): z.infer<typeof ConfiguredPaths> {
+  try {
+    return ConfiguredPaths.parse(parseToml(readTextFile(file, { kind: 'a configuration file' })));
+  } catch {
+    return {};
+  }
+}
+
+/** Where a daemon listens unless its configuration names a socket. */
+export const socketIn = (runtimeDir: string, program: string): string =>
+  `${runtimeDir.replace(/\/+$/, '')}/${program}.sock`;
+
+/** Asks the daemon of this machine. Without flags it is found as `dmlogctl` finds it. */
+export class Connection {
+  readonly path: string;
+  /** `singled`, `clusterd`, or `daemon` where that is not known. */
+  readonly program: string;
+
+  constructor({ runtimeDir, controlSocket }: ConnectionFlags = {}, configDirectory = CONFIG_DIR) {
+    const sockets = PROGRAMS.map((program) => ({
+      program,
+      path:
+        runtimeDir === undefined ? configuredSocket(program, configDirectory) : socketIn(runtimeDir, program),
+    }));
+    const found = sockets.find(({ path }) => existsSync(path));
+    this.path = controlSocket ?? (found ?? sockets[0])?.path ?? '';
+    // The socket bears its name.
+    this.program = PROGRAMS.find((program) => this.path.endsWith(`/${program}.sock`)) ?? 'daemon';
+  }
+
+  request(method: string, params?: unknown, timeoutMs?: number): Promise<unknown> {
+    return controlRequest(this.path, method, params, timeoutMs);
+  }
+
+  stream(
+    method: string,
+    params: unknown,
+    listener: { onEvent: (event: unknown) => void; onDropped?: (count: number) => void; signal: AbortSignal },
+  ): Promise<void> {
+    return controlStream(this.path, method, params, listener);
+  }
+
+  /** Calls `onEvent` for each change of a mirror, until `signal` aborts. */
+  watch(onEvent: (event: LogEvent) => void, signal: AbortSignal): Promise<void> {
+    return this.stream('watch', undefined, { onEvent: (event) => onEvent(event as LogEvent), signal });
+  }
+
+  /** Empty if no daemon answers. The daemon checks each table against its notes anyway. */
+  legNotes(): Promise<NonNullable<DaemonStatus['legNotes']>> {
+    return this.status().then(
+      ({ status }) => status.legNotes ?? [],
+      () => [],
+    );
+  }
+
+  async status(): Promise<{ raw: unknown; status: DaemonStatus }> {
+    const raw = await this.request('status');
+    const parsed = DaemonStatus.safeParse(raw);
+    if (parsed.success) return { raw, status: parsed.data };
+    const what = parsed.error.issues[0];
+    throw new ControlError(
+      'ERR_CONTROL_PROTOCOL',
+      `the daemon at ${this.path} answers with a status this version does not know (${what?.path.join('.')}: ${what?.message}); use the dmlogctl of its version`,
+    );
+  }
+}
+
+const ATTEMPT_MS = 100;
+
+/**
+ * Waits a bounded time for a daemon to answer. A starting daemon has no socket yet, and only the socket shows
+ * which daemon runs.
+ *
+ * @throws ControlError of the last attempt, if no daemon answers.
+ */
+export async function answering(
+  connect: () => Connection,
+  seconds: number,
+  signal: AbortSignal,
+): Promise<Connection> {
+  const until = performance.now() + seconds * 1000;
+  for (;;) {
+    const connection = connect();
+    try {
+      await connection.status();
+      return connection;
+    } catch (error) {
+      const { code } = error as { code?: unknown };
+      const mayCome = code === 'ERR_CONTROL_NOT_RUNNING' || code === 'ERR_CONTROL_TIMEOUT';
+      if (!mayCome || signal.aborted || performance.now() >= until) throw error;
+    }
+    await sleep(ATTEMPT_MS);
+  }
+}
+
+/** The default directory of `singled.toml` and `clusterd.toml`. */
+export const CONFIG_DIR = '/etc/dmlog';
+
+export const RUNTIME_DIR = '/run/dmlog';

@@ -1,0 +1,67 @@
+import type { DeclaredMirror, DeviceFault, LogStatus } from '../status/schema.js';
+import { downTroubles, faultPlace, faultTroubles, isDown } from '../wording/faults.js';
+
+export const HEALTH_EVENTS = [
+  'device-gone',
+  'device-hangs',
+  'device-answers',
+  'mirror-down',
+  'mirror-up',
+  'read-failed',
+  'sectors-repaired',
+  'sectors-lost',
+] as const;
+
+interface Change {
+  readonly event: (typeof HEALTH_EVENTS)[number];
+  readonly message: string;
+}
+
+/** What happened to the legs and the log device. `before` is null if the watch has not seen the log yet. */
+export function* faultChanges(before: LogStatus | null, now: LogStatus): Iterable<Change> {
+  const [old, faults] = [before?.deviceFaults ?? [], now.deviceFaults ?? []];
+  const isNew = (fault: DeviceFault): boolean =>
+    !old.some(({ device, kind }) => device === fault.device && kind === fault.kind);
+  for (const fault of faults.filter(isNew))
+    for (const { what, advice } of faultTroubles({ ...now, deviceFaults: [fault] }))
+      yield { event: fault.kind === 'gone' ? 'device-gone' : 'device-hangs', message: `${what}; ${advice}` };
+  // A table that another has replaced loses its faults, too.
+  if (now.state !== 'live') return;
+  // A mirror's own fault also ends when a device is found to be its cause.
+  const lasts = ({ role, device }: DeviceFault): boolean =>
+    faults.some((other) => role === 'mirror' || other.device === device);
+  for (const fault of old.filter((known) => !lasts(known)))
+    yield { event: 'device-answers', message: `${faultPlace(fault)} works again` };
+}
+
+/** What the daemon has found and done since a leg failed a read. The repairs go on from table to table. */
+export function* repairChanges(before: LogStatus | null, now: LogStatus): Iterable<Change> {
+  if (before === null || now.state !== 'live') return;
+  for (const { leg, isRunning, repairedSectors, lostSectors } of now.reads?.repairs ?? []) {
+    const old = before.reads?.repairs.find((repair) => repair.leg === leg);
+    if (isRunning && old?.isRunning !== true)
+      yield {
+        event: 'read-failed',
+        message: `leg ${leg} has failed a read: the daemon looks for bad sectors`,
+      };
+    const repaired = repairedSectors - (old?.repairedSectors ?? 0);
+    if (repaired > 0)
+      yield { event: 'sectors-repaired', message: `${repaired} sectors of leg ${leg} were rewritten` };
+    if (lostSectors > (old?.lostSectors ?? 0))
+      yield { event: 'sectors-lost', message: `no leg can read ${lostSectors} sectors: see dmlogctl doctor` };
+  }
+}
+
+/** Declared mirrors that went down, or came up after that. */
+export function* declaredChanges(
+  before: readonly DeclaredMirror[],
+  now: readonly DeclaredMirror[],
+): Iterable<Change & { readonly name: string }> {
+  for (const mirror of now) {
+    const { name, isUp } = mirror;
+    if (!before.some((old) => old.name === name && isDown(old))) {
+      for (const { what, advice } of downTroubles([mirror]))
+        yield { event: 'mirror-down', name, message: `${what}; ${advice}` };
+    } else if (isUp) yield { event: 'mirror-up', name, message: `${name} is up` };
+  }
+}

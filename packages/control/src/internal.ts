@@ -1,0 +1,57 @@
+/** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
+
+export { CONTROL_TIMEOUT_MS } from './client/client.js';
+export { answering, CONFIG_DIR, RUNTIME_DIR, socketIn } from './client/connection.js';
+export {
+  CLIENT_IDLE_MS,
+  CLIENTS_MAX,
+  ControlRequest,
+  checkSocketPath,
+  LEG_CHANGE_MS_MAX,
+  LINE_BYTES_MAX,
+  LineCutter,
+  RESPONSE_BYTES_MAX,
+  TOO_LONG,
+} from './client/protocol.js';
+export { EventWatch, WATCH_MS } from './events/event-watch.js';
+export { MAP_CELLS_MAX, type RegionMap, type RequestTotals } from './status/answers.js';
+export { LegNoteSchema, missingOf, sinceWhen } from './status/legs.js';
+export {
+  isResyncing,
+  knowsRegions,
+  ReadsStatus,
+  Refusal,
+  RepairStatus,
+  TransportStatus,
+} from './status/schema.js';
+export {
+  deadDiskAdvice,
+  LOG_IN_MEMORY,
+  type LogOutage,
+  logAdvice,
+  missingAdvice,
+  outageText,
+} from './wording/advice.js';
+export {
+  COLUMNS,
+  type Column,
+  type ColumnName,
+  conditionOfRow,
+  nameOfRow,
+  type Progress,
+  type StatusRow,
+} from './wording/columns.js';
+export { standardDisplay } from './wording/display.js';
+export { downTroubles, faultSentence } from './wording/faults.js';
+export {
+  formatByNode,
+  formatDirty,
+  formatDuration,
+  formatInSync,
+  formatRuns,
+  formatTable,
+  formatUptime,
+  printable,
+} from './wording/format.js';
+export { briefTable, chosenTable, fittingTable, truncate, wrap } from './wording/tables.js';
+export { type FencingTrouble, fencingTroubles } from './wording/troubles.js';

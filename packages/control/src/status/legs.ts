@@ -1,0 +1,51 @@
+import * as z from 'zod';
+
+/** A leg as the log device knows it. */
+export const LegStatus = z.object({
+  /** `sdb`; empty where it is not known. */
+  name: z.string(),
+  /** `major:minor` when the table was made. */
+  deviceNumber: z.string().nullable(),
+  /** A digest of its WWID or device-mapper uuid; null: it has neither. Older daemons leave it out. */
+  identity: z.string().nullable().optional(),
+  /**
+   * `complete`: it has all data. `copying`: it is in the table and gets what it lacks. `missing`: the mirror
+   * goes on without it.
+   */
+  state: z.enum(['complete', 'copying', 'missing']),
+  /** Since when it lacks data, ISO 8601; null: it does not. */
+  staleSince: z.string().nullable(),
+});
+export type LegStatus = z.infer<typeof LegStatus>;
+
+/** A `LegNote` of @dmlog/log, in its file and in a daemon's status. */
+export const LegNoteSchema = z.object({
+  uuid: z.string(),
+  mirror: z.string().optional(),
+  targetSectors: z.number().optional(),
+  devices: z
+    .array(
+      z.object({
+        identity: z.string().nullable(),
+        deviceNumber: z.string().nullable(),
+        sequence: z.number().nullable(),
+        offsetSectors: z.number(),
+        name: z.string(),
+        staleSince: z.number().nullable(),
+        isNew: z.boolean(),
+      }),
+    )
+    .readonly(),
+  inTable: z.number(),
+  boot: z.string().nullable(),
+  failedLog: z.object({ device: z.string(), since: z.number() }).optional(),
+  stamp: z.number().optional(),
+});
+
+/** Legs that the mirror goes on without. */
+export const missingOf = ({ legs = [] }: { readonly legs?: readonly LegStatus[] | undefined }): LegStatus[] =>
+  legs.filter(({ state }) => state === 'missing');
+
+/** `sdb since 2026-01-31 12:00 UTC`. */
+export const sinceWhen = ({ name, deviceNumber, staleSince }: LegStatus): string =>
+  `${name || deviceNumber || 'a leg'}${staleSince === null ? '' : ` since ${staleSince.slice(0, 16).replace('T', ' ')} UTC`}`;

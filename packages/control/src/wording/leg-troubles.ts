@@ -1,0 +1,52 @@
+/** What a mirror lacks, in the words that status, top, the page and doctor share. */
+
+import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
+import { missingOf, sinceWhen } from '../status/legs.js';
+import type { LogStatus } from '../status/schema.js';
+import { type DeviceTrouble, LOG_IN_MEMORY, logAdvice, missingAdvice } from './advice.js';
+
+/** @param word the mirror as the operator types it. */
+export function legTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): DeviceTrouble[] {
+  const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
+  const waits = log.cluster?.legTrouble ?? null;
+  const advice = 'repair the leg, or the path to it: I/O then goes on by itself';
+  const found: DeviceTrouble[] =
+    waits === null ? [] : [{ code: 'io-waits', isBad: true, what: `I/O of ${name} waits: ${waits}`, advice }];
+  if (log.state !== 'live') return found;
+  const sizeOf = (regions: number): string => formatBytes(regions * log.regionSizeSectors * SECTOR_BYTES);
+  const missing = missingOf(log).map(sinceWhen).join(' and ');
+  const copying = (log.legs ?? []).filter(({ state }) => state === 'copying');
+  if (missing !== '') {
+    // A log in memory does not remember what was written.
+    const lacks = sizeOf(log.logDevice === null ? log.regionCount : log.dirtyCount);
+    const what = `${name} goes on without ${missing}, which lacks up to ${lacks}`;
+    found.push({ code: 'leg-missing', isBad: true, what, advice: missingAdvice(word) });
+  }
+  if (log.failedLog !== undefined)
+    found.push({
+      code: 'log-missing',
+      isBad: true,
+      what: `${name} ${withoutLog(log.failedLog)}`,
+      advice: logAdvice(word),
+    });
+  if (log.copyFailure !== undefined && log.inSyncCount < log.regionCount)
+    found.push({
+      code: 'copy-failed',
+      isBad: true,
+      what: `the resync of ${name} has stopped: ${log.copyFailure}`,
+      advice: `repair the leg, or write the unreadable sectors anew through the mirror; then: dmlogctl recover ${word}`,
+    });
+  if (copying.length > 0 && log.inSyncCount < log.regionCount && log.legFailures === 0)
+    found.push({
+      code: 'rebuild',
+      isBad: false,
+      what: `${name} copies ${sizeOf(log.regionCount - log.inSyncCount)} more to what is stale: ${copying.map(sinceWhen).join(' and ')}`,
+      advice: `keep the first leg in place until then: dmlogctl wait ${word}`,
+    });
+  return found;
+}
+
+export function withoutLog({ device, since }: NonNullable<LogStatus['failedLog']>): string {
+  const name = `its log device ${device}`.trim();
+  return `goes on without ${sinceWhen({ name, deviceNumber: null, state: 'missing', staleSince: since })}: ${LOG_IN_MEMORY}`;
+}

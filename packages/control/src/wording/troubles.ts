@@ -1,0 +1,73 @@
+import type { LogStatus } from '../status/schema.js';
+import { type DeviceTrouble, outageText } from './advice.js';
+import { faultTroubles } from './faults.js';
+import { legTroubles as localTroubles } from './leg-troubles.js';
+
+/**
+ * What a mirror lacks, local or clustered.
+ *
+ * @param word the mirror as the operator types it.
+ */
+export function deviceTroubles(log: LogStatus, word?: string): DeviceTrouble[] {
+  return [...missingDevices(log, word), ...faultTroubles(log, word), ...readTroubles(log, word)];
+}
+
+function missingDevices(log: LogStatus, word?: string): DeviceTrouble[] {
+  const outage = log.cluster?.logOutage;
+  if (outage == null) return localTroubles(log, word);
+  const { what, advice } = outageText(outage);
+  const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
+  return [
+    ...localTroubles({ ...log, failedLog: undefined }, word),
+    { code: 'log-missing', isBad: outage.state !== 'noted', what: `${name} ${what}`, advice },
+  ];
+}
+
+/* What is wrong with the reads of a mirror, in the words that status, events and doctor share. */
+
+/** @param word the mirror as the operator types it. */
+export function readTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): DeviceTrouble[] {
+  const { reads } = log;
+  if (reads === undefined || log.state !== 'live') return [];
+  const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
+  const found = reads.repairs.flatMap(({ leg, isRunning, lostSectors, firstLostSector }): DeviceTrouble[] => {
+    if (lostSectors > 0) {
+      const what = `no leg of ${name} can read ${lostSectors} sectors, from sector ${firstLostSector} on`;
+      const advice = 'write them anew through the mirror, from a backup if you can';
+      return [{ code: 'sectors-lost', isBad: true, what, advice }];
+    }
+    const what = `leg ${leg} of ${name} has failed a read, and the daemon looks for its bad sectors`;
+    const advice = `look at that disk's health; if it is failing: dmlogctl leg replace ${word} <old> <new>`;
+    return isRunning ? [{ code: 'leg-repair', isBad: false, what, advice }] : [];
+  });
+  if (reads.failure === undefined) return found;
+  const what = `the daemon cannot change the read path of ${name}, so its I/O may wait: ${reads.failure}`;
+  return [
+    ...found,
+    { code: 'read-path', isBad: true, what, advice: "see the daemon's log and the kernel's" },
+  ];
+}
+
+/** What an operator has to know about fencing. `isUrgent`: recovery waits now. */
+export interface FencingTrouble {
+  readonly isUrgent: boolean;
+  readonly what: string;
+  readonly advice: string;
+}
+
+const NO_FENCING: FencingTrouble = {
+  isUrgent: false,
+  what: 'no fencing: a node that is cut off may write to regions that the others have recovered, and the legs then differ unseen',
+  advice: 'set fencing under [cluster] in /etc/dmlog/clusterd.toml on all nodes',
+};
+
+/** For all clustered logs of a daemon together. */
+export function fencingTroubles(logs: readonly LogStatus[]): FencingTrouble[] {
+  const clusters = logs.flatMap(({ cluster }) => cluster ?? []);
+  if (clusters.some(({ fencing }) => fencing === false)) return [NO_FENCING];
+  return [...new Set(clusters.flatMap(({ unfenced = [] }) => unfenced))].map((nodeId) => ({
+    isUrgent: true,
+    what: `node ${nodeId} is lost and not fenced: no region is recovered, and writes to regions in doubt wait`,
+    advice: `clusterd's log says why. If the node is switched off for certain: dmlogctl fenced ${nodeId}`,
+  }));
+}

@@ -1,0 +1,56 @@
+import type { LegStatus, LogStatus } from '@dmlog/control';
+import type { ReadsStatus } from '@dmlog/control/internal';
+import type { RecordedLegs } from '@dmlog/log';
+import type { HealthWatch } from '../health/health-watch.js';
+import { lazyCountOf, lazyHitsOf } from '../logs/lazy-clear.js';
+import type { Served } from '../requests/served.js';
+
+/** What a daemon tells of one of its logs. */
+export function statusOf(served: Served, health: HealthWatch | null, reads?: ReadsStatus): LogStatus {
+  const { log, name, counters, failedLog, copier, shared } = served;
+  const summary = log.summary();
+  const hex = (word: number) => word.toString(16).padStart(8, '0');
+  return {
+    uuid: name.uuid,
+    luid: `0x${hex(name.luidHigh)}${hex(name.luidLow)}`,
+    dmName: served.dmName,
+    type: summary.type,
+    state: summary.state,
+    targetSectors: log.parameters.targetSectors,
+    regionSizeSectors: summary.regionSizeSectors,
+    regionCount: summary.regionCount,
+    inSyncCount: summary.inSyncCount,
+    dirtyCount: Math.max(summary.dirtyCount, shared?.missedRegions() ?? 0),
+    lazyCount: lazyCountOf(log),
+    recovering: copier?.nextRegion ?? summary.recovering,
+    logDevice: served.device,
+    deviceStatus: summary.deviceStatus,
+    needsTable: summary.needsTable ?? (served.hasLostWrites === true ? 'lost-writes' : null),
+    notBelieved: summary.notBelieved ?? null,
+    ...(served.recordedLegs == null ? {} : { legs: legStatuses(served.recordedLegs) }),
+    ...(failedLog === undefined
+      ? {}
+      : { failedLog: { ...failedLog, since: new Date(failedLog.since * 1000).toISOString() } }),
+    ...health?.healthOf(served),
+    requests: counters.requests,
+    writes: counters.writes,
+    bytesWritten: counters.bytesWritten,
+    legFlushes: counters.legFlushes,
+    legFlushFailures: counters.legFlushFailures,
+    legFailures: counters.legFailures,
+    ...(copier?.failure == null ? {} : { copyFailure: copier.failure }),
+    lazyHits: lazyHitsOf(log),
+    ...(reads === undefined ? {} : { reads }),
+    ...(shared === undefined ? {} : { cluster: shared.status() }),
+  };
+}
+
+export function legStatuses({ devices, inTable }: RecordedLegs): LegStatus[] {
+  return devices.map(({ name, deviceNumber, identity, staleSince }, i) => ({
+    name,
+    deviceNumber,
+    identity,
+    state: i >= inTable ? 'missing' : staleSince === null ? 'complete' : 'copying',
+    staleSince: staleSince === null ? null : new Date(staleSince * 1000).toISOString(),
+  }));
+}

@@ -1,0 +1,294 @@
+import { sleep } from '@dmlog/base';
+import { ControlError, type DaemonStatus, type LogRegions } from '@dmlog/control';
+import { EventWatch, MAP_CELLS_MAX } from '@dmlog/control/internal';
+import { Identity } from '@dmlog/legs/internal';
+import { type DirtyLog, DiskLog } from '@dmlog/log';
+import { RequestType } from '@dmlog/protocol';
+import * as z from 'zod';
+import { lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
+import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
+import { requestTotals } from '../requests/request-totals.js';
+import { LEGS_BY_HAND, type Served } from '../requests/served.js';
+import { type ControlMethod, ControlStream } from './control-server.js';
+import { SettingsChange } from './live-settings.js';
+import { luidOf } from './luid.js';
+import type { Operable } from './operable.js';
+import { regionMap } from './region-map.js';
+
+/** How long a flush waits for the legs and the log device by default. */
+export const FLUSH_MS_DEFAULT = 10_000;
+const FLUSH_POLL_MS = 50;
+
+/** A log by uuid, luid or device-mapper name. */
+const LogRef = z.string().min(1).max(256);
+/** `major:minor` on this node. */
+const DeviceNumber = z.string().regex(/^\d+:\d+$/);
+
+const RegionsParams = z.strictObject({
+  log: LogRef,
+  from: z.number().int().min(0).default(0),
+  to: z.number().int().min(0).optional(),
+  cells: z.number().int().min(1).max(MAP_CELLS_MAX).default(1024),
+});
+const FlushParams = z.strictObject({
+  log: LogRef.optional(),
+  timeoutMs: z.number().int().min(1).max(600_000).default(FLUSH_MS_DEFAULT),
+});
+/** Regions that are made dirty in one turn of the event loop. */
+const DISTRUST_REGIONS_MAX = 1 << 20;
+const DistrustParams = z.strictObject({
+  log: LogRef,
+  /** First and last region of each run. */
+  regions: z
+    .array(z.tuple([z.number().int().min(0), z.number().int().min(0)]))
+    .min(1)
+    .max(1024),
+  /** Of a clustered mirror: the leg that the caller takes for the first. */
+  source: DeviceNumber.optional(),
+});
+const FencedParams = z.strictObject({ node: z.number().int().min(1) });
+const LegsParams = z.strictObject({
+  log: LogRef,
+  add: DeviceNumber.optional(),
+  first: DeviceNumber.optional(),
+  remove: Identity.optional(),
+  isNew: z.boolean().optional(),
+  loseWrites: z.boolean().default(false),
+});
+const TypeName = z.enum(Object.keys(RequestType) as [keyof typeof RequestType]);
+const TraceParams = z.strictObject({ log: LogRef.optional(), types: z.array(TypeName).min(1).optional() });
+
+/** The methods of the control socket besides `status` and `metrics`. */
+export function operatorMethods(daemon: Operable, status: () => DaemonStatus): Record<string, ControlMethod> {
+  return {
+    requests: () => ({ boundsSeconds: LATENCY_BOUNDS_SECONDS, types: requestTotals(daemon) }),
+    regions: (params) => {
+      const { log, ...range } = checked(RegionsParams, params);
+      return regionsOf(daemon, log, range);
+    },
+    settings: (params) =>
+      params === undefined || params === null ? daemon.settings.read() : changeSettings(daemon, params),
+    flush: (params) => flush(daemon, checked(FlushParams, params ?? {})),
+    distrust: (params) => distrust(daemon, checked(DistrustParams, params)),
+    fenced: (params) => fenced(daemon, checked(FencedParams, params).node),
+    legs: (params) => changeLegs(daemon, checked(LegsParams, params)),
+    watch: () => new ControlStream((emit) => new EventWatch(status, emit).start()),
+    trace: (params) => trace(daemon, checked(TraceParams, params ?? {})),
+  };
+}
+
+/**
+ * @throws ControlError `ERR_CONTROL_UNKNOWN_LOG`, or `ERR_CONTROL_BAD_REQUEST` for a range outside the log.
+ */
+export async function regionsOf(
+  daemon: Operable,
+  ref: string,
+  range: { from: number; to?: number | undefined; cells: number },
+): Promise<LogRegions> {
+  const { name } = theLog(daemon, ref);
+  const find = (): DirtyLog | null => daemon.logs.get(name)?.log ?? null;
+  const { regionCount } = (find() as DirtyLog).parameters;
+  const to = range.to ?? regionCount;
+  if (range.from > to || to > regionCount) {
+    throw new ControlError(
+      'ERR_CONTROL_BAD_REQUEST',
+      `regions ${range.from}..${to} are not all of the log: it has ${regionCount}`,
+    );
+  }
+  const map = await regionMap(find, { from: range.from, to, cells: range.cells });
+  if (map === null) throw unknownLog(ref);
+  const { recovering } = (find() as DirtyLog | null)?.summary() ?? { recovering: null };
+  return { uuid: name.uuid, luid: luidOf(name), regionCount, recovering, ...map };
+}
+
+function changeSettings(daemon: Operable, params: unknown): unknown {
+  const change = checked(SettingsChange, params);
+  const before = daemon.settings.read();
+  const after = daemon.settings.change(change, logsOf(daemon));
+  daemon.logger.info({ before, after }, 'settings changed by an operator, until the end of this daemon');
+  return after;
+}
+
+/**
+ * Releases the regions that lazy clear holds, in one log or in all, and waits for the image. Afterwards only
+ * regions that are being written or are out of sync are dirty.
+ */
+async function flush(daemon: Operable, { log, timeoutMs }: z.infer<typeof FlushParams>): Promise<unknown> {
+  const chosen =
+    log === undefined ? [...daemon.logs.entries()].map(([, served]) => served) : [theLog(daemon, log)];
+  const before = chosen.map((served) => lazyCountOf(served.log));
+  const deadline = performance.now() + timeoutMs;
+  const waiting = (): Served[] =>
+    chosen.filter((served) => daemon.logs.get(served.name) === served && isWaiting(served.log));
+  for (const { log: dirtyLog } of chosen)
+    setLazyClear(dirtyLog, { ...daemon.settings.lazyClear, milliseconds: 0 });
+  try {
+    while (waiting().length > 0) {
+      const lost = waiting().filter((served) => served.log.summary().needsTable === 'lost-writes');
+      if (lost.length > 0) throw writesLost(lost);
+      if (performance.now() > deadline) throw notFlushed(waiting(), timeoutMs);
+      await sleep(FLUSH_POLL_MS);
+    }
+  } finally {
+    for (const { log: dirtyLog } of chosen) setLazyClear(dirtyLog, daemon.settings.lazyClear);
+  }
+  return {
+    logs: chosen.map((served, i) => ({
+      uuid: served.name.uuid,
+      luid: luidOf(served.name),
+      released: before[i],
+    })),
+  };
+}
+
+/** A suspended log holds what it has: its image may be another's. */
+function isWaiting(log: DirtyLog): boolean {
+  if (log.state !== 'live') return false;
+  // Given up, and written.
+  return log instanceof DiskLog ? log.needsTick || log.needsTable === 'lost-writes' : lazyCountOf(log) > 0;
+}
+
+function namesOf(logs: readonly Served[]): string {
+  return logs.map(({ name, dmName }) => `${dmName ?? '?'} (${name.uuid})`).join(', ');
+}
+
+function writesLost(logs: readonly Served[]): ControlError {
+  return new ControlError(
+    'ERR_CONTROL_NOT_DONE',
+    `a leg of ${namesOf(logs)} failed a flush and may have lost writes: dirty regions stay so until another table has copied them (dmlogctl refresh)`,
+  );
+}
+
+function notFlushed(logs: readonly Served[], timeoutMs: number): ControlError {
+  return new ControlError(
+    'ERR_CONTROL_NOT_DONE',
+    `after ${timeoutMs / 1000} s regions are still kept dirty in ${namesOf(logs)}: it is being written all the time, or its legs cannot be flushed (the daemon's log says so). Nothing is lost: such regions are resynced after a crash`,
+  );
+}
+
+/** Makes regions dirty whose legs were seen to differ, until another table has copied them. */
+function distrust(daemon: Operable, { log, regions, source }: z.infer<typeof DistrustParams>): unknown {
+  const served = theLog(daemon, log);
+  const { regionCount } = served.log.parameters;
+  const bad = regions.find(([first, last]) => first > last || last >= regionCount);
+  if (bad !== undefined) {
+    throw new ControlError(
+      'ERR_CONTROL_BAD_REQUEST',
+      `regions ${bad[0]} to ${bad[1]}: the log has regions 0 to ${regionCount - 1}`,
+    );
+  }
+  const count = regions.reduce((sum, [first, last]) => sum + last + 1 - first, 0);
+  if (count > DISTRUST_REGIONS_MAX)
+    throw new ControlError(
+      'ERR_CONTROL_BAD_REQUEST',
+      `${count} regions at once: name at most ${DISTRUST_REGIONS_MAX}`,
+    );
+  if (served.shared !== undefined && source !== undefined)
+    return distrustShared(daemon, served, served.shared.copyRegions(source, regions), regions);
+  if (served.distrust === undefined || served.log.state !== 'live') {
+    const why =
+      served.log.state === 'live' ? "is clustered: its regions are not one node's" : 'is not in use';
+    throw new ControlError('ERR_CONTROL_NOT_DONE', `${namesOf([served])} ${why}; nothing was changed`);
+  }
+  const copiesAll = regions.filter(([first, last]) => !served.distrust?.(first, last + 1)).length > 0;
+  daemon.logger.warn(
+    { uuid: served.name.uuid, regions },
+    'an operator says that the legs differ in these regions: they are dirty until another table has copied them',
+  );
+  return { copiesAll };
+}
+
+async function distrustShared(
+  { logger }: Operable,
+  served: Served,
+  asked: Promise<string | null>,
+  regions: [number, number][],
+): Promise<unknown> {
+  const problem = await asked;
+  if (problem !== null)
+    throw new ControlError('ERR_CONTROL_NOT_DONE', `${namesOf([served])} was not repaired: ${problem}`);
+  logger.warn(
+    { uuid: served.name.uuid, regions },
+    'an operator says that the legs differ in these regions: all nodes reload their tables, and copy them',
+  );
+  return { copiesAll: false };
+}
+
+/** An operator confirms that a lost node cannot write any more. */
+function fenced({ fencing, logger }: Operable, nodeId: number): unknown {
+  const logs = fencing?.fenced(nodeId) ?? [];
+  if (logs.length === 0) {
+    const why =
+      fencing == null
+        ? 'fencing is off in this daemon ([cluster] fencing in clusterd.toml)'
+        : 'dmlogctl status names the nodes that are lost';
+    throw new ControlError('ERR_CONTROL_NOT_DONE', `no mirror of this node waits for node ${nodeId}: ${why}`);
+  }
+  logger.warn({ nodeId }, `an operator says that node ${nodeId} cannot write any more`);
+  return { logs };
+}
+
+/** Changes the legs of a clustered mirror on all nodes. */
+async function changeLegs(
+  daemon: Operable,
+  { log, ...change }: z.infer<typeof LegsParams>,
+): Promise<unknown> {
+  const served = theLog(daemon, log);
+  const problem = served.shared === undefined ? LEGS_BY_HAND : await served.shared.changeLegs(change);
+  if (problem === null) return {};
+  throw new ControlError(
+    'ERR_CONTROL_NOT_DONE',
+    `the legs of ${namesOf([served])} were not changed: ${problem}`,
+  );
+}
+
+function trace(daemon: Operable, { log, types }: z.infer<typeof TraceParams>): ControlStream {
+  const uuid = log === undefined ? undefined : uuidOf(daemon, log);
+  return new ControlStream((emit) =>
+    daemon.observer.tap({
+      ...(uuid === undefined ? {} : { uuid }),
+      ...(types === undefined ? {} : { types: new Set<number>(types.map((type) => RequestType[type])) }),
+      onFrame: ({ us, dir, port, bytes }) => {
+        const hex = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('hex');
+        emit(dir === 'from-kernel' ? { us, dir, port, hex } : { us, dir, hex });
+      },
+    }),
+  );
+}
+
+/** A uuid that no log has yet may be traced: to see a log being created. */
+function uuidOf(daemon: Operable, ref: string): string {
+  return findLog(daemon, ref)?.name.uuid ?? ref;
+}
+
+/** The log of this uuid, luid or device-mapper name; of several tables of one uuid the live one. */
+function findLog({ logs }: Operable, ref: string): Served | null {
+  const found = [...logs.entries()]
+    .map(([, served]) => served)
+    .filter(({ name, dmName }) => name.uuid === ref || dmName === ref || luidOf(name) === ref);
+  return found.find(({ log }) => log.state !== 'constructed') ?? found[0] ?? null;
+}
+
+function theLog(daemon: Operable, ref: string): Served {
+  const found = findLog(daemon, ref);
+  if (found === null) throw unknownLog(ref);
+  return found;
+}
+
+function unknownLog(ref: string): ControlError {
+  return new ControlError(
+    'ERR_CONTROL_UNKNOWN_LOG',
+    `no log has the uuid, luid or name ${JSON.stringify(ref)}: see the daemon's status`,
+  );
+}
+
+function* logsOf({ logs }: Operable): Iterable<DirtyLog> {
+  for (const [, { log }] of logs.entries()) yield log;
+}
+
+function checked<T>(schema: z.ZodType<T>, params: unknown): T {
+  const parsed = schema.safeParse(params);
+  if (parsed.success) return parsed.data;
+  const what = parsed.error.issues.map(({ path, message }) => `${path.join('.') || 'params'}: ${message}`);
+  throw new ControlError('ERR_CONTROL_BAD_REQUEST', what.join('; '));
+}

@@ -1,0 +1,20 @@
+import type { LogRegistry } from '@dmlog/log';
+import type { Logger } from '../base/logging.js';
+import type { LoopDelays } from '../base/ticker.js';
+import type { ClusterService } from '../logs/cluster-service.js';
+import type { DispatchCounters } from '../requests/dispatcher.js';
+import type { RequestObserver } from '../requests/request-observer.js';
+import type { Served } from '../requests/served.js';
+import type { LiveSettings } from './live-settings.js';
+
+/** The parts of a running daemon that control socket, page and metrics use. */
+export interface Operable {
+  readonly logs: LogRegistry<Served>;
+  readonly counters: DispatchCounters;
+  readonly observer: RequestObserver;
+  readonly settings: LiveSettings;
+  readonly loopDelays: LoopDelays;
+  /** Absent or null: fencing is off. */
+  readonly fencing?: ClusterService['fencing'];
+  readonly logger: Logger;
+}

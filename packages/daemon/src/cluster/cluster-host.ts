@@ -1,0 +1,171 @@
+import { readFileSync } from 'node:fs';
+import { withTimeout } from '@dmlog/base';
+import type { JoinGroup } from '@dmlog/cluster';
+import { rehearse } from '@dmlog/cluster/internal';
+import { type Dmsetup, dmsetup } from '@dmlog/device-mapper';
+import { groupNameOf } from '@dmlog/mirrors/internal';
+import { collectsAlone, lockFilePages } from '../base/io-path.js';
+import type { Logger } from '../base/logging.js';
+import { LEG_GRACE_SECONDS_DEFAULT, STATE_DIR } from '../config/schema.js';
+import type { ClusterDaemon, ClusterService } from '../logs/cluster-service.js';
+import { Reloader } from '../logs/reloader.js';
+import { lateCounts, latePairs } from '../requests/late-values.js';
+import { type ConfirmFenced, confirmationOf } from './fencing/confirm.js';
+import { Fencing } from './fencing/fencing.js';
+import { LegCoordinator } from './legs/leg-coordinator.js';
+import type { LegSite } from './legs/node-devices.js';
+import { OutdatedLogs } from './log-device-failover/outdated-logs.js';
+import { SharedStandby } from './log-device-failover/standby.js';
+import { ClusteredLogs } from './replicas/clustered-logs.js';
+import type { ClusterParts } from './replicas/parts.js';
+
+/** How long a daemon waits for corosync before it takes another daemon's place. */
+const PREPARE_MS_MAX = 1000;
+
+const LOCK_AFTER_MS = 10_000;
+
+const BOOT_ID = '/proc/sys/kernel/random/boot_id';
+
+/** How a daemon reaches the groups of its clustered logs. */
+export interface ClusterAccess {
+  readonly joinGroup: JoinGroup;
+  /**
+   * Rejects if no group can be joined now, with an error that says what to do. With `needsQuorum` it also
+   * rejects if the mirror would have to wait for quorum.
+   */
+  readonly check: (needsQuorum: boolean) => Promise<void>;
+  /** Default: this boot's. 32 hexadecimal digits. */
+  readonly bootId?: string;
+  /** Default: the program. */
+  readonly dmsetup?: Dmsetup;
+  /** Asked unless fencing is off. Default: what the configuration names. */
+  readonly confirmFenced?: ConfirmFenced;
+  /** `openLegSite()`. Absent: a dead leg is left to the operator. */
+  readonly legSite?: LegSite;
+  /** `listCorosyncNodes`. Absent, or without `legSite`: a failed log device is left to the operator. */
+  readonly listNodes?: () => Promise<readonly number[]>;
+}
+
+/** Lets a daemon serve clustered logs: its part `openCluster`. */
+export const clusterHost =
+  (access: ClusterAccess) =>
+  (daemon: ClusterDaemon): ClusterService =>
+    openCluster(access, daemon);
+
+function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterService {
+  const { config, logger, allocateImage, state, reply, again, send, onTickNeeded } = daemon;
+  const reloader =
+    config.cluster.reload === 'off'
+      ? null
+      : new Reloader(access.dmsetup ?? dmsetup, logger, access.legSite?.lock);
+  const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
+  const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
+  // Requests of users come from no mirror.
+  const tendsLegs = reloader !== null && config.deadLegs !== 'hold' && !config.unsafeAcceptUserRequests;
+  const site = tendsLegs ? (access.legSite ?? null) : null;
+  const logs = new ClusteredLogs({
+    joinGroup: keepingLibraries(access.joinGroup),
+    bootId: access.bootId ?? readFileSync(BOOT_ID, 'latin1').trim().replaceAll('-', ''),
+    lazyClear: daemon.lazyClear,
+    allocateImage,
+    state,
+    reply,
+    again,
+    replyPair: latePairs(send),
+    replyCount: lateCounts(send),
+    onTickNeeded,
+    onReloadNeeded: (host) => reloader?.want(host),
+    onReloadUrgent: (host) => reloader?.hurry(host),
+    onOutOfTouch: (uuid) => void daemon.stopDirectReads(uuid),
+    fencing,
+    coordinatorOf: (host, logDevice) =>
+      site &&
+      new LegCoordinator({
+        host,
+        logDevice,
+        site,
+        kept: state?.note?.(host.uuid, 'legs') ?? null,
+        graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
+        unfenced: () => host.fence?.unfenced ?? [],
+        isReloading: () => reloader?.isAt(host) === true,
+        stopDirectReads: () => daemon.stopDirectReads(host.uuid),
+        logger,
+      }),
+    standbyOf: standbysOf(access, daemon),
+    logger,
+  });
+  let giveBack: Promise<() => void> | null = null;
+  const joining = (): void => {
+    void giveBack?.then((back) => back());
+    giveBack = null;
+  };
+  const close = () => {
+    reloader?.close();
+    access.legSite?.close?.();
+    joining();
+  };
+  return {
+    logs,
+    tendsLegs: site !== null,
+    fencing,
+    // The table of an existing mirror may be exchanged at any time: the mirror waits for quorum already, or
+    // goes on. Its writes may wait for this table, so a group that works is proof enough.
+    check: (uuid) =>
+      uuid !== undefined && logs.takesPart(uuid)
+        ? Promise.resolve()
+        : access.check(uuid !== undefined && !logs.hasMirror(uuid)),
+    prepare: async (uuids) => {
+      const { joinGroup } = access;
+      if (joinGroup.prepare === undefined || uuids.length === 0) return;
+      giveBack = joinGroup.prepare([...new Set(uuids.map(groupNameOf))]);
+      for (const kind of ['core', 'disk'] as const) tryOut(kind, logger);
+      await withTimeout(giveBack, PREPARE_MS_MAX);
+    },
+    joining,
+    close,
+    leave: () => {
+      close();
+      return logs.leave();
+    },
+  };
+}
+
+/** A daemon that exchanges no tables has standbys too: it must not believe an outdated image either. */
+function standbysOf(
+  { legSite, listNodes }: ClusterAccess,
+  { config, logger }: ClusterDaemon,
+): ClusterParts['standbyOf'] {
+  if (legSite === undefined || listNodes === undefined || config.unsafeAcceptUserRequests) return () => null;
+  const files = new OutdatedLogs(config.stateDir ?? STATE_DIR, logger);
+  return (host, coordinator, logDevice) => {
+    const device = legSite.search.look(logDevice).then(
+      ({ identity }) => identity ?? '',
+      () => '',
+    );
+    return new SharedStandby({ host, coordinator, files, listNodes, device, logger });
+  };
+}
+
+/**
+ * The first join loads corosync's libraries, after the pages of all others were locked. Their pages are
+ * locked some time later, because requests may wait for the join.
+ */
+function keepingLibraries(join: JoinGroup): JoinGroup {
+  if (!collectsAlone()) return join;
+  let kept = false;
+  const joinAndKeep: JoinGroup = async (name, handlers) => {
+    const group = await join(name, handlers);
+    if (!kept) setTimeout(lockFilePages, LOCK_AFTER_MS).unref();
+    kept = true;
+    return group;
+  };
+  return Object.assign(joinAndKeep, join.prepare === undefined ? {} : { prepare: join.prepare });
+}
+
+function tryOut(kind: 'core' | 'disk', logger: Logger): void {
+  try {
+    rehearse(kind);
+  } catch (error) {
+    logger.debug({ err: error }, 'a rehearsal failed');
+  }
+}

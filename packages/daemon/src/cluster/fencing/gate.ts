@@ -1,0 +1,129 @@
+import { parseJson } from '@dmlog/base';
+import type { Replica } from '@dmlog/cluster';
+import { Presence, Topic } from '@dmlog/cluster/internal';
+import type { Logger } from '../../base/logging.js';
+import type { RuntimeRecord } from '../../state/runtime-record.js';
+import { type Losses, LossList, type OpenLoss } from './losses.js';
+
+const HOLD = 'fencing';
+
+/** A replica, as its host shows it. */
+export interface Steered {
+  readonly uuid: string;
+  readonly replica: Replica;
+  /** Runs a step of the replica, so that it acts on what was changed from outside. */
+  wake(): void;
+  /** There is a new reason to reload the table: a recent reload does not put the next one off. */
+  hurryReload(): void;
+}
+
+interface FenceGateInit {
+  readonly host: Steered;
+  readonly losses: Losses;
+  readonly kept: RuntimeRecord | null;
+  readonly logger: Logger;
+  /** Called when this node learns of a loss. */
+  readonly onLoss: (nodeId: number) => void;
+  readonly onClose: () => void;
+}
+
+/**
+ * Holds back the recovery of one replica while a lost node may still write (rule: recovery waits for
+ * fencing), and tells the group what this node knows of that.
+ */
+export class FenceGate {
+  readonly #init: FenceGateInit;
+  #open: readonly OpenLoss[] = [];
+  #heardRevision = -1;
+  #lossRevision = 0;
+
+  constructor(init: FenceGateInit) {
+    const { replica } = init.host;
+    this.#init = init;
+    replica.steering.onRing = (lost) => {
+      for (const nodeId of lost) init.losses.lose(nodeId, replica.member?.ring.seq ?? 0);
+      this.#follow();
+    };
+    this.#follow();
+  }
+
+  get uuid(): string {
+    return this.#init.host.uuid;
+  }
+
+  get open(): readonly OpenLoss[] {
+    return this.#open;
+  }
+
+  /** The lost nodes that may still write. */
+  get unfenced(): number[] {
+    return this.#open.map(({ nodeId }) => nodeId);
+  }
+
+  /** Only the side with quorum may have a node fenced. */
+  get mayAsk(): boolean {
+    return this.#init.host.replica.operational;
+  }
+
+  /** Call it after each step of the replica. Cheap while no node is lost. */
+  look(): void {
+    const { host, losses } = this.#init;
+    const { replica } = host;
+    const { notes } = replica.steering;
+    if (notes.revision !== this.#heardRevision) {
+      this.#heardRevision = notes.revision;
+      for (const text of notes.heard(Topic.FENCING).values()) losses.merge(parseJson(LossList, text) ?? []);
+    }
+    if (losses.revision === this.#lossRevision && this.#open.length === 0) return;
+    // A node that takes part again has another kernel, or has told what its kernel is writing.
+    for (const loss of replica.operational ? losses.open : [])
+      if ((replica.state?.nodes.get(loss.nodeId)?.presence ?? Presence.ABSENT) !== Presence.ABSENT)
+        losses.settle(loss);
+    this.#follow();
+  }
+
+  /** The node cannot write any more. */
+  settle(loss: OpenLoss): void {
+    this.#init.losses.settle(loss);
+    this.#follow();
+    this.#init.host.wake();
+  }
+
+  close(): void {
+    this.#init.onClose();
+  }
+
+  #follow(): void {
+    const { steering, member } = this.#init.host.replica;
+    if (this.#init.losses.revision !== this.#lossRevision) this.#changed();
+    const isHeld = this.#open.length > 0;
+    if (isHeld) steering.recoveryHolds.add(HOLD);
+    else steering.recoveryHolds.delete(HOLD);
+    // With `two_node` the lost node has quorum, too, and would mark regions that this node never hears of.
+    steering.holdsMarks = isHeld && (member?.ringNodes.length ?? 0) <= 1;
+  }
+
+  #changed(): void {
+    const { host, losses, kept, logger, onLoss } = this.#init;
+    const { uuid, replica } = host;
+    const [before, { open, list }] = [this.#open, losses];
+    this.#lossRevision = losses.revision;
+    this.#open = open;
+    kept?.write(open.length > 0 ? list : null);
+    replica.steering.notes.say(Topic.FENCING, list);
+    host.hurryReload();
+    for (const { nodeId, number } of open) {
+      if (before.some((loss) => loss.nodeId === nodeId && loss.number === number)) continue;
+      logger.warn(
+        { uuid, nodeId },
+        `node ${nodeId} is lost: no region is recovered until it is fenced or back. If it is switched off for certain: dmlogctl fenced ${nodeId}`,
+      );
+      onLoss(nodeId);
+    }
+    for (const { nodeId } of before) {
+      if (open.some((loss) => loss.nodeId === nodeId)) continue;
+      logger.info({ uuid, nodeId }, `node ${nodeId} is fenced, or back: recovery does not wait for it`);
+      replica.image?.lookAgain();
+    }
+  }
+}

@@ -1,0 +1,75 @@
+import { sleep } from '@dmlog/base';
+import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
+import { type LegChangeRequest, planChange, reachOf } from '@dmlog/legs/internal';
+import type { LegSearch } from '../../failover/leg-search.js';
+import type { SharedLegChange } from '../../requests/served.js';
+import type { LegCoordinator } from './leg-coordinator.js';
+
+const POLL_MS = 50;
+
+export interface ChangeCoordinator extends Pick<LegCoordinator, 'order' | 'reports' | 'reaches' | 'wish'> {
+  readonly site: { readonly search: Pick<LegSearch, 'look'> };
+}
+
+/** Has all nodes change the legs of a mirror. Resolves with null when the log device says so, or with why not. */
+export async function changeSharedLegs(
+  coordinator: ChangeCoordinator,
+  change: SharedLegChange,
+): Promise<string | null> {
+  const { add, first, remove = null, loseWrites: force } = change;
+  if (first !== undefined && (add !== undefined || remove !== null))
+    return 'first goes without add and remove';
+  const [older] = [...coordinator.reports].find(([, { mismatches }]) => mismatches === undefined) ?? [];
+  if (change.isNew === true && older !== undefined)
+    return `clusterd of node ${older} is older, and would copy only what the missing leg lacks: upgrade it first`;
+  const named = add ?? first;
+  const { identity, name = '' } = named === undefined ? {} : await coordinator.site.search.look(named);
+  if (identity === null)
+    return `${name} has no identity (WWID, device-mapper uuid) by which other nodes find it`;
+  if (identity === remove) return 'the old and the new leg are the same disk';
+  const staleSince = Math.floor(Date.now() / 1000);
+  const leg = identity === undefined ? null : { identity, name, offsetSectors: 0, staleSince, isNew: true };
+  const wish: LegChangeRequest =
+    first === undefined ? { add: leg, remove, force } : { add: null, remove, force, first: identity };
+  const dead = remove === null || force ? null : await deadSource(coordinator, wish);
+  if (dead !== null) return `leg ${dead} would be the source of the copy, and cannot be read`;
+  if ([...coordinator.reports.values()].some(({ wish }) => wish !== null))
+    return 'another change is under way';
+  const untilMs = performance.now() + LEG_CHANGE_MS_MAX;
+  try {
+    for (coordinator.wish(wish); performance.now() < untilMs; ) {
+      const outcome = outcomeOf(coordinator, wish);
+      if (outcome !== undefined) return outcome;
+      await sleep(POLL_MS);
+    }
+    return (
+      coordinator.order?.obstacle?.why ?? 'the nodes did not agree in time; dmlogctl status shows the legs'
+    );
+  } finally {
+    coordinator.wish(null);
+  }
+}
+
+/** The name of the leg that would be first, if it cannot be read. An idle mirror does not notice that. */
+async function deadSource(coordinator: ChangeCoordinator, wish: LegChangeRequest): Promise<string | null> {
+  const { order } = coordinator;
+  const next = order?.legs == null ? null : planChange(order.legs, wish);
+  const [first] = next === null || typeof next === 'string' ? [] : next.used;
+  return first === undefined || (await coordinator.reaches(first)) ? null : first.name;
+}
+
+/** Undefined: it is open. */
+function outcomeOf({ order, reports }: ChangeCoordinator, wish: LegChangeRequest): string | null | undefined {
+  if (order === null || order.halt !== null) return undefined;
+  const { legs, off, obstacle } = order;
+  if (legs === null || off !== null)
+    return `${off}. Take the mirror down on all nodes, and bring it up with other legs`;
+  const next = planChange(legs, wish);
+  if (next === null || typeof next === 'string') return next;
+  for (const [nodeId, report] of reports) {
+    if (wish.first !== undefined && report.reorders !== true) return `clusterd of node ${nodeId} is older`;
+    if (wish.add !== null && reachOf(report, legs, wish.add) === false)
+      return `node ${nodeId} cannot reach ${wish.add.name}`;
+  }
+  return obstacle?.isLasting === false ? obstacle.why : undefined;
+}

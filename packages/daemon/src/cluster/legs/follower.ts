@@ -1,0 +1,379 @@
+import { errorText, parseJson } from '@dmlog/base';
+import { retireTable } from '@dmlog/cluster/internal';
+import { mirrorNameOf } from '@dmlog/device-mapper/internal';
+import {
+  canSpare,
+  dueToDrop,
+  keyOf,
+  LOOK_MS,
+  namesOf,
+  type Order,
+  type Report,
+  type SharedLeg,
+  type SharedLegs,
+} from '@dmlog/legs/internal';
+import * as z from 'zod';
+import type { Logger } from '../../base/logging.js';
+import type { RuntimeRecord } from '../../state/runtime-record.js';
+import type { NamedHost } from './known-device.js';
+import { fitOf, type OwnTable, type SeenTable } from './own-table.js';
+
+/** In place of a key: the table has to be exchanged, whatever is ordered. */
+const WRONG = 'wrong';
+/** The same for a table that writes all the right legs. */
+const PADDED = 'padded';
+
+/** What the next daemon has to know. */
+const Kept = z.object({
+  /** The key of the legs that this node's table was last found, or made, to have. */
+  followed: z.string().nullable(),
+  /** clusterd has suspended the mirror, and has to resume it. */
+  isHalted: z.boolean(),
+  /** clusterd's suspend is under way. It outlives the daemon, and may wait behind a resume. */
+  isSuspending: z.boolean().default(false),
+  /** As in the report. A leg tells of lost writes once. */
+  failed: z.array(z.string()).default([]),
+});
+
+/** A replica whose legs are cared for. */
+export interface LegHost extends NamedHost {
+  /** What this node has marked stays dirty, and is in doubt after its next suspend. */
+  losesWrites(): void;
+}
+
+type TableTask = (table: SeenTable) => Promise<void>;
+
+interface FollowerInit {
+  readonly host: LegHost;
+  readonly table: OwnTable;
+  readonly kept: RuntimeRecord | null;
+  /** Called when the report or {@link LegFollower.admitted} has changed. Throws once the log is given up. */
+  readonly onChange: () => void;
+  /** Resolves when no read of the mirror reaches a leg directly. */
+  readonly stopDirectReads?: () => Promise<void>;
+  readonly logger: Logger;
+}
+
+const nameOf = ({ device }: SeenTable): string => mirrorNameOf(device.name);
+
+/** Makes this node's table what the writer orders, and reports what this node sees of the legs. */
+export class LegFollower {
+  readonly report: Report = {
+    key: '',
+    failed: [],
+    reaches: {},
+    halted: null,
+    foreign: null,
+    wish: null,
+    reorders: true,
+  };
+  /** The key of the legs under which a RESUME may be answered. */
+  admitted: string | null = null;
+  /** A leg may have failed. */
+  isSuspect = false;
+  /** This node's first table was looked at, or need not be. */
+  isScreened = false;
+  /** The device is being removed, as its table has the wrong legs. */
+  isTurnedAway = false;
+  /** Why the mirror stays suspended on this node. */
+  aside: string | null = null;
+  readonly #init: FollowerInit;
+  #kept: z.infer<typeof Kept>;
+  #isSeen = false;
+  #isSuspending: boolean;
+  /** The live table holds a device that is gone. */
+  #hasPulled = false;
+  #retryAtMs = 0;
+  #admissions = 0;
+
+  constructor(init: FollowerInit) {
+    this.#init = init;
+    this.#kept = parseJson(Kept, init.kept?.read()) ?? Kept.parse({ followed: null, isHalted: false });
+    this.#isSuspending = this.#kept.isSuspending;
+    this.report.failed = this.#kept.failed;
+  }
+
+  get followed(): string | null {
+    return this.#kept.followed;
+  }
+
+  /** The identities of the legs that this node's table should have, in its order. */
+  get expected(): string[] {
+    const { followed } = this.#kept;
+    return (
+      followed === null || followed === WRONG || followed === PADDED ? this.report.key : followed
+    ).split(',');
+  }
+
+  /** Whether a write of this node's table could miss one of the legs of this key. Null: none are ordered. */
+  missesLeg(key: string | null): boolean {
+    const { followed } = this.#kept;
+    return followed === WRONG || (key !== null && ![null, PADDED, key].includes(followed));
+  }
+
+  /** Call it when the mirror's state has changed. */
+  look(): void {
+    const { mirror, steering } = this.#init.host.replica;
+    // The device looks suspended, too, while a resume is ending. Then the suspend that follows is clusterd's.
+    if (this.#isSuspending && mirror !== 'suspended' && !this.isHalted) this.#store(this.followed, true);
+    steering.joinsSuspended = this.isHalted;
+  }
+
+  get isHalted(): boolean {
+    return this.#kept.isHalted;
+  }
+
+  /** The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped. */
+  exchanged(isRetry: boolean): void {
+    this.#isSeen = false;
+    this.#hasPulled = false;
+    if (isRetry) this.#setFailed([]);
+  }
+
+  /** Reports the legs of these identities until they are dropped. */
+  noteFailed(identities: readonly string[]): void {
+    if (identities.length > 0) this.#setFailed([...new Set([...this.report.failed, ...identities])]);
+  }
+
+  #setFailed(identities: readonly string[]): void {
+    const { report } = this;
+    report.failed = identities.filter((identity) => report.key === '' || report.key.includes(identity));
+    this.#store(this.followed, this.isHalted);
+  }
+
+  /** Takes note of the legs that are ordered. True if they make another table than those before. */
+  hear(legs: SharedLegs): boolean {
+    const { report } = this;
+    if (report.key === keyOf(legs)) return false;
+    report.key = keyOf(legs);
+    report.reaches = {};
+    report.mismatches = [];
+    this.#init.table.forgetMissing();
+    this.#setFailed(report.failed);
+    this.#retryAtMs = 0;
+    return true;
+  }
+
+  /**
+   * What has to be done next; null: nothing. The caller runs one task at a time, and an admission.
+   *
+   * @param reports those of all nodes.
+   */
+  next(order: Order, legs: SharedLegs, reports: readonly Report[]): TableTask | null {
+    const { halt, off } = order;
+    const { mirror } = this.#init.host.replica;
+    if (this.isTurnedAway) return null;
+    if (mirror === 'resuming') return this.#nextInResume(order, legs, dueToDrop(legs, reports));
+    const key = keyOf(legs);
+    const isAwaited = halt !== null && this.report.halted !== halt.id;
+    if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id) : null;
+    const { followed, isHalted } = this.#kept;
+    if (isHalted || (followed !== null && followed !== key))
+      return performance.now() < this.#retryAtMs ? null : (table) => this.#follow(table, legs);
+    if (mirror !== 'live') return null;
+    if (!this.#isSeen) return (table) => this.#check(table, legs);
+    // After a failure the halt is on its way, and looks at the legs again.
+    if (off !== null || (this.report.failed.length > 0 && order.obstacle === null)) return null;
+    if (this.isSuspect) return (table) => this.#diagnose(table, legs);
+    const needsPulled = this.#hasPulled && !canSpare(legs, this.report.failed);
+    return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;
+  }
+
+  #nextInResume({ halt, off, obstacle }: Order, legs: SharedLegs, doomed: SharedLeg[]): TableTask | null {
+    const { isReturning, member } = this.#init.host.replica;
+    if (isReturning || off !== null || this.admitted === keyOf(legs)) return null;
+    // The legs do not change before each node that the writer waits for has halted.
+    const isAwaited = halt?.nodes.includes(member?.self.nodeId ?? 0) && this.report.halted !== halt.id;
+    if (halt !== null && !isAwaited) return null;
+    if (this.followed !== null || doomed.length === 0) return (table) => this.#admit(table, legs);
+    // A failed leg may work for a new mirror, and lack data.
+    if (obstacle?.isLasting === true) return (table) => this.#admit(table, legs, doomed);
+    if (halt === null) return null;
+    // A mirror that has not begun stands still as it is.
+    return async () => {
+      this.report.halted = halt.id;
+    };
+  }
+
+  /** Tries legs that are to be added to `legs`, and reports the result. One that reads and fails writes would flap. */
+  async probeNew(sought: readonly SharedLeg[], legs: SharedLegs): Promise<void> {
+    const { report } = this;
+    const { key } = report;
+    const found = await Promise.all(sought.map((leg) => this.#init.table.fitness(leg, legs)));
+    if (key !== report.key) return;
+    for (const [i, { identity }] of sought.entries()) {
+      report.reaches[identity] = found[i] !== 'away';
+      const others = report.mismatches?.filter((other) => other !== identity) ?? [];
+      report.mismatches = found[i] === 'mismatch' ? [...others, identity] : others;
+    }
+  }
+
+  /** Tries these legs, and reports the result. Returns those that are out of reach. */
+  async probe(legs: readonly SharedLeg[]): Promise<SharedLeg[]> {
+    const { reaches } = this.report;
+    const reached = await Promise.all(legs.map((leg) => this.#init.table.reaches(leg)));
+    for (const [i, { identity }] of legs.entries()) reaches[identity] = reached[i] === true;
+    return legs.filter((_, i) => !reached[i]);
+  }
+
+  /** The other nodes follow no orders, so they have all legs. A table that lacks one must not join them. */
+  async screen(): Promise<undefined> {
+    const { table: own } = this.#init;
+    const table = await own.see().catch(() => null);
+    if (table?.repeatsLeg === true) {
+      this.isTurnedAway = (await own.turnAway().catch(() => null)) !== null;
+      this.#say(`MIRROR ${nameOf(table)} MUST NOT START: it lacks a leg that the other nodes use`);
+    }
+    this.isScreened = true;
+  }
+
+  /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
+  async #admit(table: SeenTable, legs: SharedLegs, doomed: SharedLeg[] = []): Promise<void> {
+    const fit = fitOf(table, legs);
+    this.#admissions++;
+    if (doomed.length > 0) await this.#turnAway(table, legs, doomed);
+    else if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
+    else if (fit === 'other' || (await this.#isOfOtherDisks(table, legs))) await this.#turnAway(table, legs);
+    this.admitted = keyOf(legs);
+    this.isScreened = true;
+    this.aside = null;
+    this.#retryAtMs = 0;
+  }
+
+  /** A table with none of the group's legs may lead to them by other devices, or name disks that were replaced. */
+  async #isOfOtherDisks({ repeatsLeg }: SeenTable, { used, missing }: SharedLegs): Promise<boolean> {
+    return missing.length > 0 || repeatsLeg || this.#init.table.hasUnused(used);
+  }
+
+  async #turnAway(table: SeenTable, legs: SharedLegs, doomed?: SharedLeg[]): Promise<void> {
+    const name = nameOf(table);
+    const away = doomed ?? (await this.probe(legs.used));
+    const again = await this.#init.table.turnAway();
+    const what = `the other nodes use ${namesOf(legs.used)}, in this order`;
+    if (again === null) {
+      this.#keep(WRONG, false);
+      return this.#say(`MIRROR ${name} HAS A TABLE THAT MAY READ STALE DATA: ${what}; it gets their table`);
+    }
+    const why = doomed === undefined ? 'this node cannot reach' : 'they cannot yet drop the failed leg';
+    const next = away.length > 0 ? `${why} ${namesOf(away)}` : 'it is made again with those';
+    this.#say(`MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS: ${what}; ${next}`);
+    this.isTurnedAway = true;
+    if (away.length === 0)
+      again(legs).catch((error: unknown) => this.#say(`${name} was not made: ${errorText(error)}`));
+  }
+
+  async #halt(table: SeenTable, id: string): Promise<void> {
+    const admissions = this.#admissions;
+    await this.#suspend(table);
+    this.#retryAtMs = 0;
+    // A table that was admitted meanwhile may be live. The next turn suspends it.
+    if (admissions === this.#admissions) this.report.halted = id;
+  }
+
+  /** A mirror that somebody else has suspended is theirs to resume. */
+  async #suspend(table: SeenTable): Promise<void> {
+    const { table: own, onChange } = this.#init;
+    const wasLive = table.device.state !== 'busy';
+    this.#isSuspending = true;
+    this.#keep(this.followed, this.isHalted || wasLive);
+    this.look();
+    await own.suspend(table, onChange).finally(() => {
+      this.#isSuspending = false;
+    });
+    this.admitted = null;
+    this.#keep(this.followed, this.isHalted);
+    // The suspend has done that, unless it found no daemon.
+    await this.#init.stopDirectReads?.();
+    // The next table will not show this. The letters of a table that stood still are old news.
+    const failed = wasLive ? await own.failed(table) : [];
+    onChange();
+    this.noteFailed(failed);
+  }
+
+  async #follow(table: SeenTable, legs: SharedLegs): Promise<void> {
+    const { host, table: own } = this.#init;
+    if (table.device.state !== 'busy' || host.replica.mirror !== 'suspended') {
+      // This node has missed the halt, so its last writes may have missed a leg.
+      if (fitOf(table, legs) === 'other') host.losesWrites();
+      await this.#suspend(table);
+    }
+    const away = [...new Set([...(await this.probe(legs.used)), ...this.#awaitDrop(table, legs)])];
+    if (away.length > 0) return this.#stepAside(table, away);
+    this.#init.onChange();
+    await own.load(table, legs);
+    this.#isSuspending = false;
+    this.aside = null;
+    this.isSuspect = false;
+    this.#keep(keyOf(legs), this.isHalted);
+    if (!this.isHalted) return;
+    this.admitted = keyOf(legs);
+    this.#init.onChange();
+    await own.resume(table);
+    this.#keep(keyOf(legs), false);
+  }
+
+  /** Failed disks that were pulled, and can be spared. They have lost their cache, and no table may name them. */
+  #awaitDrop(table: SeenTable, legs: SharedLegs): SharedLeg[] {
+    const pulled = table.legs.flatMap(({ identity, isPulled }) => (isPulled === true ? identity : []));
+    return dueToDrop(legs, [this.report]).filter(({ identity }) => pulled.includes(identity));
+  }
+
+  /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */
+  async #replug(table: SeenTable, legs: SharedLegs): Promise<void> {
+    this.#retryAtMs = performance.now() + LOOK_MS;
+    if ((await this.probe(legs.used)).length > 0) return;
+    this.#retryAtMs = 0;
+    await this.#suspend(table);
+  }
+
+  #stepAside(table: SeenTable, away: readonly SharedLeg[]): void {
+    const name = nameOf(table);
+    const why = `this node cannot reach leg ${namesOf(away)}, which the mirror uses`;
+    if (this.aside !== why) this.#say(`I/O OF ${name} WAITS: ${why}. It goes on when the path is repaired`);
+    this.aside = why;
+    this.#retryAtMs = performance.now() + LOOK_MS;
+    retireTable(this.#init.host.replica);
+  }
+
+  /** Looks at a live table that this daemon has not made. An operator's own choice of legs stands. */
+  async #check(table: SeenTable, legs: SharedLegs): Promise<void> {
+    const fit = fitOf(table, legs);
+    const isOthers = fit === 'other' || fit === 'unrelated';
+    this.#isSeen = true;
+    this.admitted = keyOf(legs);
+    const isOwnChoice = isOthers && legs.missing.length === 0;
+    this.report.foreign = isOwnChoice ? 'has other legs than the log device names' : table.oddity;
+    this.#keep(fit === 'same' || isOwnChoice ? keyOf(legs) : fit === 'padded' ? PADDED : WRONG, false);
+    // A leg may have failed while no daemon ran, or before its events were counted.
+    this.isSuspect = true;
+  }
+
+  async #diagnose(table: SeenTable, legs: SharedLegs): Promise<void> {
+    const { table: own, onChange } = this.#init;
+    this.isSuspect = false;
+    const named = await own.failed(table).catch((error: unknown) => {
+      this.isSuspect = true;
+      throw error;
+    });
+    const failed = named.length > 0 ? named : await own.broken(legs.used);
+    onChange();
+    this.#hasPulled = table.legs.some(({ isPulled }) => isPulled);
+    this.noteFailed(failed);
+    // A leg that dies takes its cache along.
+    if (failed.length > 0) this.#init.host.losesWrites();
+  }
+
+  #keep(followed: string | null, isHalted: boolean): void {
+    this.#init.onChange();
+    this.#store(followed, isHalted);
+  }
+
+  #store(followed: string | null, isHalted: boolean): void {
+    this.#kept = { followed, isHalted, isSuspending: this.#isSuspending, failed: this.report.failed };
+    this.#init.kept?.write(this.#kept);
+  }
+
+  #say(message: string): void {
+    this.#init.logger.error({ uuid: this.#init.host.uuid }, message);
+  }
+}

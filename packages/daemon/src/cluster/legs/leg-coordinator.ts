@@ -1,0 +1,463 @@
+import { errorText, parseJson } from '@dmlog/base';
+import { LostWritesError } from '@dmlog/block-device/internal';
+import type { Replica, ReplicatedState } from '@dmlog/cluster';
+import { Topic } from '@dmlog/cluster/internal';
+import type { FlapState } from '@dmlog/legs';
+import {
+  isCopying,
+  keyOf,
+  type LegChangeRequest,
+  LegsNote,
+  LOOK_MS,
+  losesFirst,
+  namesOf,
+  type Order,
+  orderedKey,
+  type Report,
+  recordedOf,
+  type SharedLeg,
+  type SharedLegs,
+  sharedOf,
+  trustsOthers,
+} from '@dmlog/legs/internal';
+import type { RecordedLegs } from '@dmlog/log';
+import type { Logger } from '../../base/logging.js';
+import type { RuntimeRecord } from '../../state/runtime-record.js';
+import { LegFollower, type LegHost } from './follower.js';
+import { LegLeader } from './leader.js';
+import type { LegSite } from './node-devices.js';
+import { OwnTable } from './own-table.js';
+import { steerWrites } from './primary-only-writes.js';
+import { TaskRunner } from './task-runner.js';
+
+const HOLD = 'legs';
+
+/** `admit` runs beside `table`, whose command may wait for that very RESUME. */
+type Task = 'table' | 'admit' | 'probe' | 'flush';
+
+export interface LegCoordinatorInit {
+  readonly host: LegHost;
+  readonly logDevice: string;
+  readonly site: LegSite;
+  readonly kept: RuntimeRecord | null;
+  /** How long a leg stays out that only some nodes reach. */
+  readonly graceMs: number;
+  readonly unfenced: () => readonly number[];
+  /** Whether clusterd is reloading this table. */
+  readonly isReloading: () => boolean;
+  /** Resolves when no read of the mirror reaches a leg directly. */
+  readonly stopDirectReads?: () => Promise<void>;
+  readonly logger: Logger;
+}
+
+/**
+ * Keeps one clustered mirror going when a leg dies (docs/cluster-legs.md). Each node runs a `LegFollower`, and
+ * the writer of the image a `LegLeader` as well. This class connects them with the group, the replica and time.
+ */
+export class LegCoordinator {
+  /** Null while this node has no order that counts. */
+  order: Order | null = null;
+  /** By node. */
+  readonly reports = new Map<number, Report>();
+  readonly site: LegSite;
+  readonly #init: LegCoordinatorInit;
+  readonly #table: OwnTable;
+  readonly #follower: LegFollower;
+  readonly #flaps = new Map<string, FlapState>();
+  readonly #orders = new Map<number, Order | null>();
+  readonly #tasks = new TaskRunner<Task>({
+    wake: () => this.#wake(),
+    complain: (error, isNews) =>
+      this.#init.logger[isNews ? 'error' : 'debug'](
+        { uuid: this.#init.host.uuid, err: error },
+        `the legs of a clustered mirror cannot be looked after: ${errorText(error)}; it is tried again every second`,
+      ),
+  });
+  #leader: LegLeader | null = null;
+  #lastOrder: Order | null = null;
+  #lastWithLegs: Order | null = null;
+  #log: { readonly fails: boolean; readonly agreed: SharedLegs | null } = { fails: false, agreed: null };
+  /** The device was removed before its RESUME was answered. Nobody can tell which legs it has. */
+  #isRemoved = false;
+  #probeAtMs = 0;
+  #isClosed = false;
+  /** What the last update saw. */
+  readonly #seen = { revision: -1, writer: -1, nodes: 0, mirror: '', hasLost: false, regions: '' };
+
+  constructor(init: LegCoordinatorInit) {
+    const { host, site } = init;
+    const { steering, image } = host.replica;
+    this.#init = init;
+    this.site = site;
+    this.#table = new OwnTable(site, host, init.logDevice, init.logger);
+    const onChange = (): void => {
+      if (this.#isClosed) throw new Error('the log was given up');
+      this.#wake();
+    };
+    this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
+    if (image !== null) image.record.keepsMissing = true;
+    steering.objection = (nodeId) => objectionTo(nodeId, host.replica, this.#lastOrder, this.#log.fails);
+    this.#update();
+  }
+
+  /** The legs as the group had them last. */
+  get recorded(): RecordedLegs | null {
+    const legs = this.#lastOrder?.legs;
+    return legs == null ? null : recordedOf(legs, this.#table.numbers);
+  }
+
+  /** The nodes go on by themselves when a leg dies. */
+  get isOn(): boolean {
+    return this.order?.off === null;
+  }
+
+  /** The nodes are changing the legs, or this node has not resumed its mirror since. */
+  get isHalted(): boolean {
+    return this.order?.halt != null || this.#follower.isHalted;
+  }
+
+  /** This node's table was found to have the ordered legs. */
+  get followsOrder(): boolean {
+    return this.#follower.followed !== null && this.#follower.followed === orderedKey(this.order);
+  }
+
+  /** On any node. */
+  get mayHaveFailedLeg(): boolean {
+    return this.#hasFailure || this.#init.host.replica.mayHaveLostWrites;
+  }
+
+  /** Why I/O of this node waits for the sake of a leg, until somebody repairs it. */
+  get trouble(): string | null {
+    const { aside, report } = this.#follower;
+    const obstacle = this.order?.obstacle;
+    return aside ?? (report.failed.length > 0 && obstacle?.isLasting === true ? obstacle.why : null);
+  }
+
+  /** A reload with the dead leg would get in the way of the change, and have its regions given up. */
+  get holdsReload(): boolean {
+    const { order } = this;
+    if (order === null) return true;
+    if (!this.isOn) return false;
+    if (order.halt !== null || this.#tasks.isRunning('table') || this.#follower.isSuspect) return true;
+    return (order.obstacle?.isLasting !== true || this.#log.fails) && this.#hasFailure;
+  }
+
+  /** A leg has failed here that cannot be dropped, or that nothing names. Only another table goes on. */
+  get wantsRetry(): boolean {
+    if (!this.isOn) return false;
+    if (this.#follower.report.failed.length === 0) return this.#init.host.replica.mayHaveLostWrites;
+    return this.order?.obstacle?.isLasting === true;
+  }
+
+  get #isFirstAhead(): boolean {
+    return this.#follower.report.isAhead === true;
+  }
+
+  get #hasFailure(): boolean {
+    return this.#allReports.some(({ failed }) => failed.length > 0);
+  }
+
+  /** With this node's own, which the group may not have heard yet. */
+  get #allReports(): Report[] {
+    return [this.#follower.report, ...this.reports.values()];
+  }
+
+  /** A leg may have failed. */
+  suspect(): void {
+    this.#follower.isSuspect = true;
+    this.#seen.writer = -1;
+  }
+
+  /** A flush of the legs has failed. If it names none, a disk may have been pulled. */
+  flushFailed(failure: Error): void {
+    const numbers = failure instanceof LostWritesError && this.order?.off == null ? failure.legs : [];
+    this.#follower.noteFailed(numbers.flatMap((number) => this.#table.identities.get(number) ?? []));
+    this.suspect();
+  }
+
+  /** The leg has bad sectors that cannot be repaired. */
+  failLeg(deviceNumber: string): void {
+    this.#follower.noteFailed([this.#table.identities.get(deviceNumber) ?? []].flat());
+    this.#wake();
+  }
+
+  /** The kernel resumes a table. `isOther`: not the one that had the mirror. */
+  resumes(isOther: boolean): void {
+    this.#table.device.forget();
+    if (!isOther) return;
+    const { order } = this;
+    this.#follower.exchanged(order !== null && (order.off !== null || order.obstacle?.isLasting === true));
+    this.#seen.writer = -1;
+  }
+
+  /**
+   * The legs, unless they may be changing or are not looked after. Until the first order this
+   * node takes those of its file, or those that are `offered` by another node if its own table has them.
+   */
+  steadyLegs(noted: SharedLegs | null, offered: readonly SharedLegs[]): SharedLegs | null {
+    const order = this.#lastWithLegs;
+    const { isHalted, followed } = this.#follower;
+    if (order === null) return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? noted);
+    return order.halt === null && order.off === null ? order.legs : null;
+  }
+
+  /** The writer's record does not say yet that the first leg may be ahead of the others. */
+  get owesRecord(): boolean {
+    const legs = sharedOf(this.#init.host.replica.image?.record.legs ?? null);
+    return this.#isFirstAhead && trustsOthers(legs);
+  }
+
+  /** Says whether the log device fails, and with which legs all nodes go on. True if that is news. */
+  logFails(fails: boolean, agreed: SharedLegs | null): boolean {
+    const isNews = fails !== this.#log.fails || (agreed === null) !== (this.#log.agreed === null);
+    this.#log = { fails, agreed };
+    if (isNews) this.#seen.writer = -1;
+    return isNews;
+  }
+
+  /** Whether this node can read the leg. */
+  reaches(leg: SharedLeg): Promise<boolean> {
+    return this.#table.reaches(leg);
+  }
+
+  /** Tells the group what an operator wants; null takes it back. */
+  wish(wish: LegChangeRequest | null): void {
+    this.#follower.report.wish = wish;
+    this.#wake();
+  }
+
+  /** Call it after each step of the replica. It costs a few comparisons unless something has changed. */
+  look(): void {
+    const { replica } = this.#init.host;
+    const { state, mirror, mayHaveLostWrites: hasLost } = replica;
+    const seen = this.#seen;
+    const writer = state !== null && replica.operational ? state.writer : 0;
+    const nodes = state?.nodes.size ?? 0;
+    const regions = state?.givenUp.count ? 'given up' : state?.work.count ? 'work' : '';
+    const isSame =
+      seen.revision === replica.steering.notes.revision &&
+      seen.writer === writer &&
+      seen.nodes === nodes &&
+      seen.mirror === mirror &&
+      seen.hasLost === hasLost &&
+      seen.regions === regions;
+    if (isSame && this.#leader?.isBusy !== true) return;
+    if (hasLost && !seen.hasLost) this.#follower.isSuspect = true;
+    Object.assign(seen, { writer, nodes, mirror, hasLost, regions });
+    if (this.#update()) queueMicrotask(() => this.#init.host.wake());
+  }
+
+  /** `isGone`: the kernel has no table of the log any more. */
+  close(isGone: boolean): void {
+    this.#isClosed = true;
+    this.#tasks.close();
+    if (isGone) this.#init.kept?.write(null);
+  }
+
+  #wake(): void {
+    if (this.#isClosed) return;
+    this.#update();
+    this.#init.host.wake();
+  }
+
+  /** True if the replica has to run a step for what has changed. */
+  #update(): boolean {
+    const { steering } = this.#init.host.replica;
+    const follower = this.#follower;
+    follower.look();
+    const order = this.#hear();
+    const isAgreed = this.#log.agreed !== null;
+    steerWrites(this.#init.host.replica, follower, { order, reports: [...this.reports.values()], isAgreed });
+    const own = this.#lead();
+    if (order?.legs != null) this.#act(order, order.legs);
+    steering.notes.say(Topic.LEGS, { report: follower.report, order: own });
+
+    const key = orderedKey(order);
+    const held = steering.holdsResume;
+    const mayBegin = order !== null && (key === null ? this.#isScreened() : follower.admitted === key);
+    steering.holdsResume = !mayBegin && !follower.isTurnedAway;
+    // A table with other legs would copy in another direction, or leave a leg out.
+    steering.defersWork = order === null && follower.followed !== null;
+    const isOther = key !== null && (follower.followed ?? key) !== key;
+    if (follower.isTurnedAway || this.#isRemoved || isOther || losesFirst(order, this.#allReports))
+      steering.recoveryHolds.add(HOLD);
+    else steering.recoveryHolds.delete(HOLD);
+    this.#keepTicking();
+    const wantsStep = this.#leader?.wantsStep === true;
+    if (this.#leader !== null) this.#leader.wantsStep = false;
+    return wantsStep || (held && !steering.holdsResume);
+  }
+
+  /** Where no order counts, the first table of a joining node is looked at all the same. */
+  #isScreened(): boolean {
+    const { mirror, state, isReturning } = this.#init.host.replica;
+    const follower = this.#follower;
+    follower.isScreened ||= mirror === 'live' || isReturning || state?.nodes.size === 1;
+    if (!follower.isScreened && mirror === 'resuming') this.#tasks.run('admit', () => follower.screen());
+    return follower.isScreened;
+  }
+
+  #hear(): Order | null {
+    const { host, logger } = this.#init;
+    const { steering, member, operational } = host.replica;
+    if (this.#seen.revision !== steering.notes.revision) {
+      this.#seen.revision = steering.notes.revision;
+      this.reports.clear();
+      this.#orders.clear();
+      for (const [nodeId, text] of steering.notes.heard(Topic.LEGS)) {
+        const note = parseJson(LegsNote, text);
+        if (note === null) continue;
+        this.reports.set(nodeId, note.report);
+        this.#orders.set(nodeId, note.order);
+      }
+    }
+    this.order = member !== null && operational ? this.#orderOf(member.writer, member.ring.seq) : null;
+    if (this.order === null) return null;
+    logChanges(this.#lastOrder, this.order, host.uuid, logger);
+    this.#lastOrder = this.order;
+    if (this.order.legs !== null) this.#lastWithLegs = this.order;
+    return this.order;
+  }
+
+  /** A node's first note comes before it takes part. So a writer without a note will never have one. */
+  #orderOf(writer: number, ring: number): Order | null {
+    const order = this.#orders.get(writer);
+    if (order !== undefined) return order?.ring === ring ? order : null;
+    const off = `clusterd of node ${writer} is older, or is configured not to exchange tables`;
+    return { ring, legs: null, off, halt: null, obstacle: null, missed: 0 };
+  }
+
+  /** This node's own order, if it is the writer. */
+  #lead(): Order | null {
+    const { host, graceMs, unfenced } = this.#init;
+    const { member, state, operational } = host.replica;
+    if (member === null || state === null || !operational || state.writer !== member.self.nodeId) {
+      this.#leader = null;
+      return null;
+    }
+    if (this.#leader?.ring !== member.ring.seq)
+      this.#leader = new LegLeader(host.replica, graceMs, this.#flaps);
+    const leader = this.#leader;
+    const order = leader.decide({
+      state,
+      reports: this.reports,
+      unfenced: unfenced(),
+      isFirstAhead: this.#isFirstAhead,
+      hadLegs: this.#lastWithLegs !== null || this.#follower.followed !== null,
+      agreed: this.#log.agreed,
+      nowMs: performance.now(),
+      seconds: Math.floor(Date.now() / 1000),
+    });
+    if (order?.legs != null && order.halt === null) this.#completeCopy(leader, order.legs, state);
+    return order;
+  }
+
+  /** Under load some region is always dirty. What was copied is safe once all is in sync, and flushed. */
+  #completeCopy(leader: LegLeader, legs: SharedLegs, state: ReplicatedState): void {
+    const isCopied = (): boolean => state.inSyncCount === state.regionCount && !this.#hasFailure;
+    if (!isCopying(legs) || !isCopied()) return;
+    this.#tasks.run('flush', async () => {
+      const failed = await this.#table.broken(legs.used);
+      if (this.#isClosed) return;
+      // A leg tells of lost writes once. One that this node has never seen has lost none.
+      const lost = failed.filter((identity) => this.#table.numbers.has(identity));
+      this.#follower.noteFailed(lost);
+      if (lost.length > 0) this.#init.host.losesWrites();
+      if (failed.length === 0 && leader === this.#leader && isCopied() && !this.#seen.hasLost)
+        leader.copied(keyOf(legs));
+      return 'later';
+    });
+  }
+
+  #act(order: Order, legs: SharedLegs): void {
+    const follower = this.#follower;
+    if (follower.hear(legs)) {
+      this.#probeAtMs = performance.now() + LOOK_MS;
+      this.#init.host.hurryReload();
+    }
+    const task = this.#tableTask;
+    if (follower.next(order, legs, this.#allReports) !== null)
+      this.#tasks.run(task, () => this.#tendTable(task));
+    const wished = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
+    const { reaches } = follower.report;
+    // What was found for a wish that is over says nothing for the next one.
+    const known = [...legs.used, ...legs.missing, ...wished].map(({ identity }) => identity);
+    for (const identity of Object.keys(reaches)) if (!known.includes(identity)) delete reaches[identity];
+    const due = performance.now() >= this.#probeAtMs ? legs.missing : [];
+    const sought = [...due, ...wished.filter(({ identity }) => reaches[identity] === undefined)];
+    if (sought.length === 0) return;
+    this.#tasks.run('probe', async () => {
+      await follower.probeNew(sought, legs);
+      this.#probeAtMs = performance.now() + LOOK_MS;
+      return undefined;
+    });
+  }
+
+  get #tableTask(): Task {
+    return this.#init.host.replica.mirror === 'resuming' ? 'admit' : 'table';
+  }
+
+  async #tendTable(task: Task): Promise<'later' | undefined> {
+    // A reload that waits in RESUME waits for this task.
+    if (task === 'table' && this.#init.isReloading()) return 'later';
+    const table = await this.#table.see(this.#follower.expected);
+    const { order } = this;
+    if (this.#isClosed || order?.legs == null || task !== this.#tableTask) return;
+    this.#isRemoved = table === null && (this.#isRemoved || task === 'admit');
+    if (table !== null) return void (await this.#follower.next(order, order.legs, this.#allReports)?.(table));
+    // The device is being removed, which waits for its RESUME.
+    this.#follower.admitted = keyOf(order.legs);
+    return 'later';
+  }
+
+  #keepTicking(): void {
+    const { order } = this;
+    if (order?.legs == null) return;
+    const { legs } = order;
+    const isWell =
+      legs.missing.length === 0 && !isCopying(legs) && !this.#isFirstAhead && order.obstacle === null;
+    const isAtRest = order.halt === null && this.#tasks.isIdle && this.#follower.aside === null;
+    if (!isWell || !isAtRest) this.#tasks.tickLater();
+  }
+}
+
+const without = (legs: readonly SharedLeg[], others: readonly SharedLeg[] = []): SharedLeg[] =>
+  legs.filter(({ identity }) => !others.some((leg) => leg.identity === identity));
+
+/** Logs what an order changes, on every node. */
+export function logChanges(
+  before: Order | null,
+  { legs, obstacle }: Order,
+  uuid: string,
+  logger: Logger,
+): void {
+  if (legs === null) return;
+  const dead = namesOf(without(legs.missing, before?.legs?.missing));
+  if (dead !== '')
+    logger.error(
+      { uuid, dead },
+      `LEG ${dead} IS DEAD, or out of reach for a node: all nodes go on with ${namesOf(legs.used)}. If the leg works again, it is taken back and gets what it missed; if it is dead, on one node: dmlogctl leg replace <mirror> <old> <new>`,
+    );
+  const added = namesOf(without(legs.used, before?.legs?.used ?? legs.used));
+  if (added !== '') logger.warn({ uuid, legs: added }, `all nodes use leg ${added}: it gets what it lacks`);
+  if (obstacle !== null && obstacle.why !== before?.obstacle?.why)
+    logger.error(
+      { uuid },
+      `the legs of the mirror cannot change: ${obstacle.why}. Writes that a leg fails wait`,
+    );
+}
+
+/** Why a joining node gets no state; null: it does. `order`: the last one. */
+export function objectionTo(
+  nodeId: number,
+  { image, steering: { notes } }: Replica,
+  order: Order | null,
+  logFails: boolean,
+): string | null {
+  if (logFails && image?.outage.isOutdated === true && !notes.heard(Topic.LOG).has(nodeId))
+    return 'the mirror goes on without its log device: upgrade this clusterd';
+  // A daemon that follows no orders would use a missing leg, and as the writer clean what the leg lacks.
+  const isDelicate = order !== null && (order.halt !== null || (order.legs?.missing.length ?? 0) > 0);
+  if (!isDelicate || notes.heard(Topic.LEGS).has(nodeId)) return null;
+  return 'the mirror goes on without a leg: upgrade this clusterd, and leave deadLegs and cluster.reload at their defaults';
+}

@@ -1,0 +1,44 @@
+import { holdersOf } from '@dmlog/block-device';
+import { findLeg, findReadable, flushDevices, whyNotLeg } from '@dmlog/block-device/internal';
+import type { Dmsetup } from '@dmlog/device-mapper';
+import type { TableLock } from '@dmlog/mirrors/internal';
+import { DmsetupShell } from '../../devices/dmsetup-shell.js';
+import { dmsetupOnThread } from '../../devices/dmsetup-thread.js';
+import { DAEMON_TABLE_LOCK } from '../../devices/table-lock.js';
+import type { LegSearch } from '../../failover/leg-search.js';
+
+/** The devices of one node, as the care for the legs of clustered mirrors uses them. */
+export interface LegSite {
+  /** For questions. It must not wait for the other two. */
+  readonly ask: Dmsetup;
+  /** For commands that wait for this daemon's answers to the kernel. */
+  readonly act: Dmsetup;
+  /** The same, for a command that must not wait for those of other mirrors. */
+  readonly actAlone: Dmsetup;
+  /** Its `find` must not write: other nodes may be using the leg. */
+  readonly search: LegSearch;
+  /** Keeps dmlogctl from exchanging a table meanwhile. Default: none. */
+  readonly lock?: TableLock;
+  /** Whether no device is built on this one. */
+  isFree?(deviceNumber: string): Promise<boolean>;
+  /** Gets ready to act quickly. */
+  prepare?(): void;
+  close?(): void;
+}
+
+/** This machine. */
+export function openLegSite(): LegSite {
+  const shells = [new DmsetupShell(), new DmsetupShell()] as const;
+  return {
+    ask: shells[0].run,
+    act: shells[1].run,
+    actAlone: dmsetupOnThread,
+    search: { look: findLeg, flush: flushDevices, find: findReadable, whyNotLeg },
+    lock: DAEMON_TABLE_LOCK,
+    isFree: async (deviceNumber) => (await holdersOf(deviceNumber)).length === 0,
+    prepare: () => shells[1].prepare(),
+    close: () => {
+      for (const shell of shells) shell.close();
+    },
+  };
+}

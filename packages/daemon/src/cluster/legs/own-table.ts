@@ -1,0 +1,253 @@
+import { withTimeout } from '@dmlog/base';
+import type { NamedLeg } from '@dmlog/block-device/internal';
+import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg, withLegs } from '@dmlog/device-mapper';
+import {
+  acknowledgesWithout,
+  loadCommand,
+  resumeCommand,
+  withLogDevice,
+} from '@dmlog/device-mapper/internal';
+import { keyOf, recordedOf, type SharedLeg, type SharedLegs } from '@dmlog/legs/internal';
+import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
+import type { Logger } from '../../base/logging.js';
+import { withDaemonLock } from '../../devices/table-lock.js';
+import { refuseStart } from '../../failover/block-stale-start.js';
+import { ReturnCheck } from '../../failover/return-check.js';
+import { lineOf, lookAtLegs } from '../../failover/tables.js';
+import { KnownDevice, type NamedHost } from './known-device.js';
+import type { LegSite } from './node-devices.js';
+
+/** A leg that does not answer a read for so long is out of reach. */
+const PROBE_MS_MAX = 10_000;
+
+/** `isPulled`: the device is gone, even if its disk is back under another number. */
+type SeenLeg = NamedLeg & { readonly isPulled?: boolean };
+
+/** This node's table of a mirror. */
+export interface SeenTable {
+  readonly device: LiveDevice;
+  readonly legs: readonly SeenLeg[];
+  /** A leg is named twice, in the place of a missing one. */
+  readonly repeatsLeg: boolean;
+  /** Why clusterd cannot exchange such a table safely. */
+  readonly oddity: string | null;
+}
+
+/**
+ * `padded`: the right legs, and something in the place of a missing one that is not needed, or fails writes.
+ * `unrelated`: none of the legs is known, as when this node sees the disks through another kind of device.
+ */
+export function fitOf(table: SeenTable, legs: SharedLegs): 'same' | 'padded' | 'unrelated' | 'other' {
+  const real = table.legs.filter(({ isStandIn }) => !isStandIn).map(({ identity }) => identity);
+  if ([...new Set(real)].join() === keyOf(legs) && table.legs[0]?.isStandIn === false)
+    return real.length === table.legs.length && real.length === Math.max(2, legs.used.length)
+      ? 'same'
+      : 'padded';
+  return [...legs.used, ...legs.missing].some(({ identity }) => real.includes(identity))
+    ? 'other'
+    : 'unrelated';
+}
+
+/** Looks at, suspends and exchanges this node's table of one clustered mirror, and finds its legs. */
+export class OwnTable {
+  /** `major:minor` by identity, as last seen. */
+  readonly numbers = new Map<string, string>();
+  /** The other way round. A disk that was plugged again is here under both its numbers. */
+  readonly identities = new Map<string, string>();
+  readonly device: KnownDevice;
+  readonly #site: LegSite;
+  readonly #uuid: string;
+  readonly #logDevice: string;
+  readonly #sectors: number;
+  readonly #check: ReturnCheck;
+  readonly #logger: Logger;
+  /** A read that hangs keeps its thread, so a leg gets one at a time. */
+  readonly #probes = new Map<string, Promise<string | null>>();
+
+  constructor(site: LegSite, host: NamedHost, logDevice: string, logger: Logger) {
+    this.#logger = logger;
+    this.#site = site;
+    this.#uuid = host.uuid;
+    this.device = new KnownDevice(site.ask, host);
+    this.#logDevice = logDevice;
+    this.#sectors = host.replica.parameters.targetSectors;
+    this.#check = new ReturnCheck(site.search, logger, host.uuid);
+  }
+
+  /**
+   * Null: no device has this log in its live table.
+   *
+   * @param expected identities, by place in the table, for disks that were pulled before this process saw them.
+   */
+  async see(expected: readonly string[] = []): Promise<SeenTable | null> {
+    const { search } = this.#site;
+    this.#site.prepare?.();
+    const device = await this.device.read();
+    if (device === null) return null;
+    const line = device.lines[lineOf(device.lines, this.#uuid)] ?? '';
+    const numbers = legsIn(line).map((leg) => leg.device);
+    const legs: SeenLeg[] = await Promise.all(
+      numbers.map((number) =>
+        search
+          .look(number)
+          .catch(() => this.#unplugged(number, expected[numbers.indexOf(number)] ?? expected.at(-1))),
+      ),
+    );
+    for (const { identity, deviceNumber, isPulled } of legs)
+      if (identity !== null && deviceNumber !== null && !(isPulled && this.numbers.has(identity)))
+        this.#found(identity, deviceNumber);
+    const mirror = parseMirrorLine(line);
+    const isCareless = mirror !== null && acknowledgesWithout(mirror) && !legs.some((leg) => leg.isStandIn);
+    const flaw = device.lines.length > 1 ? 'has several segments' : isCareless ? 'lacks handle_errors' : null;
+    const oddity = this.device.belongsToLvm ? 'belongs to LVM' : flaw;
+    const places = new Set(legsIn(line).map((leg) => `${leg.device} ${leg.offsetSectors}`));
+    return { device, legs, repeatsLeg: places.size < legs.length, oddity };
+  }
+
+  #found(identity: string, deviceNumber: string): void {
+    this.numbers.set(identity, deviceNumber);
+    this.identities.set(deviceNumber, identity);
+  }
+
+  /** A disk that was pulled has left sysfs. Its number stays taken while the table holds it. */
+  #unplugged(deviceNumber: string, expected: string | undefined): SeenLeg {
+    const identity = this.identities.get(deviceNumber) ?? expected ?? null;
+    return { identity, deviceNumber, sequence: null, name: '', isStandIn: false, isPulled: true };
+  }
+
+  /**
+   * The identities of the legs that lost a write, by the kernel's letters, or that were pulled. If there are
+   * none, those that failed a read: what is in doubt must not be copied from them. No leg gets any I/O.
+   */
+  async failed({ device, legs }: SeenTable): Promise<string[]> {
+    const { ask, search } = this.#site;
+    const letters = (await lookAtLegs(ask, device, this.#uuid)).map(({ health }) => health);
+    const present = await Promise.all(
+      legs.map((leg) => search.look(leg.deviceNumber ?? '').catch(() => null)),
+    );
+    const lost = legs.filter((_, i) => present[i] === null || !'AR'.includes(letters[i] ?? 'A'));
+    const failed = lost.length > 0 ? lost : legs.filter((_, i) => letters[i] === 'R');
+    return failed.flatMap(({ identity }) => identity ?? []);
+  }
+
+  /** The identities of those legs that do not {@link works | work}. */
+  async broken(legs: readonly SharedLeg[]): Promise<string[]> {
+    const working = await Promise.all(legs.map((leg) => this.works(leg)));
+    return legs.flatMap(({ identity }, i) => (working[i] ? [] : identity));
+  }
+
+  /** Whether one of these legs is here with nothing built on it. No table can lead to such a leg. */
+  async hasUnused(legs: readonly SharedLeg[]): Promise<boolean> {
+    for (const leg of legs)
+      if ((await this.reaches(leg)) && (await this.#site.isFree?.(this.numbers.get(leg.identity) ?? '')))
+        return true;
+    return false;
+  }
+
+  /** Whether the leg can be read and flushed. Never rejects. */
+  async works(leg: SharedLeg): Promise<boolean> {
+    if (!(await this.reaches(leg))) return false;
+    return this.#site.search.flush(recordedOf({ used: [leg], missing: [] }, this.numbers).devices).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** Whether a leg can be added to `legs`. `mismatch`: it works, but needs a whole copy. Never rejects. */
+  async fitness(leg: SharedLeg, { used, missing }: SharedLegs): Promise<'fit' | 'mismatch' | 'away'> {
+    if (!(await this.works(leg))) {
+      this.#check.forget(leg.identity);
+      return 'away';
+    }
+    const known = missing.find(({ identity }) => identity === leg.identity);
+    if (known === undefined) return 'fit';
+    const placeOf = ({ identity, offsetSectors }: SharedLeg) => ({
+      deviceNumber: this.numbers.get(identity) ?? '',
+      offsetSectors,
+    });
+    const source = used[0] as SharedLeg;
+    // The source may have been plugged again, under another number.
+    if (!(await this.reaches(source))) return 'away';
+    const holdsData = await this.#check.holdsData(leg.identity, {
+      candidate: placeOf(known),
+      source: placeOf(source),
+      sectors: this.#sectors,
+      logDevice: this.#logDevice,
+    });
+    return holdsData === null ? 'away' : holdsData ? 'fit' : 'mismatch';
+  }
+
+  /** The legs have changed. */
+  forgetMissing(): void {
+    for (const identity of this.numbers.keys()) this.#check.forget(identity);
+  }
+
+  /** Whether the leg is there, and can be read. Never rejects. */
+  async reaches(leg: SharedLeg): Promise<boolean> {
+    const { identity } = leg;
+    const deviceNumber = this.numbers.get(identity) ?? null;
+    const probe =
+      this.#probes.get(identity) ??
+      this.#site.search
+        .find({ ...leg, deviceNumber, sequence: null }, null)
+        .catch(() => null)
+        .finally(() => this.#probes.delete(identity));
+    this.#probes.set(identity, probe);
+    let isReached = false;
+    const noted = probe.then((number) => {
+      isReached = number !== null;
+      if (number !== null) this.#found(identity, number);
+    });
+    await withTimeout(noted, PROBE_MS_MAX);
+    return isReached;
+  }
+
+  /**
+   * Writes that the kernel holds go to the next table. A reload that is under way would resume the mirror, so it
+   * ends first. `onTurn` is called then, and may throw.
+   */
+  async suspend({ device }: SeenTable, onTurn: () => void): Promise<void> {
+    const { act, lock = NO_TABLE_LOCK } = this.#site;
+    await withDaemonLock(lock, this.#logger, this.#uuid, () => {
+      onTurn();
+      if (!this.device.stillHasLog(device)) throw new Error(`the log has left the device ${device.name}`);
+      return act(['suspend', '--noflush', '--nolockfs', device.name]);
+    });
+    this.device.suspended();
+  }
+
+  /** All legs must have been {@link reaches | reached}. */
+  async load({ device }: SeenTable, legs: SharedLegs): Promise<void> {
+    await this.#site.act(loadCommand(device), `${this.#lines(device.lines, legs).join('\n')}\n`);
+  }
+
+  async resume({ device }: SeenTable): Promise<void> {
+    await this.#site.act(resumeCommand(device.name));
+  }
+
+  /**
+   * Removes the device while its RESUME waits. Returns what makes it anew with other legs, once RESUME was
+   * answered. Null: the device is open, and stays.
+   */
+  async turnAway(): Promise<((legs: SharedLegs) => Promise<void>) | null> {
+    const refused = await refuseStart({ ask: this.#site.ask, act: this.#site.actAlone }, this.#uuid, null);
+    return refused?.kind === 'removed' ? (legs) => refused.again((lines) => this.#lines(lines, legs)) : null;
+  }
+
+  /**
+   * The kernel wants two legs, so a lone leg is named twice. A stand-in that fails would put each written
+   * region in doubt for all nodes.
+   */
+  #lines(lines: readonly string[], { used }: SharedLegs): string[] {
+    const places = (used.length === 1 ? [...used, ...used] : used).map(
+      ({ identity, offsetSectors }): TableLeg => ({
+        device: this.numbers.get(identity) as string,
+        offsetSectors,
+      }),
+    );
+    const own = lineOf(lines, this.#uuid);
+    return lines.map((line, i) =>
+      i === own ? withLogDevice(withLegs(line, places, true), this.#logDevice) : line,
+    );
+  }
+}

@@ -1,0 +1,77 @@
+import { SECTOR_BYTES, waitUntil } from '@dmlog/base';
+import { piecesOf, type Range, unreadableOf } from '@dmlog/block-device/internal';
+import { regionsOf, unsure, verdictOf } from '../../read-path/verdict.js';
+import type { DirectReads, ReadVerdict, Rewrite } from '../../requests/served.js';
+import type { Steered } from '../fencing/gate.js';
+import { changeSharedLegs } from './change-request.js';
+import type { LegCoordinator } from './leg-coordinator.js';
+import { copySharedRegions } from './repair.js';
+
+/** The nodes reload their tables in turn before they copy, and a node may put that off for half a minute. */
+const COPIED_MS_MAX = 120_000;
+const POLL_MS = 100;
+
+type Host = Steered & { readonly coordinator: LegCoordinator | null };
+
+/** What a clustered log tells this node's read path, and does for it. */
+export class SharedReads implements DirectReads {
+  readonly #host: Host;
+
+  constructor(host: Host) {
+    this.#host = host;
+  }
+
+  verdict(): ReadVerdict {
+    const { coordinator, replica } = this.#host;
+    if (coordinator === null) return unsure('clusterd does not look after its legs (log device, deadLegs)');
+    if (coordinator.isHalted) return { kind: 'halted' };
+    const { order, recorded } = coordinator;
+    if (order === null) return unsure('this node has no quorum, or has not caught up');
+    if (order.off !== null) return unsure(order.off);
+    if (recorded === null || !coordinator.followsOrder) return unsure('its table is changing');
+    if (coordinator.mayHaveFailedLeg) return verdictOf(recorded, 'a leg has failed');
+    return verdictOf(
+      recorded,
+      replica.steering.writesAllLegs ? null : 'a node may write the first leg alone',
+    );
+  }
+
+  /** Other nodes may write the blocks. So the group has a kernel copy their regions, from the first leg. */
+  async rewrite({ source, blocks, buffer, isStopped }: Rewrite): Promise<Range[]> {
+    const { coordinator, replica } = this.#host;
+    const copied: Range[] = [];
+    // A copy that cannot read its source would have the source dropped.
+    for (const block of blocks)
+      if ((await unreadableOf(source, this.#regionsAround(block, buffer.byteLength), buffer)).length === 0)
+        copied.push(block);
+    if (coordinator === null || copied.length === 0 || isStopped() || !this.#isInSync) return [];
+    const runs = copied
+      .map((block) => regionsOf(block, replica))
+      .map(([from, to]) => [from, to - 1] as const);
+    const obstacle =
+      (await changeSharedLegs(coordinator, { first: source.deviceNumber, loseWrites: false })) ??
+      (await copySharedRegions(this.#host, source.deviceNumber, runs));
+    if (obstacle !== null) throw new Error(obstacle);
+    await waitUntil(() => this.#isInSync || isStopped(), COPIED_MS_MAX, POLL_MS);
+    return this.#isInSync ? copied : [];
+  }
+
+  dropLeg(deviceNumber: string): void {
+    this.#host.coordinator?.failLeg(deviceNumber);
+  }
+
+  get #isInSync(): boolean {
+    const { state } = this.#host.replica;
+    return state !== null && state.inSync.count === state.regionCount && state.stale.count === 0;
+  }
+
+  /** The regions of a block, in pieces of `step` bytes at most. */
+  #regionsAround(block: Range, step: number): Range[] {
+    const { replica } = this.#host;
+    const { regionSizeSectors, targetSectors } = replica.parameters;
+    const [from = 0, to = 0] = regionsOf(block, replica).map(
+      (region) => Math.min(region * regionSizeSectors, targetSectors) * SECTOR_BYTES,
+    );
+    return piecesOf({ from, length: to - from }, step);
+  }
+}

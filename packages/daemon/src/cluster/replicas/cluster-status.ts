@@ -1,0 +1,66 @@
+import { leasedRuns, markedRuns, Presence } from '@dmlog/cluster/internal';
+import type { ClusterStatus } from '@dmlog/control';
+import type { ReplicaHost } from './replica-host.js';
+
+const PRESENCE_NAMES = {
+  [Presence.LIVE]: 'live',
+  [Presence.SUSPENDED]: 'suspended',
+  [Presence.ABSENT]: 'absent',
+} as const;
+
+/** What an operator sees of a node's share in a clustered log. */
+export function clusterStatusOf({
+  replica,
+  connection,
+  times,
+  fence,
+  coordinator,
+  standby,
+}: ReplicaHost): ClusterStatus {
+  const { member, state, image } = replica;
+  const nodes = [...(state?.nodes.values() ?? [])].sort((a, b) => a.nodeId - b.nodeId);
+  return {
+    nodeId: member?.self.nodeId ?? null,
+    ring: member === null ? null : { nodeId: member.ring.nodeId, seq: member.ring.seq },
+    quorate: member?.quorate === true,
+    phase: member?.phase ?? 'none',
+    mirror: replica.mirror,
+    refusal: replica.refusal,
+    position: state?.position ?? 0,
+    digest: state === null ? null : hex(state.hash.high) + hex(state.hash.low),
+    writer: member === null || member.writer === 0 ? null : member.writer,
+    // Infinite: alone in the group, where everything is committed at once.
+    committed: member === null || !Number.isFinite(member.committed) ? null : member.committed,
+    members: nodes.map((node) => ({
+      nodeId: node.nodeId,
+      bootId: node.bootId,
+      presence: PRESENCE_NAMES[node.presence],
+      marks: node.marks.count,
+      leases: node.leases.length,
+      markedRuns: markedRuns(node),
+      leasedRuns: leasedRuns(node),
+    })),
+    needReload: [...(state?.needReload ?? [])].sort((a, b) => a - b),
+    staleCount: state?.stale.count ?? 0,
+    givenUpCount: state?.givenUp.count ?? 0,
+    keepsImage: image?.keeper != null,
+    waitingMessages: connection.waitingCount,
+    joinSeconds: times.joinSeconds,
+    snapshotSeconds: times.snapshotSeconds,
+    vanished: connection.vanished,
+    legsOff:
+      coordinator === null
+        ? 'its log is in memory, or this daemon is configured so'
+        : (coordinator.order?.off ?? null),
+    legTrouble: coordinator?.trouble ?? null,
+    ...(coordinator?.order?.halt == null ? {} : { changesLegs: true }),
+    ...(standby?.outage == null ? {} : { logOutage: standby.outage }),
+    fencing: fence !== null,
+    unfenced: fence?.unfenced ?? [],
+    counters: { ...(member?.counters ?? {}) },
+  };
+}
+
+function hex(word: number): string {
+  return word.toString(16).padStart(8, '0');
+}

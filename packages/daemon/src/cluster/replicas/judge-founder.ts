@@ -1,0 +1,72 @@
+import { waitUntil } from '@dmlog/base';
+import { isLvmUuid } from '@dmlog/device-mapper/internal';
+import { keyOf, sharedOf } from '@dmlog/legs/internal';
+import { readImageRecord } from '@dmlog/log';
+import type { ImageSubject } from '@dmlog/log/internal';
+import type { Logger } from '../../base/logging.js';
+import { stopStart } from '../../failover/block-stale-start.js';
+import type { ImageRead } from '../../logs/device-io.js';
+import type { NamedHost } from '../legs/known-device.js';
+import type { LegCoordinator } from '../legs/leg-coordinator.js';
+import type { SharedStandby } from '../log-device-failover/standby.js';
+
+/**
+ * Other kernels may be at work with the recorded legs while their daemons restart or hand over. So a table with
+ * other legs waits this long for such a daemon before it founds the log. With the daemon back it is a joiner's.
+ */
+const RESTART_MS = 3000;
+const LOOK_MS = 100;
+
+interface Founder extends NamedHost {
+  readonly coordinator: LegCoordinator | null;
+  readonly standby: SharedStandby | null;
+}
+
+/** Looks at the table with which this node founds the log, and stops it if its first leg may be stale. */
+export function judgeFounder(
+  founder: Founder,
+  image: Uint8Array,
+  logger: Logger,
+): NonNullable<ImageRead['judge']> | null {
+  const { uuid, replica, coordinator, standby } = founder;
+  if (coordinator === null && standby === null) return null;
+  return async (isRead, check) => {
+    // A halted table may be older than the record, and is never resumed.
+    if (coordinator !== null && replica.mirror === 'suspended') return null;
+    const found = isRead ? await refusePulled(await check(), coordinator) : null;
+    const subject = standby === null ? found : await standby.judge(isRead ? image : null, found);
+    const doubt = subject?.doubt;
+    if (
+      coordinator !== null &&
+      doubt?.rightFirst !== undefined &&
+      !isLvmUuid((await founder.mapperDevice())?.uuid)
+    ) {
+      const { ask, actAlone: act } = coordinator.site;
+      await stopStart({ ask, act }, logger, { uuid, why: doubt.reason, rightFirst: doubt.rightFirst });
+    }
+    const isAlone = replica.member?.ringNodes.length === 1;
+    if (subject !== null && doubt?.copies !== false && !isAlone && changesLegs(image, subject))
+      await waitUntil(() => replica.member?.phase !== 'founding', RESTART_MS, LOOK_MS);
+    return subject;
+  };
+}
+
+/** A disk that was pulled before any record named it would never be found again. */
+async function refusePulled(
+  subject: ImageSubject | null,
+  coordinator: LegCoordinator | null,
+): Promise<ImageSubject | null> {
+  if (subject === null || coordinator === null) return subject;
+  for (const { identity, deviceNumber } of subject.devices ?? []) {
+    if (identity !== null || (await coordinator.site.search.look(deviceNumber ?? '').catch(() => null)))
+      continue;
+    const reason = `the disk of leg ${deviceNumber} was pulled: bring it back, and start the mirror again`;
+    return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+  }
+  return subject;
+}
+
+function changesLegs(image: Uint8Array, { legs }: ImageSubject): boolean {
+  const recorded = sharedOf(readImageRecord(image));
+  return recorded !== null && keyOf(recorded) !== legs.join();
+}

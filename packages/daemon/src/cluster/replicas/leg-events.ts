@@ -1,0 +1,123 @@
+import { withTimeout } from '@dmlog/base';
+import type { ClusteredLog } from '@dmlog/cluster';
+import { Errno } from '@dmlog/protocol';
+import type { MapperDevice } from '../../devices/mapper-control.js';
+import { judgeEvents, legFailure } from '../../devices/mirror-events.js';
+import { type Legs, mirrorOf } from '../../devices/opened-store.js';
+import { LOOK_MS_MAX, POLL_MS } from '../../failover/event-poll.js';
+import { EventWatch } from '../../logs/event-watch.js';
+import type { ClusterParts } from './parts.js';
+import type { ReplicaHost } from './replica-host.js';
+
+interface LegEventsInit {
+  readonly log: ClusteredLog;
+  readonly legs: Legs | null;
+  readonly host: ReplicaHost;
+  readonly replies: Pick<ClusterParts, 'reply' | 'replyCount'>;
+}
+
+/** Finds the failures of legs that only the events of a clustered table tell of, such as a failed fsync. */
+export class LegEvents {
+  readonly #init: LegEventsInit;
+  /** For legs that are left to the operator. The others are polled. */
+  readonly #watch: EventWatch;
+  #isClosed = false;
+
+  constructor(init: LegEventsInit) {
+    const { log, legs, host } = init;
+    this.#init = init;
+    this.#watch = new EventWatch({
+      legs,
+      judged: () =>
+        log.state === 'live' && log.toldAll && !log.replica.mayHaveLostWrites ? log.notes : null,
+      isBusy: () => host.io.isFlushing,
+      check: () => host.lookAtLegs(),
+    });
+    if (host.coordinator !== null && legs?.mirror !== undefined) this.#pollLater();
+  }
+
+  /** Begins to count at the first RESUME of the table, before the group hears of it. */
+  begin(): void {
+    const { log, legs } = this.#init;
+    // An older daemon may have given the table a full count when it was loaded. No event follows then.
+    const { toldAll } = log;
+    if (isKnown(log)) return;
+    legs?.mirror?.((error, mirror) => {
+      if (error !== null || mirror === null || this.#isClosed || isKnown(log)) return;
+      log.note(judgeEvents(log.notes, mirror, toldAll).words);
+    });
+  }
+
+  /** See `EventWatch.lookSoon`. */
+  lookSoon(): void {
+    this.#watch.lookSoon();
+  }
+
+  /** An error if a leg has failed in the kernel's hands since the last look, or null. */
+  failureOf(mirror: MapperDevice): Error | null {
+    const { log, host } = this.#init;
+    const { replica, parameters } = log;
+    // The log may have been in sync when the kernel was told, and not be so now: a node may have died
+    // meanwhile. State of an older daemon says no more than the present count.
+    const isInSync = log.toldAll || (!isKnown(log) && replica.inSyncCount === parameters.regionCount);
+    const { words, hasFailed } = judgeEvents(log.notes, mirror, isInSync);
+    // What is taken for the event of the sync may be a failure: `dmsetup status` is told the count, too.
+    if (words[0] !== log.notes[0]) host.coordinator?.suspect();
+    log.note(words);
+    // A log device that fails makes an event, too. What the kernel clears after that stays dirty anyway.
+    if (!hasFailed || replica.hasFailedFlush) return null;
+    log.noteOneLegSomewhere();
+    return legFailure(mirror);
+  }
+
+  /**
+   * A kernel that hears a full count forgets which leg has failed an fsync, and goes on to write the first leg
+   * alone (dm-raid1.c, reset_ms_flags). So the count is one short from a failure until the next table. True:
+   * GET_SYNC_COUNT is answered from here, after a look at the events.
+   */
+  takesCount(seq: number, port: number): boolean {
+    const { log, host, replies } = this.#init;
+    this.lookSoon();
+    if (!this.#isCaredFor || !log.hasFullCount) return false;
+    const answer = (isLate: boolean): void => {
+      if (this.#isClosed) return;
+      if (isLate || !log.hasFullCount) return replies.reply(seq, port, Errno.EAGAIN);
+      const { mayHaveLostWrites, inSyncCount } = log.replica;
+      replies.replyCount(seq, port, mayHaveLostWrites ? inSyncCount - 1 : log.tellCount());
+    };
+    void withTimeout(this.#look(), LOOK_MS_MAX).then(() => {
+      const { isPaused } = host.io;
+      host.io.whenServing(() => answer(isPaused));
+    });
+    return true;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#watch.close();
+  }
+
+  get #isCaredFor(): boolean {
+    const { log, legs, host } = this.#init;
+    if (this.#isClosed || host.coordinator === null || legs?.mirror === undefined) return false;
+    return log.state === 'live' && host.coordinator.order?.off == null;
+  }
+
+  /** The kernel holds an fsync that a leg has failed, and sends no request. */
+  #pollLater(): void {
+    if (this.#isClosed) return;
+    setTimeout(() => void this.#look().then(() => this.#pollLater()), POLL_MS).unref();
+  }
+
+  async #look(): Promise<void> {
+    const { log, legs, host } = this.#init;
+    if (!this.#isCaredFor) return;
+    const mirror = await mirrorOf(legs);
+    if (mirror === null || !this.#isCaredFor || host.io.isPaused) return;
+    const [seen] = log.notes;
+    if (this.failureOf(mirror) !== null) host.losesWrites();
+    else if (seen !== log.notes[0]) host.wake();
+  }
+}
+
+const isKnown = ({ notes }: ClusteredLog): boolean => notes[1] !== 0;

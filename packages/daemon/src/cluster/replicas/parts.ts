@@ -1,0 +1,60 @@
+import type { ClusteredLog, JoinGroup } from '@dmlog/cluster';
+import type { LazyClearOptions } from '@dmlog/log';
+import type { Logger } from '../../base/logging.js';
+import type { IoTable } from '../../logs/device-io.js';
+import type { Reloadable } from '../../logs/reloader.js';
+import type { LateReply, Served } from '../../requests/served.js';
+import type { RuntimeState } from '../../state/runtime-state.js';
+import type { Fencing } from '../fencing/fencing.js';
+import type { FenceGate } from '../fencing/gate.js';
+import type { LegHost } from '../legs/follower.js';
+import type { LegCoordinator } from '../legs/leg-coordinator.js';
+import type { SharedStandby } from '../log-device-failover/standby.js';
+
+/** The services that all replicas of a daemon share. */
+export interface ClusterParts {
+  /** Joins a group of corosync, or a simulated one. */
+  readonly joinGroup: JoinGroup;
+  /** This boot's id, 32 hexadecimal digits. */
+  readonly bootId: string;
+  /** For a log that is made now. */
+  readonly lazyClear: () => LazyClearOptions;
+  readonly allocateImage: (bytes: number) => Uint8Array;
+  /** What outlives this process; null: nothing does. */
+  readonly state: RuntimeState | null;
+  readonly reply: LateReply;
+  /** Asks for the repetition of a request that was left unanswered, not put off. */
+  readonly again: (seq: number, port: number) => void;
+  readonly replyPair: (seq: number, port: number, first: number, second: number) => void;
+  readonly replyCount: (seq: number, port: number, count: number) => void;
+  /** Called when a replica wants ticks; often. */
+  readonly onTickNeeded: () => void;
+  /** Called when a log that was joining takes part in its group, or does not want to any more. */
+  readonly onJoinEnded: () => void;
+  /** Called after each step that ends with {@link Reloadable.wantsReload}; often. */
+  readonly onReloadNeeded: (host: Reloadable) => void;
+  /** Called when there is a new reason for a reload. */
+  readonly onReloadUrgent: (host: Reloadable) => void;
+  /** Called when this node can no longer learn which legs the others use. */
+  readonly onOutOfTouch: (uuid: string) => void;
+  /** Null: recovery does not wait for fencing. */
+  readonly fencing: Fencing | null;
+  /** For a replica with a log device. Null: its legs are left to the operator. */
+  readonly coordinatorOf: (
+    host: LegHost & Reloadable & { readonly fence: FenceGate | null },
+    logDevice: string,
+  ) => LegCoordinator | null;
+  /** For a replica with a log device. Null: a failure of that is left to the operator. */
+  readonly standbyOf: (
+    host: LegHost,
+    coordinator: LegCoordinator | null,
+    logDevice: string,
+  ) => SharedStandby | null;
+  readonly logger: Logger;
+}
+
+/** A table that a replica works for. */
+export interface HostedLog extends IoTable {
+  readonly log: ClusteredLog;
+  readonly reads?: Served['reads'];
+}

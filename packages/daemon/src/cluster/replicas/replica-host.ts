@@ -1,0 +1,400 @@
+import { randomInt } from 'node:crypto';
+import { ClusterEffects, type ClusteredLog, type KeptReplica, Replica } from '@dmlog/cluster';
+import { type NodeState, Presence } from '@dmlog/cluster/internal';
+import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
+import { type FrameView, RequestType } from '@dmlog/protocol';
+import type { MapperDevice } from '../../devices/mapper-control.js';
+import { mirrorOf } from '../../devices/opened-store.js';
+import { DeviceIo } from '../../logs/device-io.js';
+import { Unanswered } from '../../requests/owed-requests.js';
+import type { FenceGate } from '../fencing/gate.js';
+import type { LegCoordinator } from '../legs/leg-coordinator.js';
+import type { SharedStandby } from '../log-device-failover/standby.js';
+import { GroupConnection } from './group-connection.js';
+import { JoinTimes } from './join-times.js';
+import { judgeFounder } from './judge-founder.js';
+import type { ClusterParts, HostedLog } from './parts.js';
+import { ReplicaIo } from './replica-io.js';
+import { ReplicaWarnings } from './replica-warnings.js';
+import { RivalCheck } from './rival-check.js';
+
+/** Nonces are u32; 0 is left out. */
+const NONCE_END = 2 ** 32;
+
+/**
+ * This node's share in a clustered log. It performs the effects of the replica, tells it the events of the
+ * group, and sends its messages.
+ *
+ * What a request brings about is sent at once. What a batch of the group's messages brings about is sent
+ * once, after the batch.
+ */
+export class ReplicaHost {
+  readonly uuid: string;
+  readonly replica: Replica;
+  readonly deviceNumber: string | null;
+  readonly #parts: ClusterParts;
+  readonly connection: GroupConnection;
+  /** Null: fencing is off. */
+  readonly fence: FenceGate | null;
+  /** Null: the legs are left to the operator. */
+  readonly coordinator: LegCoordinator | null;
+  /** Null: a failed log device is left to the operator. */
+  readonly standby: SharedStandby | null;
+  readonly times = new JoinTimes();
+  readonly #logs = new Set<HostedLog>();
+  readonly #effects = new ClusterEffects();
+  readonly #rivals: RivalCheck | null;
+  #current: HostedLog | null = null;
+  #sendingSoon = false;
+  readonly #unanswered: Unanswered;
+  /** While it is paused for a hand-over, messages of the group are still applied. */
+  readonly io: DeviceIo;
+  readonly #replicaIo: ReplicaIo;
+  #hasSuccessor = false;
+  #marksUnknown = false;
+  #closed = false;
+  #lastTickMs = -1;
+  readonly #warnings: ReplicaWarnings;
+
+  constructor(init: {
+    uuid: string;
+    parameters: LogParameters;
+    deviceNumber: string | null;
+    blockBytes: number;
+    parts: ClusterParts;
+    /** What outlives this process; null: nothing does. */
+    kept?: KeptReplica | null;
+    /** By the name of a group: when this process is out of it. */
+    seats: Map<string, Promise<void>>;
+  }) {
+    const { parts, parameters, blockBytes, deviceNumber, kept = null } = init;
+    const { bootId, lazyClear } = parts;
+    this.uuid = init.uuid;
+    this.deviceNumber = deviceNumber;
+    this.#parts = parts;
+    this.#unanswered = new Unanswered(parts.again);
+    this.connection = new GroupConnection({ ...parts, uuid: init.uuid, seats: init.seats });
+    this.replica = new Replica({
+      parameters,
+      bootId,
+      lazyClear: lazyClear(),
+      blockBytes,
+      deviceNumber,
+      kept,
+    });
+    const { image } = this.replica;
+    this.io = new DeviceIo({
+      uuid: init.uuid,
+      device: deviceNumber,
+      table: () => this.#current,
+      knowsOfLoss: () => this.replica.mayHaveLostWrites,
+      isTended: () => this.coordinator?.isOn === true,
+      onFailedFlush: (failure) => this.coordinator?.flushFailed(failure),
+      cannotWrite:
+        'log device cannot be written: unless all nodes agree to go on without it, their kernels are told so at every FLUSH that needs it; repair the device, then reload the tables',
+      afterLoss: () =>
+        `What was written since the last good flush stays dirty until this node's table was exchanged, and is copied then. Repair the leg, then: dmlogctl refresh ${init.uuid}`,
+      logger: parts.logger,
+    });
+    this.#replicaIo = new ReplicaIo({
+      replica: this.replica,
+      io: this.io,
+      allocateImage: parts.allocateImage,
+      table: () => this.#current,
+      step: (run) => this.#step(run),
+      judge: (read) => judgeFounder(this, read, parts.logger),
+      cannotRead:
+        'log device cannot be read: what only it knows of is taken to be out of sync, and is copied; repair the device, then reload the tables',
+    });
+    this.#rivals = image === null ? null : new RivalCheck(parts.allocateImage, image.imageBytes);
+    this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
+    this.fence = parts.fencing?.gateOf(this) ?? null;
+    this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber);
+    this.standby = deviceNumber === null ? null : parts.standbyOf(this, this.coordinator, deviceNumber);
+  }
+
+  get logCount(): number {
+    return this.#logs.size;
+  }
+
+  get hasDirectReads(): boolean {
+    return this.#current?.reads !== undefined;
+  }
+
+  /** Some requests are to be answered when there is an answer. */
+  get owes(): boolean {
+    return !this.#unanswered.isEmpty;
+  }
+
+  /**
+   * Tells whether another replica of this log exists, with another geometry or device. The other replica may
+   * take the seat when the mirror is suspended.
+   */
+  noteSuccessor(there: boolean): void {
+    this.#hasSuccessor = there;
+    this.#look();
+  }
+
+  add(log: HostedLog): void {
+    this.#logs.add(log);
+    this.#current ??= log;
+  }
+
+  /**
+   * The table is being resumed: its devices are used from now on. `reconnected`: its kernel has used the log
+   * before and marked regions that this daemon does not know.
+   */
+  use(log: HostedLog, reconnected: boolean): void {
+    this.coordinator?.resumes(this.#current !== log);
+    this.#current = log;
+    log.legs?.invalidate();
+    if (reconnected && !this.#marksUnknown) {
+      this.#parts.logger.warn(
+        { uuid: this.uuid },
+        'the kernel was using this log before this daemon started: every region counts as marked by this node until its table is reloaded, or the mirror suspended and resumed',
+      );
+    }
+    this.#marksUnknown = reconnected;
+  }
+
+  /**
+   * Whether this node's table should be reloaded: the group waits for that, the daemon does not know what
+   * the kernel has marked, or an idle kernel has to ask for work again.
+   */
+  get wantsReload(): boolean {
+    const { member, state, mirror, operational, steering } = this.replica;
+    if (member === null || state === null || !operational || mirror !== 'live') return false;
+    // The suspend would wait for the writes that are held.
+    if (steering.holdsMarks) return false;
+    const isIdle = steering.wasDeniedWork && steering.recoveryHolds.size === 0 && state.hasWork();
+    const isWanted = isIdle || this.#marksUnknown || state.needReload.has(member.self.nodeId);
+    const isStuck = this.coordinator?.wantsRetry === true || this.standby?.wantsReload === true;
+    return (isWanted || isStuck) && this.coordinator?.holdsReload !== true;
+  }
+
+  /** The nodes of a log reload their tables in turn, lowest id first. */
+  get waitsForTurn(): boolean {
+    const { member, state } = this.replica;
+    if (member === null || state === null) return true;
+    const { nodeId } = member.self;
+    const isDue = (node: NodeState): boolean =>
+      node.nodeId < nodeId && node.presence === Presence.LIVE && state.needReload.has(node.nodeId);
+    return state.needReload.has(nodeId) && [...state.nodes.values()].some(isDue);
+  }
+
+  /** A table of the log is gone. With the last one this node gives the log up. */
+  remove(log: HostedLog): void {
+    this.#logs.delete(log);
+    if (this.#logs.size === 0) this.yieldConnection();
+    if (this.#current === log) this.#current = [...this.#logs].at(-1) ?? null;
+  }
+
+  /**
+   * This process gives the table up. With the last table the group sees a daemon's death, because the kernel
+   * goes on with what it believes.
+   */
+  release(log: HostedLog): void {
+    this.#logs.delete(log);
+    if (this.#logs.size === 0) void this.close();
+    else if (this.#current === log) this.#current = [...this.#logs].at(-1) ?? null;
+  }
+
+  /** Looks for a failed fsync of this node's kernel. */
+  lookAtLegs(): void {
+    this.#replicaIo.lookAtLegs();
+  }
+
+  /** Leaves the group. A later RESUME joins it again. */
+  yieldConnection(): void {
+    this.#step((effects) => this.replica.abandon(effects));
+  }
+
+  /** The log is given up, and no event of it counts any more. `isGone`: by the kernel, too. */
+  dispose(isGone = false): void {
+    this.#closed = true;
+    this.io.close();
+    this.fence?.close();
+    this.coordinator?.close(isGone);
+    this.standby?.close();
+  }
+
+  /**
+   * Gives the log to another process, which joins the group itself. Resolves when this process is out of the
+   * group. The group sees a daemon's death.
+   */
+  async close(): Promise<void> {
+    this.dispose();
+    await this.connection.close();
+  }
+
+  /** Serves a request of one of its tables' kernel; the reply goes to `reply`. */
+  request(log: ClusteredLog, view: FrameView, port: number, reply: Effects): void {
+    const effects = this.#effects;
+    effects.reset();
+    log.request(view, port, effects);
+    reply.reply = effects.reply;
+    reply.errno = effects.errno;
+    reply.first = effects.first;
+    reply.second = effects.second;
+    reply.text = effects.text;
+    reply.destroyed = effects.destroyed;
+    // The commonest answer changes nothing.
+    if (view.type === RequestType.IN_SYNC && effects.reply === ReplyKind.VALUE && effects.first === 1)
+      return this.#send();
+    if (effects.reply === ReplyKind.SILENT && !this.#canAnswer) this.#unanswered.add(view.seq, port);
+    this.#perform(effects);
+    this.#send();
+  }
+
+  /** Once per instant, however many tables there are. */
+  tick(nowMs: number): void {
+    if (nowMs === this.#lastTickMs) return;
+    this.#lastTickMs = nowMs;
+    this.#step((effects) => this.replica.tick(nowMs, effects));
+    const store = this.#current?.store ?? null;
+    if (store === null || this.io.isPaused || this.#closed) return;
+    const written = () => {
+      const keeper = this.replica.image?.keeper ?? null;
+      return keeper?.hasHeader === true ? keeper.image : null;
+    };
+    this.#rivals?.tick(nowMs, store, written, () => this.#warnings.foundRival(this.deviceNumber));
+  }
+
+  wake(): void {
+    this.#step((effects) => this.replica.tick(performance.now(), effects));
+  }
+
+  losesWrites(): void {
+    this.#step((effects) => this.replica.legsSeen(true, effects));
+  }
+
+  mapperDevice(): Promise<MapperDevice | null> {
+    return mirrorOf(this.#current?.legs ?? null);
+  }
+
+  hurryReload(): void {
+    this.#parts.onReloadUrgent(this);
+  }
+
+  #step(run: (effects: ClusterEffects) => void): void {
+    if (this.#closed) return;
+    this.#effects.reset();
+    run(this.#effects);
+    this.#perform(this.#effects);
+    this.#send();
+  }
+
+  /**
+   * Like a step, but messages are sent after the group's whole batch: one acknowledgement answers all of it.
+   */
+  #event(run: (effects: ClusterEffects) => void): void {
+    this.#effects.reset();
+    run(this.#effects);
+    this.#afterEvent();
+  }
+
+  #afterEvent(): void {
+    this.#perform(this.#effects);
+    if (this.#sendingSoon) return;
+    this.#sendingSoon = true;
+    setImmediate(() => {
+      this.#sendingSoon = false;
+      this.#send();
+    });
+  }
+
+  #send(): void {
+    const messages = this.replica.takeOutbox();
+    if (messages.length > 0) this.connection.send(messages);
+  }
+
+  #perform(effects: ClusterEffects): void {
+    const { late, pairs } = effects;
+    // Keep the state before any reply or message reveals it.
+    if (!this.#closed) this.replica.keep();
+    const counters = this.#current?.counters;
+    if (counters !== undefined) counters.lateReplies += late.count + pairs.length;
+    for (let i = 0; i < late.count; i++) {
+      this.#parts.reply(late.seq[i] as number, late.port[i] as number, late.errno[i] as number);
+    }
+    for (const { seq, port, first, second } of pairs) this.#parts.replyPair(seq, port, first, second);
+    if (effects.warning !== null) this.#warnings.warn(effects.warning);
+    if (effects.leave) this.#leave();
+    if (effects.join) this.#join();
+    if (effects.write) this.#replicaIo.write();
+    if (effects.readImage) this.#replicaIo.readImage();
+    if (effects.flushLegs) this.#replicaIo.flushLegs();
+    if (effects.lookAtLegs) this.#replicaIo.lookAtLegs();
+    this.#look();
+  }
+
+  /** Whatever its kernel asks has a true answer. */
+  get #canAnswer(): boolean {
+    const { replica } = this;
+    return (
+      replica.operational && replica.imageShowsGivenUp && !replica.isReturning && !replica.steering.defersWork
+    );
+  }
+
+  /** What follows from where the replica stands now. */
+  #look(): void {
+    const { replica } = this;
+    if (!this.#closed) {
+      this.fence?.look();
+      this.coordinator?.look();
+      this.standby?.look();
+    }
+    if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
+    const joinMs = this.times.look(replica.member);
+    if (joinMs !== null) {
+      this.#parts.logger.info({ uuid: this.uuid, joinMs }, 'this node takes part in the log');
+      this.#parts.onJoinEnded();
+    }
+    if (replica.needsTick) this.#parts.onTickNeeded();
+    if (this.wantsReload) this.#parts.onReloadNeeded(this);
+    if (this.#isToYield) {
+      queueMicrotask(() => {
+        if (this.#isToYield) this.yieldConnection();
+      });
+    }
+  }
+
+  get #isToYield(): boolean {
+    return this.#hasSuccessor && this.replica.mirror === 'suspended' && this.connection.isTaken;
+  }
+
+  // The group
+
+  #join(): void {
+    this.times.begin();
+    this.connection.join({
+      joined: (self) => {
+        this.replica.joined(self, randomInt(1, NONCE_END));
+        this.#warnings.joined();
+      },
+      confchg: (members, left, joined) =>
+        this.#event((effects) => this.replica.confchg(members, left, joined, effects)),
+      ring: (ring, nodes, quorate) => {
+        this.#event((effects) => this.replica.ringChanged(ring, nodes, quorate, effects));
+        if (!quorate) this.#parts.onOutOfTouch(this.uuid);
+      },
+      deliver: (sender, bytes) => {
+        this.#effects.reset();
+        this.replica.deliver(sender, bytes, this.#effects);
+        this.#afterEvent();
+        this.#warnings.delivered(this.connection.name, sender, this.replica.member?.counters);
+      },
+      lost: (error) => {
+        const what = `this node is out of the log's group, and writes to the mirror may wait, until it can join again: ${error.message}`;
+        this.#step((effects) => this.replica.lostGroup(effects, what));
+        this.#parts.onOutOfTouch(this.uuid);
+      },
+    });
+  }
+
+  #leave(): void {
+    this.times.end();
+    this.connection.leave();
+    this.#parts.onJoinEnded();
+  }
+}

@@ -1,0 +1,182 @@
+import { ClusteredLog } from '@dmlog/cluster';
+import type { Effects, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
+import type { LegNote } from '@dmlog/log/internal';
+import { type FrameView, RequestType } from '@dmlog/protocol';
+import type { MapperDevice } from '../../devices/mapper-control.js';
+import type { ImageStore, Legs } from '../../devices/opened-store.js';
+import type { NameLookup } from '../../logs/name-lookup.js';
+import { LEGS_BY_HAND, newServedCounters, type Served, type SharedLog } from '../../requests/served.js';
+import { changeSharedLegs } from '../legs/change-request.js';
+import { copySharedRegions } from '../legs/repair.js';
+import { SharedReads } from '../legs/shared-reads.js';
+import { clusterStatusOf } from './cluster-status.js';
+import { LegEvents } from './leg-events.js';
+import type { ClusterParts, HostedLog } from './parts.js';
+import type { ReplicaHost } from './replica-host.js';
+
+/** A clustered log as one table of this node sees it. Tables share a {@link ReplicaHost}. */
+export class ServedClusteredLog implements Served, HostedLog {
+  readonly name: LogName;
+  readonly parameters: LogParameters;
+  readonly log: ClusteredLog;
+  readonly host: ReplicaHost;
+  readonly store: ImageStore | null;
+  readonly legs: Legs | null;
+  readonly counters = newServedCounters();
+  readonly reads: SharedReads | undefined;
+  readonly shared: SharedLog;
+  readonly #lookup: NameLookup;
+  readonly #onDiscard: () => void;
+  readonly #file: { discard(): void } | null;
+  readonly #events: LegEvents;
+  #closed = false;
+
+  constructor(init: {
+    name: LogName;
+    parameters: LogParameters;
+    host: ReplicaHost;
+    reconnected: boolean;
+    /** The table's state that outlives the process. Null: there is none. */
+    memory: LogMemory | null;
+    file: { discard(): void } | null;
+    store: ImageStore | null;
+    legs: Legs | null;
+    lookup: NameLookup;
+    replies: Pick<ClusterParts, 'reply' | 'replyCount'>;
+    /** The kernel does not have the log any more. */
+    onDiscard: () => void;
+  }) {
+    this.name = init.name;
+    this.parameters = init.parameters;
+    this.host = init.host;
+    this.log = new ClusteredLog(init.host.replica, init.reconnected, init.memory);
+    this.store = init.store;
+    this.legs = init.legs;
+    this.reads = init.parameters.directReads && new SharedReads(init.host);
+    this.#file = init.file;
+    this.#lookup = init.lookup;
+    this.#onDiscard = init.onDiscard;
+    const { log, host, legs } = this;
+    this.#events = new LegEvents({ log, legs, host, replies: init.replies });
+    this.shared = {
+      status: () => clusterStatusOf(host),
+      missedRegions: () => host.coordinator?.order?.missed ?? 0,
+      copyRegions: (source, runs) => copySharedRegions(host, source, runs),
+      changeLegs: async (change) =>
+        host.coordinator === null ? LEGS_BY_HAND : changeSharedLegs(host.coordinator, change),
+    };
+    host.add(this);
+  }
+
+  get device(): string | null {
+    return this.store?.deviceNumber ?? null;
+  }
+
+  get dmName(): string | null {
+    return this.#lookup.name;
+  }
+
+  get imageKeeper(): object {
+    return this.host;
+  }
+
+  get writing(): boolean {
+    return this.host.io.isWriting;
+  }
+
+  get flushing(): boolean {
+    return this.host.io.isFlushing;
+  }
+
+  get owes(): boolean {
+    return this.host.owes;
+  }
+
+  get recordedLegs(): RecordedLegs | null {
+    return this.host.coordinator?.recorded ?? null;
+  }
+
+  get failedLog(): LegNote['failedLog'] {
+    const since = this.host.standby?.since ?? null;
+    return since === null ? undefined : { device: this.device ?? '', since };
+  }
+
+  legFailed(): boolean {
+    return this.host.coordinator?.isOn === true;
+  }
+
+  failureOf(mirror: MapperDevice): Error | null {
+    return this.#events.failureOf(mirror);
+  }
+
+  get isAllInSync(): boolean {
+    const { state } = this.host.replica;
+    return state?.inSync.count === this.parameters.regionCount && state.stale.count === 0;
+  }
+
+  request(view: FrameView, port: number, effects: Effects): void {
+    this.counters.requests++;
+    if (view.type === RequestType.RESUME && !this.log.ignoresResume) {
+      this.#lookup.look();
+      this.host.use(this, this.log.marksUnknown);
+      this.#events.begin();
+    } else if (view.type === RequestType.GET_SYNC_COUNT && this.#events.takesCount(view.seq, port))
+      return effects.later();
+    else if (view.type === RequestType.SET_REGION_SYNC && !view.inSync()) this.host.coordinator?.suspect();
+    this.host.request(this.log, view, port, effects);
+    if (effects.destroyed) this.discard();
+  }
+
+  reconnects(): void {
+    this.log.reconnects();
+  }
+
+  /** As an earlier process left it; or why that cannot be. */
+  restore(memory: LogMemory): string | null {
+    const problem = this.log.restore(memory);
+    if (problem !== null || this.log.state === 'constructed') return problem;
+    this.#lookup.look();
+    if (this.log.state === 'live') this.host.use(this, this.log.marksUnknown);
+    this.#events.lookSoon();
+    return null;
+  }
+
+  tick(nowMs: number): void {
+    this.host.tick(nowMs);
+  }
+
+  pause(): void {
+    this.host.io.pause();
+  }
+
+  resume(): void {
+    this.host.io.resume();
+  }
+
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.host.release(this);
+    this.#closeDevice();
+  }
+
+  discard(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.host.remove(this);
+    this.#onDiscard();
+    this.#file?.discard();
+    this.#closeDevice();
+  }
+
+  giveUpImage(): boolean {
+    this.host.yieldConnection();
+    return !this.host.io.isWriting;
+  }
+
+  #closeDevice(): void {
+    this.#events.close();
+    this.store?.close();
+    this.legs?.close();
+  }
+}

@@ -1,0 +1,450 @@
+import { errorText, monotonicMs, withTimeout } from '@dmlog/base';
+import { mirrorName } from '@dmlog/block-device/internal';
+import type { Transport, TransportOptions } from '@dmlog/connector';
+import type { DaemonStatus } from '@dmlog/control';
+import type { Dmsetup } from '@dmlog/device-mapper';
+import type { LogRegistry } from '@dmlog/log';
+import type { TableLock } from '@dmlog/mirrors/internal';
+import { Errno } from '@dmlog/protocol';
+import manifest from '../package.json' with { type: 'json' };
+import { LiveSettings } from './admin/live-settings.js';
+import { statusOf } from './admin/log-status.js';
+import type { Operable } from './admin/operable.js';
+import { ExitCode } from './base/exit-codes.js';
+import { type Logger, nameMirrors } from './base/logging.js';
+import { Ticker } from './base/ticker.js';
+import type { DaemonConfig } from './config/schema.js';
+import { dmsetupOnThread } from './devices/dmsetup-thread.js';
+import type { OpenedStore } from './devices/opened-store.js';
+import { allocateImage, openStore } from './devices/store.js';
+import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';
+import { type LegFailover, openLegFailover } from './failover/leg-failover.js';
+import { type LegsDirectory, openLegsDirectory } from './failover/memory-legs.js';
+import { HealthWatch } from './health/health-watch.js';
+import type { ClusterDaemon, ClusterService } from './logs/cluster-service.js';
+import { LogConstructor } from './logs/construct.js';
+import { LocalLogs, type LogTypes } from './logs/local-logs.js';
+import { LocalReloads } from './logs/local-reloads.js';
+import { LogFactory } from './logs/log-factory.js';
+import { legsAnswer } from './logs/pending-io.js';
+import { LogRestorer } from './logs/restore.js';
+import { openRequestTransport } from './process/transport.js';
+import { openReadDevices, type ReadDevices } from './read-path/read-devices.js';
+import { ReadPaths } from './read-path/read-paths.js';
+import { askAgain } from './requests/ask-again.js';
+import { Dispatcher } from './requests/dispatcher.js';
+import { lateCounts, lateInSync, latePairs } from './requests/late-values.js';
+import { OwedRequests } from './requests/owed-requests.js';
+import { RequestObserver } from './requests/request-observer.js';
+import type { Served } from './requests/served.js';
+import { CopyLimits } from './resync/copy-limits.js';
+import { RuntimeState } from './state/runtime-state.js';
+import { Quiesce } from './upgrade/quiesce.js';
+import type { DaemonHandOver, RunningDaemon, ServeStart } from './upgrade/running-daemon.js';
+
+/**
+ * How long the start waits for logs to be found again. Requests wait in the socket meanwhile. After that only
+ * the requests of a log with a slower device wait.
+ */
+export const RESTORE_MS_MAX = 1500;
+
+/** How long a daemon in another's place does nothing else than to join groups. */
+export const JOINED_MS_MAX = 1000;
+
+/** Starts to answer the kernel; see `Serve`. */
+export async function startDaemon(
+  config: DaemonConfig,
+  logger: Logger,
+  parts: DaemonParts = {},
+  start: ServeStart = { descriptor: null },
+): Promise<RunningDaemon> {
+  const daemon = new Daemon(config, logger, parts, start);
+  await daemon.start();
+  return daemon;
+}
+
+/**
+ * Opens the runtime state. Returns null after a loud log line if there is none to be had: the daemon then
+ * serves without it, and a restart costs a resync.
+ */
+export function openRuntimeState(config: DaemonConfig, logger: Logger): RuntimeState | null {
+  try {
+    return new RuntimeState({ runtimeDir: config.runtimeDir, logger });
+  } catch (error) {
+    logger.error(
+      { err: error, runtimeDir: config.runtimeDir },
+      'NO RUNTIME STATE: after a restart of this daemon no region of a core log will be taken to be in sync, and every region of a disk log will be dirty on its device',
+    );
+    return null;
+  }
+}
+
+class Daemon implements RunningDaemon {
+  readonly closed: Promise<number>;
+  readonly operable: Operable;
+  readonly handOver: DaemonHandOver | null;
+  joined: Promise<void> = Promise.resolve();
+  readonly #start: ServeStart;
+  readonly #logger: Logger;
+  readonly #transport: Transport;
+  readonly #receiveBufferAskedBytes: number;
+  readonly #dispatcher: Dispatcher;
+  readonly #factory: LogFactory;
+  readonly #restorer: LogRestorer;
+  readonly #constructs: LogConstructor;
+  readonly #state: RuntimeState | null;
+  readonly #cluster: ClusterService | null;
+  readonly #reloads: LocalReloads;
+  readonly #failover: LegFailover | null;
+  readonly #readPaths: ReadPaths;
+  readonly #notes: LegsDirectory | null;
+  readonly #health: HealthWatch | null;
+  readonly #startedAt = performance.now();
+  readonly #ticker = new Ticker((nowMs) => this.#tick(nowMs));
+  readonly #owed: OwedRequests;
+  /** How long requests went unread during the hand-over to this daemon. Null: there was none. */
+  #gapMs: number | null = null;
+  #end: (exitCode: number) => void = () => {};
+  #stopping: Promise<void> | null = null;
+
+  constructor(config: DaemonConfig, logger: Logger, parts: DaemonParts, start: ServeStart) {
+    this.#logger = logger;
+    this.#start = start;
+    this.closed = new Promise((resolve) => {
+      this.#end = resolve;
+    });
+    this.#receiveBufferAskedBytes = config.receiveBufferBytes;
+    const observer = new RequestObserver();
+    const settings = new LiveSettings(
+      { ...config.lazyClear, markAheadBytes: config.markAheadBytes ?? 0 },
+      logger,
+      config.resyncRateMax,
+    );
+    this.#transport = observer.observe(
+      openRequestTransport({
+        config,
+        start,
+        logger,
+        ...(parts.openTransport === undefined ? {} : { open: parts.openTransport }),
+        onDead: () => {
+          this.#stopping ??= this.#close('socket failure', ExitCode.UNAVAILABLE);
+        },
+      }),
+    );
+    const transport = this.#transport;
+    this.#state = (parts.openState ?? openRuntimeState)(config, logger);
+    const lastSeq = this.#state?.lastSeq ?? new Uint32Array(1);
+    this.#owed = new OwedRequests(lastSeq, this.#state?.owed ?? null);
+    const sendLate = (bytes: Uint8Array, port: number): void => {
+      this.#owed.answered(bytes, port);
+      transport.send(bytes, port);
+    };
+    this.#dispatcher = new Dispatcher({
+      transport,
+      arena: transport.arena,
+      send: sendLate,
+      logger,
+      onTickNeeded: this.#ticker.start,
+      restoring: (name) => this.#restorer.pending(name),
+      defers: (served, view, port) => this.#readPaths.defers(served, view, port),
+      lastSeq,
+    });
+    const bytesPerSecond = (): number => settings.read().resyncRateMax ?? 0;
+    this.#readPaths = new ReadPaths({
+      logs: this.#dispatcher.logs,
+      openSite: () => parts.readSite ?? openReadDevices(config.runtimeDir),
+      isPaused: () => this.#ticker.isPaused,
+      bytesPerSecond,
+      reply: this.#dispatcher.replyLate,
+      logger,
+    });
+    const again = (seq: number, port: number) => {
+      // It was not counted when it was left unanswered.
+      this.#owed.count++;
+      this.#dispatcher.replyLate(seq, port, Errno.EAGAIN);
+    };
+    this.#cluster =
+      parts.openCluster?.({
+        config,
+        lazyClear: () => settings.lazyClear,
+        logger,
+        allocateImage,
+        state: this.#state,
+        reply: this.#dispatcher.replyLate,
+        again,
+        send: sendLate,
+        onTickNeeded: this.#ticker.start,
+        stopDirectReads: (uuid) => this.#readPaths.notDirect(uuid),
+      }) ?? null;
+    const allowRegularFile = config.unsafeAcceptUserRequests;
+    const onBlind = (error: unknown) =>
+      logger.warn(
+        { err: error },
+        "device-mapper cannot be asked about mirrors: where a leg fails an fsync of the mirror's user and not the flush of this daemon, lost writes are not noticed; this needs /dev/mapper/control and the addon of this package",
+      );
+    // Requests of users come from no mirror.
+    const reloads = config.cluster.reload !== 'off' && !config.unsafeAcceptUserRequests;
+    const run = reloads ? (parts.dmsetup ?? dmsetupOnThread) : null;
+    this.#reloads = new LocalReloads(run, logger, parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK);
+    this.#failover = run === null || config.deadLegs === 'hold' ? null : openLegFailover(parts, logger);
+    this.#notes = openLegsDirectory(config, this.#failover !== null, logger);
+    const { logs, counters, replyLate } = this.#dispatcher;
+    const served = () => [...logs.entries()].map(([, log]) => log);
+    this.#health = config.unsafeAcceptUserRequests ? null : new HealthWatch(served, logger);
+    const logTypes: LogTypes = parts.logTypes ?? new Map();
+    this.#factory = new LogFactory({
+      logs,
+      local: new LocalLogs({
+        logTypes,
+        lazyClear: () => settings.lazyClear,
+        allocateImage,
+        reply: replyLate,
+        replyCount: lateCounts(sendLate),
+        copies: {
+          limits: new CopyLimits(bytesPerSecond),
+          replyValue: lateInSync(sendLate),
+          replyWork: latePairs(sendLate),
+        },
+        again,
+        onTableNeeded: this.#reloads.want,
+        failover: this.#failover,
+        legsDirectory: this.#notes,
+        tablesOf: (uuid) => logs.withUuid(uuid),
+        logger,
+      }),
+      clustered: this.#cluster?.logs ?? null,
+      logTypes,
+      openStore: parts.openStore ?? ((device) => openStore(device, { allowRegularFile, onBlind })),
+      allocateImage,
+      findName: parts.findName ?? mirrorName,
+      requireReadPaths: () => this.#readPaths.requireSite(),
+      logger,
+    });
+    const around = { factory: this.#factory, logs, state: this.#state, cluster: this.#cluster, logger };
+    const onRestored = (log: Served): void => {
+      this.#ticker.start();
+      this.#readPaths.restored(log);
+    };
+    this.#restorer = new LogRestorer({ ...around, onRestored });
+    this.#constructs = new LogConstructor({ ...around, restorer: this.#restorer, send: sendLate });
+    this.#dispatcher.constructWith(this.#constructs);
+    this.handOver = this.#openHandOver();
+    const fencing = this.#cluster?.fencing ?? null;
+    this.operable = { logs, counters, observer, settings, loopDelays: this.#ticker.delays, fencing, logger };
+    nameMirrors(logger, (uuid) => logs.withUuid(uuid).find(({ dmName }) => dmName !== null)?.dmName ?? null);
+    parts.inspect?.(logs);
+  }
+
+  /**
+   * Finds the logs again, then answers. The socket is open before, so that requests wait in it and do not
+   * fail.
+   */
+  async start(): Promise<void> {
+    const transport = this.#transport;
+    const logger = this.#logger;
+    const { owedAround, pausedAtMs } = await this.#takeOver();
+    const mineSince = performance.now();
+    await withTimeout(this.#restorer.restoreAll(), RESTORE_MS_MAX);
+    const foundAt = performance.now();
+    const { handle } = this.#dispatcher;
+    const owed = this.#owed;
+    const owedBefore = this.#state?.owed.take() ?? [];
+    transport.start((offset, length, port) => {
+      const reply = handle(offset, length, port);
+      // Most are answered in place.
+      if (reply <= 0) owed.handled(reply, port);
+      return reply;
+    });
+    if (pausedAtMs !== null) this.#gapMs = Math.round((monotonicMs() - pausedAtMs) * 10) / 10;
+    if (this.#start.takeOver !== undefined) {
+      // Groups are joined at a tick: not one later than necessary.
+      this.#ticker.now();
+      setImmediate(() => this.#cluster?.joining());
+      this.joined = withTimeout(this.#cluster?.logs.joined(), JOINED_MS_MAX);
+    } else {
+      this.#lookAtCluster();
+    }
+    // Both would need the processor.
+    void this.joined.then(() => {
+      this.#start.haste?.end();
+      this.#start.onServing?.();
+      this.#factory.begun();
+      this.#health?.start();
+    });
+    if (owedAround !== null) askAgain(owedAround, owedBefore, (bytes, port) => transport.send(bytes, port));
+    logger.info(
+      {
+        transport: transport.name,
+        port: transport.port,
+        receiveBufferBytes: transport.receiveBufferBytes,
+        ...(this.#gapMs === null ? {} : { gapMs: this.#gapMs }),
+        // After a hand-over: the part of the gap after the old daemon was done.
+        foundInMs: Math.round(foundAt - mineSince),
+      },
+      'answering the kernel',
+    );
+  }
+
+  /**
+   * Takes over from the old daemon, if there is one. Prepares everything before asking it to stop.
+   *
+   * `owedAround`: the last daemon may not have answered requests around this number; null: it has answered
+   * all. `pausedAtMs`: when it stopped reading; null: it did not say.
+   */
+  async #takeOver(): Promise<{ owedAround: number | null; pausedAtMs: number | null }> {
+    const { takeOver } = this.#start;
+    if (takeOver === undefined) return { owedAround: this.#state?.foundSeq ?? null, pausedAtMs: null };
+    try {
+      await this.#restorer.prepare();
+      this.#start.haste?.begin();
+      const { owed, pausedAtMs } = await takeOver();
+      this.#notes?.readAgain();
+      return { owedAround: owed ? (this.#state?.lastSeq[0] ?? null) : null, pausedAtMs };
+    } catch (error) {
+      this.#cluster?.close();
+      await this.#transport.close();
+      throw error;
+    }
+  }
+
+  /**
+   * Local logs are served without a cluster. But clusterd was started for one, so its absence is logged
+   * loudly.
+   */
+  #lookAtCluster(): void {
+    this.#cluster?.check().catch((error: unknown) => {
+      this.#logger.error(
+        { err: error },
+        `NO CLUSTER: only logs of this machine are served until there is one, requests of clustered mirrors wait, and new ones are refused: ${errorText(error)}`,
+      );
+    });
+  }
+
+  status(): DaemonStatus {
+    const logs = [...this.#dispatcher.logs.entries()].map(([, served]) =>
+      statusOf(served, this.#health, this.#readPaths.statusOf(served)),
+    );
+    return {
+      version: manifest.version,
+      pid: process.pid,
+      uptimeSeconds: (performance.now() - this.#startedAt) / 1000,
+      ...(this.#gapMs === null ? {} : { handOverGapMs: this.#gapMs }),
+      transport: {
+        name: this.#transport.name,
+        ...this.#transport.stats(),
+        ...this.#dispatchTotals(),
+        receiveBufferAskedBytes: this.#receiveBufferAskedBytes,
+        // The other half is the kernel's.
+        receiveBufferGrantedBytes: Math.floor(this.#transport.receiveBufferBytes / 2),
+      },
+      logs,
+      ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
+      refusals: [...this.#constructs.refusals.list],
+      ...(this.#notes?.notes.length ? { legNotes: this.#notes.notes } : {}),
+      ...this.#health?.status,
+    };
+  }
+
+  stop(reason: string): Promise<void> {
+    this.#stopping ??= this.#close(reason, ExitCode.OK);
+    return this.#stopping;
+  }
+
+  #openHandOver(): DaemonHandOver | null {
+    const socket = this.#transport.handOver;
+    if (socket === null) return null;
+    return new Quiesce({
+      socket,
+      logs: this.#dispatcher.logs,
+      owed: this.#owed,
+      ticker: this.#ticker,
+      readPaths: this.#readPaths,
+      haste: this.#start.haste,
+      isStopping: () => this.#stopping !== null,
+      leaveGroups: async () => this.#cluster?.leave(),
+      release: (abandoned = false) => {
+        this.#stopping ??= abandoned
+          ? this.#close('the next daemon died with the place in its hands', ExitCode.HANDOVER)
+          : this.#release();
+        return this.#stopping;
+      },
+    });
+  }
+
+  async #release(): Promise<void> {
+    this.#closeParts();
+    for (const [, served] of this.#dispatcher.logs.entries()) served.close();
+    await this.#transport.close();
+    this.#end(ExitCode.OK);
+  }
+
+  async #close(reason: string, exitCode: number): Promise<void> {
+    if (!this.#ticker.isPaused) await legsAnswer(this.#dispatcher.logs);
+    this.#ticker.stop();
+    this.#closeParts();
+    await this.#transport.close();
+    const waiting = this.#restorer.unserved;
+    const mirrors: string[] = [];
+    for (const [name, served] of this.#dispatcher.logs.entries()) {
+      waiting.push(name.uuid);
+      if (served.dmName !== null) mirrors.push(served.dmName);
+      served.close();
+    }
+    if (waiting.length > 0) {
+      this.#logger.warn(
+        { reason, waiting, mirrors },
+        this.#state === null
+          ? 'stopped: writes to these mirrors now wait until a daemon answers again'
+          : 'stopped: writes to these mirrors now wait until a daemon answers again, and it will find their logs as they are',
+      );
+    } else {
+      this.#logger.info({ reason }, 'stopped: no log was in use');
+    }
+    this.#end(exitCode);
+  }
+
+  #closeParts(): void {
+    for (const part of [this.#cluster, this.#reloads, this.#failover, this.#readPaths, this.#health])
+      part?.close();
+  }
+
+  #dispatchTotals(): Record<string, number> {
+    const { malformed, unknownLogs, silent } = this.#dispatcher.counters;
+    return { malformed, unknownLogs, silent };
+  }
+
+  /** Whether a log waits for more time to pass. */
+  #tick(nowMs: number): boolean {
+    let needed = false;
+    this.#dispatcher.logs.each((served) => {
+      if (served.log.needsTick) served.tick(nowMs);
+      needed ||= served.log.needsTick;
+    });
+    return needed;
+  }
+}
+
+/** What a daemon is made of. Each part has a default. Tests inject faults here, never in the daemon itself. */
+export interface DaemonParts {
+  readonly openTransport?: (options: TransportOptions) => Transport;
+  readonly openStore?: (device: string) => Promise<OpenedStore>;
+  /** Opens what outlives the process. Null: nothing does, as where the default cannot be had. */
+  readonly openState?: (config: DaemonConfig, logger: Logger) => RuntimeState | null;
+  /** `clusterHost(…)`. Absent: clustered logs are refused. */
+  readonly openCluster?: (daemon: ClusterDaemon) => ClusterService;
+  /** Exchanges tables of local logs. Default: the program. */
+  readonly dmsetup?: Dmsetup;
+  /** Taken for exchanges by `dmsetup`, if that is given. */
+  readonly tableLock?: TableLock;
+  /** The devices of mirrors with direct reads. Default: this machine's. */
+  readonly readSite?: ReadDevices;
+  /**
+   * Log types besides `core` and `disk`, by their name in the table line. They live in memory and take the
+   * arguments of `core`.
+   */
+  readonly logTypes?: LogTypes;
+  /** The mirror's device-mapper name by its log's uuid and log device, or null. */
+  readonly findName?: (uuid: string, logDeviceNumber: string | null) => Promise<string | null>;
+  /** Handed the logs once, before there is any: to look at, not to change. */
+  readonly inspect?: (logs: LogRegistry<Served>) => void;
+}

@@ -1,0 +1,80 @@
+import { crc32 } from 'node:zlib';
+import { type Dmsetup, parseLines, parseMirrorLine, parseMirrorStatus } from '@dmlog/device-mapper';
+import { acknowledgesWithout } from '@dmlog/device-mapper/internal';
+import type { MapperDevice } from './mapper-control.js';
+
+/**
+ * Detects a leg failure that only the kernel saw, from the event count of the mirror's device. A leg that
+ * fails an fsync through the mirror may have lost its cache. No request tells the log. The leg's letter in
+ * `dmsetup status` returns to `A` after the next write. Only the event remains (dm-raid1.c: fail_mirror,
+ * do_recovery).
+ *
+ * Without `handle_errors` the event comes with the next write only. Until then the letter tells.
+ *
+ * Pure: the state is two words, which the caller keeps. Zeros: nothing is known.
+ *
+ * | word 0, bits 0…30 | events that were seen |
+ * | word 0, bit 31    | the event that all is in sync is still to come, once in a table's life |
+ * | word 1            | a sum over the device's name |
+ */
+export type EventWords = readonly [number, number];
+
+const EVENTS = 0x7fff_ffff;
+const SYNC_EVENT_DUE = 0x8000_0000;
+
+/** At the first RESUME of a table. Earlier events belong to the table before it. */
+export function firstEvents(device: MapperDevice): EventWords {
+  return encode(device, true);
+}
+
+/** Compares the mirror's events with those `seen` before. `isInSync`: all regions are in sync now. */
+export function judgeEvents(
+  seen: EventWords,
+  device: MapperDevice,
+  isInSync: boolean,
+): { readonly words: EventWords; readonly hasFailed: boolean } {
+  const [word, name] = seen;
+  const { hasFailedLeg = false } = device;
+  if (name === 0) return { words: encode(device, !isInSync), hasFailed: hasFailedLeg };
+  let unexplained = (device.events - (word & EVENTS)) & EVENTS;
+  // A look that was overtaken by a later one.
+  if (unexplained > EVENTS / 2) return { words: seen, hasFailed: hasFailedLeg };
+  if (unexplained > 0 && name !== sumOf(device)) unexplained--;
+  const wasDue = word >>> 31 === 1;
+  const hasSynced = wasDue && isInSync && unexplained > 0;
+  if (hasSynced) unexplained--;
+  return { words: encode(device, wasDue && !hasSynced), hasFailed: hasFailedLeg || unexplained > 0 };
+}
+
+/** What a daemon says of a leg of which only an event tells. */
+export function legFailure({ name }: MapperDevice): Error {
+  return new Error(`the kernel had a leg of ${name} fail (its log names the device)`);
+}
+
+function encode(device: MapperDevice, isDue: boolean): EventWords {
+  return [((device.events & EVENTS) | (isDue ? SYNC_EVENT_DUE : 0)) >>> 0, sumOf(device)];
+}
+
+function sumOf({ name }: MapperDevice): number {
+  return crc32(name) || 1;
+}
+
+/**
+ * Without `handle_errors` a failed fsync raises no event before the next write. Only the leg's letter shows
+ * the failure.
+ */
+export function hidesFailures(table: readonly string[]): boolean {
+  return table.map(parseMirrorLine).some((line) => line !== null && acknowledgesWithout(line));
+}
+
+/**
+ * Whether the kernel says that a leg of this device has failed a write or a flush. Another process asks, as
+ * the kernel needs this daemon for the answer.
+ */
+export async function hasFailedLeg(run: Dmsetup, deviceNumber: string): Promise<boolean> {
+  const [major = '', minor = ''] = deviceNumber.split(':');
+  const lines = parseLines(await run(['status', '--noflush', '--major', major, '--minor', minor]));
+  return lines
+    .flatMap((line) => parseMirrorStatus(line)?.legs ?? [])
+    .some(({ health }) => health === 'D' || health === 'F');
+}

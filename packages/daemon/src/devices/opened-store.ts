@@ -1,0 +1,110 @@
+import type { LegComparison, Places, SurveyedLeg } from '@dmlog/block-device/internal';
+import { imageBytes, judgeHeader, type LogParameters, readHeader } from '@dmlog/log';
+import { Errno } from '@dmlog/protocol';
+import type { Logger } from '../base/logging.js';
+import type { MapperDevice } from './mapper-control.js';
+
+/** A device that was opened for a log, and what it is like. */
+export interface OpenedStore {
+  readonly store: ImageStore;
+  readonly legs: Legs;
+  /**
+   * What CTR returns for the kernel to open and hold, or null where the kernel could not (a file, in tests).
+   */
+  readonly kernelName: string | null;
+  /** Whether a mirror holds the device in the kernel; null where that cannot be told. */
+  readonly held: boolean | null;
+  /** That mirror, if it was looked up ahead of a hand-over. */
+  readonly holder?: MapperDevice;
+  readonly sizeBytes: number;
+  readonly logicalBlockBytes: number;
+  /** Best unit of writes, at least the logical block. */
+  readonly blockBytes: number;
+}
+
+/** A refusal with the errno the kernel gets. */
+export class RefusedError extends Error {
+  readonly errno: number;
+  constructor(message: string, errno: number) {
+    super(message);
+    this.errno = errno;
+  }
+}
+
+/**
+ * Refuses an image of another format, which the log would overwrite. A read error is left to RESUME: the log
+ * then starts out of sync.
+ */
+export async function refuseForeignImage(
+  parameters: LogParameters,
+  opened: OpenedStore,
+  { allocateImage, logger }: { allocateImage: (bytes: number) => Uint8Array; logger: Logger },
+): Promise<void> {
+  const head = allocateImage(opened.logicalBlockBytes);
+  const error = await new Promise<Error | null>((resolve) => opened.store.readImage(head, resolve));
+  if (error !== null) return;
+  const verdict = judgeHeader(readHeader(head));
+  if (verdict.kind === 'refused')
+    throw new RefusedError(`${parameters.device}: ${verdict.reason}`, Errno.EINVAL);
+  if (verdict.kind === 'blank') {
+    logger.info({ device: parameters.device }, 'no log image on the device yet: a new one will be made');
+  }
+}
+
+/** Larger blocks suit the device better, but the last one must not reach past its end. */
+export function blockBytesFor({ regionCount }: LogParameters, opened: OpenedStore): number {
+  const fits = imageBytes(regionCount, opened.blockBytes) <= opened.sizeBytes;
+  return fits ? opened.blockBytes : opened.logicalBlockBytes;
+}
+
+export function closeStore(opened: OpenedStore | null): void {
+  opened?.store.close();
+  opened?.legs.close();
+}
+
+/**
+ * What a disk log needs of its device. `LogDevice` is the real one; tests and other log types bring their
+ * own. Callbacks are called exactly once, never before the method has returned.
+ */
+export interface ImageStore {
+  /** `major:minor`, for STATUS_INFO and messages; a file's path in tests. */
+  readonly deviceNumber: string;
+  /** Reads the first `image.byteLength` bytes of the device. */
+  readImage(image: Uint8Array, done: (error: Error | null) => void): void;
+  /** The same while the log is in use, to check that the device has what was written. Absent: no check. */
+  readAgain?(head: Uint8Array, done: (error: Error | null) => void): void;
+  /**
+   * Writes `count` (offset, length) pairs of `image` to the same offsets of the device; on stable media when
+   * `done(null)` is called.
+   */
+  writeRuns(
+    image: Uint8Array,
+    runs: readonly number[],
+    count: number,
+    done: (error: Error | null) => void,
+  ): void;
+  close(): void;
+}
+
+/** Flushes the volatile caches of a mirror's legs. */
+export interface Legs {
+  flush(done: (error: Error | null) => void): void;
+  /** What device-mapper says of the mirror as a whole; null: nothing. Absent: it cannot be asked. */
+  mirror?(done: (error: Error | null, mirror: MapperDevice | null) => void, withLetters?: boolean): void;
+  /**
+   * The legs of the live table with this log, in their order. Null: not known. Absent: they cannot be looked
+   * at.
+   */
+  survey?(uuid: string): Promise<readonly SurveyedLeg[] | null>;
+  /** Compares the legs in some places. Takes a tenth of a second, or a second if a leg does not answer. */
+  compare?(legs: readonly SurveyedLeg[], places: Places): Promise<LegComparison>;
+  /** Whether the daemon may write to these legs. Absent: it leaves all copies to the kernel. Never rejects. */
+  mayWrite?(legs: readonly SurveyedLeg[]): Promise<boolean>;
+  /** The table may have changed: look the legs up again. */
+  invalidate(): void;
+  close(): void;
+}
+
+/** {@link Legs.mirror}; null where that fails, or cannot be asked. */
+export const mirrorOf = (legs: Legs | null): Promise<MapperDevice | null> =>
+  new Promise((resolve) => (legs?.mirror ? legs.mirror((_error, mirror) => resolve(mirror)) : resolve(null)));

@@ -1,0 +1,154 @@
+import { systemCode } from '@dmlog/base';
+import { alignedBuffer, LogDevice } from '@dmlog/block-device';
+import { compareLegs, mapperHoldersOf, SYSTEM_ROOTS, stackedDevicesOf } from '@dmlog/block-device/internal';
+import { uuidsOf } from '@dmlog/device-mapper/internal';
+import { loadMappingBinding } from '../state/binding.js';
+import { DmsetupShell } from './dmsetup-shell.js';
+import { LegFlusher } from './leg-flusher.js';
+import { MapperControl, type MapperDevice } from './mapper-control.js';
+import type { ImageStore, Legs, OpenedStore } from './opened-store.js';
+
+/** `LogDevice` says so of regular files, which have no device number. */
+const NO_DEVICE_NUMBER = '0:0';
+
+/** Larger units are not written: one mark costs one block (rule: only changes are written). */
+const BLOCK_BYTES_MAX = 4096;
+
+export interface OpenStoreOptions {
+  /** Accept a file as the log device: benches and tests, where no kernel will open it. It has no legs. */
+  readonly allowRegularFile: boolean;
+  /** Device-mapper cannot be asked about mirrors, for this reason. Called once per process. */
+  readonly onBlind?: (error: unknown) => void;
+}
+
+/**
+ * One for the process. It is opened with the first log device, because no path may be opened once logs are in
+ * use. Null: it cannot be had.
+ */
+let control: MapperControl | null | undefined;
+
+/** Asks for the letters of legs. Its shell starts with the first question, and ends with this process. */
+const letters = new DmsetupShell();
+
+export function mapperControl(onBlind?: (error: unknown) => void): MapperControl | null {
+  if (control !== undefined) return control;
+  control = null;
+  try {
+    control = new MapperControl(loadMappingBinding());
+  } catch (error) {
+    onBlind?.(error);
+  }
+  return control;
+}
+
+/** Opens a log device and finds what a log has to know of it. Rejects with `DeviceError`. */
+export async function openStore(path: string, options: OpenStoreOptions): Promise<OpenedStore> {
+  const device = await LogDevice.open(path, { writable: true, allowRegularFile: options.allowRegularFile });
+  const isFile = device.deviceNumber === NO_DEVICE_NUMBER;
+  const physical = device.physicalBlockBytes;
+  const mapper = isFile ? null : mapperControl(options.onBlind);
+  return {
+    store: imageStore(device, isFile ? device.path : device.deviceNumber),
+    legs: isFile ? NO_LEGS : legs(new LegFlusher(device.deviceNumber, SYSTEM_ROOTS, mapper, letters.run)),
+    kernelName: isFile ? null : device.deviceNumber,
+    held: device.held,
+    sizeBytes: device.sizeBytes,
+    logicalBlockBytes: device.logicalBlockBytes,
+    // A write of part of a physical block makes the disk read the rest first.
+    blockBytes:
+      physical <= BLOCK_BYTES_MAX ? Math.max(physical, device.logicalBlockBytes) : device.logicalBlockBytes,
+  };
+}
+
+/**
+ * Finds the mirror that has this log and holds the device `below`, with its live table. Null if there is no
+ * such mirror, or device-mapper cannot be asked.
+ */
+export async function findMirror(
+  uuid: string,
+  below: string,
+): Promise<{ readonly deviceNumber: string; readonly lines: readonly string[] } | null> {
+  for (const deviceNumber of await mapperHoldersOf(below)) {
+    const lines = (await mapperControl()?.table(deviceNumber).catch(noneIfRemoved)) ?? [];
+    if (uuidsOf(lines).includes(uuid)) return { deviceNumber, lines };
+  }
+  return null;
+}
+
+/** Another device on the same disk may be removed at any moment. */
+function noneIfRemoved(error: unknown): string[] {
+  if (systemCode(error) === 'ENXIO') return [];
+  throw error;
+}
+
+/** As {@link findMirror}. Returns a function that reads the mirror's event count with one ioctl. */
+export async function findEvents(uuid: string, below: string): Promise<(() => Promise<MapperDevice>) | null> {
+  const found = await findMirror(uuid, below);
+  const mapper = found === null ? null : mapperControl();
+  return found === null || mapper === null ? null : () => mapper.device(found.deviceNumber);
+}
+
+/**
+ * False if a leg was pulled, is a mirror with a userspace log, or lies on one. A write to such a mirror would
+ * wait for the daemon, and a daemon that is killed during that write could never end.
+ */
+export async function mayWriteLegs(legs: readonly { readonly deviceNumber: string }[]): Promise<boolean> {
+  try {
+    for (const { deviceNumber } of legs)
+      for (const below of await stackedDevicesOf(deviceNumber)) {
+        const table = await mapperControl()?.table(below);
+        if (table === undefined || uuidsOf(table).length > 0) return false;
+      }
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Memory for an image that direct I/O accepts. */
+export const allocateImage: (bytes: number) => Uint8Array = alignedBuffer;
+
+function imageStore(device: LogDevice, deviceNumber: string): ImageStore {
+  const read: ImageStore['readImage'] = (image, done) => {
+    device.read(image, 0, image.byteLength, 0).then(
+      () => done(null),
+      (error: Error) => done(error),
+    );
+  };
+  return {
+    deviceNumber,
+    readImage: read,
+    readAgain: read,
+    writeRuns: (image, runs, count, done) => device.writeRuns(image, runs, count, done),
+    // Pending I/O ends first. The caller does not wait for it.
+    close: () => void device.close().catch(() => undefined),
+  };
+}
+
+function legs(flusher: LegFlusher): Legs {
+  return {
+    flush: (done) => {
+      flusher.flush().then(
+        () => done(null),
+        (error: Error) => done(error),
+      );
+    },
+    mirror: (done, withLetters) => {
+      flusher.mirror(withLetters).then(
+        (mirror) => done(null, mirror),
+        (error: Error) => done(error, null),
+      );
+    },
+    survey: (uuid) => flusher.survey(uuid),
+    compare: (surveyed, places) => compareLegs(surveyed, places),
+    mayWrite: mayWriteLegs,
+    invalidate: () => flusher.invalidate(),
+    close: () => void flusher.close().catch(() => undefined),
+  };
+}
+
+const NO_LEGS: Legs = {
+  flush: (done) => queueMicrotask(() => done(null)),
+  invalidate: () => {},
+  close: () => {},
+};

@@ -1,0 +1,23 @@
+import { openTableLock, TABLE_LOCK_PATH, type TableLock, withTableLock } from '@dmlog/mirrors/internal';
+import type { Logger } from '../base/logging.js';
+
+/** Writes wait meanwhile. A command that has the lock for longer is stopped, or waits for these writes. */
+const LOCK_MS_MAX = 20_000;
+
+/** All mirrors of this process share it, so none waits for another. */
+export const DAEMON_TABLE_LOCK: TableLock = openTableLock();
+
+/** Changes the table of the log `uuid` while dmlogctl changes none. */
+export function withDaemonLock<Result>(
+  lock: TableLock,
+  logger: Logger,
+  uuid: string,
+  change: () => Promise<Result>,
+): Promise<Result> {
+  const onLate = (): void =>
+    logger.warn(
+      { uuid },
+      `another process keeps its lock on ${TABLE_LOCK_PATH} (lslocks names it): the table is exchanged all the same`,
+    );
+  return withTableLock(lock, { waitMs: LOCK_MS_MAX, onLate }, change);
+}

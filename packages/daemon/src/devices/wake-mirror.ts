@@ -1,0 +1,36 @@
+import { execFile } from 'node:child_process';
+import { SECTOR_BYTES, withTimeout } from '@dmlog/base';
+import { nodePathsOf } from '@dmlog/block-device';
+import { parseMirrorLine } from '@dmlog/device-mapper';
+import { findMirror } from './store.js';
+
+/** A read of a suspended mirror waits for its resume. Nothing depends on it, so it is not waited for. */
+const WAKE_MS_MAX = 2000;
+
+/**
+ * Makes the kernel's worker of a mirror run once, by a read. Nothing else wakes it, and only the worker raises
+ * the event that all is in sync, which `dmsetup wait` waits for (dm-raid1.c, do_recovery).
+ *
+ * Another process reads (rule: never wait for the mirror). It starts as `sh`, which the daemon has in memory.
+ * Never rejects.
+ *
+ * @param legs `major:minor` of each. Some may be gone.
+ * @param sector of the mirror target, a multiple of 8.
+ * @param isNeeded asked last: an open mirror cannot be removed, if only for a moment.
+ */
+export async function wakeMirror(
+  uuid: string,
+  legs: readonly string[],
+  sector: number,
+  isNeeded: () => boolean,
+): Promise<void> {
+  let found: Awaited<ReturnType<typeof findMirror>> = null;
+  for (const leg of legs) found ??= await findMirror(uuid, leg).catch(() => null);
+  const [path] = found === null ? [] : await nodePathsOf(found.deviceNumber).catch(() => []);
+  const line = found?.lines.find((text) => parseMirrorLine(text)?.log.uuid === uuid);
+  if (path === undefined || line === undefined || !isNeeded()) return;
+  const skip = (Number.parseInt(line, 10) + sector) * SECTOR_BYTES;
+  const read = 'exec dd "if=$0" "skip=$1" iflag=direct,skip_bytes bs=4096 count=1 of=/dev/null';
+  const ended = new Promise((resolve) => execFile('sh', ['-c', read, path, String(skip)], resolve).unref());
+  await withTimeout(ended, WAKE_MS_MAX).catch(() => {});
+}

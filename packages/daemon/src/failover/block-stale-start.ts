@@ -1,0 +1,131 @@
+import { errorText, sleep } from '@dmlog/base';
+import { allTables, type Dmsetup, exchangeTable, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
+import {
+  devicesOf,
+  loadCommand,
+  mapperUuidOf,
+  mirrorNameOf,
+  withLegFirst,
+} from '@dmlog/device-mapper/internal';
+import type { Logger } from '../base/logging.js';
+
+/** Longer than a removal takes to begin; the kernel repeats RESUME after 15 s. */
+const REMOVAL_MS_MAX = 10_000;
+const POLL_MS = 20;
+
+/** What became of a mirror whose first leg is stale. */
+interface RefusedStart {
+  /**
+   * `removed`: the mirror went before any process could open it. `in-use`: it is open already, because the
+   * table came by a reload.
+   */
+  readonly kind: 'removed' | 'in-use';
+  readonly name: string;
+  /** Makes it anew, or gives it another table, with the right leg first or with another change. */
+  readonly again: (change?: (lines: readonly string[]) => string[]) => Promise<void>;
+}
+
+export interface DmsetupPair {
+  readonly ask: Dmsetup;
+  readonly act: Dmsetup;
+}
+
+/**
+ * Stops a mirror that must not begin, tells the operator, and puts it right if it can. False: the mirror was
+ * not removed, as it is in use. Never rejects.
+ *
+ * @param leavesOpen the caller puts a mirror right that is in use.
+ */
+export async function stopStart(
+  beside: DmsetupPair,
+  logger: Logger,
+  { uuid, why, rightFirst }: { uuid: string; why: string; rightFirst: number | null },
+  leavesOpen = false,
+): Promise<boolean> {
+  try {
+    const refused = await refuseStart(beside, uuid, rightFirst);
+    if (refused === null) return true;
+    const { kind, again } = refused;
+    const name = mirrorNameOf(refused.name);
+    const what =
+      kind === 'removed'
+        ? `MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS`
+        : `MIRROR ${name} HAS A TABLE THAT LOSES DATA`;
+    const next =
+      rightFirst !== null
+        ? 'it gets the same table with the right leg first'
+        : `to begin with what the first leg of a table has all the same, and lose the rest: dmlogctl mirror create ${name} --sync sync, that leg first`;
+    logger.error({ uuid, mirror: name }, `${what}: ${why}; ${next}`);
+    // Not before RESUME was answered, which both wait for.
+    if (rightFirst !== null && (kind === 'removed' || !leavesOpen))
+      setImmediate(() => void again().catch((error: unknown) => sayNotPutRight(logger, uuid, name, error)));
+    return kind === 'removed';
+  } catch (error) {
+    sayNotPutRight(logger, uuid, uuid, error);
+    return false;
+  }
+}
+
+function sayNotPutRight(logger: Logger, uuid: string, name: string, error: unknown): void {
+  logger.error(
+    { uuid, err: error },
+    `the table of ${name} could not be put right: ${errorText(error)}; do not use the mirror before it is: dmlogctl mirror create names the right leg first`,
+  );
+}
+
+/**
+ * Stops a mirror before its RESUME is answered. While RESUME waits, the kernel allows the removal of a device
+ * that is not open, and refuses to open it from then on. So no stale data is ever read. Null: no device has
+ * this log.
+ *
+ * @param ask for questions; must not wait for what `act` does, as that waits for RESUME.
+ */
+export async function refuseStart(
+  { ask, act }: DmsetupPair,
+  uuid: string,
+  rightFirst: number | null,
+): Promise<RefusedStart | null> {
+  const [found] = devicesOf(uuid, await allTables(ask));
+  if (found === undefined) return null;
+  const { name } = found;
+  const reorder = (lines: readonly string[]): string[] =>
+    lines.map((line) =>
+      rightFirst !== null && parseMirrorLine(line)?.log.uuid === uuid ? withLegFirst(line, rightFirst) : line,
+    );
+  const device = await readDevice(ask, name, found.lines);
+  const mapperUuid = await mapperUuidOf(ask, name);
+  // Ends after RESUME was answered.
+  const removal = act(['remove', name]).then(
+    () => true,
+    () => false,
+  );
+  const kind = (await isGoing(ask, name, removal)) ? 'removed' : 'in-use';
+  const again = async (change = reorder): Promise<void> => {
+    if (!(await removal)) {
+      await exchangeTable(act, await readDevice(ask, name), change);
+      return;
+    }
+    const [, ...flags] = loadCommand(device);
+    const identity = mapperUuid === '' ? [] : ['--uuid', mapperUuid];
+    await act(['create', ...flags, ...identity], `${change(device.typedLines).join('\n')}\n`);
+  };
+  return { kind, name, again };
+}
+
+/** Whether the name is gone, which comes before the end of the removal. */
+async function isGoing(ask: Dmsetup, name: string, removal: Promise<boolean>): Promise<boolean> {
+  let ended: boolean | null = null;
+  void removal.then((isRemoved) => {
+    ended = isRemoved;
+  });
+  const until = performance.now() + REMOVAL_MS_MAX;
+  while (ended === null && performance.now() < until) {
+    const isThere = await ask(['info', name]).then(
+      () => true,
+      () => false,
+    );
+    if (!isThere) return true;
+    await sleep(POLL_MS);
+  }
+  return ended === true;
+}

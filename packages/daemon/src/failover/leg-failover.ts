@@ -1,0 +1,428 @@
+import { errorText, retry } from '@dmlog/base';
+import { subjectOf } from '@dmlog/block-device/internal';
+import type { Dmsetup } from '@dmlog/device-mapper';
+import { isLvmUuid, mapperUuidOf, mirrorNameOf } from '@dmlog/device-mapper/internal';
+import {
+  describes,
+  LOOK_MS,
+  legName,
+  missingLegs,
+  planLoss,
+  planStart,
+  withFailed,
+} from '@dmlog/legs/internal';
+import type { RecordedLeg, SyncMode } from '@dmlog/log';
+import { type ImageDoubt, isCopying, wholeLegs } from '@dmlog/log/internal';
+import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
+import type { Logger } from '../base/logging.js';
+import { DmsetupShell } from '../devices/dmsetup-shell.js';
+import { dmsetupOnThread } from '../devices/dmsetup-thread.js';
+import { DAEMON_TABLE_LOCK, withDaemonLock } from '../devices/table-lock.js';
+import { AbandonedTable } from './abandoned-table.js';
+import { type DmsetupPair, stopStart } from './block-stale-start.js';
+import { LegReturns } from './leg-returns.js';
+import { type LegSearch, SEARCH } from './leg-search.js';
+import { doubtDeadFirst, probeLegs, withProvenSurvivor } from './probe-legs.js';
+import {
+  deviceOf,
+  exchangeLegs,
+  leaveLogDevice,
+  lookAtLegs,
+  putFirst,
+  surveyTable,
+  withLogInMemory,
+} from './tables.js';
+import type { WatchedMirror } from './watched-mirror.js';
+
+/** After an exchange that failed, the next attempt comes this much later. */
+export const RETRY_MS = 2000;
+/** The same after an exchange that met another one, which ends soon. */
+const BUSY_MS = 100;
+
+interface KeeperParts {
+  /**
+   * Used while a mirror is being resumed. `ask` runs queries; `act` runs commands that block until RESUME is
+   * answered. Neither waits for the other, nor for the keeper's exchanges.
+   */
+  readonly beside?: DmsetupPair;
+  /** Ended with the keeper. */
+  readonly shells?: readonly DmsetupShell[];
+  readonly lock?: TableLock | undefined;
+}
+
+interface Care {
+  /** The log of the live table. */
+  mirror: WatchedMirror;
+  isBusy: boolean;
+  /** A leg may have failed since the last look. */
+  isSuspect: boolean;
+  /** Since when. */
+  suspectSince: number;
+  /** Called where all legs seem to work all the same. */
+  otherwise: (() => void) | null;
+  timer: NodeJS.Timeout | null;
+  readonly returns: LegReturns;
+  isStuck: boolean;
+  readonly left: AbandonedTable;
+}
+
+/**
+ * Exchanges tables to keep a mirror going when a leg dies, and to take the leg back when it works again.
+ * `plan.ts` and `comebacks.ts` decide; this class acts. It runs beside the answers to the kernel, and does
+ * not block them.
+ */
+export class LegFailover {
+  readonly #shells: readonly DmsetupShell[];
+  readonly #run: Dmsetup;
+  readonly #beside: DmsetupPair;
+  readonly #lock: TableLock;
+  readonly #logger: Logger;
+  readonly #search: LegSearch;
+  readonly #cares = new Map<string, Care>();
+  #isClosed = false;
+
+  constructor(
+    run: Dmsetup,
+    logger: Logger,
+    search: LegSearch = SEARCH,
+    { beside = { ask: run, act: run }, shells = [], lock = NO_TABLE_LOCK }: KeeperParts = {},
+  ) {
+    this.#shells = shells;
+    this.#lock = lock;
+    this.#run = run;
+    this.#beside = beside;
+    this.#logger = logger;
+    this.#search = search;
+  }
+
+  /** A leg of the mirror may have failed. Cheap. Calls `otherwise` if the kernel shows no failed leg. */
+  suspect(mirror: WatchedMirror, otherwise: (() => void) | null = null): void {
+    // A mirror cannot go on without its last leg.
+    const isFutile = (mirror.recorded?.inTable ?? 0) < 2 && mirror.hasLeftLog !== true;
+    if (this.#isClosed || isFutile) return otherwise?.();
+    const coordinator = this.#coordinatorOf(mirror);
+    coordinator.otherwise = otherwise ?? coordinator.otherwise;
+    if (!coordinator.isSuspect && !coordinator.isBusy) coordinator.suspectSince = performance.now();
+    coordinator.isSuspect = true;
+    this.#work(coordinator);
+  }
+
+  /** The mirror has another table, or this process has found it again. */
+  resumed(mirror: WatchedMirror): void {
+    if (this.#isClosed) return;
+    if (mirror.facts.rightFirst !== null) return this.#later(this.#coordinatorOf(mirror), BUSY_MS);
+    if (mirror.recorded === null) return;
+    for (const shell of this.#shells) shell.prepare();
+    const known = this.#cares.get(mirror.uuid);
+    if (known !== undefined) {
+      known.mirror = mirror;
+      known.isStuck = false;
+      // The suspicion concerned the previous table.
+      known.isSuspect = false;
+      known.otherwise = null;
+    }
+    if (missingLegs(mirror.recorded).length > 0) this.#later(this.#coordinatorOf(mirror), LOOK_MS);
+    if (mirror.hasLeftLog === true) this.suspect(mirror);
+  }
+
+  /**
+   * Finds out the legs of a mirror with a core log, and whether the mirror may begin with them. Resolves when
+   * RESUME may be answered; never rejects.
+   *
+   * @param start how the table begins. Null: it was in use before this process.
+   */
+  async learn(mirror: WatchedMirror, start: SyncMode | null = null): Promise<void> {
+    const { memory, uuid } = mirror;
+    const isWhole = mirror.isInSync || mirror.facts.wasWhole;
+    if (memory == null || memory.legs !== null || mirror.facts.rightFirst !== null || this.#isClosed) return;
+    try {
+      const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
+      if (found === null || isLvmUuid(await mapperUuidOf(this.#beside.ask, found.name))) return;
+      const before = memory.note ?? mirror.previousLegs ?? null;
+      const subject = { ...subjectOf(found.legs, before), recordsResync: start !== null };
+      memory.identify(mirrorNameOf(found.name), subject.devices);
+      const { note } = memory;
+      const plan = planStart(start === 'sync' || note?.stamp !== undefined ? null : note, subject, isWhole);
+      if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withhold?.();
+      if (plan.kind === 'refuse') return await this.refuse(mirror, plan.doubt);
+      const dead = start === 'default' ? await doubtDeadFirst(mirror.previousLegs ?? null, subject) : null;
+      if (dead !== null) return this.demote(mirror, dead);
+      await retry(
+        () => memory.record(plan.legs),
+        () => mirror.isLive,
+      );
+      mirror.acknowledgesFailed = found.legs.some(({ holdsWrites }) => holdsWrites === false);
+      this.resumed(mirror);
+      if (mirror.isInSync) this.synced(mirror);
+    } catch (error) {
+      this.#logger.warn(
+        { uuid, err: error },
+        'the legs of a mirror cannot be looked at: it does not go on by itself when one dies',
+      );
+    }
+  }
+
+  /**
+   * Unless the mirror's device is suspended, calls `onResumed` and then has the kernel ask the log of the live
+   * table for its status. Never rejects.
+   */
+  async askLiveLog(uuid: string, onResumed: () => void): Promise<void> {
+    try {
+      const device = await deviceOf(this.#beside.ask, uuid);
+      if (device === null || device.state === 'busy') return;
+      onResumed();
+      await this.#beside.ask(['status', '--noflush', device.name]);
+    } catch (error) {
+      this.#logger.warn(
+        { uuid, err: error },
+        'a mirror cannot be looked at: its resync waits for its next I/O',
+      );
+    }
+  }
+
+  /** All is in sync in a mirror whose log is in memory. */
+  synced(mirror: WatchedMirror): void {
+    const legs = mirror.recorded;
+    if (this.#isClosed || legs === null || !mirror.isLive) return;
+    if (!isCopying(legs)) return mirror.facts.noteWhole();
+    // What was copied may be in a cache.
+    this.#search.flush(legs.devices.slice(0, legs.inTable)).then(
+      async () => {
+        const isUnchanged = mirror.recorded === legs && mirror.memory?.isWriting !== true;
+        if (!mirror.isLive || !mirror.isInSync || !isUnchanged) return;
+        mirror.facts.noteWhole();
+        await mirror.record(wholeLegs(legs));
+      },
+      (error: unknown) => this.#logger.debug({ uuid: mirror.uuid, err: error }, 'legs cannot be flushed'),
+    );
+  }
+
+  /**
+   * The mirror is being resumed, and its first leg lacks acknowledged data. Resolves when RESUME may be
+   * answered; never rejects.
+   */
+  async refuse(mirror: WatchedMirror, doubt: ImageDoubt): Promise<void> {
+    const { reason: why, rightFirst = null } = doubt;
+    mirror.facts.noteWrongFirst(doubt);
+    const isRemoved = await stopStart(
+      this.#beside,
+      this.#logger,
+      { uuid: mirror.uuid, why, rightFirst },
+      true,
+    );
+    if (!isRemoved && rightFirst !== null) this.resumed(mirror);
+  }
+
+  /** The mirror is being resumed, and its first leg is dead. */
+  demote(mirror: WatchedMirror, doubt: ImageDoubt): void {
+    this.#logger.warn(
+      { uuid: mirror.uuid },
+      `${doubt.reason}: the mirror gets a table with another leg first`,
+    );
+    mirror.facts.noteWrongFirst(doubt);
+    this.resumed(mirror);
+  }
+
+  /** The kernel has given the log up. */
+  gone(mirror: WatchedMirror): void {
+    const coordinator = this.#cares.get(mirror.uuid);
+    if (coordinator?.mirror !== mirror || coordinator.isBusy) return;
+    if (coordinator.timer !== null) clearTimeout(coordinator.timer);
+    this.#cares.delete(mirror.uuid);
+  }
+
+  /** Nothing begins any more. */
+  close(): void {
+    this.#isClosed = true;
+    for (const shell of this.#shells) shell.close();
+    for (const { timer } of this.#cares.values()) if (timer !== null) clearTimeout(timer);
+  }
+
+  #coordinatorOf(mirror: WatchedMirror): Care {
+    const known = this.#cares.get(mirror.uuid);
+    if (known !== undefined) {
+      known.mirror = mirror;
+      return known;
+    }
+    const coordinator: Care = {
+      mirror,
+      isBusy: false,
+      isSuspect: false,
+      suspectSince: 0,
+      otherwise: null,
+      timer: null,
+      returns: new LegReturns(this.#search, this.#logger, mirror.uuid),
+      isStuck: false,
+      left: new AbandonedTable(),
+    };
+    this.#cares.set(mirror.uuid, coordinator);
+    return coordinator;
+  }
+
+  #later(coordinator: Care, ms: number): void {
+    if (this.#isClosed || (coordinator.timer !== null && ms >= LOOK_MS)) return;
+    if (coordinator.timer !== null) clearTimeout(coordinator.timer);
+    coordinator.timer = setTimeout(() => {
+      coordinator.timer = null;
+      this.#work(coordinator);
+    }, ms);
+    coordinator.timer.unref();
+  }
+
+  #work(coordinator: Care): void {
+    if (coordinator.isBusy || this.#isClosed) return;
+    coordinator.isBusy = true;
+    const isSuspect = coordinator.isSuspect;
+    coordinator.isSuspect = false;
+    const work =
+      coordinator.mirror.facts.rightFirst !== null
+        ? this.#reorder(coordinator)
+        : isSuspect
+          ? this.#leaveDead(coordinator)
+          : this.#takeBack(coordinator);
+    work
+      .catch((error: unknown) => {
+        this.#logger.error(
+          { uuid: coordinator.mirror.uuid, err: error },
+          `the table of a mirror with a failed device could not be exchanged: ${errorText(error)}; it is tried again`,
+        );
+        coordinator.left.isRuledOut = false;
+        return RETRY_MS;
+      })
+      .then((nextMs) => {
+        coordinator.isBusy = false;
+        // What could not be done now is still to be done.
+        if (nextMs !== null && isSuspect) coordinator.isSuspect = true;
+        const { recorded: legs } = coordinator.mirror;
+        if (nextMs !== null) this.#later(coordinator, nextMs);
+        else if (coordinator.isSuspect) this.#work(coordinator);
+        else if (coordinator.mirror.facts.rightFirst !== null && coordinator.mirror.isLive)
+          this.#later(coordinator, RETRY_MS);
+        else if (legs !== null && missingLegs(legs).length > 0) this.#later(coordinator, LOOK_MS);
+      });
+  }
+
+  /** Runs `exchange` under the lock. False: it was not done, or the mirror has another table by then. */
+  #inTurn(mirror: WatchedMirror, exchange: () => Promise<boolean>): Promise<boolean> {
+    return withDaemonLock(this.#lock, this.#logger, mirror.uuid, async () => mirror.isLive && exchange());
+  }
+
+  /** Replaces a table that has the wrong leg first. */
+  async #reorder({ mirror, left }: Care): Promise<number | null> {
+    const { uuid, facts } = mirror;
+    const found = mirror.isLive ? await left.deviceOf(this.#run, uuid, true) : null;
+    if (found === null) return null;
+    const exchange = () => putFirst(this.#run, found, uuid, facts.rightFirst as number, this.#search.look);
+    return (await this.#inTurn(mirror, exchange)) ? null : BUSY_MS;
+  }
+
+  /** Goes on without legs that have failed. Returns when to look again; null: when something happens. */
+  async #leaveDead(coordinator: Care): Promise<number | null> {
+    const { mirror } = coordinator;
+    const { recorded, uuid } = mirror;
+    if (!mirror.isLive || recorded === null) return null;
+    const found = await coordinator.left.deviceOf(this.#run, uuid, true);
+    if (found === null) return null;
+    const seen = withFailed(await lookAtLegs(this.#run, found, uuid), mirror.failedLegs ?? []);
+    let plan = planLoss(seen, recorded, mirror.isInSync, seconds());
+    if (plan.kind === 'none' && describes(recorded, seen))
+      plan = planLoss(
+        await probeLegs(recorded, this.#search.flush),
+        mirror.recorded ?? recorded,
+        mirror.isInSync,
+        seconds(),
+      );
+    const wouldLeave = plan.kind === 'leave';
+    plan = await withProvenSurvivor(plan, this.#search, (failed) =>
+      planLoss(withFailed(seen, failed), mirror.recorded ?? recorded, mirror.isInSync, seconds()),
+    );
+    // Another table has come meanwhile.
+    if (coordinator.mirror !== mirror) return null;
+    const name = mirrorNameOf(found.name);
+    const about = { uuid, mirror: name };
+    const { otherwise } = coordinator;
+    coordinator.otherwise = null;
+    if (plan.kind !== 'leave') mirror.failuresNoted();
+    if (plan.kind !== 'leave' && !coordinator.isSuspect)
+      mirror.lettersRead?.(seen.some(({ health }) => health === 'D'));
+    if (plan.kind === 'none') {
+      otherwise?.();
+      if (mirror.hasLeftLog !== true) return null;
+      return (await this.#inTurn(mirror, () => leaveLogDevice(this.#run, found, mirror))) ? null : BUSY_MS;
+    }
+    const dead = namesOf(plan.dead);
+    if (plan.kind === 'stuck') {
+      if (!coordinator.isStuck)
+        this.#logger.error(
+          about,
+          `LEG ${dead} IS DEAD, and no other leg has all data: writes to ${name} ${plan.dead.length < seen.length ? 'wait' : 'fail'}. Repair it, then: dmlogctl recover ${name}`,
+        );
+      coordinator.isStuck = true;
+      // The kernel has seen no failure of the survivor, which may work again.
+      return wouldLeave ? RETRY_MS : null;
+    }
+    // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
+    if (!(await mirror.record(plan.record))) return RETRY_MS;
+    mirror.failuresNoted();
+    const device = mirror.hasLeftLog === true ? withLogInMemory(found, uuid) : found;
+    const { legs } = plan;
+    if (!(await this.#inTurn(mirror, () => exchangeLegs(this.#run, device, uuid, legs)))) return BUSY_MS;
+    for (const leg of plan.dead) coordinator.returns.failed(leg);
+    this.#logger.error(
+      { ...about, dead, afterMs: Math.round(performance.now() - coordinator.suspectSince) },
+      `LEG ${dead} IS DEAD: ${name} goes on with ${namesOf(plan.legs)}${plan.legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${name} <old> <new>`,
+    );
+    return null;
+  }
+
+  /** Looks for legs that the mirror goes on without. */
+  async #takeBack(coordinator: Care): Promise<number | null> {
+    const { mirror } = coordinator;
+    const { recorded, uuid } = mirror;
+    if (!mirror.isLive || recorded === null) return null;
+    if (missingLegs(recorded).length === 0) return null;
+    if (!coordinator.left.isRuledOut) await coordinator.left.deviceOf(this.#run, uuid, false);
+    const back = await coordinator.returns.due(mirror, recorded);
+    if (back.length === 0) return LOOK_MS;
+    // The next table copies from its first leg, and calls all others stale. That leg may have died unseen.
+    const probed = await probeLegs(recorded, this.#search.flush);
+    if (probed.length === 0) return LOOK_MS;
+    if (probed.some(({ health }) => health !== 'A')) coordinator.isSuspect = true;
+    const found = await coordinator.left.deviceOf(this.#run, uuid, false);
+    if (found === null || coordinator.isSuspect || coordinator.mirror !== mirror) return null;
+    const staying = recorded.devices.slice(0, recorded.inTable);
+    const exchange = async () =>
+      !coordinator.isSuspect && exchangeLegs(this.#run, found, uuid, [...staying, ...back]);
+    if (!(await this.#inTurn(mirror, exchange))) return coordinator.isSuspect ? null : RETRY_MS;
+    const name = mirrorNameOf(found.name);
+    this.#logger.warn(
+      { uuid, mirror: name, legs: namesOf(back) },
+      `leg ${namesOf(back)} of ${name} is back: it gets what was written without it`,
+    );
+    return null;
+  }
+}
+
+const seconds = (): number => Math.floor(Date.now() / 1000);
+
+const namesOf = (legs: readonly RecordedLeg[]): string => legs.map(legName).join(' and ');
+
+/** `dmsetup`: instead of the program. With an `openStore` the devices are not the system's, and are not tried. */
+export function openLegFailover(
+  {
+    dmsetup,
+    tableLock,
+    openStore,
+  }: { readonly dmsetup?: Dmsetup; readonly tableLock?: TableLock; readonly openStore?: unknown },
+  logger: Logger,
+): LegFailover {
+  const search = openStore === undefined ? SEARCH : { ...SEARCH, fails: async () => false };
+  if (dmsetup !== undefined) return new LegFailover(dmsetup, logger, search, { lock: tableLock });
+  const [shell, questions] = [new DmsetupShell(), new DmsetupShell()];
+  const beside = { ask: questions.run, act: dmsetupOnThread };
+  return new LegFailover(shell.run, logger, search, {
+    beside,
+    shells: [shell, questions],
+    lock: DAEMON_TABLE_LOCK,
+  });
+}

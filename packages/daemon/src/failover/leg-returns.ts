@@ -1,0 +1,67 @@
+import { currentBoot } from '@dmlog/block-device/internal';
+import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
+import { legName, missingLegs } from '@dmlog/legs/internal';
+import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import type { Logger } from '../base/logging.js';
+import type { LegSearch } from './leg-search.js';
+import { ReturnCheck } from './return-check.js';
+import type { WatchedMirror } from './watched-mirror.js';
+
+/** Looks for the missing legs of one mirror, and says which of them may be taken back. */
+export class LegReturns {
+  readonly #search: LegSearch;
+  readonly #logger: Logger;
+  readonly #check: ReturnCheck;
+  readonly #flaps = new Map<string, FlapState>();
+
+  constructor(search: LegSearch, logger: Logger, uuid: string) {
+    this.#search = search;
+    this.#logger = logger;
+    this.#check = new ReturnCheck(search, logger, uuid);
+  }
+
+  /** The leg was dropped. */
+  failed(leg: RecordedLeg): void {
+    const key = keyOf(leg);
+    this.#flaps.set(key, legFailed(this.#flaps.get(key) ?? NO_FLAPS, performance.now()));
+    this.#check.forget(key);
+  }
+
+  /** The missing legs that are due to be taken back, with their present numbers. */
+  async due(mirror: WatchedMirror, recorded: RecordedLegs): Promise<RecordedLeg[]> {
+    const back: RecordedLeg[] = [];
+    for (const leg of missingLegs(recorded)) {
+      const deviceNumber = await this.#find(mirror, recorded, leg);
+      const before = this.#flaps.get(keyOf(leg)) ?? NO_FLAPS;
+      const { next, verdict } = legSeen(before, deviceNumber !== null, performance.now());
+      this.#flaps.set(keyOf(leg), next);
+      if (verdict === 'take') back.push({ ...leg, deviceNumber });
+      else if (verdict === 'given-up' && before.thereSince === null)
+        this.#logger.error(
+          { uuid: mirror.uuid, leg: leg.name },
+          `leg ${legName(leg)} is there again, and has failed ${next.failedAt.length} times: it is not taken back. Replace it`,
+        );
+    }
+    return back;
+  }
+
+  async #find(mirror: WatchedMirror, recorded: RecordedLegs, leg: RecordedLeg): Promise<string | null> {
+    const source = recorded.devices.find(({ staleSince }) => staleSince === null) ?? leg;
+    let isPresent = false;
+    const found = await this.#search.find(leg, recorded.boot, async (deviceNumber) => {
+      isPresent = true;
+      const holdsData = await this.#check.holdsData(keyOf(leg), {
+        candidate: { deviceNumber, offsetSectors: leg.offsetSectors },
+        source: { deviceNumber: source.deviceNumber ?? '', offsetSectors: source.offsetSectors },
+        sectors: mirror.sectors,
+        logDevice: mirror.logDevice,
+      });
+      return holdsData === true;
+    });
+    if (!isPresent) this.#check.forget(keyOf(leg));
+    return found;
+  }
+}
+
+const keyOf = ({ identity, deviceNumber, sequence }: RecordedLeg): string =>
+  identity ?? `${deviceNumber} ${sequence} ${currentBoot()}`;

@@ -1,0 +1,44 @@
+import {
+  findLeg,
+  findReadable,
+  flushDevices,
+  isFailing,
+  isUsable,
+  type LegReturn,
+  type NamedLeg,
+  whyNotLeg,
+} from '@dmlog/block-device/internal';
+import type { RecordedLeg } from '@dmlog/log';
+
+/** Finds legs and tries them. */
+export interface LegSearch {
+  /**
+   * The number that the leg's device has now; null: it is not there, or does not work. Nothing is written to a
+   * device that `isLeg` rejects.
+   */
+  readonly find: (
+    leg: RecordedLeg,
+    boot: string | null,
+    isLeg?: (deviceNumber: string) => Promise<boolean>,
+  ) => Promise<string | null>;
+  /** Why a disk does not hold the mirror's data, or null. Absent: its identity is believed. */
+  readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
+  /** What there is to know of a device. */
+  readonly look: (deviceNumber: string) => Promise<NamedLeg>;
+  /** Whether the leg fails a flush, or reads. Absent: it is believed to work. Never rejects. */
+  readonly fails?: (leg: RecordedLeg) => Promise<boolean>;
+  /** Empties the caches of these devices. */
+  readonly flush: (legs: readonly RecordedLeg[]) => Promise<void>;
+}
+
+export const SEARCH: LegSearch = {
+  look: findLeg,
+  flush: flushDevices,
+  fails: isFailing,
+  whyNotLeg,
+  find: async (leg, boot, isLeg) => {
+    const found = await findReadable(leg, boot);
+    if (found === null || (await isLeg?.(found)) === false) return null;
+    return (await isUsable(found, leg.offsetSectors)) ? found : null;
+  },
+};

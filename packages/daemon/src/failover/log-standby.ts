@@ -1,0 +1,165 @@
+import { randomInt } from 'node:crypto';
+import { retry } from '@dmlog/base';
+import { subjectOf } from '@dmlog/block-device/internal';
+import { LOG_IN_MEMORY, logAdvice } from '@dmlog/control/internal';
+import { OUTDATED_LOG, planStart, UNREADABLE_LOG } from '@dmlog/legs/internal';
+import { type DiskLog, type RecordedLegs, readImageRecord } from '@dmlog/log';
+import { type ImageRenewal, type ImageSubject, isOutdated, recordFault } from '@dmlog/log/internal';
+import type { Logger } from '../base/logging.js';
+import type { Legs } from '../devices/opened-store.js';
+import type { Served } from '../requests/served.js';
+import type { MemoryLegs } from './memory-legs.js';
+
+export interface LogStandbyInit {
+  readonly uuid: string;
+  readonly disk: DiskLog;
+  readonly legs: Legs;
+  readonly memory: MemoryLegs;
+  /** Whether the mirror may go on without its log device. */
+  readonly mayLeave: () => boolean;
+  readonly findName: () => Promise<string | null>;
+  /** The log of the table that this one replaces, during RESUME. */
+  readonly previous: () => Served | null;
+  readonly isOpen: () => boolean;
+  /** The table lacks `handle_errors`: the kernel would write on after a failed FLUSH. */
+  readonly acknowledgesFailed: () => boolean;
+  /** The mirror needs a table without the log device. */
+  readonly onLeft: () => void;
+  readonly logger: Logger;
+}
+
+/**
+ * Moves the record of a disk log between its device and the mirror's note (rule: an outdated log is never
+ * believed). When the device fails, the note takes over before any FLUSH is answered. When a table brings a
+ * device again, a new log is written there before the note gives way to it.
+ */
+export class LogStandby {
+  /** The log device is written no more. The log lives in memory until the next table. */
+  isLeft = false;
+  /** The new log that the note does not point to yet. */
+  #renewal: ImageRenewal | null = null;
+  readonly #init: LogStandbyInit;
+
+  constructor(init: LogStandbyInit) {
+    this.#init = init;
+  }
+
+  get isRenewing(): boolean {
+    return this.#renewal !== null;
+  }
+
+  /** This process has found the log again. The last one may have left the device. */
+  restored(): void {
+    const { memory } = this.#init;
+    const { note } = memory;
+    if (note === null || note.stamp !== undefined) return;
+    memory.legs = note;
+    this.isLeft = true;
+  }
+
+  /** A write has failed, or is part of a new log. Resolves to the error that the log is to get. */
+  async settle(error: Error | null): Promise<Error | null> {
+    const { disk, memory, mayLeave, findName, isOpen, acknowledgesFailed, onLeft } = this.#init;
+    if (error === null && (await this.#pointNote())) return null;
+    const legs = memory.legs ?? disk.legs;
+    if (legs === null || !(mayLeave() || this.isRenewing)) return error;
+    memory.identify(await findName(), legs.devices);
+    let isNoted = false;
+    await retry(async () => {
+      isNoted = await memory.record(legs, this.#device);
+      return isNoted || !(error === null || acknowledgesFailed());
+    }, isOpen);
+    if (!isNoted) return error;
+    this.#leave(error);
+    onLeft();
+    return null;
+  }
+
+  /** False if the new log is complete, and the note cannot point to it. */
+  async #pointNote(): Promise<boolean> {
+    const { disk, memory } = this.#init;
+    // The header is written last.
+    if (this.#renewal === null || disk.runs[0] !== 0) return true;
+    if (!(await memory.leaveTo(this.#renewal.stamp, this.#renewal.legs))) return false;
+    this.#renewal = null;
+    return true;
+  }
+
+  #leave(error: Error | null): void {
+    const { uuid, memory, logger } = this.#init;
+    this.isLeft = true;
+    this.#renewal = null;
+    const name = memory.mirror ?? uuid;
+    logger.error(
+      { uuid, err: error ?? undefined },
+      `LOG DEVICE ${this.#device} IS GIVEN UP: ${name} goes on, and ${LOG_IN_MEMORY}; ${logAdvice(name)}`,
+    );
+  }
+
+  /** Judges the table at its first RESUME. Null: the image speaks for itself. Never rejects. */
+  async judge(isRead: boolean): Promise<ImageSubject | null> {
+    const { uuid, disk, legs, memory, mayLeave, findName } = this.#init;
+    if (isRead && !memory.hasStale) return null;
+    const found = await legs.survey?.(uuid).catch(() => null);
+    if (found == null) return null;
+    const subject = { ...subjectOf(found, memory.note), recordsResync: true };
+    memory.identify(await findName(), subject.devices);
+    const { note } = memory;
+    const record = isRead ? readImageRecord(disk.image) : null;
+    if (note === null && (isRead || !mayLeave())) return null;
+    if (note?.stamp !== undefined && !isOutdated(record, note)) {
+      // The note is found by the legs, so it follows them.
+      const plan = planStart(null, subject, true);
+      const isNew = subject.legs.some((leg) => !note.devices.some(({ identity }) => identity === leg));
+      if (isNew && plan.kind === 'begin') void memory.leaveTo(note.stamp, plan.legs);
+      return null;
+    }
+    if (disk.parameters.syncMode !== 'default') return this.#begin(null, subject, isRead);
+    const before =
+      note !== null && note.stamp === undefined ? note : (this.#init.previous()?.recordedLegs ?? null);
+    const fault = isRead ? recordFault(disk.image) : UNREADABLE_LOG;
+    // A blank device is a new log, as for any mirror.
+    if (before !== null || (fault === null && record === null)) return this.#begin(before, subject, isRead);
+    const reason = fault ?? OUTDATED_LOG;
+    return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+  }
+
+  async #begin(before: RecordedLegs | null, subject: ImageSubject, isRead: boolean): Promise<ImageSubject> {
+    const { disk, memory, isOpen } = this.#init;
+    const isInSync =
+      isRead &&
+      (disk.parameters.syncMode === 'nosync' || (before !== null && (await this.#inherits(subject))));
+    const plan = planStart(before, subject, isInSync);
+    if (plan.kind === 'refuse') return { ...subject, doubt: plan.doubt };
+    await retry(() => memory.record(plan.legs, this.#device), isOpen);
+    if (!isRead) {
+      this.#leave(null);
+      return subject;
+    }
+    this.#renewal = { legs: plan.legs, stamp: randomInt(1, 2 ** 32), isInSync };
+    return { ...subject, renewal: this.#renewal };
+  }
+
+  /** Whether the previous table left the same legs equal, and their caches are flushed. */
+  async #inherits({ devices = [] }: ImageSubject): Promise<boolean> {
+    const { disk, legs } = this.#init;
+    const previous = this.#init.previous();
+    if (previous?.parameters.targetSectors !== disk.parameters.targetSectors) return false;
+    const { inSyncCount, regionCount, needsTable } = previous.log.summary();
+    const had = previous.recordedLegs?.devices ?? [];
+    const areSame =
+      had.length === devices.length &&
+      had.every(
+        ({ deviceNumber, offsetSectors, staleSince }, i) =>
+          staleSince === null &&
+          deviceNumber === devices[i]?.deviceNumber &&
+          offsetSectors === devices[i].offsetSectors,
+      );
+    if (!areSame || inSyncCount < regionCount || needsTable != null) return false;
+    return new Promise((resolve) => legs.flush((error) => resolve(error === null)));
+  }
+
+  get #device(): string {
+    return this.#init.disk.parameters.device ?? '';
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * Records the stale legs of mirrors whose log is in memory, in notes that outlive a power cut. A mirror has a
+ * note while a leg is stale, and for ever once its log device has failed.
+ */
+
+import type { RecordedLegs } from '@dmlog/log';
+import { findNote, type LegNote, matchLegs, type NotedMirror } from '@dmlog/log/internal';
+import type { Logger } from '../base/logging.js';
+import { type DaemonConfig, STATE_DIR } from '../config/schema.js';
+import { noteNameOf, StateDirFiles } from './state-dir.js';
+
+/** A daemon that exchanges no tables reads the notes too: it must not believe an outdated log either. */
+export function openLegsDirectory(
+  config: DaemonConfig,
+  hasKeeper: boolean,
+  logger: Logger,
+): LegsDirectory | null {
+  const path = config.stateDir ?? (hasKeeper ? STATE_DIR : null);
+  return path === null || config.unsafeAcceptUserRequests ? null : new LegsDirectory(path, logger);
+}
+
+/** All notes. They are kept in memory too, so that no file is opened for a healthy mirror. */
+export class LegsDirectory {
+  readonly #files: StateDirFiles;
+  readonly #logger: Logger;
+  #notes: Map<string, LegNote>;
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(path: string, logger: Logger) {
+    this.#files = new StateDirFiles(path, logger);
+    this.#logger = logger;
+    this.#notes = this.#files.read();
+  }
+
+  /** Another daemon may have changed the files. */
+  readAgain(): void {
+    this.#notes = this.#files.read();
+  }
+
+  get notes(): LegNote[] {
+    return [...this.#notes.values()];
+  }
+
+  of(uuid: string, targetSectors?: number): MemoryLegs {
+    return new MemoryLegs({ uuid, targetSectors }, this);
+  }
+
+  /** Changes a mirror's note, after all earlier changes. False: the mirror must not be written yet. */
+  change(of: NotedMirror, next: (before: LegNote | null) => LegNote): Promise<boolean> {
+    const done = this.#last.then(() => {
+      const before = findNote(this.notes, of);
+      return this.#keep(before, next(before));
+    });
+    this.#last = done;
+    return done;
+  }
+
+  async #keep(before: LegNote | null, note: LegNote): Promise<boolean> {
+    const name = [...this.#notes].find(([, found]) => found === before)?.[0] ?? this.#freeName(note.uuid);
+    const isKept = isVital(note) || isResyncKnown(note);
+    try {
+      if (isKept) await this.#files.write(name, note);
+      else if (before !== null) await this.#files.remove(name);
+    } catch (error) {
+      const mayGoOn = before === null ? !isVital(note) : covers(before, note);
+      this.#logger[mayGoOn ? 'warn' : 'error'](
+        { uuid: note.uuid, err: error },
+        `it cannot be noted which leg of a mirror lacks data${mayGoOn ? '' : ': writes to it wait'}; make stateDir writable`,
+      );
+      return mayGoOn;
+    }
+    if (isKept) this.#notes.set(name, note);
+    else this.#notes.delete(name);
+    return true;
+  }
+
+  #freeName(text: string): string {
+    const name = noteNameOf(text);
+    return this.#notes.has(name) ? this.#freeName(name) : name;
+  }
+}
+
+/** A device has failed or is missing: no write may be acknowledged before the note is on stable media. */
+const isVital = ({ devices, inTable, failedLog, stamp }: LegNote): boolean =>
+  failedLog !== undefined ||
+  stamp !== undefined ||
+  inTable === 1 ||
+  devices.some(({ staleSince, isNew }) => staleSince !== null && !isNew);
+
+/** A leg is being copied, and the next boot could tell which. */
+const isResyncKnown = ({ devices }: LegNote): boolean =>
+  devices.some(({ isNew }) => isNew) && devices.every(({ identity }) => identity !== null);
+
+/** Whether the old note is as safe as the new one: it trusts no leg and no image that the new one does not. */
+function covers(before: LegNote, note: LegNote): boolean {
+  if (before.stamp !== undefined || note.stamp !== undefined) return before.stamp === note.stamp;
+  const entries = matchLegs(before, note.devices, note.boot);
+  const complete = entries.filter((_, i) => note.devices[i]?.staleSince === null);
+  return before.devices.every((leg) => leg.staleSince !== null || complete.includes(leg));
+}
+
+type Table = Pick<LegNote, 'uuid' | 'targetSectors'>;
+
+/** The note of one table's mirror. */
+export class MemoryLegs {
+  /** The legs of the live table. Null: the daemon has not read them, or a log device records them. */
+  legs: RecordedLegs | null = null;
+  #of: NotedMirror;
+  #writes = 0;
+  readonly #table: Table;
+  readonly #directory: LegsDirectory;
+
+  constructor(table: Table, directory: LegsDirectory) {
+    this.#table = table;
+    this.#of = { uuid: table.uuid, devices: [] };
+    this.#directory = directory;
+  }
+
+  /** Some mirror has a note. A table must be looked at before it is used, as it may be that mirror's. */
+  get hasStale(): boolean {
+    return this.#directory.notes.length > 0;
+  }
+
+  /** Says which mirror this is, for a note from a start with another uuid. */
+  identify(mirror: string | null, devices: NotedMirror['devices']): void {
+    this.#of = { uuid: this.#table.uuid, mirror: mirror ?? undefined, devices };
+  }
+
+  get mirror(): string | null {
+    return this.#of.mirror ?? null;
+  }
+
+  get note(): LegNote | null {
+    return findNote(this.#directory.notes, this.#of);
+  }
+
+  get isWriting(): boolean {
+    return this.#writes > 0;
+  }
+
+  /** Notes the legs. From then on every image of the mirror is outdated. */
+  async record(legs: RecordedLegs, failedDevice?: string): Promise<boolean> {
+    const isKept = await this.#change(legs, (before) => {
+      // The note must stay while an outdated image exists.
+      const device = failedDevice ?? (before?.stamp === undefined ? undefined : '');
+      const since = Math.floor(Date.now() / 1000);
+      return { failedLog: before?.failedLog ?? (device === undefined ? undefined : { device, since }) };
+    });
+    if (isKept) this.legs = legs;
+    return isKept;
+  }
+
+  /** Notes that the image with this stamp is the mirror's log, and records the legs from now on. */
+  async leaveTo(stamp: number, legs: RecordedLegs): Promise<boolean> {
+    const isKept = await this.#change(legs, () => ({ stamp }));
+    if (isKept) this.legs = null;
+    return isKept;
+  }
+
+  async #change(
+    { devices, inTable, boot }: RecordedLegs,
+    logOf: (before: LegNote | null) => Pick<LegNote, 'failedLog' | 'stamp'>,
+  ): Promise<boolean> {
+    this.#writes++;
+    const isKept = await this.#directory.change(this.#of, (before) => {
+      const mirror = this.#of.mirror ?? before?.mirror;
+      return { ...this.#table, mirror, devices, inTable, boot, ...logOf(before) };
+    });
+    this.#writes--;
+    return isKept;
+  }
+}

@@ -1,0 +1,68 @@
+import { withTimeout } from '@dmlog/base';
+import { canRead } from '@dmlog/block-device/internal';
+import type { LossPlan, SeenLeg } from '@dmlog/legs/internal';
+import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import { type ImageDoubt, type ImageSubject, matchLegs } from '@dmlog/log/internal';
+import type { LegSearch } from './leg-search.js';
+
+/**
+ * Flushes each leg of the table, to find a dead one that the kernel's letters do not show. After a failed
+ * flush the kernel sets them back to `A` with its next I/O (dm-raid1.c, reset_ms_flags). Empty: no leg works.
+ */
+export async function probeLegs(
+  { devices, inTable }: RecordedLegs,
+  flush: (legs: readonly RecordedLeg[]) => Promise<void>,
+): Promise<SeenLeg[]> {
+  const probe = async (leg: RecordedLeg): Promise<SeenLeg> => ({
+    deviceNumber: leg.deviceNumber ?? '',
+    health: await flush([leg]).then(
+      () => 'A' as const,
+      () => 'F' as const,
+    ),
+  });
+  const seen = await Promise.all(devices.slice(0, inTable).map(probe));
+  // If all fail, the fault may be this process's.
+  return seen.some(({ health }) => health === 'A') ? seen : [];
+}
+
+/**
+ * Tries the leg that a plan goes on with, and plans again without each that fails (rule: the survivor proves
+ * that it works). Each round has one leg less.
+ */
+export async function withProvenSurvivor(
+  plan: LossPlan,
+  search: LegSearch,
+  planWithout: (failed: readonly string[]) => LossPlan,
+): Promise<LossPlan> {
+  if (plan.kind !== 'leave') return plan;
+  const survivor = plan.legs[0] as RecordedLeg;
+  if ((await search.fails?.(survivor)) !== true) return plan;
+  const failed = [...plan.dead, survivor].map(({ deviceNumber }) => deviceNumber ?? '');
+  return withProvenSurvivor(planWithout(failed), search, planWithout);
+}
+
+/** RESUME waits for the probe. A leg that takes longer counts as neither dead nor working. */
+const PROBE_MS_MAX = 1000;
+
+/**
+ * Finds a first leg that has died unnoticed. Once the table has begun, the other legs count as being copied
+ * from it, and the mirror cannot go on with them. Null: the table may begin. Never rejects.
+ */
+export async function doubtDeadFirst(
+  record: RecordedLegs | null,
+  { devices = [], boot = null }: ImageSubject,
+): Promise<Required<ImageDoubt> | null> {
+  const [first, ...others] = devices;
+  if (record === null || first === undefined || others.length === 0) return null;
+  // Until the next table, the kernel reads from any of the others.
+  if (matchLegs(record, devices, boot).some((leg) => leg?.staleSince !== null)) return null;
+  const works = ({ deviceNumber, offsetSectors }: typeof first): Promise<boolean | undefined> =>
+    withTimeout(
+      canRead(deviceNumber ?? '', offsetSectors).catch(() => false),
+      PROBE_MS_MAX,
+    );
+  if ((await works(first)) !== false) return null;
+  const rightFirst = (await Promise.all(others.map(works))).indexOf(true) + 1;
+  const reason = `the first leg, ${first.name || first.deviceNumber}, cannot be read`;
+  return rightFirst === 0 ? null : { reason, copies: false, rightFirst, areOthersComplete: true };
+}

@@ -1,0 +1,356 @@
+import { withTimeout } from '@dmlog/base';
+import { isLvmUuid } from '@dmlog/device-mapper/internal';
+import { missingLegs } from '@dmlog/legs/internal';
+import {
+  CoreLog,
+  type DirtyLog,
+  DiskLog,
+  type Effects,
+  type RecordedLegs,
+  ReplyKind,
+  type SyncMode,
+} from '@dmlog/log';
+import { type ImageSubject, isCopying } from '@dmlog/log/internal';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import type { MapperDevice } from '../devices/mapper-control.js';
+import { findEvents, mapperControl } from '../devices/store.js';
+import type { LateValues } from '../requests/late-values.js';
+import type { LateReply, Served } from '../requests/served.js';
+import { EventPoll, LOOK_MS_MAX } from './event-poll.js';
+import { HeldFailures } from './held-failures.js';
+import type { LegFailover } from './leg-failover.js';
+import type { LogStandby } from './log-standby.js';
+import type { MemoryLegs } from './memory-legs.js';
+import { doubtDeadFirst } from './probe-legs.js';
+import { TableFacts } from './table-facts.js';
+import type { WatchedMirror } from './watched-mirror.js';
+
+export interface ServedLegsInit {
+  readonly uuid: string;
+  readonly log: DirtyLog;
+  /** `major:minor`, or null. */
+  readonly logDevice: string | null;
+  /** Records stale legs while no log device does. Null: nothing does. */
+  readonly memory: MemoryLegs | null;
+  /** Of a disk log. */
+  readonly standby: LogStandby | null;
+  /** The log of the table that this one replaces, during RESUME. */
+  readonly previous: () => Served | null;
+  /** The places in the table of legs that have failed a copy of the daemon. */
+  readonly failedCopies: () => readonly number[];
+  readonly failover: LegFailover | null;
+  readonly reply: LateReply;
+  readonly replyCount: LateValues;
+  /** Whether this process may still do anything for the log. */
+  readonly isServed: () => boolean;
+  /** Runs `run` now, or after a hand-over that fails; never once the log is closed. */
+  readonly whenServed: (run: () => void) => void;
+  /** Has the log do something, and performs what it asks for. */
+  readonly step: (change: (effects: Effects) => boolean) => boolean;
+}
+
+/** The leg handling of a served log. Connects the log, the kernel's requests and the {@link LegFailover}. */
+export class ServedLegs implements WatchedMirror {
+  readonly uuid: string;
+  readonly memory: MemoryLegs | null;
+  readonly facts: TableFacts;
+  /** Null: the legs are left to the operator, or to LVM. */
+  failover: LegFailover | null;
+  readonly #init: ServedLegsInit;
+  readonly #core: CoreLog | null;
+  readonly #disk: DiskLog | null;
+  readonly #held: HeldFailures;
+  /** The kernel acknowledges a write that a leg failed, with no other table. True until that is known. */
+  acknowledgesFailed = true;
+  readonly #events = new EventPoll(this);
+  /** The legs when the keeper last had a failure on record. */
+  #noted: RecordedLegs | null = null;
+  /** How a core log began. Null: before this process. */
+  #start: SyncMode | null = null;
+  #hasLearnt = false;
+  /** The kernel's letters may tell of a failure that this process has not seen. */
+  #areLettersDue: boolean;
+  /** With direct reads: the letters of this table have told of a failed write or flush. */
+  #hasDeadLetter = false;
+  /** Resolves when the mirror's events were looked at. Null: that is not under way. */
+  #watching: Promise<void> | null = null;
+  /** `major:minor` of legs that a repair has given up. */
+  readonly #beyondRepair: string[] = [];
+  #learning: Promise<void> | null = null;
+  /** Called when the write of the legs' record has ended. */
+  #onRecorded: ((isRecorded: boolean) => void) | null = null;
+
+  constructor(init: ServedLegsInit) {
+    this.uuid = init.uuid;
+    this.#init = init;
+    this.failover = init.failover;
+    this.#core = init.log instanceof CoreLog ? init.log : null;
+    this.facts = new TableFacts(this.#core);
+    this.#disk = init.log instanceof DiskLog ? init.log : null;
+    this.memory = this.#disk === null ? init.memory : null;
+    this.#held = new HeldFailures(init.reply);
+    // A core log has to ask for its letters after each restart, and its status would be one short meanwhile.
+    const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
+    this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.#hasDirectReads);
+  }
+
+  get #hasDirectReads(): boolean {
+    return this.#init.log.parameters.directReads === true;
+  }
+
+  get sectors(): number {
+    return this.#init.log.parameters.targetSectors;
+  }
+
+  get logDevice(): string | null {
+    return this.hasLeftLog ? null : this.#init.logDevice;
+  }
+
+  get isLive(): boolean {
+    return this.#init.isServed() && this.#init.log.state === 'live';
+  }
+
+  get isInSync(): boolean {
+    const { inSyncCount, regionCount } = this.#core ?? this.#init.log.summary();
+    return inSyncCount === regionCount;
+  }
+
+  get recorded(): RecordedLegs | null {
+    // The record of a refused table is not of its legs.
+    if (this.#disk?.needsTable === 'first-leg') return null;
+    return this.#init.memory?.legs ?? this.#disk?.legs ?? null;
+  }
+
+  get previousLegs(): RecordedLegs | null {
+    return this.#init.previous()?.recordedLegs ?? null;
+  }
+
+  get failedLegs(): string[] {
+    const devices = this.recorded?.devices ?? [];
+    const failedCopies = this.#init.failedCopies().flatMap((place) => devices[place]?.deviceNumber ?? []);
+    return [...failedCopies, ...this.#beyondRepair];
+  }
+
+  /** The kernel's events or the daemon's own I/O say so. */
+  get mayHaveFailedLeg(): boolean {
+    return (
+      this.#events.hasFailed || this.#hasDeadLetter || this.facts.hasLostWrites || this.failedLegs.length > 0
+    );
+  }
+
+  get hasLeftLog(): boolean {
+    return this.#init.standby?.isLeft === true;
+  }
+
+  get hasEqualLegs(): boolean {
+    return this.isInSync && !this.acknowledgesFailed && this.#disk?.needsTable === null;
+  }
+
+  /**
+   * Leaves the legs of a disk log's mirror alone if it belongs to LVM (rule: LVM's legs are LVM's). A leg that
+   * an older daemon has dropped from a live table is still taken back.
+   */
+  noteOwner({ uuid }: MapperDevice): void {
+    const { recorded } = this;
+    const lacksLeg = this.isLive && recorded !== null && missingLegs(recorded).length > 0;
+    if (isLvmUuid(uuid) && !lacksLeg) this.failover = null;
+  }
+
+  withhold(): void {
+    if (this.#core !== null) this.#core.mayCopy = false;
+  }
+
+  record(legs: RecordedLegs): Promise<boolean> {
+    const disk = this.#disk;
+    if (!this.isLive) return Promise.resolve(false);
+    if (!hasOneComplete(this.recorded)) this.#noted = null;
+    if (disk === null || this.hasLeftLog) return this.#init.memory?.record(legs) ?? Promise.resolve(false);
+    this.#tell(false);
+    return new Promise((resolve) => {
+      this.#onRecorded = resolve;
+      if (!this.#init.step((effects) => disk.recordLegs(legs, effects))) this.#tell(false);
+    });
+  }
+
+  /** Judges a disk log's table at its first RESUME, and stops a mirror that must not begin. Never rejects. */
+  async judge(isRead: boolean, check: () => Promise<ImageSubject | null>): Promise<ImageSubject | null> {
+    const { failover } = this;
+    const { standby } = this.#init;
+    const subject = (standby === null ? null : await standby.judge(isRead)) ?? (await check());
+    if (failover === null || subject === null) return subject;
+    const { doubt } = subject;
+    if (doubt?.rightFirst !== undefined) await failover.refuse(this, doubt);
+    else if (doubt === null && isRead && !subject.renewal && this.#disk?.parameters.syncMode === 'default') {
+      const dead = await doubtDeadFirst(this.#disk.legs, subject);
+      if (dead !== null) failover.demote(this, dead);
+      return { ...subject, doubt: dead, recordsResync: true };
+    }
+    return { ...subject, recordsResync: true };
+  }
+
+  /** A write to the log device has ended. */
+  written(): void {
+    const disk = this.#disk;
+    if (this.#onRecorded === null || disk?.hasRecordedLegs !== true) return;
+    if (!this.hasLeftLog) return this.#tell(true);
+    void this.record(disk.legs as RecordedLegs).then((isRecorded) => this.#tell(isRecorded));
+  }
+
+  #tell(isRecorded: boolean): void {
+    const tell = this.#onRecorded;
+    this.#onRecorded = null;
+    tell?.(isRecorded);
+  }
+
+  failuresNoted(): void {
+    this.#noted = this.recorded;
+    this.#held.answer();
+  }
+
+  lettersRead(hasDead = false): void {
+    this.#areLettersDue = false;
+    this.#hasDeadLetter ||= hasDead && this.#hasDirectReads;
+    // After a failed fsync the kernel writes on, to the first leg alone. A disk log finds that out by itself.
+    if (this.#events.hasFailed && this.acknowledgesFailed && this.#disk === null) this.facts.noteLostWrites();
+    this.#events.hasFailed = false;
+  }
+
+  /** A region could not be written, or copied, to all legs. True if the keeper handles the failure. */
+  failed(): boolean {
+    const { failover } = this;
+    if (failover === null || this.recorded === null) {
+      if (this.#disk === null) this.lettersRead();
+      return false;
+    }
+    this.#areLettersDue ||= this.#hasDirectReads && this.recorded.inTable > 1;
+    failover.suspect(this);
+    return true;
+  }
+
+  /** The leg has bad sectors that cannot be repaired. */
+  failLeg(deviceNumber: string): void {
+    this.#beyondRepair.push(deviceNumber);
+    this.failed();
+  }
+
+  /** A core log whose legs are left to the operator, or to LVM, has no other way to its mirror's events. */
+  watchEvents(mirror: string): void {
+    const mapper = this.#disk === null && this.recorded === null && this.isLive ? mapperControl() : null;
+    if (mapper !== null) void this.#events.start(async () => () => mapper.device(mirror));
+  }
+
+  /** A region was copied to all legs. */
+  copied(): void {
+    this.#noted = null;
+    if (this.memory !== null && this.isInSync) this.failover?.synced(this);
+  }
+
+  /** Direct reads need a kernel that forgets no failure, too: it would write one leg alone after that. */
+  get #isWatched(): boolean {
+    return this.failover !== null || (this.#disk !== null && this.#disk.parameters.directReads === true);
+  }
+
+  /** The log has served a request; its answer may have to wait. */
+  served(view: FrameView, port: number, effects: Effects): void {
+    if (!this.#isWatched) return;
+    this.facts.guard(view.type, effects);
+    if (view.type === RequestType.GET_SYNC_COUNT) return this.#counts(view.seq, port, effects);
+    if (this.failover === null || effects.reply !== ReplyKind.ACK) return;
+    if (view.type === RequestType.SET_REGION_SYNC) {
+      if (view.inSync()) this.copied();
+      else if (this.acknowledgesFailed && this.#mayLoseLeg) {
+        effects.later();
+        this.#held.hold(view.seq, port);
+      }
+    } else if (view.type === RequestType.RESUME) this.#resumes(view.seq, port, effects);
+  }
+
+  /**
+   * After a failed fsync the kernel asks whether all is in sync. If so, it forgets which leg failed
+   * (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the keeper knows the leg.
+   * The kernel would also go on to write one leg alone, which direct reads cannot allow under this table.
+   */
+  #counts(seq: number, port: number, effects: Effects): void {
+    const { log, reply, replyCount, isServed, whenServed } = this.#init;
+    const { regionCount } = log.parameters;
+    if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount) return;
+    const watching = this.#areLettersDue ? this.#watching : null;
+    if (watching === null && !this.#events.isPolling) return;
+    effects.later();
+    void (watching === null ? this.#events.lookNow() : withTimeout(watching, LOOK_MS_MAX)).then(() => {
+      const most =
+        regionCount - (this.#events.hasFailed || this.#areLettersDue || this.#hasDeadLetter ? 1 : 0);
+      if (isServed()) replyCount(seq, port, Math.min(most, log.summary().inSyncCount));
+      else whenServed(() => reply(seq, port, Errno.EAGAIN));
+    });
+  }
+
+  /** Whether a failure could change the record. The last complete leg is never recorded as stale. */
+  get #mayLoseLeg(): boolean {
+    const { recorded } = this;
+    if (recorded === null) return this.memory !== null && !this.#hasLearnt;
+    return recorded.inTable > 1 && !(hasOneComplete(this.#noted) && hasOneComplete(recorded));
+  }
+
+  #resumes(seq: number, port: number, effects: Effects): void {
+    if (this.memory === null) return;
+    const { log, reply, whenServed } = this.#init;
+    // The `sync` of a table that was in use overrules nothing.
+    this.#start = log.summary().needsTable === 'reconnected' ? 'default' : log.parameters.syncMode;
+    if (!this.memory.hasStale && this.previousLegs === null) return;
+    effects.later();
+    void this.learn().then(() => whenServed(() => reply(seq, port, 0)));
+  }
+
+  /** Finds out the legs of a core log: once for a table, though the kernel repeats RESUME after 15 s. */
+  learn(): Promise<void> {
+    this.#learning ??= this.failover?.learn(this, this.#start) ?? Promise.resolve();
+    return this.#learning;
+  }
+
+  /** The kernel has a table with this log, or this process has found it again. */
+  resumed(findAcknowledges: () => Promise<boolean> | undefined): void {
+    if (!this.#isWatched || !this.isLive) return;
+    this.failover?.resumed(this);
+    this.#watching = this.#watch().finally(() => {
+      this.#watching = null;
+    });
+    void findAcknowledges()?.then((found) => {
+      this.acknowledgesFailed = found;
+    });
+  }
+
+  async #watch(): Promise<void> {
+    await this.learn();
+    this.#hasLearnt = true;
+    const { recorded } = this;
+    const below = this.#init.logDevice ?? recorded?.devices[0]?.deviceNumber ?? null;
+    if (below === null || (recorded?.inTable ?? 0) < 2) {
+      this.#areLettersDue = false;
+      return this.#held.answer();
+    }
+    await this.#events.start(() => findEvents(this.uuid, below), this.#disk?.notes);
+    // A leg may have failed before the first look. A disk log has counted events since its RESUME, but
+    // the daemon before this one may have ended between a failure and the next table.
+    const isLeftOver =
+      this.#disk?.needsTable === 'lost-writes' || (recorded !== null && isCopying(recorded) && this.isInSync);
+    if (!this.isLive) return;
+    const isSuspect = this.memory !== null || isLeftOver || this.#events.hasFailed;
+    // Without a keeper nobody reads the letters.
+    this.#areLettersDue &&= this.failover === null ? this.#disk?.needsTable === 'lost-writes' : isSuspect;
+    if (isSuspect) this.failed();
+  }
+
+  gone(): void {
+    this.failover?.gone(this);
+  }
+
+  close(): void {
+    this.#tell(false);
+    this.#held.drop();
+    this.#events.close();
+  }
+}
+
+const hasOneComplete = (legs: RecordedLegs | null): boolean =>
+  legs?.devices.filter(({ staleSince }) => staleSince === null).length === 1;

@@ -1,0 +1,109 @@
+/**
+ * The files of `LegNote`s, one for each mirror that has a note: `<SHA-256 of its first uuid>.json` holds the
+ * note's fields and `"version": 1`.
+ */
+
+import { createHash } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import { mkdir, open, rename, rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { readLimitedFile, systemCode } from '@dmlog/base';
+import { LegNoteSchema } from '@dmlog/control/internal';
+import type { LegNote } from '@dmlog/log/internal';
+import * as z from 'zod';
+import type { Logger } from '../base/logging.js';
+import { STATE_DIR } from '../config/schema.js';
+
+const VERSION = 1;
+const NoteFile = LegNoteSchema.extend({ version: z.literal(VERSION) });
+
+/** Takes the place of {@link STATE_DIR} if /var is a file system of its own: mirrors start before its mount. */
+export const EARLY_STATE_DIR = '/etc/dmlog/state';
+
+export const noteNameOf = (uuid: string): string => `${createHash('sha256').update(uuid).digest('hex')}.json`;
+
+export class StateDirFiles {
+  readonly #path: string;
+  readonly #early: string;
+  readonly #logger: Logger;
+
+  constructor(path: string, logger: Logger, early = path === STATE_DIR ? EARLY_STATE_DIR : path) {
+    this.#path = path;
+    this.#early = early;
+    this.#logger = logger;
+  }
+
+  /** All notes, by the names of their files. */
+  read(): Map<string, LegNote> {
+    const notes = new Map<string, LegNote>();
+    for (const directory of new Set([this.#path, this.#early])) {
+      for (const name of this.#names(directory)) {
+        const path = join(directory, name);
+        try {
+          const text = readLimitedFile(path, { kind: 'a note of legs' }).toString();
+          const { version: _version, ...note } = NoteFile.parse(JSON.parse(text));
+          notes.set(name, note);
+        } catch (error) {
+          this.#logger.error(
+            { err: error, path },
+            'a file that says which leg of a mirror lacks data cannot be read: find out which leg was in use last before you start mirrors with their log in memory, and remove the file',
+          );
+        }
+      }
+    }
+    return notes;
+  }
+
+  /** The whole note is on stable media when this resolves. Before that the old file is there. */
+  async write(name: string, note: LegNote): Promise<void> {
+    const directory = await this.#directory();
+    const made = await mkdir(directory, { recursive: true, mode: 0o700 });
+    const path = join(directory, name);
+    const file = await open(`${path}.next`, 'w', 0o600);
+    try {
+      await file.writeFile(JSON.stringify({ version: VERSION, ...note }));
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    await rename(`${path}.next`, path);
+    await syncDirectory(directory);
+    if (made !== undefined) await syncDirectory(dirname(made));
+  }
+
+  async remove(name: string): Promise<void> {
+    for (const directory of [this.#path, this.#early]) {
+      if (!(await exists(join(directory, name)))) continue;
+      await rm(join(directory, name));
+      await syncDirectory(directory);
+    }
+  }
+
+  async #directory(): Promise<string> {
+    // At a boot /var looks like a part of the root file system.
+    if (await exists(this.#early)) return this.#early;
+    return (await fileSystemOf(this.#path)) === (await fileSystemOf(this.#early)) ? this.#path : this.#early;
+  }
+
+  #names(directory: string): string[] {
+    try {
+      return readdirSync(directory).filter((name) => name.endsWith('.json'));
+    } catch (error) {
+      if (systemCode(error) !== 'ENOENT')
+        this.#logger.warn({ err: error }, 'the directory for stale legs cannot be read');
+      return [];
+    }
+  }
+}
+
+const exists = async (path: string): Promise<boolean> => (await stat(path).catch(() => null)) !== null;
+
+/** The file system in which the absolute `path` lies, or would be made. */
+async function fileSystemOf(path: string): Promise<number> {
+  return path === '/' || (await exists(path)) ? (await stat(path)).dev : fileSystemOf(dirname(path));
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r');
+  await directory.sync().finally(() => directory.close());
+}

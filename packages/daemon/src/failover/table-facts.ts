@@ -1,0 +1,70 @@
+/**
+ * What the daemon knows of a table's legs and no record says. The log's notes keep it for the next daemon.
+ * Their first word is free while the second is 0 (`EventWords`): in a core log, and in a refused disk log.
+ */
+import { type CoreLog, type Effects, ReplyKind } from '@dmlog/log';
+import type { ImageDoubt } from '@dmlog/log/internal';
+import { Errno, RequestType } from '@dmlog/protocol';
+
+const RIGHT_FIRST = 0xff;
+const OTHERS_COMPLETE = 0x100;
+const WAS_WHOLE = 0x200;
+const LOST_WRITES = 0x400;
+
+export class TableFacts {
+  readonly #log: CoreLog | null;
+  /** A copy: {@link guard} reads it for every request. */
+  #word: number;
+
+  /** `log` is new or restored. Null: a log type that keeps no notes. */
+  constructor(log: CoreLog | null) {
+    this.#log = log;
+    this.#word = log?.notes[1] === 0 ? log.notes[0] : 0;
+  }
+
+  #note(word: number): void {
+    this.#word = word;
+    this.#log?.note([word, 0]);
+  }
+
+  /** The leg, from 0, that has to be the first instead of the table's; or null. */
+  get rightFirst(): number | null {
+    return this.#word & RIGHT_FIRST || null;
+  }
+
+  /** All legs of this core log's table have had all data. What is out of sync since is due to a failure. */
+  get wasWhole(): boolean {
+    return (this.#word & WAS_WHOLE) !== 0;
+  }
+
+  /** A leg of this core log's table has failed a flush, and nothing tells which. Only another table helps. */
+  get hasLostWrites(): boolean {
+    return (this.#word & LOST_WRITES) !== 0;
+  }
+
+  noteLostWrites(): void {
+    this.#note(this.#word | LOST_WRITES);
+  }
+
+  noteWrongFirst({ rightFirst, areOthersComplete }: ImageDoubt): void {
+    if (rightFirst != null) this.#note(rightFirst | (areOthersComplete ? OTHERS_COMPLETE : 0));
+  }
+
+  noteWhole(): void {
+    this.#note(WAS_WHOLE | (this.#word & LOST_WRITES));
+  }
+
+  /**
+   * Changes the log's answer while the wrong leg is first. The kernel writes a region that is out of sync to
+   * that leg alone, so every region is called in sync. Every FLUSH fails: under `handle_errors` the kernel
+   * then holds the writes, and otherwise gives them to all legs. The kernel reads a region that is in sync
+   * from any leg, so this needs the others to be complete.
+   */
+  guard(type: number, effects: Effects): void {
+    if (this.rightFirst === null) return;
+    if (effects.reply === ReplyKind.SILENT || effects.reply === ReplyKind.UNKNOWN) return;
+    if (type === RequestType.IN_SYNC) effects.value((this.#word & OTHERS_COMPLETE) === 0 ? 0 : 1);
+    else if (type === RequestType.GET_RESYNC_WORK) effects.pair(0, 0);
+    else if (type === RequestType.FLUSH) effects.fail(Errno.EIO);
+  }
+}

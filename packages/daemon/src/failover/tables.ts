@@ -1,0 +1,124 @@
+/** What dmsetup is asked and told about the legs of a mirror. */
+
+import { type NamedLeg, type SurveyedLeg, surveyLine } from '@dmlog/block-device/internal';
+import {
+  allTables,
+  type Dmsetup,
+  exchangeTable,
+  type LiveDevice,
+  legsIn,
+  parseLines,
+  parseMirrorLine,
+  parseMirrorStatus,
+  readDevice,
+  type TableLeg,
+  withLegs,
+} from '@dmlog/device-mapper';
+import { devicesOf, dropStandIn, makeStandIn, mirrorNameOf, withLogOn } from '@dmlog/device-mapper/internal';
+import type { SeenLeg } from '@dmlog/legs/internal';
+import type { RecordedLeg } from '@dmlog/log';
+
+/** The device whose table has the log of this uuid. */
+export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice | null> {
+  const [device] = devicesOf(uuid, await allTables(run));
+  return device === undefined ? null : readDevice(run, device.name, device.lines);
+}
+
+/** The name and the legs of the mirror with this log. Asks nothing that waits for a RESUME. */
+export async function surveyTable(
+  ask: Dmsetup,
+  uuid: string,
+  look: (deviceNumber: string) => Promise<NamedLeg>,
+): Promise<{ name: string; legs: SurveyedLeg[] } | null> {
+  const [found] = devicesOf(uuid, await allTables(ask));
+  if (found === undefined) return null;
+  const line = found.lines[lineOf(found.lines, uuid)] ?? '';
+  return { name: found.name, legs: await surveyLine(line, look) };
+}
+
+/** The legs of the live table, in its order. */
+export async function lookAtLegs(
+  run: Dmsetup,
+  { name, lines }: LiveDevice,
+  uuid: string,
+): Promise<SeenLeg[]> {
+  const index = lineOf(lines, uuid);
+  const legs = legsIn(lines[index] ?? '');
+  const status = parseLines(await run(['status', '--noflush', name]))[index] ?? '';
+  const letters = parseMirrorStatus(status)?.legs ?? [];
+  return legs.map(({ device }, i) => ({ deviceNumber: device, health: letters[i]?.health ?? 'A' }));
+}
+
+/** Gives the mirror a table with these legs. False if another process is changing the device. */
+export async function exchangeLegs(
+  run: Dmsetup,
+  device: LiveDevice,
+  uuid: string,
+  legs: readonly Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>[],
+): Promise<boolean> {
+  if (device.state === 'busy') return false;
+  const { lines } = device;
+  const name = mirrorNameOf(device.name);
+  const places: TableLeg[] = legs.map(({ deviceNumber, offsetSectors }) => ({
+    device: deviceNumber as string,
+    offsetSectors,
+  }));
+  const isAlone = legs.length === 1;
+  if (isAlone) {
+    const length = Number(parseMirrorLine(lines[lineOf(lines, uuid)] ?? '')?.lengthSectors);
+    places.push({ device: await makeStandIn(run, name, length), offsetSectors: 0 });
+  }
+  const isDone = await exchangeTable(run, device, (all) =>
+    all.map((line) => (parseMirrorLine(line)?.log.uuid === uuid ? withLegs(line, places, !isAlone) : line)),
+  );
+  if (isAlone) await dropStandIn(run, name);
+  return isDone;
+}
+
+/** Gives the mirror its table with the real leg `first` in front. False as of {@link exchangeLegs}. */
+export async function putFirst(
+  run: Dmsetup,
+  device: LiveDevice,
+  uuid: string,
+  first: number,
+  look: (deviceNumber: string) => Promise<NamedLeg>,
+): Promise<boolean> {
+  const found = await surveyLine(device.lines[lineOf(device.lines, uuid)] ?? '', look);
+  const legs = found.filter(({ isStandIn }) => isStandIn !== true);
+  const others = legs.filter((_, i) => i !== first);
+  return exchangeLegs(run, device, uuid, [legs[first] as SurveyedLeg, ...others]);
+}
+
+/** Which of a device's lines is the mirror with the log of this uuid; −1: none. */
+export const lineOf = (lines: readonly string[], uuid: string): number =>
+  lines.findIndex((line) => parseMirrorLine(line)?.log.uuid === uuid);
+
+/* Takes a failed log device out of a mirror's table: no later table and no later daemon could open it. */
+
+/** The device as it would be with this log in memory. */
+export function withLogInMemory(
+  device: LiveDevice,
+  uuid: string,
+  options: readonly string[] = [],
+): LiveDevice {
+  const index = lineOf(device.lines, uuid);
+  return {
+    ...device,
+    lines: device.lines.map((line, i) => (i === index ? withLogOn(line, null, options) : line)),
+  };
+}
+
+/** Gives the mirror a core log. Equal legs are not copied. False if another process is changing the device. */
+export async function leaveLogDevice(
+  run: Dmsetup,
+  device: LiveDevice,
+  mirror: { readonly uuid: string; readonly hasEqualLegs?: boolean },
+): Promise<boolean> {
+  const areEqual = (): boolean => mirror.hasEqualLegs === true;
+  if (areEqual()) {
+    if (!(await exchangeTable(run, withLogInMemory(device, mirror.uuid, ['nosync'])))) return false;
+    // A leg may have failed the last flush of the old table.
+    if (areEqual()) return true;
+  }
+  return exchangeTable(run, withLogInMemory(device, mirror.uuid));
+}

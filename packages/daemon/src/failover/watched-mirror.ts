@@ -1,0 +1,36 @@
+import type { RecordedLegs } from '@dmlog/log';
+import type { MemoryLegs } from './memory-legs.js';
+import type { TableFacts } from './table-facts.js';
+
+/** A mirror whose log says which legs lack data. */
+export interface WatchedMirror {
+  readonly uuid: string;
+  readonly sectors: number;
+  /** `major:minor` of the device whose image says which regions are dirty; null: none does. */
+  readonly logDevice: string | null;
+  readonly isLive: boolean;
+  readonly isInSync: boolean;
+  /** What the log says of the legs; null: nothing. */
+  readonly recorded: RecordedLegs | null;
+  /** During the first RESUME: the legs of the table that this one replaces. */
+  readonly previousLegs?: RecordedLegs | null;
+  /** The record of the legs, if the log is a core log. */
+  readonly memory?: MemoryLegs | null;
+  /** The log device has failed, and the table still names it. */
+  readonly hasLeftLog?: boolean;
+  /** The legs are equal, but for writes that the kernel holds or has under way. Absent: unknown. */
+  readonly hasEqualLegs?: boolean;
+  /** The table lacks `handle_errors`. The keeper sets this for a core log. */
+  acknowledgesFailed?: boolean;
+  /** `major:minor` of legs that have failed a write of the daemon. The kernel knows nothing of that. */
+  readonly failedLegs?: readonly string[];
+  readonly facts: TableFacts;
+  /** A core log must hand out no resync work. */
+  withhold?(): void;
+  /** Resolves when that is on stable media; false where it cannot be. */
+  record(legs: RecordedLegs): Promise<boolean>;
+  /** The record of the failed legs is on stable media, or cannot be written. The kernel may go on. */
+  failuresNoted(): void;
+  /** The legs' letters were read, and call for no other table. `hasDead`: one of them is `D`. */
+  lettersRead?(hasDead: boolean): void;
+}

@@ -1,0 +1,25 @@
+/** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
+
+export { ControlServer } from './admin/control-server.js';
+export { SettingsChange } from './admin/live-settings.js';
+export { operatorMethods } from './admin/methods.js';
+export type { Operable } from './admin/operable.js';
+export { exitCodeOf } from './base/exit-codes.js';
+export { LOG_LEVELS } from './base/logging.js';
+export { parseHttpAddress } from './config/http-address.js';
+export { parseConfig } from './config/load.js';
+export type { MapperDevice } from './devices/mapper-control.js';
+export type { OpenedStore } from './devices/opened-store.js';
+export { openStore } from './devices/store.js';
+export { goneDevices } from './health/device-watch.js';
+export { HttpServer } from './http/server.js';
+export { daemonMetrics } from './metrics/daemon-metrics.js';
+export { serveHttp } from './process/serve-http.js';
+export { addCompletion } from './program/completion.js';
+export { manPage } from './program/man.js';
+export { THREAD_POOL_THREADS } from './program/program.js';
+export { writeAll } from './program/write-all.js';
+export type { Served } from './requests/served.js';
+export { loadMappingBinding } from './state/binding.js';
+export { RuntimeState } from './state/runtime-state.js';
+export type { PreviousDaemon } from './upgrade/running-daemon.js';

@@ -1,0 +1,66 @@
+import { sleep, systemCode } from '@dmlog/base';
+import type { ControlServer } from '../admin/control-server.js';
+import { poolIsBusy } from '../base/end-process.js';
+import { acquireInstanceLock, type InstanceLock, type InstanceLockOptions } from './instance-lock.js';
+
+/** How long the lock of a daemon that dies while it is succeeded may still be held. */
+const DYING_MS_MAX = 5000;
+const DYING_POLL_MS = 5;
+
+/** What one daemon of a host has at a time: the lock, and the name of the control socket. */
+export class InstanceClaim {
+  readonly #options: InstanceLockOptions;
+  readonly #control: ControlServer;
+  #lock: InstanceLock | null = null;
+
+  constructor(lock: InstanceLockOptions, control: ControlServer) {
+    this.#options = lock;
+    this.#control = control;
+  }
+
+  /** @throws LifecycleError `ERR_ALREADY_RUNNING`. */
+  async take(): Promise<void> {
+    this.#lock = await acquireInstanceLock(this.#options);
+  }
+
+  /** The same where the holder has said that it lets go, or is gone. */
+  async takeFromDying(): Promise<void> {
+    const until = performance.now() + DYING_MS_MAX;
+    for (;;) {
+      try {
+        await this.take();
+        return;
+      } catch (error) {
+        if (systemCode(error) !== 'ERR_ALREADY_RUNNING' || performance.now() >= until) throw error;
+        await sleep(DYING_POLL_MS);
+      }
+    }
+  }
+
+  /** Whether the control socket could be made. @throws ControlError. */
+  checkControl(): Promise<void> {
+    return this.#control.check();
+  }
+
+  /** The same where the holder serves on, and may listen at that very path. */
+  checkControlPath(): void {
+    this.#control.checkPath();
+  }
+
+  /**
+   * Called as the process ends. If device I/O is still pending, the lock stays until the last thread has
+   * ended. Otherwise a late write of this daemon could overwrite a write of the next daemon.
+   */
+  async leave(): Promise<void> {
+    if (poolIsBusy()) await this.#control.close();
+    else await this.release();
+  }
+
+  /** Frees both, for a daemon that has been given the logs. Safe to call twice. */
+  async release(): Promise<void> {
+    await this.#control.close();
+    const lock = this.#lock;
+    this.#lock = null;
+    await lock?.release();
+  }
+}

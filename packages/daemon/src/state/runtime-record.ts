@@ -1,0 +1,49 @@
+import { renameSync, unlinkSync, writeFileSync } from 'node:fs';
+import { errorText, readLimitedFile, systemCode } from '@dmlog/base';
+import type { Logger } from '../base/logging.js';
+
+/** A small text that outlives the daemon, and not the boot. The file has the boot id, a newline, the text. */
+export class RuntimeRecord {
+  readonly #path: string;
+  readonly #head: string;
+  readonly #logger: Logger;
+
+  constructor(path: string, bootId: string, logger: Logger) {
+    this.#path = path;
+    this.#head = `${bootId}\n`;
+    this.#logger = logger;
+  }
+
+  /** Null: there is none of this boot. */
+  read(): string | null {
+    try {
+      const text = readLimitedFile(this.#path, { kind: 'a note of the runtime state' }).toString();
+      return text.startsWith(this.#head) ? text.slice(this.#head.length) : null;
+    } catch (error) {
+      this.#complain(error);
+      return null;
+    }
+  }
+
+  /** Replaces the note with `value` as JSON, in one step. Null removes it. A failure is logged. */
+  write(value: object | null): void {
+    const path = this.#path;
+    try {
+      if (value === null) return unlinkSync(path);
+      writeFileSync(`${path}.new`, new TextEncoder().encode(this.#head + JSON.stringify(value)), {
+        mode: 0o600,
+      });
+      renameSync(`${path}.new`, path);
+    } catch (error) {
+      this.#complain(error);
+    }
+  }
+
+  #complain(error: unknown): void {
+    if (systemCode(error) === 'ENOENT') return;
+    this.#logger.error(
+      { path: this.#path, err: error },
+      `a file of the runtime state cannot be used: ${errorText(error)}; a restarted daemon knows only what other nodes tell it`,
+    );
+  }
+}

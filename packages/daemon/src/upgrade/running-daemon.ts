@@ -1,0 +1,85 @@
+import type { DaemonStatus } from '@dmlog/control';
+import type { Operable } from '../admin/operable.js';
+import type { Logger } from '../base/logging.js';
+import type { DaemonConfig } from '../config/schema.js';
+import type { PriorityBoost } from './priority-boost.js';
+
+/** A daemon that answers the kernel. */
+export interface RunningDaemon {
+  /** A snapshot; allocates, so not for the hot path. */
+  status(): DaemonStatus;
+  /** What operators may look at and change. A daemon without it can only be asked for its status. */
+  readonly operable?: Operable;
+  /** Resolves with the exit code when the daemon has ended, whether it was asked to or not. Never rejects. */
+  readonly closed: Promise<number>;
+  /**
+   * Ends the daemon, and logs which mirrors now wait for the next one. Resolves when it has ended. Safe to
+   * call twice.
+   */
+  stop(reason: string): Promise<void>;
+  /**
+   * For a successor: resolves when no request waits for a group, after a second at most. Work that takes time
+   * should wait for this. Never rejects.
+   */
+  readonly joined?: Promise<void>;
+  /** How its place is given to another process; null where its socket cannot be. */
+  readonly handOver: DaemonHandOver | null;
+}
+
+/** A daemon's side of a hand-over: see hand-over.ts. */
+export interface DaemonHandOver {
+  /** The connector socket. */
+  readonly descriptor: number;
+  /**
+   * Waits for flushes of legs, then stops reading requests and waits for writes to log devices. No I/O begins
+   * after that. `owed` in the result: some requests were read and not answered. Null if a device takes too
+   * long: call `resume` then.
+   */
+  pause(): Promise<PreviousDaemon | null>;
+  /** Serves again. Nothing is lost meanwhile. */
+  resume(): void;
+  /** For good: resolves when another process may serve the logs. After `pause` only. */
+  letGo(): Promise<void>;
+  /**
+   * Does the rest after {@link letGo}: closes devices and socket, and ends. The next daemon does not wait for
+   * this. `abandoned`: the next daemon died, so the exit code must have a service manager start another.
+   */
+  release(abandoned?: boolean): Promise<void>;
+}
+
+/** What a daemon leaves to the one that takes its place. */
+export interface PreviousDaemon {
+  /** Requests were read and not answered. */
+  readonly owed: boolean;
+  /**
+   * When it stopped reading requests, in milliseconds of CLOCK_MONOTONIC, which all processes share. Null: it
+   * died before it could say.
+   */
+  readonly pausedAtMs: number | null;
+}
+
+/**
+ * How a daemon starts: anew, with a socket that the last one left, or as the successor of one that serves.
+ */
+export interface ServeStart {
+  /** The socket; null: open one. */
+  readonly descriptor: number | null;
+  /** The socket cannot be used, and one was opened instead. Absent: then the start fails. */
+  readonly onUnusable?: (error: unknown) => void;
+  /**
+   * Asks the old daemon for its place. Resolves when this process may touch the logs. To be called when all
+   * preparations are done.
+   */
+  readonly takeOver?: () => Promise<PreviousDaemon>;
+  /** Called as soon as requests are answered, those of clustered logs too (after a second at most). */
+  readonly onServing?: () => void;
+  /** Absent: all is done at the priority that the process has. */
+  readonly haste?: PriorityBoost;
+}
+
+/**
+ * Starts to answer the kernel. Resolves only once requests can be answered; rejects with an error that has a
+ * `code` where that cannot be. Does not open the control socket, handle signals or lock anything: `runDaemon`
+ * does.
+ */
+export type Serve = (config: DaemonConfig, logger: Logger, start?: ServeStart) => Promise<RunningDaemon>;

@@ -1,0 +1,59 @@
+import {
+  type LegChangeRequest,
+  type Order,
+  planChange,
+  type Report,
+  type SharedLeg,
+} from '@dmlog/legs/internal';
+import { expect, it } from 'vitest';
+import { type ChangeCoordinator, changeSharedLegs } from '../src/cluster/legs/change-request.js';
+import { leg } from './helpers/mirror-machine.js';
+
+const legOf = (name: string): SharedLeg => ({
+  identity: name,
+  name,
+  offsetSectors: 0,
+  staleSince: null,
+  isNew: false,
+});
+
+it.each([
+  [
+    'is refused if b cannot be read',
+    'b',
+    false,
+    'leg b would be the source of the copy, and cannot be read',
+    'ab',
+  ],
+  ['can be forced then', 'b', true, null, 'bc'],
+  ['needs nothing of a', 'a', false, null, 'bc'],
+])('replacing leg a of a cluster %s', async (_, dead, loseWrites, refusal, names) => {
+  const legs = { used: [legOf('a'), legOf('b')], missing: [] };
+  const order: Order = { ring: 1, legs, off: null, halt: null, obstacle: null, missed: 0 };
+  const coordinator: ChangeCoordinator = {
+    order,
+    reports: new Map(),
+    site: { search: { look: async () => ({ ...leg(0), ...legOf('c'), isStandIn: false }) } },
+    reaches: async ({ name }) => name !== dead,
+    wish: (wish: LegChangeRequest | null) => void Object.assign(legs, wish && planChange(legs, wish)),
+  };
+  expect(await changeSharedLegs(coordinator, { add: '8:32', remove: 'a', loseWrites })).toBe(refusal);
+  expect(legs.used.map(({ name }) => name).join('')).toBe(names);
+});
+
+it('a disk with the identity of a missing leg is not added beside a clusterd that would believe it', async () => {
+  const report = { key: 'a', failed: [], reaches: {}, halted: null, foreign: null, wish: null };
+  const coordinator: ChangeCoordinator = {
+    order: null,
+    reports: new Map<number, Report>([
+      [1, { ...report, mismatches: ['b'] }],
+      [2, report],
+    ]),
+    site: { search: { look: async () => ({ ...leg(0), ...legOf('b'), isStandIn: false }) } },
+    reaches: async () => true,
+    wish: () => expect.unreachable(),
+  };
+  expect(await changeSharedLegs(coordinator, { add: '8:16', isNew: true, loseWrites: false })).toMatch(
+    /node 2 is older/,
+  );
+});

@@ -1,0 +1,263 @@
+import { LOOK_MS } from '@dmlog/legs/internal';
+import { type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log';
+import type { TableLock } from '@dmlog/mirrors/internal';
+import { RequestType as R } from '@dmlog/protocol';
+import pino from 'pino';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { stopStart } from '../src/failover/block-stale-start.js';
+import { EventPoll, POLL_MS } from '../src/failover/event-poll.js';
+import { LegFailover } from '../src/failover/leg-failover.js';
+import { TableFacts } from '../src/failover/table-facts.js';
+import type { WatchedMirror } from '../src/failover/watched-mirror.js';
+import { leg, Machine, mirror } from './helpers/mirror-machine.js';
+import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
+
+class FakeMirror implements WatchedMirror {
+  readonly uuid = 'LVM-m';
+  readonly sectors = 16_384;
+  readonly logDevice = '254:3';
+  readonly facts = new TableFacts(null);
+  isLive = true;
+  isInSync = true;
+  recorded: RecordedLegs;
+  constructor(devices: RecordedLeg[], inTable = devices.length) {
+    this.recorded = { devices, inTable, boot: null };
+  }
+  async record(legs: RecordedLegs): Promise<boolean> {
+    this.recorded = legs;
+    return true;
+  }
+  failuresNoted(): void {}
+}
+
+function setUp(find: () => string | null = () => null, unflushable = '', lock?: TableLock) {
+  const lines: string[] = [];
+  const logger = pino({}, { write: (line: string) => void lines.push(JSON.parse(line).msg) });
+  const machine = new Machine();
+  const failing = new Set<string>();
+  const failover = new LegFailover(
+    machine.run,
+    logger,
+    {
+      find: async () => find(),
+      look: async (number) => ({ ...leg(number === '4008:0' ? 0 : 1), isStandIn: false }),
+      fails: async ({ name }) => failing.has(name),
+      flush: async (legs) => {
+        if (legs.some(({ name }) => name === unflushable)) throw new Error('EIO');
+      },
+    },
+    { lock },
+  );
+  return { machine, failover, lines, failing };
+}
+
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
+afterEach(() => void vi.useRealTimers());
+
+describe('a mirror whose leg dies', () => {
+  it('gets a table without it, its place kept by a device that fails, and the next table when it is back', async () => {
+    let there: string | null = null;
+    const { machine, failover, lines } = setUp(() => there);
+    machine.letters = 'DA';
+    const before = new FakeMirror([leg(0), leg(1)]);
+    const otherwise = vi.fn();
+    failover.suspect(before);
+    // Its flush fails, too.
+    failover.suspect(before, otherwise);
+    const alone = new FakeMirror([leg(1), leg(0, { staleSince: 1 })], 1);
+    machine.onResume = () => failover.resumed(alone);
+    await vi.waitFor(() => expect(machine.did).toHaveLength(4));
+    expect(machine.did).toEqual([
+      'create m-missing --uuid DMLOG-missing-m --table 0 16384 error',
+      `load m ${mirror('2 4008:16 64 254:9 0', '')}`,
+      'resume --noflush m',
+      'remove --deferred m-missing',
+    ]);
+    expect(before.recorded.devices).toMatchObject([{ staleSince: expect.any(Number) }, leg(1)]);
+    expect(lines).toEqual([expect.stringMatching(/^LEG sda IS DEAD: m goes on with sdb alone/)]);
+
+    machine.did.length = 0;
+    await vi.advanceTimersByTimeAsync(3 * LOOK_MS);
+    expect(machine.did).toEqual([]);
+    expect(otherwise).not.toHaveBeenCalled();
+    there = '4008:48';
+    await vi.advanceTimersByTimeAsync(LOOK_MS);
+    expect(machine.did).toEqual([`load m ${mirror('2 4008:16 64 4008:48 0')}`, 'resume --noflush m']);
+    expect(lines.at(-1)).toMatch(/^leg sda of m is back/);
+  });
+
+  it('keeps that leg while the other fails too, unseen by the kernel, and goes on when the other works', async () => {
+    const { machine, failover, failing } = setUp();
+    machine.letters = 'DA';
+    failing.add('sdb');
+    const both = new FakeMirror([leg(0), leg(1)]);
+    failover.suspect(both);
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect([machine.did, both.recorded.devices]).toEqual([[], [leg(0), leg(1)]]);
+    failing.clear();
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect(machine.did).toContain(`load m ${mirror('2 4008:16 64 254:9 0', '')}`);
+  });
+
+  it('takes no leg back while those in its table are dead', async () => {
+    const { machine, failover } = setUp(() => '4008:48', 'sdb');
+    failover.resumed(new FakeMirror([leg(1), leg(0, { staleSince: 1 })], 1));
+    await vi.advanceTimersByTimeAsync(5 * LOOK_MS);
+    expect(machine.did).toEqual([]);
+  });
+
+  it('is left alone where the log device does not take the record: it is tried again', async () => {
+    const { machine, failover } = setUp();
+    machine.letters = 'AD';
+    const held = new FakeMirror([leg(0), leg(1)]);
+    const record = vi.spyOn(held, 'record').mockResolvedValue(false);
+    failover.suspect(held);
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect(record.mock.calls.length).toBeGreaterThan(1);
+    expect(machine.did).toEqual([]);
+    record.mockRestore();
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect(machine.did).toContain('resume --noflush m');
+  });
+});
+
+it.each([
+  ['releases it', 1000, 0],
+  ['keeps it for ever', Number.POSITIVE_INFINITY, 1],
+])(
+  'a dead leg is recorded at once, and left later, where the holder of the lock %s',
+  async (_, ms, warnings) => {
+    const freeAt = performance.now() + ms;
+    const { machine, failover, lines } = setUp(undefined, '', () =>
+      performance.now() < freeAt ? null : () => {},
+    );
+    machine.letters = 'DA';
+    const held = new FakeMirror([leg(0), leg(1)]);
+    failover.suspect(held);
+    await vi.advanceTimersByTimeAsync(900);
+    expect([held.recorded.devices[0]?.staleSince, machine.did]).toEqual([expect.any(Number), []]);
+    await vi.advanceTimersByTimeAsync(30_000);
+    expect(machine.did).toContain('resume --noflush m');
+    expect(lines.filter((line) => line.includes('lslocks'))).toHaveLength(warnings);
+  },
+);
+
+describe('an fsync that a leg fails', () => {
+  it('is noticed by its event, and the end of a resync is not taken for one', async () => {
+    const watched = { isLive: true, isInSync: false, failed: vi.fn() };
+    const device = { name: 'm', events: 7 };
+    const poll = new EventPoll(watched);
+    await poll.start(async () => async () => device);
+    watched.isInSync = true;
+    for (const failures of [0, 1]) {
+      device.events++;
+      await vi.advanceTimersByTimeAsync(2 * POLL_MS);
+      expect(watched.failed).toHaveBeenCalledTimes(failures);
+    }
+    poll.close();
+    await vi.advanceTimersByTimeAsync(POLL_MS);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it('is not certain where the event may be a late one of the resync', async () => {
+    const device = { name: 'm', events: 7 };
+    const poll = new EventPoll({ isLive: true, isInSync: true, failed: () => {} });
+    await poll.start(async () => async () => device);
+    for (const isCertain of [false, true]) {
+      device.events++;
+      await poll.lookNow();
+      expect(poll.hasFailed).toBe(isCertain);
+    }
+    poll.close();
+  });
+
+  it('costs that leg its place, though the kernel calls it alive again', async () => {
+    const { failover, lines } = setUp(undefined, 'sda');
+    failover.suspect(new FakeMirror([leg(0), leg(1)]));
+    await vi.waitFor(() => expect(lines).toEqual([expect.stringMatching(/^LEG sda IS DEAD: m goes on/)]));
+  });
+});
+
+describe('a mirror that is resumed with a stale leg first', () => {
+  beforeEach(() => void vi.useRealTimers());
+  const staleFirst = (rightFirst: number | null) => ({
+    reason: 'sda lacks writes',
+    copies: false,
+    rightFirst,
+  });
+
+  it('is removed before anybody can open it, and made again with the right one first', async () => {
+    const { machine, failover, lines } = setUp();
+    await failover.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(1));
+    expect(machine.did).toEqual(['remove m']);
+    await vi.waitFor(() => expect(machine.did).toHaveLength(2));
+    expect(machine.did[1]).toBe(`create m ${mirror('2 4008:16 64 4008:0 0')}`);
+    expect(lines).toEqual([
+      expect.stringMatching(/^MIRROR m IS NOT STARTED AS ITS TABLE SAYS: sda lacks writes/),
+    ]);
+  });
+
+  it('gets the right table without a keeper too, where somebody has it open', async () => {
+    const machine = Object.assign(new Machine(), { isOpen: true });
+    const refusal = { uuid: 'LVM-m', why: 'sda lacks writes', rightFirst: 1 };
+    await stopStart({ ask: machine.run, act: machine.run }, pino({ level: 'silent' }), refusal);
+    await vi.waitFor(() => expect(machine.line).toBe(mirror('2 4008:16 64 4008:0 0')));
+  });
+
+  it('stays removed where no leg has the data, and gets the right table where somebody has it open', async () => {
+    const none = setUp();
+    await none.failover.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(null));
+    expect(none.machine.did).toEqual(['remove m']);
+    const open = setUp();
+    open.machine.isOpen = true;
+    await open.failover.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(1));
+    await vi.waitFor(() =>
+      expect(open.machine.did).toEqual([
+        'remove m',
+        `load m ${mirror('2 4008:16 64 4008:0 0')}`,
+        'resume --noflush m',
+      ]),
+    );
+  });
+});
+
+it.each([
+  ['acknowledges writes without it', true],
+  ['is told that a region could not be written, where that acknowledges the write', false],
+])('the log device names the dead leg before the kernel %s', async (_, holdsWrites) => {
+  vi.useRealTimers();
+  const A = log('LVM-m', 0x1000);
+  const device = new MemoryDevice(16);
+  device.surveyed = [leg(0), leg(1)].map((found) => ({
+    ...found,
+    deviceNumber: found.deviceNumber as string,
+    holdsWrites,
+  }));
+  const machine = new Machine();
+  const stale = () => readImageRecord(device.media)?.devices.map(({ staleSince }) => staleSince !== null);
+  const staleAtLoad: unknown[] = [];
+  machine.onLoad = () => staleAtLoad.push(stale());
+  const config = { cluster: { reload: 'dmsetup' } } as const;
+  const kernel = await Kernel.start({ '/dev/log': device }, config, { dmsetup: machine.run });
+  await kernel.resume(A, '16384 disk /dev/log 1024 nosync');
+  await new Promise((resolve) => setImmediate(resolve));
+  machine.letters = 'DA';
+  let letWrite = (): void => {};
+  const mayWrite = new Promise<void>((resolve) => {
+    letWrite = resolve;
+  });
+  device.beforeWrite = () => mayWrite;
+  const answer = kernel.ask(A, R.SET_REGION_SYNC, 3, 0);
+  if (holdsWrites) expect(errnoOf(await answer)).toBe(0);
+  else {
+    expect(await answer).toBeNull();
+    expect(stale()).toEqual([false, false]);
+  }
+  letWrite();
+  await vi.waitFor(() => expect(staleAtLoad).toEqual([[true, false]]));
+  expect(kernel.daemon.status().logs[0]?.legs).toMatchObject([
+    { name: 'sda', state: 'copying', staleSince: expect.stringMatching(/Z$/) },
+    { name: 'sdb', state: 'complete', staleSince: null },
+  ]);
+  await kernel.daemon.stop('test');
+});

@@ -1,0 +1,31 @@
+/** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
+
+export { withLogDevice } from './device.js';
+export {
+  hasDirectReads,
+  type InnerRole,
+  indirectLine,
+  innerName,
+  innerUuid,
+  isInnerUuid,
+  mirrorNameOf,
+  outerLine,
+  readsLine,
+  withDirectReads,
+} from './direct-reads.js';
+export { isNumber, mangledName, parseDevices } from './lines.js';
+export { dropStandIn, makeStandIn, STAND_IN_UUID, standInCommand, standInPath } from './mirror-legs.js';
+export {
+  acknowledgesWithout,
+  isClustered,
+  LOG_ARGUMENT_BYTES_MAX,
+  logArguments,
+  logDeviceOf,
+  withLegFirst,
+  withLogOn,
+  withoutSyncMode,
+} from './mirror-line.js';
+export { LEG_HEALTH_TEXTS } from './mirror-status.js';
+export { isLvmUuid, mapperUuidOf } from './owner.js';
+export { devicesOf, loadCommand, mirrorsOf, reloadTable, resumeCommand, uuidsOf } from './reload.js';
+export { systemProgramEnvironment, withoutUdevWait } from './run.js';

@@ -1,0 +1,176 @@
+/** Which legs a clustered mirror gets next, from what its nodes report. Pure. A string says why it gets none. */
+
+import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import {
+  keyOf,
+  type LegChangeRequest,
+  namesOf,
+  type Order,
+  type Report,
+  type SharedLeg,
+  type SharedLegs,
+} from './shared-legs.js';
+
+const has = (legs: readonly SharedLeg[], identity: string | null): boolean =>
+  legs.some((leg) => leg.identity === identity);
+
+/** Undefined: the node has not tried since the legs changed. */
+export const reachOf = (report: Report, legs: SharedLegs, { identity }: SharedLeg): boolean | undefined =>
+  report.key === keyOf(legs) ? report.reaches[identity] : undefined;
+
+/** With a leg first that has all data; null if there is none. */
+function completeFirst(used: readonly SharedLeg[]): SharedLeg[] | null {
+  const first = used.find(({ staleSince }) => staleSince === null);
+  return first === undefined ? null : [first, ...used.filter((leg) => leg !== first)];
+}
+
+/** Kernels may write some region on the first leg alone. `now`: seconds since 1970. */
+export function withFirstAhead(legs: SharedLegs, now: number): SharedLegs {
+  const used = legs.used.map((leg, i) =>
+    i > 0 && leg.staleSince === null ? { ...leg, staleSince: now, isNew: true } : leg,
+  );
+  return { ...legs, used };
+}
+
+export const isCopying = ({ used }: SharedLegs): boolean =>
+  used.some(({ staleSince }) => staleSince !== null);
+
+/** Some leg besides the first counts as complete. */
+export const trustsOthers = (legs: SharedLegs | null): boolean =>
+  legs?.used.slice(1).some(({ staleSince }) => staleSince === null) === true;
+
+export const withAllCopied = (legs: SharedLegs): SharedLegs => ({
+  ...legs,
+  used: legs.used.map((leg) => ({ ...leg, staleSince: null, isNew: false })),
+});
+
+/**
+ * Drops the legs that have failed on one node, or that most nodes cannot reach. Reports are not added up: two
+ * nodes may each have lost another leg. Null: no leg has failed.
+ */
+export function planDrop(
+  legs: SharedLegs,
+  reports: readonly Report[],
+  now: number,
+): SharedLegs | string | null {
+  const isOutOfReach = (leg: SharedLeg): boolean =>
+    2 * reports.filter((report) => reachOf(report, legs, leg) === false).length > reports.length;
+  const losses = [
+    ...reports.map(({ failed }) => legs.used.filter(({ identity }) => failed.includes(identity))),
+    legs.used.filter(isOutOfReach),
+  ].filter((dead) => dead.length > 0);
+  for (const dead of losses) {
+    const used = completeFirst(legs.used.filter((leg) => !dead.includes(leg)));
+    const gone = dead.map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
+    if (used !== null) return { used, missing: [...legs.missing, ...gone] };
+  }
+  return losses[0] === undefined
+    ? null
+    : `leg ${namesOf(losses[0])} has failed, and no other leg has all data`;
+}
+
+/** Some node has found that the disk with this leg's identity does not hold the mirror's data. */
+const isMismatch = (reports: readonly Report[], { identity }: SharedLeg): boolean =>
+  reports.some(({ mismatches }) => mismatches?.includes(identity));
+
+/** How many nodes could go on if this missing leg were taken back. */
+export function supportOf(
+  legs: SharedLegs,
+  leg: SharedLeg,
+  reports: readonly Report[],
+): 'all' | 'half' | 'few' {
+  const { length } = reports.filter(
+    (report) =>
+      reachOf(report, legs, leg) === true && legs.used.every((used) => reachOf(report, legs, used) !== false),
+  );
+  if (2 * length < reports.length || isMismatch(reports, leg)) return 'few';
+  return length === reports.length ? 'all' : 'half';
+}
+
+export const withLegsBack = (legs: SharedLegs, back: readonly SharedLeg[]): SharedLegs => ({
+  used: [...legs.used, ...back],
+  missing: legs.missing.filter(({ identity }) => !has(back, identity)),
+});
+
+function planFirst(legs: SharedLegs, identity: string): SharedLegs | string | null {
+  const first = legs.used.find((leg) => leg.identity === identity);
+  if (first === undefined) return 'the mirror does not use that leg';
+  if (first === legs.used[0]) return null;
+  if (first.staleSince !== null) return 'that leg lacks data: wait until the mirror is in sync';
+  return { ...legs, used: [first, ...legs.used.filter((leg) => leg !== first)] };
+}
+
+/** Null: the legs are as wished. A missing leg that is added comes back; any other is new. */
+export function planChange(legs: SharedLegs, wish: LegChangeRequest): SharedLegs | string | null {
+  if (wish.first !== undefined) return planFirst(legs, wish.first);
+  const { add, remove, force } = wish;
+  const isToAdd = add !== null && !has(legs.used, add.identity);
+  if (!isToAdd && !has([...legs.used, ...legs.missing], remove)) return null;
+  const [first, ...rest] = legs.used.filter(({ identity }) => identity !== remove);
+  if (first === undefined) return 'that is the only leg in use';
+  const used =
+    completeFirst([first, ...rest]) ??
+    (force ? [{ ...first, staleSince: null, isNew: false }, ...rest] : null);
+  if (used === null)
+    return 'no leg that would stay has all data: wait until the mirror is in sync, or give --lose-writes';
+  const missing = legs.missing.filter(({ identity }) => identity !== remove);
+  const added = isToAdd ? [missing.find(({ identity }) => identity === add.identity) ?? add] : [];
+  const next = withLegsBack({ used, missing }, added);
+  const count = next.used.length + next.missing.length;
+  return count < 2 || count > RECORD_LEGS_MAX ? `a mirror has 2 to ${RECORD_LEGS_MAX} legs` : next;
+}
+
+/** What has to be copied before `next` is in sync, beyond what has to be now. */
+export function copyOf(
+  before: SharedLegs,
+  next: SharedLegs,
+  reports: readonly Report[] = [],
+): 'all' | 'missed' | null {
+  const added = next.used.filter(({ identity }) => !has(before.used, identity));
+  if (added.length === 0) return null;
+  return added.every((leg) => has(before.missing, leg.identity) && !isMismatch(reports, leg))
+    ? 'missed'
+    : 'all';
+}
+
+/** The mirror could go on without the legs of these identities. */
+export const canSpare = ({ used }: SharedLegs, failed: readonly string[]): boolean =>
+  completeFirst(used.filter(({ identity }) => !failed.includes(identity))) !== null;
+
+/** The legs that have failed on some node, and can be spared. */
+export function dueToDrop(legs: SharedLegs, reports: readonly Report[]): SharedLeg[] {
+  const due = reports.flatMap(({ failed }) => (canSpare(legs, failed) ? failed : []));
+  return legs.used.filter(({ identity }) => due.includes(identity));
+}
+
+/** The first leg is about to be dropped. It may have lost its cache, so nothing is to be copied from it. */
+export function losesFirst(order: Order | null, reports: readonly Report[]): boolean {
+  if (order?.legs == null || order.off !== null) return false;
+  return dueToDrop(order.legs, reports)[0] === order.legs.used[0];
+}
+
+/* Whether the first leg may get writes that the others lack. It cannot be dropped then. Pure. */
+
+export interface AheadFacts {
+  /** Counts of regions in the shared state. */
+  readonly givenUp: number;
+  readonly work: number;
+  readonly order: Order | null;
+  readonly reports: readonly Report[];
+  /** The record may be outdated, or this node's kernel was answered by a daemon that followed no orders. */
+  readonly isUnsure: boolean;
+}
+
+/** Kernels can write given-up regions on all legs: each leg has all data, and each daemon does the same. */
+export function mayWriteAll({ order, reports, isUnsure }: AheadFacts): boolean {
+  if (order?.legs == null || order.off !== null || isUnsure) return false;
+  return !isCopying(order.legs) && reports.every(({ isAhead }) => isAhead === false);
+}
+
+/** A first leg that is ahead stays so until all is in sync. Without an order no kernel is let write it alone. */
+export function isFirstAhead(wasAhead: boolean, facts: AheadFacts): boolean {
+  const { givenUp, work, order, reports } = facts;
+  if (givenUp + work === 0) return false;
+  if (wasAhead || reports.some(({ isAhead }) => isAhead === true)) return true;
+  return givenUp > 0 && order !== null && !mayWriteAll(facts);
+}

@@ -1,0 +1,120 @@
+/** How all nodes agree to do without the image, and to believe it again (docs/cluster-log-device.md). Pure. */
+import * as z from 'zod';
+import { SharedLegs } from './shared-legs.js';
+
+/** What each node says. */
+export const OutageVote = z.object({
+  /** Only the writer says this. `current`: the image lacks nothing. `agreeing`, `memory`, `held`: it fails. */
+  image: z.enum(['current', 'agreeing', 'memory', 'held']).nullable(),
+  /** The identity of its log device. Empty: unknown. */
+  device: z.string(),
+  /** Why writes are `held`. */
+  why: z.string().nullable(),
+  /** The key of the legs with which this node would go on. */
+  offers: z.string().nullable(),
+  /** Those legs, for a daemon that has just started. */
+  legs: SharedLegs.nullable(),
+  /** Its file is on stable media, and stays until all nodes have granted its removal. */
+  promises: z.boolean(),
+  /** It wants to remove its file. Each request has a new name. */
+  asks: z.string().nullable(),
+  /** Requests that it has heard while it relied on no promise. */
+  grants: z.array(z.string()),
+});
+export type OutageVote = z.infer<typeof OutageVote>;
+
+export const NO_VOTE: OutageVote = {
+  image: null,
+  device: '',
+  why: null,
+  offers: null,
+  legs: null,
+  promises: false,
+  asks: null,
+  grants: [],
+};
+
+/** What a node that takes part in a ring with quorum knows at one moment. */
+export interface OutageView {
+  /** All nodes that could ever start the mirror. Null: unknown. */
+  readonly nodes: readonly number[] | null;
+  readonly writer: number;
+  /** The latest word of each member. */
+  readonly words: ReadonlyMap<number, OutageVote>;
+  /** The key of the mirror's legs. Null: they are unknown, or may be changing. */
+  readonly key: string | null;
+  /** `written`: by this process, and no removal has begun since. */
+  readonly file: 'none' | 'found' | 'written';
+}
+
+export interface OutageStep {
+  readonly word: Omit<OutageVote, 'image' | 'device' | 'why' | 'legs'>;
+  /** What to do with this node's file. */
+  readonly task: 'write' | 'remove' | null;
+  /** Why this node must not do without the image. Null: it may. */
+  readonly obstacle: string | null;
+}
+
+export const isLogFailing = (word: OutageVote | undefined): boolean =>
+  word?.image != null && word.image !== 'current';
+
+/**
+ * One node's part. Invariant: while any node is sealed, every node has its file. A node is sealed only by the
+ * latest word of each node, so after a grant only by a newer promise. That needs no order among senders.
+ */
+export class OutageAgreement {
+  readonly #newName: () => string;
+  #isNeeded = false;
+  /** The key under which all nodes have promised. It holds when some of them leave. */
+  #sealed: string | null = null;
+  #request: string | null = null;
+
+  constructor(newName: () => string) {
+    this.#newName = newName;
+  }
+
+  /** This node is out of the group, and may miss a change of legs. */
+  leave(): void {
+    this.#sealed = null;
+  }
+
+  step(view: OutageView): OutageStep {
+    const { nodes, words, key, file } = view;
+    const heard = [...words.values()];
+    const all = (test: (word: OutageVote) => boolean): boolean =>
+      nodes?.every((nodeId) => words.has(nodeId) && test(words.get(nodeId) as OutageVote)) === true;
+    const ofWriter = words.get(view.writer);
+    const isCurrent = ofWriter?.image === 'current';
+    this.#isNeeded = isLogFailing(ofWriter) || (this.#isNeeded && !isCurrent);
+
+    const offers = this.#isNeeded ? key : null;
+    const promises = offers !== null && file === 'written';
+    const isSealed = this.#sealed === offers || all((word) => word.promises && word.offers === offers);
+    this.#sealed = promises && isSealed ? offers : null;
+
+    this.#request = isCurrent && file !== 'none' ? (this.#request ?? this.#newName()) : null;
+    const asks = this.#request;
+    const grants = this.#isNeeded ? [] : heard.flatMap((word) => word.asks ?? []);
+    const step = { word: { offers, promises, asks, grants }, obstacle: this.#obstacle(view) };
+    // The writer speaks of its own log device, and a table may name another one.
+    const isOneDevice = new Set(heard.flatMap(({ device }) => device || [])).size <= 1;
+    if (asks !== null && isOneDevice && all((word) => word.grants.includes(asks)))
+      return { ...step, task: 'remove' };
+    // Where a node never takes part, a file could never be removed.
+    const isOfUse = heard.some((word) => word.promises) || all((word) => word.offers === offers);
+    return { ...step, task: offers !== null && !promises && isOfUse ? 'write' : null };
+  }
+
+  #obstacle({ nodes, words, key }: OutageView): string | null {
+    if (key === null) return 'the legs are changing or unknown, or clusterd does not look after them';
+    for (const [nodeId, { offers }] of words)
+      if (offers !== null && offers !== key) return `node ${nodeId} knows of other legs`;
+    if (this.#sealed !== null) return null;
+    if (nodes === null) return 'corosync-cmapctl does not tell which nodes the cluster has';
+    const away = nodes.find((nodeId) => words.get(nodeId)?.offers == null);
+    if (away !== undefined)
+      return `node ${away} would believe the outdated log: it is off, has not started the mirror, or its clusterd is older or does not look after legs`;
+    const late = nodes.filter((nodeId) => words.get(nodeId)?.promises !== true);
+    return `node ${late.join(', ')} has not noted in its stateDir that the log is outdated`;
+  }
+}

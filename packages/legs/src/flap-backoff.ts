@@ -1,0 +1,48 @@
+/**
+ * Decides when to look for a missing leg, and when to take it back. Each failure of a leg costs a copy and a
+ * short stall of writes. So the daemon waits longer after each failure. After {@link COMEBACKS_MAX} failures
+ * in a day it leaves the leg to the operator. Pure.
+ */
+
+/** How often the daemon looks for a missing leg. */
+export const LOOK_MS = 5000;
+/**
+ * After its second failure a leg must be present this long before the daemon takes it back. The next failure
+ * makes that four times as long.
+ */
+export const STEADY_MS = 60_000;
+export const RETURNS_MAX = 4;
+/** Failures before that are forgotten. */
+export const REMEMBERED_MS = 86_400_000;
+
+export interface FlapState {
+  /** When it failed, oldest first; milliseconds of a monotonic clock. */
+  readonly failedAt: readonly number[];
+  /** Since when it is there again without a break; null: it is away. */
+  readonly thereSince: number | null;
+}
+
+export const NO_FLAPS: FlapState = { failedAt: [], thereSince: null };
+
+export function legFailed({ failedAt }: FlapState, nowMs: number): FlapState {
+  const recent = failedAt.filter((at) => nowMs - at < REMEMBERED_MS);
+  return { failedAt: [...recent, nowMs].slice(-RETURNS_MAX), thereSince: null };
+}
+
+/**
+ * Decides after a look at the leg. `take`: take it back now. `given-up`: the leg is present, but failed too
+ * often.
+ */
+export function legSeen(
+  before: FlapState,
+  isThere: boolean,
+  nowMs: number,
+): { readonly next: FlapState; readonly verdict: 'take' | 'wait' | 'given-up' } {
+  if (!isThere) return { next: { ...before, thereSince: null }, verdict: 'wait' };
+  const thereSince = before.thereSince ?? nowMs;
+  const next = { ...before, thereSince };
+  const failures = before.failedAt.filter((at) => nowMs - at < REMEMBERED_MS).length;
+  if (failures >= RETURNS_MAX) return { next, verdict: 'given-up' };
+  const steadyMs = failures < 2 ? 0 : STEADY_MS * 4 ** (failures - 2);
+  return { next, verdict: nowMs - thereSince >= steadyMs ? 'take' : 'wait' };
+}

@@ -1,0 +1,59 @@
+/** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
+
+export {
+  type AheadFacts,
+  canSpare,
+  copyOf,
+  dueToDrop,
+  isCopying,
+  isFirstAhead,
+  losesFirst,
+  mayWriteAll,
+  planChange,
+  planDrop,
+  reachOf,
+  supportOf,
+  trustsOthers,
+  withAllCopied,
+  withFirstAhead,
+  withLegsBack,
+} from './cluster/leg-changes.js';
+export {
+  isLogFailing,
+  NO_VOTE,
+  OutageAgreement,
+  type OutageStep,
+  OutageVote,
+} from './cluster/outage-agreement.js';
+export { outdatedRefusal } from './cluster/outdated-start.js';
+export {
+  Identity,
+  keyOf,
+  type LegChangeRequest,
+  LegsNote,
+  namesOf,
+  type Order,
+  orderedKey,
+  type Report,
+  recordedOf,
+  type SharedLeg,
+  SharedLegs,
+  sharedOf,
+} from './cluster/shared-legs.js';
+export { LOOK_MS } from './flap-backoff.js';
+export { describes, type LossPlan, missingLegs, planLoss, type SeenLeg, withFailed } from './leg-loss.js';
+export { disbelief, legName, OUTDATED_LOG, UNREADABLE_LOG } from './messages.js';
+export {
+  BY_KERNEL,
+  decodeResync,
+  encodeResync,
+  FROM_FIRST_LEG,
+  failedLegsOf,
+  isDaemonCopying,
+  planResync,
+  ResyncMode,
+  type ResyncState,
+  suitsCopier,
+  withoutCopier,
+} from './resync-state.js';
+export { doubtStaleFirst, planStart } from './start-plan.js';

@@ -1,0 +1,103 @@
+/** Decides who copies a table's regions, from which legs, and what the kernel is told meanwhile. Pure. */
+import type { FoundLeg, ImageRecord, LogParameters, RecordedLeg } from '@dmlog/log';
+import { type ImageSubject, type LegIdentity, RECORD_LEGS_MAX } from '@dmlog/log/internal';
+
+/** Append only: the next daemon reads these numbers. */
+export const ResyncMode = {
+  /** The kernel copies. It writes a region that is out of sync to its first leg alone. */
+  KERNEL: 0,
+  /** The daemon copies. The record calls all legs but the first stale, so the kernel may take over. */
+  REBUILD: 1,
+  /** The daemon copies. The record calls all legs complete, so the kernel must write to all. */
+  RESYNC: 2,
+  /** A resync has failed. Nothing is copied any more, and the kernel is told that every region is in sync. */
+  HALTED: 3,
+} as const;
+export type ResyncMode = (typeof ResyncMode)[keyof typeof ResyncMode];
+
+export interface ResyncState {
+  readonly mode: ResyncMode;
+  /**
+   * Places in the table. While the daemon copies: of the sources, which had all acknowledged data when the
+   * table began. Afterwards: of the legs that have failed a write of the daemon.
+   */
+  readonly legs: readonly number[];
+}
+
+export const BY_KERNEL: ResyncState = { mode: ResyncMode.KERNEL, legs: [] };
+export const FROM_FIRST_LEG: ResyncState = { mode: ResyncMode.REBUILD, legs: [0] };
+
+/** Direct I/O needs whole pages on some disks. */
+const REGION_SECTORS_MIN = 8;
+/** 4 MiB. All I/O of the mirror waits while a region is copied for a read or a write. */
+const REGION_SECTORS_MAX = 8192;
+
+export const suitsCopier = ({ regionSizeSectors }: LogParameters): boolean =>
+  regionSizeSectors >= REGION_SECTORS_MIN && regionSizeSectors <= REGION_SECTORS_MAX;
+
+export const isDaemonCopying = ({ mode }: ResyncState): boolean =>
+  mode === ResyncMode.REBUILD || mode === ResyncMode.RESYNC;
+
+export const failedLegsOf = (state: ResyncState): readonly number[] =>
+  isDaemonCopying(state) ? [] : state.legs;
+
+/** The state in which the daemon copies no more, though regions are out of sync. */
+export function withoutCopier(state: ResyncState, failed: readonly number[] = []): ResyncState {
+  const isHalted = state.mode === ResyncMode.RESYNC || state.mode === ResyncMode.HALTED;
+  const legs = [...new Set([...failedLegsOf(state), ...failed])];
+  return { mode: isHalted ? ResyncMode.HALTED : ResyncMode.KERNEL, legs };
+}
+
+/**
+ * How a table with a disk log begins.
+ *
+ * @param record of the image. Null: it may not know of every write that a leg lacks.
+ * @param isBelieved the image's bits describe these legs.
+ */
+export function planResync(
+  record: ImageRecord | null,
+  subject: ImageSubject,
+  isBelieved: boolean,
+): ResyncState {
+  if (record?.tracksLegs !== true) return FROM_FIRST_LEG;
+  const { devices = [] } = subject;
+  const sources = devices.flatMap((leg, at) => (isComplete(leg, record, subject) ? at : []));
+  if (sources[0] !== 0) return FROM_FIRST_LEG;
+  if (isBelieved)
+    return {
+      mode: sources.length === devices.length ? ResyncMode.RESYNC : ResyncMode.REBUILD,
+      legs: sources,
+    };
+  // Unless legs were only added, the table may be the operator's word that a leg is wrong.
+  const isGrown = sources.length === record.inTable && devices.length > record.inTable;
+  return isGrown ? { mode: ResyncMode.REBUILD, legs: sources } : FROM_FIRST_LEG;
+}
+
+/** A disk is never taken for a complete leg by its place in the table: it could be an empty one. */
+function isComplete(
+  leg: FoundLeg & Pick<RecordedLeg, 'offsetSectors'>,
+  record: ImageRecord,
+  { legs, boot = null }: ImageSubject,
+): boolean {
+  const isSole = (all: readonly LegIdentity[]): boolean =>
+    all.filter((other) => other === leg.identity).length === 1;
+  const hasIdentity = leg.identity !== null && isSole(legs) && isSole(record.legs);
+  const isSame = ({ identity, deviceNumber, sequence }: RecordedLeg): boolean =>
+    hasIdentity
+      ? identity === leg.identity
+      : boot !== null &&
+        boot === record.boot &&
+        deviceNumber === leg.deviceNumber &&
+        sequence === leg.sequence;
+  const entry = record.devices.find(isSame);
+  return entry?.staleSince === null && entry.offsetSectors === leg.offsetSectors;
+}
+
+/** As `CoreLog.resyncNote` keeps it: the mode in two bits, then a bit for each leg. */
+export const encodeResync = ({ mode, legs }: ResyncState): number =>
+  legs.reduce((note, leg) => note | (4 << leg), mode as number);
+
+export function decodeResync(note: number): ResyncState {
+  const legs = Array.from({ length: RECORD_LEGS_MAX }, (_, leg) => leg);
+  return { mode: (note & 3) as ResyncMode, legs: legs.filter((leg) => (note & (4 << leg)) !== 0) };
+}

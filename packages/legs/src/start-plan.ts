@@ -1,0 +1,48 @@
+/** Decides whether a table may begin where no log device knows its legs. Pure. */
+
+import type { RecordedLegs } from '@dmlog/log';
+import {
+  type ImageDoubt,
+  type ImageSubject,
+  type LegOrder,
+  legsOfTable,
+  notedLegs,
+  orderLegs,
+} from '@dmlog/log/internal';
+import { describes } from './leg-loss.js';
+import { staleReason } from './messages.js';
+
+export type StartPlan =
+  | { readonly kind: 'refuse'; readonly doubt: Required<ImageDoubt> }
+  /** The legs must be on stable media before the first write. */
+  | { readonly kind: 'begin'; readonly legs: RecordedLegs };
+
+/**
+ * @param before what is known of the legs. Null: nothing, or the operator has overruled it with `sync`.
+ * @param isWhole all regions are in sync.
+ */
+export function planStart(before: RecordedLegs | null, subject: ImageSubject, isWhole: boolean): StartPlan {
+  const { devices = [], boot = null } = subject;
+  // The daemon before this one may have recorded a dead first leg, and ended before the next table.
+  if (subject.recordsResync === false && before?.boot === boot && describes(before, devices))
+    return { kind: 'begin', legs: before };
+  const order = orderLegs(before && notedLegs(before, devices), devices, boot);
+  if (order.order?.[0] !== 0) return { kind: 'refuse', doubt: doubtStaleFirst(devices, order) };
+  // A leg that is absent at a boot is missing. Nobody has removed it.
+  const hasStandIn = subject.hasStandIn === true || before?.boot !== boot;
+  const belief = { isOld: false, isBelieved: true, isWhole };
+  return { kind: 'begin', legs: legsOfTable(before, { ...subject, hasStandIn }, 'default', belief) };
+}
+
+/** Why a table must not begin whose first leg is not the first of `order`. */
+export function doubtStaleFirst(
+  devices: Required<ImageSubject>['devices'],
+  order: LegOrder,
+): Required<ImageDoubt> {
+  return {
+    reason: staleReason(devices, order),
+    copies: false,
+    rightFirst: order.order?.[0] ?? null,
+    areOthersComplete: order.standings.slice(1).every((standing) => standing === 'complete'),
+  };
+}

@@ -1,0 +1,194 @@
+import { describe, expect, it } from 'vitest';
+import {
+  type AheadFacts,
+  copyOf,
+  isFirstAhead,
+  losesFirst,
+  mayWriteAll,
+  planChange,
+  planDrop,
+  supportOf,
+  withFirstAhead,
+} from '../src/cluster/leg-changes.js';
+import {
+  keyOf,
+  type Order,
+  type Report,
+  recordedOf,
+  type SharedLeg,
+  type SharedLegs,
+  sharedOf,
+} from '../src/cluster/shared-legs.js';
+
+/** A capital letter is a leg with all data, a small one is stale. Missing legs follow the bar: `Ab|c`. */
+const legOf = (letter: string): SharedLeg => ({
+  identity: letter.toLowerCase(),
+  name: letter.toLowerCase(),
+  offsetSectors: 0,
+  staleSince: letter === letter.toLowerCase() ? 1 : null,
+  isNew: false,
+});
+
+function legsOf(text: string): SharedLegs {
+  const [used = '', missing = ''] = text.split('|');
+  return { used: [...used].map(legOf), missing: [...missing].map(legOf) };
+}
+
+function textOf(plan: SharedLegs | string | null): string | null {
+  if (plan === null || typeof plan === 'string') return plan;
+  const letters = (legs: SharedLeg[]) =>
+    legs.map(({ name, staleSince }) => (staleSince === null ? name.toUpperCase() : name)).join('');
+  return `${letters(plan.used)}|${letters(plan.missing)}`;
+}
+
+const reportOf = (legs: SharedLegs, failed: string, reaches: Report['reaches'] = {}): Report => ({
+  key: keyOf(legs),
+  failed: [...failed],
+  reaches,
+  halted: null,
+  foreign: null,
+  wish: null,
+});
+
+describe('failed legs', () => {
+  it.each([
+    ['AB', ['', ''], null],
+    ['AB', ['a', ''], 'B|a'],
+    ['AbC', ['a'], 'Cb|a'],
+    ['AB', ['b', 'a'], 'A|b'],
+    ['AB', ['ab', 'b'], 'A|b'],
+    ['Ab', ['a'], 'leg a has failed, and no other leg has all data'],
+    ['A|b', ['b'], null],
+  ])('%s, where nodes report %j: %s', (text, failed, next) => {
+    const legs = legsOf(text);
+    expect(
+      textOf(
+        planDrop(
+          legs,
+          failed.map((some) => reportOf(legs, some)),
+          7,
+        ),
+      ),
+    ).toBe(next);
+  });
+
+  it('keep a first leg that may be ahead of the others', () => {
+    const legs = withFirstAhead(legsOf('AB'), 7);
+    expect(planDrop(legs, [reportOf(legs, 'a')], 7)).toMatch('no other leg has all data');
+  });
+
+  it('include a leg that most nodes cannot reach, and none that half of them use', () => {
+    const legs = legsOf('AB');
+    const [aside, running] = [reportOf(legs, '', { b: false }), reportOf(legs, '')];
+    expect(planDrop(legs, [aside, running], 7)).toBeNull();
+    expect(textOf(planDrop(legs, [aside, aside, running], 7))).toBe('A|b');
+  });
+});
+
+it('a missing leg is supported by nodes that have reached it, and the others, since it was dropped', () => {
+  const legs = legsOf('A|b');
+  const good = reportOf(legs, '', { b: true });
+  const [outdated, aside] = [{ ...good, key: 'a,b' }, reportOf(legs, '', { a: false, b: true })];
+  const groups = [
+    [good, good],
+    [good, outdated],
+    [good, aside, outdated],
+  ];
+  expect(groups.map((reports) => supportOf(legs, legOf('b'), reports))).toEqual(['all', 'half', 'few']);
+});
+
+describe('a wish', () => {
+  const wishOf = (add: string, remove: string) => ({
+    add: add === '' ? null : legOf(add),
+    remove: remove || null,
+    force: false,
+  });
+
+  it.each([
+    ['A|b', 'c', 'b', 'Ac|', 'all'],
+    ['A|b', 'b', '', 'Ab|', 'missed'],
+    ['A|b', 'c', '', 'Ac|b', 'all'],
+    ['ABC', '', 'a', 'BC|', null],
+  ])('for %s to add "%s" and remove "%s" gives %s, and copies %s', (text, add, remove, next, copy) => {
+    const plan = planChange(legsOf(text), wishOf(add, remove)) as SharedLegs;
+    expect([textOf(plan), copyOf(legsOf(text), plan)]).toEqual([next, copy]);
+    expect(planChange(plan, wishOf(add, remove))).toBeNull();
+  });
+
+  it('gives up the only complete leg by force alone, and never the last leg', () => {
+    expect(planChange(legsOf('Ab'), wishOf('c', 'a'))).toMatch('--lose-writes');
+    expect(textOf(planChange(legsOf('Ab'), { ...wishOf('c', 'a'), force: true }))).toBe('Bc|');
+    expect(planChange(legsOf('A|b'), { ...wishOf('c', 'a'), force: true })).toMatch('only leg');
+    expect(planChange(legsOf('AB'), wishOf('', 'a'))).toMatch('2 to 9 legs');
+  });
+});
+
+it('nodes share no record in which two legs look alike', () => {
+  expect(textOf(sharedOf(recordedOf(legsOf('A|b'))))).toBe('A|b');
+  expect(sharedOf(recordedOf(legsOf('AA')))).toBeNull();
+});
+
+it.each([
+  ['ABC|d', 'c', 'CAB|d'],
+  ['Ab', 'a', null],
+  ['Ab', 'b', 'that leg lacks data: wait until the mirror is in sync'],
+  ['A|b', 'b', 'the mirror does not use that leg'],
+])('a repair of %s from %s: %s', (text, first, next) => {
+  expect(textOf(planChange(legsOf(text), { add: null, remove: null, force: false, first }))).toBe(next);
+});
+
+describe('the first leg', () => {
+  const orderOf = (text: string): Order => ({
+    ring: 1,
+    legs: legsOf(text),
+    off: null,
+    halt: null,
+    obstacle: null,
+    missed: 0,
+  });
+  const older = reportOf(legsOf('AB'), '');
+  const well: AheadFacts = {
+    givenUp: 1,
+    work: 0,
+    order: orderOf('AB|c'),
+    reports: [{ ...older, isAhead: false }],
+    isUnsure: false,
+  };
+
+  it.each<[string, Partial<AheadFacts>, boolean, boolean]>([
+    ['all legs in use are complete', {}, true, false],
+    ['there is no order', { order: null }, false, false],
+    ['a leg is being copied', { order: orderOf('ABc') }, false, true],
+    ['the legs are left to the operator', { order: { ...orderOf('AB'), off: 'why' } }, false, true],
+    ['a daemon is older', { reports: [older] }, false, true],
+    ['the record may be outdated', { isUnsure: true }, false, true],
+    ['another node says so', { givenUp: 0, work: 1, reports: [{ ...older, isAhead: true }] }, false, true],
+  ])('is ahead only where kernels may write it alone: %s', (_, change, writesAll, isAhead) => {
+    const facts = { ...well, ...change };
+    expect([mayWriteAll(facts), isFirstAhead(false, facts)]).toEqual([writesAll, isAhead]);
+  });
+
+  it('stays ahead until all is in sync', () => {
+    expect([1, 0].map((work) => isFirstAhead(true, { ...well, givenUp: 0, work }))).toEqual([true, false]);
+  });
+
+  it.each([
+    ['AB', 'a', true],
+    ['AB', 'b', false],
+    ['Ab', 'a', false],
+    ['AB', 'ab', false],
+  ])('of %s is no source when %s has failed: %s', (text, failed, isLost) => {
+    expect(losesFirst(orderOf(text), [reportOf(legsOf(text), failed)])).toBe(isLost);
+  });
+});
+
+it('a disk that has the identity of a missing leg, and not its data, is added only by a whole copy', () => {
+  const legs = legsOf('A|b');
+  const fit = reportOf(legs, '', { b: true });
+  const reports = [fit, { ...fit, mismatches: ['b'] }];
+  expect([supportOf(legs, legOf('b'), [fit, fit]), supportOf(legs, legOf('b'), reports)]).toEqual([
+    'all',
+    'few',
+  ]);
+  expect([copyOf(legs, legsOf('Ab'), [fit]), copyOf(legs, legsOf('Ab'), reports)]).toEqual(['missed', 'all']);
+});

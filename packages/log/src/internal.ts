@@ -1,0 +1,37 @@
+/** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
+
+export { countWithin } from './dirty-log.js';
+export { adoptBits, BITMAP_OFFSET, HEADER_BYTES, IMAGE_MAGIC, IMAGE_VERSION } from './image.js';
+export {
+  BOOT_BYTES,
+  LEG_IDENTITY_BYTES,
+  LEG_NAME_BYTES,
+  type LegIdentity,
+  RECORD_LEGS_MAX,
+  recordFault,
+} from './image-record.js';
+export {
+  type Belief,
+  believeOwn,
+  changeLegs,
+  describeImage,
+  type ImageDoubt,
+  type ImageRenewal,
+  type ImageSubject,
+  isCopying,
+  judgeRecord,
+  legsOfTable,
+  wholeLegs,
+} from './image-subject.js';
+export { keepValues, NOTES, NOTES_AT, readKeptValues } from './kept-record.js';
+export { LazyClearTimer } from './lazy-clear-timer.js';
+export { LazyClears } from './lazy-clears.js';
+export { findNote, isOutdated, type LegNote, type NotedMirror, notedLegs } from './leg-note.js';
+export { type LegOrder, matchLegs, orderLegs } from './leg-order.js';
+export { bodyBytes, CONTROL_BYTES, freshControl, KeptState, readRecord } from './log-memory.js';
+export { MarkAhead } from './mark-ahead.js';
+export { REGION_COUNT_MAX, REGION_SIZE_SECTORS_MIN } from './parameters.js';
+export { LOGS_MAX } from './registry.js';
+export { asksOfRegions, startsWork } from './request-kinds.js';
+export { change, SealedBitmap } from './sealed-bitmap.js';
+export { ShadowImage } from './shadow-image.js';

@@ -1,0 +1,102 @@
+/** Whether a device can serve a mirror without harm to its data. `--force` overrules none of it. Pure. */
+
+import { SECTOR_BYTES } from '@dmlog/base';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import type { TypedDevice } from '../devices/block-device.js';
+import { haveSameSignature, signaturesOf } from './leg-likeness.js';
+
+const refusal = (message: string): CommandFailure =>
+  new CommandFailure(ExitCode.USAGE, `${message}; nothing was changed`);
+
+/** The logical sector size of a mirror is the largest of its legs. */
+export const sectorBytesOf = (legs: readonly (TypedDevice | null)[]): number =>
+  Math.max(SECTOR_BYTES, ...legs.map((leg) => leg?.sectorBytes ?? 0));
+
+export const writeProtection = ({ word }: TypedDevice): string =>
+  `${word} is write-protected (blockdev --getro ${word})`;
+
+/** With a write-protected leg, dmsetup makes the whole mirror read-only. @throws CommandFailure */
+export function requireWritable(device: TypedDevice): void {
+  if (device.isReadOnly === true)
+    throw refusal(`${writeProtection(device)}: lift that, or name another device`);
+}
+
+/** What a live mirror asks of a new leg. */
+export interface MirrorShape {
+  readonly name: string;
+  readonly lengthSectors: number;
+  readonly sectorBytes: number;
+}
+
+/** @throws CommandFailure if the device is too small for a leg, or write-protected. */
+export function requireRoom(device: TypedDevice, { name, lengthSectors }: MirrorShape): void {
+  requireWritable(device);
+  const bytes = lengthSectors * SECTOR_BYTES;
+  if (device.sizeBytes < bytes)
+    throw refusal(`${device.word} has ${device.sizeBytes} bytes, too few for ${name} with ${bytes}`);
+}
+
+/** @throws CommandFailure if the device cannot become a leg of the live mirror. */
+export function requireFit(device: TypedDevice, mirror: MirrorShape): void {
+  requireRoom(device, mirror);
+  requireSectors(device, mirror.sectorBytes, mirror.name);
+}
+
+function requireSectors(device: TypedDevice, sectorBytes: number, owner: string): void {
+  if (sectorBytesOf([device]) <= sectorBytes) return;
+  throw refusal(
+    `${device.word} has logical sectors of ${device.sectorBytes} bytes, and ${owner} of ${sectorBytes}: the mirror would get the larger ones, and what is on it could become unusable. Name a disk with sectors of ${sectorBytes} bytes (lsblk -o NAME,LOG-SEC)`,
+  );
+}
+
+/** The two may be paths to one disk. If not, the log could not say which of them lacks data. */
+export function twinsRefusal(one: TypedDevice, other: TypedDevice): CommandFailure {
+  return refusal(
+    `${one.word} and ${other.word} have the same WWID, so dmlog cannot tell them apart. If they are two paths to one disk, name the multipath device. If an enclosure gives all disks one id, use logical volumes, or partitions that begin at different sectors`,
+  );
+}
+
+export const areTwins = (one: TypedDevice, other: TypedDevice): boolean =>
+  one.number !== other.number && one.leg?.identity != null && one.leg.identity === other.leg?.identity;
+
+/** A mirror that is to be made. */
+export interface NewMirror {
+  /** The first one holds the data. */
+  readonly legs: readonly TypedDevice[];
+  readonly lengthSectors: number;
+  readonly regionSectors: number;
+  /** The operator has given the length. */
+  readonly hasSize: boolean;
+}
+
+/** Checks legs that have not been this mirror before. @throws CommandFailure */
+export function requireDataKept(mirror: NewMirror): void {
+  const [first, ...others] = mirror.legs;
+  if (first === undefined) return;
+  const sectorBytes = sectorBytesOf(mirror.legs);
+  if (mirror.regionSectors * SECTOR_BYTES < sectorBytes)
+    throw refusal(`a leg has sectors of ${sectorBytes} bytes: give a --region-size of at least that`);
+  if (signaturesOf(first).length === 0) return;
+  // A copy has been a leg before, and the data was made on that mirror.
+  const fresh = others.filter((leg) => !haveSameSignature(first, leg));
+  for (const leg of fresh) requireSectors(leg, sectorBytesOf([first]), `the first leg, ${first.word},`);
+  requireLength(first, mirror, mirror.hasSize || fresh.length === 0);
+}
+
+/** @param isLengthMeant data of unknown size is taken to fit. */
+function requireLength(first: TypedDevice, { legs, lengthSectors }: NewMirror, isLengthMeant: boolean): void {
+  const bytes = lengthSectors * SECTOR_BYTES;
+  if (bytes >= first.sizeBytes) return;
+  const short = legs.find(({ sizeBytes }) => sizeBytes < bytes + SECTOR_BYTES);
+  const cut = `the mirror would have only ${bytes}${short === undefined ? '' : `, as ${short.word} has`}`;
+  for (const { what, extentBytes } of signaturesOf(first)) {
+    if (extentBytes !== undefined && extentBytes > bytes)
+      throw refusal(
+        `${first.word} holds ${what} of ${extentBytes} bytes, and ${cut}: its end would be cut off. Shrink it first, or make the mirror larger`,
+      );
+    if (extentBytes === undefined && !isLengthMeant)
+      throw refusal(
+        `${first.word} holds ${what} that may fill all its ${first.sizeBytes} bytes, and ${cut}. Name a larger leg; or, if nothing lies behind that, give --size ${lengthSectors}s`,
+      );
+  }
+}

@@ -1,0 +1,178 @@
+import type { MirrorLine } from '@dmlog/device-mapper';
+import { LOG_ARGUMENT_BYTES_MAX, logArguments } from '@dmlog/device-mapper/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { inUse, type TypedDevice } from '../devices/block-device.js';
+import { contentOn, haveSameSignature, type Likeness, signaturesOf } from './leg-likeness.js';
+
+/** What was typed for a mirror, judged before anything is written. All of it is pure. */
+
+/** DM_UUID_LEN without its NUL (linux/dm-ioctl.h). */
+const UUID_BYTES_MAX = 128;
+
+const refusal = (message: string): CommandFailure =>
+  new CommandFailure(ExitCode.USAGE, `${message}; nothing was made`);
+
+/**
+ * Checks a word for a table. The kernel splits tables at spaces and treats a backslash as an escape.
+ *
+ * @throws CommandFailure
+ */
+export function requireWord(word: string, what: string): void {
+  if (word === '') throw refusal(`${what} is empty: is a variable of your script not set?`);
+  if (/[\s\\\0]/.test(word))
+    throw refusal(`${what} ${JSON.stringify(word)}: spaces and backslashes cannot stand in a table`);
+}
+
+/** @throws CommandFailure */
+export function requireUuid(uuid: string): void {
+  requireWord(uuid, '--uuid');
+  const bytes = Buffer.byteLength(uuid);
+  if (bytes > UUID_BYTES_MAX) throw refusal(`--uuid has ${bytes} bytes, the kernel takes ${UUID_BYTES_MAX}`);
+}
+
+/**
+ * @throws CommandFailure if the log's arguments are too long for a reconnect. All I/O would then hang after a
+ *   restart of the daemon.
+ */
+export function requireShortArguments(line: Pick<MirrorLine, 'lengthSectors' | 'log'>): void {
+  if (line.log.kind !== 'userspace') return;
+  const text = logArguments(line);
+  const bytes = Buffer.byteLength(text);
+  if (bytes <= LOG_ARGUMENT_BYTES_MAX) return;
+  throw refusal(
+    `the log's arguments have ${bytes} bytes, the kernel can send ${LOG_ARGUMENT_BYTES_MAX}: name the log device by a shorter path, or by its number (lsblk -o NAME,MAJ:MIN)`,
+  );
+}
+
+/** The devices of a mirror that is to be made. */
+export interface MirrorDevices {
+  /** The first one holds the data. */
+  readonly legs: readonly TypedDevice[];
+  readonly log: TypedDevice | null;
+  /** What each further leg is to the first one. Absent: only their signatures tell. */
+  readonly likeness?: ReadonlyMap<TypedDevice, Likeness>;
+  /** The log names all these legs. */
+  readonly wereLegs?: boolean;
+}
+
+/** One device, or one below the other, in two places: no flag allows that. @throws CommandFailure */
+export function requireApart({ legs, log }: MirrorDevices, roles: readonly string[] = []): void {
+  const all = [
+    ...legs.map((device, i) => ({ device, role: roles[i] ?? `leg ${i + 1}` })),
+    ...(log === null ? [] : [{ device: log, role: 'the log' }]),
+  ];
+  for (const [i, one] of all.entries()) {
+    for (const other of all.slice(i + 1)) {
+      const places = `${one.role} (${one.device.word}) and ${other.role} (${other.device.word})`;
+      if (one.device.number === other.device.number)
+        throw refusal(`${places} are the same device, ${one.device.number}: each needs one of its own`);
+      const isShared =
+        one.device.below.includes(other.device.number) || other.device.below.includes(one.device.number);
+      if (isShared) throw refusal(`${places} overlap: one lies on the other`);
+    }
+  }
+}
+
+const holdsLog = (device: TypedDevice | null | undefined): boolean => contentOn(device).isLog;
+const namesOf = (device: TypedDevice | null | undefined): string[] => [
+  ...new Set(signaturesOf(device).map(({ what }) => what)),
+];
+
+/**
+ * Whether this leg is a copy of the first leg, as the legs of an earlier mirror are. A failing leg counts as
+ * a copy: the mirror has to come up without it, and nothing can be copied from it.
+ */
+function isCopy({ legs: [first], likeness, wereLegs }: MirrorDevices, leg: TypedDevice): boolean {
+  if (first === undefined || first.content === 'unreadable' || leg.content === 'unreadable') return true;
+  const found = likeness?.get(leg) ?? 'unknown';
+  if (found !== 'unknown') return found === 'copy';
+  if (haveSameSignature(first, leg)) return true;
+  // After a crash the legs may differ at their ends. Then only the log vouches for a format without an id.
+  const hasNoId = [first, leg].flatMap(signaturesOf).every(({ id }) => id === '');
+  return (
+    wereLegs === true && hasNoId && namesOf(first).length > 0 && namesOf(first).join() === namesOf(leg).join()
+  );
+}
+
+/** Finds a leg that is no copy of the first leg. Null if there is none, or if nothing tells. */
+function legThatDiffers(devices: MirrorDevices): TypedDevice | null {
+  const [first, ...others] = devices.legs;
+  const tells = (leg: TypedDevice): boolean =>
+    signaturesOf(first).length + signaturesOf(leg).length > 0 ||
+    (devices.likeness?.get(leg) ?? 'unknown') !== 'unknown';
+  return others.find((leg) => tells(leg) && !isCopy(devices, leg)) ?? null;
+}
+
+/**
+ * Finds a leg that is no copy of the first leg, although the image may call them equal. Such an image was
+ * written for other legs.
+ */
+export const legThatLogMistakes = (devices: MirrorDevices): TypedDevice | null =>
+  holdsLog(devices.log) ? legThatDiffers(devices) : null;
+
+/**
+ * Checks the claim of `nosync`.
+ *
+ * @throws CommandFailure if a leg is visibly no copy. The kernel would never copy it.
+ */
+export function requireCopies(devices: MirrorDevices): void {
+  const leg = legThatDiffers(devices);
+  if (leg === null) return;
+  throw refusal(
+    `leg ${leg.word} is no copy of the first leg, and with --sync nosync it would never become one: leave that out, or give --force`,
+  );
+}
+
+/** What a mirror would destroy on its devices, one sentence each. Empty: nothing. */
+function whatIsLost(devices: MirrorDevices): string[] {
+  const { legs, log, likeness } = devices;
+  const [first, ...others] = legs;
+  const lost = [...legs, ...(log === null ? [] : [log])].flatMap(({ word, holders }) =>
+    holders.length === 0 ? [] : [`${word} is in use by ${holders.join(', ')}`],
+  );
+  for (const leg of others) {
+    if (isCopy(devices, leg)) continue;
+    if (holdsLog(leg) && !holdsLog(first))
+      lost.push(`leg ${leg.word} holds a dirty log: the first leg would be copied over it`);
+    const names = namesOf(leg);
+    const found = likeness?.get(leg);
+    if (names.length === 0 && (found === 'other' || found === 'reference-blank')) names.push('data');
+    if (names.length > 0)
+      lost.push(
+        `leg ${leg.word} holds ${names.join(' and ')}, and not that of the first leg, which would be copied over it`,
+      );
+  }
+  const names = namesOf(log);
+  if (log !== null && names.length > 0)
+    lost.push(`log device ${log.word} holds ${names.join(' and ')}: the log would overwrite it`);
+  return lost;
+}
+
+/** @param isDeclared `up` asks, which has no flag to overwrite foreign data. @throws CommandFailure */
+export function requireNothingLost(devices: MirrorDevices, isDeclared: boolean): void {
+  const lost = whatIsLost(devices);
+  const way = isDeclared
+    ? 'Unplug a disk that is no leg, or correct the declaration. To overwrite it, make the mirror once with dmlogctl mirror create … --sync sync --force'
+    : '--force goes on all the same';
+  if (lost.length > 0) throw refusal(`${lost.join('; ')}. Look at it with lsblk -f. ${way}`);
+}
+
+/**
+ * Checks a new leg or log device of the live mirror `name`. It will be overwritten.
+ *
+ * @throws CommandFailure if the device has a signature.
+ */
+export function requireEmpty(device: TypedDevice, name: string): void {
+  const { word, holders, content } = device;
+  if (holders.length > 0) throw refusal(`${word} is in use by ${holders.join(', ')}`);
+  if (device.isClaimed === true) throw inUse(device);
+  if (content === 'unreadable') throw refusal(`${word} cannot be read: name a device that works`);
+  if (content === 'forbidden')
+    throw new CommandFailure(ExitCode.NO_RIGHTS, `you may not read ${word}: run this as root`);
+  const names = namesOf(device);
+  if (holdsLog(device)) names.push('a dirty log');
+  if (names.length > 0)
+    throw refusal(
+      `${word} holds ${names.join(' and ')}, and the data of ${name} would be copied over it. Look at it with lsblk -f; --force goes on all the same`,
+    );
+}

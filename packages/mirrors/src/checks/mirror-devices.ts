@@ -1,0 +1,191 @@
+/** Looks at the devices of a mirror that is to be made, and refuses those that would lose data. */
+
+import { currentBoot } from '@dmlog/block-device/internal';
+import { LOG_IN_MEMORY } from '@dmlog/control/internal';
+import { matchOf } from '@dmlog/legs';
+import { UNREADABLE_LOG } from '@dmlog/legs/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { inUse, lookAtDevice, lookAtLeg, type TypedDevice } from '../devices/block-device.js';
+import type { FindingsBlock } from '../devices/log-findings.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { refuseBareLegs, requireChoice, sharedFindingsOf } from './bare-legs.js';
+import { completeLegFirst, unsafeStart } from './complete-leg.js';
+import { areTwins, requireWritable, twinsRefusal } from './device-fit.js';
+import { type KnownLegs, knowledgeOf } from './known-legs.js';
+import { type Likeness, likenessOf } from './leg-likeness.js';
+import {
+  legThatLogMistakes,
+  type MirrorDevices,
+  requireApart,
+  requireCopies,
+  requireNothingLost,
+} from './mirror-checks.js';
+import { sharedLegs } from './shared-start.js';
+
+/** In the place of a leg or of the log device: the mirror begins without it. */
+export const MISSING = 'missing';
+
+export interface DeviceFlags {
+  readonly leg: readonly string[];
+  /** Absent: a log in memory. */
+  readonly log?: string;
+  readonly uuid?: string;
+  readonly sync?: 'sync' | 'nosync';
+  readonly clustered?: boolean;
+  /** The mirror has more legs, which are not there. */
+  readonly lacksLeg?: boolean;
+  /** Overwrite existing data on the devices. */
+  readonly force?: boolean;
+  /** `up` makes the mirror, whose `--force` overwrites no foreign data. */
+  readonly isDeclared?: boolean;
+  readonly dryRun?: boolean;
+}
+
+export interface CheckedDevices extends MirrorDevices {
+  /** What the log says of the mirror, if it was made of these legs before. */
+  readonly before: KnownLegs | null;
+  /** The log device is known to have failed. */
+  readonly hasLogFailed: boolean;
+  /** A leg that the log takes for a copy of the first one, and that is none. */
+  readonly mistaken: TypedDevice | null;
+  /** The legs are those that the log device of a clustered mirror names. */
+  readonly isShared: boolean;
+  /** The findings on the log device that this start settles with `sync`. */
+  readonly findings: readonly FindingsBlock[];
+}
+
+/** The legs come in the order of the table. @throws CommandFailure */
+export async function checkedDevices(
+  name: string,
+  flags: DeviceFlags,
+  environment: MirrorEnvironment,
+): Promise<CheckedDevices> {
+  const { error } = environment;
+  const mirror = { name, uuid: flags.uuid };
+  const isClustered = flags.clustered === true;
+  const legs: TypedDevice[] = [];
+  for (const word of flags.leg) legs.push(await lookAtLeg(word, environment));
+  const { note } = await knowledgeOf(mirror, legs, null, environment);
+  const hasLogFailed = note?.failedLog !== undefined && !isClustered;
+  const log = await lookAtLog(flags, hasLogFailed, environment.lookAtDevice ?? lookAtDevice);
+  const knowledge = await knowledgeOf(mirror, legs, log, environment);
+  const typed = { legs, log };
+  requireApart(typed);
+  const start = {
+    ...{ ...mirror, ...typed, ...knowledge, isClustered, hasLog: flags.log !== undefined },
+    ...{ isDeclared: flags.isDeclared === true, isDryRun: flags.dryRun === true },
+  };
+  // `--force` accepts a leg that another device-mapper device holds.
+  if (flags.force !== true || legs.some(({ isClaimed }) => isClaimed === true))
+    await refuseBareLegs(start, environment);
+  for (const leg of legs) if (leg.isClaimed === true) throw inUse(leg);
+  if (flags.sync !== 'sync') await requireChoice(start, environment);
+  const findings = flags.sync === 'sync' ? await sharedFindingsOf(start, environment) : [];
+  const all = log === null ? legs : [...legs, log];
+  for (const device of all) requireWritable(device);
+  requireOwnIds(all, knowledge.known);
+  const lacksLeg = flags.lacksLeg === true || legs.length === 1;
+  const shared = isClustered && flags.sync === undefined ? sharedLegs(typed, lacksLeg) : null;
+  const ordered =
+    shared ?? (flags.sync !== undefined || isClustered ? legs : completeLegFirst(legs, knowledge));
+  if (shared === null && ordered[0] !== legs[0])
+    error(`dmlogctl: ${ordered[0]?.word} comes first: the other legs lack data\n`);
+  tellUnread(typed, flags, environment);
+  const isCompared = flags.sync === undefined && knowledge.record !== null;
+  const before = isOf(knowledge.known, ordered) ? knowledge.known : null;
+  const devices = {
+    legs: ordered,
+    log,
+    wereLegs: before !== null,
+    likeness: await likenessOfLegs(ordered, isCompared ? log : null, environment),
+  };
+  if (flags.force !== true) {
+    requireNothingLost(devices, flags.isDeclared === true);
+    if (flags.sync === 'nosync') requireCopies(devices);
+  }
+  if (log === null && flags.log !== undefined)
+    error(`dmlogctl: ${name} begins without its log device: ${LOG_IN_MEMORY}\n`);
+  // Its holder may have written a leg that `--force` accepts.
+  const isHeld = knowledge.record !== null && legs.some(({ holders }) => holders.length > 0);
+  const mistaken =
+    legThatLogMistakes(devices) ??
+    unrecordedLeg(ordered, knowledge.record) ??
+    (isHeld ? (ordered[1] ?? null) : null);
+  return { ...devices, before, hasLogFailed, mistaken, findings, isShared: shared !== null };
+}
+
+const isIn = (known: KnownLegs, { leg }: TypedDevice): boolean =>
+  leg !== undefined && matchOf(known, leg, currentBoot()) !== 'none';
+
+const isOf = (known: KnownLegs | null, legs: readonly TypedDevice[]): boolean =>
+  known !== null && legs.every((leg) => isIn(known, leg));
+
+/**
+ * A disk without an id that takes the place of another one. It may be a leg that was replaced earlier, and
+ * differ in a few regions only, which the daemon's samples would miss.
+ */
+function unrecordedLeg(
+  [first, ...others]: readonly TypedDevice[],
+  record: KnownLegs | null,
+): TypedDevice | null {
+  if (record === null || first === undefined || !isIn(record, first)) return null;
+  if (record.devices.some(({ staleSince }) => staleSince !== null)) return null;
+  return others.find((device) => device.leg?.identity === null && !isIn(record, device)) ?? null;
+}
+
+/** A mirror that was made of twins before still starts. @throws CommandFailure */
+function requireOwnIds(devices: readonly TypedDevice[], known: KnownLegs | null): void {
+  for (const [i, one] of devices.entries()) {
+    const other = devices.slice(i + 1).find((device) => areTwins(one, device));
+    if (other === undefined) continue;
+    const legsOfId = known?.legs.filter((identity) => identity === one.leg?.identity).length ?? 0;
+    const isLog = typeof other.content === 'object' && other.content.record !== undefined;
+    if (legsOfId < (isLog ? 1 : 2)) throw twinsRefusal(one, other);
+  }
+}
+
+async function likenessOfLegs(
+  [first, ...others]: readonly TypedDevice[],
+  log: TypedDevice | null,
+  environment: MirrorEnvironment,
+): Promise<Map<TypedDevice, Likeness>> {
+  const likeness = new Map<TypedDevice, Likeness>();
+  if (first === undefined) return likeness;
+  for (const leg of others)
+    likeness.set(leg, leg === first ? 'copy' : await likenessOf(first, leg, log, environment));
+  return likeness;
+}
+
+/** @throws CommandFailure if the user may not read a device. */
+function tellUnread(
+  { legs, log }: MirrorDevices,
+  { dryRun }: DeviceFlags,
+  { error }: MirrorEnvironment,
+): void {
+  const all = log === null ? legs : [...legs, log];
+  const unread = all.filter(({ content }) => content === 'forbidden').map(({ word }) => word);
+  if (unread.length > 0) {
+    const what = `you may not read ${unread.join(', ')}, so nobody knows what would be overwritten`;
+    if (dryRun !== true) throw new CommandFailure(ExitCode.NO_RIGHTS, `${what}: run this as root`);
+    error(`dmlogctl: ${what}: as root, this command would look\n`);
+  }
+  for (const device of all) {
+    const then = device === log ? 'nothing is taken to be in sync' : 'the mirror begins without it';
+    if (device.content === 'unreadable') error(`dmlogctl: ${device.word} cannot be read: ${then}\n`);
+  }
+}
+
+/** The log device. Null: the mirror has none, or begins without it. */
+async function lookAtLog(
+  { log: word, sync, clustered }: DeviceFlags,
+  hasFailed: boolean,
+  look: (word: string) => Promise<TypedDevice>,
+): Promise<TypedDevice | null> {
+  if (word === undefined) return null;
+  if (clustered === true) return look(word);
+  const log = word === MISSING ? null : await (hasFailed ? look(word).catch(() => null) : look(word));
+  if (log !== null && log.content !== 'unreadable' && !(hasFailed && log.isReadOnly === true)) return log;
+  if (hasFailed) return null;
+  if (sync === undefined) throw unsafeStart(UNREADABLE_LOG);
+  return log;
+}

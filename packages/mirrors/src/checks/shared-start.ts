@@ -1,0 +1,130 @@
+/** How a clustered mirror begins: with the legs that its log device names, as on all other nodes. */
+
+import { sleep } from '@dmlog/base';
+import { currentBoot } from '@dmlog/block-device/internal';
+import type { Connection } from '@dmlog/control';
+import { knowsRegions } from '@dmlog/control/internal';
+import { staleReason } from '@dmlog/legs';
+import type { ImageRecord } from '@dmlog/log';
+import { orderLegs } from '@dmlog/log/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import type { TypedDevice } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { hasMirror, linesOf, logHolderOf } from '../tables/live-table.js';
+import { unsafeStart } from './complete-leg.js';
+import type { MirrorDevices } from './mirror-checks.js';
+
+/** clusterd makes a mirror again within this time, if its table had other legs than the group's. */
+const REMADE_MS_MAX = 5000;
+const JOINED_MS_MAX = 60_000;
+const POLL_MS = 200;
+
+/** Whether all nodes can tell the recorded legs apart. */
+export const namesEachLeg = (record: ImageRecord | null): record is ImageRecord =>
+  record !== null && record.legs.length > 0 && !record.legs.includes(null);
+
+/**
+ * The legs for the table, in the recorded order. If a leg is missing, the last is named twice in its place.
+ * Null: the log device does not know these legs, or the operator has left one out.
+ *
+ * @param lacksLeg the operator has named a leg as missing.
+ * @throws CommandFailure if no leg has all data.
+ */
+export function sharedLegs({ legs, log }: MirrorDevices, lacksLeg: boolean): TypedDevice[] | null {
+  const record = typeof log?.content === 'object' ? (log.content.record ?? null) : null;
+  if (!namesEachLeg(record) || legs.some(({ leg }) => !record.legs.includes(leg?.identity ?? null)))
+    return null;
+  if (!lacksLeg && legs.length < record.legs.length) return null;
+  const alive = legs.filter(({ content }) => content !== 'unreadable');
+  const used = record.legs
+    .slice(0, record.inTable)
+    .flatMap((identity) => alive.find(({ leg }) => leg?.identity === identity) ?? []);
+  const known = (devices: readonly TypedDevice[]) => devices.flatMap(({ leg }) => leg ?? []);
+  const ordered = orderLegs(record, known(used), currentBoot()).order?.flatMap((i) => used[i] ?? []) ?? [];
+  if (ordered.length === 0)
+    throw unsafeStart(staleReason(known(alive), orderLegs(record, known(alive), currentBoot())));
+  return ordered.length === 1 || ordered.length < record.inTable
+    ? [...ordered, ...ordered.slice(-1)]
+    : ordered;
+}
+
+/** @throws CommandFailure unless the daemon keeps a table without some leg away from nodes that use it. */
+export async function requireGuard(name: string, connection: Connection): Promise<void> {
+  if ((await connection.status()).status.tendsSharedLegs === true) return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} was not started: it lacks a leg, and this daemon does not look after the legs of clustered mirrors (deadLegs, cluster.reload). Bring the leg back`,
+  );
+}
+
+/** @throws CommandFailure if clusterd has removed the mirror that was just made. */
+export async function requireAdmitted(name: string, environment: MirrorEnvironment): Promise<void> {
+  if (await comesUp(name, environment)) return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} was not started: the other nodes use a leg that this node cannot reach; clusterd's log names it. Repair the path, and try again`,
+  );
+}
+
+/** A node that joins a live log takes the group's state, so its `sync` copies nothing. */
+const notFounder = (name: string, why: string): CommandFailure =>
+  new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} was not started: ${why}, so no leg would be copied. Take it down on all nodes, and start it here first`,
+  );
+
+/** @throws CommandFailure if corosync knows of a node that has the mirror. */
+export async function requireUnserved(
+  name: string,
+  uuid: string,
+  { isLogServed }: MirrorEnvironment,
+): Promise<void> {
+  if ((await isLogServed?.(uuid)) === true) throw notFounder(name, 'another node has it');
+}
+
+/**
+ * After the start, because another node may have begun at the same time.
+ *
+ * @throws CommandFailure if other nodes have the mirror. It is removed here again.
+ */
+export async function requireFounder(
+  name: string,
+  uuid: string,
+  connection: Connection,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const others = await otherMembers(uuid, connection, environment);
+  if (others?.length === 0) return;
+  // clusterd may have removed the device, and be about to make it again with the group's legs.
+  if (await comesUp(name, environment))
+    await environment.dmsetup(['remove', '--retry', await logHolderOf(name, environment)]);
+  throw notFounder(
+    name,
+    others === null ? 'its log has not joined the cluster' : `node ${others.join(', ')} has it`,
+  );
+}
+
+async function comesUp(name: string, environment: MirrorEnvironment): Promise<boolean> {
+  for (let waited = 0; waited <= REMADE_MS_MAX; waited += POLL_MS) {
+    if (hasMirror((await linesOf(name, environment)) ?? [])) return true;
+    await sleep(POLL_MS, { signal: environment.signal });
+  }
+  return false;
+}
+
+/** Null: the log does not take part in time. clusterd may be making the mirror again, with the group's legs. */
+async function otherMembers(
+  uuid: string,
+  connection: Connection,
+  { signal }: MirrorEnvironment,
+): Promise<number[] | null> {
+  for (const until = performance.now() + JOINED_MS_MAX; performance.now() < until && !signal.aborted; ) {
+    const { logs } = (await connection.status()).status;
+    const { cluster } =
+      logs.find((log) => log.uuid === uuid && log.state === 'live' && knowsRegions(log)) ?? {};
+    if (cluster !== undefined)
+      return cluster.members.map(({ nodeId }) => nodeId).filter((id) => id !== cluster.nodeId);
+    await sleep(POLL_MS, { signal });
+  }
+  return null;
+}

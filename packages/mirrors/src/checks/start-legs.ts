@@ -1,0 +1,142 @@
+/** Which of the devices that were found for a declared mirror it may begin with, and which comes first. */
+
+import { currentBoot } from '@dmlog/block-device/internal';
+import { type LegMatch, matchOf } from '@dmlog/legs';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import type { Declaration } from '../declarations/schema.js';
+import { lookAtLeg, type TypedDevice } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { allDevicesOf, type DeclaredDevices } from './declared-legs.js';
+import { writeProtection } from './device-fit.js';
+import { contentOn, haveSameSignature, isFalseReturn, likenessOf, signaturesOf } from './leg-likeness.js';
+
+/** Takes devices for missing that have a leg's id, and cannot be that leg. Says so on standard error. */
+export async function withoutUnfitLegs(
+  { name, legs: words }: Declaration,
+  found: DeclaredDevices,
+  environment: MirrorEnvironment,
+): Promise<DeclaredDevices> {
+  const unfit = await unfitLegs(name, found, environment);
+  for (const why of unfit.values()) environment.error(`dmlogctl: ${why}\n`);
+  const legs = found.legs.map((leg) => (leg !== null && unfit.has(leg) ? null : leg));
+  return {
+    ...found,
+    legs,
+    missing: [...found.missing, ...words.filter((_, i) => legs[i] !== found.legs[i])],
+  };
+}
+
+async function unfitLegs(
+  name: string,
+  { legs, named, log, known }: DeclaredDevices,
+  environment: MirrorEnvironment,
+): Promise<Map<TypedDevice, string>> {
+  const unfit = new Map<TypedDevice, string>();
+  const there = legs.filter((leg) => leg !== null);
+  if (known === null) return unfit;
+  const isNamed = (leg: TypedDevice): boolean => named.includes(leg);
+  const disown = (device: TypedDevice): void => {
+    const word = isNamed(device) ? device.word : `${device.leg?.name} (${device.number})`;
+    // Only its name says that a disk without an id is a leg. It is copied whole, or refused.
+    if (device.leg?.identity == null) return;
+    unfit.set(
+      device,
+      `${word} has the id of a leg of ${name}, but not its data, and is left alone; if it is to be a leg: dmlogctl leg replace ${name} <old> <new>`,
+    );
+  };
+  const complete = known.devices
+    .filter(({ staleSince }) => staleSince === null)
+    .map(({ identity }) => identity);
+  const source = there.find(
+    ({ leg, content }) => typeof content === 'object' && complete.includes(leg?.identity ?? ''),
+  );
+  for (const leg of there)
+    if (
+      source !== undefined &&
+      typeof leg.content === 'object' &&
+      (await isFalseReturn(source, leg, log, environment))
+    )
+      disown(leg);
+  const left = there.filter((leg) => !unfit.has(leg));
+  const reference = left.find(isNamed) ?? left[0];
+  if (reference === undefined) return unfit;
+  for (const leg of left.filter((other) => other !== reference)) {
+    const likeness = await likenessOf(reference, leg, log, environment);
+    const isForeign = likeness === 'other' || (likeness === 'unknown' && signaturesOf(leg).length > 0);
+    if (likeness === 'reference-blank') disown(reference);
+    else if (likeness === 'blank' || (isForeign && isNamed(reference) && !isNamed(leg))) disown(leg);
+  }
+  if (there.length === 1 && !isNamed(reference) && isZeros(reference)) disown(reference);
+  for (const leg of there)
+    if (leg.isReadOnly === true) unfit.set(leg, `${writeProtection(leg)}, and cannot be a leg of ${name}`);
+  return unfit;
+}
+
+const isZeros = (device: TypedDevice): boolean =>
+  typeof device.content === 'object' &&
+  contentOn(device).digest === undefined &&
+  signaturesOf(device).length === 0;
+
+const MATCHES: readonly LegMatch[] = ['certain', 'by-name', 'none'];
+
+/**
+ * The legs that are there, those that the log knows best first. If some leg is stale, the record of stale
+ * legs decides instead. The nodes of a cluster have other names for a disk, and must agree on the order.
+ */
+export function knownLegsFirst({ clustered }: Declaration, { legs, known }: DeclaredDevices): TypedDevice[] {
+  const there = legs.filter((leg) => leg !== null);
+  if (known === null || clustered === true || known.devices.some(({ staleSince }) => staleSince !== null))
+    return there;
+  const rank = ({ leg }: TypedDevice): number =>
+    leg === undefined ? 0 : MATCHES.indexOf(matchOf(known, leg, currentBoot()));
+  return there.sort((a, b) => rank(a) - rank(b));
+}
+
+/**
+ * Says why none of the devices may come first, if the log knows none of them. Disks without an id may all
+ * have new names after a boot. They are accepted if all are there, and no copy of them has a recorded name.
+ */
+export async function whyNoLegIsKnown(
+  { legs, known }: DeclaredDevices,
+  environment: MirrorEnvironment,
+): Promise<string | null> {
+  const there = legs.filter((leg) => leg !== null);
+  const [first] = there;
+  if (known === null || known.devices.length === 0 || first === undefined) return null;
+  if (there.some(({ leg }) => leg === undefined || matchOf(known, leg, currentBoot()) !== 'none'))
+    return null;
+  const why = `the log is of the legs ${known.devices.map(({ name }) => name).join(' and ')}, and does not know ${there.map(({ word }) => word).join(' or ')}`;
+  if (there.length < legs.length) return why;
+  for (const device of await allDevicesOf(environment)) {
+    if (matchOf(known, device, currentBoot()) === 'none') continue;
+    const namesake = await lookAtLeg(device.deviceNumber ?? '', environment).catch(() => null);
+    if (namesake !== null && (signaturesOf(first).length === 0 || haveSameSignature(first, namesake)))
+      return why;
+  }
+  return null;
+}
+
+/** The leg that `--from` names. @throws CommandFailure if the mirror cannot begin with it. */
+export async function chosenSource(
+  { name, log, clustered }: Declaration,
+  found: DeclaredDevices,
+  word: string,
+  environment: MirrorEnvironment,
+): Promise<TypedDevice> {
+  const refusal = (why: string): CommandFailure =>
+    new CommandFailure(ExitCode.USAGE, `${name} was not started: ${why}`);
+  const { number, content } = await lookAtLeg(word, environment);
+  const source = found.legs.find((leg) => leg?.number === number);
+  if (source == null) {
+    const legs = found.legs.flatMap((leg) => leg?.word ?? []);
+    throw refusal(`${word} is none of its legs that are there (${legs.join(', ') || 'none'})`);
+  }
+  if (content === 'unreadable') throw refusal(`${word} cannot be read`);
+  if (clustered !== true) return source;
+  if (found.missing.length > 0)
+    throw refusal(`it is clustered, and ${found.missing.join(' and ')} is missing`);
+  // Otherwise the other nodes take the order of the legs from the log device.
+  if (source !== found.legs[0] && (log === undefined || found.legs.some((leg) => leg?.leg?.identity == null)))
+    throw refusal(`all nodes must have ${word} first: put it first in the declaration on each of them`);
+  return source;
+}

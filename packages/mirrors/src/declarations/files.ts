@@ -1,0 +1,67 @@
+import { readdir } from 'node:fs/promises';
+import { readTextFile, writeWhole } from '@dmlog/base';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { DECLARATION_SUFFIX, type Declaration, parseDeclaration, withDeclared } from './schema.js';
+
+/** Where mirrors are declared, one file each. */
+export const MIRRORS_DIRECTORY = '/etc/dmlog/mirrors.d';
+
+export const fileOf = (directory: string, name: string): string =>
+  `${directory}/${name}${DECLARATION_SUFFIX}`;
+
+/** @throws CommandFailure where there is none; DeclarationError where it cannot be used. */
+export async function readDeclaration(directory: string, name: string): Promise<Declaration> {
+  return parseDeclaration(await textOf(directory, name), fileOf(directory, name));
+}
+
+export async function textOf(directory: string, name: string): Promise<string> {
+  const path = fileOf(directory, name);
+  try {
+    return readTextFile(path, { kind: 'a declaration' });
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code !== 'ENOENT') throw cause;
+    const message = `no mirror ${JSON.stringify(name)} is declared: there is no ${path}; dmlogctl mirror create … --save writes it`;
+    throw new CommandFailure(ExitCode.NO_INPUT, message, { cause });
+  }
+}
+
+/** Names of all mirrors that are declared. */
+export async function declaredNames(directory: string): Promise<string[]> {
+  const files = await readdir(directory).catch((cause: NodeJS.ErrnoException) => {
+    if (cause.code === 'ENOENT') return [];
+    throw cause;
+  });
+  const isDeclaration = (file: string): boolean => file.endsWith(DECLARATION_SUFFIX) && !file.startsWith('.');
+  return files
+    .filter(isDeclaration)
+    .sort()
+    .map((file) => file.slice(0, -DECLARATION_SUFFIX.length));
+}
+
+/** Gives a declared mirror other legs or another log device. `taken` is no spare any more. */
+export async function redeclare(
+  directory: string,
+  name: string,
+  change: { readonly legs: readonly string[] } | { readonly log: string },
+  taken?: string,
+): Promise<void> {
+  const path = fileOf(directory, name);
+  const before = await textOf(directory, name);
+  const declaration = parseDeclaration(before, path);
+  const [key, value] = 'log' in change ? (['log', change.log] as const) : (['legs', change.legs] as const);
+  if (String(declaration[key]) === String(value)) return;
+  let text = withDeclared(before, path, key, value);
+  for (const list of ['spares', 'spareLogs'] as const) {
+    const spares = declaration[list] ?? [];
+    const left = spares.filter((word) => word !== taken);
+    if (left.length < spares.length) text = withDeclared(text, path, list, left);
+  }
+  await writeDeclaration(directory, name, text);
+}
+
+/** @throws DeclarationError if the text is no declaration. */
+export async function writeDeclaration(directory: string, name: string, text: string): Promise<void> {
+  const path = fileOf(directory, name);
+  parseDeclaration(text, path);
+  await writeWhole(path, text);
+}

@@ -1,0 +1,151 @@
+import { readdir, readFile, realpath, stat } from 'node:fs/promises';
+import { blockFacts, type Content, deviceNumberOf, nodePathsOf } from '@dmlog/block-device';
+import { findLeg, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/block-device/internal';
+import { isNumber, mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { examine } from './device-content.js';
+import { openDevice } from './image-source.js';
+
+/** A block device that a person named, as it was before anything is written to it. */
+export interface TypedDevice {
+  /** As it was typed: a path, or `major:minor`. */
+  readonly word: string;
+  /** `major:minor` */
+  readonly number: string;
+  readonly sizeBytes: number;
+  /** Its logical sector size. Absent: 512. */
+  readonly sectorBytes?: number;
+  /** It is write-protected. */
+  readonly isReadOnly?: boolean;
+  /** Something other than device-mapper has it, such as a file system. Its content was not read. */
+  readonly isClaimed?: boolean;
+  /** Devices that hold it, by their device-mapper names where they have one. */
+  readonly holders: readonly string[];
+  /** Numbers of the devices that it lies on, down to the disks; of a partition, its disk, too. */
+  readonly below: readonly string[];
+  /** As the log of a mirror knows it. */
+  readonly leg?: NamedLeg;
+  /** `forbidden`: this user may not read it. `unreadable`: it fails, as a dead leg at a boot does. */
+  readonly content: Content | 'forbidden' | 'unreadable';
+}
+
+/**
+ * The deepest stack of device-mapper, md and partitions that is followed. sysfs may change during the walk.
+ */
+const LAYERS_MAX = 16;
+
+/**
+ * Examines a block device.
+ *
+ * @throws CommandFailure if it does not exist, or has a user other than device-mapper.
+ */
+export async function lookAtDevice(word: string): Promise<TypedDevice> {
+  const device = await describe(word);
+  if (device.isClaimed === true) throw inUse(device);
+  return device;
+}
+
+/** As {@link lookAtDevice}, but a device that is in use is described, too. */
+export function lookAtLeg(
+  word: string,
+  { lookAtDevice: look = lookAtDevice }: { readonly lookAtDevice?: typeof lookAtDevice },
+): Promise<TypedDevice> {
+  return look(word).catch(
+    (error: { readonly claimed?: TypedDevice }) => error.claimed ?? Promise.reject(error),
+  );
+}
+
+/** The refusal of a device that something other than device-mapper has. */
+export function inUse(device: TypedDevice): CommandFailure {
+  const { word } = device;
+  const message = `${word} is in use, as a mounted file system, swap, md or through a partition (lsblk ${word}): nothing was made; free it, or name another device`;
+  return Object.assign(new CommandFailure(ExitCode.SYSTEM, message), { claimed: device });
+}
+
+async function describe(word: string): Promise<TypedDevice> {
+  const number = await numberOf(word);
+  const directory = await realpath(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${number}`).catch((cause) => {
+    throw new CommandFailure(ExitCode.NO_INPUT, `there is no block device ${word}`, { cause });
+  });
+  const { sizeBytes, logicalBlockBytes, readOnly } = await blockFacts(number);
+  const holders = await Promise.all(
+    (await entriesOf(`${directory}/holders`)).map(
+      async (name) => (await textOf(`${directory}/holders/${name}/dm/name`)) ?? name,
+    ),
+  );
+  const content = await readContent(number);
+  return {
+    word,
+    number,
+    sizeBytes,
+    sectorBytes: logicalBlockBytes,
+    isReadOnly: readOnly,
+    isClaimed: content === 'claimed',
+    holders: [...new Set(holders.map(mirrorNameOf))],
+    below: [...(await devicesBelow(directory))],
+    leg: await findLeg(number),
+    content: content === 'claimed' ? { isLog: false, signatures: [] } : content,
+  };
+}
+
+/** `major:minor` of a device, which is not opened. @throws CommandFailure if there is none. */
+export async function numberOf(word: string): Promise<string> {
+  if (isNumber(word)) return word;
+  const found = await stat(word).catch((cause) => {
+    const message = `${JSON.stringify(word)}: there is no such device; nothing was made: see lsblk`;
+    throw new CommandFailure(ExitCode.NO_INPUT, message, { cause });
+  });
+  if (found.isBlockDevice()) return deviceNumberOf(found.rdev);
+  throw new CommandFailure(
+    ExitCode.SYSTEM,
+    `${word} is not a block device: nothing was made; name one, or attach the file to a loop device (losetup)`,
+  );
+}
+
+async function devicesBelow(directory: string, layer = 0): Promise<Set<string>> {
+  const found = new Set<string>();
+  if (layer > LAYERS_MAX) return found;
+  const lower = (await entriesOf(`${directory}/slaves`)).map((name) => `${directory}/slaves/${name}`);
+  if ((await textOf(`${directory}/partition`)) !== null) lower.push(`${directory}/..`);
+  for (const link of lower) {
+    const device = await realpath(link).catch(() => null);
+    const number = device === null ? null : await textOf(`${device}/dev`);
+    if (device === null || number === null) continue;
+    found.add(number);
+    for (const deeper of await devicesBelow(device, layer + 1)) found.add(deeper);
+  }
+  return found;
+}
+
+/** Past the page cache: another node may have written the device since it was read here. */
+async function readContent(number: string): Promise<TypedDevice['content'] | 'claimed'> {
+  const source = await openDevice(number).catch((error: unknown) => {
+    const { code, cause } = error as { code?: unknown; cause?: { code?: unknown } };
+    if (cause?.code === 'EACCES' || cause?.code === 'EPERM') return 'forbidden' as const;
+    if (code === 'ERR_LOG_DEVICE_IN_USE') return 'claimed' as const;
+    throw error;
+  });
+  if (typeof source === 'string') return source;
+  try {
+    return await examine(source, await nodeOf(number));
+  } catch (error) {
+    if ((error as { code?: unknown }).code === 'ERR_LOG_DEVICE_READ') return 'unreadable';
+    throw error;
+  } finally {
+    await source.close();
+  }
+}
+
+/** The path of a block device, which is not opened. */
+export async function nodeOf(number: string): Promise<string> {
+  for (const path of await nodePathsOf(number))
+    if ((await numberOf(path).catch(() => null)) === number) return path;
+  throw new CommandFailure(ExitCode.NO_INPUT, `block device ${number} went away while it was examined`);
+}
+
+const entriesOf = (directory: string): Promise<string[]> => readdir(directory).catch(() => []);
+const textOf = (path: string): Promise<string | null> =>
+  readFile(path, 'utf8').then(
+    (text) => text.trim(),
+    () => null,
+  );

@@ -1,0 +1,83 @@
+import { stat } from 'node:fs/promises';
+import { blockFacts, deviceNumberOf } from '@dmlog/block-device';
+import {
+  type LegReader,
+  type LegReturn,
+  type NamedLeg,
+  type ReadLegPlace,
+  SYSTEM_ROOTS,
+} from '@dmlog/block-device/internal';
+import type { Display } from '@dmlog/control';
+import type { Dmsetup } from '@dmlog/device-mapper';
+import type { ImageRecord } from '@dmlog/log';
+import type { LegNote } from '@dmlog/log/internal';
+import type { TypedDevice } from '../devices/block-device.js';
+import type { ImageSource } from '../devices/image-source.js';
+import type { Sample } from '../devices/leg-samples.js';
+import type { ReadableDevice } from '../devices/log-findings.js';
+import type { BootHost } from './boot-host.js';
+import type { TableLock } from './table-lock.js';
+
+/** What operations on mirrors touch; tests give their own. */
+export interface MirrorEnvironment {
+  readonly out: (text: string | Uint8Array) => void;
+  readonly error: (text: string) => void;
+  readonly dmsetup: Dmsetup;
+  /** Taken while a live table is changed; default: none. */
+  readonly tableLock?: TableLock;
+  /** Size in bytes of the block device at this path. */
+  readonly deviceBytes: (path: string) => Promise<number>;
+  /**
+   * Looks at a device that a new mirror is to have. Without it `mirror create` cannot tell what it would
+   * overwrite, and does not ask.
+   */
+  readonly lookAtDevice?: (word: string) => Promise<TypedDevice>;
+  /** The daemons' own check of a disk that has the id of a missing leg. Absent: it is not made. */
+  readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
+  /** Whether some node serves the clustered log of this uuid. Null or absent: unknown. */
+  readonly isLogServed?: (uuid: string) => Promise<boolean | null>;
+  /** Opens a leg of a live mirror for reading; default: the device. */
+  readonly openLegReader?: (leg: ReadLegPlace) => Promise<LegReader>;
+  /** Where mirrors are declared; default: /etc/dmlog/mirrors.d. */
+  readonly mirrorsDirectory?: string;
+  /** All block devices; default: those of sysfs. */
+  readonly allDevices?: () => Promise<readonly NamedLeg[]>;
+  /** Has the log on an unused device say this of its mirror; default: writes it there. */
+  readonly writeRecord?: (device: string, record: ImageRecord) => Promise<void>;
+  /** The same, and makes all regions dirty. */
+  readonly distrustLog?: (device: string, record: ImageRecord) => Promise<void>;
+  /** Opens a log device for the findings behind its image. Absent: starts neither read nor write them. */
+  readonly openLogDevice?: (device: string, options: { writable: boolean }) => Promise<ImageSource>;
+  /** Reads a log device that may hang. Absent: `doctor` does not read those findings. */
+  readonly detachedReader?: (device: string) => Promise<ReadableDevice>;
+  /** Reads two legs where the log calls them equal. Without it only their signatures are compared. */
+  readonly sampleLegs?: (
+    log: string,
+    record: ImageRecord,
+    reference: string,
+    leg: string,
+  ) => Promise<Sample[]>;
+  /** What the daemon has noted of mirrors; default: it is asked. */
+  readonly legNotes?: () => Promise<readonly LegNote[]>;
+  /** The machine's udev and boot settings; absent: they are neither read nor changed. */
+  readonly host?: BootHost;
+  readonly sysfsRoot: string;
+  /** Ends what goes on until it is interrupted. */
+  readonly signal: AbortSignal;
+  /** Null: no person watches, so no progress is shown. */
+  readonly terminal: object | null;
+  /** What standard output is printed on; null or absent where it is a file or a pipe. */
+  readonly display?: Display | null;
+}
+
+export async function deviceBytes(path: string): Promise<number> {
+  const { isBlockDevice, rdev } = await stat(path).then((found) => ({
+    isBlockDevice: found.isBlockDevice(),
+    rdev: found.rdev,
+  }));
+  if (!isBlockDevice) {
+    const message = `${path} is not a block device: nothing was made; name one, or attach the file to a loop device (losetup)`;
+    throw Object.assign(new Error(message), { code: 'ENOTBLK' });
+  }
+  return (await blockFacts(deviceNumberOf(rdev), SYSTEM_ROOTS)).sizeBytes;
+}

@@ -1,0 +1,74 @@
+/** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
+
+export { bareLegsOf, choice } from './checks/bare-legs.js';
+export { requireFit, requireWritable } from './checks/device-fit.js';
+export { requireEmpty } from './checks/mirror-checks.js';
+export { liveSectorBytes } from './checks/new-legs.js';
+export { exitCodeFor } from './common/failure.js';
+export { RUNS_SHOWN, runsOf, runsText } from './common/runs.js';
+export { shellWord } from './common/shell-line.js';
+export { parseBytes } from './common/sizes.js';
+export { DeclaredMirrors } from './declarations/declared-mirrors.js';
+export { declaredNames, fileOf, MIRRORS_DIRECTORY, readDeclaration } from './declarations/files.js';
+export { lookAtDevice, lookAtLeg, numberOf } from './devices/block-device.js';
+export { type ImageSource, openSource, readWhatCan } from './devices/image-source.js';
+export { readFindings } from './devices/log-findings.js';
+export { type BootHost, THIS_HOST } from './environment/boot-host.js';
+export {
+  NO_TABLE_LOCK,
+  openTableLock,
+  TABLE_LOCK_PATH,
+  type TableLock,
+  withTableLock,
+} from './environment/table-lock.js';
+export { adjust } from './operations/adjust.js';
+export { attachMirror, handOverMirror } from './operations/attach.js';
+export { changeLegs, type LegChange } from './operations/change-legs.js';
+export { REGION_SIZE_DEFAULT, removeMirror } from './operations/create.js';
+export { monitor } from './operations/monitor.js';
+export { recover } from './operations/recover.js';
+export { refresh } from './operations/refresh.js';
+export { replaceLog } from './operations/replace-log.js';
+export { createAndSave, type SaveFlags } from './operations/save.js';
+export { down, up } from './operations/up.js';
+export { waitInSync } from './operations/wait.js';
+export { SCRUB_RATE_DEFAULT, scrubMirror } from './scrub/scrub-mirror.js';
+export { SLOW_READS } from './tables/direct-reads.js';
+export { mirrorWord, missingTroubles, replaceAdvice } from './tables/leg-advice.js';
+export {
+  failedLegs,
+  inTime,
+  legTrouble,
+  lookAtDeclared,
+  lookAtMirrors,
+  type MirrorView,
+  mirrorsToShow,
+  nodeOfNumber,
+} from './tables/live-mirrors.js';
+export { readMirror } from './tables/live-table.js';
+export { groupNameOf } from './tables/log-group.js';
+export { belongsToLvm } from './tables/lvm-mirrors.js';
+export { logName, logNames, mirrorName, mirrorNames, newMirrorName } from './tables/mirror-name.js';
+export { withPluggedLegs } from './tables/replugged-legs.js';
+export { thisMachine } from './this-machine.js';
+export {
+  type BlockDevice,
+  contentOf,
+  devicesInUse,
+  isHidden,
+  mirrorDevice,
+  partitionsOf,
+} from './udev/block-devices.js';
+export { type DeclaredMirror, declaredMirrors, startsAtBoot } from './udev/declared.js';
+export { formatDeviceList } from './udev/device-list.js';
+export { type Hiding, hideDevices, lookAtHiding, SAVED_LIST } from './udev/hide.js';
+export { devicesToHide } from './udev/hiding-plan.js';
+export {
+  enabledDaemon,
+  hasProgram,
+  installedPath,
+  runsSystemd,
+  runsUdev,
+  UDEV_RULES,
+} from './udev/installed.js';
+export { unitSettings } from './udev/units.js';

@@ -1,0 +1,324 @@
+import { SECTOR_BYTES } from '@dmlog/base';
+import { currentBoot } from '@dmlog/block-device/internal';
+import type { Connection } from '@dmlog/control';
+import {
+  type ChangeLines,
+  exchangeTable,
+  formatMirrorLine,
+  type LiveDevice,
+  legsIn,
+  type MirrorLine,
+  parseLines,
+  parseMirrorLine,
+  parseMirrorStatus,
+  readDevice,
+  type TableLeg,
+  type TableLog,
+  withLegs,
+} from '@dmlog/device-mapper';
+import { hasDirectReads, logDeviceOf, resumeCommand, standInPath } from '@dmlog/device-mapper/internal';
+import type { FoundLeg } from '@dmlog/log';
+import { orderLegs } from '@dmlog/log/internal';
+import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
+import { requireFit, requireRoom } from '../checks/device-fit.js';
+import type { KnownLegs } from '../checks/known-legs.js';
+import { isFalseReturn, likenessOf } from '../checks/leg-likeness.js';
+import { requireEmpty } from '../checks/mirror-checks.js';
+import { liveSectorBytes, requireNewLegsApart } from '../checks/new-legs.js';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { commandLine, loadLine, shellWord } from '../common/shell-line.js';
+import { parseBytes } from '../common/sizes.js';
+import { readDeclaration } from '../declarations/files.js';
+import type { Declaration } from '../declarations/schema.js';
+import { isKernelName } from '../declarations/schema.js';
+import type { TypedDevice } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { requireDirectable, switchDirectReads, untilGrown } from '../tables/direct-reads.js';
+import { nodeOfNumber } from '../tables/live-mirrors.js';
+import { isUp, mirrorLinesOf, readMirror } from '../tables/live-table.js';
+import { withLockedTables } from '../tables/locked-tables.js';
+import { requireNotLvm } from '../tables/lvm-mirrors.js';
+import { atWork } from './attach.js';
+import { adjustLog } from './replace-log.js';
+import { type DeclaredFlags, eachDeclared, finishBrokenOff, leaveDown, start } from './up.js';
+
+/** `adjust`: brings live mirrors to what their declarations say, and makes those that are not there. */
+export function adjust(
+  names: readonly string[],
+  flags: DeclaredFlags,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  return eachDeclared(names, flags, environment, async (name, directory) => {
+    const declaration = await readDeclaration(directory, name);
+    await finishBrokenOff(name, flags, environment);
+    if (!(await isUp(name, environment)))
+      return declaration.atBoot === false
+        ? leaveDown(name, environment)
+        : start(declaration, flags, connect, environment);
+    await requireNotLvm(name, 'adjust', environment);
+    const changes = [
+      ...(await adjustLog(declaration, flags, environment)),
+      ...(await adjustLive(declaration, flags, environment)),
+      ...(await adjustReads(declaration, flags, environment)),
+    ];
+    environment.out(
+      changes.length === 0
+        ? `${name} is as declared\n`
+        : changes.map((text) => `${name}: ${text}\n`).join(''),
+    );
+  });
+}
+
+/** Switches direct reads on or off, on this machine. Returns what changed. */
+async function adjustReads(
+  { name, directReads = false }: Declaration,
+  { dryRun = false }: DeclaredFlags,
+  environment: MirrorEnvironment,
+): Promise<string[]> {
+  const isAsDeclared = (mirror: MirrorLine | null): boolean =>
+    mirror === null || hasDirectReads(mirror.log) === directReads;
+  if (isAsDeclared(parseMirrorLine((await mirrorLinesOf(name, environment))[0] ?? ''))) return [];
+  return withLockedTables(environment, async () => {
+    const device = await readMirror(name, environment);
+    const [line = ''] = device.lines;
+    const mirror = parseMirrorLine(line);
+    if (mirror === null || isAsDeclared(mirror)) return [];
+    if (device.state !== 'live') throw atWork(device.name);
+    const lacksLeg = legsIn(line).some(
+      (leg) => nodeOfNumber(environment.sysfsRoot, leg.device) === standInPath(name),
+    );
+    if (directReads) requireDirectable(name, mirror, lacksLeg);
+    await switchDirectReads(name, device, environment, dryRun);
+    return dryRun ? [] : [`direct reads are ${directReads ? 'on' : 'off'}`];
+  });
+}
+
+/**
+ * Exchanges the table of a live mirror for one with the declared legs and length. Returns what changed.
+ *
+ * @param typed names that the operator has just typed. They mean the devices that they lead to now.
+ */
+export async function adjustLive(
+  declaration: Declaration,
+  flags: Pick<DeclaredFlags, 'dryRun' | 'force'>,
+  environment: MirrorEnvironment,
+  typed: readonly string[] = [],
+): Promise<string[]> {
+  const { name } = declaration;
+  const device = await readMirror(name, environment);
+  const mirror = device.lines.length === 1 ? parseMirrorLine(device.lines[0] as string) : null;
+  if (mirror === null)
+    throw new CommandFailure(ExitCode.USAGE, `${name} has several segments, which no declaration has`);
+  const found = await findDeclared(declaration, environment);
+  requireSameLog(declaration, found, mirror.log);
+  const live = legsIn(device.lines[0] as string);
+  const plan = await planLegs(declaration, found, { live, typed }, environment);
+  const lengthSectors = lengthOf(declaration, Number(mirror.lengthSectors));
+  const changes = [
+    ...plan.added.map(({ word }) => `${word} is a leg now, and is copied whole`),
+    ...plan.returned.map(({ word }) => `${word} is a leg again, and gets what it lacks`),
+    ...plan.removed
+      .map(({ device: number }) => nodeOfNumber(environment.sysfsRoot, number) ?? number)
+      .filter((leg) => leg !== standInPath(name))
+      .map((leg) => `${leg} is no leg any more`),
+    ...plan.forgotten.map((leg) => `${leg} is not waited for any more, and the first leg is copied whole`),
+    ...(lengthSectors === Number(mirror.lengthSectors)
+      ? []
+      : [`it has ${lengthSectors} sectors instead of ${mirror.lengthSectors}`]),
+  ];
+  if (changes.length === 0) return [];
+  if (mirror.log.type?.startsWith('clustered') === true) {
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} is clustered, and must have the same legs on all nodes at any time: dmlogctl leg replace|add|remove changes them everywhere. For other changes take it down everywhere, change its declaration, and bring it up again; nothing was changed`,
+    );
+  }
+  if (plan.kept.length + plan.added.length + plan.returned.length < 2)
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} has one leg: bring the other one back, or replace it; nothing was changed`,
+    );
+  const shape = { name, lengthSectors, sectorBytes: await liveSectorBytes(live, environment) };
+  for (const leg of plan.returned) requireRoom(leg, shape);
+  for (const leg of plan.added) requireFit(leg, shape);
+  const staying = [...plan.kept.map((leg) => leg.found), ...(found.log === null ? [] : [found.log])];
+  requireNewLegsApart([...plan.returned, ...plan.added], staying);
+  if (flags.force !== true) for (const leg of plan.added) requireEmpty(leg, name);
+  // Whatever the log says of the others: a new leg has nothing. Only a new log forgets a missing leg.
+  const args =
+    plan.added.length + plan.forgotten.length === 0 ? mirror.log.args : [...mirror.log.args, 'sync'];
+  const line = formatMirrorLine({
+    ...mirror,
+    lengthSectors: String(lengthSectors),
+    log: { ...mirror.log, args },
+  });
+  const next = async (): Promise<string[]> => [
+    withLegs(line, inOrder(name, plan, found.known, await sourcesOf(device.name, environment)), true),
+  ];
+  if (flags.dryRun === true) {
+    environment.out(loadLine(device, await next()) + commandLine(resumeCommand(device.name)));
+    return [];
+  }
+  await withLockedTables(environment, () => exchangeUnchanged(device, next, environment));
+  if (device.name !== name) await untilGrown(name, lengthSectors, environment);
+  return changes;
+}
+
+/** @throws CommandFailure where the mirror has another table than the one that `next` was planned for. */
+async function exchangeUnchanged(
+  { name, lines }: LiveDevice,
+  next: ChangeLines,
+  { dmsetup }: MirrorEnvironment,
+): Promise<void> {
+  const now = await readDevice(dmsetup, name);
+  if (now.state !== 'busy' && now.lines.join() !== lines.join())
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} has got another table meanwhile: see dmlogctl status, then try again; nothing was changed`,
+    );
+  if (await exchangeTable(dmsetup, now, next)) return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(name)}): somebody is at work on it; nothing was changed`,
+  );
+}
+
+/**
+ * @throws CommandFailure where the log would be another one: no exchange of tables does that without a copy
+ *   of everything.
+ */
+function requireSameLog(
+  { name, log, uuid, regionSize }: Declaration,
+  found: DeclaredDevices,
+  live: TableLog,
+): void {
+  const device = logDeviceOf(live);
+  const liveRegion = Number(live.args[device === null ? 0 : 1]) * SECTOR_BYTES;
+  const isOther =
+    (log === undefined) !== (device === null) || (found.log !== null && found.log.number !== device);
+  const changed = [
+    ...(isOther && found.note?.failedLog === undefined ? ['log'] : []),
+    ...(uuid === undefined || uuid === live.uuid ? [] : ['uuid']),
+    ...(regionSize === undefined || parseBytes(regionSize, 'regionSize') === liveRegion
+      ? []
+      : ['regionSize']),
+  ];
+  if (changed.length === 0) return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name}: ${changed.join(' and ')} cannot change while the mirror is there. Nothing was changed; unmount it, then: dmlogctl down ${name} && dmlogctl up ${name}`,
+  );
+}
+
+function lengthOf({ name, size }: Declaration, liveSectors: number): number {
+  const wanted = size === undefined ? liveSectors : Math.floor(parseBytes(size, 'size') / SECTOR_BYTES);
+  if (wanted >= liveSectors) return wanted;
+  throw new CommandFailure(
+    ExitCode.USAGE,
+    `${name} has ${liveSectors} sectors, and ${wanted} are declared: what is behind them would be cut off; nothing was changed`,
+  );
+}
+
+interface LegsPlan {
+  readonly kept: readonly (TableLeg & { readonly found: TypedDevice })[];
+  readonly added: readonly TypedDevice[];
+  /** The log knows them and what they lack, and they hold the rest. */
+  readonly returned: readonly TypedDevice[];
+  readonly removed: readonly TableLeg[];
+  /** Names of missing legs that are not declared any more. */
+  readonly forgotten: readonly string[];
+}
+
+async function planLegs(
+  { name, legs: words }: Declaration,
+  found: DeclaredDevices,
+  { live, typed }: { readonly live: readonly TableLeg[]; readonly typed: readonly string[] },
+  environment: MirrorEnvironment,
+): Promise<LegsPlan> {
+  const wanted = words.flatMap((word, i) => {
+    const [named, known] = [found.named[i], found.legs[i]];
+    // For a name that changes at each boot, the disk that the log knows by its id counts, wherever it is.
+    const isByRecord = isKernelName(word) && !typed.includes(word) && known?.leg?.identity != null;
+    return (isByRecord ? known : (named ?? known)) ?? [];
+  });
+  const isLive = ({ number }: TypedDevice): boolean => live.some(({ device }) => device === number);
+  const source = live.flatMap(({ device }) => wanted.find(({ number }) => number === device) ?? [])[0];
+  // An id alone does not show that a disk has what the log calls clean.
+  const returned: TypedDevice[] = [];
+  for (const device of wanted) {
+    if (isLive(device) || source === undefined || device.leg === undefined || !knows(found.known, device.leg))
+      continue;
+    const isCopy = (await likenessOf(source, device, found.log, environment)) === 'copy';
+    if (isCopy && !(await isFalseReturn(source, device, found.log, environment))) returned.push(device);
+  }
+  // No disk is overwritten only because it has the id of a leg.
+  const declared = wanted.filter((leg) => isLive(leg) || returned.includes(leg) || found.named.includes(leg));
+  const kept = live.flatMap((leg) => {
+    const its = declared.find(({ number }) => number === leg.device);
+    return its === undefined ? [] : { ...leg, found: its };
+  });
+  const others = declared.filter((leg) => !isLive(leg));
+  const added = others.filter((device) => !returned.includes(device));
+  if (kept.length === 0) {
+    const now = live.map(({ device }) => device).join(', ');
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} has the legs ${now}, and none of them is declared: there would be nothing to copy from; nothing was changed`,
+    );
+  }
+  // A leg that is away keeps its place until another one is declared: the daemon takes it back.
+  const isWaiting = others.length === 0 && declared.length < words.length;
+  const removed = isWaiting ? [] : live.filter(({ device }) => !kept.some((leg) => leg.device === device));
+  const isComplete = kept.filter(({ found }) => found.leg?.isStandIn !== true).length === words.length;
+  const missing = isComplete ? (found.known?.devices.slice(found.known.inTable) ?? []) : [];
+  return { kept, added, returned, removed, forgotten: missing.map((leg) => leg.name) };
+}
+
+/**
+ * Whether the log says what this very device lacks. One that nothing identifies is known by its number,
+ * for one boot; a new disk must never be taken for an old one, as it would not be copied whole.
+ */
+function knows(record: KnownLegs | null, { identity, deviceNumber, sequence }: FoundLeg): boolean {
+  if (record === null) return false;
+  if (identity !== null) return record.legs.includes(identity);
+  const isSame = (leg: FoundLeg): boolean =>
+    leg.identity === null && leg.deviceNumber === deviceNumber && leg.sequence === sequence;
+  return sequence !== null && record.boot === currentBoot() && record.devices.some(isSame);
+}
+
+/**
+ * The legs that may come first, by number: those that are alive, and while regions are copied the one that
+ * they are copied from.
+ */
+async function sourcesOf(name: string, { dmsetup }: MirrorEnvironment): Promise<readonly string[]> {
+  const [line = ''] = parseLines(await dmsetup(['status', '--noflush', name]));
+  const status = parseMirrorStatus(line);
+  if (status === null)
+    throw new CommandFailure(ExitCode.SYSTEM, `the kernel does not tell how the legs of ${name} are`);
+  const legs = status.inSync < status.regions ? status.legs.slice(0, 1) : status.legs;
+  return legs.flatMap(({ device, health }) => (health === 'A' ? device : []));
+}
+
+/** A leg that has all data comes first. @throws CommandFailure where none would be left. */
+function inOrder(
+  name: string,
+  { kept, added, returned }: LegsPlan,
+  record: KnownLegs | null,
+  sources: readonly string[],
+): TableLeg[] {
+  const able = kept.filter(({ device }) => sources.includes(device));
+  const known = able.flatMap(({ found }) => found.leg ?? []);
+  const { order } = orderLegs(known.length < able.length ? null : record, known, currentBoot());
+  const first = order === null ? undefined : able[order[0] ?? 0];
+  if (first === undefined) {
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `no leg that ${name} would keep has all data: wait until it is in sync (dmlogctl wait ${shellWord(name)}), then try again; nothing was changed`,
+    );
+  }
+  const rest = [...kept.filter((leg) => leg !== first), ...[...returned, ...added].map(placeOf)];
+  return [first, ...rest].map(({ device, offsetSectors }) => ({ device, offsetSectors }));
+}
+
+const placeOf = ({ number }: TypedDevice): TableLeg => ({ device: number, offsetSectors: 0 });

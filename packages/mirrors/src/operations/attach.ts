@@ -1,0 +1,205 @@
+import { randomUUID } from 'node:crypto';
+import type { Connection } from '@dmlog/control';
+import {
+  completeLegsFirst,
+  exchangeTable,
+  formatMirrorLine,
+  type LiveDevice,
+  type MirrorLine,
+  parseLines,
+  parseMirrorLine,
+  parseMirrorStatus,
+  readDevice,
+  type TableLog,
+} from '@dmlog/device-mapper';
+import { hasDirectReads, loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
+import { requireUuid } from '../checks/mirror-checks.js';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { commandLine, loadLine, shellWord } from '../common/shell-line.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { mirrorLinesOf } from '../tables/live-table.js';
+import { withLockedTables } from '../tables/locked-tables.js';
+import { type DryRun, explained, type NewLogs } from './create.js';
+
+export interface AttachFlags extends DryRun {
+  readonly uuid?: string;
+  readonly integratedFlush?: boolean;
+}
+
+/** `mirror attach`: from the kernel's own log to the daemon's, mounted. */
+export async function attachMirror(
+  name: string,
+  flags: AttachFlags,
+  connection: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  if (flags.uuid !== undefined) requireUuid(flags.uuid);
+  const uuids: string[] = [];
+  const attach = ({ kind, args }: TableLog): TableLog | null => {
+    if (kind === 'userspace') return null;
+    if (kind !== 'core' && kind !== 'disk') {
+      throw new CommandFailure(
+        ExitCode.DATA,
+        `${name} has a log of kind ${kind}: only core, disk and userspace can be moved`,
+      );
+    }
+    if (flags.uuid !== undefined && uuids.length > 0)
+      throw new CommandFailure(
+        ExitCode.USAGE,
+        `${name} has several mirrors, each needs a uuid: leave --uuid out`,
+      );
+    const uuid = flags.uuid ?? randomUUID();
+    uuids.push(uuid);
+    return { kind: 'userspace', uuid, integratedFlush: flags.integratedFlush === true, type: kind, args };
+  };
+  return withLockedTables(environment, () =>
+    moveLogs(name, flags, environment, { of: 'daemon', move: attach, made: { connection, uuids } }),
+  );
+}
+
+/** `mirror handover`: from the daemon's log back to the kernel's own. */
+export function handOverMirror(name: string, flags: DryRun, environment: MirrorEnvironment): Promise<number> {
+  const handOver = ({ kind, type, args }: TableLog): TableLog | null => {
+    if (kind !== 'userspace') return null;
+    if (type === 'core' || type === 'disk') return { kind: type, args };
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} has a log of type ${type}: the kernel has no clustered logs; make it a local one first, on one node, with the mirror removed on all others`,
+    );
+  };
+  return withLockedTables(environment, () =>
+    moveLogs(name, flags, environment, { of: 'kernel', move: handOver }),
+  );
+}
+
+interface Move {
+  /** Whose the logs become. */
+  readonly of: 'daemon' | 'kernel';
+  /** Null: the log is there already. */
+  readonly move: (log: TableLog) => TableLog | null;
+  readonly made?: NewLogs;
+}
+
+/**
+ * Gives the mirrors of a live device other logs, and keeps the rest of the table. Kernel and daemon share the
+ * image format of a disk log, so the kernel exchanges those tables in one step. A core log's state is lost.
+ * The device is therefore suspended, and the new log starts in sync only if the old log was fully in sync.
+ */
+async function moveLogs(
+  name: string,
+  flags: DryRun,
+  environment: MirrorEnvironment,
+  { of, move, made }: Move,
+): Promise<number> {
+  const { dmsetup, out } = environment;
+  const typed = await mirrorLinesOf(name, environment);
+  const log = parseMirrorLine(typed[0] ?? '')?.log;
+  if (log !== undefined && hasDirectReads(log))
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} has direct reads, which need a log of the daemon. To switch them off: write directReads = false in its declaration, then dmlogctl adjust ${shellWord(name)}; nothing was changed`,
+    );
+  const device = await readDevice(dmsetup, name, typed);
+  const moved = device.lines.map((line) => {
+    const mirror = parseMirrorLine(line);
+    const log = mirror === null ? null : move(mirror.log);
+    if (mirror === null || log === null) return line;
+    return formatMirrorLine({ ...mirror, log });
+  });
+  if (moved.every((line, i) => line === device.lines[i]))
+    throw new CommandFailure(ExitCode.USAGE, `${name} has a log of the ${of} already`);
+  if (device.state === 'busy') throw atWork(name);
+  const next = await completeLegsFirst(dmsetup, name, moved);
+  const hasMemory = next.some((line) => isInMemory(parseMirrorLine(line)));
+  const sinceMs = Date.now();
+  const failure = async (error: unknown): Promise<CommandFailure> =>
+    error instanceof CommandFailure ? error : explained(error as Error, sinceMs, made);
+  if (hasMemory) {
+    if (device.state !== 'live') throw atWork(name);
+    await exchangeSuspended(device, next, flags, environment, failure);
+  } else if (flags.dryRun === true) out(loadLine(device, next) + commandLine(resumeCommand(name)));
+  else {
+    const isDone = await exchangeTable(dmsetup, device, () => next).catch(async (error: unknown) => {
+      throw keptTable(name, await failure(error));
+    });
+    if (!isDone) throw atWork(name);
+  }
+  return ExitCode.OK;
+}
+
+const isInMemory = (mirror: MirrorLine | null): boolean =>
+  mirror !== null && (mirror.log.type ?? mirror.log.kind) === 'core';
+
+async function exchangeSuspended(
+  device: LiveDevice,
+  lines: readonly string[],
+  flags: DryRun,
+  { dmsetup, out }: MirrorEnvironment,
+  failure: (error: unknown) => Promise<CommandFailure>,
+): Promise<void> {
+  const { name } = device;
+  // What the kernel holds since a leg failed goes to the next table, instead of ending with an I/O error.
+  const suspend = ['suspend', '--noflush', name];
+  if (flags.dryRun === true) {
+    const { next, notes } = withWhatIsInSync(name, lines, await dmsetup(['status', name]));
+    out(notes + commandLine(suspend) + loadLine(device, next) + commandLine(resumeCommand(name)));
+    return;
+  }
+  await dmsetup(suspend);
+  try {
+    const { next, notes } = withWhatIsInSync(name, lines, await dmsetup(['status', name]));
+    out(notes);
+    await dmsetup(loadCommand(device), `${next.join('\n')}\n`);
+    await dmsetup(resumeCommand(name));
+  } catch (error) {
+    // Whatever failed, the mirror must not stay suspended: with the table that it has.
+    await dmsetup(resumeCommand(name)).catch((cause: unknown) => {
+      throw new CommandFailure(
+        ExitCode.SYSTEM,
+        `${(error as Error).message}; then ${(cause as Error).message}: ${name} IS SUSPENDED, and all its I/O waits. Nothing is lost; \`${commandLine(['resume', name]).trim()}\` lets it go on`,
+        { cause },
+      );
+    });
+    throw keptTable(name, await failure(error));
+  }
+}
+
+/** Logs in memory begin in sync where everything is, as the status of the suspended device says. */
+function withWhatIsInSync(
+  name: string,
+  lines: readonly string[],
+  status: string,
+): { readonly next: readonly string[]; readonly notes: string } {
+  const statuses = parseLines(status).map(parseMirrorStatus);
+  let notes = '';
+  const next = lines.map((line) => {
+    const mirror = parseMirrorLine(line);
+    if (mirror === null || !isInMemory(mirror)) return line;
+    const its = statuses.find((one) => one?.start === mirror.start);
+    if (its === undefined || its === null) {
+      throw new CommandFailure(
+        ExitCode.SYSTEM,
+        `dmsetup status says ${JSON.stringify(status.trim())}, which is no mirror's`,
+      );
+    }
+    const letters = its.legs.map(({ health }) => health).join('');
+    if (its.inSync === its.regions && /^A+$/.test(letters))
+      return formatMirrorLine({ ...mirror, log: { ...mirror.log, args: [...mirror.log.args, 'nosync'] } });
+    notes += `${name}: ${its.inSync} of ${its.regions} regions are in sync, legs ${letters}: all will be copied again\n`;
+    return line;
+  });
+  return { next, notes };
+}
+
+export function atWork(name: string): CommandFailure {
+  return new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(name)}): somebody is at work on it, or a command broke off. Nothing was changed; \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops what waits`,
+  );
+}
+
+/** The same failure, with what has become of the mirror. */
+function keptTable(name: string, cause: CommandFailure): CommandFailure {
+  const message = `${cause.message}; ${name} goes on with the table that it had, and where another waits in it (dmsetup info), \`${commandLine(['clear', name]).trim()}\` drops that`;
+  return new CommandFailure(cause.exitCode, message, { cause });
+}

@@ -1,0 +1,139 @@
+import { lastingName } from '@dmlog/block-device';
+import type { Connection } from '@dmlog/control';
+import { parseMirrorLine } from '@dmlog/device-mapper';
+import { isClustered } from '@dmlog/device-mapper/internal';
+import { liveDeclaration } from '../checks/declared-legs.js';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import {
+  declaredNames,
+  fileOf,
+  MIRRORS_DIRECTORY,
+  readDeclaration,
+  redeclare,
+} from '../declarations/files.js';
+import type { Declaration } from '../declarations/schema.js';
+import { lookAtDevice, type TypedDevice } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { isUp, readMirror } from '../tables/live-table.js';
+import { requireNotLvm } from '../tables/lvm-mirrors.js';
+import { followDeclarations } from '../udev/hide.js';
+import { adjustLive } from './adjust.js';
+import type { DryRun } from './create.js';
+import { changeSharedLegs } from './shared-legs.js';
+import { waitInSync } from './wait.js';
+
+export interface LegFlags extends DryRun {
+  readonly force?: boolean;
+  /** A clustered mirror may give up its only complete leg. */
+  readonly loseWrites?: boolean;
+  /** False: end while the new leg is being copied. */
+  readonly wait: boolean;
+  readonly timeout: number;
+}
+
+/** What becomes of the legs of a mirror: either may be absent. */
+export interface LegChange {
+  readonly old?: string;
+  readonly new?: string;
+}
+
+/** `leg replace|add|remove`: other legs for a mirror that is in use, and for its declaration. */
+export async function changeLegs(
+  name: string,
+  change: LegChange,
+  flags: LegFlags,
+  connection: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  if (!(await isUp(name, environment)))
+    throw new CommandFailure(
+      ExitCode.NO_INPUT,
+      `there is no mirror ${name}: dmlogctl up ${name}, if it is declared`,
+    );
+  const kind = change.new === undefined ? 'remove' : change.old === undefined ? 'add' : 'replace';
+  await requireNotLvm(name, kind, environment);
+  const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
+  const isDeclared = (await declaredNames(directory)).includes(name);
+  const before = isDeclared
+    ? await readDeclaration(directory, name)
+    : await liveDeclaration(name, environment);
+  const log = parseMirrorLine((await readMirror(name, environment)).lines[0] ?? '')?.log;
+  const uuid = log?.uuid ?? name;
+  const isShared = log !== undefined && isClustered(log);
+  const legs = isShared
+    ? await changeSharedLegs(before, uuid, { ...change, ...flags }, connection, environment)
+    : await changeOwnLegs(before, change, flags, environment);
+  if (flags.dryRun === true) return ExitCode.OK;
+  if (isDeclared) await redeclare(directory, name, { legs }, change.new);
+  await followDeclarations(environment);
+  if (isShared)
+    environment.out(
+      `${name}: all nodes have changed the legs${isDeclared ? `; copy ${fileOf(directory, name)} to the others` : ''}\n`,
+    );
+  if (change.new === undefined || !flags.wait) return ExitCode.OK;
+  return waitInSync(connection(), [uuid], flags, environment);
+}
+
+/** For a mirror of this machine alone. Returns the legs to declare. */
+async function changeOwnLegs(
+  before: Declaration,
+  change: LegChange,
+  flags: LegFlags,
+  environment: MirrorEnvironment,
+): Promise<string[]> {
+  const legs = await legsAfter(before, change, environment);
+  const typed = legs.filter((leg) => !before.legs.includes(leg));
+  const changes = await adjustLive({ ...before, legs }, flags, environment, typed);
+  environment.out(changes.map((text) => `${before.name}: ${text}\n`).join(''));
+  return legs;
+}
+
+/** @throws CommandFailure where the old leg is none, or too few would be left. */
+async function legsAfter(
+  { name, legs }: Declaration,
+  change: LegChange,
+  environment: MirrorEnvironment,
+): Promise<string[]> {
+  const look = environment.lookAtDevice ?? lookAtDevice;
+  const orNull = (word: string): Promise<TypedDevice | null> => look(word).catch(() => null);
+  const devices = await Promise.all(legs.map(orNull));
+  const numbers = devices.map((device) => device?.number ?? null);
+  let added: string | null = null;
+  let placeOfNew = -1;
+  if (change.new !== undefined) {
+    const { number } = await look(change.new);
+    placeOfNew = numbers.indexOf(number);
+    const isTypedNumber = !change.new.startsWith('/');
+    added = isTypedNumber ? change.new : ((await lastingName(change.new, number)) ?? change.new);
+  }
+  // A mirror that is not declared has this in the place of a leg that died.
+  const standIn = devices.findIndex((device) => device?.leg?.isStandIn === true);
+  let at = -1;
+  if (change.old !== undefined) {
+    const number = (await orNull(change.old))?.number ?? null;
+    at = legs.findIndex((leg, i) => leg === change.old || (number !== null && numbers[i] === number));
+    // The same command once more, after a power cut: the new leg is there, and the old one is not.
+    if (at < 0 && placeOfNew >= 0 && standIn < 0) return [...legs];
+    if (at < 0) at = standIn;
+    if (at < 0) {
+      throw new CommandFailure(
+        ExitCode.USAGE,
+        `${change.old} is no leg of ${name}: its legs are ${legs.join(', ')}; nothing was changed`,
+      );
+    }
+    if (placeOfNew >= 0 && placeOfNew !== at)
+      throw new CommandFailure(
+        ExitCode.USAGE,
+        `${change.new} is a leg of ${name} already; nothing was changed`,
+      );
+  }
+  const next = legs.filter((_, i) => i !== at && i !== standIn);
+  // A new disk may have the name of the old one. It comes last: where nothing identifies the legs, the next
+  // boot copies from the first declared one.
+  if (added !== null && (placeOfNew < 0 || placeOfNew === at)) next.push(added);
+  if (next.length >= 2) return next;
+  throw new CommandFailure(
+    ExitCode.USAGE,
+    `${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>; a leg that died needs no command until then`,
+  );
+}

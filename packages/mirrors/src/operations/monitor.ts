@@ -1,0 +1,128 @@
+import { sleep } from '@dmlog/base';
+import type { Connection, LogStatus } from '@dmlog/control';
+import { missingOf } from '@dmlog/control/internal';
+import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
+import { findDeclared, liveDeclaration } from '../checks/declared-legs.js';
+import { ExitCode } from '../common/failure.js';
+import { declaredNames, MIRRORS_DIRECTORY, readDeclaration } from '../declarations/files.js';
+import type { Declaration } from '../declarations/schema.js';
+import { SPARE_AFTER_SECONDS_DEFAULT } from '../declarations/schema.js';
+import { lookAtDevice } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { changeLegs } from './change-legs.js';
+import { replaceLog } from './replace-log.js';
+
+const LOOK_MS = 2000;
+
+/**
+ * `monitor`: gives spares to declared mirrors, and gives them their log devices back. It is a process of its
+ * own because it reads unknown disks and writes to /etc. No write to a mirror waits for it.
+ */
+export async function monitor(
+  { once }: { readonly once?: boolean },
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  const watcher = new Monitor(connect, environment);
+  if (once === true) return (await watcher.look()) ? ExitCode.OK : ExitCode.NOT_DONE;
+  while (!environment.signal.aborted) {
+    await watcher.look();
+    await sleep(LOOK_MS, { signal: environment.signal });
+  }
+  return ExitCode.OK;
+}
+
+class Monitor {
+  readonly #connect: () => Connection;
+  readonly #environment: MirrorEnvironment;
+  /** Of the log devices, by mirror. */
+  readonly #flaps = new Map<string, FlapState>();
+  /** Mirrors whose declaration was compared with their table. */
+  readonly #compared = new Set<string>();
+  #problems = new Set<string>();
+
+  constructor(connect: () => Connection, environment: MirrorEnvironment) {
+    this.#connect = connect;
+    this.#environment = environment;
+  }
+
+  /** Does what is due. False if something failed. A problem that lasts is printed once. */
+  async look(): Promise<boolean> {
+    const said = this.#problems;
+    this.#problems = new Set();
+    await this.#attempt('the mirrors cannot be looked at', async () => {
+      const directory = this.#environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
+      const { logs } = (await this.#connect().status()).status;
+      for (const name of await declaredNames(directory)) {
+        const log = logs.find(({ dmName, state }) => dmName === name && state === 'live');
+        // In a cluster one node acts for all.
+        if (log === undefined || log.cluster?.writer !== log.cluster?.nodeId) continue;
+        await this.#attempt(name, async () => this.#tend(await readDeclaration(directory, name), log));
+      }
+    });
+    for (const problem of this.#problems)
+      if (!said.has(problem)) this.#environment.error(`dmlogctl: ${problem}\n`);
+    return this.#problems.size === 0;
+  }
+
+  async #tend(declaration: Declaration, log: LogStatus): Promise<void> {
+    const { name, spares = [], spareAfterSeconds = SPARE_AFTER_SECONDS_DEFAULT } = declaration;
+    // The log comes first: a copy goes on after a power cut only with a log device.
+    if (log.failedLog !== undefined && log.logDevice === null) await this.#findLog(declaration);
+    const isDue = missingOf(log).some(
+      ({ staleSince }) => Date.now() - Date.parse(staleSince ?? '') >= spareAfterSeconds * 1000,
+    );
+    if (spares.length === 0 || (!isDue && this.#compared.has(name))) return;
+    await this.#takeSpare(declaration, isDue);
+    this.#compared.add(name);
+  }
+
+  async #findLog({ name, log, spareLogs = [] }: Declaration): Promise<void> {
+    const give = (word: string) =>
+      this.#attempt(`${name} cannot have its log on ${word}`, () =>
+        replaceLog(name, word, {}, this.#environment),
+      );
+    const own = log === undefined ? null : await this.#lookAt(log);
+    const before = this.#flaps.get(name) ?? legFailed(NO_FLAPS, performance.now());
+    const { next, verdict } = legSeen(before, typeof own?.content === 'object', performance.now());
+    const isBack = own !== null && verdict === 'take' && (await give(own.word));
+    // If the mirror is found without its log device again, that device has failed once more.
+    this.#flaps.set(name, isBack ? legFailed(next, performance.now()) : next);
+    if (isBack) return;
+    for (const spare of spareLogs) if (await give(spare)) return void this.#flaps.delete(name);
+  }
+
+  /** Also completes a change of legs that a power cut kept from the declaration. */
+  async #takeSpare(declaration: Declaration, isDue: boolean): Promise<void> {
+    const { name, legs, spares = [] } = declaration;
+    const live = (await liveDeclaration(name, this.#environment)).legs;
+    const found = await findDeclared(declaration, this.#environment);
+    const numbers = await Promise.all(spares.map(async (word) => (await this.#lookAt(word))?.number));
+    const replace = (old: string, spare: string) =>
+      this.#attempt(`${name} cannot take the spare ${spare}`, () =>
+        changeLegs(name, { old, new: spare }, { wait: false, timeout: 0 }, this.#connect, this.#environment),
+      );
+    for (const [i, old] of legs.entries()) {
+      const number = found.legs[i]?.number ?? '';
+      const taken = number === found.named[i]?.number ? undefined : spares[numbers.indexOf(number)];
+      if (taken !== undefined && live.includes(number)) return void (await replace(old, taken));
+    }
+    const old = legs.find((_, i) => !live.includes(found.legs[i]?.number ?? ''));
+    if (!isDue || old === undefined) return;
+    for (const spare of spares) if (await replace(old, spare)) return;
+  }
+
+  #lookAt(word: string) {
+    return (this.#environment.lookAtDevice ?? lookAtDevice)(word).catch(() => null);
+  }
+
+  async #attempt(what: string, act: () => Promise<unknown>): Promise<boolean> {
+    try {
+      await act();
+      return true;
+    } catch (error) {
+      this.#problems.add(`${what}: ${error instanceof Error ? error.message : String(error)}`);
+      return false;
+    }
+  }
+}

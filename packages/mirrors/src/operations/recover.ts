@@ -1,0 +1,134 @@
+import { sleep } from '@dmlog/base';
+import type { Connection, LogStatus } from '@dmlog/control';
+import { isResyncing, knowsRegions, missingAdvice, missingOf, sinceWhen } from '@dmlog/control/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { mirrorWord } from '../tables/leg-advice.js';
+import {
+  failedLegs,
+  legsUnknown,
+  legTrouble,
+  lookAtMirrors,
+  type MirrorView,
+} from '../tables/live-mirrors.js';
+import { namedLogs, nameOf, requireQuorum, requireResyncs } from '../tables/named-logs.js';
+import type { DryRun } from './create.js';
+import { refresh } from './refresh.js';
+
+const POLL_MS = 500;
+/** The legs' letters cost processes, and a copy may take hours. */
+const LOOKS_PER_LEG_LOOK = 10;
+
+/**
+ * `recover`: reloads mirrors that have a failed leg, or out-of-sync regions that no kernel will recover. Then
+ * waits until all regions are in sync.
+ */
+export async function recover(
+  connection: Connection,
+  names: readonly string[],
+  flags: DryRun & { readonly timeout: number },
+  environment: MirrorEnvironment,
+): Promise<number> {
+  const { dmsetup, out, signal } = environment;
+  const { logs } = (await connection.status()).status;
+  const named = names.length === 0 ? logs : await namedLogs(logs, names, dmsetup);
+  // Another table of the same legs would not bring them back.
+  const without = named.filter((log) => missingOf(log).length > 0);
+  const chosen = named.filter((log) => !without.includes(log) || hasTwoLocalLegs(log));
+  for (const log of chosen) requireQuorum(log);
+  const uuids = new Set(chosen.map(({ uuid }) => uuid));
+  const failing = async (): Promise<MirrorView[]> =>
+    uuids.size === 0
+      ? []
+      : (await failingMirrors(environment, logs)).filter((mirror) => uuids.has(mirror.uuid));
+  const failed = new Set((await failing()).map(({ uuid }) => uuid));
+  const broken = chosen.filter((log) => log.state === 'live' && (failed.has(log.uuid) || needsReload(log)));
+  if (broken.length === 0) out('no log needs a reload\n');
+  else {
+    const its = broken.map(({ uuid }) => uuid);
+    await refresh(connection, its, flags, environment);
+  }
+  if (flags.dryRun === true) return ExitCode.OK;
+  const until = performance.now() + flags.timeout * 1000;
+  // The kernel retries held writes at once. A leg that fails them again has its letter by the next poll.
+  if (broken.length > 0) await sleep(POLL_MS, { signal });
+  let again: readonly MirrorView[] = [];
+  for (let look = 0; ; look++) {
+    if (signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: what was reloaded goes on');
+    const unfinished = (await connection.status()).status.logs.filter(
+      (log) => uuids.has(log.uuid) && (!knowsRegions(log) || isResyncing(log) || inDoubt(log) > 0),
+    );
+    const isLate = performance.now() > until;
+    if (look % LOOKS_PER_LEG_LOOK === 0 || unfinished.length === 0 || isLate) again = await failing();
+    const left = unfinished.filter((log) => !again.some(({ uuid }) => uuid === log.uuid));
+    requireResyncs(left);
+    if (left.length === 0 || isLate) {
+      requireDone(again, left, flags.timeout);
+      break;
+    }
+    await sleep(POLL_MS, { signal });
+  }
+  requireLegs(without);
+  out('all regions are in sync\n');
+  return ExitCode.OK;
+}
+
+/** A mirror of one machine that has two legs left needs a reload if both fail. */
+function hasTwoLocalLegs({ cluster, legs = [] }: LogStatus): boolean {
+  return cluster === undefined && legs.length - missingOf({ legs }).length > 1;
+}
+
+/** Mirrors with a failed leg. */
+async function failingMirrors(
+  environment: MirrorEnvironment,
+  logs: readonly LogStatus[],
+): Promise<MirrorView[]> {
+  try {
+    const mirrors = await lookAtMirrors(environment, logs);
+    return mirrors.filter((mirror) => failedLegs(mirror).length > 0);
+  } catch (cause) {
+    throw legsUnknown(cause as Error);
+  }
+}
+
+/** @throws CommandFailure for mirrors that go on without a leg. */
+function requireLegs(logs: readonly LogStatus[]): void {
+  const [first] = logs;
+  if (first === undefined) return;
+  const what = logs.map(
+    (log) => `${nameOf(log)} goes on without ${missingOf(log).map(sinceWhen).join(' and ')}`,
+  );
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${what.join('; ')}; ${missingAdvice(mirrorWord(logs.length === 1 ? first.dmName : null))}`,
+  );
+}
+
+function requireDone(failing: readonly MirrorView[], left: readonly LogStatus[], timeout: number): void {
+  const problems = failing.map((mirror) => {
+    const { what, advice } = legTrouble(mirror) ?? { what: mirror.name, advice: '' };
+    return `${what}, again after the reload; ${advice}`;
+  });
+  if (left.length > 0) {
+    const what = left.map(
+      (log) =>
+        `${nameOf(log)}: ${knowsRegions(log) ? `${log.inSyncCount} of ${log.regionCount} in sync` : 'this node does not take part in it'}`,
+    );
+    problems.push(`not in sync after ${timeout} s: ${what.join('; ')}`);
+  }
+  if (problems.length > 0) throw new CommandFailure(ExitCode.NOT_DONE, problems.join('\n'));
+}
+
+function inDoubt({ cluster }: LogStatus): number {
+  return cluster === undefined ? 0 : cluster.staleCount + cluster.givenUpCount;
+}
+
+/**
+ * The kernel asks for resync work only from RESUME until all regions are in sync. Regions that fall out of
+ * sync later need a reload. So do regions in doubt, and legs that differ since a failed flush.
+ */
+function needsReload(log: LogStatus): boolean {
+  return (
+    log.needsTable === 'lost-writes' || inDoubt(log) > 0 || (isResyncing(log) && log.recovering === null)
+  );
+}

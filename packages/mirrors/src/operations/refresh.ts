@@ -1,0 +1,92 @@
+import type { Connection, LogStatus } from '@dmlog/control';
+import {
+  allTables,
+  type ChangeLines,
+  completeLegsFirst,
+  parseMirrorLine,
+  type Reload,
+  readDevice,
+  reloadMirrors,
+} from '@dmlog/device-mapper';
+import { devicesOf, mirrorNameOf, resumeCommand } from '@dmlog/device-mapper/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { commandLine, loadLine, shellWord } from '../common/shell-line.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { withLockedTables } from '../tables/locked-tables.js';
+import { namedLogs, requireQuorum } from '../tables/named-logs.js';
+import { refusalOf } from '../tables/refused-logs.js';
+import { withPluggedLegs } from '../tables/replugged-legs.js';
+import type { DryRun } from './create.js';
+
+const PLUGGED =
+  ', with disks that were pulled and plugged again. If they lost power, writes since the last fsync may be gone: unmount the file system, and check it';
+
+export interface RefreshFlags extends DryRun {
+  readonly all?: boolean;
+}
+
+/** `refresh`: reloads the tables of these logs, given by name or uuid. The mirrors may stay mounted. */
+export async function refresh(
+  connection: Connection,
+  names: readonly string[],
+  flags: RefreshFlags,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  const { dmsetup, out } = environment;
+  const { status } = await connection.status();
+  const chosen = flags.all === true ? status.logs : await namedLogs(status.logs, names, dmsetup);
+  if (chosen.length === 0)
+    throw new CommandFailure(ExitCode.USAGE, 'name the logs to refresh, or give --all');
+  for (const log of chosen) requireQuorum(log);
+  const uuids = [...new Set(chosen.map(({ uuid }) => uuid))];
+  const plugged = new Set<string>();
+  const change: ChangeLines = async (lines, name) => {
+    const ordered = await completeLegsFirst(dmsetup, name, lines);
+    const next = await Promise.all(ordered.map((line) => withPluggedLegs(line, legsOf(line, chosen))));
+    if (next.some((line, i) => line !== ordered[i])) plugged.add(name);
+    return next;
+  };
+  if (flags.dryRun === true) {
+    for (const { name, lines } of devicesOf(uuids, await allTables(dmsetup))) {
+      const device = await readDevice(dmsetup, name, lines);
+      out(loadLine(device, await change(device.lines, name)) + commandLine(resumeCommand(name)));
+    }
+    return ExitCode.OK;
+  }
+  const sinceMs = Date.now();
+  const devices = await withLockedTables(environment, () => reloadMirrors(dmsetup, uuids, change));
+  for (const { name, uuids: its, outcome } of devices)
+    if (outcome === 'reloaded')
+      out(`${mirrorNameOf(name)} (${its.join(', ')}): table reloaded${plugged.has(name) ? PLUGGED : ''}\n`);
+  const failed = devices.flatMap((device) => (device.outcome === 'failed' ? device.uuids : []));
+  requireAll(uuids, devices, failed.length === 0 ? null : await refusalOf(connection, failed, sinceMs));
+  return ExitCode.OK;
+}
+
+function legsOf(line: string, logs: readonly LogStatus[]): NonNullable<LogStatus['legs']> {
+  const uuid = parseMirrorLine(line)?.log.uuid;
+  return logs.find((log) => log.uuid === uuid && log.state === 'live')?.legs ?? [];
+}
+
+/** Fails where a log was not reloaded, after all others were. */
+function requireAll(uuids: readonly string[], devices: readonly Reload[], refusal: string | null): void {
+  const found = new Set(devices.flatMap((device) => device.uuids));
+  const problems = devices.flatMap(({ name, uuids: its, outcome, error }) => {
+    const what = `${mirrorNameOf(name)} (${its.join(', ')})`;
+    if (outcome === 'failed') return [`${what} was not reloaded: ${error?.message}`];
+    if (outcome === 'reloaded') return [];
+    return [
+      `${what} is suspended, or a different table waits in it (dmsetup info ${shellWord(name)}), so it was left as it is: somebody is at work on it, or a command broke off. Then \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops what waits; try again after that`,
+    ];
+  });
+  if (refusal !== null) problems.push(refusal);
+  const exitCode = devices.some(({ outcome }) => outcome === 'failed') ? ExitCode.SYSTEM : ExitCode.NOT_DONE;
+  const lost = uuids.filter((uuid) => !found.has(uuid));
+  if (lost.length > 0) {
+    problems.push(
+      `no mirror of this machine has the log ${lost.join(', ')}: it was removed while no daemon ran, or its table names another log: see dmsetup table --target mirror`,
+    );
+  }
+  if (problems.length > 0)
+    throw new CommandFailure(lost.length > 0 ? ExitCode.NO_INPUT : exitCode, problems.join('\n'));
+}

@@ -1,0 +1,79 @@
+import { lastingName } from '@dmlog/block-device';
+import type { Connection } from '@dmlog/control';
+import { parseMirrorLine } from '@dmlog/device-mapper';
+import { MISSING } from '../checks/mirror-devices.js';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { declaredNames, fileOf, MIRRORS_DIRECTORY, writeDeclaration } from '../declarations/files.js';
+import { type Declaration, formatDeclaration } from '../declarations/schema.js';
+import { lookAtDevice } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { mirrorLinesOf } from '../tables/live-table.js';
+import { followDeclarations } from '../udev/hide.js';
+import { type CreateFlags, createMirror } from './create.js';
+
+export interface SaveFlags extends CreateFlags {
+  /** Declare the mirror, too. */
+  readonly save?: boolean;
+}
+
+/** `mirror create`, and with `--save` its declaration. */
+export async function createAndSave(
+  name: string,
+  { save, ...flags }: SaveFlags,
+  connection: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  const isSaved = save === true && flags.dryRun !== true;
+  const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
+  if (isSaved && (await declaredNames(directory)).includes(name)) {
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} is declared already, in ${fileOf(directory, name)}: dmlogctl up ${name} makes it; nothing was made`,
+    );
+  }
+  if (isSaved && [...flags.leg, flags.log].includes(MISSING)) {
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `a declaration names all legs: make the mirror without --save, or write ${fileOf(directory, name)} with the missing one in it; nothing was made`,
+    );
+  }
+  const exitCode = await createMirror(name, flags, connection, environment);
+  if (!isSaved) return exitCode;
+  const declaration = await declarationOf(name, flags, environment);
+  await writeDeclaration(directory, name, formatDeclaration(declaration));
+  environment.out(`${name} is declared in ${fileOf(directory, name)}\n`);
+  await followDeclarations(environment);
+  return ExitCode.OK;
+}
+
+/** The mirror that was just made, by names that last, and with the length and uuid that it has. */
+async function declarationOf(
+  name: string,
+  { leg, log, regionSize, clustered, integratedFlush, directReads }: CreateFlags,
+  environment: MirrorEnvironment,
+): Promise<Declaration> {
+  const lasting = async (word: string): Promise<string> => {
+    const { number } = await (environment.lookAtDevice ?? lookAtDevice)(word);
+    const found = await lastingName(word, number);
+    if (found === null)
+      environment.error(
+        `dmlogctl: nothing names ${word} for good: after the next boot another disk may be called so. A partition has a name that stays (/dev/disk/by-partuuid), and so has a logical volume\n`,
+      );
+    return found ?? (word.startsWith('/dev/') ? word : `/dev/block/${number}`);
+  };
+  const [line = ''] = await mirrorLinesOf(name, environment);
+  const made = parseMirrorLine(line);
+  const legs: string[] = [];
+  for (const word of leg) legs.push(await lasting(word));
+  return {
+    name,
+    legs,
+    ...(log === undefined ? {} : { log: await lasting(log) }),
+    ...(made?.log.uuid === undefined ? {} : { uuid: made.log.uuid }),
+    ...(made === null ? {} : { size: `${made.lengthSectors}s` }),
+    regionSize,
+    ...(clustered === undefined ? {} : { clustered }),
+    ...(integratedFlush === undefined ? {} : { integratedFlush }),
+    ...(directReads === undefined ? {} : { directReads }),
+  };
+}

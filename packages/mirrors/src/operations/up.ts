@@ -1,0 +1,295 @@
+import { sleep } from '@dmlog/base';
+import { currentBoot } from '@dmlog/block-device/internal';
+import type { Connection } from '@dmlog/control';
+import { answering } from '@dmlog/control/internal';
+import { recordWithout, staleReason } from '@dmlog/legs';
+import { OUTDATED_LOG } from '@dmlog/legs/internal';
+import { orderLegs } from '@dmlog/log/internal';
+import { choice, refuseBareLegs, requireChoice } from '../checks/bare-legs.js';
+import { hasNoCompleteLeg, NO_COMPLETE_LEG } from '../checks/complete-leg.js';
+import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
+import { MISSING } from '../checks/mirror-devices.js';
+import { namesEachLeg } from '../checks/shared-start.js';
+import { chosenSource, knownLegsFirst, whyNoLegIsKnown, withoutUnfitLegs } from '../checks/start-legs.js';
+import { CommandFailure, ExitCode, exitCodeFor } from '../common/failure.js';
+import { declaredNames, MIRRORS_DIRECTORY, readDeclaration } from '../declarations/files.js';
+import type { Declaration } from '../declarations/schema.js';
+import { WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
+import type { TypedDevice } from '../devices/block-device.js';
+import { writeRecord } from '../devices/log-head.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { finishSwitch, innerDirectories } from '../tables/direct-reads.js';
+import { isUp } from '../tables/live-table.js';
+import { withLockedTables } from '../tables/locked-tables.js';
+import { followDeclarations } from '../udev/hide.js';
+import { type CreateFlags, createMirror, type DryRun, REGION_SIZE_DEFAULT, removeMirror } from './create.js';
+
+const POLL_MS = 500;
+
+export interface DeclaredFlags extends DryRun {
+  readonly all?: boolean;
+  /** Seconds that devices which are missing get; default: as declared. */
+  readonly wait?: number;
+  /** Begin with the legs that are there, even if they may be stale. */
+  readonly force?: boolean;
+  /** Begin with this leg, and copy it whole to the others. */
+  readonly from?: string;
+}
+
+/**
+ * Does something to each mirror that is named, or to all that are declared. One that fails does not keep the
+ * others from it.
+ */
+export async function eachDeclared(
+  names: readonly string[],
+  { all, dryRun }: DeclaredFlags,
+  environment: MirrorEnvironment,
+  act: (name: string, directory: string) => Promise<void>,
+): Promise<number> {
+  const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
+  if ((all === true) === names.length > 0)
+    throw new CommandFailure(ExitCode.USAGE, 'name the mirrors, or give --all');
+  const chosen = all === true ? await declaredNames(directory) : names;
+  if (chosen.length === 0) environment.out(`no mirrors are declared in ${directory}\n`);
+  let exitCode: number = ExitCode.OK;
+  for (const name of chosen) {
+    try {
+      await act(name, directory);
+    } catch (error) {
+      environment.error(`dmlogctl: ${error instanceof Error ? error.message : String(error)}\n`);
+      exitCode = exitCodeFor(error);
+    }
+  }
+  if (dryRun !== true) await followDeclarations(environment);
+  return exitCode;
+}
+
+/** `up`: makes the declared mirrors that are not there yet. */
+export function up(
+  names: readonly string[],
+  flags: DeclaredFlags,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  if (flags.from !== undefined && names.length !== 1)
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      '--from names a leg of one mirror: name that mirror, and no other',
+    );
+  return eachDeclared(names, flags, environment, async (name, directory) => {
+    const declaration = await readDeclaration(directory, name);
+    await finishBrokenOff(name, flags, environment);
+    const isThere = await isUp(name, environment);
+    if (isThere && flags.from !== undefined)
+      throw new CommandFailure(
+        ExitCode.USAGE,
+        `${name} is up, so nothing was copied: take it down first, or use dmlogctl scrub ${name} --repair <leg>`,
+      );
+    if (isThere) environment.out(`${name} is up\n`);
+    else if (flags.all === true && declaration.atBoot === false) leaveDown(name, environment);
+    else await start(declaration, flags, connect, environment);
+  });
+}
+
+/** See {@link finishSwitch}. */
+export async function finishBrokenOff(
+  name: string,
+  { dryRun }: DryRun,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  if (dryRun === true || innerDirectories(name, environment).length === 0) return;
+  if (await withLockedTables(environment, () => finishSwitch(name, environment)))
+    environment.out(`${name}: a command had left its devices half made, and they are in order now\n`);
+}
+
+/** A mirror with `atBoot = false` may be in use on another node: only `up` with its name starts it. */
+export function leaveDown(name: string, { out }: MirrorEnvironment): void {
+  out(`${name} stays down: it has atBoot = false\n`);
+}
+
+/** `down`: removes mirrors that are there. Their declarations stay. */
+export function down(
+  names: readonly string[],
+  flags: DeclaredFlags,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  return eachDeclared(names, flags, environment, async (name, directory) => {
+    // A name without a file is a mistake of typing.
+    await readDeclaration(directory, name);
+    if (innerDirectories(name, environment).length > 0 || (await isUp(name, environment)))
+      await removeMirror(name, flags, environment);
+    else environment.out(`${name} is down\n`);
+  });
+}
+
+/** Makes a declared mirror; without the legs that do not come in time. */
+export async function start(
+  declaration: Declaration,
+  flags: DeclaredFlags,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const { name } = declaration;
+  const { error, signal } = environment;
+  const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
+  // The daemon may know more of the legs than the log device does.
+  if (flags.dryRun !== true) await answering(connect, seconds, signal);
+  const seen = await whenThere(declaration, seconds, environment);
+  for (const word of seen.strangers)
+    error(
+      `dmlogctl: ${word} is another disk than ${name} had, and is left alone; if it is to be a leg: dmlogctl adjust ${name}\n`,
+    );
+  const begun = {
+    ...{ ...seen, name, hasLog: declaration.log !== undefined, isClustered: declaration.clustered === true },
+    ...{ uuid: declaration.uuid, isDeclared: true, isDryRun: flags.dryRun === true },
+  };
+  await refuseBareLegs(begun, environment);
+  const found = await withoutUnfitLegs(declaration, seen, environment);
+  const source =
+    flags.from === undefined ? null : await chosenSource(declaration, found, flags.from, environment);
+  if (source === null) {
+    await requireChoice(begun, environment);
+    requireStart(declaration, found, flags, seconds);
+    const why = flags.force === true || begun.isClustered ? null : await whyNoLegIsKnown(found, environment);
+    if (why !== null)
+      throw new CommandFailure(
+        ExitCode.NOT_DONE,
+        `${name} was not started: ${why}. Correct the declaration. If a declared leg has the data: dmlogctl up ${name} --from <that leg>`,
+      );
+  }
+  const there = knownLegsFirst(declaration, found);
+  const legs = source === null ? there : [source, ...there.filter((leg) => leg !== source)];
+  const away = declaration.legs.filter((_, i) => found.legs[i] === null);
+  const wanted = wantedMirror(declaration, found, legs, flags);
+  if (flags.dryRun === true) {
+    if (away.length > 0) error(`dmlogctl: ${name} would begin without ${away.join(' and ')}\n`);
+    await createMirror(name, wanted, connect, environment);
+    return;
+  }
+  // Other nodes may be using the log device. clusterd records the missing legs.
+  if (away.length > 0 && declaration.clustered !== true && source === null)
+    await recordMissing(found, legs, environment);
+  await createMirror(name, wanted, connect, environment);
+  if (away.length === 0) return;
+  const then =
+    found.known === null || source !== null
+      ? `: when it is back, dmlogctl adjust ${name}`
+      : ', and takes it back when it is there';
+  error(`dmlogctl: ${name} begins without ${away.join(' and ')}${then}\n`);
+}
+
+function wantedMirror(
+  { log, uuid, clustered, integratedFlush, directReads, regionSize, size }: Declaration,
+  { legs, log: logDevice, known: record }: DeclaredDevices,
+  ordered: readonly TypedDevice[],
+  { dryRun, force, from }: DeclaredFlags,
+): CreateFlags {
+  const there = ordered.map(({ word }) => word);
+  // `sync` copies from the first declared leg. That may be a stale one, while a complete one is there.
+  const known = legs.flatMap((device) => device?.leg ?? []);
+  const hasSource = record !== null && orderLegs(record, known, currentBoot()).order !== null;
+  // The length that the mirror had: a leg that is missing may be the smallest.
+  const length = size ?? (record?.targetSectors === undefined ? undefined : `${record.targetSectors}s`);
+  return {
+    // The kernel wants two.
+    leg: there.length === 1 ? [...there, MISSING] : there,
+    regionSize: regionSize ?? REGION_SIZE_DEFAULT,
+    handleErrors: true,
+    isDeclared: true,
+    ...(from === undefined ? {} : { sync: 'sync', isSourceChosen: true }),
+    lacksLeg: there.length < legs.length,
+    ...(log === undefined ? {} : { log: logDevice?.word ?? MISSING }),
+    ...(uuid === undefined ? {} : { uuid }),
+    ...(length === undefined ? {} : { size: length }),
+    ...(clustered === undefined ? {} : { clustered }),
+    ...(integratedFlush === undefined ? {} : { integratedFlush }),
+    ...(directReads === undefined ? {} : { directReads }),
+    ...(dryRun === undefined ? {} : { dryRun }),
+    ...(force === true && !hasSource && (clustered !== true || there.length === legs.length)
+      ? { sync: 'sync' }
+      : {}),
+  };
+}
+
+/** The devices, as soon as all are there, or the time is over. */
+async function whenThere(
+  declaration: Declaration,
+  seconds: number,
+  environment: MirrorEnvironment,
+): Promise<DeclaredDevices> {
+  const until = performance.now() + seconds * 1000;
+  for (let look = 0; ; look++) {
+    const found = await findDeclared(declaration, environment);
+    const { missing } = found;
+    if (missing.length === 0 || performance.now() >= until || environment.signal.aborted) return found;
+    if (look === 0)
+      environment.error(
+        `dmlogctl: ${declaration.name} waits for ${missing.join(' and ')}, ${seconds} s at most\n`,
+      );
+    await sleep(POLL_MS, { signal: environment.signal });
+  }
+}
+
+/** @throws CommandFailure where the mirror must not begin with what is there. */
+function requireStart(
+  { name, log, legs, clustered }: Declaration,
+  found: DeclaredDevices,
+  { force }: DeclaredFlags,
+  seconds: number,
+): void {
+  const { missing } = found;
+  const refuse = (why: string): never => {
+    const what =
+      missing.length === 0 ? 'no leg is there' : `${missing.join(' and ')} is missing after ${seconds} s`;
+    throw new CommandFailure(ExitCode.NOT_DONE, `${name} was not started: ${what}${why}`);
+  };
+  const forced = `To copy the first declared leg that is there to the others, and lose what only they have: dmlogctl up ${name} --force`;
+  const isForced = force === true && clustered !== true;
+  if (found.hasLogMoved && !isForced)
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} was not started: ${OUTDATED_LOG}. Declare that device. ${forced}`,
+    );
+  if (log !== undefined && missing.includes(log) && !isForced)
+    refuse(
+      `, and only the log device tells which leg has all data. Bring it back. ${clustered === true ? `With a new log instead, once the mirror is down on all nodes: dmlogctl mirror create ${name} --clustered --log <device> --sync sync --leg <the leg with the data> <others>` : forced}`,
+    );
+  if (found.legs.every((leg) => leg === null)) refuse('');
+  const isWhole = found.legs.every((leg) => leg !== null);
+  if (hasNoCompleteLeg(found.known) && force !== true)
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} was not started: ${NO_COMPLETE_LEG}. ${choice({ name, isClustered: clustered === true, isDeclared: true })}`,
+    );
+  if (clustered === true) {
+    if (!isWhole && !namesEachLeg(found.record))
+      refuse(', and a clustered mirror has the same legs on all nodes. Bring the leg back');
+    return;
+  }
+  if (force === true) return;
+  const known = found.legs.flatMap((device) => device?.leg ?? []);
+  const order = orderLegs(found.known, known, currentBoot());
+  if (order.order === null) {
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} was not started: ${staleReason(known, order)}. Bring that disk back. To begin with what is there, and lose the rest for good: dmlogctl up ${name} --force`,
+    );
+  }
+  if (found.known !== null || isWhole) return;
+  const there = legs.filter((_, i) => found.legs[i] !== null).join(' and ');
+  refuse(
+    `, and nothing tells whether ${there} has all data. Bring the leg back. To begin all the same: dmlogctl up ${name} --force`,
+  );
+}
+
+/** From now on the missing legs lack what is written: that is on the log device before the mirror begins. */
+async function recordMissing(
+  { record, log }: DeclaredDevices,
+  legs: readonly TypedDevice[],
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const present = legs.flatMap(({ leg }) => leg ?? []);
+  if (record === null || log === null || present.length < legs.length) return;
+  const next = recordWithout(record, present, currentBoot(), Math.floor(Date.now() / 1000));
+  if (next !== null) await (environment.writeRecord ?? writeRecord)(log.number, next);
+}

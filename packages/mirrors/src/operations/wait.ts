@@ -1,0 +1,126 @@
+import { sleep } from '@dmlog/base';
+import { type Connection, conditionOf, type Display, type LogStatus } from '@dmlog/control';
+import { formatInSync, knowsRegions, missingOf } from '@dmlog/control/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { shellWord } from '../common/shell-line.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import {
+  blocksStatus,
+  legsUnknown,
+  legTrouble,
+  lookAtMirrors,
+  type MirrorView,
+} from '../tables/live-mirrors.js';
+import { namedLogs, requireResyncs } from '../tables/named-logs.js';
+
+const POLL_MS = 500;
+/** The legs' letters cost processes, and a copy may take hours. */
+const LOOKS_PER_LEG_LOOK = 10;
+
+/** `wait`: until all regions of the mirrors are in sync. Ends early where that cannot come by itself. */
+export async function waitInSync(
+  connection: Connection,
+  names: readonly string[],
+  { timeout }: { readonly timeout: number },
+  environment: MirrorEnvironment,
+): Promise<number> {
+  const { dmsetup, out, signal, display = null } = environment;
+  const first = (await connection.status()).status.logs;
+  const chosen = names.length === 0 ? first : await namedLogs(first, names, dmsetup);
+  const uuids = new Set(chosen.map(({ uuid }) => uuid));
+  const until = performance.now() + timeout * 1000;
+  const line = new ProgressLine(out, display);
+  try {
+    for (let look = 0; ; look++) {
+      const all = (await connection.status()).status.logs;
+      const logs = all.filter(({ uuid }) => uuids.has(uuid));
+      requireAll(uuids, logs);
+      const waiting = logs.filter((log) => !isInSync(log));
+      if (look % LOOKS_PER_LEG_LOOK === 0 || waiting.length === 0) {
+        requireLegs(await mirrorsOf(environment, all, uuids, waiting.length === 0));
+      }
+      if (waiting.length === 0) break;
+      requireResyncs(waiting);
+      const what = waiting.map(stateOf).join('; ');
+      if (signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, `interrupted: ${what}`);
+      if (performance.now() > until)
+        throw new CommandFailure(ExitCode.NOT_DONE, `after ${timeout} s: ${what}${idleAdvice(waiting)}`);
+      line.show(what);
+      await sleep(POLL_MS, { signal });
+    }
+  } finally {
+    line.clear();
+  }
+  out(uuids.size === 0 ? 'no mirrors\n' : 'all regions are in sync\n');
+  return ExitCode.OK;
+}
+
+const isInSync = (log: LogStatus): boolean =>
+  log.state === 'live' &&
+  knowsRegions(log) &&
+  missingOf(log).length === 0 &&
+  conditionOf(log).text !== 'in doubt' &&
+  log.inSyncCount >= log.regionCount;
+
+const nameOf = ({ dmName, uuid }: LogStatus): string => dmName ?? uuid;
+
+function stateOf(log: LogStatus): string {
+  const { text } = conditionOf(log);
+  return `${nameOf(log)}: ${formatInSync(log)} in sync${text === 'copying' ? '' : `, ${text}`}`;
+}
+
+/**
+ * The kernel asks for resync work only from RESUME until all regions are in sync. Regions that fall out of
+ * sync later need a reload.
+ */
+function idleAdvice(waiting: readonly LogStatus[]): string {
+  const idle = waiting.find((log) => log.state === 'live' && log.recovering === null);
+  return idle === undefined ? '' : `; where nothing is copied: dmlogctl recover ${shellWord(nameOf(idle))}`;
+}
+
+/** While regions are copied, the log's own words will do. `isLast`: the kernel has to confirm the result. */
+async function mirrorsOf(
+  environment: MirrorEnvironment,
+  logs: readonly LogStatus[],
+  uuids: ReadonlySet<string>,
+  isLast: boolean,
+): Promise<MirrorView[]> {
+  if (uuids.size === 0) return [];
+  const mirrors = await lookAtMirrors(environment, logs).catch((cause: Error) => {
+    if (!isLast || logs.some(blocksStatus)) return [];
+    throw legsUnknown(cause, 'the log is in sync, but ');
+  });
+  return mirrors.filter(({ uuid }) => uuids.has(uuid));
+}
+
+function requireLegs(mirrors: readonly MirrorView[]): void {
+  const troubles = mirrors.flatMap((mirror) => legTrouble(mirror) ?? []);
+  if (troubles.length === 0) return;
+  const message = troubles.map(({ what, advice }) => `${what}; ${advice}`).join('\n');
+  throw new CommandFailure(ExitCode.NOT_DONE, message);
+}
+
+function requireAll(uuids: ReadonlySet<string>, logs: readonly LogStatus[]): void {
+  const gone = [...uuids].filter((uuid) => !logs.some((log) => log.uuid === uuid));
+  if (gone.length > 0)
+    throw new CommandFailure(ExitCode.NO_INPUT, `removed meanwhile: ${gone.map(shellWord).join(', ')}`);
+}
+
+/** One line on a terminal that says how far it is; nothing in a pipe. */
+class ProgressLine {
+  readonly #out: (text: string) => void;
+  readonly #display: Display | null;
+
+  constructor(out: (text: string) => void, display: Display | null) {
+    this.#out = out;
+    this.#display = display;
+  }
+
+  show(text: string): void {
+    if (this.#display !== null) this.#out(`\r${text.slice(0, this.#display.columns - 1)}\x1b[K`);
+  }
+
+  clear(): void {
+    if (this.#display !== null) this.#out('\r\x1b[K');
+  }
+}

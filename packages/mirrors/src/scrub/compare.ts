@@ -1,0 +1,244 @@
+import { SECTOR_BYTES } from '@dmlog/base';
+import { crc32, RegionBitmap } from '@dmlog/bitmap';
+
+/** What is read of each leg at once. */
+const PIECE_SECTORS = 2048;
+/** Legs are compared in pages: what the kernel writes at once lies in few of them. */
+const BLOCK_BYTES = 4096;
+/** So many differences are collected before they are looked at again: a pause serves all of them. */
+const SUSPECTS_MAX = 64;
+/** Between two looks at one place. A write reaches all legs within milliseconds. */
+const PAUSE_MS = 500;
+/**
+ * After so many looks at a place in a region that is written all the time, what never changed meanwhile is a
+ * difference.
+ */
+const LOOKS_MAX = 40;
+
+/**
+ * What the log says of a region. `quiet`: its legs are equal, as far as the log knows, and no write is under
+ * way. `written`: a write is, or was a moment ago. `out-of-sync`: the log knows that its legs differ.
+ */
+export type RegionState = 'quiet' | 'written' | 'out-of-sync';
+
+export interface ScrubInit {
+  readonly lengthSectors: number;
+  readonly regionSectors: number;
+  /** At least two. */
+  readonly legs: number;
+  /** The read rate per leg. Null: no limit. */
+  readonly bytesPerSecond: number | null;
+  /** Only these regions. Default: all. */
+  readonly regions?: RegionBitmap;
+}
+
+/** What a scrub does outside; tests give their own. */
+export interface ScrubIo {
+  /**
+   * Sectors of one leg, counted from the mirror's beginning, past all caches. The bytes are the leg's until
+   * its next read. Null: they cannot be read.
+   */
+  read(leg: number, sector: number, sectors: number): Promise<Uint8Array | null>;
+  regionState(region: number): Promise<RegionState>;
+  /** Ends early where {@link isOver}. */
+  pause(milliseconds: number): Promise<void>;
+  /** A monotonic clock in milliseconds. */
+  now(): number;
+  /** Whether to end before all was compared. */
+  isOver(): boolean;
+  onProgress(comparedSectors: number): void;
+}
+
+export interface ScrubReport {
+  /** Regions whose legs differ though the log calls them equal, or where a leg cannot be read. */
+  readonly different: RegionBitmap;
+  /** The legs on which a read failed. */
+  readonly unreadable: readonly number[];
+  /** Regions that the log itself calls out of sync: they were not judged. */
+  readonly outOfSync: RegionBitmap;
+  /**
+   * Regions that differed at every look, but were being written all the time. The scrub cannot judge them.
+   */
+  readonly undecided: RegionBitmap;
+  /** All was compared. */
+  readonly isComplete: boolean;
+}
+
+/** Part of a region, or all of it. */
+interface Place {
+  readonly sector: number;
+  readonly sectors: number;
+  readonly region: number;
+}
+
+/** A place in which the legs held different bytes. */
+interface Suspect extends Place {
+  /**
+   * Blocks that differed at every look, by their place here, with a checksum of what all legs held;
+   * {@link CHANGED} where that was not always the same.
+   */
+  blocks: Map<number, number>;
+  looks: number;
+}
+
+const CHANGED = -1;
+
+/**
+ * Compares the legs of a mirror that may be in use. A write reaches the legs one after the other, so a
+ * difference counts only where it was seen twice and the log called the region quiet around the second look.
+ */
+export async function scrub(init: ScrubInit, io: ScrubIo): Promise<ScrubReport> {
+  return new Scrub(init, io).run();
+}
+
+class Scrub {
+  readonly #init: ScrubInit;
+  readonly #io: ScrubIo;
+  readonly #regionCount: number;
+  readonly #different: RegionBitmap;
+  readonly #outOfSync: RegionBitmap;
+  readonly #undecided: RegionBitmap;
+  readonly #unreadable = new Set<number>();
+  #suspects: Suspect[] = [];
+
+  constructor(init: ScrubInit, io: ScrubIo) {
+    this.#init = init;
+    this.#io = io;
+    this.#regionCount = Math.ceil(init.lengthSectors / init.regionSectors);
+    this.#different = new RegionBitmap(this.#regionCount);
+    this.#outOfSync = new RegionBitmap(this.#regionCount);
+    this.#undecided = new RegionBitmap(this.#regionCount);
+  }
+
+  async run(): Promise<ScrubReport> {
+    const { lengthSectors, regionSectors, bytesPerSecond, regions } = this.#init;
+    const io = this.#io;
+    const pieceSectors = Math.min(regionSectors, PIECE_SECTORS);
+    const beganMs = io.now();
+    let compared = 0;
+    for (let sector = 0; sector < lengthSectors && !io.isOver(); ) {
+      const region = Math.floor(sector / regionSectors);
+      const next = regions?.nextOne(region) ?? region;
+      if (next < 0) break;
+      if (next > region) sector = next * regionSectors;
+      // Small regions are read several at a time.
+      const end = regions === undefined ? sector + PIECE_SECTORS : sector + pieceSectors;
+      const sectors = Math.min(end, lengthSectors) - sector;
+      const held = await this.#read(sector, sectors);
+      if (!isWhole(held) || !areEqual(held)) await this.#suspect(sector, sectors, pieceSectors);
+      sector += sectors;
+      compared += sectors;
+      io.onProgress(compared);
+      if (bytesPerSecond !== null) {
+        const aheadMs = (compared * SECTOR_BYTES * 1000) / bytesPerSecond - (io.now() - beganMs);
+        if (aheadMs > 0) await io.pause(aheadMs);
+      }
+      if (this.#suspects.filter(({ looks }) => looks === 1).length >= SUSPECTS_MAX) await this.#lookAgain();
+    }
+    while (this.#suspects.length > 0 && !io.isOver()) await this.#lookAgain();
+    for (const { region } of this.#suspects) this.#undecided.set(region);
+    for (const found of [this.#different, this.#outOfSync]) {
+      for (let region = found.nextOne(0); region >= 0; region = found.nextOne(region + 1))
+        this.#undecided.clear(region);
+    }
+    return {
+      different: this.#different,
+      unreadable: [...this.#unreadable].sort((a, b) => a - b),
+      outOfSync: this.#outOfSync,
+      undecided: this.#undecided,
+      isComplete: !io.isOver(),
+    };
+  }
+
+  #read(sector: number, sectors: number): Promise<(Uint8Array | null)[]> {
+    const legs = Array.from({ length: this.#init.legs }, (_, leg) => this.#io.read(leg, sector, sectors));
+    return Promise.all(legs);
+  }
+
+  /**
+   * Blocks in which the legs differ; null where one of them cannot be read: then the region has been judged.
+   */
+  async #compare({ sector, sectors, region }: Place): Promise<Map<number, number> | null> {
+    const held = await this.#read(sector, sectors);
+    if (isWhole(held)) return differences(held);
+    this.#different.set(region);
+    for (const [leg, bytes] of held.entries()) if (bytes === null) this.#unreadable.add(leg);
+    return null;
+  }
+
+  /** Notes each piece that differs, none of them in two regions. */
+  async #suspect(from: number, count: number, pieceSectors: number): Promise<void> {
+    for (let sector = from; sector < from + count; sector += pieceSectors) {
+      const region = Math.floor(sector / this.#init.regionSectors);
+      if (this.#different.get(region)) continue;
+      const sectors = Math.min(pieceSectors, from + count - sector);
+      const place = { sector, sectors, region };
+      const blocks = await this.#compare(place);
+      if (blocks !== null && blocks.size > 0) this.#suspects.push({ ...place, blocks, looks: 1 });
+    }
+  }
+
+  async #lookAgain(): Promise<void> {
+    await this.#io.pause(PAUSE_MS);
+    const left: Suspect[] = [];
+    for (const suspect of this.#suspects) {
+      if (this.#io.isOver()) left.push(suspect);
+      else if (!this.#different.get(suspect.region) && !(await this.#isSettled(suspect))) left.push(suspect);
+    }
+    this.#suspects = left;
+  }
+
+  /** Looks at a suspect once more; true where it has been judged. */
+  async #isSettled(suspect: Suspect): Promise<boolean> {
+    const { region } = suspect;
+    const before = await this.#io.regionState(region);
+    if (before === 'out-of-sync') {
+      this.#outOfSync.set(region);
+      return true;
+    }
+    const now = await this.#compare(suspect);
+    if (now === null) return true;
+    // What was equal once is no difference: it was on its way.
+    for (const [at, sum] of suspect.blocks) {
+      const found = now.get(at);
+      if (found === undefined) suspect.blocks.delete(at);
+      else if (found !== sum) suspect.blocks.set(at, CHANGED);
+    }
+    suspect.looks++;
+    if (suspect.blocks.size === 0) return true;
+    const after = await this.#io.regionState(region);
+    if (after === 'out-of-sync') {
+      this.#outOfSync.set(region);
+      return true;
+    }
+    if (before === 'quiet' && after === 'quiet') {
+      this.#different.set(region);
+      return true;
+    }
+    if (suspect.looks < LOOKS_MAX) return false;
+    const isSteady = [...suspect.blocks.values()].some((sum) => sum !== CHANGED);
+    (isSteady ? this.#different : this.#undecided).set(region);
+    return true;
+  }
+}
+
+const isWhole = (held: readonly (Uint8Array | null)[]): held is Uint8Array[] => !held.includes(null);
+
+function areEqual([first, ...others]: readonly Uint8Array[]): boolean {
+  return others.every((other) => Buffer.compare(first as Uint8Array, other) === 0);
+}
+
+/** Blocks that are not the same on all legs, with a checksum of what they hold. */
+function differences(held: readonly Uint8Array[]): Map<number, number> {
+  const found = new Map<number, number>();
+  const length = held[0]?.byteLength ?? 0;
+  for (let at = 0; at < length; at += BLOCK_BYTES) {
+    const blocks = held.map((bytes) => bytes.subarray(at, at + BLOCK_BYTES));
+    if (!areEqual(blocks))
+      found.set(
+        at,
+        blocks.reduce((sum, block) => crc32(block, 0, block.length, sum), 0),
+      );
+  }
+  return found;
+}

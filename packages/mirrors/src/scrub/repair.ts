@@ -1,0 +1,160 @@
+import { sleep } from '@dmlog/base';
+import type { RegionBitmap } from '@dmlog/bitmap';
+import type { ReadLegPlace } from '@dmlog/block-device/internal';
+import type { Connection } from '@dmlog/control';
+import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
+import { exchangeTable, parseMirrorLine } from '@dmlog/device-mapper';
+import { withLegFirst } from '@dmlog/device-mapper/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { shellWord } from '../common/shell-line.js';
+import { lookAtDevice } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { readMirror } from '../tables/live-table.js';
+import { withLockedTables } from '../tables/locked-tables.js';
+import { requireNotLvm } from '../tables/lvm-mirrors.js';
+import { requireResyncs } from '../tables/named-logs.js';
+
+const POLL_MS = 500;
+/** What the daemon takes in one request. */
+const RUNS_PER_REQUEST = 1024;
+const REGIONS_PER_REQUEST = 1 << 20;
+/** The group gets a word for each region. */
+const SHARED_REGIONS_PER_REQUEST = 1 << 16;
+const SHARED_MS_MAX = LEG_CHANGE_MS_MAX + 5000;
+
+/**
+ * `major:minor` of the leg that a person named, by path or number. @throws CommandFailure where it is no leg
+ * of each mirror, or the mirror is clustered without a log device.
+ */
+export async function legNamed(
+  word: string,
+  mirrors: readonly ScrubbedMirror[],
+  environment: MirrorEnvironment,
+): Promise<string> {
+  const { number } = await (environment.lookAtDevice ?? lookAtDevice)(word);
+  for (const { name, legs, logType } of mirrors) {
+    if (!legs.some((leg) => leg.number === number)) {
+      throw new CommandFailure(
+        ExitCode.USAGE,
+        `${word} (${number}) is no leg of ${name}: its legs are ${legs.map((leg) => leg.number).join(', ')}; nothing was changed`,
+      );
+    }
+    // LVM's next table has its own first leg again, also in the middle of the copy.
+    if (legs[0]?.number !== number) await requireNotLvm(name, 'source', environment);
+    if (logType.startsWith('clustered') && !logType.endsWith('disk')) {
+      throw new CommandFailure(
+        ExitCode.USAGE,
+        `${name} is clustered, and no log device keeps its legs in one order on all nodes: remove it everywhere, and make it again with ${word} first and --sync sync; nothing was changed`,
+      );
+    }
+  }
+  return number;
+}
+
+/**
+ * Has the kernel copy these regions from one leg to all others, while the mirror is in use. The kernel copies
+ * from the first leg of the table. So the source leg is put first before any region is made dirty.
+ */
+export async function copyFrom(
+  leg: string,
+  { name, uuid, legs }: ScrubbedMirror,
+  regions: RegionBitmap,
+  connection: Connection,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const { logs } = (await connection.status()).status;
+  const live = logs.find((one) => one.uuid === uuid && one.state === 'live');
+  // What is out of sync is copied from the first leg, too, and only the one that is first now has it.
+  if (live === undefined || live.inSyncCount < live.regionCount) {
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} is not in sync: wait until it is (dmlogctl wait ${shellWord(name)}), then repair it; nothing was copied`,
+    );
+  }
+  if (live.cluster !== undefined) {
+    // clusterd exchanges the tables of all nodes.
+    await connection.request('legs', { log: uuid, first: leg }, SHARED_MS_MAX);
+    for (const runs of requestsFor(regions, SHARED_REGIONS_PER_REQUEST))
+      await connection.request('distrust', { log: uuid, regions: runs, source: leg }, SHARED_MS_MAX);
+    return untilCopied(uuid, connection, environment);
+  }
+  const exchange = () => withLockedTables(environment, () => putFirst(leg, name, uuid, environment));
+  if (legs[0]?.number !== leg) await exchange();
+  for (const runs of requestsFor(regions)) await connection.request('distrust', { log: uuid, regions: runs });
+  // The same order of legs: the new table's log copies what is dirty.
+  await exchange();
+  return untilCopied(uuid, connection, environment);
+}
+
+async function untilCopied(
+  uuid: string,
+  connection: Connection,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  for (;;) {
+    if (environment.signal.aborted)
+      throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the copy goes on');
+    const { logs } = (await connection.status()).status;
+    const log = logs.find((one) => one.uuid === uuid && one.state === 'live');
+    if (log !== undefined && log.inSyncCount === log.regionCount) return;
+    requireResyncs(log === undefined ? [] : [log]);
+    await sleep(POLL_MS, { signal: environment.signal });
+  }
+}
+
+/** Runs of regions, first and last of each, as many as one request may have. */
+function* requestsFor(
+  regions: RegionBitmap,
+  regionsMax = REGIONS_PER_REQUEST,
+): Generator<[number, number][]> {
+  let runs: [number, number][] = [];
+  let room = regionsMax;
+  for (let from = regions.nextOne(0); from >= 0; ) {
+    const end = regions.nextZero(from);
+    const to = Math.min(end < 0 ? regions.regionCount : end, from + room);
+    runs.push([from, to - 1]);
+    room -= to - from;
+    if (room === 0 || runs.length === RUNS_PER_REQUEST) {
+      yield runs;
+      runs = [];
+      room = regionsMax;
+    }
+    from = to < regions.regionCount ? regions.nextOne(to) : -1;
+  }
+  if (runs.length > 0) yield runs;
+}
+
+async function putFirst(
+  leg: string,
+  name: string,
+  uuid: string,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const device = await readMirror(name, environment);
+  const isDone = await exchangeTable(environment.dmsetup, device, (lines) =>
+    lines.map((line) => {
+      const mirror = parseMirrorLine(line);
+      if (mirror?.log.uuid !== uuid) return line;
+      const words = mirror.rest.slice(1, 1 + 2 * Number(mirror.rest[0]));
+      const at = words.findIndex((word, i) => i % 2 === 0 && word === leg);
+      if (at >= 0) return withLegFirst(line, at / 2);
+      throw new CommandFailure(ExitCode.NOT_DONE, `${leg} is no leg of ${name} any more`);
+    }),
+  );
+  if (isDone) return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(device.name)}): somebody is at work on it; nothing was copied`,
+  );
+}
+
+/** A mirror with a log of the daemon, as it is scrubbed. */
+export interface ScrubbedMirror {
+  readonly name: string;
+  readonly uuid: string;
+  readonly lengthSectors: number;
+  readonly regionSectors: number;
+  readonly legs: readonly ReadLegPlace[];
+  /** In the daemon's words: `disk`, `clustered-core`. */
+  readonly logType: string;
+}

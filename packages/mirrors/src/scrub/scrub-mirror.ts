@@ -1,0 +1,209 @@
+import { formatBytes, SECTOR_BYTES, sleep } from '@dmlog/base';
+import type { RegionBitmap } from '@dmlog/bitmap';
+import { type LegReader, openLeg } from '@dmlog/block-device/internal';
+import type { Connection, LogRegions } from '@dmlog/control';
+import { type LiveMirror, readMirrors } from '@dmlog/device-mapper';
+import { hasDirectReads, mangledName, mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { RUNS_SHOWN, runsOf, runsText } from '../common/runs.js';
+import { shellWord } from '../common/shell-line.js';
+import { parseBytes } from '../common/sizes.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { type RegionState, type ScrubReport, scrub } from './compare.js';
+import { copyFrom, legNamed, type ScrubbedMirror } from './repair.js';
+
+export const SCRUB_RATE_DEFAULT = '50M';
+/** A line that changes on a terminal does so this often. */
+const PROGRESS_MS = 500;
+
+export interface ScrubFlags {
+  /** Bytes a second, of each leg; `max`: as fast as it goes. */
+  readonly rate: string;
+  /** A leg whose data the others get where they differ. */
+  readonly repair?: string;
+  readonly json?: boolean;
+}
+
+/** `scrub`: compares the legs of a mirror while it is in use. */
+export async function scrubMirror(
+  name: string,
+  flags: ScrubFlags,
+  connection: Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  const bytesPerSecond = rateOf(flags.rate);
+  const mirrors = await mirrorsNamed(name, environment);
+  const source = flags.repair === undefined ? null : await legNamed(flags.repair, mirrors, environment);
+  let exitCode: number = ExitCode.OK;
+  const reports: object[] = [];
+  for (const mirror of mirrors) {
+    let report = await scrubOne(mirror, bytesPerSecond, connection, environment);
+    let repaired: RegionBitmap | null = null;
+    if (source !== null && report.isComplete && report.different.count > 0) {
+      if (flags.json !== true) environment.out(textOf(mirror, report));
+      repaired = report.different;
+      await copyFrom(source, mirror, repaired, connection, environment);
+      report = await scrubOne(mirror, bytesPerSecond, connection, environment, repaired);
+    }
+    if (flags.json === true) reports.push(reportOf(mirror, report, repaired));
+    else environment.out(textOf(mirror, report, repaired));
+    exitCode = worse(exitCode, scrubExitCode(report));
+  }
+  if (flags.json === true) environment.out(`${JSON.stringify({ mirrors: reports }, null, 2)}\n`);
+  return exitCode;
+}
+
+function rateOf(text: string): number | null {
+  if (text === 'max') return null;
+  const rate = parseBytes(text, '--rate');
+  if (rate > 0) return rate;
+  throw new CommandFailure(ExitCode.USAGE, '--rate 0 would never end: leave it out, or give --rate max');
+}
+
+async function mirrorsNamed(word: string, { dmsetup }: MirrorEnvironment): Promise<ScrubbedMirror[]> {
+  const all = (await readMirrors(dmsetup)).map((mirror) =>
+    hasDirectReads(mirror.line.log) ? { ...mirror, name: mirrorNameOf(mirror.name) } : mirror,
+  );
+  const found = all.filter(
+    ({ name, line }) => mangledName(name) === mangledName(word) || line.log.uuid === word,
+  );
+  if (found.length === 0) {
+    throw new CommandFailure(
+      ExitCode.NO_INPUT,
+      `there is no mirror ${JSON.stringify(word)}: dmsetup ls --target mirror lists them`,
+    );
+  }
+  return found.map(scrubbedMirror);
+}
+
+function scrubbedMirror({ name, line, status }: LiveMirror): ScrubbedMirror {
+  const { uuid, type = '', args } = line.log;
+  const word = shellWord(name);
+  if (uuid === undefined) {
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} has a log of the kernel's own, which tells nobody what is being written: dmlogctl mirror attach ${word} moves it to the daemon's`,
+    );
+  }
+  const failed = (status?.legs ?? []).filter(({ health }) => health !== 'A');
+  if (failed.length > 0) {
+    const what = failed.map(({ device, health }) => `${device} is ${health}`).join(', ');
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} has a failed leg (${what}), which differs for sure: dmlogctl status says what to do; scrub it when all legs are alive`,
+    );
+  }
+  const [count = '0', ...words] = line.rest;
+  return {
+    name,
+    uuid,
+    lengthSectors: Number(line.lengthSectors),
+    regionSectors: Number(args[type.endsWith('disk') ? 1 : 0]),
+    legs: Array.from({ length: Number(count) }, (_, i) => ({
+      number: words[2 * i] as string,
+      offsetSectors: Number(words[2 * i + 1]),
+    })),
+    logType: type,
+  };
+}
+
+async function scrubOne(
+  mirror: ScrubbedMirror,
+  bytesPerSecond: number | null,
+  connection: Connection,
+  { signal, terminal, error, openLegReader = openLeg }: MirrorEnvironment,
+  regions?: RegionBitmap,
+): Promise<ScrubReport> {
+  const readers: LegReader[] = [];
+  const total = regions === undefined ? mirror.lengthSectors : regions.count * mirror.regionSectors;
+  let shownMs = 0;
+  const show = (sectors: number): void => {
+    if (terminal === null || performance.now() - shownMs < PROGRESS_MS) return;
+    shownMs = performance.now();
+    error(`\r${mirror.name}: ${Math.floor((100 * sectors) / total)} % compared `);
+  };
+  try {
+    for (const leg of mirror.legs) readers.push(await openLegReader(leg));
+    const { lengthSectors, regionSectors, legs } = mirror;
+    const init = { lengthSectors, regionSectors, legs: legs.length, bytesPerSecond };
+    return await scrub(regions === undefined ? init : { ...init, regions }, {
+      read: (leg, sector, sectors) => (readers[leg] as LegReader).read(sector, sectors),
+      regionState: (region) => regionState(connection, mirror.uuid, region),
+      pause: (milliseconds) => sleep(milliseconds, { signal }),
+      now: () => performance.now(),
+      isOver: () => signal.aborted,
+      onProgress: show,
+    });
+  } finally {
+    if (shownMs > 0) error('\r\x1b[K');
+    await Promise.allSettled(readers.map((reader) => reader.close()));
+  }
+}
+
+async function regionState(connection: Connection, log: string, region: number): Promise<RegionState> {
+  const params = { log, from: region, to: region + 1, cells: 1 };
+  const { inSync, clean } = (await connection.request('regions', params)) as LogRegions;
+  if (inSync[0] !== 1) return 'out-of-sync';
+  return clean[0] === 1 ? 'quiet' : 'written';
+}
+
+function scrubExitCode({ different, outOfSync, undecided, isComplete }: ScrubReport): number {
+  if (different.count > 0) return ExitCode.FOUND;
+  return isComplete && outOfSync.count + undecided.count === 0 ? ExitCode.OK : ExitCode.NOT_DONE;
+}
+
+/** A difference says more than something that was not done. */
+const worse = (one: number, other: number): number =>
+  one === ExitCode.FOUND || other === ExitCode.OK ? one : other;
+
+function textOf(mirror: ScrubbedMirror, report: ScrubReport, repaired: RegionBitmap | null = null): string {
+  const { different, outOfSync, undecided, unreadable, isComplete } = report;
+  const name = shellWord(mirror.name);
+  const regions = (bits: RegionBitmap): string =>
+    `${bits.count} ${bits.count === 1 ? 'region' : 'regions'} of ${formatBytes(mirror.regionSectors * SECTOR_BYTES)}`;
+  const lines: string[] = [];
+  if (different.count > 0) {
+    lines.push(
+      `the legs differ in ${regions(different)}, which the log calls equal${runsText(different, true)}`,
+    );
+  }
+  const legs = mirror.legs.map(({ number }) => number);
+  for (const leg of unreadable)
+    lines.push(`leg ${legs[leg]} cannot be read in some of them: the kernel log has its errors`);
+  if (different.count > 0 && repaired === null) {
+    lines.push(
+      `find out which leg is right (its disk's errors, a check of a read-only copy), then: dmlogctl scrub ${name} --repair <that leg>; the legs are ${legs.join(', ')}`,
+    );
+  }
+  if (outOfSync.count > 0)
+    lines.push(
+      `${regions(outOfSync)} are out of sync, as the log knows: not judged; dmlogctl recover ${name} copies them`,
+    );
+  if (isComplete && undecided.count > 0)
+    lines.push(
+      `${regions(undecided)} were written all the time: not judged${runsText(undecided, true)}; try again when there is less to do`,
+    );
+  if (!isComplete) lines.push('interrupted: the rest was not compared');
+  if (lines.length === 0)
+    lines.push(repaired === null ? 'all legs are equal' : `${regions(repaired)} were copied: equal now`);
+  return lines.map((line) => `${mirror.name}: ${line}\n`).join('');
+}
+
+function reportOf(mirror: ScrubbedMirror, report: ScrubReport, repaired: RegionBitmap | null): object {
+  const { different, outOfSync, undecided, unreadable, isComplete } = report;
+  const legs = mirror.legs.map(({ number }) => number);
+  return {
+    name: mirror.name,
+    uuid: mirror.uuid,
+    legs,
+    complete: isComplete,
+    regionBytes: mirror.regionSectors * SECTOR_BYTES,
+    differentCount: different.count,
+    /** First and last region of the first runs. */
+    different: runsOf(different, true, RUNS_SHOWN),
+    unreadableLegs: unreadable.map((leg) => legs[leg]),
+    outOfSyncCount: outOfSync.count,
+    undecidedCount: undecided.count,
+    repairedCount: repaired?.count ?? 0,
+  };
+}

@@ -1,0 +1,244 @@
+/**
+ * Builds and removes the three devices of a mirror with direct reads. Reads begin on the way through the
+ * mirror. The daemon alone sends them to legs.
+ */
+
+import { existsSync } from 'node:fs';
+import { sleep, textIn } from '@dmlog/base';
+import {
+  isDeviceAbsent,
+  type LiveDevice,
+  legsIn,
+  type MirrorLine,
+  parseLines,
+  parseMirrorLine,
+} from '@dmlog/device-mapper';
+import {
+  acknowledgesWithout,
+  hasDirectReads,
+  type InnerRole,
+  indirectLine,
+  innerName,
+  innerUuid,
+  isClustered,
+  loadCommand,
+  logDeviceOf,
+  mangledName,
+  outerLine,
+  resumeCommand,
+  withDirectReads,
+} from '@dmlog/device-mapper/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { commandLine, tableLine } from '../common/shell-line.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { deviceLinesOf, hasMirror, mapperDirectoryOf } from './live-table.js';
+
+export const SLOW_READS = 'read a page at a time, many times slower than from a disk';
+
+const ROLES: readonly InnerRole[] = ['reads', 'writes'];
+/** The removal of a mirror waits for its log to be written, and its growth for its writes. */
+const WAIT_MS_MAX = 60_000;
+const POLL_MS = 20;
+
+/** Runs dmsetup, or prints what it would run. */
+interface Builder {
+  run(args: readonly string[], table?: readonly string[]): Promise<unknown>;
+  /** A device as a table names it. */
+  placeOf(name: string): Promise<string>;
+}
+
+function builderOf({ dmsetup, out }: MirrorEnvironment, isDryRun: boolean): Builder {
+  if (isDryRun)
+    return {
+      run: async (args, table) => out(table === undefined ? commandLine(args) : tableLine(args, table)),
+      placeOf: async (name) => `/dev/mapper/${mangledName(name)}`,
+    };
+  return {
+    run: (args, table = []) => dmsetup(args, table.map((line) => `${line}\n`).join('')),
+    placeOf: async (name) =>
+      (await dmsetup(['info', '-c', '--noheadings', '--separator', ':', '-o', 'major,minor', name])).trim(),
+  };
+}
+
+/** The beginning of the command that makes an inner device. */
+export function createInner(name: string, role: InnerRole, { log }: MirrorLine): string[] {
+  return ['create', innerName(name, role), '--uuid', innerUuid(log.uuid ?? '', role)];
+}
+
+/** @throws CommandFailure if the daemon could never send the reads of this mirror to its legs. */
+export function requireDirectable(name: string, mirror: MirrorLine, lacksLeg: boolean): void {
+  const lack =
+    acknowledgesWithout(mirror) && !lacksLeg
+      ? 'handle_errors'
+      : isClustered(mirror.log) && logDeviceOf(mirror.log) === null
+        ? 'a log device, as it is clustered'
+        : null;
+  if (lack !== null)
+    throw new CommandFailure(ExitCode.USAGE, `for direct reads ${name} needs ${lack}; nothing was changed`);
+}
+
+/** Makes the devices above the mirror `<name>-dmlog-writes`. Those that are there already stay. */
+export async function buildOuter(
+  name: string,
+  mirror: MirrorLine,
+  environment: MirrorEnvironment,
+  isDryRun = false,
+): Promise<void> {
+  const { run, placeOf } = builderOf(environment, isDryRun);
+  const sectors = Number(mirror.lengthSectors);
+  const make = (device: string, args: readonly string[]) =>
+    run(args).catch(async (error: unknown) => {
+      if ((await deviceLinesOf(device, environment)) === null) throw error;
+    });
+  const [reads, writes] = [innerName(name, 'reads'), await placeOf(innerName(name, 'writes'))];
+  await make(reads, [...createInner(name, 'reads', mirror), '--table', indirectLine(sectors, writes)]);
+  await make(name, ['create', name, '--table', outerLine(sectors, await placeOf(reads), writes)]);
+  await run(followOuter(name));
+}
+
+/** Has the kernel remove the inner devices as soon as no table has them. */
+const followOuter = (name: string): string[] => [
+  'remove',
+  '--deferred',
+  ...ROLES.map((role) => innerName(name, role)),
+];
+
+/** The sysfs directories of a mirror's inner devices. Each stays until its device's removal has ended. */
+export const innerDirectories = (name: string, { sysfsRoot }: MirrorEnvironment): string[] =>
+  ROLES.flatMap((role) => mapperDirectoryOf(innerName(name, role), sysfsRoot) ?? []);
+
+/** Removes the inner devices once the outer one has let them go. `directories`: from before that. */
+export async function removeInner(
+  name: string,
+  directories: readonly string[],
+  environment: MirrorEnvironment,
+): Promise<void> {
+  for (const role of directories.length === 0 ? [] : ROLES)
+    await environment.dmsetup(['remove', '--deferred', innerName(name, role)]).catch((error: unknown) => {
+      if (!isDeviceAbsent(error)) throw error;
+    });
+  // Another device may have got the number of one that is gone, and has a name then.
+  const isThere = (directory: string): boolean =>
+    existsSync(directory) && !isOtherDevice(directory, name, environment);
+  await waitFor(
+    async () => !directories.some(isThere),
+    `${innerName(name, 'writes')} is still there, as something has it open (lsof, dmsetup ls --tree). The kernel removes it when it is closed`,
+    environment,
+  );
+}
+
+function isOtherDevice(directory: string, name: string, environment: MirrorEnvironment): boolean {
+  return textIn(`${directory}/dm/name`) !== '' && !innerDirectories(name, environment).includes(directory);
+}
+
+/** The daemon gives the outer device the length of the mirror. */
+export function untilGrown(name: string, sectors: number, environment: MirrorEnvironment): Promise<void> {
+  return waitFor(
+    async () => (await deviceLinesOf(name, environment))?.[0]?.startsWith(`0 ${sectors} `) === true,
+    `${name} has not got its new length yet: see dmlogctl doctor`,
+    environment,
+  );
+}
+
+async function waitFor(
+  isDone: () => Promise<boolean>,
+  late: string,
+  { signal }: MirrorEnvironment,
+): Promise<void> {
+  for (const untilMs = performance.now() + WAIT_MS_MAX; !(await isDone()); await sleep(POLL_MS, { signal }))
+    if (performance.now() >= untilMs || signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, late);
+}
+
+/**
+ * Switches direct reads on or off while the mirror is in use. Call it under the table lock.
+ *
+ * The log moves from one device to another. At no moment do two live tables have it, and the last command
+ * resumes both devices: I/O goes on even if this process ends.
+ */
+export async function switchDirectReads(
+  name: string,
+  device: LiveDevice,
+  environment: MirrorEnvironment,
+  isDryRun: boolean,
+): Promise<void> {
+  const builder = builderOf(environment, isDryRun);
+  const mirror = parseMirrorLine(device.lines[0] ?? '') as MirrorLine;
+  const directories = innerDirectories(name, environment);
+  try {
+    await (hasDirectReads(mirror.log) ? switchOff : switchOn)(name, device, mirror, builder);
+  } catch (error) {
+    await finishSwitch(name, environment).catch(() => {});
+    throw error;
+  }
+  if (!isDryRun) await removeInner(name, directories, environment);
+}
+
+async function switchOn(
+  name: string,
+  { lines: [line = ''], readOnly }: LiveDevice,
+  mirror: MirrorLine,
+  { run, placeOf }: Builder,
+): Promise<void> {
+  const [reads, writes] = [innerName(name, 'reads'), innerName(name, 'writes')];
+  const sectors = Number(mirror.lengthSectors);
+  // A suspended device holds I/O only if it has a table. The legs behind its end are never reached: they give
+  // the outer device their sector size and write cache.
+  const legs = legsIn(line).map((leg, i) => `${sectors + 8 * i} 8 linear ${leg.device} 0`);
+  const create = (role: InnerRole) => [
+    ...createInner(name, role, mirror),
+    ...(readOnly ? ['--readonly'] : []),
+  ];
+  await run(create('writes'), [`0 ${sectors} error`, ...legs]);
+  await run(create('reads'), [indirectLine(sectors, await placeOf(writes))]);
+  await run(['suspend', '--nolockfs', writes]);
+  await run(loadCommand({ name: writes, readOnly }), [withDirectReads(line, true)]);
+  await run(loadCommand({ name, readOnly }), [
+    outerLine(sectors, await placeOf(reads), await placeOf(writes)),
+  ]);
+  await run(followOuter(name));
+  await run([...resumeCommand(name), writes]);
+}
+
+async function switchOff(
+  name: string,
+  { name: writes, lines: [line = ''], readOnly }: LiveDevice,
+  { lengthSectors }: MirrorLine,
+  { run }: Builder,
+): Promise<void> {
+  await run(loadCommand({ name, readOnly }), [withDirectReads(line, false)]);
+  await run(['suspend', '--noflush', '--nolockfs', name]);
+  await run(loadCommand({ name: writes, readOnly }), [`0 ${lengthSectors} error`]);
+  await run([...resumeCommand(writes), name]);
+}
+
+/**
+ * Completes or undoes what a command has left that was ended while it built or switched the devices. True if
+ * there was such a thing. Call it under the table lock.
+ */
+export async function finishSwitch(name: string, environment: MirrorEnvironment): Promise<boolean> {
+  const { dmsetup } = environment;
+  const directories = innerDirectories(name, environment);
+  if (directories.length === 0) return false;
+  const writes = innerName(name, 'writes');
+  const [outer, inner] = [await deviceLinesOf(name, environment), await deviceLinesOf(writes, environment)];
+  const loaded = async (device: string) => parseLines(await dmsetup(['table', '--inactive', device]));
+  const mirror = parseMirrorLine(inner?.[0] ?? '');
+  if (outer === null) {
+    if (mirror !== null) await buildOuter(name, mirror, environment);
+    return mirror !== null;
+  }
+  if (hasMirror(outer)) {
+    if (!hasMirror(await loaded(name))) await dmsetup(['clear', name]);
+    await removeInner(name, directories, environment);
+  } else if (!hasMirror(await loaded(name))) {
+    if (mirror !== null || !hasMirror(await loaded(writes))) return false;
+    await dmsetup(resumeCommand(writes));
+  } else if (mirror === null) {
+    await dmsetup(resumeCommand(name));
+    await removeInner(name, directories, environment);
+  } else {
+    for (const device of [writes, name]) await dmsetup(['clear', device]);
+    await dmsetup(resumeCommand(name));
+  }
+  return true;
+}

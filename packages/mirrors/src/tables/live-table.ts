@@ -1,0 +1,79 @@
+/** Asks device-mapper about one device. Only its "no such device" means that the device is absent. */
+
+import { namesIn, textIn } from '@dmlog/base';
+import {
+  isDeviceAbsent,
+  type LiveDevice,
+  parseLines,
+  parseMirrorLine,
+  readDevice,
+} from '@dmlog/device-mapper';
+import { innerName, mangledName } from '@dmlog/device-mapper/internal';
+import { CommandFailure, ExitCode, exitCodeFor } from '../common/failure.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+
+type Mapper = Pick<MirrorEnvironment, 'dmsetup' | 'sysfsRoot'>;
+
+/** The exit code for a failure of dmsetup. */
+export const dmsetupExitCode = (cause: unknown): ExitCode =>
+  exitCodeFor(cause) === ExitCode.NO_RIGHTS ? ExitCode.NO_RIGHTS : ExitCode.SYSTEM;
+
+/** The lines of the device's table. Null: there is no such device. @throws CommandFailure if dmsetup fails. */
+export async function deviceLinesOf(name: string, { dmsetup }: Mapper): Promise<string[] | null> {
+  try {
+    return parseLines(await dmsetup(['table', name]));
+  } catch (cause) {
+    const { message } = cause as Error;
+    if (isDeviceAbsent(cause)) return null;
+    throw new CommandFailure(dmsetupExitCode(cause), `cannot tell whether ${name} is up: ${message}`, {
+      cause,
+    });
+  }
+}
+
+export const hasMirror = (lines: readonly string[]): boolean =>
+  lines.some((line) => parseMirrorLine(line) !== null);
+
+/** The sysfs directory of the device-mapper device with this name. */
+export const mapperDirectoryOf = (name: string, sysfsRoot: string): string | undefined =>
+  namesIn(`${sysfsRoot}/block`)
+    .map((device) => `${sysfsRoot}/block/${device}`)
+    .find((directory) => textIn(`${directory}/dm/name`) === mangledName(name));
+
+/** The device that has the mirror's legs and log: with direct reads an inner one, else the mirror's own. */
+export async function logHolderOf(name: string, mapper: Mapper): Promise<string> {
+  const inner = innerName(name, 'writes');
+  if (mapperDirectoryOf(inner, mapper.sysfsRoot) === undefined) return name;
+  return hasMirror((await deviceLinesOf(name, mapper)) ?? []) ? name : inner;
+}
+
+/** {@link deviceLinesOf} the mirror's {@link logHolderOf | log holder}. */
+export const linesOf = async (name: string, mapper: Mapper): Promise<string[] | null> =>
+  deviceLinesOf(await logHolderOf(name, mapper), mapper);
+
+/** Reads the mirror's {@link logHolderOf | log holder}, whose name the result has. */
+export const readMirror = async (name: string, mapper: Mapper): Promise<LiveDevice> =>
+  readDevice(mapper.dmsetup, await logHolderOf(name, mapper));
+
+/** The lines of a device that has a mirror. @throws CommandFailure if there is no such mirror. */
+export async function mirrorLinesOf(name: string, mapper: Mapper): Promise<string[]> {
+  const lines = await linesOf(name, mapper);
+  if (lines !== null && hasMirror(lines)) return lines;
+  throw new CommandFailure(
+    ExitCode.NO_INPUT,
+    lines === null
+      ? `there is no device ${name}: dmsetup ls lists them; nothing was changed`
+      : `${name} is no mirror: its table is ${JSON.stringify(lines.join('\n'))}`,
+  );
+}
+
+/** Whether there is a mirror of this name. @throws CommandFailure if another device has the name. */
+export async function isUp(name: string, mapper: Mapper): Promise<boolean> {
+  const lines = await linesOf(name, mapper);
+  if (lines === null) return false;
+  if (hasMirror(lines)) return true;
+  throw new CommandFailure(
+    ExitCode.SYSTEM,
+    `there is a device ${name} that is no mirror (dmsetup table ${name}): remove or rename it, or the declaration`,
+  );
+}

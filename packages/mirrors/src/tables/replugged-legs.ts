@@ -1,0 +1,37 @@
+import { withTimeout } from '@dmlog/base';
+import { currentBoot, findLeg, findReadable } from '@dmlog/block-device/internal';
+import type { LegStatus } from '@dmlog/control';
+import { legsIn, parseMirrorLine, withLegs } from '@dmlog/device-mapper';
+import { acknowledgesWithout, isClustered } from '@dmlog/device-mapper/internal';
+
+/** A leg that does not answer a read for so long is not there. */
+const PROBE_MS_MAX = 5000;
+
+/**
+ * A mirror's line with the present numbers of disks that were pulled and plugged again, and a complete one first.
+ * Such a disk may have lost its cache. So the line stays as it is while a complete leg works in its place: the
+ * daemon goes on with that leg, and takes the others back. It stays, too, where clusterd chooses the legs, or the
+ * kernel has acknowledged writes that failed.
+ *
+ * @param known the legs in the status of the line's log.
+ */
+export async function withPluggedLegs(line: string, known: readonly LegStatus[]): Promise<string> {
+  const mirror = parseMirrorLine(line);
+  if (mirror === null || isClustered(mirror.log) || acknowledgesWithout(mirror)) return line;
+  const places = legsIn(line);
+  const present = await Promise.all(places.map(({ device }) => findLeg(device).catch(() => null)));
+  if (!present.includes(null)) return line;
+  const legs = await Promise.all(
+    places.map(async ({ device, offsetSectors }, i) => {
+      const { identity = null, state } = known.find(({ deviceNumber }) => deviceNumber === device) ?? {};
+      const sought = present[i] ?? { identity, deviceNumber: null, sequence: null };
+      const found =
+        (await withTimeout(findReadable({ ...sought, offsetSectors }, currentBoot()), PROBE_MS_MAX)) ?? null;
+      const isSource = state === 'complete' && found !== null;
+      return { device: found ?? device, offsetSectors, isSource, hasStayed: found === device };
+    }),
+  );
+  const first = legs.find(({ isSource }) => isSource);
+  if (first === undefined || legs.some(({ isSource, hasStayed }) => isSource && hasStayed)) return line;
+  return withLegs(line, [first, ...legs.filter((leg) => leg !== first)], true);
+}
