@@ -4,14 +4,27 @@
  * of the time: the native compiler makes one file for each source, and tsup only joins those.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { build } from 'tsup';
 import { COMPILER } from './workspace.mjs';
 
 const EACH = '.cache/types';
 const ENTRIES = ['index', 'internal'].filter((name) => existsSync(`src/${name}.ts`));
-const flags = '--noEmit false --declaration --emitDeclarationOnly --noCheck --rootDir . --outDir';
-execFileSync(COMPILER, [...flags.split(' '), EACH], { stdio: 'inherit' });
+const compilerOptions = {
+  noEmit: false,
+  declaration: true,
+  emitDeclarationOnly: true,
+  noCheck: true,
+  rootDir: '..',
+  outDir: 'types',
+};
+// Without the tests: they import helpers of other packages, whose declarations would land beside them.
+mkdirSync('.cache', { recursive: true });
+writeFileSync(
+  '.cache/tsconfig.json',
+  JSON.stringify({ extends: '../tsconfig.json', compilerOptions, include: ['../src'] }),
+);
+execFileSync(COMPILER, ['-p', '.cache'], { stdio: 'inherit' });
 await build({
   config: false,
   entry: Object.fromEntries(ENTRIES.map((name) => [name, `${EACH}/src/${name}.d.ts`])),

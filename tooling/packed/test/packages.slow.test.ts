@@ -56,6 +56,18 @@ it('the transport that needs the optional package says how to get it', async () 
   );
 });
 
+it('only clusterd has the code of a cluster', () => {
+  const hasFencing = (app: string): boolean =>
+    readFileSync(join(project, 'node_modules/@dmlog', app, 'dist/cli.cjs'), 'utf8').includes('stonith_admin');
+  expect([hasFencing('singled'), hasFencing('clusterd')]).toEqual([false, true]);
+});
+
+it('a program that only asks a daemon installs neither a daemon nor native code', () => {
+  const cwd = join(directory, 'only-control');
+  isolateProject(project, cwd, '@dmlog/control');
+  expect(readdirSync(join(cwd, 'node_modules/@dmlog')).sort()).toEqual(['base', 'control']);
+});
+
 describe.each(Object.entries(tarballs))('%s, packed', (name, tarball) => {
   const installed = join(project, 'node_modules', name);
   const manifest = readManifest(installed);
@@ -101,11 +113,15 @@ describe.each(Object.entries(tarballs))('%s, packed', (name, tarball) => {
   });
 
   it('brings its sources once: maps name them', () => {
-    for (const map of ['dist/index.js.map', 'dist/index.cjs.map']) {
-      const { sources, sourcesContent } = JSON.parse(readFileSync(join(installed, map), 'utf8'));
-      expect(sourcesContent).toBeUndefined();
+    for (const suffix of ['.js.map', '.cjs.map']) {
+      const maps = readdirSync(join(installed, 'dist'))
+        .filter((file) => file.endsWith(suffix))
+        .map((file) => JSON.parse(readFileSync(join(installed, 'dist', file), 'utf8')));
+      for (const { sourcesContent } of maps) expect(sourcesContent).toBeUndefined();
       // The others are shims of the bundler.
-      const own = (sources as string[]).filter((source) => !source.includes('/node_modules/'));
+      const own = maps
+        .flatMap(({ sources }) => sources as string[])
+        .filter((source) => !source.includes('/node_modules/'));
       expect(own.length).toBeGreaterThan(0);
       for (const source of own) expect(existsSync(join(installed, 'dist', source)), source).toBe(true);
     }

@@ -20,7 +20,7 @@ export interface DaemonConfig {
    * number of CPUs.
    */
   readonly pollMicroseconds?: number;
-  /** Receive buffer to force, in bytes. Default {@link RECEIVE_BUFFER_BYTES}. */
+  /** Receive buffer to force, in bytes. Default `RECEIVE_BUFFER_BYTES` of @dmlog/connector. */
   readonly receiveBufferBytes: number;
   readonly lazyClear: LazyClearConfig;
   /** So many bytes of a mirror at most are marked ahead of sequential writes. Absent or 0: none. */

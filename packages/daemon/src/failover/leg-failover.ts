@@ -39,18 +39,18 @@ export const RETRY_MS = 2000;
 /** The same after an exchange that met another one, which ends soon. */
 const BUSY_MS = 100;
 
-interface KeeperParts {
+interface FailoverParts {
   /**
    * Used while a mirror is being resumed. `ask` runs queries; `act` runs commands that block until RESUME is
-   * answered. Neither waits for the other, nor for the keeper's exchanges.
+   * answered. Neither waits for the other, nor for the failover's exchanges.
    */
   readonly beside?: DmsetupPair;
-  /** Ended with the keeper. */
+  /** Ended with the failover. */
   readonly shells?: readonly DmsetupShell[];
   readonly lock?: TableLock | undefined;
 }
 
-interface Care {
+interface Watch {
   /** The log of the live table. */
   mirror: WatchedMirror;
   isBusy: boolean;
@@ -68,7 +68,7 @@ interface Care {
 
 /**
  * Exchanges tables to keep a mirror going when a leg dies, and to take the leg back when it works again.
- * `plan.ts` and `comebacks.ts` decide; this class acts. It runs beside the answers to the kernel, and does
+ * @dmlog/legs decides; this class acts. It runs beside the answers to the kernel, and does
  * not block them.
  */
 export class LegFailover {
@@ -78,14 +78,14 @@ export class LegFailover {
   readonly #lock: TableLock;
   readonly #logger: Logger;
   readonly #search: LegSearch;
-  readonly #cares = new Map<string, Care>();
+  readonly #watches = new Map<string, Watch>();
   #isClosed = false;
 
   constructor(
     run: Dmsetup,
     logger: Logger,
     search: LegSearch = SEARCH,
-    { beside = { ask: run, act: run }, shells = [], lock = NO_TABLE_LOCK }: KeeperParts = {},
+    { beside = { ask: run, act: run }, shells = [], lock = NO_TABLE_LOCK }: FailoverParts = {},
   ) {
     this.#shells = shells;
     this.#lock = lock;
@@ -100,20 +100,20 @@ export class LegFailover {
     // A mirror cannot go on without its last leg.
     const isFutile = (mirror.recorded?.inTable ?? 0) < 2 && mirror.hasLeftLog !== true;
     if (this.#isClosed || isFutile) return otherwise?.();
-    const coordinator = this.#coordinatorOf(mirror);
-    coordinator.otherwise = otherwise ?? coordinator.otherwise;
-    if (!coordinator.isSuspect && !coordinator.isBusy) coordinator.suspectSince = performance.now();
-    coordinator.isSuspect = true;
-    this.#work(coordinator);
+    const watch = this.#watchOf(mirror);
+    watch.otherwise = otherwise ?? watch.otherwise;
+    if (!watch.isSuspect && !watch.isBusy) watch.suspectSince = performance.now();
+    watch.isSuspect = true;
+    this.#work(watch);
   }
 
   /** The mirror has another table, or this process has found it again. */
   resumed(mirror: WatchedMirror): void {
     if (this.#isClosed) return;
-    if (mirror.facts.rightFirst !== null) return this.#later(this.#coordinatorOf(mirror), BUSY_MS);
+    if (mirror.facts.rightFirst !== null) return this.#later(this.#watchOf(mirror), BUSY_MS);
     if (mirror.recorded === null) return;
     for (const shell of this.#shells) shell.prepare();
-    const known = this.#cares.get(mirror.uuid);
+    const known = this.#watches.get(mirror.uuid);
     if (known !== undefined) {
       known.mirror = mirror;
       known.isStuck = false;
@@ -121,7 +121,7 @@ export class LegFailover {
       known.isSuspect = false;
       known.otherwise = null;
     }
-    if (missingLegs(mirror.recorded).length > 0) this.#later(this.#coordinatorOf(mirror), LOOK_MS);
+    if (missingLegs(mirror.recorded).length > 0) this.#later(this.#watchOf(mirror), LOOK_MS);
     if (mirror.hasLeftLog === true) this.suspect(mirror);
   }
 
@@ -225,26 +225,26 @@ export class LegFailover {
 
   /** The kernel has given the log up. */
   gone(mirror: WatchedMirror): void {
-    const coordinator = this.#cares.get(mirror.uuid);
-    if (coordinator?.mirror !== mirror || coordinator.isBusy) return;
-    if (coordinator.timer !== null) clearTimeout(coordinator.timer);
-    this.#cares.delete(mirror.uuid);
+    const watch = this.#watches.get(mirror.uuid);
+    if (watch?.mirror !== mirror || watch.isBusy) return;
+    if (watch.timer !== null) clearTimeout(watch.timer);
+    this.#watches.delete(mirror.uuid);
   }
 
   /** Nothing begins any more. */
   close(): void {
     this.#isClosed = true;
     for (const shell of this.#shells) shell.close();
-    for (const { timer } of this.#cares.values()) if (timer !== null) clearTimeout(timer);
+    for (const { timer } of this.#watches.values()) if (timer !== null) clearTimeout(timer);
   }
 
-  #coordinatorOf(mirror: WatchedMirror): Care {
-    const known = this.#cares.get(mirror.uuid);
+  #watchOf(mirror: WatchedMirror): Watch {
+    const known = this.#watches.get(mirror.uuid);
     if (known !== undefined) {
       known.mirror = mirror;
       return known;
     }
-    const coordinator: Care = {
+    const watch: Watch = {
       mirror,
       isBusy: false,
       isSuspect: false,
@@ -255,50 +255,49 @@ export class LegFailover {
       isStuck: false,
       left: new AbandonedTable(),
     };
-    this.#cares.set(mirror.uuid, coordinator);
-    return coordinator;
+    this.#watches.set(mirror.uuid, watch);
+    return watch;
   }
 
-  #later(coordinator: Care, ms: number): void {
-    if (this.#isClosed || (coordinator.timer !== null && ms >= LOOK_MS)) return;
-    if (coordinator.timer !== null) clearTimeout(coordinator.timer);
-    coordinator.timer = setTimeout(() => {
-      coordinator.timer = null;
-      this.#work(coordinator);
+  #later(watch: Watch, ms: number): void {
+    if (this.#isClosed || (watch.timer !== null && ms >= LOOK_MS)) return;
+    if (watch.timer !== null) clearTimeout(watch.timer);
+    watch.timer = setTimeout(() => {
+      watch.timer = null;
+      this.#work(watch);
     }, ms);
-    coordinator.timer.unref();
+    watch.timer.unref();
   }
 
-  #work(coordinator: Care): void {
-    if (coordinator.isBusy || this.#isClosed) return;
-    coordinator.isBusy = true;
-    const isSuspect = coordinator.isSuspect;
-    coordinator.isSuspect = false;
+  #work(watch: Watch): void {
+    if (watch.isBusy || this.#isClosed) return;
+    watch.isBusy = true;
+    const isSuspect = watch.isSuspect;
+    watch.isSuspect = false;
     const work =
-      coordinator.mirror.facts.rightFirst !== null
-        ? this.#reorder(coordinator)
+      watch.mirror.facts.rightFirst !== null
+        ? this.#reorder(watch)
         : isSuspect
-          ? this.#leaveDead(coordinator)
-          : this.#takeBack(coordinator);
+          ? this.#leaveDead(watch)
+          : this.#takeBack(watch);
     work
       .catch((error: unknown) => {
         this.#logger.error(
-          { uuid: coordinator.mirror.uuid, err: error },
+          { uuid: watch.mirror.uuid, err: error },
           `the table of a mirror with a failed device could not be exchanged: ${errorText(error)}; it is tried again`,
         );
-        coordinator.left.isRuledOut = false;
+        watch.left.isRuledOut = false;
         return RETRY_MS;
       })
       .then((nextMs) => {
-        coordinator.isBusy = false;
+        watch.isBusy = false;
         // What could not be done now is still to be done.
-        if (nextMs !== null && isSuspect) coordinator.isSuspect = true;
-        const { recorded: legs } = coordinator.mirror;
-        if (nextMs !== null) this.#later(coordinator, nextMs);
-        else if (coordinator.isSuspect) this.#work(coordinator);
-        else if (coordinator.mirror.facts.rightFirst !== null && coordinator.mirror.isLive)
-          this.#later(coordinator, RETRY_MS);
-        else if (legs !== null && missingLegs(legs).length > 0) this.#later(coordinator, LOOK_MS);
+        if (nextMs !== null && isSuspect) watch.isSuspect = true;
+        const { recorded: legs } = watch.mirror;
+        if (nextMs !== null) this.#later(watch, nextMs);
+        else if (watch.isSuspect) this.#work(watch);
+        else if (watch.mirror.facts.rightFirst !== null && watch.mirror.isLive) this.#later(watch, RETRY_MS);
+        else if (legs !== null && missingLegs(legs).length > 0) this.#later(watch, LOOK_MS);
       });
   }
 
@@ -308,7 +307,7 @@ export class LegFailover {
   }
 
   /** Replaces a table that has the wrong leg first. */
-  async #reorder({ mirror, left }: Care): Promise<number | null> {
+  async #reorder({ mirror, left }: Watch): Promise<number | null> {
     const { uuid, facts } = mirror;
     const found = mirror.isLive ? await left.deviceOf(this.#run, uuid, true) : null;
     if (found === null) return null;
@@ -317,11 +316,11 @@ export class LegFailover {
   }
 
   /** Goes on without legs that have failed. Returns when to look again; null: when something happens. */
-  async #leaveDead(coordinator: Care): Promise<number | null> {
-    const { mirror } = coordinator;
+  async #leaveDead(watch: Watch): Promise<number | null> {
+    const { mirror } = watch;
     const { recorded, uuid } = mirror;
     if (!mirror.isLive || recorded === null) return null;
-    const found = await coordinator.left.deviceOf(this.#run, uuid, true);
+    const found = await watch.left.deviceOf(this.#run, uuid, true);
     if (found === null) return null;
     const seen = withFailed(await lookAtLegs(this.#run, found, uuid), mirror.failedLegs ?? []);
     let plan = planLoss(seen, recorded, mirror.isInSync, seconds());
@@ -337,13 +336,13 @@ export class LegFailover {
       planLoss(withFailed(seen, failed), mirror.recorded ?? recorded, mirror.isInSync, seconds()),
     );
     // Another table has come meanwhile.
-    if (coordinator.mirror !== mirror) return null;
+    if (watch.mirror !== mirror) return null;
     const name = mirrorNameOf(found.name);
     const about = { uuid, mirror: name };
-    const { otherwise } = coordinator;
-    coordinator.otherwise = null;
+    const { otherwise } = watch;
+    watch.otherwise = null;
     if (plan.kind !== 'leave') mirror.failuresNoted();
-    if (plan.kind !== 'leave' && !coordinator.isSuspect)
+    if (plan.kind !== 'leave' && !watch.isSuspect)
       mirror.lettersRead?.(seen.some(({ health }) => health === 'D'));
     if (plan.kind === 'none') {
       otherwise?.();
@@ -352,12 +351,12 @@ export class LegFailover {
     }
     const dead = namesOf(plan.dead);
     if (plan.kind === 'stuck') {
-      if (!coordinator.isStuck)
+      if (!watch.isStuck)
         this.#logger.error(
           about,
           `LEG ${dead} IS DEAD, and no other leg has all data: writes to ${name} ${plan.dead.length < seen.length ? 'wait' : 'fail'}. Repair it, then: dmlogctl recover ${name}`,
         );
-      coordinator.isStuck = true;
+      watch.isStuck = true;
       // The kernel has seen no failure of the survivor, which may work again.
       return wouldLeave ? RETRY_MS : null;
     }
@@ -367,33 +366,33 @@ export class LegFailover {
     const device = mirror.hasLeftLog === true ? withLogInMemory(found, uuid) : found;
     const { legs } = plan;
     if (!(await this.#inTurn(mirror, () => exchangeLegs(this.#run, device, uuid, legs)))) return BUSY_MS;
-    for (const leg of plan.dead) coordinator.returns.failed(leg);
+    for (const leg of plan.dead) watch.returns.failed(leg);
     this.#logger.error(
-      { ...about, dead, afterMs: Math.round(performance.now() - coordinator.suspectSince) },
+      { ...about, dead, afterMs: Math.round(performance.now() - watch.suspectSince) },
       `LEG ${dead} IS DEAD: ${name} goes on with ${namesOf(plan.legs)}${plan.legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${name} <old> <new>`,
     );
     return null;
   }
 
   /** Looks for legs that the mirror goes on without. */
-  async #takeBack(coordinator: Care): Promise<number | null> {
-    const { mirror } = coordinator;
+  async #takeBack(watch: Watch): Promise<number | null> {
+    const { mirror } = watch;
     const { recorded, uuid } = mirror;
     if (!mirror.isLive || recorded === null) return null;
     if (missingLegs(recorded).length === 0) return null;
-    if (!coordinator.left.isRuledOut) await coordinator.left.deviceOf(this.#run, uuid, false);
-    const back = await coordinator.returns.due(mirror, recorded);
+    if (!watch.left.isRuledOut) await watch.left.deviceOf(this.#run, uuid, false);
+    const back = await watch.returns.due(mirror, recorded);
     if (back.length === 0) return LOOK_MS;
     // The next table copies from its first leg, and calls all others stale. That leg may have died unseen.
     const probed = await probeLegs(recorded, this.#search.flush);
     if (probed.length === 0) return LOOK_MS;
-    if (probed.some(({ health }) => health !== 'A')) coordinator.isSuspect = true;
-    const found = await coordinator.left.deviceOf(this.#run, uuid, false);
-    if (found === null || coordinator.isSuspect || coordinator.mirror !== mirror) return null;
+    if (probed.some(({ health }) => health !== 'A')) watch.isSuspect = true;
+    const found = await watch.left.deviceOf(this.#run, uuid, false);
+    if (found === null || watch.isSuspect || watch.mirror !== mirror) return null;
     const staying = recorded.devices.slice(0, recorded.inTable);
     const exchange = async () =>
-      !coordinator.isSuspect && exchangeLegs(this.#run, found, uuid, [...staying, ...back]);
-    if (!(await this.#inTurn(mirror, exchange))) return coordinator.isSuspect ? null : RETRY_MS;
+      !watch.isSuspect && exchangeLegs(this.#run, found, uuid, [...staying, ...back]);
+    if (!(await this.#inTurn(mirror, exchange))) return watch.isSuspect ? null : RETRY_MS;
     const name = mirrorNameOf(found.name);
     this.#logger.warn(
       { uuid, mirror: name, legs: namesOf(back) },

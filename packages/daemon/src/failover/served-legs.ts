@@ -63,7 +63,7 @@ export class ServedLegs implements WatchedMirror {
   /** The kernel acknowledges a write that a leg failed, with no other table. True until that is known. */
   acknowledgesFailed = true;
   readonly #events = new EventPoll(this);
-  /** The legs when the keeper last had a failure on record. */
+  /** The legs when the failover last had a failure on record. */
   #noted: RecordedLegs | null = null;
   /** How a core log began. Null: before this process. */
   #start: SyncMode | null = null;
@@ -215,7 +215,7 @@ export class ServedLegs implements WatchedMirror {
     this.#events.hasFailed = false;
   }
 
-  /** A region could not be written, or copied, to all legs. True if the keeper handles the failure. */
+  /** A region could not be written, or copied, to all legs. True if the failover handles the failure. */
   failed(): boolean {
     const { failover } = this;
     if (failover === null || this.recorded === null) {
@@ -267,7 +267,7 @@ export class ServedLegs implements WatchedMirror {
 
   /**
    * After a failed fsync the kernel asks whether all is in sync. If so, it forgets which leg failed
-   * (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the keeper knows the leg.
+   * (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the failover knows the leg.
    * The kernel would also go on to write one leg alone, which direct reads cannot allow under this table.
    */
   #counts(seq: number, port: number, effects: Effects): void {
@@ -336,7 +336,7 @@ export class ServedLegs implements WatchedMirror {
       this.#disk?.needsTable === 'lost-writes' || (recorded !== null && isCopying(recorded) && this.isInSync);
     if (!this.isLive) return;
     const isSuspect = this.memory !== null || isLeftOver || this.#events.hasFailed;
-    // Without a keeper nobody reads the letters.
+    // Without failover nobody reads the letters.
     this.#areLettersDue &&= this.failover === null ? this.#disk?.needsTable === 'lost-writes' : isSuspect;
     if (isSuspect) this.failed();
   }

@@ -20,7 +20,7 @@ export interface WatchedMirror {
   readonly hasLeftLog?: boolean;
   /** The legs are equal, but for writes that the kernel holds or has under way. Absent: unknown. */
   readonly hasEqualLegs?: boolean;
-  /** The table lacks `handle_errors`. The keeper sets this for a core log. */
+  /** The table lacks `handle_errors`. The failover sets this for a core log. */
   acknowledgesFailed?: boolean;
   /** `major:minor` of legs that have failed a write of the daemon. The kernel knows nothing of that. */
   readonly failedLegs?: readonly string[];

@@ -442,7 +442,7 @@ export class ServedLog implements Served, IoTable {
     if (refused !== null) this.#logger.error(about, refused);
     else if (errno === 0) {
       const { notBelieved: reason, needsTable } = disk.summary();
-      // The keeper reports a wrong first leg.
+      // The failover reports a wrong first leg.
       if (reason != null && (this.#failover === null || subject?.doubt?.rightFirst === undefined))
         this.#logger.error({ ...about, reason }, disbelief(reason, needsTable === 'first-leg'));
       this.#logger.info(

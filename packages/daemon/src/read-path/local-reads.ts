@@ -19,7 +19,7 @@ export class LocalReads implements DirectReads {
   verdict(): ReadVerdict {
     const { failover, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync } = this.#mirror;
     const { needsTable } = this.#log.summary();
-    // Without a keeper the record does not say which legs a copy has still to reach.
+    // Without failover the record does not say which legs a copy has still to reach.
     if (failover === null && !(this.#log instanceof DiskLog && isInSync))
       return unsure(
         'it is not in sync on a log device, and deadLegs or cluster.reload leave its legs to you',

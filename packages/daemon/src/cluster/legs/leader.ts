@@ -70,7 +70,7 @@ export class LegLeader {
   #notBeforeMs = 0;
   #halts = 0;
 
-  /** `graceMs`: how long a leg stays out that only some nodes reach. `comebacks` outlive the leader. */
+  /** `graceMs`: how long a leg stays out that only some nodes reach. `flaps` outlive the leader. */
   constructor(replica: Replica, graceMs: number, flaps: Map<string, FlapState>) {
     this.ring = replica.member?.ring.seq ?? 0;
     this.#replica = replica;
