@@ -453,6 +453,9 @@ importers:
 
   tooling/lab:
     dependencies:
+      '@dmlog/base':
+        specifier: workspace:*
+        version: link:../../packages/base
       '@dmlog/clusterd':
         specifier: workspace:*
         version: link:../../apps/clusterd

@@ -1,9 +1,10 @@
 /**
  * What `npm start` shows: a real kernel whose mirror keeps its dirty log with singled, a power cut in the
- * middle of writes, and what is copied afterwards. Ends with status 0 only if the legs are equal and no clean
- * region was touched.
+ * middle of writes, and what is copied afterwards. Ends with status 0 only if the cut left the legs different,
+ * they are equal at the end, and no clean region was copied.
  */
 
+import { sleep, waitUntil } from '@dmlog/base';
 import cliProgress from 'cli-progress';
 import { disk, type Lab, legsEqual, type Machine, mirrorTable, openLab, regionsThatDiffer } from './index.js';
 import { dirtyRegions, readImageState, regionMap } from './region-map.js';
@@ -13,22 +14,24 @@ const LEG_MIB = 32;
 const REGION_SECTORS = 512; // 256 KiB
 const SECTORS = LEG_MIB * 2048;
 const REGIONS = SECTORS / REGION_SECTORS;
-/**
- * The second leg answers this much later than the first: a power cut then catches writes that only one leg
- * has.
- */
+/** The second leg answers this much later than the first. */
 const SLOW_LEG_MS = 50;
-/** The writers get at least this long, and up to twice as long, before the power is cut. */
+/** Each has its own part of the mirror, and one write under way at a time. */
+const WRITERS = 4;
+/** The writers get this long before the second leg stalls. */
 const WRITE_MS = 2500;
+/** For what takes a moment on an idle machine. */
+const WAIT_MS_MAX = 120_000;
 const STATUS_MS = 150;
 
 const startedAt = performance.now();
 const say = (text = '') => console.log(text);
 const seconds = () => ((performance.now() - startedAt) / 1000).toFixed(0).padStart(3);
 const chapter = (text: string) => say(`\n[${seconds()} s] ${text}`);
-const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 const disks = { fast: disk(`${LEG_MIB}M`), slow: disk(`${LEG_MIB}M`), log: disk('1M') };
+const differingRegions = (): number[] =>
+  regionsThatDiffer(disks.fast, disks.slow, REGION_SECTORS * 512, REGIONS);
 
 async function boot(lab: Lab): Promise<{ machine: Machine; singled: Daemon }> {
   const machine = await lab.boot({ disks, modules: ['dm-delay'] });
@@ -101,27 +104,27 @@ async function story(lab: Lab): Promise<number> {
   const { machine: first, singled: firstSingled } = await boot(lab);
   await resync(first, firstSingled);
   // Lazy clear keeps what was recovered dirty for a while.
-  for (let i = 0; i < 60 && dirtyRegions(readImageState(disks.log)).length > 0; i++) await sleep(STATUS_MS);
+  await waitUntil(() => dirtyRegions(readImageState(disks.log)).length === 0, WAIT_MS_MAX, STATUS_MS);
   say(
     `\n  region map on the log device (█ clean, ░ dirty), ${REGIONS} regions of ${REGION_SECTORS / 2} KiB:`,
   );
   say(regionMap(readImageState(disks.log).clean));
 
-  chapter('four writers write all over the mirror; then the power is cut');
-  const writers = [1, 2, 3, 4].map((seed) =>
-    first.start(`sh -c '${writerScript(seed)}'`).then((writer) => writer.exited.catch(() => undefined)),
+  chapter(`${WRITERS} writers write all over the mirror; the second leg stalls, and the power is cut`);
+  const writers = Array.from({ length: WRITERS }, (_, part) =>
+    first.start(`sh -c '${writerScript(part)}'`).then((writer) => writer.exited.catch(() => undefined)),
   );
-  const wait = WRITE_MS * (1 + Math.random());
-  await sleep(wait);
+  await sleep(WRITE_MS);
+  // From here on, the next write of each writer reaches the first leg only, and never ends.
+  await first.dmSuspend('slowleg', { nolockfs: true });
+  await waitUntil(() => differingRegions().length >= WRITERS, WAIT_MS_MAX, STATUS_MS);
   await first.powerCut();
   await Promise.allSettled(writers);
   const image = readImageState(disks.log);
   const dirty = new Set(dirtyRegions(image));
-  const differing = regionsThatDiffer(disks.fast, disks.slow, REGION_SECTORS * 512, REGIONS);
+  const differing = differingRegions();
   const missed = differing.filter((region) => !dirty.has(region));
-  say(
-    `  killed after ${(wait / 1000).toFixed(1)} s. × regions whose legs differ, ░ dirty on the log, █ clean:`,
-  );
+  say('  × regions whose legs differ, ░ dirty on the log, █ clean:');
   say(regionMap(image.clean, new Set(differing)));
   say(
     `  ${differing.length} regions differ between the legs, ${dirty.size} are dirty on the log, ${missed.length} were missed`,
@@ -143,7 +146,7 @@ async function story(lab: Lab): Promise<number> {
   say(`  resynced after the boot           ${resynced}`);
   say(`  differing but clean (must be 0)   ${missed.length}`);
   say(`  legs equal now                    ${equal ? 'yes, byte for byte' : 'NO'}`);
-  const good = equal && missed.length === 0 && resynced === dirty.size;
+  const good = differing.length > 0 && equal && missed.length === 0 && resynced === dirty.size;
   say(
     good ? '\nOnly what was dirty was resynced, and nothing was lost.' : '\nThis is wrong: please report it.',
   );
@@ -151,9 +154,9 @@ async function story(lab: Lab): Promise<number> {
 }
 
 /** Random 4 KiB direct writes, without end. `$RANDOM` is not in sh: awk draws the numbers. */
-function writerScript(seed: number): string {
-  const blocks = (LEG_MIB << 20) / 4096;
-  const offsets = `awk "BEGIN { srand(${seed}); for (;;) print int(rand() * ${blocks}) }"`;
+function writerScript(part: number): string {
+  const blocks = (LEG_MIB << 20) / 4096 / WRITERS;
+  const offsets = `awk "BEGIN { srand(${part + 1}); for (;;) print ${part * blocks} + int(rand() * ${blocks}) }"`;
   return `${offsets} | while read at; do dd if=/dev/urandom of=/dev/mapper/mirror bs=4k count=1 seek=$at oflag=direct conv=notrunc status=none; done`;
 }
 
