@@ -10,7 +10,7 @@ groups:
         annotations:
           summary: "The log daemon on {{ $labels.instance }} does not answer"
           description: "I/O to regions that are not marked yet waits in the kernel; nothing is lost. On the node: systemctl start singled (or clusterd); dmlogctl doctor says what is in the way."
-          runbook: docs/operations.md#dmlogdown
+          runbook: docs/operating/monitoring.md#dmlogdown
       - alert: DmlogMirrorDown
         expr: dmlog_declared_mirror_up{at_boot="true"} == 0
         for: 2m
@@ -18,14 +18,14 @@ groups:
         annotations:
           summary: "The mirror {{ $labels.name }} is declared on {{ $labels.instance }}, and is down"
           description: "On the node: dmlogctl up {{ $labels.name }} starts it, or says why it cannot. If it is to stay down, declare atBoot = false."
-          runbook: docs/operations.md#dmlogmirrordown
+          runbook: docs/operating/monitoring.md#dmlogmirrordown
       - alert: DmlogDeviceGone
         expr: dmlog_device_fault_since_seconds{kind="gone"}
         labels: { severity: critical }
         annotations:
           summary: "The {{ $labels.role }} device {{ $labels.device }} of {{ $labels.name }} ({{ $labels.uuid }}) is gone since {{ $value | humanizeTimestamp }}"
           description: "Plug the disk in again, or repair its path. dmlogctl doctor on the node names the disk, and says how to replace it."
-          runbook: docs/operations.md#dmlogdevicegone
+          runbook: docs/operating/monitoring.md#dmlogdevicegone
       - alert: DmlogDeviceHangs
         expr: dmlog_device_fault_since_seconds{kind="hangs"}
         for: 30s
@@ -33,42 +33,42 @@ groups:
         annotations:
           summary: "The {{ $labels.role }} device {{ $labels.device }} of {{ $labels.name }} ({{ $labels.uuid }}) completes no request: writes wait"
           description: "dmlogctl doctor on the node names the device at fault. Repair it or its path. If it stays so, disconnect it: its requests then fail, as those of a dead disk do."
-          runbook: docs/operations.md#dmlogdevicehangs
+          runbook: docs/operating/monitoring.md#dmlogdevicehangs
       - alert: DmlogLogDeviceFailed
         expr: dmlog_log_healthy == 0
         labels: { severity: critical }
         annotations:
           summary: "The log device of {{ $labels.name }} ({{ $labels.uuid }}) failed: with handle_errors, writes to the mirror are held"
           description: "Repair the log device, then on the node: dmlogctl refresh {{ $labels.name }}"
-          runbook: docs/operations.md#dmloglogdevicefailed
+          runbook: docs/operating/monitoring.md#dmloglogdevicefailed
       - alert: DmlogLogDeviceMissing
         expr: dmlog_log_device_missing == 1
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.name }} ({{ $labels.uuid }}) goes on without its log device"
           description: "The log is in memory: after a power cut or a reboot all regions are copied. On the node: dmlogctl mirror log {{ $labels.name }} DEVICE"
-          runbook: docs/operations.md#dmloglogdevicemissing
+          runbook: docs/operating/monitoring.md#dmloglogdevicemissing
       - alert: DmlogLegFailed
         expr: dmlog_log_leg_failures_total > 0
         labels: { severity: critical }
         annotations:
           summary: "A leg of {{ $labels.name }} ({{ $labels.uuid }}) failed: with handle_errors, writes that met the failure are held"
           description: "dmlogctl status on the node names the leg. Repair the device, its path or its cable, then: dmlogctl recover {{ $labels.name }}. If the disk is dead and the mirror is not clustered: dmlogctl leg replace {{ $labels.name }} OLD NEW"
-          runbook: docs/operations.md#dmloglegfailed
+          runbook: docs/operating/monitoring.md#dmloglegfailed
       - alert: DmlogLegMissing
         expr: dmlog_leg_stale_since_seconds{state="missing"}
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.name }} ({{ $labels.uuid }}) goes on without the leg {{ $labels.leg }} since {{ $value | humanizeTimestamp }}"
           description: "dmlogctl doctor on the node says how much the leg lacks. Repair the device, its path or its cable: it is taken back by itself. If the disk is dead: dmlogctl leg replace {{ $labels.name }} OLD NEW"
-          runbook: docs/operations.md#dmloglegmissing
+          runbook: docs/operating/monitoring.md#dmloglegmissing
       - alert: DmlogSectorsLost
         expr: dmlog_leg_lost_sectors > 0
         labels: { severity: critical }
         annotations:
           summary: "No leg of {{ $labels.name }} ({{ $labels.uuid }}) can read {{ $value }} sectors"
           description: "dmlogctl doctor on the node names the first. Write them anew through the mirror, from a backup if you can."
-          runbook: docs/operations.md#dmlogsectorslost
+          runbook: docs/operating/monitoring.md#dmlogsectorslost
       - alert: DmlogOutOfSync
         expr: dmlog_log_missing_legs == 0 and dmlog_log_in_sync_regions < dmlog_log_regions and delta(dmlog_log_in_sync_regions[10m]) <= 0
         for: 10m
@@ -76,21 +76,21 @@ groups:
         annotations:
           summary: "{{ $labels.name }} ({{ $labels.uuid }}) is not in sync and nothing is being copied"
           description: "If dmlogctl status on the node shows no failed leg: dmlogctl recover {{ $labels.name }}"
-          runbook: docs/operations.md#dmlogoutofsync
+          runbook: docs/operating/monitoring.md#dmlogoutofsync
       - alert: DmlogLegFlushFails
         expr: dmlog_log_needs_table == 1 or increase(dmlog_log_leg_flush_failures_total[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "A leg of {{ $labels.name }} ({{ $labels.uuid }}) cannot be flushed, and may have lost writes"
           description: "Written data may be on one leg only. Look at the leg (dmlogctl status, the kernel's log) and repair it, then: dmlogctl refresh {{ $labels.name }}. The first leg of the table is copied to the others: if that is the failed one, load a table with a healthy leg first."
-          runbook: docs/operations.md#dmloglegflushfails
+          runbook: docs/operating/monitoring.md#dmloglegflushfails
       - alert: DmlogRequestsLost
         expr: increase(dmlog_transport_overruns_total[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} lost requests of the kernel: each is a stall of 2 s, or a failed change of a table"
           description: "Raise receiveBufferBytes in /etc/dmlog/singled.toml (or clusterd.toml), then: systemctl reload singled. dmlogctl doctor says what the kernel granted."
-          runbook: docs/operations.md#dmlogrequestslost
+          runbook: docs/operating/monitoring.md#dmlogrequestslost
       - alert: DmlogDelayed
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(dmlog_event_loop_delay_seconds_bucket[5m]))) > 0.2
         for: 5m
@@ -98,14 +98,14 @@ groups:
         annotations:
           summary: "The daemon on {{ $labels.instance }} is late: requests wait for its event loop"
           description: "The machine is overloaded (/proc/pressure/cpu) or short of memory (/proc/pressure/memory), or the daemon itself is busy: see dmlogctl top."
-          runbook: docs/operations.md#dmlogdelayed
+          runbook: docs/operating/monitoring.md#dmlogdelayed
       - alert: DmlogRequestsRepeated
         expr: increase(dmlog_repeated_requests_total[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "Requests on {{ $labels.instance }} were not answered within 15 s: writes stall"
           description: "dmlogctl status on the node shows the log: its device stalls, quorum is lost, or another node does not acknowledge."
-          runbook: docs/operations.md#dmlogrequestsrepeated
+          runbook: docs/operating/monitoring.md#dmlogrequestsrepeated
       - alert: DmlogFlushSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(dmlog_request_seconds_bucket{type="FLUSH"}[5m]))) > 0.5
         for: 5m
@@ -113,7 +113,7 @@ groups:
         annotations:
           summary: "Flushes on {{ $labels.instance }} take longer than half a second: writes wait for the log device or the cluster"
           description: "Compare with iostat for the log device; in a cluster, look for a slow node: dmlogctl status."
-          runbook: docs/operations.md#dmlogflushslow
+          runbook: docs/operating/monitoring.md#dmlogflushslow
       - alert: DmlogNoQuorum
         expr: dmlog_cluster_operational == 0
         for: 15s
@@ -121,7 +121,7 @@ groups:
         annotations:
           summary: "{{ $labels.name }} ({{ $labels.uuid }}) on {{ $labels.instance }} cannot answer: no quorum, no group, or not caught up"
           description: "Writes to clustered mirrors wait. corosync-quorumtool on the node names the nodes that are missing: start them."
-          runbook: docs/operations.md#dmlognoquorum
+          runbook: docs/operating/monitoring.md#dmlognoquorum
       - alert: DmlogNodeNotFenced
         expr: dmlog_cluster_nodes_unfenced > 0
         for: 2m
@@ -129,7 +129,7 @@ groups:
         annotations:
           summary: "{{ $labels.name }} ({{ $labels.uuid }}) waits for the fencing of a lost node"
           description: "Writes to regions in doubt wait. dmlogctl status names the node. If it is switched off for certain: dmlogctl fenced NODE"
-          runbook: docs/operations.md#dmlognodenotfenced
+          runbook: docs/operating/monitoring.md#dmlognodenotfenced
       - alert: DmlogRegionsInDoubt
         expr: dmlog_cluster_regions_in_doubt > 0
         for: 5m
@@ -137,4 +137,4 @@ groups:
         annotations:
           summary: "{{ $value }} regions of {{ $labels.name }} ({{ $labels.uuid }}) wait for the reload of tables"
           description: "clusterd reloads the tables by itself, unless cluster.reload is off. Then, on the nodes that dmlogctl status names: dmlogctl refresh --all"
-          runbook: docs/operations.md#dmlogregionsindoubt
+          runbook: docs/operating/monitoring.md#dmlogregionsindoubt

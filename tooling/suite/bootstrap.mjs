@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * From a fresh clone to the main job or to tests that have passed, with nothing installed but Node and npm.
- * What each goal does stands in `GOALS`; docs/testing.md says when to use it.
+ * What each goal does stands in `GOALS`; docs/internals/testing.md says when to use it.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -62,18 +62,18 @@ function comments(source) {
     .join('\n');
 }
 
-/** Rules by names that docs/rules.md does not have, and sources that are not in the repository. */
+/** Rules by names that docs/internals/rules.md does not have, and sources that are not in the repository. */
 export function unknownRules(rules, name, source) {
   const text = comments(source);
   const findings = [];
   for (const { 1: cited, index } of text.matchAll(RULE)) {
     const rule = cited.replace(/\s+/g, ' ').toLowerCase();
     if (!rules.has(rule))
-      findings.push(`${name}:${lineAt(text, index)}: docs/rules.md has no rule "${rule}"`);
+      findings.push(`${name}:${lineAt(text, index)}: docs/internals/rules.md has no rule "${rule}"`);
   }
   for (const { index } of text.matchAll(NOT_IN_REPOSITORY))
     findings.push(
-      `${name}:${lineAt(text, index)}: cite a rule of docs/rules.md by its name, or a source that readers have`,
+      `${name}:${lineAt(text, index)}: cite a rule of docs/internals/rules.md by its name, or a source that readers have`,
     );
   return findings;
 }

@@ -51,7 +51,7 @@ const report = (lines) => {
   for (const line of lines) console.log(line);
 };
 
-const rules = ruleNames(readFileSync(join(root, 'docs/rules.md'), 'utf8'));
+const rules = ruleNames(readFileSync(join(root, 'docs/internals/rules.md'), 'utf8'));
 for (const top of ['packages', 'apps', 'tooling', 'examples']) {
   for (const path of filesIn(join(root, top), SOURCE)) {
     const name = relative(root, path);
@@ -80,7 +80,8 @@ const said = ['packages', 'apps']
   .flatMap((top) => [...filesIn(join(root, top), /\.ts$/)])
   .map((path) => readFileSync(path, 'utf8'))
   .join('\n');
-for (const name of ['docs/operations.md', 'docs/memory.md'])
-  report(unsaidLines(said, name, readFileSync(join(root, name), 'utf8')));
+for (const folder of ['docs/operating', 'docs/concepts'])
+  for (const path of filesIn(join(root, folder), /\.md$/))
+    report(unsaidLines(said, relative(root, path), readFileSync(path, 'utf8')));
 console.log(findings === 0 ? 'tidy: nothing found' : `tidy: ${findings} findings`);
 process.exit(findings === 0 ? 0 : 1);

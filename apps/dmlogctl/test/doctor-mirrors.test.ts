@@ -234,7 +234,10 @@ describe('doctor', () => {
   it('has a case and a row in the manual for each problem', () => {
     const codes = [...Object.keys(MACHINE_PROBLEMS), ...Object.keys(LOG_PROBLEMS), 'declaration', 'other'];
     expect(Object.keys(CASES).sort()).toEqual(codes.sort());
-    const manual = fs.readFileSync(path.join(import.meta.dirname, '../../../docs/operations.md'), 'utf8');
+    const manual = fs.readFileSync(
+      path.join(import.meta.dirname, '../../../docs/operating/doctor.md'),
+      'utf8',
+    );
     expect(codes.filter((code) => !new RegExp(`^\\| [^|]*\`${code}\``, 'm').test(manual))).toEqual([]);
   });
 

@@ -6,7 +6,7 @@ import { CLUSTER_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from '../src/views/statu
 import { run } from './helpers/daemon.js';
 
 const read = (path: string): string => fs.readFileSync(new URL(path, import.meta.url), 'utf8');
-const page = read('../../../docs/dmlogctl.md');
+const page = read('../../../docs/reference/dmlogctl.md');
 const readme = read('../README.md');
 
 /** A section by its title, without what follows the next one. */

@@ -1,5 +1,5 @@
 /**
- * A dirty log replicated over an ordered group of nodes (docs/cluster-protocol.md).
+ * A dirty log replicated over an ordered group of nodes (docs/internals/cluster-protocol.md).
  *
  * `ReplicatedState` is what all members agree on, `Member` keeps it equal over every change of the group,
  * `Replica` is one node's share in it, and `ClusteredLog` answers a kernel from that. All are pure state

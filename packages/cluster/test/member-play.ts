@@ -64,7 +64,7 @@ export function play(seed: number, chances = WILD_NETWORK): void {
   ];
   /**
    * Without it only an older history would be left, and a core log has no image that says more
-   * (docs/cluster-protocol.md, "Known limits").
+   * (docs/concepts/guarantees.md).
    */
   const isLastToKnow = (host: MemberHost) => {
     const up = all().filter(({ member }) => member.operational);

@@ -217,7 +217,7 @@ class Node {
     this.#memory = { control: control.slice(), body: body.slice() };
     const found = KeptReplica.found(this.#memory, REGIONS);
     if (typeof found === 'string') return null;
-    // That a leg has lost writes nobody else knows (docs/cluster-protocol.md, known limits).
+    // That a leg has lost writes nobody else knows (docs/concepts/guarantees.md).
     return mayBeLost && !found.legsFailed && draw() < 0.1 ? null : found;
   }
 

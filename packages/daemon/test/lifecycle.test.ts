@@ -157,11 +157,10 @@ describe('onStopSignals', () => {
 });
 
 describe('exit codes', () => {
-  it('each have a paragraph in docs/operations.md', () => {
-    const operations = fs.readFileSync(new URL('../../../docs/operations.md', import.meta.url), 'utf8');
-    const happens = operations.slice(operations.indexOf('## What happens when'));
+  it('each have a row in the manual', () => {
+    const page = fs.readFileSync(new URL('../../../docs/operating/daemons.md', import.meta.url), 'utf8');
     for (const code of Object.values(ExitCode))
-      expect(happens).toMatch(new RegExp(`\\((.*[^0-9])?${code}\\b`));
+      expect(page).toMatch(new RegExp(`^\\| (\\d+, )*${code}\\b`, 'm'));
   });
 
   it('are all explained', () => {

@@ -52,16 +52,16 @@ describe('dashboard, alerts and page of the metrics', () => {
   it('name only metrics that there are, and the page names all of them', async () => {
     const known = await served();
     const monitoring = ['monitoring/grafana-dashboard.json', 'monitoring/alerts.yml'];
-    for (const file of [...monitoring, 'metrics.md', 'operations.md']) {
+    for (const file of [...monitoring, 'reference/metrics.md', 'operating/monitoring.md']) {
       const unknown = [...namesIn(read(file))].filter((name) => !known.has(name));
       expect(unknown, file).toEqual([]);
     }
-    const page = namesIn(read('metrics.md'));
+    const page = namesIn(read('reference/metrics.md'));
     expect([...known].filter((name) => !page.has(name))).toEqual([]);
   });
 
   it('the scrape configuration has the job that an alert looks for, at the address of the example', () => {
-    const page = read('metrics.md');
+    const page = read('operating/monitoring.md');
     const job = /up\{job="(\w+)"\} == 0/.exec(read('monitoring/alerts.yml'))?.[1];
     const address = /--http (127\.0\.0\.1:\d+)/.exec(page)?.[1];
     const snippet = /```yaml\n([\s\S]*?)```/.exec(page)?.[1];
@@ -106,7 +106,7 @@ describe('dashboard, alerts and page of the metrics', () => {
           .replace(/[^a-z0-9 -]/g, '')
           .replaceAll(' ', '-'),
       );
-      expect(file, alert).toBe('operations.md');
+      expect(file, alert).toBe('operating/monitoring.md');
       expect(anchor, alert).toBe((alert as string).toLowerCase());
       expect(anchors, alert).toContain(anchor);
     }

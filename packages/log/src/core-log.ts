@@ -24,8 +24,8 @@ const RESYNC_NOTE_SHIFT = 16;
 const NOTHING = new RegionBitmap(0);
 
 /**
- * The log that lives in memory: the kernel's `core` log (drivers/md/dm-log.c), corrected where docs/rules.md
- * asks for more.
+ * The log that lives in memory: the kernel's `core` log (drivers/md/dm-log.c), corrected where
+ * docs/internals/rules.md asks for more.
  *
  * Invariants:
  * 1. `clean` is a subset of `inSync`: what is not in sync is never clean.

@@ -61,7 +61,7 @@ export interface SteadyOptions {
   readonly print?: (text: string) => void;
 }
 
-/** What the daemon says of itself: see docs/metrics.md. */
+/** What the daemon says of itself: see docs/reference/metrics.md. */
 export interface Health {
   readonly residentBytes: number;
   readonly heapBytes: number;

@@ -103,7 +103,7 @@ export interface StartOptions {
   readonly namespace?: string;
   /**
    * As a service manager starts it: a daemon then prepares its process for memory that is short
-   * (docs/memory.md), which costs it time elsewhere.
+   * (docs/operating/daemons.md), which costs it time elsewhere.
    */
   readonly asService?: boolean;
   /** Further arguments of singled. */

@@ -215,7 +215,7 @@ export class Life {
   }
 
   /**
-   * A core log's state must not be lost with the last that has it (docs/cluster-protocol.md, known limits).
+   * A core log's state must not be lost with the last that has it (docs/concepts/guarantees.md).
    */
   #isSafeWithout(victim: Machine): boolean {
     return this.#world.machines.some((machine) => machine !== victim && this.#knows(machine));

@@ -3,8 +3,8 @@ import type { Mirror } from './mirror.js';
 
 /**
  * Writes of machines that were out of touch when the writes ended. Nothing keeps such a machine from the
- * disks (no fencing, see docs/cluster-protocol.md), and no other node reads what it wrote before it is back,
- * which a cluster file system sees to. When it is back, they are writes like all others.
+ * disks (no fencing, see docs/concepts/guarantees.md), and no other node reads what it wrote before it is
+ * back, which a cluster file system sees to. When it is back, they are writes like all others.
  */
 export class LooseWrites {
   readonly #authors = new Map<Mirror, Map<number, Machine>>();

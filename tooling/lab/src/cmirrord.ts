@@ -1,6 +1,9 @@
 import type { Machine } from './machine.js';
 
-/** The reference daemon. Debian has no package of it: docs/migration.md says how it is built from lvm2. */
+/**
+ * The reference daemon. Debian has no package of it: docs/internals/testing.md says how it is built from
+ * lvm2.
+ */
 export const CMIRRORD = process.env['DMLOG_CMIRRORD'];
 
 /** Starts it, and returns when it hears the kernel. */

@@ -54,8 +54,8 @@ const KILL_AFTER_MS_MAX = 500;
 
 /**
  * If the daemons of both nodes died, and one is back so much later than the other, the other one believes in
- * nothing any more (docs/cluster-protocol.md, "A restart forgets nothing": after 10 s). Node may take that
- * long to start on a busy machine. The test then checks only that all is in sync again.
+ * nothing any more (docs/internals/cluster-protocol.md, "A restart forgets nothing": after 10 s). Node may
+ * take that long to start on a busy machine. The test then checks only that all is in sync again.
  */
 const REUNION_MS_MAX = 9_000;
 

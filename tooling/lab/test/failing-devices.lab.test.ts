@@ -109,8 +109,8 @@ async function fate(process: GuestProcess): Promise<'done' | 'failed' | 'held'> 
 }
 
 /**
- * Messages that singled logged from line `from` on, at level warn and above. That held writes hang is said only
- * if the scenario holds them for ten seconds, so it is left out.
+ * Messages that singled logged from line `from` on, at level warn and above. That held writes hang is said
+ * only if the scenario holds them for ten seconds, so it is left out.
  */
 function complaints(from: number): unknown[] {
   return singled
@@ -253,8 +253,8 @@ describe('a leg that fails under handle_errors', () => {
     ]);
 
     await exchange('leg', good('/dev/ram3'));
-    // What the daemon, its events and docs/operations.md advise: the write that the kernel held must not end
-    // with an error.
+    // What the daemon, its events and docs/operating/failures.md advise: the write that the kernel held must
+    // not end with an error.
     await machine.run(`node ${DMLOGCTL} recover ours`);
     expect(await fate(held)).toBe('done');
     expect(await machine.waitInSync('ours')).toMatchObject({ legHealth: 'AA' });

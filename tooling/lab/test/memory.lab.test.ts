@@ -21,7 +21,7 @@ const [DAEMON, startDaemon] =
     ? (['clusterd', startClusterd] as const)
     : (['singled', startSingled] as const);
 const MEMORY_MIB = 128;
-/** On demand: no write takes longer (docs/memory.md says what it waits for). */
+/** On demand: no write takes longer (docs/operating/daemons.md says what it waits for). */
 const PROGRESS_MS_MAX = Number(process.env['DMLOG_MEMORY_PROGRESS_MS_MAX'] ?? Number.POSITIVE_INFINITY);
 /** On demand: the daemon answers each question within that. Its own share of the above. */
 const ANSWER_MS_MAX = Number(process.env['DMLOG_MEMORY_ANSWER_MS_MAX'] ?? Number.POSITIVE_INFINITY);
@@ -34,7 +34,7 @@ const WARM_WRITES = 200;
 const SYSCTLS = fileURLToPath(new URL('../../../packaging/sysctl.d/dmlog.conf', import.meta.url));
 /**
  * 2 MiB, as LVM makes them. Smaller regions are more marks, and for more than 16 at a time the kernel's own
- * log waits for memory (docs/memory.md).
+ * log waits for memory (docs/operating/daemons.md).
  */
 const REGION_SECTORS = 4096;
 const LEG_MIB = 24;

@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import type { Machine } from '../src/index.js';
+import { programPath } from '../src/programs.js';
 
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -9,9 +11,29 @@ const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url));
 export function commandsOf(page: string, chapter?: string): string {
   const text = readFileSync(`${REPOSITORY}${page}`, 'utf8');
   const from = chapter === undefined ? 0 : text.indexOf(`\n## ${chapter}\n`) + 1;
+  if (chapter !== undefined && from === 0) throw new Error(`${page} has no chapter "${chapter}"`);
   const to = chapter === undefined ? -1 : text.indexOf('\n## ', from);
   const blocks = text.slice(from, to < 0 ? undefined : to).matchAll(/^```(?:sh)?\n(.*?)^```$/gms);
   return [...blocks].map(([, commands]) => (commands as string).replace(/^npm install.*\n/gm, '')).join('');
+}
+
+/** As a user has them after `npm install --global`. */
+export const PROGRAMS_ON_PATH = `
+mkdir -p /run/tmp/bin && cd /run/tmp
+for program in singled dmlogctl; do
+  printf '#!/bin/sh\\nexec node ${dirname(programPath('singled'))}/%s.cjs "$@"\\n' $program > bin/$program
+  chmod +x bin/$program
+done
+export PATH=/run/tmp/bin:$PATH
+`;
+
+/** Runs commands in bash until the first one fails. Returns what they print. */
+export async function paste(machine: Machine, commands: string): Promise<string> {
+  const result = await machine.run('bash -e -s', {
+    input: `${PROGRAMS_ON_PATH}${commands}`,
+    timeoutMs: 300_000,
+  });
+  return result.stdout;
 }
 
 /** Pastes the README's mirror, killed daemon and dead disk. `before`: what makes the programs known. */

@@ -92,7 +92,7 @@ describe('the Debian package', () => {
     const agent = join(root, 'usr/lib/ocf/resource.d/dmlog/mirror');
     // The exit code "degraded" is not in 1.0.
     expect(await must(agent, ['meta-data'], { cwd: work })).toContain('<version>1.1</version>');
-    const manual = readFileSync(join(REPOSITORY, 'docs/pacemaker.md'), 'utf8');
+    const manual = readFileSync(join(REPOSITORY, 'docs/operating/pacemaker.md'), 'utf8');
     // pcs deprecates attributes right behind `clone`.
     expect(manual).toMatch(/^pcs resource create .* clone$/m);
   });
@@ -112,7 +112,7 @@ describe('the Debian package', () => {
         expect(() => parseConfig(readFileSync(path, 'utf8'), path)).not.toThrow();
       }
     }
-    expect(existsSync(join(root, 'usr/share/doc/dmlog/operations.md'))).toBe(true);
+    expect(existsSync(join(root, 'usr/share/doc/dmlog/operating/failures.md'))).toBe(true);
   });
 
   it('has alerts that each link to a runbook which it installs', () => {

@@ -19,7 +19,8 @@ const PATIENCE_STEPS = 4000;
 /**
  * An operator gives a mirror another length. On one machine tables are exchanged. In a cluster every node
  * gets the new table beside the old one, then all are suspended, and only then any is resumed
- * (docs/operations.md). A node that is out of reach may still be writing, so nothing is done without it.
+ * (docs/operating/mirrors.md). A node that is out of reach may still be writing, so nothing is done without
+ * it.
  */
 export class Growth {
   readonly #world: GrowthStage;

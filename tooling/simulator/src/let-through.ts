@@ -4,8 +4,8 @@ import type { Device } from './device.js';
 import type { Legs } from './legs.js';
 
 /**
- * Writes to one leg of a region while other nodes may read either leg. docs/cluster-protocol.md says under
- * "Known limits" why they cannot be held back:
+ * Writes to one leg of a region while other nodes may read either leg. docs/concepts/guarantees.md says
+ * why they cannot be held back:
  *
  * - A kernel saw a leg fail and was resumed with the table it had. It waits until the nodes that read either
  *   leg were reloaded, but not for ever if it is being suspended.

@@ -53,7 +53,7 @@ export class LostWrites {
 
   /**
    * Another node may have cleared the region in the moment before it heard of the loss
-   * (docs/cluster-protocol.md, known limits).
+   * (docs/concepts/guarantees.md).
    */
   mayBeUntold(region: number): boolean {
     const lostAtMs = this.#lostAtMs.get(region);

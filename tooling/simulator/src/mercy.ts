@@ -48,7 +48,7 @@ export class Mercy {
   /**
    * A daemon does not die between a kernel's reconnect and the RESUME that follows, and stay away for 15 s.
    * The kernel would take that failure for the answer to its question, and write a region that is in sync on
-   * one leg (docs/cluster-protocol.md, "Known limits").
+   * one leg (docs/concepts/guarantees.md).
    */
   mayLoseDaemon(machine: Machine): boolean {
     const { parameters, machines } = this.#world;

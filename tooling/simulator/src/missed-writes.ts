@@ -14,7 +14,7 @@ export interface MissedWritesInit {
 
 /**
  * Writes of others that a machine may miss after it was taken for dead: its kernel reads either leg of a
- * region that they have written on one. docs/cluster-protocol.md says under "Known limits" when that happens.
+ * region that they have written on one. docs/concepts/guarantees.md says when that happens.
  */
 export class MissedWrites {
   readonly #init: MissedWritesInit;
@@ -43,8 +43,8 @@ export class MissedWrites {
 
   /**
    * The machine came back in the middle of a write to a region that others had given up and written on one
-   * leg meanwhile. Until that write has ended its reads go to either leg (docs/cluster-protocol.md, "Known
-   * limits"). What others write after it is back it does not miss.
+   * leg meanwhile. Until that write has ended its reads go to either leg (docs/concepts/guarantees.md). What
+   * others write after it is back it does not miss.
    */
   may(machine: Device, region: number): boolean {
     if (this.#isStranger(machine, region) || this.#hasNotHeard(machine, region)) return true;
@@ -82,8 +82,7 @@ export class MissedWrites {
 
   /**
    * Its table was suspended and resumed before the kernel could clear the region, as a FLUSH before that was
-   * lost. It reads both legs until it does, and the group does not know (docs/cluster-protocol.md, "Known
-   * limits").
+   * lost. It reads both legs until it does, and the group does not know (docs/concepts/guarantees.md).
    */
   #isToClear(machine: Device, region: number): boolean {
     if (machine.kernel.live?.hash.lookup(region)?.isLeftOver !== true) return false;
@@ -99,7 +98,7 @@ export class MissedWrites {
 
   /**
    * What its kernel believes is not known, as its daemon has lost its state. Until its table is reloaded, it
-   * may read either leg of a region that was given up (docs/cluster-protocol.md, "Known limits").
+   * may read either leg of a region that was given up (docs/concepts/guarantees.md).
    */
   #isStranger({ machine, nodeId }: Device, region: number): boolean {
     if (!machine.knowledgeLost) return false;
@@ -116,7 +115,7 @@ export class MissedWrites {
   /**
    * A member that had gone on without this machine's daemon has lost what it knew. All regions are in doubt.
    * Until its table is reloaded, the kernel may read the leg that the other one did not write
-   * (docs/cluster-protocol.md, "Known limits").
+   * (docs/concepts/guarantees.md).
    */
   #isDoubtful({ machine, nodeId }: Device, region: number): boolean {
     if (!this.#init.machines().some((one) => one.machine !== machine && one.machine.knowledgeLost))

@@ -44,8 +44,8 @@ describe('rules that comments cite', () => {
     const source =
       '// Waits (rule: hope).\nconst design = 1; // (rule: in code)\n// So it is (design\n// rule 4).';
     expect(unknownRules(rules, 'a.ts', source)).toEqual([
-      'a.ts:1: docs/rules.md has no rule "hope"',
-      'a.ts:3: cite a rule of docs/rules.md by its name, or a source that readers have',
+      'a.ts:1: docs/internals/rules.md has no rule "hope"',
+      'a.ts:3: cite a rule of docs/internals/rules.md by its name, or a source that readers have',
     ]);
   });
 });

@@ -75,7 +75,10 @@ function memory(status: string, oomScore: string): ProcessFinding[] {
   return found;
 }
 
-/** The kernel's free-memory watermark must not jump while writeback waits for the daemon (docs/memory.md). */
+/**
+ * The kernel's free-memory watermark must not jump while writeback waits for the daemon
+ * (docs/operating/daemons.md).
+ */
 function reclaim(boost: string): ProcessFinding[] {
   if (boost === '' || boost.trim() === '0') return [];
   return [

@@ -1,7 +1,7 @@
 /**
  * What a replicated log needs of a group of processes: one agreed order of messages and membership changes,
  * virtual synchrony, and quorum. Neither safe delivery nor merging is promised: those are the replicated
- * log's own work (docs/cluster-protocol.md).
+ * log's own work (docs/internals/cluster-protocol.md).
  *
  * Modelled on corosync's CPG (cpg_overview(8)); `corosyncGroup` and `SimulatedNetwork` implement it and run
  * the same compliance suite.

@@ -1,4 +1,6 @@
-/** How the daemon wants a failing log device treated (docs/cluster-log-device.md). The default fails FLUSH. */
+/**
+ * How the daemon wants a failing log device treated (docs/internals/failover.md). The default fails FLUSH.
+ */
 export class ImageOutage {
   /** What becomes of requests that need the image while its device fails. `waive`: they do without it. */
   policy: 'fail' | 'wait' | 'waive' = 'fail';

@@ -30,7 +30,7 @@ import {
 
 /**
  * One member of a replicated log, as a pure state machine: events of the group in, messages out. It keeps the
- * states of all members equal over every change of the group (docs/cluster-protocol.md).
+ * states of all members equal over every change of the group (docs/internals/cluster-protocol.md).
  *
  * `Agreement` finds the state that goes on, `CatchUp` brings it to joining members, and `Changes` applies
  * what is ordered. They share `MemberCore`.

@@ -17,7 +17,7 @@ import { TableRecord } from './table-record.js';
  * A clustered log as one table of one node sees it: answers its kernel's requests from this node's {@link
  * Replica}. Two tables of a mirror share the replica, and one of them at most is live.
  *
- * Some answers may lag behind the group. docs/cluster-protocol.md says which, and why that is safe.
+ * Some answers may lag behind the group. docs/internals/cluster-protocol.md says which, and why that is safe.
  */
 export class ClusteredLog implements DirtyLog<ClusterEffects> {
   readonly parameters: LogParameters;

@@ -2,7 +2,10 @@ import { SECTOR_BYTES } from '@dmlog/base';
 import type { ClusterStatus, LogStatus } from '@dmlog/control';
 import { missingOf } from '@dmlog/control/internal';
 
-/** What {@link daemonMetrics} reads of a daemon's status, by name. docs/metrics.md has the same names. */
+/**
+ * What {@link daemonMetrics} reads of a daemon's status, by name. docs/reference/metrics.md has the same
+ * names.
+ */
 
 type TransportTotal = readonly [field: string, name: string, help: string, factor: number];
 export const TRANSPORT_TOTALS: readonly TransportTotal[] = [

@@ -1,10 +1,14 @@
-/** How all nodes agree to do without the image, and to believe it again (docs/cluster-log-device.md). Pure. */
+/**
+ * How all nodes agree to do without the image, and to believe it again (docs/internals/failover.md). Pure.
+ */
 import * as z from 'zod';
 import { SharedLegs } from './shared-legs.js';
 
 /** What each node says. */
 export const OutageVote = z.object({
-  /** Only the writer says this. `current`: the image lacks nothing. `agreeing`, `memory`, `held`: it fails. */
+  /**
+   * Only the writer says this. `current`: the image lacks nothing. `agreeing`, `memory`, `held`: it fails.
+   */
   image: z.enum(['current', 'agreeing', 'memory', 'held']).nullable(),
   /** The identity of its log device. Empty: unknown. */
   device: z.string(),

@@ -1,4 +1,6 @@
-/** What the nodes of a mirror tell each other about its legs: docs/cluster-legs.md. Legs go by identity. */
+/**
+ * What the nodes of a mirror tell each other about its legs: docs/internals/failover.md. Legs go by identity.
+ */
 
 import type { RecordedLegs } from '@dmlog/log';
 import { LEG_IDENTITY_BYTES, RECORD_LEGS_MAX } from '@dmlog/log/internal';
@@ -42,7 +44,10 @@ const Report = z.object({
   failed: z.array(Identity),
   /** Whether this node could read a leg at its last try. */
   reaches: z.record(Identity, z.boolean()),
-  /** Missing legs for whose identity this node reaches a disk without the mirror's data. Absent: it does not compare. */
+  /**
+   * Missing legs for whose identity this node reaches a disk without the mirror's data. Absent: it does not
+   * compare.
+   */
   mismatches: z.array(Identity).optional(),
   /** The last halt for which this node has suspended its mirror. */
   halted: z.string().nullable(),
@@ -51,7 +56,9 @@ const Report = z.object({
   wish: LegChangeRequest.nullable(),
   /** It knows wishes for a first leg. Older daemons do not say so. */
   reorders: z.boolean().optional(),
-  /** Kernels may have written the first leg alone. Absent: an older daemon, which lets them whenever it can. */
+  /**
+   * Kernels may have written the first leg alone. Absent: an older daemon, which lets them whenever it can.
+   */
   isAhead: z.boolean().optional(),
 });
 export type Report = z.infer<typeof Report>;

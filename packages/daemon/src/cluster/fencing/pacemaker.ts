@@ -1,7 +1,7 @@
 /**
- * Asks Pacemaker whether a lost node was fenced, and has it fenced if nobody else does (docs/pacemaker.md).
- * Only corosync and the fencer are asked. Pacemaker's other daemons run as `hacluster`, and clusterd's unit
- * lacks the capability to open their shared memory.
+ * Asks Pacemaker whether a lost node was fenced, and has it fenced if nobody else does
+ * (docs/operating/pacemaker.md). Only corosync and the fencer are asked. Pacemaker's other daemons run as
+ * `hacluster`, and clusterd's unit lacks the capability to open their shared memory.
  */
 import { type FenceEvent, parseCorosyncNode, parseFenceHistory } from './pacemaker-output.js';
 

@@ -51,8 +51,9 @@ export interface LegCoordinatorInit {
 }
 
 /**
- * Keeps one clustered mirror going when a leg dies (docs/cluster-legs.md). Each node runs a `LegFollower`, and
- * the writer of the image a `LegLeader` as well. This class connects them with the group, the replica and time.
+ * Keeps one clustered mirror going when a leg dies (docs/internals/failover.md). Each node runs a
+ * `LegFollower`, and the writer of the image a `LegLeader` as well. This class connects them with the group,
+ * the replica and time.
  */
 export class LegCoordinator {
   /** Null while this node has no order that counts. */

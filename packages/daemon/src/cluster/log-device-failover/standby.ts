@@ -37,8 +37,8 @@ export interface SharedStandbyInit {
 }
 
 /**
- * Keeps one clustered mirror going when its log device fails (docs/cluster-log-device.md). Connects this node's
- * `Pact` with the group, its file, the replica and time.
+ * Keeps one clustered mirror going when its log device fails (docs/internals/failover.md). Connects this
+ * node's `Pact` with the group, its file, the replica and time.
  */
 export class SharedStandby {
   /** Null: the image is in order. */
@@ -89,7 +89,9 @@ export class SharedStandby {
     return this.outage?.state === 'memory' ? (this.#note?.failedLog?.since ?? null) : null;
   }
 
-  /** After a failed FLUSH the kernel holds writes until it has another table. The next FLUSH would succeed. */
+  /**
+   * After a failed FLUSH the kernel holds writes until it has another table. The next FLUSH would succeed.
+   */
   get wantsReload(): boolean {
     const { replica } = this.#init.host;
     if (!replica.hasFailedFlush || replica.mayHaveLostWrites || this.#init.coordinator?.isOn !== true)
@@ -98,7 +100,9 @@ export class SharedStandby {
     return replica.member?.disk.failed === 0 && (image === 'memory' || image === 'current');
   }
 
-  /** Adds what this node's files say to the subject with which it founds the log. `image` null: unreadable. */
+  /**
+   * Adds what this node's files say to the subject with which it founds the log. `image` null: unreadable.
+   */
   async judge(image: Uint8Array | null, subject: ImageSubject | null): Promise<ImageSubject | null> {
     const { host, files, device, logger } = this.#init;
     const isLeft = files.isLeft(await device);
