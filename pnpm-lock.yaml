@@ -135,12 +135,9 @@ importers:
       '@dmlog/config':
         specifier: workspace:*
         version: link:../../tooling/config
-      '@dmlog/connector':
+      '@dmlog/testing':
         specifier: workspace:*
-        version: link:../../packages/connector
-      '@dmlog/protocol':
-        specifier: workspace:*
-        version: link:../../packages/protocol
+        version: link:../../packages/testing
 
   packages/base:
     dependencies:
@@ -355,6 +352,34 @@ importers:
         version: link:../../tooling/config
 
   packages/protocol:
+    devDependencies:
+      '@dmlog/config':
+        specifier: workspace:*
+        version: link:../../tooling/config
+
+  packages/testing:
+    dependencies:
+      '@dmlog/base':
+        specifier: workspace:*
+        version: link:../base
+      '@dmlog/connector':
+        specifier: workspace:*
+        version: link:../connector
+      '@dmlog/control':
+        specifier: workspace:*
+        version: link:../control
+      '@dmlog/daemon':
+        specifier: workspace:*
+        version: link:../daemon
+      '@dmlog/log':
+        specifier: workspace:*
+        version: link:../log
+      '@dmlog/protocol':
+        specifier: workspace:*
+        version: link:../protocol
+      pino:
+        specifier: 10.4.0
+        version: 10.4.0
     devDependencies:
       '@dmlog/config':
         specifier: workspace:*

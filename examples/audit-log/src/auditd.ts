@@ -1,4 +1,4 @@
-import { type Logger, type LogTypes, type Program, serve } from '@dmlog/daemon';
+import { type Logger, type LogTypes, type Program, startDaemon } from '@dmlog/daemon';
 import manifest from '../package.json' with { type: 'json' };
 import { AuditLog } from './audit-log.js';
 
@@ -26,5 +26,5 @@ export const auditd: Program = {
   name: 'auditd',
   description: 'Serves device-mapper userspace dirty logs that keep an audit',
   version: manifest.version,
-  serve: (config, logger, start) => serve(config, logger, { logTypes: auditTypes(logger) }, start),
+  serve: (config, logger, start) => startDaemon(config, logger, { logTypes: auditTypes(logger) }, start),
 };

@@ -1,34 +1,43 @@
-import { RequestType as R } from '@dmlog/protocol';
-import { expect, it } from 'vitest';
-import { describeDirtyLog } from '../../../packages/log/test/compliance.js';
-import { resumed, TestHost } from '../../../packages/log/test/host.js';
-import { AUDIT_ENTRIES_MAX, AuditLog } from '../src/index.js';
+import { complianceChecks, TestDaemon } from '@dmlog/testing';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { AUDIT_ENTRIES_MAX, AuditLog, auditTypes } from '../src/index.js';
 
-const host = (syncMode = '', keeps = false): TestHost =>
-  new TestHost(`16384 audit 1024${syncMode}`, {
-    keeps,
-    make: { typeName: 'audit', log: (parameters, home) => new AuditLog({ parameters, home }) },
+const TABLE = '16384 audit 1024 nosync';
+
+describe('compliance', () => {
+  const checks = complianceChecks(
+    (parameters, reconnected, home) => new AuditLog({ parameters, reconnected, home }),
+  );
+  for (const { name, run } of checks) it(name, run);
+});
+
+/** A mirror, and the log that serves it. */
+async function auditedMirror() {
+  let log: AuditLog | undefined;
+  const daemon = await TestDaemon.start({
+    logTypes: new Map([
+      [
+        'audit',
+        (parameters) => {
+          log = new AuditLog({ parameters });
+          return log;
+        },
+      ],
+    ]),
   });
-const audit = (one: TestHost): AuditLog => {
-  if (one.log instanceof AuditLog) return one.log;
-  throw new Error('not an audit log');
-};
+  onTestFinished(() => daemon.stop());
+  const mirror = await daemon.createMirror(TABLE);
+  return { mirror, log: log as AuditLog };
+}
 
-describeDirtyLog(
-  'audit',
-  () => host(),
-  () => host(' nosync'),
-);
-
-it('notes each region that turns dirty or clean, once', () => {
-  const one = resumed(host(' nosync'));
-  one.ask(R.MARK_REGION, 3, 4);
-  one.ask(R.MARK_REGION, 3);
-  one.later(R.FLUSH);
-  one.ask(R.CLEAR_REGION, 3);
-  one.ask(R.CLEAR_REGION, 3);
-  one.ask(R.SET_REGION_SYNC, 7, 0);
-  expect(audit(one).entries).toEqual([
+it('notes each region that turns dirty or clean, once', async () => {
+  const { mirror, log } = await auditedMirror();
+  await mirror.mark(3, 4);
+  await mirror.mark(3);
+  await mirror.clear(3);
+  await mirror.clear(3);
+  await mirror.setInSync(7, false);
+  expect(log.entries).toEqual([
     { number: 1, event: 'dirtied', region: 3 },
     { number: 2, event: 'dirtied', region: 4 },
     { number: 3, event: 'cleaned', region: 3 },
@@ -36,21 +45,26 @@ it('notes each region that turns dirty or clean, once', () => {
   ]);
 });
 
-it('keeps the latest entries only', () => {
-  const one = resumed(host(' nosync'));
+it('keeps the latest entries only', async () => {
+  const { mirror, log } = await auditedMirror();
   for (let i = 0; i < AUDIT_ENTRIES_MAX; i++) {
-    one.ask(R.MARK_REGION, 3);
-    one.ask(R.CLEAR_REGION, 3);
+    await mirror.mark(3);
+    await mirror.clear(3);
   }
-  const { entries } = audit(one);
-  expect(entries).toHaveLength(AUDIT_ENTRIES_MAX);
-  expect(entries.at(-1)?.number).toBe(2 * AUDIT_ENTRIES_MAX);
+  expect(log.entries).toHaveLength(AUDIT_ENTRIES_MAX);
+  expect(log.entries.at(-1)?.number).toBe(2 * AUDIT_ENTRIES_MAX);
 });
 
-it('is found again by the process that comes next, as a core log is', () => {
-  const one = resumed(host(' nosync', true));
-  one.ask(R.MARK_REGION, 3);
-  expect(one.restart()).toBeNull();
-  expect(one.ask(R.IS_CLEAN, 3).first).toBe(0);
-  expect(one.ask(R.GET_SYNC_COUNT).first).toBe(16);
+it('the daemon serves the type by its name, logs its entries, and finds it again after a restart', async () => {
+  const daemon = await TestDaemon.start({ logTypes: auditTypes });
+  onTestFinished(() => daemon.stop());
+  await expect(daemon.createMirror('16384 audyt 1024')).rejects.toMatchObject({ errno: 22 });
+  const mirror = await daemon.createMirror(TABLE);
+  await mirror.mark(5);
+  expect(daemon.lines).toContainEqual(
+    expect.objectContaining({ event: 'dirtied', region: 5, msg: 'region 5 dirtied' }),
+  );
+  await daemon.restart();
+  expect([await mirror.isClean(5), await mirror.syncCount()]).toEqual([false, 16]);
+  expect(daemon.status().logs).toMatchObject([{ type: 'audit', dirtyCount: 1 }]);
 });

@@ -7,8 +7,6 @@ import {
   imageBytes,
   type LazyClearOptions,
   type LogMemory,
-  type LogParameters,
-  type MemoryHome,
   parseConstructor,
   type RecordedLegs,
   ReplyKind,
@@ -74,14 +72,9 @@ export class TestHost {
       reconnected?: boolean;
       /** The log keeps its state in `memory`. */
       keeps?: boolean;
-      /** Makes logs of a further type, which `text` names. */
-      make?: { typeName: string; log: (parameters: LogParameters, home: MemoryHome | null) => CoreLog };
     } = {},
   ) {
-    const further = options.make;
-    const parameters = parseConstructor(text, {
-      memoryTypes: further === undefined ? [] : [further.typeName],
-    });
+    const parameters = parseConstructor(text);
     const blockBytes = options.blockBytes ?? 512;
     const bytes = imageBytes(parameters.regionCount, blockBytes);
     this.media = new Uint8Array(bytes);
@@ -94,7 +87,7 @@ export class TestHost {
     const kept = options.keeps === true ? home : null;
     this.#make = () =>
       parameters.kind === 'core'
-        ? (further?.log(parameters, kept) ?? new CoreLog(parameters, reconnected, kept))
+        ? new CoreLog(parameters, reconnected, kept)
         : new DiskLog({
             parameters,
             deviceNumber: '254:3',
