@@ -90,6 +90,9 @@ importers:
       '@dmlog/protocol':
         specifier: workspace:*
         version: link:../../packages/protocol
+      '@dmlog/testing':
+        specifier: workspace:*
+        version: link:../../packages/testing
       commander:
         specifier: 14.0.3
         version: 14.0.3
@@ -468,7 +471,11 @@ importers:
         specifier: workspace:*
         version: link:../../apps/singled
 
-  tooling/config: {}
+  tooling/config:
+    dependencies:
+      esbuild:
+        specifier: 0.25.12
+        version: 0.25.12
 
   tooling/corosync-lab:
     devDependencies:

@@ -1,6 +1,7 @@
 import { copyFileSync, existsSync, renameSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'tsup';
+import { pageForEsbuild } from './page.mjs';
 import { addonsInPackages, lateLibraries, licencesIn, PROGRAM_OPTIONS } from './program.mjs';
 
 /**
@@ -28,6 +29,7 @@ export function packageBuild({ addon = false, ...options } = {}) {
     target: 'node20',
     treeshake: true,
     shims: true,
+    esbuildPlugins: [pageForEsbuild],
     ...options,
     // Packages bring `src`, which the maps name.
     esbuildOptions(esbuild, context) {
@@ -46,7 +48,7 @@ export function programBuild(options = {}) {
     noExternal: [/.*/],
     removeNodeProtocol: false,
     // With "license" in that name, pnpm would not pack our own.
-    esbuildPlugins: [lateLibraries, addonsInPackages, licencesIn('cli.notices.txt')],
+    esbuildPlugins: [pageForEsbuild, lateLibraries, addonsInPackages, licencesIn('cli.notices.txt')],
     esbuildOptions: (esbuild) => void Object.assign(esbuild, PROGRAM_OPTIONS),
     ...options,
   });

@@ -1,4 +1,5 @@
 import { configDefaults, defineConfig } from 'vitest/config';
+import { pageForVitest } from './page.mjs';
 
 /** Tests that need more than a few seconds, or much of the machine. */
 const SLOW = ['test/**/*.slow.test.ts'];
@@ -30,6 +31,7 @@ export const ONE_PROCESS = { isolate: false };
 export function packageTests(test = {}) {
   const conditions = ['dmlog-source', 'node', 'import', 'module', 'default'];
   return defineConfig({
+    plugins: [pageForVitest],
     resolve: { conditions },
     ssr: { resolve: { conditions, externalConditions: conditions } },
     test: {

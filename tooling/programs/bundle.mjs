@@ -1,6 +1,7 @@
 /** The apps as programs of one file each. */
 import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { pageForEsbuild } from '@dmlog/config/page';
 import { lateLibraries, licencesIn, PROGRAM_OPTIONS } from '@dmlog/config/program';
 import { build } from 'esbuild';
 
@@ -29,7 +30,7 @@ export async function bundlePrograms(root, target) {
     // Addons are looked for from there, and CommonJS has no such thing.
     define: { 'import.meta.url': 'IMPORT_META_URL' },
     banner: { js: "const IMPORT_META_URL = require('node:url').pathToFileURL(__filename).href;" },
-    plugins: [lateLibraries, licencesIn('THIRD-PARTY-LICENSES')],
+    plugins: [pageForEsbuild, lateLibraries, licencesIn('THIRD-PARTY-LICENSES')],
     logLevel: 'warning',
   });
   for (const name of readdirSync(join(root, 'packages'))) {

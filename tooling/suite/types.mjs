@@ -7,9 +7,14 @@ import { root } from './steps.mjs';
 import { COMPILER, packagesWith } from './workspace.mjs';
 
 const AT_ONCE = 2;
+/** Folders with a tsconfig.json of their own, inside a package. */
+const FOR_BROWSERS = ['packages/daemon/src/http/page'];
 
 const given = process.argv.slice(2).map((folder) => folder.replace(/\/$/, ''));
-const waiting = given.length > 0 ? given : packagesWith('tsconfig.json');
+const waiting = (given.length > 0 ? given : packagesWith('tsconfig.json')).flatMap((folder) => [
+  folder,
+  ...FOR_BROWSERS.filter((inner) => inner.startsWith(`${folder}/`)),
+]);
 let failed = false;
 
 /** Checks one package after the other until none is left. */

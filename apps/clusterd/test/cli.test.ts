@@ -2,6 +2,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { pageForEsbuild } from '@dmlog/config/page';
 import { build } from 'tsup';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import manifest from '../package.json';
@@ -26,6 +27,7 @@ beforeAll(async () => {
     silent: true,
     noExternal: [/^@dmlog\//, 'commander', 'pino', 'zod', 'prom-client', 'smol-toml'],
     external: ['netlink', 'corosync-cpg-napi'],
+    esbuildPlugins: [pageForEsbuild],
     esbuildOptions: (options) => {
       options.conditions = ['dmlog-source'];
     },

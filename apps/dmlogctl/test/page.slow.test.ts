@@ -5,7 +5,7 @@ import type { Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Browser, browserObstacle, picture } from './helpers/browser.js';
 import { TestDaemon } from './helpers/daemon.js';
-import { CLUSTER } from './helpers/status.js';
+import { CLUSTER, DEGRADED } from './helpers/status.js';
 
 /**
  * The status page of a daemon, in a browser. Set DMLOG_PAGE_PICTURES to a directory to keep what it looked
@@ -160,7 +160,7 @@ describeUnless(browserObstacle())('the status page', () => {
       const response = await route.fetch();
       const status = await response.json();
       for (const log of status.logs) log.cluster = CLUSTER;
-      status.logs[0].troubles.push({ what: 'm goes on without sdb', advice: 'replace <old>' });
+      status.logs[0].troubles.push({ isBad: true, what: 'm goes on without sdb', advice: 'replace <old>' });
       await route.fulfill({ response, json: status });
     });
     await page.waitForFunction(() => document.querySelectorAll('#members tbody tr').length === 2);
@@ -170,10 +170,31 @@ describeUnless(browserObstacle())('the status page', () => {
         found.map((row) => Array.from(row.querySelectorAll('td'), (cell) => cell.textContent).slice(-2)),
       );
     expect(rows).toEqual([
-      ['0–3  7  …', '–'],
-      ['9', '12–14'],
+      ['0-3, 7, …', '-'],
+      ['9', '12-14'],
     ]);
     expect(await page.textContent('#troubles:visible')).toBe('m goes on without sdb\n→ replace <old>');
+    expect(errors).toEqual([]);
+    await page.close();
+  });
+
+  it("shows each mirror's legs, with what they lack and their repaired sectors, at 400 pixels too", async () => {
+    const { page, errors } = await open();
+    expect(await page.isVisible('#legs')).toBe(false);
+    await page.route('**/api/status', async (route) => {
+      const response = await route.fetch();
+      const status = await response.json();
+      Object.assign(status.logs[0], DEGRADED);
+      await route.fulfill({ response, json: status });
+    });
+    await page.setViewportSize({ width: 400, height: 800 });
+    await page.waitForSelector('#legs tbody tr');
+    expect(await page.locator('#legs td').allTextContents()).toEqual([
+      ...['m', 'sda', '✓ complete', 'nothing', '24'],
+      ...['m', 'sdb', '✗ missing', 'up to 2 MiB', '0'],
+    ]);
+    const box = await page.locator('#legs th').last().boundingBox();
+    expect((box?.x ?? 400) + (box?.width ?? 1)).toBeLessThanOrEqual(400);
     expect(errors).toEqual([]);
     await page.close();
   });

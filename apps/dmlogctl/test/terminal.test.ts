@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
+import { quantile } from '@dmlog/control/internal';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it, vi } from 'vitest';
 import type { Terminal } from '../src/shell/environment.js';
 import { keysOf, Screen } from '../src/shell/terminal.js';
-import { quantile } from '../src/views/top-frame.js';
 import { BOUND, run, scratch, start, TestDaemon } from './helpers/daemon.js';
 
 /** A terminal of our own: what was written to it, and a hand on its keys. */

@@ -1,8 +1,9 @@
+import type { LogStatus } from '@dmlog/control';
 import { describe, expect, it } from 'vitest';
 import { formatStatusTable } from '../src/views/status-table.js';
 import { frame } from '../src/views/top-frame.js';
 import type { Look } from '../src/views/top-logs.js';
-import { CLUSTER, daemonStatus, logStatus } from './helpers/status.js';
+import { CLUSTER, DEGRADED, daemonStatus, logStatus } from './helpers/status.js';
 
 const look = (parts: Partial<Look> = {}): Look => ({
   status: daemonStatus([]),
@@ -112,4 +113,57 @@ it.each([
     rows: 30,
   });
   expect(lines.join('\n')).toMatch(words);
+});
+
+describe('the legs in top', () => {
+  const legsOf = (parts: Partial<Look>, rows = 40): string[][] => {
+    const lines = frame('singled', still(look(parts)), VIEW, { columns: 200, rows, colours: false });
+    const from = lines.findIndex((line) => line.startsWith('MIRROR'));
+    return lines.slice(from + 1, lines.indexOf('', from)).map(columnsOf);
+  };
+  const complete = DEGRADED.legs.map((leg) => ({ ...leg, state: 'complete' as const, staleSince: null }));
+  const seen = (...letters: ('A' | 'D')[]): Look['mirrors'] => {
+    const legs = letters.map((health, i) => ({ device: `8:${16 * i}`, path: `/dev/sd${'ab'[i]}`, health }));
+    return [{ name: 'm', uuid: 'U', legs, holdsWrites: true, lacksLeg: false, log: null }];
+  };
+  const statesOf = (parts: Partial<LogStatus>, mirrors: Look['mirrors'] = []): string[] =>
+    legsOf({ status: daemonStatus([logStatus('U', parts)]), mirrors }).map((row) =>
+      row.slice(1, 4).join(' '),
+    );
+
+  it('have a name, a state, what they lack, and their repaired sectors', () => {
+    expect(legsOf({ status: daemonStatus([logStatus('U', DEGRADED)]) })).toEqual([
+      ['m', 'sda', 'complete', 'nothing', '24', '-'],
+      ['m', 'sdb', 'missing', 'up to 2 MiB', '0', '2026-01-31 12:00 UTC'],
+    ]);
+  });
+
+  it('are not called complete once they have failed or gone, whatever the record says', () => {
+    const failed = { legs: complete, legFailures: 1 };
+    expect(statesOf(failed, seen('A', 'D'))).toEqual(['sda complete nothing', 'sdb failed -']);
+    expect(statesOf(failed)).toEqual(['sda may have failed -', 'sdb may have failed -']);
+    const gone = { role: 'leg', device: '8:0', name: 'sda', kind: 'gone', why: '', since: '' };
+    expect(statesOf({ legs: complete, deviceFaults: [gone] })).toEqual([
+      'sda gone -',
+      'sdb complete nothing',
+    ]);
+  });
+
+  it("are the kernel's if the log has no record of them", () => {
+    expect(statesOf({}, seen('D', 'A'))).toEqual(['sda failed -', 'sdb alive -']);
+  });
+
+  it('are those of all mirrors if they fit, and else those of the chosen one', () => {
+    const status = daemonStatus(['a', 'b', 'c'].map((uuid) => logStatus(uuid, { legs: complete })));
+    expect(
+      legsOf({ status })
+        .map(([mirror]) => mirror)
+        .join(''),
+    ).toBe('aabbcc');
+    expect(
+      legsOf({ status }, 14)
+        .map(([mirror]) => mirror)
+        .join(''),
+    ).toBe('aa');
+  });
 });

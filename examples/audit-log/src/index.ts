@@ -1,6 +1,5 @@
 /**
- * A third log type, written against the public APIs of the packages only: see CONTRIBUTING.md, "Add a log
- * type".
+ * A third log type, written against the public APIs of the packages only.
  *
  * @packageDocumentation
  */

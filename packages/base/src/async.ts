@@ -6,7 +6,7 @@
 /**
  * Resolves after the time, or early and without an error when `signal` aborts.
  *
- * @param options.ref false: the wait does not keep the process alive.
+ * With `ref: false` the wait does not keep the process alive.
  */
 export function sleep(
   milliseconds: number,

@@ -14,11 +14,11 @@ export {
   TOO_LONG,
 } from './client/protocol.js';
 export { EventWatch, WATCH_MS } from './events/event-watch.js';
-export { MAP_CELLS_MAX, type RegionMap, type RequestTotals } from './status/answers.js';
-export { LegNoteSchema, missingOf, sinceWhen } from './status/legs.js';
+export { MAP_CELLS_MAX, type RegionMap, type Requests, type RequestTotals } from './status/answers.js';
+export { LegNoteSchema } from './status/legs.js';
+export { isResyncing, knowsRegions, missingOf, sinceWhen } from './status/log-facts.js';
+export { byName, keyOf, type Progress, progressOf } from './status/progress.js';
 export {
-  isResyncing,
-  knowsRegions,
   ReadsStatus,
   Refusal,
   RepairStatus,
@@ -38,7 +38,6 @@ export {
   type ColumnName,
   conditionOfRow,
   nameOfRow,
-  type Progress,
   type StatusRow,
 } from './wording/columns.js';
 export { standardDisplay } from './wording/display.js';
@@ -53,5 +52,7 @@ export {
   formatUptime,
   printable,
 } from './wording/format.js';
+export { COLUMNS_OF_LEGS, type LegRow, legRowsOf } from './wording/leg-rows.js';
+export { LATENCY_LOOKS, quantile, type RequestRow, requestRows } from './wording/request-rows.js';
 export { briefTable, chosenTable, fittingTable, truncate, wrap } from './wording/tables.js';
 export { type FencingTrouble, fencingTroubles } from './wording/troubles.js';

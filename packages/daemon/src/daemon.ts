@@ -1,5 +1,5 @@
 import { errorText, monotonicMs, withTimeout } from '@dmlog/base';
-import { mirrorName } from '@dmlog/block-device/internal';
+import { mirrorName, type openLegs } from '@dmlog/block-device/internal';
 import type { Transport, TransportOptions } from '@dmlog/connector';
 import type { DaemonStatus } from '@dmlog/control';
 import type { Dmsetup } from '@dmlog/device-mapper';
@@ -19,6 +19,7 @@ import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, openStore } from './devices/store.js';
 import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';
 import { type LegFailover, openLegFailover } from './failover/leg-failover.js';
+import type { LegSearch } from './failover/leg-search.js';
 import { type LegsDirectory, openLegsDirectory } from './failover/memory-legs.js';
 import { HealthWatch } from './health/health-watch.js';
 import type { ClusterDaemon, ClusterService } from './logs/cluster-service.js';
@@ -190,7 +191,8 @@ class Daemon implements RunningDaemon {
     this.#notes = openLegsDirectory(config, this.#failover !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;
     const served = () => [...logs.entries()].map(([, log]) => log);
-    this.#health = config.unsafeAcceptUserRequests ? null : new HealthWatch(served, logger);
+    const hasOwnDevices = !config.unsafeAcceptUserRequests && parts.legDevices === undefined;
+    this.#health = hasOwnDevices ? new HealthWatch(served, logger) : null;
     const logTypes: LogTypes = parts.logTypes ?? new Map();
     this.#factory = new LogFactory({
       logs,
@@ -204,6 +206,7 @@ class Daemon implements RunningDaemon {
           limits: new CopyLimits(bytesPerSecond),
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
+          openLegs: parts.legDevices?.open,
         },
         again,
         onTableNeeded: this.#reloads.want,
@@ -436,6 +439,8 @@ export interface DaemonParts {
   readonly dmsetup?: Dmsetup;
   /** Taken for exchanges by `dmsetup`, if that is given. */
   readonly tableLock?: TableLock;
+  /** Finds, tries and opens legs. Default: this machine's devices, which are then also watched. */
+  readonly legDevices?: LegSearch & { readonly open: typeof openLegs };
   /** The devices of mirrors with direct reads. Default: this machine's. */
   readonly readSite?: ReadDevices;
   /**

@@ -15,6 +15,7 @@ export async function buildProgram(
 ): Promise<{ path: string; remove(): void }> {
   const name = `${basename(entry).replace(/\.[^.]*$/, '')}-${process.pid}`;
   const { build } = await import('tsup'); // only where programs are built, not in them
+  const { pageForEsbuild } = await import('@dmlog/config/page');
   await build({
     entry: { [name]: entry },
     outDir: directory,
@@ -30,7 +31,8 @@ export async function buildProgram(
     sourcemap: 'inline',
     noExternal: ['@dmlog/corosync-lab', ...bundled],
     // Named here, as tsup looks for them in the package that the process was started in.
-    external: ['tsup', ...dependenciesAt(directory)],
+    external: ['tsup', '@dmlog/config/page', ...dependenciesAt(directory)],
+    esbuildPlugins: [pageForEsbuild],
     esbuildOptions: (esbuild) => {
       esbuild.conditions = ['dmlog-source', ...(esbuild.conditions ?? [])];
     },

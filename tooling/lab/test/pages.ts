@@ -1,7 +1,9 @@
-import { readFileSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { expect } from 'vitest';
+import ts from 'typescript';
+import { expect, onTestFinished } from 'vitest';
 import type { Machine } from '../src/index.js';
 import { programPath } from '../src/programs.js';
 
@@ -15,6 +17,20 @@ export function commandsOf(page: string, chapter?: string): string {
   const to = chapter === undefined ? -1 : text.indexOf('\n## ', from);
   const blocks = text.slice(from, to < 0 ? undefined : to).matchAll(/^```(?:sh)?\n(.*?)^```$/gms);
   return [...blocks].map(([, commands]) => (commands as string).replace(/^npm install.*\n/gm, '')).join('');
+}
+
+/** A folder with the TypeScript files of a page, compiled, in which the lab's packages are installed. */
+export function projectOf(page: string): string {
+  const folder = mkdtempSync(join(tmpdir(), 'dmlog-page-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  symlinkSync(`${REPOSITORY}tooling/lab/node_modules`, join(folder, 'node_modules'));
+  const files = readFileSync(`${REPOSITORY}${page}`, 'utf8').matchAll(
+    /^```ts\n\/\/ (\S+)\.ts\n(.*?)^```$/gms,
+  );
+  const options = { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022 };
+  for (const [, name, source = ''] of files)
+    writeFileSync(join(folder, `${name}.js`), ts.transpile(source, options));
+  return folder;
 }
 
 /** As a user has them after `npm install --global`. */

@@ -42,6 +42,18 @@ describe('the Debian package', () => {
     expect({ code, stderr }).toMatchObject({ code: 69, stderr: expect.stringMatching(/\w/) });
   });
 
+  it('has the status page in each program', () => {
+    for (const file of [
+      'singled/dist/cli.cjs',
+      'clusterd/dist/cli.cjs',
+      'dmlogctl/dist/cli.with-daemon.cjs',
+    ]) {
+      const code = readFileSync(join(root, 'usr/lib/dmlog/node_modules/@dmlog', file), 'utf8');
+      for (const part of ['<!doctype html>', 'prefers-color-scheme: dark) {', 'new EventSource('])
+        expect(code.includes(part), `${part} in ${file}`).toBe(true);
+    }
+  });
+
   it('brings a man page and completions of every program', () => {
     const names = readdirSync(join(root, 'usr/bin'));
     expect(names.sort()).toEqual([...PROGRAMS].sort());

@@ -42,7 +42,7 @@ beforeAll(async () => {
     writeFileSync(join(directory, `${example.id}.mts`), asModule(example, 'esm'));
     writeFileSync(join(directory, `${example.id}.cts`), asModule(example, 'cjs'));
   }
-  // The log type of CONTRIBUTING.md, too; log-type.test.ts runs it.
+  // The example of a log type, too.
   for (const path of ['src', 'package.json'])
     cpSync(join(REPOSITORY, 'examples/audit-log', path), join(directory, 'audit-log', path), {
       recursive: true,

@@ -1,6 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { pageForEsbuild } from '@dmlog/config/page';
 import { build, type Plugin } from 'esbuild';
 import { type Mutation, mutatedFile } from './mutate.js';
 
@@ -32,7 +33,12 @@ export async function bundle(mutation: Mutation | null = null): Promise<string> 
       js: "import { createRequire as nodeRequire } from 'node:module'; const require = nodeRequire(import.meta.url);",
     },
     logLevel: 'error',
-    plugins: [standIns(), planted(MANY_BOOTS), ...(mutation === null ? [] : [planted(mutation)])],
+    plugins: [
+      pageForEsbuild,
+      standIns(),
+      planted(MANY_BOOTS),
+      ...(mutation === null ? [] : [planted(mutation)]),
+    ],
   });
   return outfile;
 }

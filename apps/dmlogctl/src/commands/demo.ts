@@ -1,6 +1,7 @@
 import { Connection } from '@dmlog/control';
 import { ExitCode } from '@dmlog/mirrors';
 import { startDemo } from '../demo/demo-daemon.js';
+import { FIRST_TO_FAIL } from '../demo/story.js';
 import type { Environment } from '../shell/environment.js';
 import { top } from '../views/top-screen.js';
 
@@ -10,7 +11,7 @@ export async function demo({ http }: { readonly http: string }, environment: Env
   const daemon = await startDemo(http);
   try {
     const notes = [
-      'DEMO: a modelled kernel asks the code of singled; no device is touched.',
+      'DEMO: a modelled kernel and disks, the real daemon. Watch home lose a leg.',
       `page:      ${daemon.page ?? `cannot be served at ${http}`}`,
       `elsewhere: dmlogctl --runtime-dir ${daemon.runtimeDir} status`,
     ];
@@ -18,8 +19,8 @@ export async function demo({ http }: { readonly http: string }, environment: Env
       return await top(
         new Connection({ runtimeDir: daemon.runtimeDir }),
         { interval: 1 },
-        environment,
-        notes,
+        { ...environment, dmsetup: daemon.dmsetup },
+        { notes, selected: FIRST_TO_FAIL },
       );
     }
     out(`${notes.join('\n')}\n`);

@@ -1,17 +1,20 @@
 import { sleep } from '@dmlog/base';
 import { type Connection, conditionOf, type DaemonStatus, type LogStatus } from '@dmlog/control';
 import {
+  byName,
   type ColumnName,
   fencingTroubles,
   isResyncing,
+  keyOf,
   knowsRegions,
   type Progress,
+  progressOf,
   wrap,
 } from '@dmlog/control/internal';
 import { ExitCode } from '@dmlog/mirrors';
 import { lookAtDeclared, type MirrorView, mirrorsToShow, nodeOfNumber } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
-import { byName, keyOf, lettersOf, progressOf, RATE_MS, type Seen } from '../views/status-rows.js';
+import { lettersOf, RATE_MS, type Seen } from '../views/status-rows.js';
 import { formatChosen, formatForTerminal, formatStatusTable, formatWide } from '../views/status-table.js';
 
 export interface StatusFlags {

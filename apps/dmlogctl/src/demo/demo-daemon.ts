@@ -1,5 +1,5 @@
 import { mkdtempSync, rmSync } from 'node:fs';
-import { hostname, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { sleep } from '@dmlog/base';
 import { createLogger, loadConfig, startDaemon } from '@dmlog/daemon';
@@ -11,47 +11,38 @@ import {
   operatorMethods,
   parseHttpAddress,
 } from '@dmlog/daemon/internal';
-import { imageBytes } from '@dmlog/log';
-import { memoryStore } from './memory-store.js';
-import { ModelledKernel, ModelledMirror } from './modelled-kernel.js';
+import type { Dmsetup } from '@dmlog/device-mapper';
+import { ModelledMachine } from './modelled-machine.js';
+import { beginStory, STEP_MS } from './story.js';
 
-/** A major number that Linux leaves to experiments. */
-const LOG_DEVICES_MAJOR = 254;
-/** Regions of 512 KiB. */
-const REGION_SECTORS = 1024;
-const STEP_MS = 100;
-/** Steps of a round: a leg of one mirror fails, and works again. */
-const ROUND = { steps: 600, legFails: 150, legReturns: 350 };
+/** Slow enough to watch. */
+const RESYNC_BYTES_PER_SECOND = 64 * 2 ** 20;
 
-const plan = (minor: number, name: string, regionCount: number, copies: number, writes: number) => {
-  const device = `${LOG_DEVICES_MAJOR}:${minor}`;
-  const table = `${regionCount * REGION_SECTORS} disk ${device} ${REGION_SECTORS}`;
-  return { name, device, uuid: `demo-${name}`, arguments: table, regionCount, copies, writes };
-};
-const PLANS = [plan(1, 'home', 2048, 100, 6), plan(2, 'mail', 8192, 12, 3), plan(3, 'backup', 65_536, 40, 0)];
-/** The one that loses a leg. */
-const UNLUCKY = 0;
-
-/** A daemon of its own for the demo: singled's code, and a modelled kernel instead of this machine's. */
+/** A daemon of its own for the demo: singled's code, with a modelled kernel and disks. */
 export interface DemoDaemon {
   readonly runtimeDir: string;
   /** Where the page is; null where it cannot be served. */
   readonly page: string | null;
+  /** Of the modelled kernel. */
+  readonly dmsetup: Dmsetup;
   close(): Promise<void>;
 }
 
-export async function startDemo(http: string): Promise<DemoDaemon> {
+/** @param begin makes the mirrors, and returns the step that is repeated. */
+export async function startDemo(
+  http: string,
+  machine = new ModelledMachine(),
+  begin = beginStory,
+): Promise<DemoDaemon> {
   const runtimeDir = mkdtempSync(join(tmpdir(), 'dmlog-demo-'));
-  const kernel = new ModelledKernel();
   const { logger, close } = createLogger({ name: 'singled', level: 'silent' });
-  const config = loadConfig({ flags: { runtimeDir, http, logLevel: 'silent' } });
-  const media = new Map(PLANS.map(({ device, regionCount }) => [device, mediaFor(regionCount)]));
-  const daemon = await startDaemon(config, logger, {
-    openTransport: kernel.openTransport,
-    openState: () => null,
-    openStore: async (device) => memoryStore(device, media.get(device) ?? mediaFor(1)),
-    findName: async (uuid) => PLANS.find((each) => each.uuid === uuid)?.name ?? null,
-  });
+  const config = {
+    ...loadConfig({ flags: { runtimeDir, http, logLevel: 'silent' } }),
+    stateDir: join(runtimeDir, 'legs'),
+    resyncRateMax: RESYNC_BYTES_PER_SECOND,
+  };
+  const daemon = await startDaemon(config, logger, machine.parts);
+  const step = await begin(machine);
   const status = () => daemon.status();
   const operable = daemon.operable as Operable;
   const control = new ControlServer({
@@ -67,7 +58,7 @@ export async function startDemo(http: string): Promise<DemoDaemon> {
       ? null
       : new HttpServer({
           address,
-          host: `demo on ${hostname()}`,
+          host: 'dmlog demo',
           status,
           metrics: () => metrics.text(),
           operable,
@@ -75,9 +66,10 @@ export async function startDemo(http: string): Promise<DemoDaemon> {
         });
   const isServed = (await page?.open()) === true;
   const life = new AbortController();
-  const lived = live(kernel, life.signal);
+  const lived = live(step, life.signal);
   return {
     runtimeDir,
+    dmsetup: machine.dmsetup,
     page: isServed ? `http://127.0.0.1:${page?.port}/` : null,
     close: async () => {
       life.abort();
@@ -91,16 +83,9 @@ export async function startDemo(http: string): Promise<DemoDaemon> {
   };
 }
 
-const mediaFor = (regionCount: number): Uint8Array => new Uint8Array(imageBytes(regionCount, 4096));
-
-async function live(kernel: ModelledKernel, signal: AbortSignal): Promise<void> {
-  const mirrors = PLANS.map((each) => new ModelledMirror(kernel, each));
-  for (const mirror of mirrors) await mirror.create();
-  const unlucky = mirrors[UNLUCKY] as ModelledMirror;
-  for (let step = 1; !signal.aborted; step++) {
-    if (step % ROUND.steps === ROUND.legFails) await unlucky.loseLeg();
-    if (step % ROUND.steps === ROUND.legReturns) await unlucky.recover();
-    for (const mirror of mirrors) await mirror.step();
-    await sleep(STEP_MS);
+async function live(step: () => Promise<void>, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    await step();
+    await sleep(STEP_MS, { signal });
   }
 }

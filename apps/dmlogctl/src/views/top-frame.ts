@@ -1,8 +1,14 @@
 import type { LogRegions } from '@dmlog/control';
-import { formatTable, formatUptime, type RequestTotals, truncate } from '@dmlog/control/internal';
+import {
+  formatTable,
+  formatUptime,
+  type RequestTotals,
+  requestRows,
+  truncate,
+} from '@dmlog/control/internal';
 import { cellCharacter } from './region-picture.js';
 import { troubleText } from './status-table.js';
-import { type Look, logTable } from './top-logs.js';
+import { type Look, legTable, logTable } from './top-logs.js';
 
 /** Looks that {@link frame} compares. */
 export interface Looks {
@@ -43,7 +49,7 @@ const mapWidth = (columns: number): number => Math.max(8, columns - 2);
 
 /**
  * The lines of the screen, cut to the terminal's width and height. Of many logs only the neighbours of the
- * selected log are shown, so that requests and map stay visible.
+ * selected log are shown, so that requests and map stay visible. If the legs of all logs do not fit, those of the selected one are shown.
  */
 export function frame(program: string, { now, before, earlier }: Looks, view: View, size: Size): string[] {
   const { columns, rows, colours = true } = size;
@@ -51,16 +57,22 @@ export function frame(program: string, { now, before, earlier }: Looks, view: Vi
   const { version, uptimeSeconds, logs, pid } = now.status;
   const fit = (line: string): string => truncate(line, columns);
   const selected = Math.min(view.selected, logs.length - 1);
-  const map = [...troublesOf(now, selected, columns), '', ...mapLines(now.regions, columns)];
+  const below = [...troublesOf(now, selected, columns), '', ...mapLines(now.regions, columns)];
   // Above the logs there are three lines, and their titles.
   const { notes = [] } = view;
   const room = Math.max(1, rows - 4 - notes.length);
   const logsMin = Math.min(LOGS_SHOWN_MIN, logs.length, room);
-  const types = typesShown(now, room - logsMin - map.length - 2);
+  const display = { columns, colours };
+  const allLegs = legTable(now, logs, display);
+  const fits = logs.length + 1 + allLegs.length + below.length <= room;
+  const legLines = fits ? allLegs : legTable(now, logs.slice(selected, selected + 1), display);
+  const legs = legLines.length === 0 ? [] : ['', ...legLines];
+  const taken = legs.length + below.length;
+  const types = typesShown(now, room - (fits && legs.length > 0 ? logs.length : logsMin) - taken - 2);
   const requests = types.length === 0 ? [] : ['', ...requestTable(types, { now, before, earlier }, seconds)];
-  const window = windowAround(selected, logs.length, Math.max(logsMin, room - requests.length - map.length));
+  const window = windowAround(selected, logs.length, Math.max(logsMin, room - requests.length - taken));
   const shown = window.to - window.from < logs.length ? `, ${window.from + 1} to ${window.to} shown` : '';
-  const [titles, ...logLines] = logTable(before, now, seconds, { columns, colours });
+  const [titles, ...logLines] = logTable(before, now, seconds, display);
   return [
     fit(
       `${program} ${version}  pid ${pid}  up ${formatUptime(uptimeSeconds)}  ${logs.length} logs${shown}${view.paused ? '  PAUSED' : ''}`,
@@ -72,8 +84,9 @@ export function frame(program: string, { now, before, earlier }: Looks, view: Vi
     ...logLines
       .map((line, i) => (i === selected ? `${REVERSE}${fit(line)}${RESET}` : fit(line)))
       .slice(window.from, window.to),
+    ...legs.map(fit),
     ...requests.map(fit),
-    ...map,
+    ...below,
   ].slice(0, rows);
 }
 
@@ -103,45 +116,15 @@ function requestTable(
   { now, before, earlier }: Looks,
   seconds: number,
 ): string[] {
-  const totalsOf = ({ requests }: Look, name: string): RequestTotals | undefined =>
-    requests.types.find(({ type }) => type === name);
-  const rows = types.map((type) => {
-    const buckets = bucketsSince(type.buckets, totalsOf(earlier, type.type)?.buckets);
-    return [
-      type.type,
-      ((type.requests - (totalsOf(before, type.type)?.requests ?? 0)) / seconds).toFixed(0),
-      String(type.errors),
-      quantile(buckets, now.requests.boundsSeconds, 0.5),
-      quantile(buckets, now.requests.boundsSeconds, 0.99),
-    ];
-  });
+  const looks = { now: { ...now.requests, types }, before: before.requests, earlier: earlier.requests };
+  const rows = requestRows(looks, seconds).map(({ totals, perSecond, median, percentile99 }) => [
+    totals.type,
+    perSecond,
+    String(totals.errors),
+    median,
+    percentile99,
+  ]);
   return formatTable([['REQUEST', 'PER SECOND', 'ERRORS', 'MEDIAN', '99 %'], ...rows]);
-}
-
-/** What was counted since `old`: totals since the daemon's start hide a stall after a day. */
-function bucketsSince(buckets: readonly number[], old: readonly number[] = []): readonly number[] {
-  const since = buckets.map((count, i) => count - (old[i] ?? 0));
-  // Another daemon answers now, and began anew.
-  return since.some((count) => count < 0) ? buckets : since;
-}
-
-/** The upper bound of the bucket in which the quantile lies: at most twice too much. */
-export function quantile(buckets: readonly number[], bounds: readonly number[], share: number): string {
-  const total = buckets.reduce((sum, count) => sum + count, 0);
-  if (total === 0) return '-';
-  let seen = 0;
-  const at = buckets.findIndex((count) => {
-    seen += count;
-    return seen >= total * share;
-  });
-  const bound = bounds[at];
-  if (bound === undefined) return `> ${formatSeconds(bounds.at(-1) as number)}`;
-  return `≤ ${formatSeconds(bound)}`;
-}
-
-function formatSeconds(seconds: number): string {
-  if (seconds < 1e-3) return `${Math.round(seconds * 1e6)} µs`;
-  return seconds < 1 ? `${(seconds * 1e3).toFixed(1)} ms` : `${seconds.toFixed(1)} s`;
 }
 
 function mapLines(regions: LogRegions | null, columns: number): string[] {

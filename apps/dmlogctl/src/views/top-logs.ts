@@ -2,14 +2,19 @@ import { formatBytes } from '@dmlog/base';
 import type { DaemonStatus, Display, LogRegions, LogStatus } from '@dmlog/control';
 import {
   COLUMNS,
+  COLUMNS_OF_LEGS,
   type Column,
   fittingTable,
+  keyOf,
+  type LegRow,
+  legRowsOf,
   type Progress,
-  type RequestTotals,
+  progressOf,
+  type Requests,
   type StatusRow,
 } from '@dmlog/control/internal';
 import type { MirrorView } from '@dmlog/mirrors/internal';
-import { keyOf, progressOf, rowsOf } from './status-rows.js';
+import { rowsOf } from './status-rows.js';
 
 /** A log now and one look before. */
 interface LiveRow extends StatusRow {
@@ -56,12 +61,24 @@ export function logTable(before: Look, now: Look, seconds: number, display: Disp
   return fittingTable(rows, FIRST, [...THEN, ...(isClustered ? OF_CLUSTERS : [])], display);
 }
 
+/** Titles, then a line for each leg of these logs. Empty if no leg is known. */
+export function legTable({ mirrors }: Look, logs: readonly LogStatus[], display: Display): string[] {
+  const rows: LegRow[] = logs.flatMap((log) =>
+    legRowsOf(
+      log,
+      mirrors.filter(({ uuid }) => uuid === log.uuid).flatMap(({ legs }) => legs),
+    ),
+  );
+  const { mirror, leg, state, lacks, repaired, since } = COLUMNS_OF_LEGS;
+  return rows.length === 0 ? [] : fittingTable(rows, [mirror, leg, state], [lacks, repaired, since], display);
+}
+
 /** One look at a daemon. */
 export interface Look {
   readonly status: DaemonStatus;
   /** As the kernel sees them; empty where it does not answer. */
   readonly mirrors: readonly MirrorView[];
-  readonly requests: { readonly boundsSeconds: readonly number[]; readonly types: readonly RequestTotals[] };
+  readonly requests: Requests;
   /** Of the selected log; null where there is none. */
   readonly regions: LogRegions | null;
   readonly atMs: number;

@@ -1,33 +1,27 @@
 import { sleep } from '@dmlog/base';
 import type { Connection, LogRegions } from '@dmlog/control';
+import { byName, LATENCY_LOOKS } from '@dmlog/control/internal';
 import { CommandFailure, ExitCode } from '@dmlog/mirrors';
 import { mirrorsToShow } from '@dmlog/mirrors/internal';
 import type { Environment, Terminal } from '../shell/environment.js';
 import { Screen } from '../shell/terminal.js';
-import { byName } from './status-rows.js';
 import { frame, mapCells, type View } from './top-frame.js';
 import type { Look } from './top-logs.js';
-
-/**
- * Latencies cover this many past looks. A stall stays visible that long, and there are enough requests for a
- * median.
- */
-export const LATENCY_LOOKS = 10;
 
 /** Reading the legs' letters starts processes, so it is done once in this many looks. */
 const LOOKS_PER_LEG_LOOK = 5;
 
-/** `top`: a live view, until `q` or an interrupt. `notes` are lines at its head. */
+/** `top`: a live view, until `q` or an interrupt. `first` says how it begins. */
 export async function top(
   connection: Connection,
   { interval }: { interval: number },
   environment: Environment,
-  notes: readonly string[] = [],
+  first: Partial<View> = {},
 ): Promise<number> {
   const { terminal, out, signal } = environment;
   if (terminal === null)
     throw new CommandFailure(ExitCode.USAGE, 'top needs a terminal; use dmlogctl status, or dmlogctl watch');
-  const view: View = { selected: 0, paused: false, notes };
+  const view: View = { selected: 0, paused: false, ...first };
   const ended = new AbortController();
   const until = AbortSignal.any([signal, ended.signal]);
   let hurry = new AbortController();

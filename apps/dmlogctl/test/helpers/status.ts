@@ -83,3 +83,20 @@ export async function serveStatus(logs: () => LogStatus[]): Promise<string> {
   onTestFinished(() => server.close());
   return socket;
 }
+
+/** Of a mirror with direct reads that goes on without sdb, and has repaired sectors of sda. */
+export const DEGRADED = {
+  dmName: 'm',
+  logDevice: '8:32',
+  regionSizeSectors: 1024,
+  dirtyCount: 4,
+  legs: [
+    { name: 'sda', deviceNumber: '8:0', state: 'complete', staleSince: null },
+    { name: 'sdb', deviceNumber: '8:16', state: 'missing', staleSince: '2026-01-31T12:00:00.000Z' },
+  ],
+  reads: {
+    path: 'direct',
+    legs: ['sda'],
+    repairs: [{ leg: 'sda', isRunning: false, repairedSectors: 24, lostSectors: 0 }],
+  },
+} satisfies Partial<LogStatus>;

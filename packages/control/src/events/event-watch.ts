@@ -1,4 +1,4 @@
-import { missingOf, sinceWhen } from '../status/legs.js';
+import { missingOf, sinceWhen } from '../status/log-facts.js';
 import type { ClusterStatus, DaemonStatus, DeclaredMirror, LogStatus } from '../status/schema.js';
 import { logAdvice, outageText } from '../wording/advice.js';
 import { withoutLog } from '../wording/leg-troubles.js';
@@ -157,7 +157,7 @@ function* syncChanges(before: LogStatus, now: LogStatus): Iterable<Change> {
   if (before.regionCount !== now.regionCount || before.state !== 'live') return;
   if (before.inSyncCount < now.inSyncCount && now.inSyncCount === now.regionCount) {
     yield { event: 'synced', message: 'all regions are in sync', regions: now.regionCount };
-  } else if (now.inSyncCount < before.inSyncCount) {
+  } else if (now.inSyncCount < before.inSyncCount && !writesWithoutLeg(before, now)) {
     yield {
       event: 'out-of-sync',
       regions: now.regionCount - now.inSyncCount,
@@ -166,6 +166,10 @@ function* syncChanges(before: LogStatus, now: LogStatus): Iterable<Change> {
     };
   }
 }
+
+/** Each write then takes a region out of sync. That is no news, and the daemon copies it when the leg returns. */
+const writesWithoutLeg = (before: LogStatus, now: LogStatus): boolean =>
+  now.cluster === undefined && now.legFailures === 0 && missingOf(before).length > 0;
 
 /** What a log found at its first RESUME. `before` is null if the watch has not seen the log yet. */
 function* foundChanges(before: LogStatus | null, now: LogStatus): Iterable<Change> {

@@ -34,7 +34,7 @@ export interface Settings {
   readonly logLevel: string;
 }
 
-/** What `requests` answers: counters of one request type. */
+/** Counters of one request type. */
 export interface RequestTotals {
   readonly type: string;
   readonly requests: number;
@@ -44,4 +44,10 @@ export interface RequestTotals {
   readonly timedSeconds: number;
   /** Timed answers by upper bound, see `boundsSeconds`; the last one has no bound. Not cumulative. */
   readonly buckets: readonly number[];
+}
+
+/** What `requests` answers. */
+export interface Requests {
+  readonly boundsSeconds: readonly number[];
+  readonly types: readonly RequestTotals[];
 }

@@ -1,5 +1,5 @@
-import { missingOf } from './legs.js';
-import { knowsRegions, type LogStatus } from './schema.js';
+import { knowsRegions, missingOf } from './log-facts.js';
+import type { LogStatus } from './schema.js';
 
 /** How a mirror is, in a word or two for a person. */
 export interface Condition {

@@ -41,11 +41,3 @@ export const LegNoteSchema = z.object({
   failedLog: z.object({ device: z.string(), since: z.number() }).optional(),
   stamp: z.number().optional(),
 });
-
-/** Legs that the mirror goes on without. */
-export const missingOf = ({ legs = [] }: { readonly legs?: readonly LegStatus[] | undefined }): LegStatus[] =>
-  legs.filter(({ state }) => state === 'missing');
-
-/** `sdb since 2026-01-31 12:00 UTC`. */
-export const sinceWhen = ({ name, deviceNumber, staleSince }: LegStatus): string =>
-  `${name || deviceNumber || 'a leg'}${staleSince === null ? '' : ` since ${staleSince.slice(0, 16).replace('T', ' ')} UTC`}`;

@@ -223,14 +223,6 @@ export const LogStatus = z.object({
 export type LogStatus = z.infer<typeof LogStatus>;
 
 /**
- * Whether a log's region counts are valid. A node that does not take part in a clustered log (no quorum, not
- * caught up) has no state, and counts zero.
- */
-export function knowsRegions({ cluster }: Partial<Pick<LogStatus, 'cluster'>>): boolean {
-  return cluster === undefined || cluster.digest !== null;
-}
-
-/**
  * `name`, the transport's totals (TransportStats of @dmlog/connector), `receiveBufferAskedBytes` and
  * `receiveBufferGrantedBytes` of its socket, and whatever else a transport has to tell.
  */
@@ -270,7 +262,3 @@ export const DaemonStatus = z.object({
   declaredMirrors: z.array(DeclaredMirror).optional(),
 });
 export type DaemonStatus = z.infer<typeof DaemonStatus>;
-
-export function isResyncing(log: LogStatus): boolean {
-  return log.state === 'live' && knowsRegions(log) && log.inSyncCount < log.regionCount;
-}

@@ -1,14 +1,8 @@
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
 import { type Condition, conditionOf } from '../status/condition.js';
+import type { Progress } from '../status/progress.js';
 import type { ClusterStatus, LogStatus } from '../status/schema.js';
 import { formatByNode, formatDirty, formatDuration, formatInSync } from './format.js';
-
-/** How fast a log's regions come to be in sync. */
-export interface Progress {
-  readonly bytesPerSecond: number;
-  /** Infinity while nothing moves. */
-  readonly secondsLeft: number;
-}
 
 /** What a line of a status table is made from. */
 export interface StatusRow {

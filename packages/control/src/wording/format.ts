@@ -1,4 +1,5 @@
-import { type ClusterStatus, knowsRegions, type LogStatus } from '../status/schema.js';
+import { knowsRegions } from '../status/log-facts.js';
+import type { ClusterStatus, LogStatus } from '../status/schema.js';
 
 const NONE = '-';
 

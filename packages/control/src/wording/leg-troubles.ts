@@ -1,7 +1,7 @@
 /** What a mirror lacks, in the words that status, top, the page and doctor share. */
 
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
-import { missingOf, sinceWhen } from '../status/legs.js';
+import { missingOf, regionsLacked, sinceWhen } from '../status/log-facts.js';
 import type { LogStatus } from '../status/schema.js';
 import { type DeviceTrouble, LOG_IN_MEMORY, logAdvice, missingAdvice } from './advice.js';
 
@@ -17,8 +17,7 @@ export function legTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): De
   const missing = missingOf(log).map(sinceWhen).join(' and ');
   const copying = (log.legs ?? []).filter(({ state }) => state === 'copying');
   if (missing !== '') {
-    // A log in memory does not remember what was written.
-    const lacks = sizeOf(log.logDevice === null ? log.regionCount : log.dirtyCount);
+    const lacks = sizeOf(regionsLacked(log, { state: 'missing' }));
     const what = `${name} goes on without ${missing}, which lacks up to ${lacks}`;
     found.push({ code: 'leg-missing', isBad: true, what, advice: missingAdvice(word) });
   }
@@ -40,7 +39,7 @@ export function legTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): De
     found.push({
       code: 'rebuild',
       isBad: false,
-      what: `${name} copies ${sizeOf(log.regionCount - log.inSyncCount)} more to what is stale: ${copying.map(sinceWhen).join(' and ')}`,
+      what: `${name} copies ${sizeOf(regionsLacked(log, { state: 'copying' }))} more to what is stale: ${copying.map(sinceWhen).join(' and ')}`,
       advice: `keep the first leg in place until then: dmlogctl wait ${word}`,
     });
   return found;

@@ -412,10 +412,16 @@ export function openLegFailover(
     dmsetup,
     tableLock,
     openStore,
-  }: { readonly dmsetup?: Dmsetup; readonly tableLock?: TableLock; readonly openStore?: unknown },
+    legDevices,
+  }: {
+    readonly dmsetup?: Dmsetup;
+    readonly tableLock?: TableLock;
+    readonly openStore?: unknown;
+    readonly legDevices?: LegSearch;
+  },
   logger: Logger,
 ): LegFailover {
-  const search = openStore === undefined ? SEARCH : { ...SEARCH, fails: async () => false };
+  const search = legDevices ?? (openStore === undefined ? SEARCH : { ...SEARCH, fails: async () => false });
   if (dmsetup !== undefined) return new LegFailover(dmsetup, logger, search, { lock: tableLock });
   const [shell, questions] = [new DmsetupShell(), new DmsetupShell()];
   const beside = { ask: questions.run, act: dmsetupOnThread };

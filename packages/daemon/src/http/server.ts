@@ -1,3 +1,4 @@
+/// <reference path="./page-import.d.ts" />
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { hostname } from 'node:os';
 import { errorText, systemCode } from '@dmlog/base';
@@ -10,8 +11,8 @@ import type { Logger } from '../base/logging.js';
 import { type HttpAddress, isOwnHost } from '../config/http-address.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
-import { PAGE_CSS, PAGE_HTML } from './page.js';
-import { PAGE_SCRIPT } from './page-script.js';
+import page from './page/index.html?page';
+import type { PageStatus } from './page-status.js';
 
 /** Connections at once: a browser opens six. */
 export const HTTP_CONNECTIONS_MAX = 32;
@@ -42,9 +43,9 @@ const JSON_TYPE = 'application/json; charset=utf-8';
 const json = (value: unknown): Answer => ({ type: JSON_TYPE, body: JSON.stringify(value) });
 
 const ROUTES: Readonly<Record<string, Route>> = {
-  '/': () => ({ type: 'text/html; charset=utf-8', body: PAGE_HTML }),
-  '/page.css': () => ({ type: 'text/css; charset=utf-8', body: PAGE_CSS }),
-  '/page.js': () => ({ type: 'text/javascript; charset=utf-8', body: PAGE_SCRIPT }),
+  '/': () => ({ type: 'text/html; charset=utf-8', body: page.html }),
+  '/page.css': () => ({ type: 'text/css; charset=utf-8', body: page.css }),
+  '/page.js': () => ({ type: 'text/javascript; charset=utf-8', body: page.script }),
   '/metrics': async (_query, { metrics }) => ({
     type: 'text/plain; version=0.0.4; charset=utf-8',
     body: await metrics(),
@@ -62,8 +63,7 @@ const ROUTES: Readonly<Record<string, Route>> = {
   },
 };
 
-/** A daemon's status, with what a person sees first. */
-function forPage(status: DaemonStatus, host: string): unknown {
+function forPage(status: DaemonStatus, host: string): PageStatus {
   return {
     ...status,
     host,

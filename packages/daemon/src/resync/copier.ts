@@ -24,6 +24,8 @@ export interface CopierParts {
   /** Late answers to IN_SYNC and to GET_RESYNC_WORK. */
   readonly replyValue: LateValues;
   readonly replyWork: LateValues;
+  /** Default: opens this machine's devices. */
+  readonly openLegs?: typeof openLegs | undefined;
 }
 
 export interface CopierInit extends CopierParts {
@@ -268,7 +270,7 @@ export class Copier implements ServedCopier {
     let error: unknown = null;
     const [legs] = await Promise.all([
       findLegs()
-        .then((places) => (places === null ? null : openLegs(places)))
+        .then((places) => (places === null ? null : (this.#init.openLegs ?? openLegs)(places)))
         .catch((cause: unknown) => {
           error = cause;
           return null;
