@@ -67,7 +67,7 @@ export async function retry(attempt: () => Promise<boolean>, isWanted: () => boo
 /** So many calls may use the thread pool without filling it. */
 const CONCURRENCY_MAX = 16;
 
-/** Does `work` for all of them, at most {@link CONCURRENCY_MAX} at a time. */
+/** Does `work` for all of them, at most `CONCURRENCY_MAX` at a time. */
 export async function forEachLimited<T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> {
   const left = [...all];
   const workers = Array.from({ length: CONCURRENCY_MAX }, async () => {
