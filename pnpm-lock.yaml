@@ -235,6 +235,9 @@ importers:
       '@dmlog/base':
         specifier: workspace:*
         version: link:../base
+      '@dmlog/bitmap':
+        specifier: workspace:*
+        version: link:../bitmap
       '@dmlog/block-device':
         specifier: workspace:*
         version: link:../block-device
@@ -290,6 +293,9 @@ importers:
 
   packages/legs:
     dependencies:
+      '@dmlog/bitmap':
+        specifier: workspace:*
+        version: link:../bitmap
       '@dmlog/device-mapper':
         specifier: workspace:*
         version: link:../device-mapper

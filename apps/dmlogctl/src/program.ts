@@ -20,6 +20,7 @@ import { repair } from './commands/repair.js';
 import { type StatusFlags, status } from './commands/status.js';
 import type { Action } from './program/action.js';
 import { addBootCommands } from './program/boot-commands.js';
+import { addLabelCommands } from './program/label-commands.js';
 import { addDeclaredCommands, addMirrorCommands } from './program/mirror-commands.js';
 import type { Environment } from './shell/environment.js';
 import { EXIT_CODE_TEXTS } from './shell/exit-codes.js';
@@ -198,6 +199,7 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     .option('--rate <size>', 'read so much of each leg a second, or max', SCRUB_RATE_DEFAULT)
     .option('--repair <leg>', 'where they differ, copy what this leg holds to the others')
     .option('--json', 'print JSON');
+  addLabelCommands((...command) => add(program, ...command));
   addDeclaredCommands(program, add, environment);
   addBootCommands((...command) => add(program, ...command));
   add(program, 'settings', 'show settings of the daemon, or change them until its end', (_args, flags, to) =>

@@ -19,6 +19,7 @@ export {
   sampleDevice,
   type Traffic,
 } from './device-samples.js';
+export { openDirectDisk } from './direct-disk.js';
 export { DEVICE_ERRNO, LostWritesError, mayHaveLostWrites } from './errors.js';
 export { type LegReturn, whyNotLeg } from './leg-content.js';
 export { currentBoot, findLeg, type NamedLeg } from './leg-identity.js';

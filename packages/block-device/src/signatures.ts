@@ -86,6 +86,7 @@ const FROM_START: readonly Row[] = [
   ['a bcache or bcachefs device', 4120, '\xc6\x85\x73\xf6', [4136, 16]],
   ['a Stratis device', 516, '!Stra0tis'],
   ['a Ceph OSD', 0, 'bluestore block device'],
+  ...[12_288, 49_152].map((at): Row => ['the label of a dmlog mirror', at, 'DMLOGLEG', [at + 32, 16]]),
   ['a VDO volume', 0, 'dmvdo001'],
   ['the changes of a device-mapper snapshot', 0, 'SnAp'],
   ['a dm-integrity device', 0, 'integrt\0'],

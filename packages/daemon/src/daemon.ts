@@ -3,6 +3,7 @@ import { mirrorName, type openLegs } from '@dmlog/block-device/internal';
 import type { Transport, TransportOptions } from '@dmlog/connector';
 import type { DaemonStatus } from '@dmlog/control';
 import type { Dmsetup } from '@dmlog/device-mapper';
+import { LABEL_VERSION } from '@dmlog/legs/internal';
 import type { LogRegistry } from '@dmlog/log';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import { Errno } from '@dmlog/protocol';
@@ -217,7 +218,7 @@ class Daemon implements RunningDaemon {
       }),
       clustered: this.#cluster?.logs ?? null,
       logTypes,
-      openStore: parts.openStore ?? ((device) => openStore(device, { allowRegularFile, onBlind })),
+      openStore: parts.openStore ?? ((device) => openStore(device, { allowRegularFile, onBlind, logger })),
       allocateImage,
       findName: parts.findName ?? mirrorName,
       requireReadPaths: () => this.#readPaths.requireSite(),
@@ -342,6 +343,7 @@ class Daemon implements RunningDaemon {
       },
       logs,
       ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
+      labelVersion: LABEL_VERSION,
       refusals: [...this.#constructs.refusals.list],
       ...(this.#notes?.notes.length ? { legNotes: this.#notes.notes } : {}),
       ...this.#health?.status,

@@ -12,7 +12,7 @@ import { formatMirrorLine, parseMirrorLine, type TableLog } from './mirror-line.
 
 /** The log's argument. A daemon that does not know it refuses the log: it would not keep the reads right. */
 const ARGUMENT = 'direct_reads';
-const INNER = /-dmlog-(reads|writes)$/;
+const INNER = /-dmlog-(reads|writes|anchor)$/;
 /** 1 GiB. The kernel splits requests at the borders of regions. */
 const READ_REGION_SECTORS_MAX = 2 ** 21;
 

@@ -1,5 +1,14 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
+export {
+  anchorCommand,
+  anchoredMirror,
+  anchorName,
+  isLabelled,
+  LABELLED,
+  labelledMirrorOf,
+  logUuidOf,
+} from './anchor.js';
 export { withLogDevice } from './device.js';
 export {
   hasDirectReads,

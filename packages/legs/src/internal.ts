@@ -41,6 +41,31 @@ export {
   sharedOf,
 } from './cluster/shared-legs.js';
 export { LOOK_MS } from './flap-backoff.js';
+export { CopyContent, firstContent } from './labels/copy-content.js';
+export { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './labels/epochs.js';
+export {
+  ID_BYTES,
+  isWitness,
+  LABEL_VERSION,
+  type Label,
+  type LabelReading,
+  TAG_BYTES,
+} from './labels/label.js';
+export { labelOn, type RawDisk, writeFirstLabel } from './labels/labelled-disk.js';
+export {
+  COPY_BLOCK_BYTES,
+  copyBytesOf,
+  encodeProtection,
+  IMAGE_AT,
+  isLayout,
+  type Layout,
+  layoutFor,
+  legBytesOf,
+  regionCountOf,
+  writtenAtOf,
+} from './labels/layout.js';
+export { type CopiesSite, LogCopies, type ReadLog } from './labels/log-copies.js';
+export { type LabelledStart, planLabelledStart, type StartFacts } from './labels/start.js';
 export { describes, type LossPlan, missingLegs, planLoss, type SeenLeg, withFailed } from './leg-loss.js';
 export { disbelief, legName, OUTDATED_LOG, UNREADABLE_LOG } from './messages.js';
 export {

@@ -57,6 +57,8 @@ export interface ImageSubject {
   readonly tracksLegs?: boolean;
   /** The image is outdated, and a new log begins on the device. */
   readonly renewal?: ImageRenewal;
+  /** Regions that hold no data. No leg lacks them, whatever else is believed. Absent: unknown. */
+  readonly unwritten?: RegionBitmap;
   /** Seconds since 1970. */
   readonly now?: number;
   /**

@@ -70,6 +70,11 @@ export function writeHeader(image: Uint8Array, regionCount: number): void {
   data.setUint32(12, Math.floor(regionCount / 2 ** 32), true);
 }
 
+/** Has a log that adopts this image write its header before it answers a FLUSH. Version 1 says the same as 2. */
+export function outdateHeader(image: Uint8Array): void {
+  view(image).setUint32(4, 1, true);
+}
+
 /** How the image that was read is to be taken. */
 export type ImageVerdict =
   /** A log of ours or of the kernel. */

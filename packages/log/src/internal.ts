@@ -1,7 +1,14 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
 export { countWithin } from './dirty-log.js';
-export { adoptBits, BITMAP_OFFSET, HEADER_BYTES, IMAGE_MAGIC, IMAGE_VERSION } from './image.js';
+export {
+  adoptBits,
+  BITMAP_OFFSET,
+  HEADER_BYTES,
+  IMAGE_MAGIC,
+  IMAGE_VERSION,
+  outdateHeader,
+} from './image.js';
 export {
   BOOT_BYTES,
   LEG_IDENTITY_BYTES,

@@ -34,6 +34,8 @@ export interface LogParameters {
   readonly syncMode: SyncMode;
   /** `direct_reads`: the mirror is read past its log, and the daemon has to keep that path right. */
   readonly directReads?: true;
+  /** `labelled`: the log has a copy on each leg, and {@link device} only says which mirror this is. */
+  readonly labelled?: true;
   /** Everything after the target length, for STATUS_TABLE and for messages. */
   readonly argumentText: string;
 }
@@ -105,8 +107,11 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
       EOPNOTSUPP,
     );
   }
-  const args = rest.filter((word) => word !== 'direct_reads');
-  const directReads = args.length < rest.length;
+  const args = rest.filter((word) => word !== 'direct_reads' && word !== 'labelled');
+  const directReads = rest.includes('direct_reads');
+  const labelled = rest.includes('labelled');
+  if (labelled && known.kind !== 'disk')
+    throw new ConstructorError('labelled', 'only a disk log can be on the legs');
   if (args.at(-1) === 'block_on_error') args.pop();
   const device = known.kind === 'disk' ? args.shift() : null;
   if (device === undefined || args.length < 1 || args.length > 2) {
@@ -132,6 +137,7 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
     regionCount,
     syncMode: parseSyncMode(args[1]),
     ...(directReads ? { directReads } : {}),
+    ...(labelled ? { labelled } : {}),
     argumentText: [typeName, ...rest].join(' '),
   };
 }

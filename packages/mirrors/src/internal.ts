@@ -21,10 +21,17 @@ export {
   type TableLock,
   withTableLock,
 } from './environment/table-lock.js';
+export { copiesSite } from './labels/disks.js';
+export { LegFinder } from './labels/leg-finder.js';
+export type { TableOf } from './labels/scan.js';
 export { adjust } from './operations/adjust.js';
 export { attachMirror, handOverMirror } from './operations/attach.js';
 export { changeLegs, type LegChange } from './operations/change-legs.js';
 export { REGION_SIZE_DEFAULT, removeMirror } from './operations/create.js';
+export { createLabelled, type LabelledFlags } from './operations/create-labelled.js';
+export { destroyLabelled, requireLabelled } from './operations/destroy.js';
+export { examineDisk } from './operations/examine.js';
+export { type ImportFlags, importLabelled, listImports } from './operations/import.js';
 export { monitor } from './operations/monitor.js';
 export { recover } from './operations/recover.js';
 export { refresh } from './operations/refresh.js';
@@ -34,6 +41,7 @@ export { down, up } from './operations/up.js';
 export { waitInSync } from './operations/wait.js';
 export { SCRUB_RATE_DEFAULT, scrubMirror } from './scrub/scrub-mirror.js';
 export { SLOW_READS } from './tables/direct-reads.js';
+export { anchoredAs } from './tables/labelled-tables.js';
 export { mirrorWord, missingTroubles, replaceAdvice } from './tables/leg-advice.js';
 export {
   failedLegs,

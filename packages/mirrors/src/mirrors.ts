@@ -4,6 +4,9 @@ import type { MirrorEnvironment } from './environment/environment.js';
 import { adjust } from './operations/adjust.js';
 import { changeLegs, type LegChange } from './operations/change-legs.js';
 import { REGION_SIZE_DEFAULT, removeMirror } from './operations/create.js';
+import { createLabelled, type LabelledFlags } from './operations/create-labelled.js';
+import { destroyLabelled } from './operations/destroy.js';
+import { type ImportFlags, importLabelled } from './operations/import.js';
 import { recover } from './operations/recover.js';
 import { createAndSave } from './operations/save.js';
 import { down, up } from './operations/up.js';
@@ -51,6 +54,23 @@ export class Mirrors {
     const { signal = new AbortController().signal, environment } = options;
     this.#options = options;
     this.#machine = { ...thisMachine(signal), ...environment };
+  }
+
+  /** `dmlogctl create`: labels the disks, declares their mirror, and starts it. */
+  create(name: string, disks: readonly string[], options: LabelledFlags = {}): Promise<void> {
+    return this.#run(async (machine) =>
+      createLabelled(await newMirrorName(name, true, machine), disks, options, this.#connect, machine),
+    );
+  }
+
+  /** `dmlogctl import`: declares and starts a mirror whose disks were labelled elsewhere. */
+  import(nameOrUuid: string, options: ImportFlags = {}): Promise<void> {
+    return this.#run((machine) => importLabelled(nameOrUuid, options, this.#connect, machine));
+  }
+
+  /** `dmlogctl destroy --yes`: wipes the labels and the declaration. */
+  destroy(name: string): Promise<void> {
+    return this.#onMirror(name, destroyLabelled);
   }
 
   /** `dmlogctl mirror create` */

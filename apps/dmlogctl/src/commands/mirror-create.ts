@@ -6,8 +6,7 @@ import {
   type SaveFlags,
   SLOW_READS,
 } from '@dmlog/mirrors/internal';
-import { gatherBootFacts } from '../doctor/boot-facts.js';
-import { bootFindings } from '../doctor/boot-findings.js';
+import { adviseOnBoot } from '../doctor/boot-advice.js';
 import type { Environment } from '../shell/environment.js';
 
 /** `mirror create`: makes the mirror, then says what is left to do. */
@@ -27,14 +26,6 @@ export async function mirrorCreate(
         : 'make the mirror with --direct-reads';
     environment.error(`dmlogctl: files on ${name} are ${SLOW_READS}\n  → ${advice}\n`);
   }
-  if (flags.save === true) await adviseOnBoot(name, directory, environment);
+  if (flags.save === true) await adviseOnBoot(name, environment);
   return exitCode;
-}
-
-/** Says what the operator has to add before the next boot. */
-async function adviseOnBoot(name: string, directory: string, { host, error }: Environment): Promise<void> {
-  const facts = host === undefined ? null : await gatherBootFacts(host, directory);
-  if (facts?.hasUdev !== true) return;
-  for (const [level, what, advice] of bootFindings(facts, name))
-    if (level !== 'ok') error(`dmlogctl: ${what}\n  → ${advice}\n`);
 }

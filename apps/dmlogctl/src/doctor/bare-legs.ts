@@ -1,14 +1,14 @@
 /** Reports what a start on any node has noted on the log device of a clustered mirror. */
 
 import { errorText } from '@dmlog/base';
-import { choice, declaredNames, MIRRORS_DIRECTORY, readFindings } from '@dmlog/mirrors/internal';
+import { anchoredAs, choice, declaredNames, MIRRORS_DIRECTORY, readFindings } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
 import type { Facts } from './facts.js';
 import type { ProcessFinding } from './process.js';
 
 /** Looks at the mirrors that are up on this node. A start of any other one reads the log device itself. */
 export async function sharedBareLegFindings(
-  { detachedReader, mirrorsDirectory = MIRRORS_DIRECTORY }: Environment,
+  { detachedReader, sysfsRoot, mirrorsDirectory = MIRRORS_DIRECTORY }: Environment,
   { kernel, status }: Pick<Facts, 'kernel' | 'status'>,
 ): Promise<ProcessFinding[]> {
   if (detachedReader === undefined) return [];
@@ -16,6 +16,7 @@ export async function sharedBareLegFindings(
   const found = (kernel?.mirrors ?? []).map(async ({ name, uuid, log }): Promise<ProcessFinding[]> => {
     const served = status?.logs.find((one) => one.uuid === uuid && one.state === 'live');
     if (served?.cluster === undefined || log?.device == null) return [];
+    if (anchoredAs(name, { sysfsRoot }) !== null) return [];
     // Other checks report a log device that fails, hangs or is gone.
     if (served.failedLog !== undefined || served.deviceFaults?.some(({ role }) => role === 'log')) return [];
     const advice = choice({ name, isClustered: true, isDeclared: declared.includes(name) });

@@ -38,15 +38,18 @@ export function bootFindings(facts: BootFacts, only?: string): ProcessFinding[] 
   const stacks = facts.mirrors
     .filter(({ name }) => only === undefined || name === only)
     .map((mirror) => stackOf(mirror, facts));
+  // A labelled leg shows nothing of what is on its mirror. LVM takes the outer device of direct reads for no mirror.
+  const bare = stacks.filter(({ declaration }) => declaration?.labelled !== true);
+  const plain = stacks.filter((stack) => bare.includes(stack) || stack.declaration?.directReads !== true);
   const found = [
     ...installationFindings(facts),
     ...stacks.flatMap((stack) => [
-      ...hidingFindings(stack, facts),
+      ...(bare.includes(stack) ? hidingFindings(stack, facts) : []),
       ...tableFindings(stack, facts),
       ...partitionFindings(stack, facts),
     ]),
-    ...lvmFindings(stacks, facts),
-    ...initrdFindings(stacks, facts),
+    ...lvmFindings(plain, facts),
+    ...initrdFindings(bare, facts),
   ];
   if (found.some(([level]) => level === 'problem')) return found;
   return [['ok', 'the legs of declared mirrors are hidden from fstab, LVM, md and btrfs', ''], ...found];
@@ -142,7 +145,7 @@ function tableFindings(stack: Stack, { lines, devices, mountScans }: BootFacts):
         `a boot waits 90 s for ${source} of ${file}, and ${name} waits ${seconds} s for a missing leg`,
         `add x-systemd.device-timeout=${seconds + DEVICE_WAIT_SECONDS} to its options`,
       ]);
-    if (isMirror && mountScans && path !== source)
+    if (isMirror && mountScans && declaration?.labelled !== true && path !== source)
       found.push([
         'note',
         `${file} names ${name} by ${source}: while the mirror is down, mount or swapon by hand would search the disks and find a leg`,

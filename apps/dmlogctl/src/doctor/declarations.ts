@@ -62,7 +62,9 @@ async function liveFindings(
     mirror === null || more.length > 0
       ? ['it has several segments']
       : [
-          ...(await deviceDifferences(declaration, line, log, environment)),
+          ...(declaration.labelled === true
+            ? []
+            : await deviceDifferences(declaration, line, log, environment)),
           ...settingDifferences(declaration, mirror),
         ];
   const found = await unfitSpares(declaration, line, environment);

@@ -51,6 +51,7 @@ export class MirrorRecord {
     const isDefault = this.#parameters.syncMode === 'default';
     if (isDefault && this.#outage.isOutdated) clean.fill(false);
     const reason = isDefault ? believeOwn(image, this.#parameters, subject, clean) : null;
+    if (subject?.unwritten !== undefined) clean.or(subject.unwritten);
     const belief = {
       isOld: isDefault && clean.count > 0,
       isBelieved: isDefault && reason === null,

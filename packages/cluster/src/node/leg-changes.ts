@@ -7,10 +7,17 @@ import type { Replica } from './replica.js';
 /**
  * The writer makes regions dirty that a leg lacks: all for a new leg, else those that missing legs have missed.
  * Returns a check that is true once that cannot be lost any more. Call the check after each step.
+ *
+ * @param unwritten regions that hold no data, which a new leg does not lack either.
  */
-export function doubtLacking({ member, state, image }: Replica, isNew: boolean): () => boolean {
+export function doubtLacking(
+  { member, state, image }: Replica,
+  isNew: boolean,
+  unwritten: RegionBitmap | null = null,
+): () => boolean {
   if (member === null || state === null) return () => false;
-  const kept = isNew ? null : (image?.record.untouched ?? null);
+  unwritten?.and(state.clean);
+  const kept = isNew ? unwritten : (image?.record.untouched ?? null);
   const lacking = new RegionBitmap(state.regionCount);
   lacking.copyFrom(state.clean);
   if (kept !== null) lacking.andNot(kept);

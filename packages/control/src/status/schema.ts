@@ -254,6 +254,8 @@ export const DaemonStatus = z.object({
   logs: z.array(LogStatus),
   /** True: the daemon lets a clustered mirror begin only with the legs that the other nodes use. */
   tendsSharedLegs: z.boolean().optional(),
+  /** The newest version of labels that the daemon knows. Absent: it serves no labelled mirrors. */
+  labelVersion: z.number().optional(),
   /** The last logs that were refused, oldest first. Absent: an older daemon. */
   refusals: z.array(Refusal).optional(),
   /** What `stateDir` says of mirrors, whether they are up or not. Absent: nothing. */

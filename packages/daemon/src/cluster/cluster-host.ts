@@ -13,7 +13,7 @@ import { lateCounts, latePairs } from '../requests/late-values.js';
 import { type ConfirmFenced, confirmationOf } from './fencing/confirm.js';
 import { Fencing } from './fencing/fencing.js';
 import { LegCoordinator } from './legs/leg-coordinator.js';
-import type { LegSite } from './legs/node-devices.js';
+import { type LegSite, labelledSite } from './legs/node-devices.js';
 import { OutdatedLogs } from './log-device-failover/outdated-logs.js';
 import { SharedStandby } from './log-device-failover/standby.js';
 import { ClusteredLogs } from './replicas/clustered-logs.js';
@@ -78,12 +78,12 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     onReloadUrgent: (host) => reloader?.hurry(host),
     onOutOfTouch: (uuid) => void daemon.stopDirectReads(uuid),
     fencing,
-    coordinatorOf: (host, logDevice) =>
+    coordinatorOf: (host, logDevice, labelled) =>
       site &&
       new LegCoordinator({
         host,
         logDevice,
-        site,
+        site: labelled === undefined ? site : labelledSite(site, labelled),
         kept: state?.note?.(host.uuid, 'legs') ?? null,
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],

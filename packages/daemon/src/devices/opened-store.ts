@@ -1,4 +1,6 @@
-import type { LegComparison, Places, SurveyedLeg } from '@dmlog/block-device/internal';
+import type { RegionBitmap } from '@dmlog/bitmap';
+import type { LegComparison, LegReturn, NamedLeg, Places, SurveyedLeg } from '@dmlog/block-device/internal';
+import type { FoundLeg } from '@dmlog/log';
 import { imageBytes, judgeHeader, type LogParameters, readHeader } from '@dmlog/log';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
@@ -69,6 +71,8 @@ export function closeStore(opened: OpenedStore | null): void {
 export interface ImageStore {
   /** `major:minor`, for STATUS_INFO and messages; a file's path in tests. */
   readonly deviceNumber: string;
+  /** Present if the image has its copies on the legs. */
+  readonly labelled?: LabelledLegs;
   /** Reads the first `image.byteLength` bytes of the device. */
   readImage(image: Uint8Array, done: (error: Error | null) => void): void;
   /** The same while the log is in use, to check that the device has what was written. Absent: no check. */
@@ -84,6 +88,25 @@ export interface ImageStore {
     done: (error: Error | null) => void,
   ): void;
   close(): void;
+}
+
+/** The legs of a labelled mirror. Their identities are the ids in their labels. All its tables share this. */
+export interface LabelledLegs {
+  /** Rejects if the device is gone, or not known to be a leg. */
+  readonly look: (deviceNumber: string) => Promise<NamedLeg>;
+  /** The number of the device with the leg's label, or null. Writes nothing. */
+  readonly find: (leg: FoundLeg) => Promise<string | null>;
+  /** Why a missing leg must not be taken back, or null. Rejects if a label cannot be read. */
+  readonly whyNotLeg: (subject: LegReturn) => Promise<string | null>;
+  /** Of a leg that was looked at. */
+  offsetOf(identity: string): number;
+  /**
+   * The regions that were never written, as of the image's last read or write. Null: unknown, or one of the legs
+   * `added` holds old data there.
+   */
+  unwritten(added?: readonly string[]): RegionBitmap | null;
+  /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */
+  onFailed: (deviceNumber: string) => void;
 }
 
 /** Flushes the volatile caches of a mirror's legs. */

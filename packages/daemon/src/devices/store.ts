@@ -1,12 +1,22 @@
 import { systemCode } from '@dmlog/base';
 import { alignedBuffer, LogDevice } from '@dmlog/block-device';
-import { compareLegs, mapperHoldersOf, SYSTEM_ROOTS, stackedDevicesOf } from '@dmlog/block-device/internal';
-import { uuidsOf } from '@dmlog/device-mapper/internal';
+import {
+  compareLegs,
+  mapperHoldersOf,
+  readAttribute,
+  SYSTEM_ROOTS,
+  stackedDevicesOf,
+} from '@dmlog/block-device/internal';
+import { anchoredMirror, isNumber, logUuidOf, uuidsOf } from '@dmlog/device-mapper/internal';
+import { Errno } from '@dmlog/protocol';
+import type { Logger } from '../base/logging.js';
 import { loadMappingBinding } from '../state/binding.js';
 import { DmsetupShell } from './dmsetup-shell.js';
+import { openLabelledStore } from './labelled-store.js';
 import { LegFlusher } from './leg-flusher.js';
 import { MapperControl, type MapperDevice } from './mapper-control.js';
 import type { ImageStore, Legs, OpenedStore } from './opened-store.js';
+import { RefusedError } from './opened-store.js';
 
 /** `LogDevice` says so of regular files, which have no device number. */
 const NO_DEVICE_NUMBER = '0:0';
@@ -19,6 +29,8 @@ export interface OpenStoreOptions {
   readonly allowRegularFile: boolean;
   /** Device-mapper cannot be asked about mirrors, for this reason. Called once per process. */
   readonly onBlind?: (error: unknown) => void;
+  /** For what happens to the legs of a labelled mirror. */
+  readonly logger?: Logger;
 }
 
 /**
@@ -43,6 +55,11 @@ export function mapperControl(onBlind?: (error: unknown) => void): MapperControl
 
 /** Opens a log device and finds what a log has to know of it. Rejects with `DeviceError`. */
 export async function openStore(path: string, options: OpenStoreOptions): Promise<OpenedStore> {
+  // An anchor is always named by its number.
+  const mirror = isNumber(path)
+    ? anchoredMirror((await readAttribute(`/sys/dev/block/${path}/dm/uuid`)) ?? '')
+    : null;
+  if (mirror !== null) return openAnchor(path, mirror, options);
   const device = await LogDevice.open(path, { writable: true, allowRegularFile: options.allowRegularFile });
   const isFile = device.deviceNumber === NO_DEVICE_NUMBER;
   const physical = device.physicalBlockBytes;
@@ -58,6 +75,25 @@ export async function openStore(path: string, options: OpenStoreOptions): Promis
     blockBytes:
       physical <= BLOCK_BYTES_MAX ? Math.max(physical, device.logicalBlockBytes) : device.logicalBlockBytes,
   };
+}
+
+function openAnchor(
+  anchor: string,
+  mirror: string,
+  { onBlind, logger }: OpenStoreOptions,
+): Promise<OpenedStore> {
+  const mapper = mapperControl(onBlind);
+  if (mapper === null)
+    throw new RefusedError(
+      'a labelled mirror needs /dev/mapper/control and the addon of this package',
+      Errno.EINVAL,
+    );
+  return openLabelledStore({
+    ...{ anchor, mirror, logger },
+    legs: legs(new LegFlusher(anchor, SYSTEM_ROOTS, mapper, letters.run)),
+    findLine: async () => (await findMirror(logUuidOf(mirror), anchor))?.lines[0] ?? null,
+    tableOf: (deviceNumber) => mapper.table(deviceNumber),
+  });
 }
 
 /**

@@ -21,7 +21,7 @@ import { DAEMON_TABLE_LOCK, withDaemonLock } from '../devices/table-lock.js';
 import { AbandonedTable } from './abandoned-table.js';
 import { type DmsetupPair, stopStart } from './block-stale-start.js';
 import { LegReturns } from './leg-returns.js';
-import { type LegSearch, SEARCH } from './leg-search.js';
+import { byLabels, type LegSearch, SEARCH } from './leg-search.js';
 import { doubtDeadFirst, probeLegs, withProvenSurvivor } from './probe-legs.js';
 import {
   deviceOf,
@@ -251,7 +251,7 @@ export class LegFailover {
       suspectSince: 0,
       otherwise: null,
       timer: null,
-      returns: new LegReturns(this.#search, this.#logger, mirror.uuid),
+      returns: new LegReturns(byLabels(this.#search, mirror.labelled), this.#logger, mirror.uuid),
       isStuck: false,
       left: new AbandonedTable(),
     };

@@ -9,6 +9,7 @@ import {
   whyNotLeg,
 } from '@dmlog/block-device/internal';
 import type { RecordedLeg } from '@dmlog/log';
+import type { LabelledLegs } from '../devices/opened-store.js';
 
 /** Finds legs and tries them. */
 export interface LegSearch {
@@ -36,9 +37,22 @@ export const SEARCH: LegSearch = {
   flush: flushDevices,
   fails: isFailing,
   whyNotLeg,
-  find: async (leg, boot, isLeg) => {
-    const found = await findReadable(leg, boot);
+  find: usable(findReadable),
+};
+
+/** Only what `locate` finds, and what takes writes. */
+function usable(
+  locate: (leg: RecordedLeg, boot: string | null) => Promise<string | null>,
+): LegSearch['find'] {
+  return async (leg, boot, isLeg) => {
+    const found = await locate(leg, boot);
     if (found === null || (await isLeg?.(found)) === false) return null;
     return (await isUsable(found, leg.offsetSectors)) ? found : null;
-  },
-};
+  };
+}
+
+/** The same search for legs that are known by their labels, if they are. */
+export const byLabels = (search: LegSearch, labelled: LabelledLegs | undefined): LegSearch =>
+  labelled === undefined
+    ? search
+    : { ...search, look: labelled.look, whyNotLeg: labelled.whyNotLeg, find: usable(labelled.find) };

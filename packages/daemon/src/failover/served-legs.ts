@@ -13,6 +13,7 @@ import {
 import { type ImageSubject, isCopying } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../devices/mapper-control.js';
+import type { LabelledLegs } from '../devices/opened-store.js';
 import { findEvents, mapperControl } from '../devices/store.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
@@ -30,6 +31,7 @@ export interface ServedLegsInit {
   readonly log: DirtyLog;
   /** `major:minor`, or null. */
   readonly logDevice: string | null;
+  readonly labelled?: LabelledLegs | undefined;
   /** Records stale legs while no log device does. Null: nothing does. */
   readonly memory: MemoryLegs | null;
   /** Of a disk log. */
@@ -104,6 +106,10 @@ export class ServedLegs implements WatchedMirror {
 
   get logDevice(): string | null {
     return this.hasLeftLog ? null : this.#init.logDevice;
+  }
+
+  get labelled(): LabelledLegs | undefined {
+    return this.#init.labelled;
   }
 
   get isLive(): boolean {
@@ -227,7 +233,7 @@ export class ServedLegs implements WatchedMirror {
     return true;
   }
 
-  /** The leg has bad sectors that cannot be repaired. */
+  /** The leg has bad sectors that cannot be repaired, or has lost its copy of the log. */
   failLeg(deviceNumber: string): void {
     this.#beyondRepair.push(deviceNumber);
     this.failed();

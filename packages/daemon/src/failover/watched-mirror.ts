@@ -1,4 +1,5 @@
 import type { RecordedLegs } from '@dmlog/log';
+import type { LabelledLegs } from '../devices/opened-store.js';
 import type { MemoryLegs } from './memory-legs.js';
 import type { TableFacts } from './table-facts.js';
 
@@ -8,6 +9,8 @@ export interface WatchedMirror {
   readonly sectors: number;
   /** `major:minor` of the device whose image says which regions are dirty; null: none does. */
   readonly logDevice: string | null;
+  /** Absent: the legs have no labels. */
+  readonly labelled?: LabelledLegs | undefined;
   readonly isLive: boolean;
   readonly isInSync: boolean;
   /** What the log says of the legs; null: nothing. */

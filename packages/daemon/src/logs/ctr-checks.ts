@@ -1,8 +1,10 @@
 /** Refuses what would harm an existing log or the new one, while `dmsetup create` can still fail. */
+import { constants } from 'node:os';
 import type { LogName, LogParameters, LogRegistry } from '@dmlog/log';
 import { Errno, REQUEST_DATA_BYTES_MAX } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import { closeStore, type OpenedStore, RefusedError } from '../devices/opened-store.js';
+import { isTableLockTaken } from '../devices/table-lock.js';
 import type { Served } from '../requests/served.js';
 
 export interface CtrContext {
@@ -89,4 +91,22 @@ async function isHeld(device: string, openStore: CtrContext['openStore']): Promi
   } catch {
     return false;
   }
+}
+
+/** The argument `labelled` and an anchor go together. */
+export function requireAnchor({ labelled, device }: LogParameters, { store }: OpenedStore): void {
+  if ((labelled === true) === (store.labelled !== undefined)) return;
+  throw new RefusedError(
+    `${device} does not go with this table: dmlogctl up makes labelled mirrors`,
+    Errno.EINVAL,
+  );
+}
+
+/** The daemon and dmlogctl load tables under the table lock. Nobody else knows which legs a table may have. */
+export function refuseForeignTable(): void {
+  if (isTableLockTaken()) return;
+  throw new RefusedError(
+    'only dmlog loads the tables of a labelled mirror: use dmlogctl up, leg or refresh',
+    constants.errno.EPERM,
+  );
 }

@@ -179,7 +179,10 @@ export class DeviceIo {
           if (parameters === null) return end(error);
           const check = () =>
             error === null ? this.#check(image, parameters, legs as Legs) : Promise.resolve(null);
-          void (judge?.(error === null, check) ?? check()).then((subject) => end(error, subject));
+          void (judge?.(error === null, check) ?? check()).then((subject) => {
+            const unwritten = store.labelled?.unwritten() ?? null;
+            end(error, subject === null || unwritten === null ? subject : { ...subject, unwritten });
+          });
         });
       if (onMirror === undefined || legs?.mirror === undefined) return read();
       legs.mirror((error, mirror) => {

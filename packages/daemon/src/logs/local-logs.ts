@@ -115,7 +115,10 @@ export class LocalLogs implements LogKind {
       findName,
       onTableNeeded,
       failover,
-      memoryLegs: legsDirectory?.of(name.uuid, log.parameters.targetSectors) ?? null,
+      // The copies on the legs need no note, and no log in memory stands in for them.
+      memoryLegs: log.parameters.labelled
+        ? null
+        : (legsDirectory?.of(name.uuid, log.parameters.targetSectors) ?? null),
       tables: () => this.#init.tablesOf(name.uuid),
     });
   }

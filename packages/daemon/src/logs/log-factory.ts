@@ -4,7 +4,7 @@ import type { Logger } from '../base/logging.js';
 import { blockBytesFor, closeStore, type OpenedStore, refuseForeignImage } from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
 import type { StateFile } from '../state/state-file.js';
-import { refuseMoved, refuseSharing } from './ctr-checks.js';
+import { refuseForeignTable, refuseMoved, refuseSharing, requireAnchor } from './ctr-checks.js';
 import type { LogTypes } from './local-logs.js';
 
 export interface LogFactoryInit {
@@ -80,6 +80,7 @@ export class LogFactory {
     if (parameters.device === null) return null;
     const opened = await this.openUnshared(parameters, reconnected);
     try {
+      if (parameters.labelled && !reconnected) refuseForeignTable();
       refuseSharing(name, opened, this.#init);
       if (!reconnected) await refuseMoved(name, parameters, opened, this.#init);
       return opened;
@@ -94,6 +95,8 @@ export class LogFactory {
     const device = parameters.device as string;
     const opened = await this.#init.openStore(device);
     try {
+      requireAnchor(parameters, opened);
+      if (parameters.labelled) return opened;
       const needed = imageBytes(parameters.regionCount, opened.logicalBlockBytes);
       requireSize(device, opened.sizeBytes, needed, `${parameters.regionCount} regions need`);
       if (parameters.syncMode === 'default' || reconnected)

@@ -117,6 +117,7 @@ export class ServedLog implements Served, IoTable {
       ...serving,
       log: init.log,
       logDevice: this.device,
+      labelled: this.store?.labelled,
       memory: this.#memory,
       standby: this.#standby,
       previous: () => this.#previous(),
@@ -373,6 +374,8 @@ export class ServedLog implements Served, IoTable {
   }
 
   #lookAtTable(): void {
+    const labelled = this.log.state === 'live' ? this.store?.labelled : undefined;
+    if (labelled !== undefined) labelled.onFailed = (deviceNumber) => this.#mirrorLegs.failLeg(deviceNumber);
     this.#events?.lookSoon();
     this.#mirrorLegs.resumed(() =>
       this.legs === null ? undefined : acknowledgesFailed(this.legs, this.uuid),

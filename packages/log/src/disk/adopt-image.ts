@@ -17,6 +17,7 @@ export function adoptImage(
   if (subject?.renewal !== undefined) core.clean.fill(subject.renewal.isInSync);
   else if (mode === 'default' && !reconnected)
     core.doubts.notBelieved = believeOwn(image, parameters, subject, core.clean);
+  if (subject?.unwritten !== undefined) core.clean.or(subject.unwritten);
   core.inSync.copyFrom(core.clean);
   if (reconnected) {
     core.doubts.marksUnknown = true;

@@ -65,3 +65,12 @@ export async function writeDeclaration(directory: string, name: string, text: st
   parseDeclaration(text, path);
   await writeWhole(path, text);
 }
+
+/** `taken` has become a leg of a labelled mirror. */
+export async function dropSpare(directory: string, name: string, taken: string): Promise<void> {
+  const [path, text] = [fileOf(directory, name), await textOf(directory, name)];
+  const { spares = [] } = parseDeclaration(text, path);
+  const left = spares.filter((word) => word !== taken);
+  if (left.length < spares.length)
+    await writeDeclaration(directory, name, withDeclared(text, path, 'spares', left));
+}

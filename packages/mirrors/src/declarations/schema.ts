@@ -39,6 +39,7 @@ const Keys = z.strictObject({
     .max(LEGS_MAX, `a mirror has at most ${LEGS_MAX} legs`)
     .refine((legs) => new Set(legs).size === legs.length, 'a leg stands here twice'),
   log: device.optional(),
+  labelled: z.boolean().optional(),
   uuid: z
     .string()
     .regex(/^[^\s\\]{1,128}$/, 'write 1 to 128 characters without spaces and backslashes')
@@ -55,9 +56,20 @@ const Keys = z.strictObject({
   atBoot: z.boolean().optional(),
 });
 
+const byLabels = z
+  .undefined({ error: 'the labels of a labelled mirror say that: remove this key' })
+  .optional();
+
+/** Those of a labelled mirror, whose disks say all that the uuid does not. */
+const LabelledKeys = Keys.extend({
+  uuid: z.string().regex(/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/, 'write what dmlogctl examine shows'),
+  ...{ legs: byLabels, log: byLabels, size: byLabels, regionSize: byLabels, spareLogs: byLabels },
+}).transform((keys) => ({ ...keys, legs: [] }));
+
 const EXAMPLES = {
   legs: '["/dev/disk/by-id/…", "/dev/disk/by-id/…"]',
   log: '"/dev/disk/by-id/…"',
+  labelled: 'true',
   uuid: '"…"',
   size: '"64G"',
   regionSize: '"512K"',
@@ -71,7 +83,7 @@ const EXAMPLES = {
   atBoot: 'false',
 } satisfies Record<keyof z.infer<typeof Keys>, string>;
 
-/** A mirror as a file of `/etc/dmlog/mirrors.d` declares it. Sizes are as they were typed. */
+/** A mirror as a file of `/etc/dmlog/mirrors.d` declares it. Sizes are as they were typed. A labelled one lists no legs. */
 export interface Declaration extends z.infer<typeof Keys> {
   /** The device's name, taken from the file's name. */
   readonly name: string;
@@ -93,7 +105,7 @@ export function parseDeclaration(text: string, source: string): Declaration {
     const [what = ''] = (cause as Error).message.split('\n');
     throw new DeclarationError(source, line, `${what}; as in legs = ["/dev/disk/by-id/…", "…"]`, { cause });
   }
-  const parsed = Keys.safeParse(value);
+  const parsed = ((value as { labelled?: unknown }).labelled === true ? LabelledKeys : Keys).safeParse(value);
   if (parsed.success) return { name, ...parsed.data };
   const [issue] = parsed.error.issues;
   const unknown = issue?.code === 'unrecognized_keys' ? issue.keys[0] : undefined;
@@ -105,7 +117,10 @@ export function parseDeclaration(text: string, source: string): Declaration {
   }
   const example = `write ${key} = ${EXAMPLES[key as keyof typeof EXAMPLES] ?? '…'}`;
   if (line === null) throw new DeclarationError(source, null, `\`${key}\` is missing: ${example}`);
-  const what = issue?.code === 'invalid_type' ? `${issue.message}; ${example}` : issue?.message;
+  const what =
+    issue?.code === 'invalid_type' && issue.expected !== 'undefined'
+      ? `${issue.message}; ${example}`
+      : issue?.message;
   throw new DeclarationError(source, line, `\`${key}\`: ${what}`);
 }
 
@@ -140,7 +155,7 @@ export function formatDeclaration({ name, ...keys }: Declaration): string {
   );
   return [
     `# /dev/mapper/${name}, which is made at each boot. After a change: dmlogctl adjust ${name}`,
-    `legs = ${legsValue(legs)}`,
+    ...(keys.labelled === true ? [] : [`legs = ${legsValue(legs)}`]),
     ...lines,
     '',
   ].join('\n');

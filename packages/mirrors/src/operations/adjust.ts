@@ -34,6 +34,7 @@ import { isKernelName } from '../declarations/schema.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { requireDirectable, switchDirectReads, untilGrown } from '../tables/direct-reads.js';
+import { requireBare } from '../tables/labelled-tables.js';
 import { nodeOfNumber } from '../tables/live-mirrors.js';
 import { isUp, mirrorLinesOf, readMirror } from '../tables/live-table.js';
 import { withLockedTables } from '../tables/locked-tables.js';
@@ -57,9 +58,11 @@ export function adjust(
         ? leaveDown(name, environment)
         : start(declaration, flags, connect, environment);
     await requireNotLvm(name, 'adjust', environment);
+    const isBare = declaration.labelled !== true;
+    if (isBare) requireBare(name, 'its declaration lacks labelled = true', environment);
     const changes = [
-      ...(await adjustLog(declaration, flags, environment)),
-      ...(await adjustLive(declaration, flags, environment)),
+      ...(isBare ? await adjustLog(declaration, flags, environment) : []),
+      ...(isBare ? await adjustLive(declaration, flags, environment) : []),
       ...(await adjustReads(declaration, flags, environment)),
     ];
     environment.out(

@@ -17,6 +17,7 @@ import { requireUuid } from '../checks/mirror-checks.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, loadLine, shellWord } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
 import { withLockedTables } from '../tables/locked-tables.js';
 import { type DryRun, explained, type NewLogs } from './create.js';
@@ -93,6 +94,7 @@ async function moveLogs(
 ): Promise<number> {
   const { dmsetup, out } = environment;
   const typed = await mirrorLinesOf(name, environment);
+  requireBare(name, 'only the daemon keeps a log on the legs', environment);
   const log = parseMirrorLine(typed[0] ?? '')?.log;
   if (log !== undefined && hasDirectReads(log))
     throw new CommandFailure(

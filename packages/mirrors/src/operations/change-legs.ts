@@ -1,11 +1,12 @@
 import { lastingName } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
 import { parseMirrorLine } from '@dmlog/device-mapper';
-import { isClustered } from '@dmlog/device-mapper/internal';
+import { isClustered, isLabelled } from '@dmlog/device-mapper/internal';
 import { liveDeclaration } from '../checks/declared-legs.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import {
   declaredNames,
+  dropSpare,
   fileOf,
   MIRRORS_DIRECTORY,
   readDeclaration,
@@ -19,6 +20,7 @@ import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { followDeclarations } from '../udev/hide.js';
 import { adjustLive } from './adjust.js';
 import type { DryRun } from './create.js';
+import { changeLabelledLegs } from './labelled-legs.js';
 import { changeSharedLegs } from './shared-legs.js';
 import { waitInSync } from './wait.js';
 
@@ -57,7 +59,15 @@ export async function changeLegs(
   const before = isDeclared
     ? await readDeclaration(directory, name)
     : await liveDeclaration(name, environment);
-  const log = parseMirrorLine((await readMirror(name, environment)).lines[0] ?? '')?.log;
+  const line = parseMirrorLine((await readMirror(name, environment)).lines[0] ?? '');
+  if (line !== null && isLabelled(line.log)) {
+    const onAdded = async (): Promise<void> => {
+      if (isDeclared && change.new !== undefined) await dropSpare(directory, name, change.new);
+      await followDeclarations(environment);
+    };
+    return changeLabelledLegs({ name, line, flags, connect: connection, environment }, change, onAdded);
+  }
+  const log = line?.log;
   const uuid = log?.uuid ?? name;
   const isShared = log !== undefined && isClustered(log);
   const legs = isShared

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { SECTOR_BYTES } from '@dmlog/base';
+import { errorText, SECTOR_BYTES } from '@dmlog/base';
 import type { Connection } from '@dmlog/control';
 import { formatMirrorLine, parseMirrorLine, type TableLog } from '@dmlog/device-mapper';
 import {
@@ -10,6 +10,7 @@ import {
   standInPath,
   withDirectReads,
 } from '@dmlog/device-mapper/internal';
+import { absentOf } from '@dmlog/legs/internal';
 import {
   distrustUnservedLog,
   forgetBareLegs,
@@ -26,6 +27,8 @@ import { commandLine } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { thisOwner } from '../labels/disks.js';
+import { MirrorDisks, scanDisks } from '../labels/found-disks.js';
 import {
   buildOuter,
   createInner,
@@ -33,7 +36,8 @@ import {
   removeInner,
   requireDirectable,
 } from '../tables/direct-reads.js';
-import { deviceLinesOf, dmsetupExitCode, mirrorLinesOf } from '../tables/live-table.js';
+import { anchoredAs, removeAnchor } from '../tables/labelled-tables.js';
+import { deviceLinesOf, dmsetupExitCode, isUp, mirrorLinesOf } from '../tables/live-table.js';
 import { clusteredUuid } from '../tables/log-group.js';
 import { refusalOf } from '../tables/refused-logs.js';
 import { mappedPartitions, remapPartitions } from '../udev/partitions.js';
@@ -250,7 +254,41 @@ export async function removeMirror(
       () => partitions.length > 0 && remapPartitions(name, environment),
     );
   await removeInner(name, inner, environment);
+  await releaseLabels(name, environment);
   return ExitCode.OK;
+}
+
+/** Removes what there is of a mirror. False: it was not up. */
+export async function takeDown(
+  name: string,
+  flags: DryRun,
+  environment: MirrorEnvironment,
+): Promise<boolean> {
+  const isThere = innerDirectories(name, environment).length > 0 || (await isUp(name, environment));
+  if (isThere) await removeMirror(name, flags, environment);
+  else if (flags.dryRun !== true) await releaseLabels(name, environment);
+  return isThere;
+}
+
+/** Once a labelled mirror is removed, its labels say that no machine has it. */
+async function releaseLabels(name: string, environment: MirrorEnvironment): Promise<void> {
+  const mirror = anchoredAs(name, environment);
+  if (mirror === null) return;
+  await removeAnchor(name, environment);
+  const disks = new MirrorDisks(mirror, (await scanDisks(environment)).disks);
+  if (disks.newest?.label.owner?.id !== thisOwner().id) return;
+  await disks
+    .withCopies({ isWritable: true }, async (copies) => {
+      // A leg that is away may be the one with the newest label.
+      const present = disks.legs.map(({ label }) => label.leg);
+      if (absentOf((await copies.read()).label, present).length === 0)
+        await copies.beginEpoch({ owner: null });
+    })
+    .catch((error: unknown) =>
+      environment.error(
+        `dmlogctl: the labels of ${name} still say that this machine has it: ${errorText(error)}\n`,
+      ),
+    );
 }
 
 /** The logs that a command makes, and the daemon that may refuse them. */

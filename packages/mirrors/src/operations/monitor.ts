@@ -69,9 +69,15 @@ class Monitor {
     const { name, spares = [], spareAfterSeconds = SPARE_AFTER_SECONDS_DEFAULT } = declaration;
     // The log comes first: a copy goes on after a power cut only with a log device.
     if (log.failedLog !== undefined && log.logDevice === null) await this.#findLog(declaration);
-    const isDue = missingOf(log).some(
+    const due = missingOf(log).find(
       ({ staleSince }) => Date.now() - Date.parse(staleSince ?? '') >= spareAfterSeconds * 1000,
     );
+    if (declaration.labelled === true) {
+      const old = due?.identity;
+      for (const spare of spares) if (old == null || (await this.#replace(name, old, spare))) return;
+      return;
+    }
+    const isDue = due !== undefined;
     if (spares.length === 0 || (!isDue && this.#compared.has(name))) return;
     await this.#takeSpare(declaration, isDue);
     this.#compared.add(name);
@@ -98,18 +104,20 @@ class Monitor {
     const live = (await liveDeclaration(name, this.#environment)).legs;
     const found = await findDeclared(declaration, this.#environment);
     const numbers = await Promise.all(spares.map(async (word) => (await this.#lookAt(word))?.number));
-    const replace = (old: string, spare: string) =>
-      this.#attempt(`${name} cannot take the spare ${spare}`, () =>
-        changeLegs(name, { old, new: spare }, { wait: false, timeout: 0 }, this.#connect, this.#environment),
-      );
     for (const [i, old] of legs.entries()) {
       const number = found.legs[i]?.number ?? '';
       const taken = number === found.named[i]?.number ? undefined : spares[numbers.indexOf(number)];
-      if (taken !== undefined && live.includes(number)) return void (await replace(old, taken));
+      if (taken !== undefined && live.includes(number)) return void (await this.#replace(name, old, taken));
     }
     const old = legs.find((_, i) => !live.includes(found.legs[i]?.number ?? ''));
     if (!isDue || old === undefined) return;
-    for (const spare of spares) if (await replace(old, spare)) return;
+    for (const spare of spares) if (await this.#replace(name, old, spare)) return;
+  }
+
+  #replace(name: string, old: string, spare: string): Promise<boolean> {
+    return this.#attempt(`${name} cannot take the spare ${spare}`, () =>
+      changeLegs(name, { old, new: spare }, { wait: false, timeout: 0 }, this.#connect, this.#environment),
+    );
   }
 
   #lookAt(word: string) {

@@ -21,6 +21,7 @@ import {
 import type { Declaration } from '../declarations/schema.js';
 import { lookAtDevice, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf, readMirror } from '../tables/live-table.js';
 import { withLockedTables } from '../tables/locked-tables.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
@@ -45,6 +46,7 @@ export async function replaceLog(
 ): Promise<number> {
   await mirrorLinesOf(name, environment);
   await requireNotLvm(name, 'log', environment);
+  requireBare(name, 'its log is on its legs, and needs no device', environment);
   const log = await (environment.lookAtDevice ?? lookAtDevice)(word);
   const move = await planMove(name, log, flags, environment);
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;

@@ -22,7 +22,8 @@ import { finishSwitch, innerDirectories } from '../tables/direct-reads.js';
 import { isUp } from '../tables/live-table.js';
 import { withLockedTables } from '../tables/locked-tables.js';
 import { followDeclarations } from '../udev/hide.js';
-import { type CreateFlags, createMirror, type DryRun, REGION_SIZE_DEFAULT, removeMirror } from './create.js';
+import { type CreateFlags, createMirror, type DryRun, REGION_SIZE_DEFAULT, takeDown } from './create.js';
+import { startLabelled } from './start-labelled.js';
 
 const POLL_MS = 500;
 
@@ -116,9 +117,7 @@ export function down(
   return eachDeclared(names, flags, environment, async (name, directory) => {
     // A name without a file is a mistake of typing.
     await readDeclaration(directory, name);
-    if (innerDirectories(name, environment).length > 0 || (await isUp(name, environment)))
-      await removeMirror(name, flags, environment);
-    else environment.out(`${name} is down\n`);
+    if (!(await takeDown(name, flags, environment))) environment.out(`${name} is down\n`);
   });
 }
 
@@ -129,6 +128,7 @@ export async function start(
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<void> {
+  if (declaration.labelled === true) return startLabelled(declaration, flags, connect, environment);
   const { name } = declaration;
   const { error, signal } = environment;
   const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;

@@ -3,6 +3,7 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import type { ReadLegPlace } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
+import type { MirrorLine } from '@dmlog/device-mapper';
 import { exchangeTable, parseMirrorLine } from '@dmlog/device-mapper';
 import { withLegFirst } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
@@ -157,4 +158,6 @@ export interface ScrubbedMirror {
   readonly legs: readonly ReadLegPlace[];
   /** In the daemon's words: `disk`, `clustered-core`. */
   readonly logType: string;
+  /** Its line, if it is labelled. */
+  readonly labelled?: MirrorLine;
 }

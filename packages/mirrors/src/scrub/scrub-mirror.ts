@@ -3,12 +3,13 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import { type LegReader, openLeg } from '@dmlog/block-device/internal';
 import type { Connection, LogRegions } from '@dmlog/control';
 import { type LiveMirror, readMirrors } from '@dmlog/device-mapper';
-import { hasDirectReads, mangledName, mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { hasDirectReads, isLabelled, mangledName, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { RUNS_SHOWN, runsOf, runsText } from '../common/runs.js';
 import { shellWord } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { readLiveLog } from '../labels/live-labels.js';
 import { type RegionState, type ScrubReport, scrub } from './compare.js';
 import { copyFrom, legNamed, type ScrubbedMirror } from './repair.js';
 
@@ -37,7 +38,9 @@ export async function scrubMirror(
   let exitCode: number = ExitCode.OK;
   const reports: object[] = [];
   for (const mirror of mirrors) {
-    let report = await scrubOne(mirror, bytesPerSecond, connection, environment);
+    // The legs of a labelled mirror may differ where nothing was ever written.
+    const written = mirror.labelled && (await readLiveLog(mirror.labelled)).written;
+    let report = await scrubOne(mirror, bytesPerSecond, connection, environment, written);
     let repaired: RegionBitmap | null = null;
     if (source !== null && report.isComplete && report.different.count > 0) {
       if (flags.json !== true) environment.out(textOf(mirror, report));
@@ -104,6 +107,7 @@ function scrubbedMirror({ name, line, status }: LiveMirror): ScrubbedMirror {
       offsetSectors: Number(words[2 * i + 1]),
     })),
     logType: type,
+    ...(isLabelled(line.log) ? { labelled: line } : {}),
   };
 }
 

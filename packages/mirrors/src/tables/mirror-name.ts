@@ -54,7 +54,7 @@ export async function newMirrorName(word: string, isDeclared: boolean, roots: Ro
   const name = await mirrorName(word, roots);
   requireShort(name, NEW_NAME_BYTES_MAX);
   if (isDeclared && (!/^[\w#+\-.:=@]+$/.test(name) || name.startsWith('.')))
-    throw refusal(name, 'with --save it has only letters, digits and #+-.:=@_, and no dot comes first');
+    throw refusal(name, 'a declared one has only letters, digits and #+-.:=@_, and no dot comes first');
   return name;
 }
 

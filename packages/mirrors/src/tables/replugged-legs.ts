@@ -1,8 +1,15 @@
 import { withTimeout } from '@dmlog/base';
 import { currentBoot, findLeg, findReadable } from '@dmlog/block-device/internal';
 import type { LegStatus } from '@dmlog/control';
-import { legsIn, parseMirrorLine, withLegs } from '@dmlog/device-mapper';
-import { acknowledgesWithout, isClustered } from '@dmlog/device-mapper/internal';
+import { dmsetup, legsIn, parseMirrorLine, withLegs } from '@dmlog/device-mapper';
+import {
+  acknowledgesWithout,
+  isClustered,
+  isLabelled,
+  labelledMirrorOf,
+} from '@dmlog/device-mapper/internal';
+import { LegFinder } from '../labels/leg-finder.js';
+import { tablesBy } from '../labels/scan.js';
 
 /** A leg that does not answer a read for so long is not there. */
 const PROBE_MS_MAX = 5000;
@@ -21,12 +28,18 @@ export async function withPluggedLegs(line: string, known: readonly LegStatus[])
   const places = legsIn(line);
   const present = await Promise.all(places.map(({ device }) => findLeg(device).catch(() => null)));
   if (!present.includes(null)) return line;
+  const finder = isLabelled(mirror.log)
+    ? new LegFinder(labelledMirrorOf(mirror.log.uuid ?? ''), tablesBy(dmsetup), () => {})
+    : null;
   const legs = await Promise.all(
     places.map(async ({ device, offsetSectors }, i) => {
       const { identity = null, state } = known.find(({ deviceNumber }) => deviceNumber === device) ?? {};
       const sought = present[i] ?? { identity, deviceNumber: null, sequence: null };
-      const found =
-        (await withTimeout(findReadable({ ...sought, offsetSectors }, currentBoot()), PROBE_MS_MAX)) ?? null;
+      const search =
+        finder === null || present[i] !== null
+          ? findReadable({ ...sought, offsetSectors }, currentBoot())
+          : finder.find(identity ?? '');
+      const found = (await withTimeout(search, PROBE_MS_MAX)) ?? null;
       const isSource = state === 'complete' && found !== null;
       return { device: found ?? device, offsetSectors, isSource, hasStayed: found === device };
     }),

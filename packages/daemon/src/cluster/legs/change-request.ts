@@ -4,11 +4,12 @@ import { type LegChangeRequest, planChange, reachOf } from '@dmlog/legs/internal
 import type { LegSearch } from '../../failover/leg-search.js';
 import type { SharedLegChange } from '../../requests/served.js';
 import type { LegCoordinator } from './leg-coordinator.js';
+import type { LegSite } from './node-devices.js';
 
 const POLL_MS = 50;
 
 export interface ChangeCoordinator extends Pick<LegCoordinator, 'order' | 'reports' | 'reaches' | 'wish'> {
-  readonly site: { readonly search: Pick<LegSearch, 'look'> };
+  readonly site: { readonly search: Pick<LegSearch, 'look'> } & Pick<LegSite, 'labelled'>;
 }
 
 /** Has all nodes change the legs of a mirror. Resolves with null when the log device says so, or with why not. */
@@ -28,7 +29,8 @@ export async function changeSharedLegs(
     return `${name} has no identity (WWID, device-mapper uuid) by which other nodes find it`;
   if (identity === remove) return 'the old and the new leg are the same disk';
   const staleSince = Math.floor(Date.now() / 1000);
-  const leg = identity === undefined ? null : { identity, name, offsetSectors: 0, staleSince, isNew: true };
+  const offsetSectors = coordinator.site.labelled?.offsetOf(identity ?? '') ?? 0;
+  const leg = identity === undefined ? null : { identity, name, offsetSectors, staleSince, isNew: true };
   const wish: LegChangeRequest =
     first === undefined ? { add: leg, remove, force } : { add: null, remove, force, first: identity };
   const dead = remove === null || force ? null : await deadSource(coordinator, wish);

@@ -1,3 +1,4 @@
+import type { RegionBitmap } from '@dmlog/bitmap';
 import type { Replica, ReplicatedState } from '@dmlog/cluster';
 import { doubtLacking, Presence } from '@dmlog/cluster/internal';
 import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
@@ -35,6 +36,8 @@ export interface Situation {
   readonly agreed: SharedLegs | null;
   /** This node has followed an order with legs. */
   readonly hadLegs: boolean;
+  /** Regions that a new leg with these identities does not lack. Absent or null: it lacks all. */
+  readonly unwritten?: (added: readonly string[]) => RegionBitmap | null;
   /** Monotonic. */
   readonly nowMs: number;
   /** Since 1970. */
@@ -172,7 +175,8 @@ export class LegLeader {
     return back.length === 0 ? null : withLegsBack(legs, back);
   }
 
-  #halt(legs: SharedLegs, next: SharedLegs, { state, reports, nowMs }: Situation, isRecorded: boolean): void {
+  #halt(legs: SharedLegs, next: SharedLegs, now: Situation, isRecorded: boolean): void {
+    const { state, reports, nowMs } = now;
     const change = this.#change;
     const nodes = [...state.nodes.keys()];
     if (change?.phase !== 'halting' || nodes.some((nodeId) => !change.nodes.includes(nodeId))) {
@@ -188,7 +192,9 @@ export class LegLeader {
     );
     if (standsStill && isRecorded) {
       if (copy === null) return this.#commit(id, next);
-      this.#change = { phase: 'doubting', id, next, isDone: doubtLacking(this.#replica, copy === 'all') };
+      const added = next.used.map(({ identity }) => identity).filter((leg) => !keyOf(legs).includes(leg));
+      const isDone = doubtLacking(this.#replica, copy === 'all', now.unwritten?.(added));
+      this.#change = { phase: 'doubting', id, next, isDone };
       this.wantsStep = true;
     } else if (nowMs >= change.untilMs) {
       this.#change = null;

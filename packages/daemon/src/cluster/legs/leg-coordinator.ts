@@ -346,6 +346,7 @@ export class LegCoordinator {
       isFirstAhead: this.#isFirstAhead,
       hadLegs: this.#lastWithLegs !== null || this.#follower.followed !== null,
       agreed: this.#log.agreed,
+      unwritten: (added) => this.site.labelled?.unwritten(added) ?? null,
       nowMs: performance.now(),
       seconds: Math.floor(Date.now() / 1000),
     });

@@ -4,7 +4,8 @@ import type { Dmsetup } from '@dmlog/device-mapper';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import { DmsetupShell } from '../../devices/dmsetup-shell.js';
 import { dmsetupOnThread } from '../../devices/dmsetup-thread.js';
-import { DAEMON_TABLE_LOCK } from '../../devices/table-lock.js';
+import type { LabelledLegs } from '../../devices/opened-store.js';
+import { DAEMON_TABLE_LOCK, underTableLock } from '../../devices/table-lock.js';
 import type { LegSearch } from '../../failover/leg-search.js';
 
 /** The devices of one node, as the care for the legs of clustered mirrors uses them. */
@@ -19,6 +20,8 @@ export interface LegSite {
   readonly search: LegSearch;
   /** Keeps dmlogctl from exchanging a table meanwhile. Default: none. */
   readonly lock?: TableLock;
+  /** Absent: the legs have no labels. */
+  readonly labelled?: LabelledLegs;
   /** Whether no device is built on this one. */
   isFree?(deviceNumber: string): Promise<boolean>;
   /** Gets ready to act quickly. */
@@ -40,5 +43,17 @@ export function openLegSite(): LegSite {
     close: () => {
       for (const shell of shells) shell.close();
     },
+  };
+}
+
+/** The same node, for one labelled mirror. */
+export function labelledSite(site: LegSite, labelled: LabelledLegs): LegSite {
+  const { look, find, whyNotLeg } = labelled;
+  return {
+    ...site,
+    labelled,
+    act: underTableLock(site.act),
+    actAlone: underTableLock(site.actAlone),
+    search: { ...site.search, look, find, whyNotLeg },
   };
 }

@@ -167,6 +167,7 @@ export class ClusteredLogs implements LogKind {
       deviceNumber: opened?.store.deviceNumber ?? null,
       blockBytes,
       parts: this.#parts,
+      labelled: opened?.store.labelled,
       kept,
       seats: this.#seats,
     });

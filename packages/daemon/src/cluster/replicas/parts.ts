@@ -1,6 +1,7 @@
 import type { ClusteredLog, JoinGroup } from '@dmlog/cluster';
 import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../../base/logging.js';
+import type { LabelledLegs } from '../../devices/opened-store.js';
 import type { IoTable } from '../../logs/device-io.js';
 import type { Reloadable } from '../../logs/reloader.js';
 import type { LateReply, Served } from '../../requests/served.js';
@@ -43,6 +44,7 @@ export interface ClusterParts {
   readonly coordinatorOf: (
     host: LegHost & Reloadable & { readonly fence: FenceGate | null },
     logDevice: string,
+    labelled?: LabelledLegs,
   ) => LegCoordinator | null;
   /** For a replica with a log device. Null: a failure of that is left to the operator. */
   readonly standbyOf: (

@@ -4,6 +4,7 @@ import { type NodeState, Presence } from '@dmlog/cluster/internal';
 import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
+import type { LabelledLegs } from '../../devices/opened-store.js';
 import { mirrorOf } from '../../devices/opened-store.js';
 import { DeviceIo } from '../../logs/device-io.js';
 import { Unanswered } from '../../requests/owed-requests.js';
@@ -62,6 +63,8 @@ export class ReplicaHost {
     deviceNumber: string | null;
     blockBytes: number;
     parts: ClusterParts;
+    /** Absent: the legs have no labels. */
+    labelled?: LabelledLegs | undefined;
     /** What outlives this process; null: nothing does. */
     kept?: KeptReplica | null;
     /** By the name of a group: when this process is out of it. */
@@ -109,8 +112,12 @@ export class ReplicaHost {
     this.#rivals = image === null ? null : new RivalCheck(parts.allocateImage, image.imageBytes);
     this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
     this.fence = parts.fencing?.gateOf(this) ?? null;
-    this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber);
-    this.standby = deviceNumber === null ? null : parts.standbyOf(this, this.coordinator, deviceNumber);
+    this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
+    // The copies on the legs need no log in memory to stand in for them.
+    this.standby =
+      deviceNumber === null || init.labelled !== undefined
+        ? null
+        : parts.standbyOf(this, this.coordinator, deviceNumber);
   }
 
   get logCount(): number {
@@ -148,6 +155,8 @@ export class ReplicaHost {
     this.coordinator?.resumes(this.#current !== log);
     this.#current = log;
     log.legs?.invalidate();
+    const labelled = log.store?.labelled;
+    if (labelled !== undefined) labelled.onFailed = (deviceNumber) => this.coordinator?.failLeg(deviceNumber);
     if (reconnected && !this.#marksUnknown) {
       this.#parts.logger.warn(
         { uuid: this.uuid },

@@ -1,0 +1,50 @@
+import {
+  createLabelled,
+  examineDisk,
+  importLabelled,
+  listImports,
+  mirrorName,
+  newMirrorName,
+} from '@dmlog/mirrors/internal';
+import type { Command } from 'commander';
+import { destroy } from '../commands/destroy.js';
+import { adviseOnBoot } from '../doctor/boot-advice.js';
+import type { Action } from './action.js';
+
+/** The commands that write and read labels. */
+export function addLabelCommands(add: (name: string, description: string, action: Action) => Command): void {
+  add(
+    'create <name> <disks...>',
+    'make a mirror of empty disks, declare it and start it',
+    async ([word, disks], flags, to, environment) => {
+      const name = await newMirrorName(word, true, environment);
+      const exitCode = await createLabelled(name, disks ?? [], flags, to, environment);
+      await adviseOnBoot(name, environment);
+      return exitCode;
+    },
+  )
+    .option('--clustered', 'several nodes use it at once')
+    .option('--size <size>', 'of the mirror (default: all that the smallest disk has room for)')
+    .option(
+      '--witness <device>',
+      'a device of 1 MiB that tells whether a lone leg has all data (default: a file on this machine)',
+    )
+    .option('--force', 'overwrite what stands on the disks');
+  add(
+    'destroy <mirror>',
+    'take a labelled mirror away for good, and wipe its labels',
+    async ([name], flags, _to, environment) =>
+      destroy(await mirrorName(name, environment), flags, environment),
+  ).option('--yes', 'do not ask');
+  add('examine <disk>', 'show the label of a disk', ([disk], flags, _to, environment) =>
+    examineDisk(disk, flags, environment),
+  ).option('--json', 'print JSON');
+  add(
+    'import [mirror]',
+    'list the mirrors on disks that were labelled elsewhere, or declare and start one',
+    ([word], flags, to, environment) =>
+      word === undefined ? listImports(environment) : importLabelled(word, flags, to, environment),
+  )
+    .option('--as <name>', 'its name on this machine')
+    .option('--force', 'the machine that has it up is off for certain');
+}

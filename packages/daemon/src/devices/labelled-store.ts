@@ -1,0 +1,159 @@
+/** The "log device" of a labelled mirror: the copies of its log on its legs. */
+
+import { errorText } from '@dmlog/base';
+import { RegionBitmap } from '@dmlog/bitmap';
+import { mapperHoldersOf, type NamedLeg, type SurveyedLeg, surveyLine } from '@dmlog/block-device/internal';
+import { legsIn } from '@dmlog/device-mapper';
+import { logUuidOf } from '@dmlog/device-mapper/internal';
+import { COPY_BLOCK_BYTES, type Label, LogCopies, whyNotBehind } from '@dmlog/legs/internal';
+import { outdateHeader } from '@dmlog/log/internal';
+import { copiesSite, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
+import type { Logger } from '../base/logging.js';
+import type { LabelledLegs, Legs, OpenedStore } from './opened-store.js';
+
+export interface LabelledStoreInit {
+  /** `major:minor` of the anchor. */
+  readonly anchor: string;
+  readonly mirror: string;
+  /** Found by the anchor, as for any log device. */
+  readonly legs: Legs;
+  /** The mirror's line in its live table. Null: it has none. */
+  readonly findLine: () => Promise<string | null>;
+  readonly tableOf: TableOf;
+  readonly logger?: Logger | undefined;
+}
+
+/** By anchor and mirror. All tables of a mirror write the same copies, and each must know what the last has done. */
+const OPEN = new Map<string, LabelledMirror>();
+
+class LabelledMirror implements LabelledLegs {
+  users = 0;
+  onFailed: (deviceNumber: string) => void = () => {};
+  readonly copies: LogCopies;
+  readonly #finder: LegFinder;
+  readonly #init: LabelledStoreInit;
+
+  constructor(init: LabelledStoreInit) {
+    const { mirror, tableOf, logger } = init;
+    this.#init = init;
+    this.#finder = new LegFinder(mirror, tableOf, (names) =>
+      logger?.error(
+        { uuid: logUuidOf(mirror) },
+        `DISKS ${names.join(' and ')} ARE LEFT ALONE: they have the same label, as clones or two paths to one disk have. Unplug all but one`,
+      ),
+    );
+    const site = copiesSite(mirror, {
+      legs: () => this.#readTable(),
+      find: (id) => this.#finder.find(id),
+      isWritable: true,
+    });
+    this.copies = new LogCopies({ ...site, onFailed: (leg, error) => void this.#failed(leg, error) });
+  }
+
+  readonly look = (deviceNumber: string): Promise<NamedLeg> => this.#finder.look(deviceNumber);
+
+  readonly find: LabelledLegs['find'] = async ({ identity, deviceNumber }) =>
+    identity === null ? null : this.#finder.find(identity, deviceNumber);
+
+  readonly whyNotLeg: LabelledLegs['whyNotLeg'] = async ({ candidate, source }) => {
+    const [own, other] = await Promise.all(
+      [source, candidate].map(({ deviceNumber }) => this.#labelOn(deviceNumber)),
+    );
+    return whyNotBehind(own as Label, other as Label);
+  };
+
+  offsetOf(identity: string): number {
+    return this.#finder.labelOf(identity)?.dataOffsetSectors ?? 0;
+  }
+
+  unwritten(added: readonly string[] = []): RegionBitmap | null {
+    const { written } = this.copies;
+    if (written === null || added.some((id) => this.#finder.labelOf(id)?.hasOldData !== false)) return null;
+    const unwritten = new RegionBitmap(written.regionCount);
+    unwritten.fill(true);
+    unwritten.andNot(written);
+    return unwritten;
+  }
+
+  /** A disk whose label was never read fails all I/O, as a pulled one does. The record tells which leg it was. */
+  async survey(): Promise<SurveyedLeg[] | null> {
+    const line = await this.#init.findLine();
+    const unknown = { identity: null, sequence: null, name: '', isStandIn: false, isPulled: true };
+    const look = (deviceNumber: string): Promise<NamedLeg> =>
+      this.look(deviceNumber).catch(() => ({ ...unknown, deviceNumber }));
+    return line === null ? null : surveyLine(line, look);
+  }
+
+  async #labelOn(deviceNumber: string): Promise<Label> {
+    const label = await this.#finder.read(deviceNumber);
+    if (label === null || label === 'other') throw new Error(`the label of ${deviceNumber} cannot be read`);
+    return label;
+  }
+
+  async #numbers(): Promise<string[]> {
+    return [...new Set(legsIn((await this.#init.findLine()) ?? '').map(({ device }) => device))];
+  }
+
+  /** A disk may have got another label since it was last in a table. */
+  async #readTable(): Promise<string[]> {
+    const numbers = await this.#numbers();
+    const labels = await Promise.all(numbers.map((number) => this.#finder.read(number)));
+    const legs = numbers.filter((_, i) => labels[i] !== null);
+    await Promise.allSettled(legs.map(this.look));
+    return legs;
+  }
+
+  async #failed(leg: string, error: unknown): Promise<void> {
+    const { mirror, logger } = this.#init;
+    const legs = await this.survey().catch(() => null);
+    const found = legs?.find(({ identity }) => identity === leg) ?? legs?.find(({ isPulled }) => isPulled);
+    if (found === undefined) return;
+    logger?.warn(
+      { uuid: logUuidOf(mirror), leg: found.name || found.deviceNumber },
+      `a leg does not take its copy of the log, and counts as failed: ${errorText(error)}`,
+    );
+    this.onFailed(found.deviceNumber);
+  }
+}
+
+export async function openLabelledStore(init: LabelledStoreInit): Promise<OpenedStore> {
+  const { anchor, legs } = init;
+  const held = (await mapperHoldersOf(anchor)).length > 0;
+  const key = `${anchor} ${init.mirror}`;
+  const mirror = OPEN.get(key) ?? new LabelledMirror(init);
+  const { copies } = mirror;
+  OPEN.set(key, mirror);
+  mirror.users++;
+  let isClosed = false;
+  const read = async (target: Uint8Array): Promise<void> => {
+    const { image, isSteady } = await copies.read();
+    if (image.byteLength !== target.byteLength)
+      throw new Error('the table has another length than the labels');
+    target.set(image);
+    // A read must not write, as another node may be the writer. So the log is made to.
+    if (!isSteady) outdateHeader(target);
+  };
+  const { compare: _compare, ...others } = legs;
+  return {
+    store: {
+      deviceNumber: anchor,
+      labelled: mirror,
+      readImage: (image, done) => void read(image).then(() => done(null), done),
+      writeRuns: (image, runs, count, done) =>
+        void copies.write(image, runs, count).then(() => done(null), done),
+      close: () => {
+        if (isClosed) return;
+        isClosed = true;
+        if (--mirror.users > 0) return;
+        OPEN.delete(key);
+        void copies.close();
+      },
+    },
+    legs: { ...others, survey: () => mirror.survey() },
+    kernelName: anchor,
+    held,
+    sizeBytes: Number.MAX_SAFE_INTEGER,
+    logicalBlockBytes: COPY_BLOCK_BYTES,
+    blockBytes: COPY_BLOCK_BYTES,
+  };
+}

@@ -1,0 +1,195 @@
+import { RegionBitmap } from '@dmlog/bitmap';
+import { type ImageRecord, readHeader, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
+import { BITMAP_OFFSET, IMAGE_MAGIC } from '@dmlog/log/internal';
+import { allEnded, CopiesError } from './errors.js';
+import type { Allocate, RawDisk } from './labelled-disk.js';
+import {
+  COPY_BLOCK_BYTES,
+  copyBytesOf,
+  IMAGE_AT,
+  type Layout,
+  regionCountOf,
+  writtenAtOf,
+} from './layout.js';
+
+/** Bytes and where they belong on a leg. */
+export interface Piece {
+  readonly bytes: Uint8Array;
+  readonly position: number;
+}
+
+/** What one write of the log changes. */
+export interface CopyChange {
+  readonly pieces: readonly Piece[];
+  /** Regions that are dirty for the first time. */
+  readonly fresh: readonly number[];
+}
+
+/**
+ * What a copy of the log holds: the image, and the regions that were ever dirty on it. A region is dirty before
+ * it is written, so the others hold no data (rule: dirty once is written).
+ */
+export class CopyContent {
+  readonly image: Uint8Array;
+  readonly #written: Uint8Array;
+  readonly #layout: Layout;
+  readonly #regionCount: number;
+
+  constructor(layout: Layout, allocate: Allocate) {
+    this.#layout = layout;
+    this.#regionCount = regionCountOf(layout);
+    this.image = allocate(copyBytesOf(layout));
+    this.#written = allocate(copyBytesOf(layout));
+  }
+
+  /** Rejects if the copy cannot be read, or is damaged. */
+  static async on(disk: RawDisk, layout: Layout, allocate: Allocate): Promise<CopyContent> {
+    const content = new CopyContent(layout, allocate);
+    await allEnded(content.pieces.map(({ bytes, position }) => disk.read(bytes, position)));
+    if (readHeader(content.image).magic !== IMAGE_MAGIC || readImageRecord(content.image) === null)
+      throw new CopiesError(`the copy of the log on ${disk.name} is damaged`);
+    return content;
+  }
+
+  get record(): ImageRecord {
+    return readImageRecord(this.image) as ImageRecord;
+  }
+
+  /** All of it. */
+  get pieces(): Piece[] {
+    const { byteLength } = this.image;
+    return [this.#writtenPiece(0, byteLength), this.#imagePiece(0, byteLength)];
+  }
+
+  get written(): RegionBitmap {
+    const bitmap = new RegionBitmap(this.#regionCount);
+    bitmap.load(this.#written.subarray(BITMAP_OFFSET));
+    return bitmap;
+  }
+
+  /** The image calls all regions dirty. They are all written from now on. */
+  noteAllWritten(): void {
+    this.#noteDirty(0, this.image.byteLength, null);
+  }
+
+  /**
+   * Takes in the other copies of the same epoch, and returns what makes all of them equal to this one.
+   *
+   * Copies differ only by a write that was never acknowledged. Where they do, the one that claims more wins. The
+   * log then writes what it needs again, and never relies on a mark that one copy lacks.
+   */
+  merge(others: readonly CopyContent[]): Piece[] {
+    const pieces: Piece[] = [];
+    for (let from = 0; from < this.image.byteLength; from += COPY_BLOCK_BYTES) {
+      const to = from + COPY_BLOCK_BYTES;
+      let [hasImage, hasWritten] = [true, true];
+      for (const other of others) {
+        if (from === 0 && !isSame(this.image, other.image, 0, BITMAP_OFFSET)) {
+          hasImage = false;
+          if (claimsOf(other.record) > claimsOf(this.record))
+            this.image.set(other.image.subarray(0, BITMAP_OFFSET));
+        }
+        hasImage = !orInto(this.image, other.image, Math.max(from, BITMAP_OFFSET), to) && hasImage;
+        hasWritten = !orInto(this.#written, other.#written, Math.max(from, BITMAP_OFFSET), to) && hasWritten;
+      }
+      if (this.#noteDirty(from, to, null) || !hasWritten) pieces.push(this.#writtenPiece(from, to));
+      if (!hasImage) pieces.push(this.#imagePiece(from, to));
+    }
+    return pieces;
+  }
+
+  /** Takes in `count` pairs of offset and length of the log's image. */
+  apply(image: Uint8Array, runs: readonly number[], count: number): CopyChange {
+    const pieces: Piece[] = [];
+    const fresh: number[] = [];
+    // A log that has lost its state makes all regions dirty. That is no first write of any of them.
+    const hasHeader = runs[0] === 0;
+    const isLost = isAllDirty(image, hasHeader ? BITMAP_OFFSET : COPY_BLOCK_BYTES);
+    for (let run = 0; run < count; run++) {
+      const from = runs[2 * run] as number;
+      const to = from + (runs[2 * run + 1] as number);
+      this.image.set(image.subarray(from, to), from);
+      pieces.push(this.#imagePiece(from, to));
+      if (this.#noteDirty(from, to, isLost ? null : fresh)) pieces.push(this.#writtenPiece(from, to));
+    }
+    return { pieces, fresh };
+  }
+
+  /** True if a region in these bytes of the image is dirty for the first time. */
+  #noteDirty(from: number, to: number, fresh: number[] | null): boolean {
+    const [clean, written] = [wordsOf(this.image), wordsOf(this.#written)];
+    const first = BITMAP_OFFSET / 4;
+    const end = Math.min(to / 4, first + Math.ceil(this.#regionCount / 32));
+    let isNews = false;
+    for (let word = Math.max(from / 4, first); word < end; word++) {
+      const left = this.#regionCount - (word - first) * 32;
+      const bits = ~((clean[word] as number) | (written[word] as number)) & (left < 32 ? 2 ** left - 1 : -1);
+      if (bits === 0) continue;
+      isNews = true;
+      (written[word] as number) |= bits;
+      for (let bit = 0; fresh !== null && bit < 32; bit++)
+        if ((bits >>> bit) & 1) fresh.push((word - first) * 32 + bit);
+    }
+    return isNews;
+  }
+
+  #imagePiece(from: number, to: number): Piece {
+    return { bytes: this.image.subarray(from, to), position: IMAGE_AT + from };
+  }
+
+  #writtenPiece(from: number, to: number): Piece {
+    return { bytes: this.#written.subarray(from, to), position: writtenAtOf(this.#layout) + from };
+  }
+}
+
+/**
+ * The log of a new mirror. `empty`: no region was written. `full`: all were, and the legs are equal. `unequal`: the
+ * first leg has to be copied to the others. `now`: seconds since 1970.
+ */
+export function firstContent(
+  layout: Layout,
+  legs: readonly { readonly identity: string; readonly name: string }[],
+  { state, now }: { readonly state: 'empty' | 'full' | 'unequal'; readonly now: number },
+  allocate: Allocate,
+): CopyContent {
+  const content = new CopyContent(layout, allocate);
+  const regionCount = regionCountOf(layout);
+  if (state !== 'empty') content.noteAllWritten();
+  const clean = new RegionBitmap(regionCount);
+  clean.fill(state !== 'unequal');
+  content.image.set(clean.bytes, BITMAP_OFFSET);
+  writeHeader(content.image, regionCount);
+  const devices = legs.map((leg, i) => {
+    const isNew = i > 0 && state === 'unequal';
+    const place = { deviceNumber: null, sequence: null, offsetSectors: layout.dataOffsetSectors };
+    return { ...leg, ...place, staleSince: isNew ? now : null, isNew };
+  });
+  writeImageRecord(content.image, {
+    ...{ targetSectors: layout.lengthSectors, regionSizeSectors: layout.regionSectors, regionCount },
+    ...{ madeByNosync: true, tracksLegs: true, devices, inTable: devices.length, boot: null },
+  });
+  return content;
+}
+
+const wordsOf = (bytes: Uint8Array): Int32Array =>
+  new Int32Array(bytes.buffer, bytes.byteOffset, bytes.byteLength / 4);
+
+const isAllDirty = (image: Uint8Array, from: number): boolean =>
+  wordsOf(image.subarray(from)).every((word) => word === 0);
+
+const isSame = (a: Uint8Array, b: Uint8Array, from: number, to: number): boolean =>
+  a.subarray(from, to).every((byte, i) => byte === b[from + i]);
+
+/** True if the two differed. */
+function orInto(target: Uint8Array, source: Uint8Array, from: number, to: number): boolean {
+  const [own, other] = [wordsOf(target), wordsOf(source)];
+  let differs = false;
+  for (let word = from / 4; word < to / 4; word++) {
+    differs ||= own[word] !== other[word];
+    (own[word] as number) |= other[word] as number;
+  }
+  return differs;
+}
+
+const claimsOf = ({ devices, tracksLegs }: ImageRecord): number =>
+  2 * devices.filter(({ staleSince }) => staleSince === null).length + (tracksLegs === true ? 1 : 0);

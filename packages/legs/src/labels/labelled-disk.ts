@@ -1,0 +1,70 @@
+import { errorOf } from './errors.js';
+import { encodeLabel, LABEL_BYTES, LABEL_SLOTS, type Label, type LabelReading, readLabel } from './label.js';
+
+/** A disk, or the file of a witness. Positions and lengths are whole pages. A transfer that is not whole rejects. */
+export interface RawDisk {
+  /** For people. */
+  readonly name: string;
+  read(target: Uint8Array, position: number): Promise<void>;
+  /** On stable media when it resolves. */
+  write(source: Uint8Array, position: number): Promise<void>;
+  /** Call it when no I/O is under way. Never rejects. */
+  close(): Promise<void>;
+}
+
+/** Gives zeroed memory that a {@link RawDisk} accepts. */
+export type Allocate = (bytes: number) => Uint8Array;
+
+/** Rejects if no slot can be read, or if one cannot and the other has no label. */
+export async function labelOn(disk: RawDisk, allocate: Allocate): Promise<LabelReading> {
+  const slots = LABEL_SLOTS.map(() => allocate(LABEL_BYTES));
+  const reads = await Promise.allSettled(LABEL_SLOTS.map((at, i) => disk.read(slots[i] as Uint8Array, at)));
+  const reading = readLabel(slots.map((slot, i) => (reads[i]?.status === 'fulfilled' ? slot : null)));
+  const error = errorOf(reads);
+  if (reading.kind === 'none' && error !== null) throw error;
+  return reading;
+}
+
+/** An open disk, with the label that it is known to have. */
+export class LabelledDisk {
+  readonly disk: RawDisk;
+  label: Label;
+  #slot: number;
+  readonly #allocate: Allocate;
+
+  /** `slot`: the one that has `label`. */
+  constructor(disk: RawDisk, { label, slot }: { label: Label; slot: number }, allocate: Allocate) {
+    this.disk = disk;
+    this.label = label;
+    this.#slot = slot;
+    this.#allocate = allocate;
+  }
+
+  /** Null, and the disk is closed, unless it has a label of this mirror. Never rejects. */
+  static async of(disk: RawDisk, mirror: string, allocate: Allocate): Promise<LabelledDisk | null> {
+    const reading = await labelOn(disk, allocate).catch(() => null);
+    if (reading?.kind === 'label' && reading.label.mirror === mirror)
+      return new LabelledDisk(disk, reading, allocate);
+    await disk.close();
+    return null;
+  }
+
+  /** Writes the other slot. What is this disk's own stays as it is. */
+  async write(next: Label): Promise<void> {
+    const { leg, hasOldData, sequence } = this.label;
+    const label = { ...next, leg, hasOldData, sequence: sequence + 1 };
+    const slot = 1 - this.#slot;
+    const bytes = this.#allocate(LABEL_BYTES);
+    encodeLabel(bytes, label);
+    await this.disk.write(bytes, LABEL_SLOTS[slot] as number);
+    this.label = label;
+    this.#slot = slot;
+  }
+}
+
+/** Gives a disk its first label, in both slots. */
+export async function writeFirstLabel(disk: RawDisk, label: Label, allocate: Allocate): Promise<void> {
+  const labelled = new LabelledDisk(disk, { label, slot: 1 }, allocate);
+  await labelled.write(label);
+  await labelled.write(label);
+}

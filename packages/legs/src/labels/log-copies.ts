@@ -1,0 +1,399 @@
+import type { RegionBitmap } from '@dmlog/bitmap';
+import type { ImageRecord } from '@dmlog/log';
+import { CopyContent, type Piece } from './copy-content.js';
+import { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './epochs.js';
+import { allEnded, CopiesError } from './errors.js';
+import { type Label, LISTED_LEGS_MAX } from './label.js';
+import { type Allocate, LabelledDisk, type RawDisk, writeFirstLabel } from './labelled-disk.js';
+
+const SECTOR_BYTES = 512;
+/** Regions that are zeroed at once on one leg. */
+const ZEROED_AT_ONCE = 8;
+
+/** The machine on which the copies are used. What it opens, {@link LogCopies} closes. */
+export interface CopiesSite {
+  readonly mirror: string;
+  /** The id under which this machine is the witness of a mirror that is not clustered. */
+  readonly machine: string;
+  /** The disks to begin with. */
+  openLegs(): Promise<RawDisk[]>;
+  /** The leg or the witness device with this id. Null: it is not there. Never rejects. */
+  open(id: string): Promise<RawDisk | null>;
+  /** This machine's file; an empty one if there was none. Null: it cannot be had. Never rejects. */
+  openFile(): Promise<RawDisk | null>;
+  readonly allocate: Allocate;
+  /** Random, and hexadecimal. */
+  newTag(): string;
+  /** The record wants this leg, and its copy is out. */
+  onFailed?(leg: string, error: unknown): void;
+}
+
+export interface EpochChange {
+  readonly owner?: Label['owner'];
+  /** Legs leave even if the witness cannot be told. */
+  readonly isForced?: boolean;
+}
+
+export interface ReadLog {
+  /** The newest. */
+  readonly label: Label;
+  /** Valid until the next call. */
+  readonly image: Uint8Array;
+  readonly record: ImageRecord;
+  /** False: the next write has to make the copies equal, or to begin an epoch. */
+  readonly isSteady: boolean;
+}
+
+interface Session {
+  /** The newest. */
+  label: Label;
+  readonly content: CopyContent;
+  /** The disks that hold {@link content}, once they have the repairs. */
+  copies: LabelledDisk[];
+  repairs: readonly Piece[];
+  /** The legs that the record has in the table. */
+  wanted: readonly string[];
+  /** Legs that are not tried again while the record wants them. */
+  readonly failed: Map<string, unknown>;
+}
+
+/**
+ * The log of a labelled mirror: one image, with a copy on each leg that its record has in the table.
+ *
+ * A write ends when every member of a settled epoch has it. So each member alone has a log that can be believed
+ * (rule: a copy leaves by an epoch). Calls take turns.
+ */
+export class LogCopies {
+  readonly #site: CopiesSite;
+  #session: Session | null = null;
+  /** Outlives a session: no later one may go back behind it. */
+  #known: Label | null = null;
+  #hasBegunEpoch = false;
+  #last: Promise<unknown> = Promise.resolve();
+  #zeros: Uint8Array | null = null;
+
+  constructor(site: CopiesSite) {
+    this.#site = site;
+  }
+
+  /** As of the last read or write. Null: that has failed. */
+  get written(): RegionBitmap | null {
+    return this.#session?.content.written ?? null;
+  }
+
+  /** Reads the disks anew, and writes nothing. */
+  read(): Promise<ReadLog> {
+    return this.#inTurn(true, async (session) => {
+      const { label, content, repairs } = session;
+      const isSteady = repairs.length === 0 && !this.#needsEpoch(session);
+      return { label, image: content.image, record: content.record, isSteady };
+    });
+  }
+
+  /** Writes `count` pairs of offset and length of the image, in whole blocks. */
+  write(image: Uint8Array, runs: readonly number[], count: number): Promise<void> {
+    return this.#inTurn(false, async (session) => {
+      await this.#repair(session);
+      const { pieces, fresh } = session.content.apply(image, runs, count);
+      if (runs[0] === 0) await this.#follow(session);
+      await this.#onEach(session, session.copies, (copy) =>
+        allEnded([writeAll(copy.disk, pieces), this.#zero(copy, fresh)]),
+      );
+      if (this.#needsEpoch(session)) await this.#change(session, {});
+    });
+  }
+
+  /** No command starts a clustered mirror for all nodes, so its writer begins the epoch of a start. */
+  #needsEpoch(session: Session): boolean {
+    return (session.label.isClustered && !this.#hasBegunEpoch) || !hasItsMembers(session);
+  }
+
+  /** Begins an epoch. Clones from before it are old copies afterwards. */
+  beginEpoch(change: EpochChange): Promise<Label> {
+    return this.#inTurn(false, async (session) => {
+      await this.#repair(session);
+      await this.#change(session, change);
+      return session.label;
+    });
+  }
+
+  /** Closes the disks, after the calls before it. Never rejects. */
+  close(): Promise<void> {
+    const closed = this.#last.then(() => this.#end());
+    this.#last = closed;
+    return closed;
+  }
+
+  #inTurn<Result>(isAnew: boolean, work: (session: Session) => Promise<Result>): Promise<Result> {
+    const result = this.#last.then(async () => {
+      if (isAnew) await this.#end();
+      this.#session ??= await this.#load();
+      return work(this.#session);
+    });
+    // After a failure nothing is known of the disks.
+    this.#last = result.catch(() => this.#end());
+    return result;
+  }
+
+  async #end(): Promise<void> {
+    const copies = this.#session?.copies ?? [];
+    this.#session = null;
+    await closeAll(copies);
+  }
+
+  async #load(): Promise<Session> {
+    const disks = await this.#openLegs();
+    try {
+      const { newest, usable } = sortLabels(disks);
+      if (newest === null)
+        throw new CopiesError(
+          usable.length === 0 ? 'no leg has a label that can be read' : 'the legs have gone on apart',
+        );
+      const { label } = newest;
+      await this.#requireCurrent(label, usable.map(idOf));
+      const current = usable.filter((disk) => disk.label.tags[0] === label.tags[0]);
+      const reads = await Promise.allSettled(
+        current.map(({ disk }) => CopyContent.on(disk, label, this.#site.allocate)),
+      );
+      const [content, ...others] = reads.flatMap((read) => (read.status === 'fulfilled' ? read.value : []));
+      if (content === undefined) throw (reads[0] as PromiseRejectedResult).reason;
+      const copies = current.filter((_, i) => reads[i]?.status === 'fulfilled');
+      await closeAll(disks.filter((disk) => !copies.includes(disk)));
+      const repairs = content.merge(others);
+      this.#known = label;
+      return { label, content, copies, repairs, wanted: wantedOf(content.record), failed: new Map() };
+    } catch (error) {
+      await closeAll(disks);
+      throw error;
+    }
+  }
+
+  /** Another node may have made a leg a member that this node's table lacks. */
+  async #openLegs(): Promise<LabelledDisk[]> {
+    const opened = await Promise.all((await this.#site.openLegs()).map((disk) => this.#labelled(disk)));
+    const disks = opened.filter((disk) => disk !== null);
+    const tried = disks.map(idOf);
+    while (tried.length < LISTED_LEGS_MAX) {
+      const label = sortLabels(disks).newest?.label;
+      const [id] = label?.isClustered === true ? absentOf(label, tried) : [];
+      if (id === undefined) break;
+      tried.push(id);
+      const found = await this.#labelled(await this.#site.open(id));
+      if (found !== null) disks.push(found);
+    }
+    return disks;
+  }
+
+  async #labelled(disk: RawDisk | null): Promise<LabelledDisk | null> {
+    return disk && LabelledDisk.of(disk, this.#site.mirror, this.#site.allocate);
+  }
+
+  async #requireCurrent(label: Label, present: readonly string[]): Promise<void> {
+    const isBehind = this.#known !== null && !covers(label, this.#known);
+    const asks = !isBehind && this.#isInUse && absentOf(label, present).length > 0;
+    if (isBehind || (asks && doubtOf(label, present, await this.witnessOf(label)) === 'overtaken'))
+      throw new CopiesError('the legs that can be read have an outdated copy of the log');
+  }
+
+  /** A command that starts a mirror has asked the witness itself, and may overrule it. */
+  get #isInUse(): boolean {
+    return this.#site.onFailed !== undefined;
+  }
+
+  /** The label that the witness of `label` has. Null: there is none, or it cannot be read. */
+  async witnessOf(label: Label): Promise<Label | null> {
+    const witness = await this.#labelled(await this.#openWitness(label, label.witness));
+    await witness?.disk.close();
+    return witness?.label ?? null;
+  }
+
+  async #openWitness({ witnessDevice }: Label, id: string | null): Promise<RawDisk | null> {
+    if (id === null) return null;
+    if (id === witnessDevice) return this.#site.open(id);
+    return id === this.#site.machine ? this.#site.openFile() : null;
+  }
+
+  /** Before any other write: a clear must not overtake the bit that says that its region was written. */
+  async #repair(session: Session): Promise<void> {
+    const { repairs } = session;
+    if (repairs.length === 0) return;
+    await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, repairs));
+    session.repairs = [];
+  }
+
+  /** The record may have changed. A leg that it does not want is not written any more. */
+  async #follow(session: Session): Promise<void> {
+    const wanted = wantedOf(session.content.record);
+    session.wanted = wanted;
+    for (const id of session.failed.keys()) if (!wanted.includes(id)) session.failed.delete(id);
+    await this.#letGo(session, (copy) => !wanted.includes(idOf(copy)));
+  }
+
+  async #letGo(session: Session, isOut: (copy: LabelledDisk) => boolean): Promise<void> {
+    const out = session.copies.filter(isOut);
+    session.copies = session.copies.filter((copy) => !out.includes(copy));
+    await closeAll(out);
+  }
+
+  /** Works on these copies side by side. False if one has failed: it is out then. */
+  async #onEach(
+    session: Session,
+    copies: readonly LabelledDisk[],
+    work: (copy: LabelledDisk) => Promise<void>,
+  ): Promise<boolean> {
+    let hasFailed = false;
+    const attempt = (copy: LabelledDisk): Promise<void> =>
+      work(copy).catch((error: unknown) => {
+        hasFailed = true;
+        session.failed.set(idOf(copy), error);
+      });
+    await Promise.all(copies.map(attempt));
+    if (hasFailed) await this.#letGo(session, (copy) => session.failed.has(idOf(copy)));
+    return !hasFailed;
+  }
+
+  /**
+   * A first write fills only a part of its region, and the legs must be equal in the rest. No kernel writes the
+   * region before this has ended. A node of a cluster could be late with it, so clustered legs are never zeroed.
+   */
+  async #zero({ disk, label }: LabelledDisk, regions: readonly number[]): Promise<void> {
+    if (regions.length === 0 || !label.hasOldData || label.isClustered) return;
+    const { dataOffsetSectors, lengthSectors, regionSectors } = label;
+    this.#zeros ??= this.#site.allocate(regionSectors * SECTOR_BYTES);
+    const zeros = this.#zeros;
+    const pieces = regions.map((region) => ({
+      bytes: zeros.subarray(0, (lengthSectors - region * regionSectors) * SECTOR_BYTES),
+      position: (dataOffsetSectors + region * regionSectors) * SECTOR_BYTES,
+    }));
+    for (let at = 0; at < pieces.length; at += ZEROED_AT_ONCE)
+      await writeAll(disk, pieces.slice(at, at + ZEROED_AT_ONCE));
+  }
+
+  /** Makes the copies that work the members of a settled epoch. Each round that fails has one copy less. */
+  async #change(session: Session, change: EpochChange): Promise<void> {
+    await this.#follow(session);
+    if (session.copies.length === 0) session.failed.clear();
+    const joiners = await this.#join(session);
+    for (let isSettled = false; !isSettled; ) {
+      if (session.copies.length === 0) throw noCopy(session);
+      isSettled = await this.#beginAndSettle(session, joiners, change);
+    }
+    this.#hasBegunEpoch = true;
+    for (const [leg, error] of session.failed) this.#site.onFailed?.(leg, error);
+  }
+
+  /** Gives the whole log to the wanted legs that have no copy. */
+  async #join(session: Session): Promise<LabelledDisk[]> {
+    const { wanted, failed, label, content } = session;
+    const joiners: LabelledDisk[] = [];
+    for (const id of wanted) {
+      if (failed.has(id) || session.copies.some((copy) => idOf(copy) === id)) continue;
+      const found = await this.#labelled(await this.#site.open(id));
+      const why = found?.label.leg === id ? whyNotBehind(label, found.label) : 'its label cannot be read';
+      if (found !== null && why === null) joiners.push(found);
+      else {
+        failed.set(id, new CopiesError(why ?? ''));
+        await found?.disk.close();
+      }
+    }
+    session.copies = [...session.copies, ...joiners];
+    await this.#onEach(session, joiners, ({ disk }) => writeAll(disk, content.pieces));
+    return joiners;
+  }
+
+  async #beginAndSettle(
+    session: Session,
+    joiners: readonly LabelledDisk[],
+    change: EpochChange,
+  ): Promise<boolean> {
+    const { owner = session.label.owner, isForced = false } = change;
+    const members = session.copies.map(idOf);
+    const leaves = absentOf(session.label, members).length > 0;
+    const begin = async (witness: string | null): Promise<boolean> => {
+      const label = { ...nextEpoch(session.label, members, witness, this.#site.newTag()), owner };
+      session.label = label;
+      // A joiner must not know of an epoch that the others could go on without.
+      for (const isJoiner of [false, true]) {
+        const copies = session.copies.filter((copy) => joiners.includes(copy) === isJoiner);
+        if (!(await this.#onEach(session, copies, (copy) => copy.write(label)))) return false;
+      }
+      return true;
+    };
+    // A leg that leaves believes the witness that it has heard of last. After an unsettled change that may be any.
+    const { witness: known, witnessSince, settled } = session.label;
+    const witnesses = leaves ? [known] : this.#witnessesFor(session.label);
+    const earlier = leaves && witnessSince > settled ? this.#witnessesFor(session.label) : [];
+    for (const witness of [...witnesses, null]) {
+      if (!(await begin(witness))) return false;
+      if (witness === null || (await this.#tell(witness, session.label))) break;
+      if (leaves && !isForced) throw untold(session.label);
+    }
+    for (const witness of earlier)
+      if (!(await this.#tell(witness, session.label)) && !isForced)
+        throw untold({ ...session.label, witness });
+    const label = settle(session.label);
+    session.label = label;
+    if (!(await this.#onEach(session, session.copies, (copy) => copy.write(label)))) return false;
+    this.#known = label;
+    return true;
+  }
+
+  /** The best first. */
+  #witnessesFor({ witnessDevice, isClustered }: Label): string[] {
+    return [witnessDevice ?? [], isClustered ? [] : this.#site.machine].flat();
+  }
+
+  /** Whether the witness has the label now. */
+  async #tell(id: string, label: Label): Promise<boolean> {
+    const { allocate } = this.#site;
+    const witness = await this.#labelled(await this.#openWitness(label, id));
+    // A device without the label is not the witness. A file without it is new.
+    const disk = witness?.disk ?? (id === label.witnessDevice ? null : await this.#openWitness(label, id));
+    if (disk === null) return false;
+    const write = async (): Promise<boolean> => {
+      if (witness === null) await writeFirstLabel(disk, { ...label, leg: id }, allocate);
+      // Both slots: a damaged one must not bring an earlier epoch back.
+      else for (let slot = 0; slot < 2; slot++) await witness.write(label);
+      return true;
+    };
+    return write()
+      .catch(() => false)
+      .finally(() => disk.close());
+  }
+}
+
+const idOf = ({ label }: LabelledDisk): string => label.leg;
+
+const wantedOf = ({ legs, inTable }: ImageRecord): string[] =>
+  legs.slice(0, inTable).filter((id) => id !== null);
+
+const writeAll = (disk: RawDisk, pieces: readonly Piece[]): Promise<void> =>
+  allEnded(pieces.map(({ bytes, position }) => disk.write(bytes, position)));
+
+const closeAll = (copies: readonly LabelledDisk[]): Promise<unknown> =>
+  Promise.all(copies.map(({ disk }) => disk.close()));
+
+/** The copies are the members of a settled epoch, and no wanted leg is left to try. */
+function hasItsMembers({ label, copies, wanted, failed }: Session): boolean {
+  const ids = copies.map(idOf);
+  return (
+    copies.length > 0 &&
+    copies.every((copy) => copy.label.settled === label.epoch) &&
+    absentOf(label, ids).length === 0 &&
+    wanted.every((id) => ids.includes(id) || failed.has(id))
+  );
+}
+
+function noCopy({ failed }: Session): CopiesError {
+  const [cause] = failed.values();
+  return new CopiesError(`no leg takes a copy of the log: ${(cause as Error | undefined)?.message}`, {
+    cause,
+  });
+}
+
+function untold({ witness, witnessDevice }: Label): CopiesError {
+  const what = witness === witnessDevice ? 'the witness device' : 'the file of the witness';
+  return new CopiesError(
+    `a leg has to leave, and ${what} cannot be written: it would go on vouching for that leg`,
+  );
+}

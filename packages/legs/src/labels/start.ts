@@ -1,0 +1,62 @@
+/** Whether a labelled mirror may begin with the legs that are there (rule: a lone leg needs a witness). Pure. */
+
+import type { ImageRecord } from '@dmlog/log';
+import { absentOf, doubtOf } from './epochs.js';
+import type { Label } from './label.js';
+
+export interface StartFacts {
+  /** The newest label, and the record in its copies of the log. */
+  readonly label: Label;
+  readonly record: ImageRecord;
+  /** The legs that are there, and that `label` covers. */
+  readonly present: readonly string[];
+  /** What the witness has. Null: there is none, or it cannot be read. */
+  readonly witness: Label | null;
+  /** Other nodes have the mirror up. Their group decides on the legs. */
+  readonly isServed: boolean;
+}
+
+export type LabelledStart =
+  | {
+      readonly kind: 'start';
+      /** In the order of the table. */
+      readonly legs: readonly string[];
+      /** No leg has all data, so the first is copied to the others. */
+      readonly copiesAll: boolean;
+      /** Only the operator's word lets the mirror begin. */
+      readonly isOverruled: boolean;
+    }
+  | { readonly kind: 'owned'; readonly owner: string }
+  /** `absent` may have data that the legs lack, or are known to. */
+  | { readonly kind: 'unproven' | 'stale'; readonly absent: readonly string[] };
+
+/** @param options.machine this machine. Null: it may take the mirror from any other. */
+export function planLabelledStart(
+  { label, record, present, witness, isServed }: StartFacts,
+  { isForced, machine }: { readonly isForced: boolean; readonly machine: string | null },
+): LabelledStart {
+  const { owner, isClustered } = label;
+  if (!isForced && machine !== null && owner !== null && owner.id !== machine)
+    return { kind: 'owned', owner: owner.name };
+  const doubt = isServed ? null : doubtOf(label, present, witness);
+  if (!isForced && doubt !== null)
+    return { kind: doubt === 'unproven' ? doubt : 'stale', absent: absentOf(label, present) };
+  // In a cluster a missing leg comes back on all nodes at once.
+  const candidates = record.devices.slice(0, isClustered ? record.inTable : undefined);
+  const there = candidates.filter(({ identity }) => present.includes(identity ?? ''));
+  const complete = there.find(({ staleSince }) => staleSince === null);
+  const first =
+    complete ?? (isForced ? (there.find(({ identity }) => identity === label.leg) ?? there[0]) : undefined);
+  if (first === undefined) {
+    const absent = record.devices.flatMap(({ identity, staleSince }) =>
+      staleSince === null ? (identity ?? []) : [],
+    );
+    return { kind: 'stale', absent };
+  }
+  return {
+    kind: 'start',
+    legs: [first, ...there.filter((leg) => leg !== first)].map(({ identity }) => identity as string),
+    copiesAll: complete === undefined,
+    isOverruled: doubt !== null || complete === undefined,
+  };
+}

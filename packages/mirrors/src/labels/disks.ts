@@ -1,0 +1,99 @@
+/** The disks and the file that hold labels, on this machine. */
+
+import { createHash, randomBytes } from 'node:crypto';
+import { constants } from 'node:fs';
+import { type FileHandle, mkdir, open } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { dirname } from 'node:path';
+import { textIn } from '@dmlog/base';
+import { alignedBuffer } from '@dmlog/block-device';
+import { openDirectDisk } from '@dmlog/block-device/internal';
+import {
+  type CopiesSite,
+  ID_BYTES,
+  type Label,
+  type LabelReading,
+  labelOn,
+  type RawDisk,
+  TAG_BYTES,
+} from '@dmlog/legs/internal';
+
+/** On the root file system: mirrors start before others are mounted. */
+export const WITNESS_DIRECTORY = '/etc/dmlog/witness';
+
+/** Holds both slots of a label. */
+const WITNESS_FILE_BYTES = 65_536;
+
+export const newId = (): string => randomBytes(ID_BYTES).toString('hex');
+export const newTag = (): string => randomBytes(TAG_BYTES).toString('hex');
+
+/** This machine as labels name it. The id is a digest: machine-id(5) is not to be shown. */
+export function thisOwner(): NonNullable<Label['owner']> {
+  const text = textIn('/etc/machine-id');
+  const digest = createHash('sha256').update(`dmlog ${text || hostname()}`);
+  return { id: digest.digest('hex').slice(0, 2 * ID_BYTES), name: hostname() };
+}
+
+/** Rejects if the device cannot be read. */
+export async function readLabelOf(deviceNumber: string): Promise<LabelReading> {
+  const disk = await openDirectDisk(deviceNumber, false);
+  return labelOn(disk, alignedBuffer).finally(() => disk.close());
+}
+
+export const witnessFileOf = (mirror: string): string => `${WITNESS_DIRECTORY}/${mirror}`;
+
+/** It is written in place, so a full file system does not keep a leg from being dropped. */
+async function openWitnessFile(mirror: string): Promise<RawDisk> {
+  const path = witnessFileOf(mirror);
+  const file = await open(path, constants.O_RDWR).catch(() => makeOrRead(path));
+  const whole = (count: number, bytes: Uint8Array): void => {
+    if (count !== bytes.byteLength) throw new Error(`${path} took ${count} of ${bytes.byteLength} bytes`);
+  };
+  return {
+    name: path,
+    read: async (target, at) => whole((await file.read(target, 0, target.byteLength, at)).bytesRead, target),
+    write: async (source, at) => {
+      whole((await file.write(source, 0, source.byteLength, at)).bytesWritten, source);
+      await file.datasync();
+    },
+    close: () => file.close().catch(() => undefined),
+  };
+}
+
+async function makeOrRead(path: string): Promise<FileHandle> {
+  try {
+    await mkdir(WITNESS_DIRECTORY, { recursive: true });
+    const made = await open(path, 'wx', 0o600);
+    await made.writeFile(new Uint8Array(WITNESS_FILE_BYTES)).finally(() => made.close());
+    for (const changed of [path, WITNESS_DIRECTORY, dirname(WITNESS_DIRECTORY)]) {
+      const handle = await open(changed, 'r');
+      await handle.sync().finally(() => handle.close());
+    }
+    return await open(path, constants.O_RDWR);
+  } catch {
+    return open(path, 'r');
+  }
+}
+
+export interface SiteDevices {
+  /** `major:minor` of the disks to begin with. */
+  readonly legs: () => Promise<readonly string[]>;
+  /** `major:minor` of the leg or witness with this id. */
+  readonly find: (id: string) => Promise<string | null>;
+  /** udev looks at a disk anew when a writer closes it. */
+  readonly isWritable: boolean;
+}
+
+export function copiesSite(mirror: string, { legs, find, isWritable }: SiteDevices): CopiesSite {
+  const openOrNull = async (deviceNumber: string | null): Promise<RawDisk | null> =>
+    deviceNumber === null ? null : openDirectDisk(deviceNumber, isWritable).catch(() => null);
+  return {
+    mirror,
+    machine: thisOwner().id,
+    openLegs: async () => (await Promise.all((await legs()).map(openOrNull))).filter((disk) => disk !== null),
+    open: async (id) => openOrNull(await find(id).catch(() => null)),
+    openFile: () => openWitnessFile(mirror).catch(() => null),
+    allocate: alignedBuffer,
+    newTag,
+  };
+}

@@ -1,0 +1,96 @@
+/** Puts labels on disks, and takes them away. */
+
+import { SECTOR_BYTES } from '@dmlog/base';
+import { alignedBuffer } from '@dmlog/block-device';
+import { openDirectDisk } from '@dmlog/block-device/internal';
+import {
+  COPY_BLOCK_BYTES,
+  type CopyContent,
+  encodeProtection,
+  isWitness,
+  type Label,
+  type RawDisk,
+  writeFirstLabel,
+} from '@dmlog/legs/internal';
+import type { TypedDevice } from '../devices/block-device.js';
+
+const MIB = 1 << 20;
+export const WITNESS_BYTES_MIN = MIB;
+/** blkid looks no further into a device. */
+const PROBED_BYTES = 5 * MIB;
+const SAMPLES = 64;
+const SAMPLE_BYTES = 65_536;
+
+type Disk = Pick<TypedDevice, 'number' | 'sizeBytes' | 'sectorBytes'>;
+type Span = readonly [from: number, to: number];
+
+async function withDisk<Result>(
+  deviceNumber: string,
+  use: (disk: RawDisk) => Promise<Result>,
+): Promise<Result> {
+  const disk = await openDirectDisk(deviceNumber, true);
+  return use(disk).finally(() => disk.close());
+}
+
+/**
+ * Zeroes the places where the disk, or the mirror on it, could show a signature. Returns whether the disk holds
+ * anything else, as far as samples tell.
+ */
+export function wipeDisk({ number, sizeBytes }: Disk, label: Label): Promise<boolean> {
+  const start = label.dataOffsetSectors * SECTOR_BYTES;
+  const end = start + label.lengthSectors * SECTOR_BYTES;
+  const spans: Span[] = [[Math.max(0, wholeBlocks(sizeBytes) - MIB), sizeBytes]];
+  if (isWitness(label)) spans.push([0, Math.min(PROBED_BYTES, sizeBytes)]);
+  else spans.push([0, Math.min(start + PROBED_BYTES, end)], [Math.max(start, end - MIB), end]);
+  return withDisk(number, async (disk) => {
+    const [buffer, zeros] = [alignedBuffer(MIB), alignedBuffer(MIB)];
+    const isZeros = (from: number, length: number): Promise<boolean> =>
+      disk.read(buffer.subarray(0, length), from).then(
+        () => Buffer.compare(buffer.subarray(0, length), zeros.subarray(0, length)) === 0,
+        () => false,
+      );
+    let hasData = false;
+    for (const [from, to] of spans)
+      for (let at = from; at < to; at += MIB) {
+        const length = Math.min(MIB, to - at);
+        if (await isZeros(at, length)) continue;
+        hasData = true;
+        await disk.write(zeros.subarray(0, length), at);
+      }
+    for (let i = 0; i < SAMPLES && !hasData; i++)
+      hasData = !(await isZeros(wholeBlocks(((sizeBytes - SAMPLE_BYTES) / SAMPLES) * i), SAMPLE_BYTES));
+    return hasData;
+  });
+}
+
+const wholeBlocks = (bytes: number): number => Math.floor(bytes / COPY_BLOCK_BYTES) * COPY_BLOCK_BYTES;
+
+/** Labels a disk that was wiped. `content`: its first copy of the log, if it is to be a member at once. */
+export function labelDisk(
+  { number, sizeBytes, sectorBytes = SECTOR_BYTES }: Disk,
+  label: Label,
+  content: CopyContent | null,
+): Promise<void> {
+  return withDisk(number, async (disk) => {
+    for (const { bytes, position } of content?.pieces ?? []) await disk.write(bytes, position);
+    const head = alignedBuffer(COPY_BLOCK_BYTES);
+    encodeProtection(head, Math.floor(sizeBytes / sectorBytes));
+    await disk.write(head, 0);
+    await writeFirstLabel(disk, { ...label, sequence: 0 }, alignedBuffer);
+  });
+}
+
+/** The label of a leg that is to be added to the mirror of `label`. */
+export const newLegLabel = (label: Label, leg: string, hasOldData: boolean): Label => ({
+  ...label,
+  ...{ leg, hasOldData, epoch: 0, settled: 0, tags: [], legs: [] },
+  ...{ witness: null, witnessSince: 0, owner: null },
+});
+
+/** Takes label and partition table away. The data stays. */
+export const unlabelDisk = (deviceNumber: string): Promise<void> =>
+  withDisk(deviceNumber, (disk) => disk.write(alignedBuffer(MIB), 0));
+
+/** Gives a leg another label, in both slots. */
+export const relabelDisk = (deviceNumber: string, label: Label): Promise<void> =>
+  withDisk(deviceNumber, (disk) => writeFirstLabel(disk, { ...label, sequence: 0 }, alignedBuffer));

@@ -1,0 +1,105 @@
+import { forEachLimited } from '@dmlog/base';
+import { holdersOf } from '@dmlog/block-device';
+import { findLeg, type NamedLeg } from '@dmlog/block-device/internal';
+import type { Label } from '@dmlog/legs/internal';
+import { liesOnMirror, type TableOf, topDevices, tryLabelOf } from './scan.js';
+
+/** A device that could not be read is tried again after this time. */
+const RETRY_MS = 10_000;
+
+interface Sighting {
+  readonly sequence: number | null;
+  readonly label: Label;
+  /** The mirror has used this very device. */
+  readonly wasInTable: boolean;
+}
+
+/**
+ * Tells a daemon which disks are the legs of one labelled mirror. It remembers labels, as a dead disk cannot be
+ * asked. It reads any other disk once for each leg that is sought.
+ */
+export class LegFinder {
+  readonly #mirror: string;
+  readonly #tableOf: TableOf;
+  readonly #onTwins: (names: readonly string[]) => void;
+  /** By device number. */
+  readonly #seen = new Map<string, Sighting>();
+  /** By the id that is sought: devices that are not it, and until when that holds. */
+  readonly #ruledOut = new Map<string, Map<string, number>>();
+  #twins = '';
+
+  constructor(mirror: string, tableOf: TableOf, onTwins: (names: readonly string[]) => void) {
+    this.#mirror = mirror;
+    this.#tableOf = tableOf;
+    this.#onTwins = onTwins;
+  }
+
+  /** The device with its leg's id as its identity. Rejects if it is gone, or not known to be a leg. */
+  async look(deviceNumber: string): Promise<NamedLeg> {
+    const device = await findLeg(deviceNumber);
+    if (device.isStandIn) return device;
+    // Nobody gives another label to a disk that is in a table.
+    const isInTable = (await holdersOf(deviceNumber)).length > 0;
+    const known = (): Sighting | null => {
+      const seen = this.#seen.get(deviceNumber);
+      return seen?.sequence === device.sequence ? seen : null;
+    };
+    if (!isInTable || known() === null) await this.read(deviceNumber);
+    const seen = known();
+    if (seen === null) throw new Error(`${device.name} has no label of this mirror that can be read`);
+    if (isInTable) this.#seen.set(deviceNumber, { ...seen, wasInTable: true });
+    return { ...device, identity: seen.label.leg };
+  }
+
+  /** The label as the disk has it now. Null: it cannot be read. `other`: it is no disk of this mirror. */
+  async read(deviceNumber: string): Promise<Label | 'other' | null> {
+    const device = await findLeg(deviceNumber).catch(() => null);
+    const reading = device === null || device.isStandIn ? null : await tryLabelOf(deviceNumber);
+    if (device === null || reading === null) return null;
+    const before = this.#seen.get(deviceNumber);
+    this.#seen.delete(deviceNumber);
+    if (reading.kind !== 'label' || reading.label.mirror !== this.#mirror) return 'other';
+    const { sequence } = device;
+    const wasInTable = before?.wasInTable === true && before.sequence === sequence;
+    this.#seen.set(deviceNumber, { sequence, label: reading.label, wasInTable });
+    return reading.label;
+  }
+
+  /** The label that the leg had when it was last read. */
+  labelOf(id: string): Label | null {
+    return [...this.#seen.values()].find(({ label }) => label.leg === id)?.label ?? null;
+  }
+
+  /**
+   * The number of the one device that has this label, or null.
+   *
+   * @param hint where it was last.
+   */
+  async find(id: string, hint: string | null = null): Promise<string | null> {
+    const hasIt = (found: Label | 'other' | null): boolean => typeof found === 'object' && found?.leg === id;
+    const tried = new Set<string>();
+    for (const [deviceNumber, { label, sequence, wasInTable }] of [...this.#seen]) {
+      if (label.leg !== id || !wasInTable) continue;
+      if ((await findLeg(deviceNumber).catch(() => null))?.sequence !== sequence) continue;
+      if (hasIt(await this.read(deviceNumber))) return deviceNumber;
+      tried.add(deviceNumber);
+    }
+    const before = this.#ruledOut.get(id);
+    const ruledOut = new Map<string, number>();
+    const bearers: { deviceNumber: string; name: string }[] = [];
+    await forEachLimited(await topDevices(), async ({ deviceNumber, sequence, name }) => {
+      const key = `${deviceNumber} ${sequence}`;
+      const untilMs = deviceNumber === hint ? 0 : (before?.get(key) ?? 0);
+      if (tried.has(deviceNumber) || performance.now() < untilMs) return void ruledOut.set(key, untilMs);
+      const found = (await liesOnMirror(deviceNumber, this.#tableOf)) ? null : await this.read(deviceNumber);
+      if (hasIt(found)) bearers.push({ deviceNumber, name });
+      // Without a sequence number another disk may get the same key.
+      else ruledOut.set(key, found === null || sequence === null ? performance.now() + RETRY_MS : Infinity);
+    });
+    this.#ruledOut.set(id, ruledOut);
+    const names = bearers.map(({ name }) => name).sort();
+    if (names.length > 1 && names.join() !== this.#twins) this.#onTwins(names);
+    if (names.length > 1) this.#twins = names.join();
+    return bearers.length === 1 ? (bearers[0]?.deviceNumber ?? null) : null;
+  }
+}

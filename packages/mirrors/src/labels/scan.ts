@@ -1,0 +1,72 @@
+/** Looks for labels on the block devices of this machine. */
+
+import { readdir, stat } from 'node:fs/promises';
+import { withTimeout } from '@dmlog/base';
+import { deviceNumberOf, holdersOf } from '@dmlog/block-device';
+import { findLeg, type NamedLeg, readAttribute, stackedDevicesOf } from '@dmlog/block-device/internal';
+import { type Dmsetup, parseLines } from '@dmlog/device-mapper';
+import { isInnerUuid, uuidsOf } from '@dmlog/device-mapper/internal';
+import type { LabelReading } from '@dmlog/legs/internal';
+import { readLabelOf } from './disks.js';
+
+const BLOCK_DEVICES = '/sys/dev/block';
+/** 1 MiB, the least that a witness has. */
+const SECTORS_MIN = 2048;
+/** A disk that has to spin up answers within this time. */
+const READ_MS_MAX = 15_000;
+/** Loop devices on files on loop devices, and so on. */
+const LAYERS_MAX = 4;
+
+/** The lines of the table of a device-mapper device, by `major:minor`. */
+export type TableOf = (deviceNumber: string) => Promise<readonly string[]>;
+
+export interface BlockDevice extends NamedLeg {
+  readonly deviceNumber: string;
+}
+
+/** The devices that nothing is built on. A path below a multipath device is none of them. */
+export async function topDevices(): Promise<BlockDevice[]> {
+  const found = await Promise.all(
+    (await readdir(BLOCK_DEVICES)).map(async (deviceNumber) => {
+      const attribute = (name: string) => readAttribute(`${BLOCK_DEVICES}/${deviceNumber}/${name}`);
+      if (Number(await attribute('size')) < SECTORS_MIN || (await attribute('dm/suspended')) === '1')
+        return [];
+      if (isInnerUuid((await attribute('dm/uuid')) ?? '') || (await attribute('hidden')) === '1') return [];
+      const device = await findLeg(deviceNumber).catch(() => null);
+      const holders = await holdersOf(deviceNumber).catch(() => []);
+      return device === null || device.isStandIn || holders.length > 0 ? [] : { ...device, deviceNumber };
+    }),
+  );
+  return found.flat().sort((a, b) => a.name.localeCompare(b.name));
+}
+
+/** Whether I/O of the device may wait for a daemon of dmlog. What cannot be told counts as yes. */
+export async function liesOnMirror(deviceNumber: string, tableOf: TableOf, layer = 0): Promise<boolean> {
+  try {
+    for (const below of await stackedDevicesOf(deviceNumber))
+      if (uuidsOf(await tableOf(below)).length > 0) return true;
+    const file =
+      (await readAttribute(`${BLOCK_DEVICES}/${deviceNumber}/loop/backing_file`)) ??
+      (await readAttribute(`${BLOCK_DEVICES}/${deviceNumber}/../loop/backing_file`));
+    const found = file === null ? null : await stat(file).catch(() => null);
+    if (found === null) return false;
+    const host = deviceNumberOf(found.isBlockDevice() ? found.rdev : found.dev);
+    // Major 0: a file system without a block device.
+    return !host.startsWith('0:') && (layer >= LAYERS_MAX || (await liesOnMirror(host, tableOf, layer + 1)));
+  } catch {
+    return true;
+  }
+}
+
+/** Null: the device fails, or does not answer in time. */
+export async function tryLabelOf(deviceNumber: string): Promise<LabelReading | null> {
+  const reading = readLabelOf(deviceNumber).catch(() => null);
+  return (await withTimeout(reading, READ_MS_MAX)) ?? null;
+}
+
+export const tablesBy =
+  (dmsetup: Dmsetup): TableOf =>
+  async (deviceNumber) => {
+    const [major = '', minor = ''] = deviceNumber.split(':');
+    return parseLines(await dmsetup(['table', '--major', major, '--minor', minor]));
+  };

@@ -1,0 +1,174 @@
+import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
+import { alignedBuffer } from '@dmlog/block-device';
+import type { Connection } from '@dmlog/control';
+import { answering } from '@dmlog/control/internal';
+import { logUuidOf } from '@dmlog/device-mapper/internal';
+import { firstContent, isLayout, type Label, type Layout, layoutFor } from '@dmlog/legs/internal';
+import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { requireLabelFit } from '../checks/labelled-disks.js';
+import { requireApart } from '../checks/mirror-checks.js';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { parseBytes } from '../common/sizes.js';
+import { declaredNames, fileOf, MIRRORS_DIRECTORY, writeDeclaration } from '../declarations/files.js';
+import { type Declaration, formatDeclaration } from '../declarations/schema.js';
+import { lookAtDevice, type TypedDevice } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { newId, newTag, readLabelOf } from '../labels/disks.js';
+import { labelDisk, unlabelDisk, WITNESS_BYTES_MIN, wipeDisk } from '../labels/format.js';
+import { linesOf } from '../tables/live-table.js';
+import { followDeclarations } from '../udev/hide.js';
+import { startLabelled } from './start-labelled.js';
+
+export interface LabelledFlags {
+  readonly clustered?: boolean;
+  readonly size?: string;
+  /** A small device that tells whether a lone leg has all data. */
+  readonly witness?: string;
+  /** Overwrite what is on the disks. */
+  readonly force?: boolean;
+}
+
+const refusal = (message: string): CommandFailure =>
+  new CommandFailure(ExitCode.USAGE, `${message}; nothing was made`);
+
+/** `create`: labels the disks, declares their mirror, and starts it. */
+export async function createLabelled(
+  name: string,
+  words: readonly string[],
+  flags: LabelledFlags,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
+  if ((await declaredNames(directory)).includes(name))
+    throw refusal(`${name} is declared already, in ${fileOf(directory, name)}: choose another name`);
+  if ((await linesOf(name, environment)) !== null)
+    throw refusal(`there is a device ${name} already (dmsetup ls)`);
+  const disks = await lookAtNewDisks(name, words, flags, environment);
+  const layout = layoutOf(disks.legs, flags.size);
+  await requireDaemon(await answering(connect, 0, environment.signal), flags.clustered === true);
+  const { label, copiesAll } = await labelNewDisks(name, disks, layout, {
+    isClustered: flags.clustered === true,
+  });
+  const declaration = declarationOf(name, label);
+  await writeDeclaration(directory, name, formatDeclaration(declaration));
+  await startLabelled(declaration, { wait: 0 }, connect, environment).catch((cause: Error) => {
+    const message = `${cause.message}. The disks are labelled, and ${name} is declared: dmlogctl up ${name} tries again`;
+    throw new CommandFailure(ExitCode.NOT_DONE, message, { cause });
+  });
+  await followDeclarations(environment);
+  const size = formatBytes(layout.lengthSectors * SECTOR_BYTES);
+  environment.out(`/dev/mapper/${name} is ready: ${size} on ${words.join(' and ')}\n`);
+  if (copiesAll)
+    environment.out('the disks held other data, so the first is copied to the others meanwhile\n');
+  if (label.isClustered) environment.out(`on each other node: dmlogctl import ${name}\n`);
+  return ExitCode.OK;
+}
+
+export const declarationOf = (name: string, { mirror, isClustered }: Label): Declaration => ({
+  name,
+  legs: [],
+  labelled: true,
+  uuid: logUuidOf(mirror),
+  ...(isClustered ? { clustered: true } : {}),
+  directReads: true,
+});
+
+/** @throws CommandFailure unless the daemon could serve the mirror. */
+export async function requireDaemon(connection: Connection, isClustered: boolean): Promise<void> {
+  if (isClustered) throw refusal('labelled mirrors cannot be clustered yet');
+  const { status } = await connection.status();
+  if (status.labelVersion === undefined)
+    throw refusal(`the daemon is of version ${status.version}, and knows no labelled mirrors: upgrade it`);
+  if (isClustered && status.tendsSharedLegs !== true)
+    throw refusal('a clustered mirror needs clusterd, with deadLegs and cluster.reload at their defaults');
+}
+
+export interface NewDisks {
+  readonly legs: readonly TypedDevice[];
+  readonly witness: TypedDevice | null;
+}
+
+/** @throws CommandFailure if they cannot be the disks of a new mirror. */
+export async function lookAtNewDisks(
+  name: string,
+  words: readonly string[],
+  flags: LabelledFlags,
+  environment: MirrorEnvironment,
+): Promise<NewDisks> {
+  if (words.length < 2 || words.length > RECORD_LEGS_MAX) throw refusal(`name 2 to ${RECORD_LEGS_MAX} disks`);
+  const look = environment.lookAtDevice ?? lookAtDevice;
+  const legs: TypedDevice[] = [];
+  for (const word of words) legs.push(await look(word));
+  const witness = flags.witness === undefined ? null : await look(flags.witness);
+  const all = witness === null ? legs : [...legs, witness];
+  requireApart({ legs: all, log: null }, [...legs.map((_, i) => `disk ${i + 1}`), 'the witness']);
+  for (const device of all) await requireLabelFit(device, { name, force: flags.force === true }, environment);
+  if (witness !== null && witness.sizeBytes < WITNESS_BYTES_MIN)
+    throw refusal(`${witness.word} has ${witness.sizeBytes} bytes, and a witness needs 1 MiB`);
+  return { legs, witness };
+}
+
+/** @throws CommandFailure if the disks are too small. */
+export function layoutOf(legs: readonly TypedDevice[], size: string | undefined): Layout {
+  const [smallest] = [...legs].sort((a, b) => a.sizeBytes - b.sizeBytes) as [TypedDevice];
+  const most = layoutFor(smallest.sizeBytes);
+  if (!isLayout(most))
+    throw refusal(`${smallest.word} has ${smallest.sizeBytes} bytes, and a leg needs 6 MiB`);
+  if (size === undefined) return most;
+  const layout = { ...most, lengthSectors: parseBytes(size, '--size') / SECTOR_BYTES };
+  if (layout.lengthSectors > most.lengthSectors)
+    throw refusal(
+      `${smallest.word} has room for ${most.lengthSectors * SECTOR_BYTES} bytes beside its label, and the mirror is to have ${layout.lengthSectors * SECTOR_BYTES}`,
+    );
+  if (isLayout(layout)) return layout;
+  throw refusal(
+    `the size ${size} has to be a multiple of 4K, and ${formatBytes(most.regionSectors * SECTOR_BYTES)} at least`,
+  );
+}
+
+/**
+ * @param options.isFull the caller fills all of the mirror before its first start.
+ * @throws CommandFailure if two of the disks are one.
+ */
+export async function labelNewDisks(
+  name: string,
+  { legs, witness }: NewDisks,
+  layout: Layout,
+  { isClustered, isFull = false }: { readonly isClustered: boolean; readonly isFull?: boolean },
+): Promise<{ label: Label; copiesAll: boolean }> {
+  const ids = legs.map(newId);
+  const witnessDevice = witness && newId();
+  const label: Label = {
+    ...layout,
+    ...{ mirror: newId(), leg: ids[0] as string, name, isClustered, hasOldData: false, sequence: 0 },
+    ...{ epoch: 1, settled: 1, tags: [newTag()], legs: ids.map((id) => ({ id, state: 'member', epoch: 1 })) },
+    ...{ witness: witnessDevice, witnessSince: 1, witnessDevice, owner: null },
+  };
+  const all = witness === null ? legs : [...legs, witness];
+  const wiped = await Promise.all(
+    all.map(async (device, i) => {
+      const own = { ...label, leg: ids[i] ?? (witnessDevice as string) };
+      return { device, own: { ...own, hasOldData: await wipeDisk(device, own) } };
+    }),
+  );
+  // The daemon zeroes a region before its first write, but not in a cluster.
+  const copiesAll = isClustered && wiped.slice(0, legs.length).some(({ own }) => own.hasOldData);
+  const named = legs.map(({ leg }, i) => ({ identity: ids[i] as string, name: leg?.name ?? '' }));
+  const state = copiesAll ? 'unequal' : isFull ? 'full' : 'empty';
+  const content = firstContent(layout, named, { state, now: Math.floor(Date.now() / 1000) }, alignedBuffer);
+  for (const [i, { device, own }] of wiped.entries())
+    await labelDisk(device, own, i < legs.length ? content : null);
+  for (const { device, own } of wiped) {
+    const reading = await readLabelOf(device.number);
+    const other = wiped.find((one) => reading.kind === 'label' && one.own.leg === reading.label.leg);
+    if (other?.own === own) continue;
+    for (const { number } of all) await unlabelDisk(number);
+    throw refusal(
+      other === undefined
+        ? `${device.word} does not keep what is written to it`
+        : `${device.word} and ${other.device.word} are two paths to one disk: name its multipath device, and another disk`,
+    );
+  }
+  return { label, copiesAll };
+}

@@ -1,0 +1,193 @@
+import { formatBytes } from '@dmlog/base';
+import type { Connection, LegStatus } from '@dmlog/control';
+import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
+import {
+  exchangeTable,
+  formatMirrorLine,
+  legsIn,
+  type MirrorLine,
+  parseMirrorLine,
+  parseMirrorStatus,
+  withLegs,
+} from '@dmlog/device-mapper';
+import { isClustered } from '@dmlog/device-mapper/internal';
+import { covers, type Label, legBytesOf } from '@dmlog/legs/internal';
+import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { requireFit } from '../checks/device-fit.js';
+import { requireLabelFit } from '../checks/labelled-disks.js';
+import { liveSectorBytes } from '../checks/new-legs.js';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { lookAtDevice, numberOf, type TypedDevice } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { newId } from '../labels/disks.js';
+import { labelDisk, newLegLabel, wipeDisk } from '../labels/format.js';
+import { readLiveLog } from '../labels/live-labels.js';
+import { tryLabelOf } from '../labels/scan.js';
+import { readMirror } from '../tables/live-table.js';
+import { withLockedTables } from '../tables/locked-tables.js';
+import { atWork } from './attach.js';
+import type { LegChange, LegFlags } from './change-legs.js';
+import { waitInSync } from './wait.js';
+
+const ANSWER_MS_MAX = LEG_CHANGE_MS_MAX + 5000;
+
+/** A labelled mirror that is up. */
+interface Subject {
+  readonly name: string;
+  readonly line: MirrorLine;
+  readonly flags: LegFlags;
+  readonly connect: () => Connection;
+  readonly environment: MirrorEnvironment;
+}
+
+const refusal = (message: string, exitCode: ExitCode = ExitCode.USAGE): CommandFailure =>
+  new CommandFailure(exitCode, `${message}; nothing was changed`);
+
+/**
+ * `leg replace|add|remove` of a labelled mirror. An old leg that works stays until the new one has all data.
+ *
+ * @param onAdded is called once the new disk is a leg.
+ */
+export async function changeLabelledLegs(
+  subject: Subject,
+  change: LegChange,
+  onAdded: () => Promise<void>,
+): Promise<number> {
+  const { name, line, flags, connect, environment } = subject;
+  const legs = await legsOf(subject);
+  const device =
+    change.new === undefined ? null : await (environment.lookAtDevice ?? lookAtDevice)(change.new);
+  const isLeg = legs.some(
+    ({ deviceNumber, state }) => state !== 'missing' && deviceNumber === device?.number,
+  );
+  const old = change.old === undefined ? null : await oldLeg(name, change.old, legs, isLeg);
+  if (isLeg && old?.state !== 'missing' && old?.deviceNumber === device?.number)
+    throw refusal(`${change.new} is a leg of ${name} already`);
+  const count = legs.length + (device === null || isLeg ? 0 : 1);
+  if (count - (old === null ? 0 : 1) < 2)
+    throw refusal(`${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>`);
+  const stays = device !== null && old?.state === 'complete' && count <= RECORD_LEGS_MAX;
+  if (count - (old === null ? 0 : 1) > RECORD_LEGS_MAX)
+    throw refusal(`a mirror has ${RECORD_LEGS_MAX} legs at most`);
+  const label = device === null || isLeg ? null : await fitLabel(subject, device, change.old);
+  if (flags.dryRun === true) {
+    environment.out(`# dmlog would change the legs of ${name}\n`);
+    return ExitCode.OK;
+  }
+  if (device !== null && label !== null) {
+    await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
+    await exchange(subject, device, stays ? null : old);
+    environment.out(`${name}: ${device.word} is a leg now, and gets what was ever written\n`);
+  } else if (old !== null && !stays) await exchange(subject, null, old);
+  await onAdded();
+  if (old !== null && !stays) environment.out(`${name}: ${old.name} is no leg any more\n`);
+  if (device !== null && flags.wait) await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
+  if (!stays) return ExitCode.OK;
+  if (flags.wait) await exchange(subject, null, old);
+  const later = `stays until the copy has ended. Then: dmlogctl leg remove ${name} ${change.old}`;
+  environment.out(`${name}: ${old.name} ${flags.wait ? 'is no leg any more' : later}\n`);
+  return ExitCode.OK;
+}
+
+async function legsOf({ name, line, connect }: Subject): Promise<readonly LegStatus[]> {
+  const { logs } = (await connect().status()).status;
+  const legs = logs.find(({ uuid, state }) => uuid === line.log.uuid && state === 'live')?.legs ?? [];
+  if (legs.length > 0) return legs;
+  throw refusal(`the daemon does not know the legs of ${name} now: see dmlogctl status`, ExitCode.NOT_DONE);
+}
+
+/**
+ * The leg that a path, a name in the status, or an id means. A word that leads to no leg means the one that is
+ * missing. Null: it was replaced already, by an earlier call.
+ */
+async function oldLeg(
+  name: string,
+  word: string,
+  legs: readonly LegStatus[],
+  hasNew: boolean,
+): Promise<LegStatus | null> {
+  const number = await numberOf(word).catch(() => null);
+  const reading = number === null ? null : await tryLabelOf(number);
+  const id = reading?.kind === 'label' ? reading.label.leg : word;
+  const missing = legs.filter(({ state }) => state === 'missing');
+  const found =
+    legs.find(
+      ({ deviceNumber, state }) => number !== null && deviceNumber === number && state !== 'missing',
+    ) ??
+    legs.find(({ identity }) => identity === id) ??
+    [...missing, ...legs].find((leg) => leg.name === word) ??
+    (missing.length === 1 ? missing[0] : undefined);
+  if (found !== undefined || hasNew) return found ?? null;
+  throw refusal(`${word} is no leg of ${name}: its legs are ${legs.map((leg) => leg.name).join(', ')}`);
+}
+
+/** The label that the new leg is to get. @throws CommandFailure if the disk cannot be one. */
+async function fitLabel(
+  { name, line, flags, environment }: Subject,
+  device: TypedDevice,
+  old?: string,
+): Promise<Label> {
+  const { label } = await readLiveLog(line);
+  const reading = await tryLabelOf(device.number);
+  const own = reading?.kind === 'label' && reading.label.mirror === label.mirror ? reading.label : null;
+  if (own?.leg === label.witnessDevice) throw refusal(`${device.word} is the witness of ${name}`);
+  // A former leg holds nothing that the mirror lacks, unless it was used alone.
+  const force = flags.force === true || (own !== null && (covers(label, own) || old === device.word));
+  await requireLabelFit(device, { name, force }, environment);
+  if (device.sizeBytes < legBytesOf(label))
+    throw refusal(
+      `${device.word} has ${device.sizeBytes} bytes, and a leg of ${name} needs ${legBytesOf(label)} (${formatBytes(legBytesOf(label))})`,
+    );
+  const sectorBytes = await liveSectorBytes(legsIn(formatMirrorLine(line)), environment);
+  requireFit(device, { name, lengthSectors: label.lengthSectors, sectorBytes });
+  return newLegLabel(label, newId(), false);
+}
+
+async function exchange(subject: Subject, added: TypedDevice | null, old: LegStatus | null): Promise<void> {
+  const { line, flags, connect, environment } = subject;
+  if (!isClustered(line.log)) return withLockedTables(environment, () => exchangeOwn(subject, added, old));
+  const params = {
+    log: line.log.uuid,
+    ...(added === null ? {} : { add: added.number }),
+    ...(old === null ? {} : { remove: old.identity }),
+    loseWrites: flags.loseWrites === true,
+  };
+  await connect().request('legs', params, ANSWER_MS_MAX);
+}
+
+async function exchangeOwn(
+  subject: Subject,
+  added: TypedDevice | null,
+  old: LegStatus | null,
+): Promise<void> {
+  const { name, environment } = subject;
+  const device = await readMirror(name, environment);
+  const legs = await legsOf(subject);
+  const [text = ''] = device.lines;
+  const letters =
+    parseMirrorStatus(await environment.dmsetup(['status', '--noflush', device.name]))?.legs ?? [];
+  const kept = legsIn(text).flatMap((place, i) => {
+    const leg = legs.find(({ deviceNumber, state }) => deviceNumber === place.device && state !== 'missing');
+    const isSource = leg?.state === 'complete' && letters[i]?.health === 'A';
+    return leg === undefined || leg.identity === old?.identity ? [] : { ...place, isSource };
+  });
+  const first = kept.find(({ isSource }) => isSource);
+  if (first === undefined)
+    throw refusal(
+      `no leg that ${name} would keep has all data: dmlogctl wait ${name}, then try again`,
+      ExitCode.NOT_DONE,
+    );
+  const places = [
+    first,
+    ...kept.filter((leg) => leg !== first),
+    ...(added === null ? [] : [{ ...first, device: added.number }]),
+  ];
+  if (places.length < 2) throw refusal(`${name} would have one leg that works`, ExitCode.NOT_DONE);
+  // Only a new log forgets a leg that lacks data, and has a new one get all that was written.
+  const isNew =
+    added !== null || legs.find(({ identity }) => identity === old?.identity)?.state !== 'complete';
+  const line = parseMirrorLine(text) as MirrorLine;
+  const args = isNew ? [...line.log.args, 'sync'] : line.log.args;
+  const next = withLegs(formatMirrorLine({ ...line, log: { ...line.log, args } }), places, true);
+  if (!(await exchangeTable(environment.dmsetup, device, () => [next]))) throw atWork(device.name);
+}

@@ -1,0 +1,219 @@
+import { sleep } from '@dmlog/base';
+import { currentBoot } from '@dmlog/block-device/internal';
+import type { Connection } from '@dmlog/control';
+import { answering } from '@dmlog/control/internal';
+import { labelledMirrorOf } from '@dmlog/device-mapper/internal';
+import { recordWithout } from '@dmlog/legs';
+import {
+  absentOf,
+  COPY_BLOCK_BYTES,
+  type LabelledStart,
+  planLabelledStart,
+  type StartFacts,
+  whyNotBehind,
+} from '@dmlog/legs/internal';
+import { type ImageRecord, writeImageRecord } from '@dmlog/log';
+import { requireAdmitted, requireFounder, requireGuard, requireUnserved } from '../checks/shared-start.js';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { type Declaration, WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
+import { numberOf } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { newId, thisOwner } from '../labels/disks.js';
+import { newLegLabel, relabelDisk } from '../labels/format.js';
+import { type FoundDisk, MirrorDisks, pathsOf, scanDisks } from '../labels/found-disks.js';
+import { buildOuter } from '../tables/direct-reads.js';
+import { makeLabelledMirror } from '../tables/labelled-tables.js';
+import { explained } from './create.js';
+
+const POLL_MS = 1000;
+
+export interface StartFlags {
+  readonly wait?: number;
+  readonly force?: boolean;
+  readonly from?: string;
+  readonly dryRun?: boolean;
+  /** The machine that the labels name is off. */
+  readonly takesOver?: boolean;
+}
+
+interface Survey {
+  readonly disks: MirrorDisks;
+  /** The disks whose labels count. */
+  readonly legs: readonly FoundDisk[];
+  readonly unusable: readonly string[];
+  /** Null: no disk has the history of all. */
+  readonly facts: StartFacts | null;
+}
+
+const notStarted = (name: string, why: string): CommandFailure =>
+  new CommandFailure(ExitCode.NOT_DONE, `${name} was not started: ${why}`);
+
+/** Finds the legs of a labelled mirror, and starts it if they are known to have all data. */
+export async function startLabelled(
+  declaration: Declaration,
+  flags: StartFlags,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const { name, uuid = '' } = declaration;
+  const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
+  if (flags.dryRun !== true) await answering(connect, seconds, environment.signal);
+  const found = await whenThere(declaration, flags, seconds, environment);
+  const { disks, facts } = found;
+  for (const sentence of found.unusable) environment.error(`dmlogctl: ${sentence}, and is left alone\n`);
+  for (const [{ path }, what] of flags.from === undefined ? disks.strangers(facts?.record ?? null) : [])
+    environment.error(`dmlogctl: ${path} is left alone: it is ${what}\n`);
+  if (facts === null) throw notStarted(name, noFacts(name, disks, seconds));
+  if (facts.label.isClustered !== (declaration.clustered === true))
+    throw notStarted(
+      name,
+      `by its labels it is ${facts.label.isClustered ? '' : 'not '}clustered: declare it so`,
+    );
+  const plan = planLabelledStart(facts, {
+    isForced: flags.force === true || flags.from !== undefined,
+    // Whoever starts a mirror with atBoot = false knows which machine has it.
+    machine: declaration.atBoot === false || flags.takesOver === true ? null : thisOwner().id,
+  });
+  if (plan.kind !== 'start') throw notStarted(name, refusalText(name, plan, found, facts.record));
+  const legs = plan.legs.flatMap((id) => found.legs.find(({ label }) => label.leg === id) ?? []);
+  const others = flags.from === undefined ? [] : othersOf(found, facts);
+  const copiesAll = plan.copiesAll || flags.from !== undefined;
+  const away = facts.record.devices.filter(
+    ({ identity }) => ![...legs, ...others].some(({ label }) => label.leg === identity),
+  );
+  const without = away.map((leg) => leg.name).join(' and ');
+  if (flags.dryRun === true)
+    return environment.out(`# ${name} would begin with ${pathsOf([...legs, ...others])}\n`);
+  const { isClustered } = facts.label;
+  if (isClustered && copiesAll) await requireUnserved(name, uuid, environment);
+  if (isClustered && away.length > 0) await requireGuard(name, connect());
+  // Other nodes may be writing the labels. clusterd begins the epoch of an ordinary start.
+  if (!isClustered || plan.isOverruled || copiesAll) await beginEpoch(found, legs, plan.isOverruled);
+  for (const { deviceNumber, label } of others)
+    if (whyNotBehind(facts.label, label) !== null)
+      await relabelDisk(deviceNumber, newLegLabel(facts.label, newId(), true));
+  const numbers = [...legs, ...others].map(({ deviceNumber }) => deviceNumber);
+  const lacksLeg = legs.length < facts.record.inTable && !copiesAll;
+  const sinceMs = Date.now();
+  const line = await makeLabelledMirror(
+    declaration,
+    facts.label,
+    { numbers, lacksLeg, copiesAll },
+    environment,
+  ).catch(async (cause: Error) => {
+    if (!isClustered)
+      await disks
+        .withCopies({ isWritable: true }, (copies) => copies.beginEpoch({ owner: null }))
+        .catch(() => {});
+    throw await explained(cause, sinceMs, { connection: connect, uuids: [uuid] });
+  });
+  if (isClustered) await requireAdmitted(name, environment);
+  if (isClustered && copiesAll) await requireFounder(name, uuid, connect(), environment);
+  if (declaration.directReads === true) await buildOuter(name, line, environment);
+  if (away.length > 0 && !copiesAll)
+    environment.error(`dmlogctl: ${name} begins without ${without}, and takes it back when it is there\n`);
+  if (copiesAll && numbers.length === 1)
+    environment.error(`dmlogctl: ${name} has one leg: dmlogctl leg add ${name} <disk>\n`);
+}
+
+/** The disks, as soon as all members are there, or the time is over. */
+async function whenThere(
+  declaration: Declaration,
+  flags: StartFlags,
+  seconds: number,
+  environment: MirrorEnvironment,
+): Promise<Survey> {
+  const until = performance.now() + seconds * 1000;
+  for (let look = 0; ; look++) {
+    const found = await survey(declaration, flags, environment);
+    const { facts, disks } = found;
+    const isWhole = facts !== null && absentOf(facts.label, facts.present).length === 0;
+    const isOver = performance.now() >= until || environment.signal.aborted;
+    if (isWhole || isOver || disks.isSplit || flags.from !== undefined) return found;
+    if (look === 0)
+      environment.error(`dmlogctl: ${declaration.name} waits for its disks, ${seconds} s at most\n`);
+    await sleep(POLL_MS, { signal: environment.signal });
+  }
+}
+
+async function survey(
+  { name, uuid = '', clustered }: Declaration,
+  { from }: StartFlags,
+  environment: MirrorEnvironment,
+): Promise<Survey> {
+  const scan = await scanDisks(environment);
+  const disks = new MirrorDisks(labelledMirrorOf(uuid), scan.disks);
+  const legs = from === undefined ? disks.legs : [await chosen(name, disks, from)];
+  const found = { disks, legs, unusable: scan.unusable };
+  if (from === undefined && disks.newest === null) return { ...found, facts: null };
+  const isServed = clustered === true && (await environment.isLogServed?.(uuid)) === true;
+  return disks.withCopies({ legs, isWritable: false }, async (copies) => {
+    const { label, record } = await copies.read();
+    const present = legs.map((disk) => disk.label.leg);
+    return { ...found, facts: { label, record, present, witness: await copies.witnessOf(label), isServed } };
+  });
+}
+
+async function chosen(name: string, disks: MirrorDisks, word: string): Promise<FoundDisk> {
+  const number = await numberOf(word);
+  const sources = disks.all.filter((disk) => disk !== disks.witness && disk.label.epoch > 0);
+  const source = sources.find(({ deviceNumber }) => deviceNumber === number);
+  if (source !== undefined) return source;
+  throw new CommandFailure(
+    ExitCode.USAGE,
+    `${name} was not started: ${word} is none of its legs that are there (${pathsOf(sources) || 'none'})`,
+  );
+}
+
+/** The disks that get the data of the chosen one. A leg that was replaced stays as it is. */
+function othersOf({ disks, legs: [source] }: Survey, { label, record }: StartFacts): FoundDisk[] {
+  return disks.legs.filter(
+    ({ label: other }) =>
+      other.leg !== source?.label.leg &&
+      (record.legs.includes(other.leg) || other.epoch === 0 || other.epoch > label.epoch || disks.isSplit),
+  );
+}
+
+/** From now on the legs that are away lack what is written. The disks and the witness say so before the start. */
+function beginEpoch(
+  { disks, legs: known }: Survey,
+  legs: readonly FoundDisk[],
+  isForced: boolean,
+): Promise<unknown> {
+  return disks.withCopies({ legs: known, isWritable: true }, async (copies) => {
+    const { label, image, record } = await copies.read();
+    await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), isForced });
+    const present = legs.map((disk) => ({ ...disk, identity: disk.label.leg }));
+    const next = recordWithout(record, present, currentBoot(), Math.floor(Date.now() / 1000));
+    if (next === null || label.isClustered) return;
+    const changed = image.slice();
+    writeImageRecord(changed, next);
+    await copies.write(changed, [0, COPY_BLOCK_BYTES], 1);
+  });
+}
+
+function noFacts(name: string, disks: MirrorDisks, seconds: number): string {
+  const choice = `dmlogctl up ${name} --from <disk>`;
+  if (disks.isSplit)
+    return `${pathsOf(disks.legs)} were used apart, and each may have data that the other lacks. To keep what one has, and lose the rest: ${choice}`;
+  if (disks.all.some((disk) => disk !== disks.witness))
+    return `no disk can be taken for a leg. Unplug the clones, or choose one: ${choice}`;
+  return `no disk with its label is there after ${seconds} s`;
+}
+
+function refusalText(
+  name: string,
+  plan: Exclude<LabelledStart, { kind: 'start' }>,
+  { legs }: Survey,
+  record: ImageRecord,
+): string {
+  const force = `dmlogctl up ${name} --force`;
+  if (plan.kind === 'owned')
+    return `the machine ${plan.owner} has it up. Take it down there. If that machine is off for certain: ${force}`;
+  const there = pathsOf(legs);
+  const names = plan.absent.map((id) => record.devices.find(({ identity }) => identity === id)?.name ?? id);
+  const away = names.length === 0 ? 'another disk' : `the leg that was ${names.join(' and ')}`;
+  if (plan.kind === 'unproven')
+    return `${away} is missing, and no witness tells whether the mirror went on there without ${there}. Bring that disk back. To begin all the same: ${force}`;
+  return `${there} lacks data that only ${away} has. Bring that disk back. To begin with what is there, and lose the rest: ${force}`;
+}

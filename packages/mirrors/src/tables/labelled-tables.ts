@@ -1,0 +1,124 @@
+/** The devices of a labelled mirror. The daemon accepts its tables only under the table lock. */
+
+import { textIn } from '@dmlog/base';
+import { formatMirrorLine, isDeviceAbsent, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
+import {
+  anchorCommand,
+  anchoredMirror,
+  anchorName,
+  dropStandIn,
+  innerName,
+  LABELLED,
+  makeStandIn,
+  resumeCommand,
+  withDirectReads,
+} from '@dmlog/device-mapper/internal';
+import type { Label } from '@dmlog/legs/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import type { Declaration } from '../declarations/schema.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { createInner } from './direct-reads.js';
+import { mapperDirectoryOf } from './live-table.js';
+import { withLockedTables } from './locked-tables.js';
+
+/** The id of the labelled mirror whose anchor has this name, or null. */
+export function anchoredAs(name: string, { sysfsRoot }: Pick<MirrorEnvironment, 'sysfsRoot'>): string | null {
+  const directory = mapperDirectoryOf(anchorName(name), sysfsRoot);
+  return directory === undefined ? null : anchoredMirror(textIn(`${directory}/dm/uuid`));
+}
+
+/** Returns the number of the anchor. One that was left behind is used again. */
+export async function makeAnchor(
+  name: string,
+  mirror: string,
+  environment: MirrorEnvironment,
+): Promise<string> {
+  const { dmsetup } = environment;
+  if (anchoredAs(name, environment) !== mirror) {
+    await removeAnchor(name, environment);
+    await dmsetup(anchorCommand(name, mirror));
+  }
+  return (
+    await dmsetup(['info', '-c', '--noheadings', '--separator', ':', '-o', 'major,minor', anchorName(name)])
+  ).trim();
+}
+
+export async function removeAnchor(name: string, environment: MirrorEnvironment): Promise<void> {
+  if (anchoredAs(name, environment) === null) return;
+  await environment.dmsetup(['remove', '--retry', anchorName(name)]).catch((error: unknown) => {
+    if (!isDeviceAbsent(error)) throw error;
+  });
+}
+
+export interface LabelledLegs {
+  /** `major:minor`, in the order of the table. */
+  readonly numbers: readonly string[];
+  /** A leg is away that other nodes may still use. */
+  readonly lacksLeg: boolean;
+  /** The first leg is copied to the others, whatever the log says. */
+  readonly copiesAll: boolean;
+}
+
+/** The line of a labelled mirror. `standIn` is the second leg if there is no other. */
+export function labelledLine(
+  { uuid = '', integratedFlush = false, directReads = false }: Declaration,
+  { lengthSectors, regionSectors, dataOffsetSectors, isClustered }: Label,
+  { numbers, copiesAll }: Omit<LabelledLegs, 'lacksLeg'>,
+  { anchor, standIn = null }: { readonly anchor: string; readonly standIn?: string | null },
+): string {
+  const places = numbers.flatMap((number) => [number, String(dataOffsetSectors)]);
+  const line = formatMirrorLine({
+    start: '0',
+    lengthSectors: String(lengthSectors),
+    log: {
+      ...{ kind: 'userspace', uuid, integratedFlush, type: isClustered ? 'clustered-disk' : 'disk' },
+      args: [anchor, String(regionSectors), ...(copiesAll ? ['sync'] : []), LABELLED],
+    },
+    rest:
+      standIn === null
+        ? [String(numbers.length), ...places, '1', 'handle_errors']
+        : ['2', ...places, standIn, '0'],
+  });
+  return withDirectReads(line, directReads);
+}
+
+/** Makes the device that has the log. With direct reads the devices above it are left to the caller. */
+export async function makeLabelledMirror(
+  declaration: Declaration,
+  label: Label,
+  legs: LabelledLegs,
+  environment: MirrorEnvironment,
+): Promise<MirrorLine> {
+  const { name, directReads = false } = declaration;
+  const { dmsetup } = environment;
+  const isAlone = legs.numbers.length === 1;
+  // A clustered mirror names a leg twice in the place of a missing one.
+  const repeats = label.isClustered && (isAlone || legs.lacksLeg);
+  const numbers = repeats ? [...legs.numbers, ...legs.numbers.slice(-1)] : legs.numbers;
+  const anchor = await makeAnchor(name, label.mirror, environment);
+  const standIn = isAlone && !repeats ? await makeStandIn(dmsetup, name, label.lengthSectors) : null;
+  const table = labelledLine(declaration, label, { ...legs, numbers }, { anchor, standIn });
+  const line = parseMirrorLine(table) as MirrorLine;
+  const device = directReads ? innerName(name, 'writes') : name;
+  let isMade = false;
+  try {
+    await dmsetup([...(directReads ? createInner(name, 'writes', line) : ['create', name]), '--notable']);
+    isMade = true;
+    // The resume may wait for a cluster, so it is not under the lock.
+    await withLockedTables(environment, () => dmsetup(['load', device], `${table}\n`));
+    await dmsetup(resumeCommand(device));
+    return line;
+  } catch (error) {
+    if (isMade) await dmsetup(['remove', '--retry', device]).catch(() => {});
+    await removeAnchor(name, environment).catch(() => {});
+    throw error;
+  } finally {
+    if (standIn !== null) await dropStandIn(dmsetup, name);
+  }
+}
+
+/** @throws CommandFailure if the mirror is up, and labelled. */
+export function requireBare(name: string, why: string, environment: MirrorEnvironment): void {
+  if (anchoredAs(name, environment) === null) return;
+  throw new CommandFailure(ExitCode.USAGE, `${name} is labelled: ${why}; nothing was changed`);
+}

@@ -1,0 +1,103 @@
+import { expect } from 'vitest';
+import { guestProgram } from '../src/guest-program.js';
+import type { Disk, Lab, Machine } from '../src/index.js';
+import { type Daemon, startSingled } from '../src/singled.js';
+import { BLOCK_BYTES, interleaved, type Share, Writer } from './block-writer.js';
+import { DMLOGCTL, SLOW } from './legs-rig.js';
+
+/** Where the mirror begins on a small leg, and what the label takes in all. */
+export const DATA_AT = 4 << 20;
+export const LABEL_ROOM = 5 << 20;
+
+const mountSystem = (device: string): string => `set -e
+mkdir -p /etc/dmlog
+mount -t ext4 ${device} /etc/dmlog || { mkfs.ext4 -q ${device}; mount ${device} /etc/dmlog; }`;
+
+/**
+ * A machine with the labelled mirror `m`. Nothing but its label tells a disk from the others. The disk `system`
+ * holds /etc/dmlog.
+ */
+export class LabelledRig {
+  readonly machine: Machine;
+  daemon: Daemon;
+  readonly #disks: Readonly<Record<string, Disk>>;
+
+  constructor(machine: Machine, daemon: Daemon, disks: Readonly<Record<string, Disk>>) {
+    this.machine = machine;
+    this.daemon = daemon;
+    this.#disks = disks;
+  }
+
+  /** The disks get their names in the order of their keys. */
+  static async boot(lab: Lab, disks: Readonly<Record<string, Disk>>): Promise<LabelledRig> {
+    const machine = await lab.boot({ disks, modules: ['dm-delay', 'dm-flakey'] });
+    if ('system' in disks) await machine.run(mountSystem(machine.device('system')));
+    return new LabelledRig(machine, await startSingled(machine, { args: ['--log-level', 'info'] }), disks);
+  }
+
+  ctl(command: string, check = true) {
+    return this.machine.run(`${DMLOGCTL} ${command}`, { check, timeoutMs: 300_000 });
+  }
+
+  /** Puts /dev/mapper/<name> on each disk, so that it can be made to fail. */
+  async wrap(...names: string[]): Promise<void> {
+    await this.machine.run(
+      names.map((name) => `dmsetup create ${name} --table "${this.#line(name, 'linear')}"`).join(' && '),
+    );
+  }
+
+  #line(name: string, target: string): string {
+    return `0 ${this.#disks[name]?.sectors} ${target} ${this.machine.device(name)} 0`;
+  }
+
+  async #exchange(name: string, table: string): Promise<void> {
+    await this.machine.run(
+      `dmsetup load ${name} --table "${table}" && dmsetup resume --noflush --nolockfs ${name}`,
+    );
+  }
+
+  /** It fails reads, writes and flushes. */
+  kill = (name: string) => this.#exchange(name, `${this.#line(name, 'flakey')} 0 3600`);
+  heal = (name: string) => this.#exchange(name, this.#line(name, 'linear'));
+  delay = (name: string, ms: number) => this.#exchange(name, `${this.#line(name, 'delay')} ${ms}`);
+
+  /** Waits until the live log has legs in these states, in alphabetical order. */
+  async becomes(...states: string[]): Promise<void> {
+    const look = async () =>
+      (await this.daemon.status()).logs.map((log) => [
+        log.state,
+        ...(log.legs ?? []).map(({ state }) => state).sort(),
+      ]);
+    await expect.poll(look, { ...SLOW, interval: 200 }).toEqual([['live', ...states]]);
+  }
+
+  /** Writes the first `bytes` of the mirror until it is ended. Returns when the writer is at work. */
+  write(writers: Writer[], bytes: number): Promise<Writer> {
+    return this.writeShare(writers, interleaved(bytes / BLOCK_BYTES, 1, 1), 1);
+  }
+
+  async writeShare(writers: Writer[], share: Share, nodeId: number): Promise<Writer> {
+    const first = 1 + Math.max(0, ...writers.map(({ reached }) => reached));
+    const init = { mirror: 'm', device: '/dev/mapper/m', nodeId, first, share, writes: 0 };
+    const writer = await Writer.start(this.machine, await guestProgram('block-writer'), init);
+    writers.push(writer);
+    await writer.more(20);
+    return writer;
+  }
+
+  /** Reads the mirror into the disk `copy`, as far as that reaches. */
+  async readBack(): Promise<Disk> {
+    const copy = this.#disks['copy'] as Disk;
+    const blocks = `bs=1M count=${copy.sizeBytes >> 20} iflag=direct oflag=direct`;
+    await this.machine.run(`dd if=/dev/mapper/m of=${this.machine.device('copy')} ${blocks}`);
+    return copy;
+  }
+
+  errors(): string[] {
+    return this.daemon.lines().flatMap(({ level, msg }) => (level === 'error' ? [String(msg)] : []));
+  }
+}
+
+/** Whether two legs hold the same in the first `bytes` of their mirror. */
+export const areEqual = (a: Disk, b: Disk, bytes: number): boolean =>
+  a.read(DATA_AT, bytes).equals(b.read(DATA_AT, bytes));

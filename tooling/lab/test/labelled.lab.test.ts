@@ -1,0 +1,162 @@
+import { afterAll, beforeEach, describe, expect, it, onTestFailed } from 'vitest';
+import { type Disk, disk } from '../src/index.js';
+import { lostWrites, type Writer } from './block-writer.js';
+import { areEqual, DATA_AT, LabelledRig } from './labelled-rig.js';
+import { SLOW } from './legs-rig.js';
+import { useLab } from './support.js';
+
+/** Each case builds on the last. Every boot gives the disks other names. */
+const lab = useLab();
+
+const WRITTEN = 4 << 20;
+const OLD = Buffer.alloc(1 << 20, 'old data');
+
+describe('a labelled mirror', () => {
+  const [a, b, c, clone] = [disk('32M'), disk('32M'), disk('32M'), disk('32M')] as const;
+  const [system, copy] = [disk('8M'), disk('4M')];
+  const writers: Writer[] = [];
+  let rig: LabelledRig;
+
+  async function boot(disks: Record<string, Disk>): Promise<void> {
+    await rig?.machine.powerCut();
+    rig = await LabelledRig.boot(lab(), { ...disks, system, copy });
+  }
+  const hasAll = async () => expect(lostWrites(await rig.readBack(), writers)).toEqual([]);
+  const refusal = async (command: string): Promise<string> => {
+    const { code, stderr } = await rig.ctl(command, false);
+    expect(code, stderr).not.toBe(0);
+    return stderr;
+  };
+
+  beforeEach(() => onTestFailed(() => console.log(rig.daemon.process.output().slice(-6000))));
+  afterAll(() => rig?.machine.powerCut());
+
+  it('is made of two disks, is ready at once, and shows no file system on a leg', async () => {
+    for (let at = 8; at < 32; at++) b.write(at << 20, OLD);
+    await boot({ a, b });
+    await rig.wrap('a', 'b');
+    await rig.machine.run('mkfs.ext4 -q -E nodiscard /dev/mapper/b');
+    expect(await refusal('create m /dev/mapper/a /dev/mapper/b')).toContain('holds an ext file system');
+    expect((await rig.ctl('create m /dev/mapper/a /dev/mapper/b --force')).stdout).toContain(
+      '/dev/mapper/m is ready: 27 MiB',
+    );
+    const [log] = (await rig.daemon.status()).logs;
+    expect(log).toMatchObject({ inSyncCount: 54, regionCount: 54, dirtyCount: 0 });
+    const { stdout } = await rig.machine.run(`blkid -p /dev/mapper/m; mkfs.ext4 -q -E nodiscard /dev/mapper/m
+      for leg in a b; do blkid -p -o export /dev/mapper/$leg | grep TYPE; done`);
+    expect(stdout).toBe('PTTYPE=PMBR\nPTTYPE=PMBR\n');
+  });
+
+  it('has no difference where nothing was written, and takes no table from others', async () => {
+    await rig.machine.run(`dd if=/dev/urandom of=/dev/mapper/m bs=4096 count=1 seek=5000 oflag=direct
+      dd if=/dev/zero of=/dev/mapper/m bs=1M count=4 oflag=direct`);
+    expect(areEqual(a, b, 27 << 20)).toBe(false);
+    expect((await rig.ctl('scrub m --rate max')).stdout).toContain('all legs are equal');
+    const load = await rig.machine.run('dmsetup table m-dmlog-writes | dmsetup load m-dmlog-writes', {
+      check: false,
+    });
+    expect(load.code).not.toBe(0);
+    await expect.poll(() => rig.errors().join(), SLOW).toContain('only dmlog loads the tables');
+    await rig.ctl('refresh m');
+  });
+
+  it('goes on without a dead leg, and takes it back', async () => {
+    const writer = await rig.write(writers, WRITTEN);
+    await rig.kill('a');
+    await rig.becomes('complete', 'missing');
+    await writer.more(20);
+    await rig.heal('a');
+    await rig.becomes('complete', 'complete');
+    await writer.more(20);
+    await writer.end();
+    await hasAll();
+    expect(areEqual(a, b, WRITTEN)).toBe(true);
+  });
+
+  it('has all data after a power cut', async () => {
+    await rig.write(writers, WRITTEN);
+    await boot({ b, a });
+    await rig.wrap('b', 'a');
+    await rig.ctl('up m');
+    await rig.ctl('wait m');
+    await hasAll();
+    expect(areEqual(a, b, WRITTEN)).toBe(true);
+  });
+
+  it('does not start with the stale leg, and starts with the good one alone', async () => {
+    const writer = await rig.write(writers, WRITTEN);
+    clone.write(0, a.read());
+    await rig.kill('b');
+    await rig.becomes('complete', 'missing');
+    await writer.more(20);
+    await boot({ c, b, a, clone });
+    await rig.wrap('c', 'b', 'a', 'clone');
+    await Promise.all([rig.kill('a'), rig.kill('clone')]);
+    expect(await refusal('up m --wait 0')).toMatch(
+      /\/dev\/mapper\/b lacks data that only the leg that was a has/,
+    );
+    await Promise.all([rig.kill('b'), rig.heal('a')]);
+    expect((await rig.ctl('up m')).stderr).toContain('begins without b');
+    await hasAll();
+  });
+
+  it('gives a new leg only what was written, and names a leg that was replaced', async () => {
+    c.write(DATA_AT + (22 << 20), OLD);
+    const writer = await rig.write(writers, WRITTEN);
+    await rig.ctl('leg replace m b /dev/mapper/c');
+    await writer.end();
+    await rig.becomes('complete', 'complete');
+    expect(areEqual(a, c, WRITTEN)).toBe(true);
+    expect(c.read(DATA_AT + (22 << 20), OLD.length).equals(OLD)).toBe(true);
+    await rig.ctl('down m');
+    await Promise.all([rig.heal('b'), rig.heal('clone')]);
+    const before = [b.read(), clone.read()];
+    const { stderr } = await rig.ctl('up m');
+    expect(stderr).toContain('/dev/mapper/b is left alone: it is a leg that was removed or replaced');
+    expect(stderr).toContain('/dev/mapper/clone is left alone: it is a copy of a leg from an earlier time');
+    await hasAll();
+    expect([b.read().equals(before[0] as Buffer), clone.read().equals(before[1] as Buffer)]).toEqual([
+      true,
+      true,
+    ]);
+  });
+
+  it('is imported by another machine, where a lone leg has no witness', async () => {
+    await Promise.all([rig.kill('b'), rig.kill('clone')]);
+    await rig.machine.run(`dmsetup remove m; while dmsetup info m-dmlog-writes; do sleep 0.1; done
+      rm -r /etc/dmlog/mirrors.d; echo another >/tmp/id; touch /etc/machine-id; mount --bind /tmp/id /etc/machine-id`);
+    expect(await refusal('import m')).toMatch(/the machine \S+ has m up/);
+    await rig.kill('c');
+    expect(await refusal('import m --force')).toContain('no witness tells whether');
+    await rig.ctl('up m --wait 0 --force');
+    await hasAll();
+  });
+
+  it('does not merge legs that both went on alone', async () => {
+    await rig.ctl('down m');
+    await Promise.all([rig.kill('a'), rig.heal('c')]);
+    await rig.ctl('up m --wait 0 --force');
+    await rig.machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=1M count=1 oflag=direct');
+    await rig.ctl('down m');
+    await rig.heal('a');
+    expect(await refusal('up m')).toContain('were used apart');
+    await rig.ctl('up m --from /dev/mapper/a');
+    await rig.becomes('complete', 'complete');
+    await hasAll();
+    expect(areEqual(a, c, WRITTEN)).toBe(true);
+  });
+
+  it('is examined, and destroyed', async () => {
+    expect(JSON.parse((await rig.ctl('examine /dev/mapper/c --json')).stdout)).toMatchObject({
+      name: 'm',
+      dataOffsetSectors: DATA_AT / 512,
+      legs: [{ state: 'complete' }, { state: 'complete' }],
+    });
+    expect(await refusal('destroy m')).toContain('--yes');
+    await rig.ctl('destroy m --yes');
+    const left = await rig.machine.run(
+      'blkid -p /dev/mapper/a; ls /etc/dmlog/mirrors.d; dmsetup ls | grep ^m; true',
+    );
+    expect(left.stdout).toBe('');
+  });
+});
