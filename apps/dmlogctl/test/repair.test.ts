@@ -133,17 +133,17 @@ describe('a repaired image', () => {
           device[4] = version;
           const old = device.slice();
           if (lost !== null) device.fill(0, lost, lost + BLOCK);
-          const wishes = { ...NO_WISHES, regions };
+          const request = { ...NO_WISHES, regions };
           let judgement: ReturnType<typeof judge>;
           try {
-            judgement = judge('x', device, { sizeBytes, blockBytes: BLOCK }, wishes);
+            judgement = judge('x', device, { sizeBytes, blockBytes: BLOCK }, request);
           } catch (error) {
             expect(error).toMatchObject({ exitCode: 65 });
             return;
           }
           const length = imageBytes(judgement.regionCount, BLOCK);
           const unreadable = new Set(lost !== null && lost < length ? [lost] : []);
-          const repaired = planRepair(device.slice(0, length), BLOCK, judgement, unreadable, wishes);
+          const repaired = planRepair(device.slice(0, length), BLOCK, judgement, unreadable, request);
           const after = old.slice();
           for (const { offset, length: bytes } of repaired.changes)
             after.set(repaired.bytes.subarray(offset, offset + bytes), offset);

@@ -35,7 +35,8 @@ it.each([
     reports: new Map(),
     site: { search: { look: async () => ({ ...leg(0), ...legOf('c'), isStandIn: false }) } },
     reaches: async ({ name }) => name !== dead,
-    wish: (wish: LegChangeRequest | null) => void Object.assign(legs, wish && planChange(legs, wish)),
+    requestChange: (wish: LegChangeRequest | null) =>
+      void Object.assign(legs, wish && planChange(legs, wish)),
   };
   expect(await changeSharedLegs(coordinator, { add: '8:32', remove: 'a', loseWrites })).toBe(refusal);
   expect(legs.used.map(({ name }) => name).join('')).toBe(names);
@@ -51,7 +52,7 @@ it('a disk with the identity of a missing leg is not added beside a clusterd tha
     ]),
     site: { search: { look: async () => ({ ...leg(0), ...legOf('b'), isStandIn: false }) } },
     reaches: async () => true,
-    wish: () => expect.unreachable(),
+    requestChange: () => expect.unreachable(),
   };
   expect(await changeSharedLegs(coordinator, { add: '8:16', isNew: true, loseWrites: false })).toMatch(
     /node 2 is older/,

@@ -16,7 +16,7 @@ const WINDOWS_PER_LIMIT = 4;
 /** Runs that are followed at once, recognised or not. */
 const RUNS = 16;
 /** A recognised run keeps its place while so many scattered marks go by. */
-const RUN_PATIENCE = 1024;
+const RUN_BONUS = 1024;
 /** Misses that count between two plans. */
 const MISSES_MAX = 256;
 /** Regions in a block of 512 bytes. A window ends with its block, so that no write gets longer by it. */
@@ -106,7 +106,7 @@ export class MarkAhead {
     const room = Math.max(0, this.#limit - lazy.aheadCount);
     run.from = last + 1;
     run.next = Math.min(run.from + Math.min(run.window, room), blockEnd, this.#regionCount);
-    run.rank = ++this.#clock + (run.window > 0 ? RUN_PATIENCE : 0);
+    run.rank = ++this.#clock + (run.window > 0 ? RUN_BONUS : 0);
     return run;
   }
 

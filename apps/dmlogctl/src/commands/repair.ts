@@ -21,7 +21,7 @@ import {
   parseRuns,
   planRepair,
   type Repair,
-  type RepairWishes,
+  type RepairRequest,
   WRITE_BYTES_MAX,
 } from '../images/repair-plan.js';
 import type { Environment } from '../shell/environment.js';
@@ -42,7 +42,7 @@ export interface RepairFlags {
  * them from the first leg.
  */
 export async function repair(path: string, flags: RepairFlags, environment: Environment): Promise<number> {
-  const wishes: RepairWishes = {
+  const request: RepairRequest = {
     regions: flags.regions,
     dirty: (flags.dirty ?? []).flatMap(parseRuns),
     allDirty: flags.allDirty === true,
@@ -50,7 +50,7 @@ export async function repair(path: string, flags: RepairFlags, environment: Envi
   const source = await openSource(path, { writable: flags.write === true });
   try {
     if (flags.write === true) await refuseInUse(path, source, environment);
-    const { before, plan } = await lookAt(path, source, wishes);
+    const { before, plan } = await lookAt(path, source, request);
     environment.out(
       flags.json === true
         ? `${JSON.stringify(asJson(path, plan), null, 2)}\n`
@@ -112,13 +112,13 @@ function content(file: string): string | null {
 async function lookAt(
   path: string,
   source: ImageSource,
-  wishes: RepairWishes,
+  request: RepairRequest,
 ): Promise<{ before: Uint8Array; plan: Repair }> {
   const { blockBytes } = source;
   const unreadable = new Set<number>();
   const head = await readWhatCan(source, 0, Math.ceil(BITMAP_OFFSET / blockBytes) * blockBytes, unreadable);
-  const judgement = judge(path, unreadable.has(0) ? null : head, source, wishes);
-  for (const [, to] of wishes.dirty) {
+  const judgement = judge(path, unreadable.has(0) ? null : head, source, request);
+  for (const [, to] of request.dirty) {
     if (to < judgement.regionCount) continue;
     throw new CommandFailure(
       ExitCode.USAGE,
@@ -131,7 +131,7 @@ async function lookAt(
     const part = Math.min(WRITE_BYTES_MAX, length - at);
     before.set(await readWhatCan(source, at, part, unreadable), at);
   }
-  return { before, plan: planRepair(before, blockBytes, judgement, unreadable, wishes) };
+  return { before, plan: planRepair(before, blockBytes, judgement, unreadable, request) };
 }
 
 /** The header last: a power cut never leaves a count that vouches for bits that are not there yet. */

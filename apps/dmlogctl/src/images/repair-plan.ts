@@ -7,7 +7,7 @@ import { noLog, strayBits } from './image-file.js';
 /** Regions from the first to the last one, both included. */
 export type RegionRun = readonly [from: number, to: number];
 
-export interface RepairWishes {
+export interface RepairRequest {
   /** How many regions the mirror has; undefined: as the header says. */
   readonly regions: number | undefined;
   /** To be made dirty besides. */
@@ -34,7 +34,7 @@ export function judge(
   path: string,
   head: Uint8Array | null,
   { sizeBytes, blockBytes }: { sizeBytes: number; blockBytes: number },
-  { regions }: RepairWishes,
+  { regions }: RepairRequest,
 ): Judgement {
   const header = head === null ? null : readHeader(head);
   const { trusted, findings } = header === null ? UNREADABLE : trust(path, header, sizeBytes, blockBytes);
@@ -120,7 +120,7 @@ export function planRepair(
   blockBytes: number,
   { findings, regionCount, believed }: Judgement,
   unreadable: ReadonlySet<number>,
-  { dirty, allDirty }: RepairWishes,
+  { dirty, allDirty }: RepairRequest,
 ): Repair {
   const bitmap = (of: Uint8Array): Uint8Array =>
     of.subarray(BITMAP_OFFSET, BITMAP_OFFSET + bitmapBytes(regionCount));

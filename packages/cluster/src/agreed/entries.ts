@@ -17,8 +17,8 @@ export const EntryType = {
   /** Regions in which a leg failed, while writing or recovering. */
   FAILED: 4,
   /**
-   * (want, wish + 1): lease regions to the sender until it has `want`, region `wish` first; wish + 1 is 0 for
-   * no wish.
+   * (want, preferred + 1): lease regions to the sender until it has `want`, region `preferred` first; preferred + 1 is 0 for
+   * none.
    */
   LEASE: 5,
   /** The sender gives its leases back. */

@@ -33,11 +33,12 @@ export class Leases {
     return 0;
   }
 
-  /** Leases up to `want` regions altogether to the node. `wish` comes first if it can be had; −1: none. */
-  give(node: NodeState, want: number, wish: number): void {
+  /** Leases up to `want` regions altogether to the node. `preferred` comes first if it can be had; −1: none. */
+  give(node: NodeState, want: number, preferred: number): void {
     if (node.presence !== Presence.LIVE) return;
     const limit = Math.min(want, LEASE_MAX);
-    if (wish >= 0 && node.leases.length < limit && this.#canLease(wish)) this.#lease(node, wish);
+    if (preferred >= 0 && node.leases.length < limit && this.#canLease(preferred))
+      this.#lease(node, preferred);
     let wrapped = false;
     let region = this.#work.nextOne(Math.min(this.searchFrom, this.#work.regionCount));
     const begin = this.searchFrom;

@@ -210,8 +210,8 @@ export abstract class RegionState {
   }
 
   /** See `Leases.give`. */
-  lease(node: NodeState, want: number, wish: number): void {
-    this.leases.give(node, want, wish);
+  lease(node: NodeState, want: number, preferred: number): void {
+    this.leases.give(node, want, preferred);
   }
 
   /** See `Leases.hasWork`. */

@@ -16,7 +16,7 @@ const ONE_LEG_MAX = 65_536;
 export class KernelBeliefs {
   readonly #regionCount: number;
   readonly #recovery: Recovery;
-  readonly #patience: RecoveryTimeouts;
+  readonly #timeouts: RecoveryTimeouts;
   readonly #steering: Steering;
   #writesOneLeg = false;
   #oneLeg: Set<number> | null = new Set();
@@ -24,11 +24,11 @@ export class KernelBeliefs {
   readonly #bothLegs = new Set<number>();
   #hint = 0;
 
-  constructor(regionCount: number, recovery: Recovery, patience: RecoveryTimeouts, steering: Steering) {
+  constructor(regionCount: number, recovery: Recovery, timeouts: RecoveryTimeouts, steering: Steering) {
     this.#steering = steering;
     this.#regionCount = regionCount;
     this.#recovery = recovery;
-    this.#patience = patience;
+    this.#timeouts = timeouts;
   }
 
   /** The table was live before, and its kernel may write some region on one leg. */
@@ -104,7 +104,7 @@ export class KernelBeliefs {
 
   /**
    * See `Replica.mustWait` and `Replica.imageShowsGivenUp`. If the kernel has waited for too long
-   * (`Patience.impatience`), the entries that end the wait go to `submit`.
+   * (`RecoveryTimeouts.overdueEntries`), the entries that end the wait go to `submit`.
    */
   mustWait(
     state: ReplicatedState,
@@ -130,8 +130,8 @@ export class KernelBeliefs {
     recovery.wishFor(region);
     if (recovery.handedOut >= 0 || state.leased.get(region)) return true;
     // Only a suspend cannot wait for the end of a hold.
-    if (recovery.isHeld && !this.#patience.hasStopped) return true;
-    const gives = this.#patience.impatience(state, nodeId, region, nowMs);
+    if (recovery.isHeld && !this.#timeouts.hasStopped) return true;
+    const gives = this.#timeouts.overdueEntries(state, nodeId, region, nowMs);
     if (gives.length > 0) submit(gives);
     return true;
   }
@@ -157,7 +157,7 @@ export class KernelBeliefs {
    */
   #isReadMeanwhile(state: ReplicatedState, nodeId: number, region: number, nowMs: number): boolean {
     if (this.#oneLeg?.has(region) !== true) return false;
-    for (const other of state.needReload) if (other !== nodeId) return !this.#patience.isExhausted(nowMs);
+    for (const other of state.needReload) if (other !== nodeId) return !this.#timeouts.isExhausted(nowMs);
     return false;
   }
 
@@ -169,7 +169,7 @@ export class KernelBeliefs {
    */
   #wouldBeMissed(state: ReplicatedState, nodeId: number, region: number, nowMs: number): boolean {
     if (this.#bothLegs.has(region) || !state.isReadElsewhere(region, nodeId)) return false;
-    if (!this.#patience.isExhausted(nowMs)) return true;
+    if (!this.#timeouts.isExhausted(nowMs)) return true;
     this.#bothLegs.add(region);
     return false;
   }

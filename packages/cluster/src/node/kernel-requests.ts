@@ -71,22 +71,22 @@ export class KernelRequests {
 
   askForWork(seq: number, port: number, effects: ClusterEffects): void {
     const core = this.#core;
-    const { state, patience, nodeId, nowMs } = core;
+    const { state, timeouts, nodeId, nowMs } = core;
     // This kernel has nothing to recover here. Without an answer an operator could not remove the mirror for
     // 15 s.
     if (this.#group.refusal !== null) return effects.pair(0, 0);
     if (state === null || !core.operational || this.#life.standing !== 'live') return;
     if (core.steering.defersWork) return;
-    patience.asksForWork(nowMs);
+    timeouts.asksForWork(nowMs);
     core.steering.wasDeniedWork = core.steering.recoveryHolds.size > 0 && state.work.count > 0;
     core.recovery.ask(state, nodeId, seq, port, effects, (entries) => core.submit(entries));
   }
 
   setRegionSync(region: number, inSync: boolean, seq: number, port: number, effects: ClusterEffects): void {
-    const { state, marks, patience, nodeId, nowMs } = this.#core;
+    const { state, marks, timeouts, nodeId, nowMs } = this.#core;
     if (state === null) return;
     if (!inSync) return this.#group.legFailed(region, seq, port, effects);
-    patience.recovers(nowMs);
+    timeouts.recovers(nowMs);
     if (this.#core.recovery.done(state, nodeId, region)) marks.add(region);
     // Another node may wait for the end of this recovery, if the region was given up meanwhile.
     this.#core.announce(state.givenUp.get(region));
@@ -95,8 +95,8 @@ export class KernelRequests {
 
   stopRecovery(effects: ClusterEffects): void {
     const core = this.#core;
-    const { state, patience, nodeId } = core;
-    patience.stopsRecovery();
+    const { state, timeouts, nodeId } = core;
+    timeouts.stopsRecovery();
     if (!core.recovery.stop(state, nodeId, effects)) return;
     core.announce(true);
     core.recovery.releases(core.submit([entry(EntryType.RELEASE)]));

@@ -113,7 +113,7 @@ export class MirrorLife {
     { reconnected, writesOneLeg }: ResumedTable,
     effects: ClusterEffects,
   ): boolean {
-    const { marks, patience, beliefs, state, legDoubt } = this.#core;
+    const { marks, timeouts, beliefs, state, legDoubt } = this.#core;
     if (reconnected) {
       // RESUME is answered at once. The kernel would take its failure for the answer to the question that it
       // is about to repeat (userspace_do_request). That question waits instead.
@@ -135,7 +135,7 @@ export class MirrorLife {
     if (this.#owner !== owner) this.#owner?.exchanged();
     this.#owner = owner;
     this.#reconnected = reconnected;
-    patience.resumes();
+    timeouts.resumes();
     beliefs.resumes(reconnected, writesOneLeg);
     this.resumeAgain();
     if (state !== null) this.#announcePresence(state);

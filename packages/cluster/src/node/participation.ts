@@ -319,7 +319,7 @@ export class Participation {
   }
 
   #activated({ replaced, founded, resumed, overtaken, pendingClears }: Activation): void {
-    const { state, image, recovery, patience, commits, nodeId, nowMs } = this.#core;
+    const { state, image, recovery, timeouts, commits, nodeId, nowMs } = this.#core;
     const life = this.#life;
     if (state === null) return;
     this.#refusal = null;
@@ -338,7 +338,7 @@ export class Participation {
       if (this.#isNewMember) life.holdKnown(state);
     } else {
       recovery.forget(this.#effects as ClusterEffects);
-      patience.inherits(nowMs);
+      timeouts.inherits(nowMs);
     }
     life.adoptMarks(state);
     this.#core.adoptDoubt();

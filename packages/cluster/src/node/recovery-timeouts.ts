@@ -4,7 +4,7 @@ import type { ReplicatedState } from '../agreed/state.js';
 import type { Recovery } from './recovery.js';
 
 /** A kernel that is being suspended waits this long for other nodes to recover what it wants to write. */
-const PATIENCE_MS = 3000;
+const IDLE_MS_MAX = 3000;
 
 /** After this time without a question for work, a kernel's leases are given back. */
 const LEASE_IDLE_MS = 5000;
@@ -73,13 +73,13 @@ export class RecoveryTimeouts {
    * more work and waits for all its writes. If no other node recovers the region soon, this returns the
    * entries that give it up. The write goes on once they were applied.
    */
-  impatience(state: ReplicatedState, nodeId: number, region: number, nowMs: number): Entry[] {
+  overdueEntries(state: ReplicatedState, nodeId: number, region: number, nowMs: number): Entry[] {
     if (this.#idleSinceMs < 0) this.#idleSinceMs = nowMs;
     const patient = !this.#stopped || isLiveElsewhere(state, nodeId);
-    if (patient && nowMs < this.#idleSinceMs + PATIENCE_MS) return [];
+    if (patient && nowMs < this.#idleSinceMs + IDLE_MS_MAX) return [];
     const last = this.#givenUp.get(region);
     // Once more, if the region has become work again.
-    if (last !== undefined && nowMs < last + PATIENCE_MS) return [];
+    if (last !== undefined && nowMs < last + IDLE_MS_MAX) return [];
     this.#givenUp.set(region, nowMs);
     return [entry(EntryType.FAILED, [region])];
   }
@@ -88,7 +88,7 @@ export class RecoveryTimeouts {
   isExhausted(nowMs: number): boolean {
     if (!this.#stopped) return false;
     if (this.#idleSinceMs < 0) this.#idleSinceMs = nowMs;
-    return nowMs >= this.#idleSinceMs + PATIENCE_MS;
+    return nowMs >= this.#idleSinceMs + IDLE_MS_MAX;
   }
 
   /**

@@ -35,7 +35,7 @@ export class Recovery {
    * then.
    */
   #releaseNumber = 0;
-  #wish = -1;
+  #preferred = -1;
   #askers: { seq: number; port: number }[] = [];
   readonly #holds: ReadonlySet<string>;
 
@@ -54,7 +54,7 @@ export class Recovery {
 
   /** A kernel wants to write this region: it should be recovered soon. */
   wishFor(region: number): void {
-    this.#wish = region;
+    this.#preferred = region;
   }
 
   /** GET_RESYNC_WORK. Answers, or keeps the question until the submitted LEASE was applied. */
@@ -229,8 +229,8 @@ export class Recovery {
     if (this.handedOut >= 0 || this.#releaseNumber !== 0 || this.isHeld) return this.handedOut;
     const leases = state.nodes.get(nodeId)?.leases ?? [];
     const free = (region: number) => !this.recovered.has(region) && state.work.get(region);
-    const wished = leases.includes(this.#wish) && free(this.#wish) ? this.#wish : undefined;
-    this.handedOut = wished ?? leases.find(free) ?? -1;
+    const chosen = leases.includes(this.#preferred) && free(this.#preferred) ? this.#preferred : undefined;
+    this.handedOut = chosen ?? leases.find(free) ?? -1;
     return this.handedOut;
   }
 
@@ -242,7 +242,7 @@ export class Recovery {
   }
 
   #lease(submit: Submit): void {
-    this.#leaseNumber = submit([entry(EntryType.LEASE, [LEASE_MAX, this.#wish + 1])]);
+    this.#leaseNumber = submit([entry(EntryType.LEASE, [LEASE_MAX, this.#preferred + 1])]);
   }
 
   #answer(region: number, effects: ClusterEffects): void {

@@ -41,7 +41,7 @@ export class ReplicaCore {
   readonly steering = new Steering();
   readonly recovery = new Recovery(this.steering.recoveryHolds);
   readonly legDoubt: LegDoubt;
-  readonly patience: RecoveryTimeouts;
+  readonly timeouts: RecoveryTimeouts;
   readonly beliefs: KernelBeliefs;
   readonly image: ImageWriter | null;
   /** Null while this node is not in the group. */
@@ -59,8 +59,8 @@ export class ReplicaCore {
     this.marks = new HeldMarks(parameters, lazyClear, kept);
     this.image = parameters.kind === 'disk' ? new ImageWriter({ parameters, blockBytes, kept }) : null;
     this.legDoubt = new LegDoubt(regionCount, kept?.legsFailed === true);
-    this.patience = new RecoveryTimeouts(kept?.hadStopped === true);
-    this.beliefs = new KernelBeliefs(regionCount, this.recovery, this.patience, this.steering);
+    this.timeouts = new RecoveryTimeouts(kept?.hadStopped === true);
+    this.beliefs = new KernelBeliefs(regionCount, this.recovery, this.timeouts, this.steering);
     if (kept !== null && kept.history !== null) this.beliefs.inherits(kept.wasLive);
   }
 

@@ -60,10 +60,10 @@ export class Replica {
    * message sent.
    */
   keep(): void {
-    const { kept, state, member, patience, legDoubt } = this.#core;
+    const { kept, state, member, timeouts, legDoubt } = this.#core;
     if (kept !== null) {
       if (state !== null && member !== null) kept.copy.save(state, member.agreedRing, member.joiners);
-      kept.note(this.mirror, this.#life.flushFailed, patience.hasStopped, this.recovery, legDoubt.hasArisen);
+      kept.note(this.mirror, this.#life.flushFailed, timeouts.hasStopped, this.recovery, legDoubt.hasArisen);
     }
     this.image?.kept();
   }
@@ -115,11 +115,11 @@ export class Replica {
   }
 
   get needsTick(): boolean {
-    const { marks, patience, leases, commits, legDoubt } = this.#core;
+    const { marks, timeouts, leases, commits, legDoubt } = this.#core;
     return (
       marks.lazyCount > 0 ||
       this.mirror === 'suspending' ||
-      (patience.isTried && this.mirror === 'live') ||
+      (timeouts.isTried && this.mirror === 'live') ||
       leases.length > 0 ||
       this.recovery.hasNews ||
       this.#group.needsTick ||
@@ -386,7 +386,7 @@ export class Replica {
       core.announce(true);
       core.adoptDoubt();
       this.image?.tick(nowMs, member, effects);
-      const dropped = core.patience.dropIdleLeases(core.leases, this.recovery, nowMs);
+      const dropped = core.timeouts.dropIdleLeases(core.leases, this.recovery, nowMs);
       if (dropped.length > 0) this.recovery.releases(core.submit(dropped));
       if (this.mirror === 'suspending') this.#life.tickSuspend();
       else if (core.state !== null) core.marks.sweep(nowMs, effects);

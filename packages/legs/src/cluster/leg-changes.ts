@@ -100,10 +100,10 @@ function planFirst(legs: SharedLegs, identity: string): SharedLegs | string | nu
   return { ...legs, used: [first, ...legs.used.filter((leg) => leg !== first)] };
 }
 
-/** Null: the legs are as wished. A missing leg that is added comes back; any other is new. */
-export function planChange(legs: SharedLegs, wish: LegChangeRequest): SharedLegs | string | null {
-  if (wish.first !== undefined) return planFirst(legs, wish.first);
-  const { add, remove, force } = wish;
+/** Null: the legs are as requested. A missing leg that is added comes back; any other is new. */
+export function planChange(legs: SharedLegs, request: LegChangeRequest): SharedLegs | string | null {
+  if (request.first !== undefined) return planFirst(legs, request.first);
+  const { add, remove, force } = request;
   const isToAdd = add !== null && !has(legs.used, add.identity);
   if (!isToAdd && !has([...legs.used, ...legs.missing], remove)) return null;
   const [first, ...rest] = legs.used.filter(({ identity }) => identity !== remove);

@@ -53,8 +53,9 @@ const Report = z.object({
   halted: z.string().nullable(),
   /** Why clusterd leaves this node's table alone. */
   foreign: z.string().nullable(),
+  /** The key is part of the messages between nodes. */
   wish: LegChangeRequest.nullable(),
-  /** It knows wishes for a first leg. Older daemons do not say so. */
+  /** It knows requests for a first leg. Older daemons do not say so. */
   reorders: z.boolean().optional(),
   /**
    * Kernels may have written the first leg alone. Absent: an older daemon, which lets them whenever it can.

@@ -8,7 +8,8 @@ import type { LegSite } from './node-devices.js';
 
 const POLL_MS = 50;
 
-export interface ChangeCoordinator extends Pick<LegCoordinator, 'order' | 'reports' | 'reaches' | 'wish'> {
+export interface ChangeCoordinator
+  extends Pick<LegCoordinator, 'order' | 'reports' | 'reaches' | 'requestChange'> {
   readonly site: { readonly search: Pick<LegSearch, 'look'> } & Pick<LegSite, 'labelled'>;
 }
 
@@ -31,16 +32,16 @@ export async function changeSharedLegs(
   const staleSince = Math.floor(Date.now() / 1000);
   const offsetSectors = coordinator.site.labelled?.offsetOf(identity ?? '') ?? 0;
   const leg = identity === undefined ? null : { identity, name, offsetSectors, staleSince, isNew: true };
-  const wish: LegChangeRequest =
+  const request: LegChangeRequest =
     first === undefined ? { add: leg, remove, force } : { add: null, remove, force, first: identity };
-  const dead = remove === null || force ? null : await deadSource(coordinator, wish);
+  const dead = remove === null || force ? null : await deadSource(coordinator, request);
   if (dead !== null) return `leg ${dead} would be the source of the copy, and cannot be read`;
-  if ([...coordinator.reports.values()].some(({ wish }) => wish !== null))
+  if ([...coordinator.reports.values()].some((report) => report.wish !== null))
     return 'another change is under way';
   const untilMs = performance.now() + LEG_CHANGE_MS_MAX;
   try {
-    for (coordinator.wish(wish); performance.now() < untilMs; ) {
-      const outcome = outcomeOf(coordinator, wish);
+    for (coordinator.requestChange(request); performance.now() < untilMs; ) {
+      const outcome = outcomeOf(coordinator, request);
       if (outcome !== undefined) return outcome;
       await sleep(POLL_MS);
     }
@@ -48,30 +49,33 @@ export async function changeSharedLegs(
       coordinator.order?.obstacle?.why ?? 'the nodes did not agree in time; dmlogctl status shows the legs'
     );
   } finally {
-    coordinator.wish(null);
+    coordinator.requestChange(null);
   }
 }
 
 /** The name of the leg that would be first, if it cannot be read. An idle mirror does not notice that. */
-async function deadSource(coordinator: ChangeCoordinator, wish: LegChangeRequest): Promise<string | null> {
+async function deadSource(coordinator: ChangeCoordinator, request: LegChangeRequest): Promise<string | null> {
   const { order } = coordinator;
-  const next = order?.legs == null ? null : planChange(order.legs, wish);
+  const next = order?.legs == null ? null : planChange(order.legs, request);
   const [first] = next === null || typeof next === 'string' ? [] : next.used;
   return first === undefined || (await coordinator.reaches(first)) ? null : first.name;
 }
 
 /** Undefined: it is open. */
-function outcomeOf({ order, reports }: ChangeCoordinator, wish: LegChangeRequest): string | null | undefined {
+function outcomeOf(
+  { order, reports }: ChangeCoordinator,
+  request: LegChangeRequest,
+): string | null | undefined {
   if (order === null || order.halt !== null) return undefined;
   const { legs, off, obstacle } = order;
   if (legs === null || off !== null)
     return `${off}. Take the mirror down on all nodes, and bring it up with other legs`;
-  const next = planChange(legs, wish);
+  const next = planChange(legs, request);
   if (next === null || typeof next === 'string') return next;
   for (const [nodeId, report] of reports) {
-    if (wish.first !== undefined && report.reorders !== true) return `clusterd of node ${nodeId} is older`;
-    if (wish.add !== null && reachOf(report, legs, wish.add) === false)
-      return `node ${nodeId} cannot reach ${wish.add.name}`;
+    if (request.first !== undefined && report.reorders !== true) return `clusterd of node ${nodeId} is older`;
+    if (request.add !== null && reachOf(report, legs, request.add) === false)
+      return `node ${nodeId} cannot reach ${request.add.name}`;
   }
   return obstacle?.isLasting === false ? obstacle.why : undefined;
 }

@@ -151,7 +151,7 @@ export class LegLeader {
     else this.#obstacle = drop !== null || reports.some(({ wish }) => wish !== null) ? hindrance : null;
     if (hindrance !== null) return null;
     if (drop !== null && typeof drop !== 'string') return drop;
-    return wished(legs, reports) ?? this.#planReturn(legs, reports, now.nowMs);
+    return requested(legs, reports) ?? this.#planReturn(legs, reports, now.nowMs);
   }
 
   #hindrance(now: Situation): Order['obstacle'] {
@@ -213,13 +213,13 @@ export class LegLeader {
   }
 }
 
-/** The first wish that can be met: every node has to reach a leg that is added. */
-function wished(legs: SharedLegs, reports: readonly Report[]): SharedLegs | null {
-  for (const wish of reports.flatMap((report) => report.wish ?? [])) {
-    const { add } = wish;
-    const next = planChange(legs, wish);
+/** The first request that can be met: every node has to reach a leg that is added. */
+function requested(legs: SharedLegs, reports: readonly Report[]): SharedLegs | null {
+  for (const request of reports.flatMap((report) => report.wish ?? [])) {
+    const { add } = request;
+    const next = planChange(legs, request);
     if (next === null || typeof next === 'string') continue;
-    if (wish.first !== undefined && reports.some(({ reorders }) => reorders !== true)) continue;
+    if (request.first !== undefined && reports.some(({ reorders }) => reorders !== true)) continue;
     if (add === null || reports.every((report) => reachOf(report, legs, add) === true)) return next;
   }
   return null;

@@ -222,8 +222,8 @@ export class LegCoordinator {
   }
 
   /** Tells the group what an operator wants; null takes it back. */
-  wish(wish: LegChangeRequest | null): void {
-    this.#follower.report.wish = wish;
+  requestChange(request: LegChangeRequest | null): void {
+    this.#follower.report.wish = request;
     this.#wake();
   }
 
@@ -380,13 +380,13 @@ export class LegCoordinator {
     const task = this.#tableTask;
     if (follower.next(order, legs, this.#allReports) !== null)
       this.#tasks.run(task, () => this.#tendTable(task));
-    const wished = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
+    const requested = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
     const { reaches } = follower.report;
-    // What was found for a wish that is over says nothing for the next one.
-    const known = [...legs.used, ...legs.missing, ...wished].map(({ identity }) => identity);
+    // What was found for a request that is over says nothing for the next one.
+    const known = [...legs.used, ...legs.missing, ...requested].map(({ identity }) => identity);
     for (const identity of Object.keys(reaches)) if (!known.includes(identity)) delete reaches[identity];
     const due = performance.now() >= this.#probeAtMs ? legs.missing : [];
-    const sought = [...due, ...wished.filter(({ identity }) => reaches[identity] === undefined)];
+    const sought = [...due, ...requested.filter(({ identity }) => reaches[identity] === undefined)];
     if (sought.length === 0) return;
     this.#tasks.run('probe', async () => {
       await follower.probeNew(sought, legs);

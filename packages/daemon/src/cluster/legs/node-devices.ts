@@ -8,7 +8,7 @@ import type { LabelledLegs } from '../../devices/opened-store.js';
 import { DAEMON_TABLE_LOCK, underTableLock } from '../../devices/table-lock.js';
 import type { LegSearch } from '../../failover/leg-search.js';
 
-/** The devices of one node, as the care for the legs of clustered mirrors uses them. */
+/** The devices of one node, as the `LegCoordinator` uses them. */
 export interface LegSite {
   /** For questions. It must not wait for the other two. */
   readonly ask: Dmsetup;

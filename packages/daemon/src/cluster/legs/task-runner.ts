@@ -1,19 +1,19 @@
 import { errorText } from '@dmlog/base';
 
-/** While something is not as it should be, it is looked at this often. A failed chore is repeated then. */
+/** While something is not as it should be, it is looked at this often. A failed task is repeated then. */
 const TICK_MS = 1000;
 
 /** `later`: it rests until the next tick. */
 export type Task = () => Promise<'later' | undefined> | Promise<void>;
 
 interface ChoresInit {
-  /** Called after each chore and each tick. */
+  /** Called after each task and each tick. */
   readonly wake: () => void;
   /** `isNews`: the last failure had another reason. */
   readonly complain: (error: unknown, isNews: boolean) => void;
 }
 
-/** The slow work of a state machine's shell. One chore of each name runs at a time. */
+/** The slow work of a state machine's shell. One task of each name runs at a time. */
 export class TaskRunner<Name> {
   readonly #init: ChoresInit;
   readonly #standings = new Map<Name, 'running' | 'later'>();
@@ -25,7 +25,7 @@ export class TaskRunner<Name> {
     this.#init = init;
   }
 
-  /** No chore runs or rests. */
+  /** No task runs or rests. */
   get isIdle(): boolean {
     return this.#standings.size === 0;
   }
@@ -34,7 +34,7 @@ export class TaskRunner<Name> {
     return this.#standings.get(name) === 'running';
   }
 
-  /** Runs a chore unless one of this name runs or rests. A chore that fails rests, too. */
+  /** Runs a task unless one of this name runs or rests. A task that fails rests, too. */
   run(name: Name, task: Task): void {
     if (this.#standings.has(name) || this.#isClosed) return;
     this.#standings.set(name, 'running');

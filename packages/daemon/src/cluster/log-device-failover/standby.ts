@@ -38,7 +38,7 @@ export interface SharedStandbyInit {
 
 /**
  * Keeps one clustered mirror going when its log device fails (docs/internals/failover.md). Connects this
- * node's `Pact` with the group, its file, the replica and time.
+ * node's `OutageAgreement` with the group, its file, the replica and time.
  */
 export class SharedStandby {
   /** Null: the image is in order. */
@@ -181,7 +181,7 @@ export class SharedStandby {
     }
   }
 
-  /** True if the care for the legs has news. */
+  /** True if the `LegCoordinator` has news. */
   #takePart(member: Member): boolean {
     const { host, coordinator } = this.#init;
     const [note, words, { writer }] = [this.#note, this.#words, member];
