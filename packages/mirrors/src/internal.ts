@@ -26,7 +26,7 @@ export { LegFinder } from './labels/leg-finder.js';
 export type { TableOf } from './labels/scan.js';
 export { adjust } from './operations/adjust.js';
 export { attachMirror, handOverMirror } from './operations/attach.js';
-export { changeLegs, type LegChange } from './operations/change-legs.js';
+export type { LegChange } from './operations/change-legs.js';
 export { REGION_SIZE_DEFAULT, removeMirror } from './operations/create.js';
 export { createLabelled, type LabelledFlags } from './operations/create-labelled.js';
 export { destroyLabelled, requireLabelled } from './operations/destroy.js';
@@ -35,6 +35,7 @@ export { type ImportFlags, importLabelled, listImports } from './operations/impo
 export { monitor } from './operations/monitor.js';
 export { recover } from './operations/recover.js';
 export { refresh } from './operations/refresh.js';
+export { changeLegsInSteps } from './operations/replace-leg.js';
 export { replaceLog } from './operations/replace-log.js';
 export { createAndSave, type SaveFlags } from './operations/save.js';
 export { down, up } from './operations/up.js';

@@ -2,12 +2,13 @@ import { Connection, type ConnectionFlags } from '@dmlog/control';
 import { CommandFailure, ExitCode } from './common/failure.js';
 import type { MirrorEnvironment } from './environment/environment.js';
 import { adjust } from './operations/adjust.js';
-import { changeLegs, type LegChange } from './operations/change-legs.js';
+import type { LegChange } from './operations/change-legs.js';
 import { REGION_SIZE_DEFAULT, removeMirror } from './operations/create.js';
 import { createLabelled, type LabelledFlags } from './operations/create-labelled.js';
 import { destroyLabelled } from './operations/destroy.js';
 import { type ImportFlags, importLabelled } from './operations/import.js';
 import { recover } from './operations/recover.js';
+import { changeLegsInSteps } from './operations/replace-leg.js';
 import { createAndSave } from './operations/save.js';
 import { down, up } from './operations/up.js';
 import { waitInSync } from './operations/wait.js';
@@ -104,7 +105,7 @@ export class Mirrors {
   changeLegs(name: string, change: LegChange, { force = false } = {}): Promise<void> {
     const flags = { force, wait: true, timeout: WAIT_SECONDS };
     return this.#onMirror(name, (mirror, machine) =>
-      changeLegs(mirror, change, flags, this.#connect, machine),
+      changeLegsInSteps(mirror, change, flags, this.#connect, machine),
     );
   }
 

@@ -65,7 +65,9 @@ it('begin without a missing leg, never on a stale one, take a leg back, and get 
   expect((await ctl('scrub m --rate max')).stdout).toBe('m: all legs are equal\n');
 
   const replaced = await ctl('leg replace m /dev/mapper/disk-a /dev/mapper/disk-c');
-  expect(replaced.stdout).toMatch(/disk-c is a leg now, and is copied whole\n[\s\S]*in sync\n$/);
+  expect(replaced.stdout).toMatch(
+    /disk-c is a leg now, and is copied whole\n[\s\S]*in sync\n.*disk-a is no leg any more\n$/,
+  );
   expect((await ctl('adjust m')).stdout).toBe('m is as declared\n');
   await machine.run('echo three >/mnt/three && umount /mnt');
   await ctl('down m');

@@ -3,7 +3,7 @@
 import {
   adjust,
   attachMirror,
-  changeLegs,
+  changeLegsInSteps,
   down,
   handOverMirror,
   type LegChange,
@@ -79,9 +79,18 @@ export function addDeclaredCommands(program: Command, add: Add, environment: Env
   ): void => {
     add(leg, name, description, async (args, flags, to) => {
       const [mirror = '', ...words] = args as readonly string[];
-      return changeLegs(await mirrorName(mirror, environment), changeOf(words), flags, to, environment);
+      return changeLegsInSteps(
+        await mirrorName(mirror, environment),
+        changeOf(words),
+        flags,
+        to,
+        environment,
+      );
     })
-      .option('--no-wait', 'end at once, and not when the new leg has all data')
+      .option(
+        '--no-wait',
+        'end at once, and not when the new leg has all data; an old leg leaves at once, too',
+      )
       .option('--timeout <seconds>', 'wait so long at most', number, 7 * 86_400)
       .option('--force', 'overwrite what stands on the new leg')
       .option('--lose-writes', 'in a cluster: give up the old leg although no other has all data')

@@ -134,7 +134,7 @@ async function legsAfter(
     if (placeOfNew >= 0 && placeOfNew !== at)
       throw new CommandFailure(
         ExitCode.USAGE,
-        `${change.new} is a leg of ${name} already; nothing was changed`,
+        `${change.new} is a leg of ${name} already; nothing was changed. To go on without ${change.old}: dmlogctl leg remove ${name} ${change.old}`,
       );
   }
   const next = legs.filter((_, i) => i !== at && i !== standIn);

@@ -16,12 +16,19 @@ import { namedLogs, requireResyncs } from '../tables/named-logs.js';
 const POLL_MS = 500;
 /** The legs' letters cost processes, and a copy may take hours. */
 const LOOKS_PER_LEG_LOOK = 10;
+/** A leg that fails stops the copy until the daemon has dropped it. That gets so many looks. */
+const FAILOVER_LOOKS = 60;
 
-/** `wait`: until all regions of the mirrors are in sync. Ends early where that cannot come by itself. */
+/**
+ * `wait`: until all regions of the mirrors are in sync. Ends early where that cannot come by itself.
+ *
+ * `leaving`: `major:minor` of a leg that is being replaced, and may fail meanwhile. The others must
+ * also be on record as complete, which takes a flush.
+ */
 export async function waitInSync(
   connection: Connection,
   names: readonly string[],
-  { timeout }: { readonly timeout: number },
+  { timeout, leaving }: { readonly timeout: number; readonly leaving?: string },
   environment: MirrorEnvironment,
 ): Promise<number> {
   const { dmsetup, out, signal, display = null } = environment;
@@ -30,17 +37,25 @@ export async function waitInSync(
   const uuids = new Set(chosen.map(({ uuid }) => uuid));
   const until = performance.now() + timeout * 1000;
   const line = new ProgressLine(out, display);
+  let stoppedLooks = 0;
   try {
     for (let look = 0; ; look++) {
       const all = (await connection.status()).status.logs;
       const logs = all.filter(({ uuid }) => uuids.has(uuid));
       requireAll(uuids, logs);
-      const waiting = logs.filter((log) => !isInSync(log));
+      const waiting = logs.filter((log) => !isInSync(log, leaving));
       if (look % LOOKS_PER_LEG_LOOK === 0 || waiting.length === 0) {
-        requireLegs(await mirrorsOf(environment, all, uuids, waiting.length === 0));
+        const mirrors = await mirrorsOf(environment, all, uuids, waiting.length === 0);
+        requireLegs(
+          mirrors.map((mirror) => ({
+            ...mirror,
+            legs: mirror.legs.filter(({ device }) => device !== leaving),
+          })),
+        );
       }
       if (waiting.length === 0) break;
-      requireResyncs(waiting);
+      stoppedLooks = waiting.some(({ copyFailure }) => copyFailure !== undefined) ? stoppedLooks + 1 : 0;
+      if (leaving === undefined || stoppedLooks > FAILOVER_LOOKS) requireResyncs(waiting);
       const what = waiting.map(stateOf).join('; ');
       if (signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, `interrupted: ${what}`);
       if (performance.now() > until)
@@ -55,12 +70,15 @@ export async function waitInSync(
   return ExitCode.OK;
 }
 
-const isInSync = (log: LogStatus): boolean =>
+const isInSync = (log: LogStatus, leaving: string | undefined): boolean =>
   log.state === 'live' &&
   knowsRegions(log) &&
-  missingOf(log).length === 0 &&
+  (leaving === undefined ? missingOf(log).length === 0 : areOthersComplete(log, leaving)) &&
   conditionOf(log).text !== 'in doubt' &&
   log.inSyncCount >= log.regionCount;
+
+const areOthersComplete = ({ legs = [] }: LogStatus, leaving: string): boolean =>
+  legs.every(({ state, deviceNumber }) => state === 'complete' || deviceNumber === leaving);
 
 const nameOf = ({ dmName, uuid }: LogStatus): string => dmName ?? uuid;
 
