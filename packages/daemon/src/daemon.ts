@@ -208,6 +208,7 @@ class Daemon implements RunningDaemon {
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
           openLegs: parts.legDevices?.open,
+          areReadsDirect: this.#readPaths.isDirect,
         },
         again,
         onTableNeeded: this.#reloads.want,

@@ -75,6 +75,7 @@ export {
   FROM_FIRST_LEG,
   failedLegsOf,
   isDaemonCopying,
+  mayAnswerEarly,
   planResync,
   ResyncMode,
   type ResyncState,

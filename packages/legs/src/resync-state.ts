@@ -22,6 +22,8 @@ export interface ResyncState {
    * table began. Afterwards: of the legs that have failed a write of the daemon.
    */
   readonly legs: readonly number[];
+  /** The kernel was told that a region is in sync before its copy, and may be writing it. */
+  readonly hasAnsweredEarly?: true;
 }
 
 export const BY_KERNEL: ResyncState = { mode: ResyncMode.KERNEL, legs: [] };
@@ -41,11 +43,20 @@ export const isDaemonCopying = ({ mode }: ResyncState): boolean =>
 export const failedLegsOf = (state: ResyncState): readonly number[] =>
   isDaemonCopying(state) ? [] : state.legs;
 
+/**
+ * Whether the kernel may hear "in sync" before a region is copied. It then writes the region to all legs,
+ * which is right. But it would also read any leg once the first has failed a read. So all legs must be
+ * complete, or reads must go past the mirror to its only complete leg. With two complete legs beside a stale
+ * one, a failure sends reads through the mirror again.
+ */
+export const mayAnswerEarly = ({ mode, legs }: ResyncState, areReadsDirect: () => boolean): boolean =>
+  mode === ResyncMode.RESYNC || (mode === ResyncMode.REBUILD && legs.length === 1 && areReadsDirect());
+
 /** The state in which the daemon copies no more, though regions are out of sync. */
 export function withoutCopier(state: ResyncState, failed: readonly number[] = []): ResyncState {
   const isHalted = state.mode === ResyncMode.RESYNC || state.mode === ResyncMode.HALTED;
   const legs = [...new Set([...failedLegsOf(state), ...failed])];
-  return { mode: isHalted ? ResyncMode.HALTED : ResyncMode.KERNEL, legs };
+  return { ...state, mode: isHalted ? ResyncMode.HALTED : ResyncMode.KERNEL, legs };
 }
 
 /**
@@ -93,11 +104,17 @@ function isComplete(
   return entry?.staleSince === null && entry.offsetSectors === leg.offsetSectors;
 }
 
-/** As `CoreLog.resyncNote` keeps it: the mode in two bits, then a bit for each leg. */
-export const encodeResync = ({ mode, legs }: ResyncState): number =>
-  legs.reduce((note, leg) => note | (4 << leg), mode as number);
+const ANSWERED_EARLY = 4 << RECORD_LEGS_MAX;
+
+/** As `CoreLog.resyncNote` keeps it: the mode in two bits, a bit for each leg, then `hasAnsweredEarly`. */
+export const encodeResync = ({ mode, legs, hasAnsweredEarly }: ResyncState): number =>
+  legs.reduce((note, leg) => note | (4 << leg), mode | (hasAnsweredEarly ? ANSWERED_EARLY : 0));
 
 export function decodeResync(note: number): ResyncState {
   const legs = Array.from({ length: RECORD_LEGS_MAX }, (_, leg) => leg);
-  return { mode: (note & 3) as ResyncMode, legs: legs.filter((leg) => (note & (4 << leg)) !== 0) };
+  return {
+    mode: (note & 3) as ResyncMode,
+    legs: legs.filter((leg) => (note & (4 << leg)) !== 0),
+    ...((note & ANSWERED_EARLY) === 0 ? {} : { hasAnsweredEarly: true }),
+  };
 }

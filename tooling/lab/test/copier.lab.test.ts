@@ -1,13 +1,14 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
-import { type Disks, type Leg, Rig, SLOW } from './legs-rig.js';
+import { readsFrom } from './direct-rig.js';
+import { type Disks, DMLOGCTL, type Leg, Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** singled copies the regions of a mirror itself. */
 const lab = useLab();
 const MIB = 2 ** 20;
-const NEEDS = { modules: ['dm-dust'] };
+const NEEDS = { modules: ['dm-dust', 'dm-delay'] };
 let disks: Disks;
 let rig: Rig;
 
@@ -70,6 +71,31 @@ describe('during a rebuild', () => {
     await rig.machine.run('dmsetup wait --noflush m 0', { timeoutMs: SLOW.timeout });
     expect(await rig.look()).toBe('a b in sync');
     await rig.machine.dmRemove('m');
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+
+  it('with direct reads no write waits for a copy, and writers that never pause let the rebuild end', async () => {
+    disks.b.randomize(2);
+    await rig.singled.set({ resyncRateMax: 1 });
+    const legsAndLog = `--leg /dev/mapper/a /dev/mapper/b --log ${rig.machine.device('log')}`;
+    await rig.ctl(`mirror create m --direct-reads --sync sync --force ${legsAndLog}`);
+    await readsFrom(rig, 'a');
+    await expect.poll(async () => (await log())?.inSyncCount, SLOW).toBeGreaterThan(1);
+    const copied = (await log())?.inSyncCount;
+    await write(9);
+    expect(disks.b.read(9 * MIB, 4096).equals(disks.a.read(9 * MIB, 4096))).toBe(true);
+    expect((await log())?.inSyncCount).toBe(copied);
+    // Their writes overlap on a slow leg, so the kernel never clears that region.
+    const a = rig.machine.device('a');
+    await rig.machine.run(`dmsetup load a --table "0 ${rig.sectors} delay ${a} 0 0 ${a} 0 100" && dmsetup resume a
+      for i in 0 1 2 3; do sleep 0.02; (while [ ! -e /run/stop ]; do dd if=/dev/urandom of=/dev/mapper/m bs=4k count=16 seek=$((3072 + 16 * i)) oflag=direct; done; touch /run/stopped$i) >/dev/null 2>&1 & done`);
+    await rig.singled.set({ resyncRateMax: 0 });
+    await expect.poll(async () => (await log())?.inSyncCount, SLOW).toBe(32);
+    await rig.machine.run(
+      'touch /run/stop; for i in 0 1 2 3; do until [ -e /run/stopped$i ]; do sleep 0.1; done; done',
+    );
+    await rig.ctl('mirror remove m');
+    await rig.heal('a');
     expect(legsEqual(disks.a, disks.b)).toBe(true);
   });
 
@@ -138,6 +164,39 @@ it('a new leg is built from two legs that each have a bad sector, and both are m
   expect([await canRead('a'), await canRead('b')]).toEqual([true, true]);
   expect(disks.c.read().equals(data)).toBe(true);
   expect([disks.a, disks.b].map((leg) => legsEqual(leg, disks.c))).toEqual([true, true]);
+});
+
+describe('leg replace', () => {
+  const whole = (...names: string[]) =>
+    expect.poll(legs, SLOW).toEqual(names.map((name) => `${name} complete`));
+
+  it('takes from the old leg what the other cannot read', async () => {
+    await rig.ctl('leg remove m /dev/mapper/c');
+    await whole('a', 'b');
+    disks.c.randomize(4);
+    const data = disks.a.read();
+    await spoil('a', 11 * 2048);
+    expect((await rig.ctl('leg replace m /dev/mapper/b /dev/mapper/c --force')).stdout).toContain(
+      '/dev/mapper/b stays',
+    );
+    await rig.becomes('a c in sync');
+    expect(disks.c.read().equals(data)).toBe(true);
+  });
+
+  it('ends well if the old leg dies meanwhile', async () => {
+    await whole('a', 'c');
+    await rig.singled.set({ resyncRateMax: 1 });
+    const command = await rig.machine.start(
+      `${DMLOGCTL} leg replace m /dev/mapper/c /dev/mapper/b --force --timeout 240`,
+    );
+    await expect.poll(legs, SLOW).toContain('b copying');
+    await rig.kill('c');
+    await write(1);
+    await rig.singled.set({ resyncRateMax: 0 });
+    expect(await command.exited, command.output()).toBe(0);
+    await rig.becomes('a b in sync');
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
 });
 
 it('a sector that no complete leg has stops a rebuild and is named, and the mirror works on', async () => {

@@ -20,6 +20,8 @@ export interface Ground {
   readonly runtimeDir: string;
   readonly lazyClear: { readonly milliseconds: number; readonly regionsMax: number };
   readonly markAheadBytes: number;
+  /** Absent: no limit. */
+  readonly resyncRateMax?: number;
   readonly reload: 'dmsetup' | 'off';
   readonly nowMs: () => number;
   readonly toKernel: (bytes: Uint8Array) => void;
@@ -52,6 +54,7 @@ export function configOf(ground: Ground): DaemonConfig {
     receiveBufferBytes: 1 << 20,
     lazyClear: ground.lazyClear,
     markAheadBytes: ground.markAheadBytes,
+    resyncRateMax: ground.resyncRateMax ?? 0,
     cluster: { reload: ground.reload, fencing: ground.askFence === undefined ? 'off' : 'manual' },
     // No real directory can have this path, should a module ever lack its stand-in.
     stateDir: '/dev/null/state',

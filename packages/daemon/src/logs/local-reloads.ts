@@ -5,8 +5,8 @@ import { Reloader } from './reloader.js';
 import type { ServedLog } from './served-log.js';
 
 /**
- * Exchanges the tables of local logs whose state is gone while the kernel uses them. Nothing else makes the
- * kernel copy what is not in sync.
+ * Reloads the tables of local logs whose resync cannot go on otherwise: their state is gone while the kernel
+ * uses them, or their copier needs a suspend.
  */
 export class LocalReloads {
   readonly #logger: Logger;
@@ -21,7 +21,7 @@ export class LocalReloads {
   /** Bound: logs are handed this. */
   readonly want = (served: ServedLog): void => {
     this.#reloader?.want(served);
-    if (this.#told.has(served)) return;
+    if (this.#told.has(served) || served.log.summary().needsTable !== 'reconnected') return;
     this.#told.add(served);
     const { uuid } = served;
     const { regionCount, inSyncCount } = served.log.summary();

@@ -138,10 +138,12 @@ export class ServedLog implements Served, IoTable {
               this.counters.legFailures++;
               this.legFailed();
             },
+            onTableNeeded: () => this.#onTableNeeded(this),
             logger: init.logger,
           });
     this.copier = this.#resync?.copier;
-    this.reads = this.parameters.directReads && new LocalReads(init.log, this.#mirrorLegs, this.counters);
+    this.reads =
+      this.parameters.directReads && new LocalReads(init.log, this.#mirrorLegs, this.counters, this.copier);
     this.#io = new DeviceIo({
       uuid: init.name.uuid,
       device: this.device,
@@ -205,7 +207,10 @@ export class ServedLog implements Served, IoTable {
 
   /** Whether another table of this mirror would do good at once. A leg that failed is repaired first. */
   get wantsReload(): boolean {
-    return this.log.state === 'live' && this.log.summary().needsTable === 'reconnected';
+    return (
+      this.log.state === 'live' &&
+      (this.log.summary().needsTable === 'reconnected' || this.copier?.needsTable === true)
+    );
   }
 
   get recordedLegs(): RecordedLegs | null {

@@ -2,6 +2,7 @@ import { openLegs, type Range } from '@dmlog/block-device/internal';
 import { type DirtyLog, DiskLog } from '@dmlog/log';
 import type { ServedLegs } from '../failover/served-legs.js';
 import type { DirectReads, ReadVerdict, Rewrite, ServedCounters } from '../requests/served.js';
+import type { Copier } from '../resync/copier.js';
 import { regionsOf, unsure, verdictOf } from './verdict.js';
 
 /** What the log of one machine's mirror tells its read path, and does for it. */
@@ -9,8 +10,10 @@ export class LocalReads implements DirectReads {
   readonly #log: DirtyLog;
   readonly #mirror: ServedLegs;
   readonly #counters: ServedCounters;
+  readonly #copier: Pick<Copier, 'hasAnsweredEarly'> | undefined;
 
-  constructor(log: DirtyLog, mirror: ServedLegs, counters: ServedCounters) {
+  constructor(log: DirtyLog, mirror: ServedLegs, counters: ServedCounters, copier: Copier | undefined) {
+    this.#copier = copier;
     this.#log = log;
     this.#mirror = mirror;
     this.#counters = counters;
@@ -26,7 +29,9 @@ export class LocalReads implements DirectReads {
       );
     if (recorded === null || facts.rightFirst !== null || needsTable === 'reconnected')
       return unsure('its legs are not known yet');
-    if (acknowledgesFailed && recorded.inTable > 1) return unsure('its table lacks handle_errors');
+    // After an early answer the mirror could read a stale leg. A table that the daemon copies has handle_errors.
+    if (acknowledgesFailed && recorded.inTable > 1 && this.#copier?.hasAnsweredEarly !== true)
+      return unsure('its table lacks handle_errors');
     const hasFailed = mayHaveFailedLeg || needsTable != null || this.#counters.legFailures > 0;
     return verdictOf(recorded, hasFailed ? 'a leg has failed' : null);
   }

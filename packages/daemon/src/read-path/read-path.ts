@@ -84,6 +84,11 @@ export class ReadPath {
     return this.#isExchanging || this.#afterRewrite !== null;
   }
 
+  /** Reads go to legs, and none is under way in the mirror. */
+  get isDirect(): boolean {
+    return this.#path === 'direct' && this.#wanted.path === 'direct' && !this.#isExchanging;
+  }
+
   get status(): ReadsStatus {
     const wanted = this.#wanted;
     const path = this.#isExchanging ? 'changing' : this.#path;

@@ -53,6 +53,8 @@ export class ReadPaths {
     await this.#paths.get(uuid)?.notDirect();
   }
 
+  readonly isDirect = (uuid: string): boolean => this.#paths.get(uuid)?.isDirect === true;
+
   statusOf({ name, reads }: Served): ReadsStatus | undefined {
     return reads && (this.#paths.get(name.uuid)?.status ?? { path: 'unknown', legs: [], repairs: [] });
   }

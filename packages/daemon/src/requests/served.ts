@@ -42,6 +42,8 @@ export interface ServedCopier {
   readonly isBusy: boolean;
   /** The first region that is still to be copied, or null. */
   readonly nextRegion: number | null;
+  /** Only regions are left that were being written when their turn came. */
+  readonly isFinishing: boolean;
   /** Why the copies have stopped, or null. */
   readonly failure: string | null;
   /** While it is held no copy begins, as another process is about to take over. */

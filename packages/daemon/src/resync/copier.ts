@@ -1,15 +1,16 @@
-import { type CopyFailure, type LegPlace, openLegs } from '@dmlog/block-device/internal';
+import type { CopyFailure, LegIo, openLegs } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
   decodeResync,
   encodeResync,
   failedLegsOf,
   isDaemonCopying,
+  mayAnswerEarly,
   ResyncMode,
   type ResyncState,
   withoutCopier,
 } from '@dmlog/legs/internal';
-import { type CoreLog, Effects } from '@dmlog/log';
+import { type CoreLog, DiskLog, Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { LateValues } from '../requests/late-values.js';
@@ -26,14 +27,16 @@ export interface CopierParts {
   readonly replyWork: LateValues;
   /** Default: opens this machine's devices. */
   readonly openLegs?: typeof openLegs | undefined;
+  /** Whether no read of the mirror with this log goes through its table now. */
+  readonly areReadsDirect: (uuid: string) => boolean;
 }
 
-export interface CopierInit extends CopierParts {
+export interface CopierInit extends Omit<CopierParts, 'openLegs'> {
   readonly uuid: string;
   /** New, or restored. */
   readonly log: CoreLog;
   /** The legs of the table, in its order. Null: the daemon must leave them to the kernel. */
-  readonly findLegs: () => Promise<readonly LegPlace[] | null>;
+  readonly openTableLegs: () => Promise<readonly LegIo[] | null>;
   /** Whether this process may do anything for the log now. */
   readonly isServed: () => boolean;
   /** Runs `run` now, or after a hand-over that fails. */
@@ -45,6 +48,8 @@ export interface CopierInit extends CopierParts {
   readonly wakeKernel: (region: number, isNeeded: () => boolean) => Promise<void>;
   /** A copy has failed, or could not begin. */
   readonly onFailed: () => void;
+  /** See {@link Copier.needsTable}. Called often. */
+  readonly onTableNeeded: () => void;
   readonly reply: LateReply;
   readonly logger: Logger;
 }
@@ -62,9 +67,11 @@ interface Question {
  * Copies the regions of a local mirror that are out of sync, in the kernel's place (rule: every write goes to
  * every leg).
  *
- * The kernel asks IN_SYNC before it reads or writes a region. For a region that is out of sync that answer
- * waits until the region is copied. So no write is under way in such a region, and the kernel never writes
- * one leg alone. After a failure the copier gives up for the rest of the table's life: see `ResyncMode`.
+ * The kernel asks IN_SYNC before it reads or writes a region, and is never told "no": it would write one leg
+ * alone. For a region that is out of sync the answer comes at once where `mayAnswerEarly` allows, and otherwise
+ * when the region is copied. Copies and writes never meet: a marked region is skipped, and the mark of a region
+ * waits for its copy under way. After a failure the copier gives up for the rest of the table's life: see
+ * `ResyncMode`.
  */
 export class Copier implements ServedCopier {
   readonly #init: CopierInit;
@@ -87,12 +94,17 @@ export class Copier implements ServedCopier {
   #hasAskedForWork = false;
   #questions: Question[] = [];
   #whenIdle: (() => void)[] = [];
+  /** Marks that wait for a copy. */
+  #heldMarks: Omit<Question, 'region'>[] = [];
+  /** The previous daemon has answered early, and only it knew which of those regions are being written. */
+  readonly #areMarksUnknown: boolean;
   #isHeld = false;
   #isClosed = false;
 
   constructor(init: CopierInit) {
     this.#init = init;
     this.#state = decodeResync(init.log.resyncNote);
+    this.#areMarksUnknown = this.hasAnsweredEarly;
     this.#report = new CopyReport(init.uuid, init.logger);
     this.#runs = new CopyRuns({
       log: init.log,
@@ -128,6 +140,24 @@ export class Copier implements ServedCopier {
     return this.#report.failure;
   }
 
+  get hasAnsweredEarly(): boolean {
+    return this.#state.hasAnsweredEarly === true;
+  }
+
+  get isFinishing(): boolean {
+    return isDaemonCopying(this.#state) && this.#runs.hasPassedAll;
+  }
+
+  /** The regions that are left may be under a write, and only a suspend is sure to end that. */
+  get needsTable(): boolean {
+    return isDaemonCopying(this.#state) && (this.#areMarksUnknown || this.#runs.isBlocked);
+  }
+
+  /** The previous table had only regions left that were being written: answer none of them early. */
+  finishOnly(): void {
+    this.#runs.hasPassedAll = true;
+  }
+
   /** Call it before the table's first RESUME is answered. */
   plan(state: ResyncState): void {
     this.#state = state;
@@ -140,8 +170,20 @@ export class Copier implements ServedCopier {
     switch (view.type) {
       case RequestType.IN_SYNC: {
         const region = view.region(0);
+        // The kernel asks only about a region without writes, also if it has lost that region's CLEAR.
+        this.#runs.written.delete(region);
         const isOutOfSync = log.state === 'live' && region < log.regionCount && !log.isInSync(region);
         return isOutOfSync && this.#ask({ seq: view.seq, port, region }, effects);
+      }
+      case RequestType.MARK_REGION:
+      case RequestType.FLUSH:
+        return this.#holdsMarks(view, port, effects);
+      case RequestType.CLEAR_REGION: {
+        const { written } = this.#runs;
+        const before = written.size;
+        for (let i = 0; i < view.regionCount && written.size > 0; i++) written.delete(view.region(i));
+        if (written.size < before) this.#advance();
+        return false;
       }
       case RequestType.GET_RESYNC_WORK:
         if (log.state !== 'live') return false;
@@ -179,6 +221,7 @@ export class Copier implements ServedCopier {
     this.#inUse = 'unknown';
     this.#finish();
     for (const { seq, port } of this.#questions.splice(0)) this.#init.reply(seq, port, Errno.EAGAIN);
+    this.#repeatMarks();
     this.#closeLegs();
   }
 
@@ -200,6 +243,35 @@ export class Copier implements ServedCopier {
     this.#closeLegs();
   }
 
+  /** Notes the regions that a request marks. True: one is being copied, and the request is repeated after that. */
+  #holdsMarks(view: FrameView, port: number, effects: Effects): boolean {
+    const { log } = this.#init;
+    let isHeld = false;
+    for (let i = 0; i < view.regionCount && log.state === 'live'; i++) {
+      const region = view.region(i);
+      if (region === this.#last) this.#finish();
+      if (this.#runs.has(region)) isHeld = true;
+      else if (region < log.regionCount && !log.isInSync(region)) this.#runs.written.add(region);
+    }
+    if (!isHeld) return false;
+    this.#heldMarks.push({ seq: view.seq, port });
+    effects.later();
+    return true;
+  }
+
+  #repeatMarks(): void {
+    for (const { seq, port } of this.#heldMarks.splice(0)) this.#init.reply(seq, port, Errno.EAGAIN);
+  }
+
+  /** The next table of a log in memory would copy everything, so such a log must never need one. */
+  #answersEarly(): boolean {
+    const { log, uuid, areReadsDirect } = this.#init;
+    if (this.#runs.hasPassedAll || !(log instanceof DiskLog)) return false;
+    if (!mayAnswerEarly(this.#state, () => areReadsDirect(uuid))) return false;
+    if (!this.hasAnsweredEarly) this.plan({ ...this.#state, hasAnsweredEarly: true });
+    return true;
+  }
+
   #ask(question: Question, effects: Effects): boolean {
     this.#finish();
     this.#review();
@@ -216,8 +288,9 @@ export class Copier implements ServedCopier {
     const { log } = this.#init;
     const isCopying = isDaemonCopying(this.#state);
     if (region !== WORK) {
-      if (!log.isInSync(region) && (isCopying || this.#runs.has(region))) return false;
-      effects.value(log.isInSync(region) || this.#state.mode === ResyncMode.HALTED ? 1 : 0);
+      const isEqual = log.isInSync(region) || this.#answersEarly();
+      if (!isEqual && (isCopying || this.#runs.has(region))) return false;
+      effects.value(isEqual || this.#state.mode === ResyncMode.HALTED ? 1 : 0);
       return true;
     }
     // An idle kernel does not ask again. So it waits until it is known that the daemon can copy.
@@ -247,7 +320,9 @@ export class Copier implements ServedCopier {
     if (legs === 'closed') void this.#open();
     if (typeof legs === 'string' || this.#isHeld || this.#last !== null) return;
     for (const { region } of this.#questions) this.#runs.beginUrgent(region, legs);
-    if (this.#inUse === 'yes' && this.#questions.length === 0) this.#runs.beginBackground(legs);
+    if (this.#inUse !== 'yes' || this.#questions.length > 0) return;
+    if (!this.#areMarksUnknown) this.#runs.beginBackground(legs);
+    if (this.needsTable) this.#init.onTableNeeded();
   }
 
   /** Ends the copier's work if there is none left, or the log forbids it. */
@@ -265,16 +340,14 @@ export class Copier implements ServedCopier {
   }
 
   async #open(): Promise<void> {
-    const { findLegs, limits, whenServed, onFailed } = this.#init;
+    const { openTableLegs, limits, whenServed, onFailed } = this.#init;
     this.#legs = 'opening';
     let error: unknown = null;
     const [legs] = await Promise.all([
-      findLegs()
-        .then((places) => (places === null ? null : (this.#init.openLegs ?? openLegs)(places)))
-        .catch((cause: unknown) => {
-          error = cause;
-          return null;
-        }),
+      openTableLegs().catch((cause: unknown) => {
+        error = cause;
+        return null;
+      }),
       limits.readPercent(),
     ]);
     this.#legs =
@@ -312,6 +385,7 @@ export class Copier implements ServedCopier {
       // read avoids this run, where there may be just a bad sector.
       if (failure.kind === 'read') void wakeKernel(from > 0 ? 0 : log.regionCount - 1, () => !this.#isClosed);
     }
+    whenServed(() => this.#repeatMarks());
     this.#advance();
   }
 

@@ -27,11 +27,15 @@ export type OpenLegs = Pick<CopyJob, 'legs' | 'sources'>;
 
 /** The copies of one table that are under way, and the choice of the next ones. */
 export class CopyRuns {
+  /** Regions that are out of sync, and marked by the kernel. Background copies leave them for later. */
+  readonly written = new Set<number>();
+  /** Background copies have reached the end of the mirror. Only regions that they had to skip are left. */
+  hasPassedAll = false;
   readonly #init: CopyRunsInit;
   readonly #runs = new Set<Run>();
   readonly #pace = new Pace();
   readonly #regionBytes: number;
-  /** Regions below it are in sync, or being copied. */
+  /** Regions below it are in sync, being copied, or were skipped. */
   #cursor = 0;
   #timer: NodeJS.Timeout | null = null;
 
@@ -42,6 +46,11 @@ export class CopyRuns {
 
   get isIdle(): boolean {
     return this.#runs.size === 0;
+  }
+
+  /** Every region that is left is being written. */
+  get isBlocked(): boolean {
+    return this.hasPassedAll && this.isIdle && this.written.size > 0 && this.#firstDue(0) < 0;
   }
 
   has(region: number): boolean {
@@ -74,13 +83,25 @@ export class CopyRuns {
 
   #isDue(region: number): boolean {
     const { log } = this.#init;
-    return region < log.regionCount && !log.isInSync(region) && !this.has(region);
+    return (
+      region < log.regionCount && !log.isInSync(region) && !this.has(region) && !this.written.has(region)
+    );
+  }
+
+  /** −1: there is none from `start` on. */
+  #firstDue(start: number): number {
+    const { log } = this.#init;
+    let region = log.nextOutOfSync(start);
+    while (region >= 0 && !this.#isDue(region)) region = log.nextOutOfSync(region + 1);
+    return region;
   }
 
   #next(): Run | null {
-    const { log } = this.#init;
-    let from = log.nextOutOfSync(this.#cursor);
-    while (from >= 0 && this.has(from)) from = log.nextOutOfSync(from + 1);
+    let from = this.#firstDue(this.#cursor);
+    if (from < 0) {
+      this.hasPassedAll = true;
+      from = this.#firstDue(0);
+    }
     if (from < 0) return null;
     const end = from + Math.min(RUN_REGIONS_MAX, Math.floor(BUFFER_BYTES_MAX / this.#regionBytes));
     let to = from + 1;

@@ -1,5 +1,5 @@
 import { withTimeout } from '@dmlog/base';
-import type { LegPlace } from '@dmlog/block-device/internal';
+import { type LegPlace, openLegs } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
   describes,
@@ -23,12 +23,14 @@ import { mayWriteLegs } from '../devices/store.js';
 import { wakeMirror } from '../devices/wake-mirror.js';
 import type { ServedLegs } from '../failover/served-legs.js';
 import type { Served } from '../requests/served.js';
-import { Copier, type CopierInit } from './copier.js';
+import { Copier, type CopierInit, type CopierParts } from './copier.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
 const LEARN_MS_MAX = 5000;
 
-export interface LocalResyncInit extends Omit<CopierInit, 'log' | 'findLegs' | 'onCopied' | 'wakeKernel'> {
+export interface LocalResyncInit
+  extends Omit<CopierInit, 'log' | 'openTableLegs' | 'onCopied' | 'wakeKernel'>,
+    CopierParts {
   readonly mirror: ServedLegs;
   /** Null for a log in memory. */
   readonly legs: Legs | null;
@@ -55,7 +57,7 @@ export class LocalResync {
     this.copier = new Copier({
       ...init,
       log,
-      findLegs: () => this.#findLegs(),
+      openTableLegs: () => this.#findLegs().then((places) => places && (init.openLegs ?? openLegs)(places)),
       onCopied: () => mirror.copied(),
       wakeKernel: (region, isNeeded) =>
         wakeMirror(
@@ -91,6 +93,7 @@ export class LocalResync {
       verdict.kind !== 'other' && disk.parameters.syncMode === 'default',
     );
     this.copier.plan(state);
+    if (this.#init.otherTables().some(({ copier }) => copier?.isFinishing)) this.copier.finishOnly();
     return { ...subject, tracksLegs: true, recordsResync: state.mode !== ResyncMode.RESYNC };
   }
 

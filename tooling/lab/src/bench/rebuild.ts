@@ -4,9 +4,11 @@ import { disk } from '../disk.js';
 import { fioCommand, fioResult } from '../fio.js';
 import type { Lab } from '../lab.js';
 import type { Machine } from '../machine.js';
+import { programPath } from '../programs.js';
 import { startSingled } from '../singled.js';
 import { ensureMdadm } from '../tools.js';
 
+const DMLOGCTL = `node ${programPath('dmlogctl')}`;
 const MIB = 1024;
 const SECTORS = MIB * 2048;
 /** Rates are taken over this time, or until the rebuild ends. */
@@ -42,6 +44,12 @@ const SUBJECTS: Readonly<Record<string, Subject>> = {
   // singled leaves the copies of LVM's mirrors to the kernel.
   'singled, kernel copies': mirror('userspace 5 benchmark disk /dev/mapper/log', '--uuid LVM-benchmark'),
   singled: mirror('userspace 5 benchmark disk /dev/mapper/log'),
+  'singled, direct reads': {
+    device: '/dev/mapper/m',
+    up: `${DMLOGCTL} mirror create m --direct-reads --sync sync --force --size ${MIB}M --leg /dev/mapper/a /dev/mapper/b --log /dev/mapper/log`,
+    copied: `dmsetup status --noflush m-dmlog-writes | awk '{ print $7 * 1024 }'`,
+    down: `${DMLOGCTL} mirror remove m`,
+  },
 };
 
 /** For each subject, the values of each of {@link REBUILD_COLUMNS}. The subjects take turns. */

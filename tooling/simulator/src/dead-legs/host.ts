@@ -142,10 +142,8 @@ export class Host implements System, MirrorIo {
       this.coverage.saw(
         disk?.bad.has(region) ? 'bad sector rewritten by the daemon' : 'region copied by the daemon',
       );
-      // A repair holds a write back by its mark, which the kernel asks for when it has counted the write.
-      const isWritten = isRepair
-        ? [...this.bios].some((bio) => bio.region === region && bio.left > 0)
-        : (table?.hash.lookup(region)?.pending ?? 0) > 0;
+      // The daemon holds a write back by its mark, which the kernel asks for when it has counted the write.
+      const isWritten = [...this.bios].some((bio) => bio.region === region && bio.left > 0);
       // The daemon would take an exception for an error of the disk.
       try {
         if (table === null || table.isAtRest || isWritten) {
@@ -278,6 +276,7 @@ export class Host implements System, MirrorIo {
       runtimeDir: `/run/${nodeId}`,
       lazyClear: parameters.lazyClear,
       markAheadBytes: 0,
+      resyncRateMax: parameters.resyncRateMax,
       reload: 'dmsetup',
       nowMs: () => this.nowMs,
       toKernel: (bytes) => {

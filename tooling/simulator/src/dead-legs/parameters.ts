@@ -40,6 +40,8 @@ export interface LegParameters {
   readonly logWriteMsMax: number;
   /** Of the daemon's copies. */
   readonly legWriteMsMax: number;
+  /** Bytes a second of background copies, so that writes meet regions before their turn. 0: no limit. */
+  readonly resyncRateMax: number;
   readonly readErrorChance: number;
   readonly steps: number;
   /** Chance per step of a read, a write or an fsync. */
@@ -125,6 +127,7 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
     logWriteMsMax: random.pick([1, 10, 60]),
     logFaultRate: familyOf(seed).startsWith('dead log') ? random.pick([0.0005, 0.002]) : 0,
     legWriteMsMax: clustered ? 0 : ([0, 30, 300][seed % 3] as number),
+    resyncRateMax: !clustered && seed % 11 === 1 ? 65_536 : 0,
     readErrorChance: !clustered && seed % 5 === 0 ? 0.3 : 0,
     meetsResyncs: seed % 2 === 1,
     hasStackedLegs: !clustered && seed % 8 === 0,

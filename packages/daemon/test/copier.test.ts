@@ -1,0 +1,147 @@
+import type { LegIo } from '@dmlog/block-device/internal';
+import { ResyncMode, type ResyncState } from '@dmlog/legs/internal';
+import { DiskLog, Effects, imageBytes, parseConstructor, ReplyKind } from '@dmlog/log';
+import { Errno, encodeRequestInto, FrameView, RequestType } from '@dmlog/protocol';
+import { pino } from 'pino';
+import { describe, expect, it } from 'vitest';
+import { Copier } from '../src/resync/copier.js';
+import { CopyLimits } from '../src/resync/copy-limits.js';
+
+const { RESUME, IN_SYNC, MARK_REGION, CLEAR_REGION, FLUSH, GET_RESYNC_WORK } = RequestType;
+const REGIONS = 32;
+const REGION_BYTES = 4096;
+const RESYNC: ResyncState = { mode: ResyncMode.RESYNC, legs: [0, 1] };
+const REBUILD: ResyncState = { mode: ResyncMode.REBUILD, legs: [0] };
+
+/** A live disk log with nothing in sync, and legs whose reads end when the test says so. */
+class Mirror {
+  readonly log: DiskLog;
+  /** The errno of each late reply. */
+  readonly replies: number[] = [];
+  readonly copied = new Set<number>();
+  copier: Copier;
+  tablesWanted = 0;
+  areReadsDirect = false;
+  readonly #reads: (() => void)[] = [];
+
+  constructor(state: ResyncState) {
+    const parameters = parseConstructor(`${REGIONS * 8} disk /dev/log 8`);
+    const image = new Uint8Array(imageBytes(REGIONS, 512));
+    this.log = new DiskLog({ parameters, deviceNumber: '8:0', blockBytes: 512, image });
+    this.copier = this.newCopier();
+    this.copier.plan(state);
+    this.ask(RESUME);
+    this.log.imageRead(0, new Effects());
+    this.log.written(0, new Effects());
+  }
+
+  /** As the next daemon makes it. */
+  newCopier(): Copier {
+    const leg = (name: string): LegIo => ({
+      place: { name, deviceNumber: name, offsetSectors: 0 },
+      read: () => new Promise((resolve) => this.#reads.push(resolve)),
+      write: async ({ length }, from) => {
+        for (let at = from; at < from + length; at += REGION_BYTES) this.copied.add(at / REGION_BYTES);
+      },
+      close: async () => {},
+    });
+    return new Copier({
+      uuid: 'm',
+      log: this.log,
+      limits: new CopyLimits(() => 0),
+      openTableLegs: async () => [leg('a'), leg('b')],
+      areReadsDirect: () => this.areReadsDirect,
+      isServed: () => true,
+      whenServed: (run) => run(),
+      step: (change) => change(new Effects()),
+      onCopied: () => {},
+      onFailed: () => {},
+      onTableNeeded: () => this.tablesWanted++,
+      wakeKernel: async () => {},
+      reply: (_seq, _port, errno) => this.replies.push(errno),
+      replyValue: () => this.replies.push(0),
+      replyWork: () => {},
+      logger: pino({ level: 'silent' }),
+    });
+  }
+
+  ask(type: RequestType, ...regions: number[]): ReplyKind {
+    const arena = new Uint8Array(1024);
+    const view = new FrameView(arena);
+    const data = new Uint8Array(BigUint64Array.from(regions, BigInt).buffer);
+    const request = { type, version: 3, seq: 1, luid: { low: 1, high: 0 }, uuid: 'm', data };
+    view.decode(0, encodeRequestInto(arena, 0, request));
+    const effects = new Effects();
+    if (!this.copier.takes(view, 0, effects)) this.log.request(view, 0, effects);
+    return effects.reply;
+  }
+
+  /** Lets copies end until so many regions are in sync. */
+  async copyUntil(count: number): Promise<void> {
+    const step = (): number => {
+      for (const end of this.#reads.splice(0)) end();
+      return this.log.inSyncCount;
+    };
+    await expect.poll(step, { interval: 1 }).toBe(count);
+  }
+}
+
+describe('a region that is out of sync is called in sync at once', () => {
+  it.for([
+    ['in a resync', RESYNC, false, ReplyKind.VALUE],
+    ['in a rebuild with direct reads', REBUILD, true, ReplyKind.VALUE],
+    ['but not where a read could reach the stale leg', REBUILD, false, ReplyKind.LATER],
+    ['nor where a failure would send reads there', { ...REBUILD, legs: [0, 1] }, true, ReplyKind.LATER],
+  ] as const)('%s', ([, state, areReadsDirect, reply]) => {
+    const mirror = new Mirror(state);
+    mirror.areReadsDirect = areReadsDirect;
+    expect(mirror.ask(IN_SYNC, 20)).toBe(reply);
+  });
+});
+
+describe.each([
+  ['MARK', MARK_REGION],
+  ['an integrated FLUSH', FLUSH],
+])('a write that %s announces', (_name, mark) => {
+  it('keeps the copy away from its region until the CLEAR', async () => {
+    const mirror = new Mirror(RESYNC);
+    mirror.ask(IN_SYNC, 20);
+    mirror.ask(mark, 20);
+    mirror.ask(GET_RESYNC_WORK);
+    await mirror.copyUntil(REGIONS - 1);
+    expect([mirror.copied.has(20), mirror.copier.needsTable]).toEqual([false, true]);
+    expect(mirror.tablesWanted).toBeGreaterThan(0);
+    mirror.ask(CLEAR_REGION, 20);
+    expect(mirror.copier.needsTable).toBe(false);
+    await mirror.copyUntil(REGIONS);
+  });
+
+  it('waits for the copy of its region that is under way', async () => {
+    const mirror = new Mirror(RESYNC);
+    mirror.ask(GET_RESYNC_WORK);
+    await expect.poll(() => mirror.copier.isBusy).toBe(true);
+    expect([mirror.ask(mark, 1), mirror.replies]).toEqual([ReplyKind.LATER, []]);
+    await mirror.copyUntil(REGIONS);
+    expect(mirror.replies).toEqual([Errno.EAGAIN]);
+  });
+});
+
+it('the next daemon does not know those writes, and copies only what the kernel asks about', async () => {
+  const mirror = new Mirror(REBUILD);
+  mirror.areReadsDirect = true;
+  mirror.ask(IN_SYNC, 0);
+  mirror.ask(MARK_REGION, 0);
+  mirror.copier.close();
+  mirror.copier = mirror.newCopier();
+  mirror.areReadsDirect = false;
+  mirror.ask(GET_RESYNC_WORK);
+  mirror.ask(IN_SYNC, 5);
+  await mirror.copyUntil(1);
+  expect([[...mirror.copied], mirror.copier.isBusy, mirror.copier.needsTable]).toEqual([[5], false, true]);
+});
+
+it('a table after one that writes kept from finishing answers nothing early', () => {
+  const mirror = new Mirror(RESYNC);
+  mirror.copier.finishOnly();
+  expect(mirror.ask(IN_SYNC, 20)).toBe(ReplyKind.LATER);
+});
