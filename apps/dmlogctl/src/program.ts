@@ -212,6 +212,7 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
       'mark so much of a mirror ahead of sequential writes; 0 is off',
       wholeNumber,
     )
+    .option('--hot-bytes-max <n>', 'let no more of each mirror be hot; 0 is none', wholeNumber)
     .option('--resync-rate-max <n>', 'copy no more of each mirror; 0 is no limit', wholeNumber)
     .addOption(new Option('--log-level <level>', 'lines that the daemon writes').choices([...LOG_LEVELS]))
     .option('--json', 'print JSON');

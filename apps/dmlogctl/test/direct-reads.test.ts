@@ -29,6 +29,19 @@ describe('mirror create', () => {
     expect(refused).toMatchObject({ code: 64, error: expect.stringMatching(words) });
   });
 
+  it('makes a fourth for direct writes, with nothing hot, and needs a log device for that', async () => {
+    const { out } = await run([...CREATE, '--log', '/dev/l', '--direct-writes', '--dry-run'], machine);
+    expect(out).toContain(' disk /dev/l 1024 direct_reads direct_writes 2 ');
+    expect(out.split('\n').slice(2)).toEqual([
+      `dmsetup create m-dmlog-routes --uuid ${innerUuid('U', 'routes')} --table '0 32768 linear /dev/mapper/m-dmlog-writes 0'`,
+      "dmsetup create m --table '0 32768 delay /dev/mapper/m-dmlog-reads 0 0 /dev/mapper/m-dmlog-routes 0 0 /dev/mapper/m-dmlog-writes 0 0'",
+      'dmsetup remove --deferred m-dmlog-routes m-dmlog-reads m-dmlog-writes',
+      '',
+    ]);
+    const refused = await run([...CREATE, '--direct-writes'], machine);
+    expect(refused).toMatchObject({ code: 64, error: expect.stringMatching(/needs a log device/) });
+  });
+
   it('says on a terminal, and only there, what slow reads cost and what to type', async () => {
     const terminal = { columns: 80, rows: 24, onKey: () => () => {}, onResize: () => () => {} };
     expect((await run(CREATE, { ...machine, terminal })).error).toMatch(/page at a time.*--direct-reads/s);

@@ -227,7 +227,11 @@ describe('doctor', () => {
       /^note .*page at a time.*: no quorum/m,
     ],
     [{ log: { reads: READS } }, /^(?!.*page at a time)/s],
-  ])('notes slow reads, and exits 0: %j', async (state, words) => {
+    [
+      { log: { reads: READS, hot: { bytes: 0, why: 'lazy clear is off' } } },
+      /^note .*become hot: lazy clear/m,
+    ],
+  ])('notes slow reads and writes, and exits 0: %j', async (state, words) => {
     expect(await ask(['doctor'], state)).toMatchObject({ code: 0, out: expect.stringMatching(words) });
   });
 
@@ -248,7 +252,7 @@ describe('doctor', () => {
       return Object.keys(shape).filter((field) => !known.includes(field));
     };
     const ofLogs = `uuid luid dmName type targetSectors regionSizeSectors regionCount dirtyCount lazyCount requests
-      writes bytesWritten legFlushes lazyHits cluster`;
+      writes bytesWritten legFlushes lazyHits hot cluster`;
     const ofClusters = `ring position digest writer committed keepsImage waitingMessages joinSeconds
       snapshotSeconds vanished legsOff counters`;
     expect(

@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import { LOG_EVENTS } from '@dmlog/control';
 import { describe, expect, it } from 'vitest';
 import { EXIT_CODE_TEXTS } from '../src/shell/exit-codes.js';
-import { CLUSTER_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from '../src/views/status-table.js';
+import { CLUSTER_COLUMNS, HOT_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from '../src/views/status-table.js';
 import { run } from './helpers/daemon.js';
 
 const read = (path: string): string => fs.readFileSync(new URL(path, import.meta.url), 'utf8');
@@ -24,7 +24,7 @@ describe('the page of dmlogctl', () => {
   const columns = section(page, 'Columns of status').split('\n### In a pipe\n')[1] as string;
 
   it('has the columns of status, in their order', () => {
-    const shown = [...STATUS_COLUMNS, ...CLUSTER_COLUMNS, ...LEG_COLUMNS];
+    const shown = [...STATUS_COLUMNS, ...CLUSTER_COLUMNS, ...LEG_COLUMNS, ...HOT_COLUMNS];
     expect(titlesIn(columns)).toEqual(shown.map(({ title }) => title));
   });
 

@@ -48,4 +48,5 @@ export {
   SYSTEM_ROOTS,
   siblingsOf,
   stackedDevicesOf,
+  writeCountOf,
 } from './sysfs.js';

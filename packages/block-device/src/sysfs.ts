@@ -211,6 +211,12 @@ export async function queueTraitsOf(
   return `${await readTrimmed(`${queue}/write_cache`)}, discards ${discards}`;
 }
 
+/** Writes that the device has ended. 0 where the kernel does not count them. */
+export async function writeCountOf(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<number> {
+  const fields = (await readTrimmed(`${roots.sysfsRoot}/dev/block/${deviceNumber}/stat`))?.split(/\s+/);
+  return Number(fields?.[4] ?? 0);
+}
+
 /** The percentage of time that the kernel may spend on the resync of mirrors (dm-raid1.c). */
 export async function readResyncThrottle(roots: SystemRoots = SYSTEM_ROOTS): Promise<number> {
   const text = await readTrimmed(`${roots.sysfsRoot}/module/dm_mirror/parameters/raid1_resync_throttle`);

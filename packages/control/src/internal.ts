@@ -19,6 +19,7 @@ export { LegNoteSchema } from './status/legs.js';
 export { isResyncing, knowsRegions, missingOf, sinceWhen } from './status/log-facts.js';
 export { byName, keyOf, type Progress, progressOf } from './status/progress.js';
 export {
+  HotStatus,
   ReadsStatus,
   Refusal,
   RepairStatus,

@@ -121,6 +121,7 @@ class Daemon implements RunningDaemon {
       { ...config.lazyClear, markAheadBytes: config.markAheadBytes ?? 0 },
       logger,
       config.resyncRateMax,
+      config.hotBytesMax,
     );
     this.#transport = observer.observe(
       openRequestTransport({
@@ -157,6 +158,8 @@ class Daemon implements RunningDaemon {
       openSite: () => parts.readSite ?? openReadDevices(config.runtimeDir),
       isPaused: () => this.#ticker.isPaused,
       bytesPerSecond,
+      hotRegionsMax: (regionBytes) => settings.hotRegionsMax(regionBytes),
+      onTickNeeded: this.#ticker.start,
       reply: this.#dispatcher.replyLate,
       logger,
     });
@@ -177,6 +180,7 @@ class Daemon implements RunningDaemon {
         send: sendLate,
         onTickNeeded: this.#ticker.start,
         stopDirectReads: (uuid) => this.#readPaths.notDirect(uuid),
+        checkHotWrites: (uuid) => this.#readPaths.checkHotWrites(uuid),
       }) ?? null;
     const allowRegularFile = config.unsafeAcceptUserRequests;
     const onBlind = (error: unknown) =>
@@ -215,6 +219,7 @@ class Daemon implements RunningDaemon {
         failover: this.#failover,
         legsDirectory: this.#notes,
         tablesOf: (uuid) => logs.withUuid(uuid),
+        checkHotWrites: (uuid) => this.#readPaths.checkHotWrites(uuid),
         logger,
       }),
       clustered: this.#cluster?.logs ?? null,

@@ -317,6 +317,7 @@ describe('settings', () => {
     await kernel.resume(A, '16384 disk /dev/log 1024 nosync');
     expect(await controlRequest(socket, 'settings')).toEqual({
       resyncRateMax: 0,
+      hotBytesMax: 0,
       lazyClearMs: 0,
       lazyClearRegionsMax: 1000,
       markAheadBytes: 0,
@@ -328,6 +329,7 @@ describe('settings', () => {
       markAheadBytes: 0,
       logLevel: 'warn',
       resyncRateMax: 0,
+      hotBytesMax: 0,
     };
     expect(await controlRequest(socket, 'settings', { lazyClearMs: 3_600_000, logLevel: 'warn' })).toEqual(
       changed,

@@ -5,6 +5,8 @@
  *     m                 delay, 0 ms: reads to the first, all else to the second
  *     m-dmlog-reads     a kernel mirror of the complete legs
  *     m-dmlog-writes    the mirror with the userspace log
+ *
+ * direct-writes.ts adds a fourth.
  */
 import { createHash } from 'node:crypto';
 import type { TableLeg } from './mirror-legs.js';
@@ -12,11 +14,11 @@ import { formatMirrorLine, parseMirrorLine, type TableLog } from './mirror-line.
 
 /** The log's argument. A daemon that does not know it refuses the log: it would not keep the reads right. */
 const ARGUMENT = 'direct_reads';
-const INNER = /-dmlog-(reads|writes|anchor)$/;
+const INNER = /-dmlog-(reads|writes|routes|anchor)$/;
 /** 1 GiB. The kernel splits requests at the borders of regions. */
 const READ_REGION_SECTORS_MAX = 2 ** 21;
 
-export type InnerRole = 'reads' | 'writes';
+export type InnerRole = 'reads' | 'writes' | 'routes';
 
 export const innerName = (mirror: string, role: InnerRole): string => `${mirror}-dmlog-${role}`;
 
@@ -36,11 +38,13 @@ export const hasDirectReads = ({ kind, args }: TableLog): boolean =>
   kind === 'userspace' && args.includes(ARGUMENT);
 
 /** The line of a mirror with a userspace log, for a device with or without direct reads. */
-export function withDirectReads(line: string, isOn: boolean): string {
+export const withDirectReads = (line: string, isOn: boolean): string => withArgument(line, ARGUMENT, isOn);
+
+export function withArgument(line: string, argument: string, isOn: boolean): string {
   const mirror = parseMirrorLine(line);
   if (mirror === null) return line;
-  const args = mirror.log.args.filter((word) => word !== ARGUMENT);
-  return formatMirrorLine({ ...mirror, log: { ...mirror.log, args: isOn ? [...args, ARGUMENT] : args } });
+  const args = mirror.log.args.filter((word) => word !== argument);
+  return formatMirrorLine({ ...mirror, log: { ...mirror.log, args: isOn ? [...args, argument] : args } });
 }
 
 /** The table of the device that users open. `reads` and `writes`: the inner devices. */

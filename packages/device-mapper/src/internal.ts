@@ -22,6 +22,13 @@ export {
   readsLine,
   withDirectReads,
 } from './direct-reads.js';
+export {
+  hasDirectWrites,
+  hotRangesOf,
+  routedOuterLine,
+  routesLines,
+  withDirectWrites,
+} from './direct-writes.js';
 export { isNumber, mangledName, parseDevices } from './lines.js';
 export { dropStandIn, makeStandIn, STAND_IN_UUID, standInCommand, standInPath } from './mirror-legs.js';
 export {

@@ -16,6 +16,7 @@ import type { ImageSubject } from './image-subject.js';
 import { LAZY_CLEAR_DEFAULT, type LazyClearOptions } from './lazy-clear-timer.js';
 import { LazyClears } from './lazy-clears.js';
 import type { KeptState, Section } from './log-memory.js';
+import { areSameRuns, type RegionRuns, regionsIn } from './region-runs.js';
 import { ShadowImage } from './shadow-image.js';
 import { CORE_SECTIONS } from './state-keeper.js';
 
@@ -171,6 +172,8 @@ export class DiskLog extends CoreLog {
     core.doubts.restore(flags, lostMarks);
     core.lazy.keepOnly(this.inSync, this.clean);
     if (core.doubts.writesLost) core.lazy.removeAll();
+    // Any of them may be hot, until the daemon has asked the kernel.
+    if (this.parameters.directWrites) core.lazy.pin([[0, this.regionCount]]);
   }
 
   /**
@@ -391,6 +394,36 @@ export class DiskLog extends CoreLog {
   /** A leg is suspected of a failure: asks for a flush of the legs, even if no region waits for one. */
   checkLegs(effects: Effects): void {
     if (this.state === 'live') this.#release.flushSoon(effects);
+  }
+
+  /**
+   * Keeps these regions dirty, as they may be written past the log (rule: hot means durably dirty). Regions
+   * that an earlier call has named, and this one does not, must have no such write under way.
+   */
+  keepHot(runs: RegionRuns, effects: Effects): void {
+    if (areSameRuns(runs, this.#core.lazy.pinned)) return;
+    this.#release.pin(runs);
+    this.#writes.writeHotMarks(effects);
+  }
+
+  /** How many regions that is. */
+  get hotCount(): number {
+    return regionsIn(this.#core.lazy.pinned);
+  }
+
+  get isLazyClearOff(): boolean {
+    return this.#release.isOff;
+  }
+
+  /** The regions of the last {@link keepHot} are dirty on stable media. */
+  get areHotMarksDurable(): boolean {
+    return this.#writes.areHotMarksDurable;
+  }
+
+  /** The log has no reason to distrust its marks, its device or its legs. */
+  get isSound(): boolean {
+    const { marksUnknown, staysDirty, deviceStatus } = this.#core.doubts;
+    return !marksUnknown && !staysDirty && deviceStatus === 'A' && this.needsTable === null;
   }
 
   /** Changes lazy clear from now on. */

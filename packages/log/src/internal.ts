@@ -38,6 +38,7 @@ export { type LegOrder, matchLegs, orderLegs } from './leg-order.js';
 export { bodyBytes, CONTROL_BYTES, freshControl, KeptState, readRecord } from './log-memory.js';
 export { MarkAhead } from './mark-ahead.js';
 export { REGION_COUNT_MAX, REGION_SIZE_SECTORS_MIN } from './parameters.js';
+export { areSameRuns, mergeRuns, type RegionRun, type RegionRuns, regionsIn } from './region-runs.js';
 export { LOGS_MAX } from './registry.js';
 export { asksOfRegions, startsWork } from './request-kinds.js';
 export { change, SealedBitmap } from './sealed-bitmap.js';

@@ -1,4 +1,5 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
+import { type RegionRuns, runsHave } from './region-runs.js';
 
 /**
  * Regions that the kernel has cleared and the log still keeps dirty (rule: dirty too long is safe).
@@ -10,7 +11,10 @@ import type { RegionBitmap } from '@dmlog/bitmap';
  * The legs are flushed before the old generation is released. Nothing is added to it during that flush, so
  * that every region in it was cleared before the flush began.
  *
- * Invariants: (1) a region is in at most one generation; (2) nothing is added to `old` while `releasing`.
+ * A region of a hot extent is *pinned*: it is written past the log, so it stays young and is never released.
+ *
+ * Invariants: (1) a region is in at most one generation; (2) nothing is added to `old` while `releasing`;
+ * (3) no pinned region is old.
  */
 export class LazyClears {
   #young: RegionBitmap;
@@ -20,6 +24,9 @@ export class LazyClears {
   #hits = 0;
   /** Held regions that the kernel has not marked yet: see `MarkAhead`. */
   readonly #ahead = new Set<number>();
+  #pinned: RegionRuns = [];
+  /** Young regions that are pinned. */
+  #pinnedCount = 0;
 
   /** The two bitmaps need `searchOnes`. Regions that they hold count as young again. */
   constructor(young: RegionBitmap, old: RegionBitmap) {
@@ -31,9 +38,30 @@ export class LazyClears {
     }
   }
 
-  /** Regions held, in both generations. */
+  /** Regions that wait for their release, in both generations. */
   get count(): number {
-    return this.#young.count + this.#old.count;
+    return this.#young.count + this.#old.count - this.#pinnedCount;
+  }
+
+  get pinned(): RegionRuns {
+    return this.#pinned;
+  }
+
+  /** Pins these regions and no others. Those that were pinned before count as cleared just now. */
+  pin(runs: RegionRuns): void {
+    this.#pinned = runs;
+    this.#keepPinnedYoung();
+    this.#pinnedCount = runs.reduce((sum, [from, to]) => sum + this.#young.countRange(from, to), 0);
+    for (const region of this.#ahead) if (runsHave(runs, region)) this.#ahead.delete(region);
+  }
+
+  #keepPinnedYoung(): void {
+    const old = this.#old;
+    for (const [from, to] of this.#pinned)
+      for (let r = old.nextOne(from); r >= 0 && r < to; r = old.nextOne(r + 1)) {
+        this.#young.set(r);
+        old.clear(r);
+      }
   }
 
   /** Marks of regions that were held: none of them needed a write. */
@@ -60,8 +88,9 @@ export class LazyClears {
     this.#ahead.add(region);
   }
 
+  /** Whether the region waits for its release. */
   has(region: number): boolean {
-    return this.#young.get(region) || this.#old.get(region);
+    return (this.#young.get(region) || this.#old.get(region)) && !runsHave(this.#pinned, region);
   }
 
   /**
@@ -71,7 +100,7 @@ export class LazyClears {
   add(region: number): void {
     if (this.releasing && this.#old.get(region)) return;
     // In this order: if the process dies in between, the region is in both, and the next start mends that.
-    this.#young.set(region);
+    if (this.#young.set(region) && runsHave(this.#pinned, region)) this.#pinnedCount++;
     if (!this.releasing) this.#old.clear(region);
   }
 
@@ -84,6 +113,7 @@ export class LazyClears {
   remove(region: number): boolean {
     if (this.#ahead.size > 0) this.#ahead.delete(region);
     const wasYoung = this.#young.count > 0 && this.#young.clear(region);
+    if (wasYoung && runsHave(this.#pinned, region)) this.#pinnedCount--;
     const wasOld = this.#old.count > 0 && this.#old.clear(region);
     return wasYoung || wasOld;
   }
@@ -98,6 +128,7 @@ export class LazyClears {
     const empty = this.#old;
     this.#old = this.#young;
     this.#young = empty;
+    this.#keepPinnedYoung();
   }
 
   /** The next old region at or after `from`, or −1. */
@@ -120,7 +151,7 @@ export class LazyClears {
   /** Holds only what is in sync and not clean: anything else is held by mistake. */
   keepOnly(inSync: RegionBitmap, clean: RegionBitmap): void {
     for (let r = this.#young.nextOne(0); r >= 0; r = this.#young.nextOne(r + 1)) {
-      if (clean.get(r) || !inSync.get(r)) this.#young.clear(r);
+      if (clean.get(r) || !inSync.get(r)) this.remove(r);
     }
   }
 
@@ -129,5 +160,7 @@ export class LazyClears {
     for (let r = this.#young.nextOne(0); r >= 0; r = this.#young.nextOne(r + 1)) {
       if (this.#old.get(r)) throw new Error(`region ${r} is in both generations of lazy clears`);
     }
+    for (const [from, to] of this.#pinned)
+      if (this.#old.countRange(from, to) > 0) throw new Error(`a pinned region from ${from} on is old`);
   }
 }

@@ -34,6 +34,8 @@ export interface LogParameters {
   readonly syncMode: SyncMode;
   /** `direct_reads`: the mirror is read past its log, and the daemon has to keep that path right. */
   readonly directReads?: true;
+  /** `direct_writes`: its hot extents are written past the log, too. It needs `direct_reads`. */
+  readonly directWrites?: true;
   /** `labelled`: the log has a copy on each leg, and {@link device} only says which mirror this is. */
   readonly labelled?: true;
   /** Everything after the target length, for STATUS_TABLE and for messages. */
@@ -86,8 +88,8 @@ const MEMORY_TYPE = { kind: 'core', clustered: false } as const;
  *
  * Types and arguments: `core <region_size> [sync|nosync]`, `disk <dev> <region_size> [sync|nosync]`, the same
  * with `clustered-` or `clustered_` in front, each with an optional last `block_on_error` (LVM wrote it once;
- * it has no effect). `direct_reads` may stand anywhere among the arguments. The checks are those of `create_log_context`, drivers/md/dm-log.c. Types of one's own:
- * `memoryTypes`.
+ * it has no effect). `direct_reads` and `direct_writes` may stand anywhere among the arguments. The checks
+ * are those of `create_log_context`, drivers/md/dm-log.c. Types of one's own: `memoryTypes`.
  *
  * @throws ConstructorError naming the argument that is wrong.
  */
@@ -107,8 +109,9 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
       EOPNOTSUPP,
     );
   }
-  const args = rest.filter((word) => word !== 'direct_reads' && word !== 'labelled');
-  const directReads = rest.includes('direct_reads');
+  const args = rest.filter((word) => !['direct_reads', 'direct_writes', 'labelled'].includes(word));
+  const [directReads, directWrites] = [rest.includes('direct_reads'), rest.includes('direct_writes')];
+  if (directWrites && !directReads) throw new ConstructorError('direct_writes', 'it needs direct_reads, too');
   const labelled = rest.includes('labelled');
   if (labelled && known.kind !== 'disk')
     throw new ConstructorError('labelled', 'only a disk log can be on the legs');
@@ -138,6 +141,7 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
     syncMode: parseSyncMode(args[1]),
     ...(directReads ? { directReads } : {}),
     ...(labelled ? { labelled } : {}),
+    ...(directWrites ? { directWrites } : {}),
     argumentText: [typeName, ...rest].join(' '),
   };
 }

@@ -12,6 +12,7 @@ import {
   ReplyKind,
 } from '../src/index.js';
 import { freshControl } from '../src/log-memory.js';
+import type { RegionRun } from '../src/region-runs.js';
 
 /** What came back for one request. */
 export interface Answer {
@@ -182,6 +183,12 @@ export class TestHost {
     const isTaken = this.disk.recordLegs(legs, this.#effects);
     this.#perform();
     return isTaken;
+  }
+
+  keepHot(...runs: RegionRun[]): void {
+    this.#effects.reset();
+    this.disk.keepHot(runs, this.#effects);
+    this.#perform();
   }
 
   endLegFlush(flushed = true): void {

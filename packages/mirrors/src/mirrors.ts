@@ -37,6 +37,8 @@ export interface BareMirror {
   readonly regionSize?: string;
   readonly clustered?: boolean;
   readonly directReads?: boolean;
+  /** Needs `log`, and brings direct reads along. */
+  readonly directWrites?: boolean;
   /** Declare the mirror, so that each boot starts it. */
   readonly save?: boolean;
   /** Overwrite what is on the log device and on further legs. */

@@ -4,7 +4,7 @@ import { PACKAGE_DIRECTORY } from '../src/constants.js';
 import { disk, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { lostWrites, type Writer } from './block-writer.js';
-import { ALL_THREE, devicesOfM, get, output, POLL, put, readsFrom, readsOf } from './direct-rig.js';
+import { ALL_THREE, breakOff, devicesOfM, get, output, POLL, put, readsFrom, readsOf } from './direct-rig.js';
 import { type Disks, DMLOGCTL, type Leg, Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -49,21 +49,6 @@ async function agent(action: string): Promise<string> {
     { check: false, timeoutMs: POLL.timeout },
   );
   return `${code} ${stderr.replace('ocf-exit-reason:', '').trim()}`;
-}
-
-/** Runs dmlogctl, and kills it after its `count`th call of dmsetup that changes anything. True if it got so far. */
-async function breakOff(command: string, count: number): Promise<boolean> {
-  const said = await sh(`mkdir -p /run/killer; : >/run/killer/calls
-cat >/run/killer/dmsetup <<END
-#!/bin/sh
-$(command -v dmsetup) "\\$@" || exit
-case \\$1 in create | load | suspend | resume | remove) echo >>/run/killer/calls ;; esac
-[ \\$(wc -l </run/killer/calls) -lt ${count} ] || kill -KILL \\$PPID
-END
-    chmod +x /run/killer/dmsetup
-    PATH=/run/killer:$PATH ${DMLOGCTL} ${command} >/dev/null && echo 0 || echo $?`);
-  expect(said).toMatch(/^(0|137)$/);
-  return said === '137';
 }
 
 beforeAll(async () => {
@@ -181,7 +166,7 @@ describe('a mirror with direct reads', () => {
     for (const [isOn, counts] of BREAKS) {
       for (const count of counts) {
         await declare(!isOn);
-        expect(await breakOff('adjust m', count)).toBe(true);
+        expect(await breakOff(rig, 'adjust m', count)).toBe(true);
         await declare(isOn);
         await rig.ctl('adjust m');
         await writer.more(5);
@@ -252,7 +237,7 @@ describe('a mirror with direct reads', () => {
     await rig.machine.dmRemove('m');
     await expect.poll(() => devicesOfM(rig), POLL).toEqual([]);
     for (const count of [1, 2, 3]) {
-      expect(await breakOff('up m', count)).toBe(true);
+      expect(await breakOff(rig, 'up m', count)).toBe(true);
       if (count === 1) expect(await problems()).toContain('half-made');
       if (count === 1) expect(await agent('monitor')).toBe('1 m is half made');
       if (count === 2) await rig.ctl('down m');

@@ -5,6 +5,8 @@ export const FAMILIES = {
   fencing: 2_000_000,
   'shared dead legs': 3_000_000,
   'dead log and shared dead legs': 4_000_000,
+  'hot extents and dead legs': 5_000_000,
+  'hot extents and shared dead legs': 6_000_000,
 } as const;
 export type Family = keyof typeof FAMILIES;
 

@@ -20,6 +20,8 @@ export interface Ground {
   readonly runtimeDir: string;
   readonly lazyClear: { readonly milliseconds: number; readonly regionsMax: number };
   readonly markAheadBytes: number;
+  /** Absent: nothing is hot. */
+  readonly hotBytesMax?: number;
   /** Absent: no limit. */
   readonly resyncRateMax?: number;
   readonly reload: 'dmsetup' | 'off';
@@ -54,6 +56,7 @@ export function configOf(ground: Ground): DaemonConfig {
     receiveBufferBytes: 1 << 20,
     lazyClear: ground.lazyClear,
     markAheadBytes: ground.markAheadBytes,
+    hotBytesMax: ground.hotBytesMax ?? 0,
     resyncRateMax: ground.resyncRateMax ?? 0,
     cluster: { reload: ground.reload, fencing: ground.askFence === undefined ? 'off' : 'manual' },
     // No real directory can have this path, should a module ever lack its stand-in.

@@ -1,4 +1,5 @@
 import { LEG_BUGS } from './dead-legs/bugs.js';
+import { HOT_BUGS } from './dead-legs/hot-bugs.js';
 import { LOG_BUGS } from './dead-legs/log-bugs.js';
 import { READ_BUGS } from './dead-legs/read-bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
@@ -314,4 +315,5 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...FENCE_BUGS,
   ...LOG_BUGS,
   ...READ_BUGS,
+  ...HOT_BUGS,
 ];

@@ -53,11 +53,12 @@ export async function settings(
     logLevel,
     markAheadBytes = 0,
     resyncRateMax = 0,
+    hotBytesMax = 0,
   } = answer as Settings;
   out(
     json === true
       ? `${JSON.stringify(answer, null, 2)}\n`
-      : `lazy-clear-ms           ${lazyClearMs}\nlazy-clear-regions-max  ${lazyClearRegionsMax}\nlog-level               ${logLevel}\nmark-ahead-bytes        ${markAheadBytes}\nresync-rate-max         ${resyncRateMax}\n`,
+      : `lazy-clear-ms           ${lazyClearMs}\nlazy-clear-regions-max  ${lazyClearRegionsMax}\nlog-level               ${logLevel}\nmark-ahead-bytes        ${markAheadBytes}\nresync-rate-max         ${resyncRateMax}\nhot-bytes-max           ${hotBytesMax}\n`,
   );
   return ExitCode.OK;
 }

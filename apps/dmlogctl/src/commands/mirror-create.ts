@@ -19,7 +19,7 @@ export async function mirrorCreate(
   const exitCode = await createAndSave(name, flags, connection, environment);
   if (flags.dryRun === true) return exitCode;
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
-  if (flags.directReads !== true && environment.terminal !== null) {
+  if (flags.directReads !== true && flags.directWrites !== true && environment.terminal !== null) {
     const advice =
       flags.save === true
         ? `write directReads = true in ${fileOf(directory, name)}, then: dmlogctl adjust ${name}`

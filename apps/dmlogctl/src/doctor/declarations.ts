@@ -4,7 +4,13 @@ import { SECTOR_BYTES } from '@dmlog/base';
 import type { LogStatus } from '@dmlog/control';
 import { missingOf } from '@dmlog/control/internal';
 import { legsIn, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
-import { hasDirectReads, isClustered, logDeviceOf, standInPath } from '@dmlog/device-mapper/internal';
+import {
+  hasDirectReads,
+  hasDirectWrites,
+  isClustered,
+  logDeviceOf,
+  standInPath,
+} from '@dmlog/device-mapper/internal';
 import type { Declaration } from '@dmlog/mirrors';
 import {
   bareLegsOf,
@@ -110,7 +116,14 @@ async function deviceDifferences(
 }
 
 function settingDifferences(
-  { size, regionSize, uuid, clustered = false, directReads = false }: Declaration,
+  {
+    size,
+    regionSize,
+    uuid,
+    clustered = false,
+    directWrites = false,
+    directReads = directWrites,
+  }: Declaration,
   { lengthSectors, log }: MirrorLine,
 ): string[] {
   const sectorsOf = (text: string | undefined, key: string): string | undefined =>
@@ -121,6 +134,7 @@ function settingDifferences(
     ['uuid', uuid, log.uuid],
     ['clustered', clustered, isClustered(log)],
     ['directReads', directReads, hasDirectReads(log)],
+    ['directWrites', directWrites, hasDirectWrites(log)],
   ] as const;
   return settings.flatMap(([key, declared, live]) =>
     declared === undefined || declared === live ? [] : `${key} is ${live}, and ${declared} is declared`,

@@ -50,7 +50,7 @@ export const MACHINE_PROBLEMS = {
       : [],
 } satisfies Record<string, (facts: Facts) => Problem[]>;
 
-/** Mirrors with inner devices that lack one of their three devices, or whose log is not on the inner one. */
+/** Mirrors with inner devices that lack one of their devices, or whose log is not on the inner one. */
 function halfMade({ kernel, status }: Facts): string[] {
   const names = kernel?.devices.map(({ name }) => name) ?? [];
   const stacks = new Set(names.filter((name) => mirrorNameOf(name) !== name).map(mirrorNameOf));
@@ -58,7 +58,10 @@ function halfMade({ kernel, status }: Facts): string[] {
     const uuid = kernel?.mirrors.find((mirror) => mirror.name === name)?.uuid;
     const isPlain = status?.logs.some((log) => log.uuid === uuid && log.reads === undefined) === true;
     const parts = [name, innerName(name, 'reads'), innerName(name, 'writes')];
-    return uuid === undefined || isPlain || !parts.every((part) => names.includes(part));
+    const hasRoutes = names.includes(innerName(name, 'routes'));
+    const isHalfRouted =
+      status?.logs.some((log) => log.uuid === uuid && (log.hot !== undefined) !== hasRoutes) === true;
+    return uuid === undefined || isPlain || isHalfRouted || !parts.every((part) => names.includes(part));
   });
 }
 

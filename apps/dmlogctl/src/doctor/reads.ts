@@ -2,7 +2,7 @@ import type { LogStatus } from '@dmlog/control';
 import { SLOW_READS } from '@dmlog/mirrors/internal';
 import type { ProcessFinding } from './process.js';
 
-/** Says which mirrors are read slowly. */
+/** Says which mirrors are read slowly, and which have direct writes in vain. */
 export function readNotes(logs: readonly LogStatus[]): ProcessFinding[] {
   const live = logs.filter(({ state }) => state === 'live');
   const nameOf = ({ dmName, uuid }: LogStatus): string => dmName ?? uuid;
@@ -18,6 +18,13 @@ export function readNotes(logs: readonly LogStatus[]): ProcessFinding[] {
           ],
         ],
   );
+  for (const log of live)
+    if (log.hot?.why !== undefined)
+      found.push([
+        'note',
+        `no extent of ${nameOf(log)} can become hot: ${log.hot.why}`,
+        'writes are direct when that ends',
+      ]);
   if (plain.length === 0) return found;
   const advice =
     "write directReads = true in the declaration, then: dmlogctl adjust NAME. LVM's mirrors and tables by hand keep the slow reads";

@@ -139,6 +139,7 @@ export function addMirrorCommands(program: Command, add: Add): void {
     )
     .option('--clustered', 'a log of clusterd, the same on all nodes')
     .option('--direct-reads', 'read straight from the legs: files are read many times faster')
+    .option('--direct-writes', 'also write busy extents straight to the legs; needs --log')
     .option('--integrated-flush', 'marks ride in flushes')
     .option(
       '--no-handle-errors',

@@ -48,6 +48,8 @@ export const CLUSTER_COLUMNS: readonly Column[] = [
 ];
 /** Behind all others, where the kernel tells. */
 export const LEG_COLUMNS: readonly Column[] = [COLUMNS.legs];
+/** Last, where a mirror has direct writes. */
+export const HOT_COLUMNS: readonly Column[] = [COLUMNS.hot];
 
 /** For a pipe. */
 export function formatStatusTable(
@@ -63,6 +65,7 @@ export function formatStatusTable(
     ...STATUS_COLUMNS,
     ...(isClustered ? CLUSTER_COLUMNS : []),
     ...(mirrors.length > 0 ? LEG_COLUMNS : []),
+    ...(hasHot(status) ? HOT_COLUMNS : []),
   ];
   const table = formatTable([
     columns.map(({ title }) => title),
@@ -89,7 +92,10 @@ export function formatWide(program: string, seen: Seen, display: Display | null)
   const ofClusters: readonly Column[] = CLUSTER_COLUMNS;
   const isClustered = seen.status.logs.some(({ cluster }) => cluster !== undefined);
   const names = (Object.keys(COLUMNS) as ColumnName[]).filter(
-    (name) => name !== 'progress' && (isClustered || !ofClusters.includes(COLUMNS[name])),
+    (name) =>
+      name !== 'progress' &&
+      (name !== 'hot' || hasHot(seen.status)) &&
+      (isClustered || !ofClusters.includes(COLUMNS[name])),
   );
   const table = chosenTable(rowsOf(seen), names, display?.colours ?? false);
   return text([headOf(program, seen.status), ...table, ...downLines(seen.status).flat()]);
@@ -99,6 +105,8 @@ export function formatWide(program: string, seen: Seen, display: Display | null)
 export function formatChosen(seen: Seen, names: readonly ColumnName[], display: Display | null): string {
   return text(chosenTable(rowsOf(seen), names, display?.colours ?? false));
 }
+
+const hasHot = ({ logs }: DaemonStatus): boolean => logs.some(({ hot }) => hot !== undefined);
 
 const text = (lines: readonly string[]): string => `${lines.join('\n')}\n`;
 

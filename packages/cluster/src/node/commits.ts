@@ -7,6 +7,8 @@ import type { ReplicatedState } from '../agreed/state.js';
 const PENDING_MAX = 4096;
 
 interface Pending {
+  /** Counts this node's changes, and never wraps. */
+  readonly serial: number;
   readonly number: number;
   /** Regions that the change marks. */
   readonly regions: readonly number[];
@@ -29,6 +31,7 @@ interface Waiter {
 export class Commits {
   #pending: Pending[] = [];
   #waiters: Waiter[] = [];
+  #serial = 0;
 
   /** True if a request that comes now has nothing to wait for. */
   get isEmpty(): boolean {
@@ -39,9 +42,19 @@ export class Commits {
     return this.#waiters.length;
   }
 
+  /** Names all changes so far, for {@link isSettled}. */
+  get serial(): number {
+    return this.#serial;
+  }
+
+  /** A request that had come at that {@link serial} would have nothing left to wait for. */
+  isSettled(serial: number): boolean {
+    return (this.#pending[0]?.serial ?? Number.POSITIVE_INFINITY) > serial;
+  }
+
   /** A change that later requests wait for. */
   add(number: number, regions: readonly number[]): void {
-    this.#pending.push({ number, regions, position: 0, told: false });
+    this.#pending.push({ serial: ++this.#serial, number, regions, position: 0, told: false });
   }
 
   /**
@@ -49,7 +62,7 @@ export class Commits {
    * nothing is pending.
    */
   awaitPosition(position: number): void {
-    this.#pending.push({ number: 0, regions: [], position, told: false });
+    this.#pending.push({ serial: ++this.#serial, number: 0, regions: [], position, told: false });
   }
 
   /** The request waits for every change so far. False when there is no room. */
@@ -84,7 +97,7 @@ export class Commits {
    */
   toldAgain(number: number): void {
     const regions = this.#pending.flatMap((one) => one.regions);
-    this.#pending = [{ number, regions, position: 0, told: false }];
+    this.#pending = [{ serial: 0, number, regions, position: 0, told: false }];
     this.#waiters = this.#waiters.map(({ seq, port }) => ({ seq, port, number }));
   }
 

@@ -1,6 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import type { LazyClearOptions, LogParameters } from '@dmlog/log';
-import { LazyClears, LazyClearTimer, MarkAhead } from '@dmlog/log/internal';
+import { LazyClears, LazyClearTimer, MarkAhead, type RegionRuns } from '@dmlog/log/internal';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 
@@ -80,6 +80,34 @@ export class HeldMarks {
       this.regions.set(region);
       fresh.push(region);
     });
+  }
+
+  /** The regions that are kept for hot extents. */
+  get pinned(): RegionRuns {
+    return this.#lazy.pinned;
+  }
+
+  get isLazyClearOff(): boolean {
+    return this.#timer.isOff;
+  }
+
+  /** None of these regions is given up, until a later call leaves it out. */
+  pin(runs: RegionRuns): void {
+    this.#lazy.pin(runs);
+  }
+
+  /** Holds all pinned regions. Returns those that were not held. */
+  addPinned(): number[] {
+    const fresh: number[] = [];
+    for (const [from, to] of this.#lazy.pinned)
+      for (let region = from; region < to; region++) {
+        if (this.regions.get(region)) continue;
+        // In this order: the next process drops a lazy clear of a region that is not held.
+        this.#lazy.add(region);
+        this.regions.set(region);
+        fresh.push(region);
+      }
+    return fresh;
   }
 
   /** The kernel may be writing the region, for all that is known, cleared or not. */

@@ -7,6 +7,7 @@ import type { ImageWriter } from '../image/image-writer.js';
 import type { MirrorState } from '../kept/mirror-state.js';
 import type { Member } from '../membership/member.js';
 import type { Geometry } from '../membership/messages.js';
+import { HotMarks } from './hot-marks.js';
 import { IoEnds } from './io-ends.js';
 import { KernelRequests } from './kernel-requests.js';
 import { MirrorLife } from './mirror-life.js';
@@ -30,6 +31,7 @@ export class Replica {
   readonly geometry: Geometry;
   readonly recovery: Recovery;
   readonly steering: Steering;
+  readonly hot: HotMarks;
   readonly image: ImageWriter | null;
   /** `major:minor` of the log device; null for core logs. */
   readonly deviceNumber: string | null;
@@ -50,6 +52,7 @@ export class Replica {
     this.steering = this.#core.steering;
     this.image = this.#core.image;
     this.#life = new MirrorLife(this.#core);
+    this.hot = new HotMarks(this.#core, this.#life);
     this.#group = new Participation(this.#core, this.#life, this.geometry);
     this.#requests = new KernelRequests(this.#core, this.#life, this.#group);
     this.#io = new IoEnds(this.#core, this.#life, this.#group);
@@ -88,6 +91,10 @@ export class Replica {
 
   get lazyCount(): number {
     return this.#core.marks.lazyCount;
+  }
+
+  get hotCount(): number {
+    return this.hot.count;
   }
 
   /** Marks that needed no message because lazy clear had kept them. */

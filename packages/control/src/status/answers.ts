@@ -31,6 +31,8 @@ export interface Settings {
   readonly markAheadBytes?: number;
   /** Absent: an older daemon, which leaves all copies to the kernel. */
   readonly resyncRateMax?: number;
+  /** Absent: an older daemon, which has no direct writes. */
+  readonly hotBytesMax?: number;
   readonly logLevel: string;
 }
 

@@ -151,6 +151,14 @@ export const ReadsStatus = z.object({
 });
 export type ReadsStatus = z.infer<typeof ReadsStatus>;
 
+/** The hot extents of a mirror with direct writes, on this machine. */
+export const HotStatus = z.object({
+  bytes: Count,
+  /** Why no extent can become hot now. */
+  why: z.string().optional(),
+});
+export type HotStatus = z.infer<typeof HotStatus>;
+
 /** A `LogSummary` of @dmlog/log and what the daemon knows besides. */
 export const LogStatus = z.object({
   uuid: z.string(),
@@ -217,6 +225,8 @@ export const LogStatus = z.object({
   lazyHits: Count.default(0),
   /** Of mirrors with direct reads only. */
   reads: ReadsStatus.optional(),
+  /** Of mirrors with direct writes only. */
+  hot: HotStatus.optional(),
   /** Of clustered logs only. */
   cluster: ClusterStatus.optional(),
 });

@@ -66,6 +66,7 @@ export const COLUMNS = {
     cell: ({ mirrors }) => mirrors.map(({ letters }) => letters).join(',') || NONE,
   },
   dirty: ofLog('DIRTY', formatDirty),
+  hot: ofLog('HOT', ({ hot }) => (hot === undefined ? null : formatBytes(hot.bytes))),
   size: ofLog('SIZE', (log) => formatBytes(log.targetSectors * SECTOR_BYTES)),
   type: ofLog('TYPE', (log) => log.type),
   state: ofLog('STATE', (log) => log.state),

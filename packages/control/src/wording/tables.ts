@@ -5,7 +5,7 @@ import { printable } from './format.js';
 
 /** The most important columns. Others follow if there is room. */
 const FIRST: readonly ColumnName[] = ['name', 'health', 'in-sync', 'progress'];
-const THEN: readonly ColumnName[] = ['legs', 'live', 'dirty', 'size', 'type', 'log-device', 'uuid'];
+const THEN: readonly ColumnName[] = ['legs', 'live', 'dirty', 'hot', 'size', 'type', 'log-device', 'uuid'];
 const GAP = 2;
 const NAME_WIDTH_MIN = 8;
 /** SGR codes: red and bold; yellow. What ends them leaves reverse video on. */
@@ -15,7 +15,12 @@ const COLOURS: Readonly<Record<Condition['level'], string>> = { bad: '31;1', bus
 export function briefTable(rows: readonly StatusRow[], display: Display): string[] {
   const isClustered = rows.some(({ log }) => log.cluster !== undefined);
   const hasLegs = rows.some(({ mirrors }) => mirrors.length > 0);
-  const others = THEN.filter((name) => (name !== 'live' || isClustered) && (name !== 'legs' || hasLegs));
+  const isShown: Partial<Record<ColumnName, boolean>> = {
+    live: isClustered,
+    legs: hasLegs,
+    hot: rows.some(({ log }) => log.hot !== undefined),
+  };
+  const others = THEN.filter((name) => isShown[name] !== false);
   const columnsOf = (names: readonly ColumnName[]): Column[] => names.map((name) => COLUMNS[name]);
   return fittingTable(rows, columnsOf(FIRST), columnsOf(others), display);
 }

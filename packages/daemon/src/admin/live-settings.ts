@@ -11,6 +11,7 @@ export const SettingsChange = z.strictObject({
   lazyClearRegionsMax: FileSchema.shape.lazyClear.unwrap().shape.regionsMax,
   markAheadBytes: FileSchema.shape.markAheadBytes,
   resyncRateMax: FileSchema.shape.resyncRateMax,
+  hotBytesMax: FileSchema.shape.hotBytesMax,
   logLevel: z.enum(LOG_LEVELS).optional(),
 });
 export type SettingsChange = z.infer<typeof SettingsChange>;
@@ -19,9 +20,11 @@ export type SettingsChange = z.infer<typeof SettingsChange>;
 export class LiveSettings {
   #lazyClear: LazyClearOptions;
   #resyncRateMax: number;
+  #hotBytesMax: number;
   readonly #logger: Logger;
 
-  constructor(lazyClear: LazyClearOptions, logger: Logger, resyncRateMax = 0) {
+  constructor(lazyClear: LazyClearOptions, logger: Logger, resyncRateMax = 0, hotBytesMax = 0) {
+    this.#hotBytesMax = hotBytesMax;
     this.#resyncRateMax = resyncRateMax;
     this.#lazyClear = lazyClear;
     this.#logger = logger;
@@ -32,6 +35,11 @@ export class LiveSettings {
     return this.#lazyClear;
   }
 
+  /** So many regions of this size may be hot in one mirror. */
+  hotRegionsMax(regionBytes: number): number {
+    return Math.min(this.#lazyClear.regionsMax, Math.floor(this.#hotBytesMax / regionBytes));
+  }
+
   read(): Settings {
     const { milliseconds, regionsMax, markAheadBytes = 0 } = this.#lazyClear;
     return {
@@ -39,6 +47,7 @@ export class LiveSettings {
       lazyClearRegionsMax: regionsMax,
       markAheadBytes,
       resyncRateMax: this.#resyncRateMax,
+      hotBytesMax: this.#hotBytesMax,
       logLevel: this.#logger.level,
     };
   }
@@ -53,6 +62,7 @@ export class LiveSettings {
     };
     for (const log of logs) setLazyClear(log, this.#lazyClear);
     this.#resyncRateMax = change.resyncRateMax ?? this.#resyncRateMax;
+    this.#hotBytesMax = change.hotBytesMax ?? this.#hotBytesMax;
     if (change.logLevel !== undefined) this.#logger.level = change.logLevel;
     return this.read();
   }

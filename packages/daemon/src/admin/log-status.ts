@@ -1,12 +1,15 @@
 import type { LegStatus, LogStatus } from '@dmlog/control';
-import type { ReadsStatus } from '@dmlog/control/internal';
 import type { RecordedLegs } from '@dmlog/log';
 import type { HealthWatch } from '../health/health-watch.js';
 import { lazyCountOf, lazyHitsOf } from '../logs/lazy-clear.js';
 import type { Served } from '../requests/served.js';
 
 /** What a daemon tells of one of its logs. */
-export function statusOf(served: Served, health: HealthWatch | null, reads?: ReadsStatus): LogStatus {
+export function statusOf(
+  served: Served,
+  health: HealthWatch | null,
+  paths: Pick<LogStatus, 'reads' | 'hot'> = {},
+): LogStatus {
   const { log, name, counters, failedLog, copier, shared } = served;
   const summary = log.summary();
   const hex = (word: number) => word.toString(16).padStart(8, '0');
@@ -40,7 +43,7 @@ export function statusOf(served: Served, health: HealthWatch | null, reads?: Rea
     legFailures: counters.legFailures,
     ...(copier?.failure == null ? {} : { copyFailure: copier.failure }),
     lazyHits: lazyHitsOf(log),
-    ...(reads === undefined ? {} : { reads }),
+    ...paths,
     ...(shared === undefined ? {} : { cluster: shared.status() }),
   };
 }

@@ -5,7 +5,7 @@ import { Identity } from '@dmlog/legs/internal';
 import { type DirtyLog, DiskLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import * as z from 'zod';
-import { lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
+import { hotCountOf, lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
 import { LEGS_BY_HAND, type Served } from '../requests/served.js';
@@ -144,6 +144,7 @@ async function flush(daemon: Operable, { log, timeoutMs }: z.infer<typeof FlushP
 /** A suspended log holds what it has: its image may be another's. */
 function isWaiting(log: DirtyLog): boolean {
   if (log.state !== 'live') return false;
+  if (hotCountOf(log) > 0) return true;
   // Given up, and written.
   return log instanceof DiskLog ? log.needsTick || log.needsTable === 'lost-writes' : lazyCountOf(log) > 0;
 }

@@ -77,6 +77,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     onReloadNeeded: (host) => reloader?.want(host),
     onReloadUrgent: (host) => reloader?.hurry(host),
     onOutOfTouch: (uuid) => void daemon.stopDirectReads(uuid),
+    checkHotWrites: daemon.checkHotWrites,
     fencing,
     coordinatorOf: (host, logDevice, labelled) =>
       site &&

@@ -27,6 +27,8 @@ export interface DaemonConfig {
   readonly markAheadBytes?: number;
   /** The most bytes a second that the daemon copies in the background of each mirror. Absent or 0: no limit. */
   readonly resyncRateMax?: number;
+  /** So many bytes of a mirror with direct writes may be hot. Absent or 0: none. */
+  readonly hotBytesMax?: number;
   /** Of clusterd only. */
   readonly cluster: ClusterConfig;
   /**
@@ -94,6 +96,8 @@ export const LAZY_CLEAR_MS_DEFAULT = 3000;
 export const LAZY_CLEAR_REGIONS_DEFAULT = 65_536;
 /** A crash costs so much more copying at most: about two seconds of a hard disk. */
 export const MARK_AHEAD_BYTES_DEFAULT = 256 * 2 ** 20;
+/** A crash costs so much more comparing: about eight seconds of a hard disk. */
+export const HOT_BYTES_DEFAULT = 2 ** 30;
 
 const absolutePath = z.string().regex(/^\/[^\0]*$/, 'must be an absolute path');
 
@@ -125,6 +129,12 @@ export const FileSchema = z.strictObject({
     .max(2 ** 39)
     .optional(),
   resyncRateMax: z
+    .number()
+    .int()
+    .min(0)
+    .max(2 ** 40)
+    .optional(),
+  hotBytesMax: z
     .number()
     .int()
     .min(0)

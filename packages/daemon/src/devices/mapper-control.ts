@@ -63,6 +63,7 @@ const FLAGS = {
   suspended: 1 << 1,
   /** The table line, not the status. */
   statusTable: 1 << 4,
+  inactivePresent: 1 << 6,
   bufferFull: 1 << 8,
   /** Nothing is written to disk for the sake of the answer. */
   noFlush: 1 << 11,
@@ -92,6 +93,8 @@ export interface InspectedDevice extends MapperDevice {
   readonly readOnly: boolean;
   /** False until a suspend has ended. */
   readonly isSuspended: boolean;
+  /** A table is loaded, and not resumed yet. */
+  readonly hasInactive?: boolean;
   readonly lines: readonly string[];
 }
 
@@ -130,6 +133,7 @@ export class MapperControl {
         deviceNumber: deviceNumberOf(data.getUint32(AT.dev, true)),
         readOnly: (flags & FLAGS.readOnly) !== 0,
         isSuspended: (flags & FLAGS.suspended) !== 0,
+        hasInactive: (flags & FLAGS.inactivePresent) !== 0,
         lines: parseLines(lines.join('\n')),
       };
     } catch (error) {
@@ -138,13 +142,26 @@ export class MapperControl {
     }
   }
 
+  /** What `dmsetup status` prints. Only for a device without a userspace log. Empty: there is no such device. */
+  async status(key: DeviceKey): Promise<string[]> {
+    try {
+      return (await this.#askTable(key, FLAGS.noFlush)).lines;
+    } catch (error) {
+      if (systemCode(error) === 'ENXIO') return [];
+      throw error;
+    }
+  }
+
   close(): void {
     fs.closeSync(this.#fd);
   }
 
-  async #askTable(key: DeviceKey): Promise<{ answer: Uint8Array; lines: string[] }> {
+  async #askTable(
+    key: DeviceKey,
+    flags: number = FLAGS.noFlush | FLAGS.statusTable,
+  ): Promise<{ answer: Uint8Array; lines: string[] }> {
     for (let bytes = TABLE_BYTES; bytes <= TABLE_BYTES_MAX; bytes *= 4) {
-      const answer = encodeQuestion(key, bytes, FLAGS.noFlush | FLAGS.statusTable);
+      const answer = encodeQuestion(key, bytes, flags);
       await this.#ask(TABLE_STATUS, answer);
       const lines = decodeLines(answer);
       if (lines !== null) return { answer, lines };

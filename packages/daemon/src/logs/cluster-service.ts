@@ -23,6 +23,8 @@ export interface ClusterDaemon {
   readonly onTickNeeded: () => void;
   /** Resolves when no read of the mirror with this log reaches a leg directly. */
   readonly stopDirectReads: (uuid: string) => Promise<void>;
+  /** Resolves when that log knows of each leg that has failed a hot write. */
+  readonly checkHotWrites: (uuid: string) => Promise<void>;
 }
 
 /** What serves the clustered logs of a daemon. */

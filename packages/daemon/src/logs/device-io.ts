@@ -1,4 +1,5 @@
 import { errorText } from '@dmlog/base';
+import { DeviceError } from '@dmlog/block-device';
 import { mayHaveLostWrites } from '@dmlog/block-device/internal';
 import type { LogParameters } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
@@ -67,6 +68,8 @@ export interface DeviceIoInit {
   readonly isTended?: () => boolean;
   /** Called for each flush of the legs that fails, before the log hears of it. */
   readonly onFailedFlush?: (failure: Error) => void;
+  /** Resolves when the log knows of each leg that has failed a hot write. Absent or null: there are none. */
+  readonly checkHotWrites?: (() => Promise<void> | null) | undefined;
   /** Takes over when the log device fails. Absent or null: the log gets the error. */
   readonly standby?: LogStandby | null;
   readonly logger: Logger;
@@ -213,8 +216,13 @@ export class DeviceIo {
       legs.flush((error) => {
         // A failure is reported at once. After a good flush the mirror's event count is compared. A leg
         // reports a failure only once, and an fsync through the mirror may have met it first.
-        if (error !== null || legs.mirror === undefined) end(error);
-        else legs.mirror(end, true);
+        if (error !== null) end(error);
+        else if (legs.mirror === undefined) this.#afterHotWrites(end);
+        else
+          legs.mirror(
+            (failure, mirror) => this.#afterHotWrites((missed) => end(failure ?? missed, mirror)),
+            true,
+          );
       });
     });
   }
@@ -231,13 +239,36 @@ export class DeviceIo {
       this.#looksAgain = this.#isLooking;
       if (this.#isLooking) return;
       this.#isLooking = true;
-      table.legs.mirror((error, mirror) => {
+      const end = (error: Error | null, mirror: MapperDevice | null): void => {
         this.#isLooking = false;
         if (this.#closed) return;
         if (error === null && mirror !== null && this.#init.table() === table) done(table.failureOf(mirror));
         if (this.#looksAgain) this.lookAtLegs(done);
-      }, true);
+      };
+      table.legs.mirror(
+        (error, mirror) => this.#afterHotWrites((missed) => end(error ?? missed, mirror)),
+        true,
+      );
     });
+  }
+
+  /** A hot write may have been the one to meet a leg's failure. `done` gets an error if that is not known. */
+  #afterHotWrites(done: (error: Error | null) => void): void {
+    const { checkHotWrites, device } = this.#init;
+    const checked = checkHotWrites?.() ?? null;
+    if (checked === null) return done(null);
+    checked.then(
+      () => done(null),
+      (cause: unknown) =>
+        done(
+          new DeviceError(
+            'ERR_LEG_FLUSH',
+            device ?? '',
+            `hot writes cannot be checked: ${errorText(cause)}`,
+            { cause },
+          ),
+        ),
+    );
   }
 
   /** Says that a leg may have lost writes. */

@@ -5,6 +5,7 @@ interface LazyLog {
   setLazyClear(options: LazyClearOptions): void;
   readonly lazyCount: number;
   readonly lazyHits: number;
+  readonly hotCount: number;
 }
 
 function lazyPartOf(log: DirtyLog): LazyLog | null {
@@ -18,6 +19,9 @@ export const setLazyClear = (log: DirtyLog, options: LazyClearOptions): void =>
 
 /** Regions that the kernel has cleared and lazy clear keeps dirty. */
 export const lazyCountOf = (log: DirtyLog): number => lazyPartOf(log)?.lazyCount ?? 0;
+
+/** Regions that are kept dirty for hot extents. */
+export const hotCountOf = (log: DirtyLog): number => lazyPartOf(log)?.hotCount ?? 0;
 
 /** Marks of regions that lazy clear kept dirty. */
 export const lazyHitsOf = (log: DirtyLog): number => lazyPartOf(log)?.lazyHits ?? 0;

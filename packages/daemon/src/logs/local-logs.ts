@@ -46,6 +46,8 @@ export interface LocalLogsInit {
   readonly legsDirectory: LegsDirectory | null;
   /** The logs of all tables with a uuid. */
   readonly tablesOf: (uuid: string) => readonly Served[];
+  /** Resolves when the log with this uuid knows of each leg that has failed a hot write. */
+  readonly checkHotWrites: (uuid: string) => Promise<void>;
   readonly logger: Logger;
 }
 
@@ -120,6 +122,7 @@ export class LocalLogs implements LogKind {
         ? null
         : (legsDirectory?.of(name.uuid, log.parameters.targetSectors) ?? null),
       tables: () => this.#init.tablesOf(name.uuid),
+      checkHotWrites: () => this.#init.checkHotWrites(name.uuid),
     });
   }
 }

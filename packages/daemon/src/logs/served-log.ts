@@ -19,6 +19,7 @@ import type { LegFailover } from '../failover/leg-failover.js';
 import { LogStandby } from '../failover/log-standby.js';
 import type { MemoryLegs } from '../failover/memory-legs.js';
 import { ServedLegs } from '../failover/served-legs.js';
+import { LocalWrites } from '../hot-extents/local-writes.js';
 import { LocalReads } from '../read-path/local-reads.js';
 import type { LateValues } from '../requests/late-values.js';
 import { Unanswered } from '../requests/owed-requests.js';
@@ -58,6 +59,8 @@ interface ServedLogInit {
   memoryLegs?: MemoryLegs | null;
   /** The logs of all tables with this uuid. */
   tables?: () => readonly Served[];
+  /** See `DeviceIoInit`. */
+  checkHotWrites?: () => Promise<void>;
 }
 
 /**
@@ -72,6 +75,7 @@ export class ServedLog implements Served, IoTable {
   readonly legs: Legs | null;
   readonly copier: Copier | undefined;
   readonly reads: LocalReads | undefined;
+  readonly hot: LocalWrites | undefined;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
   readonly #kept: KeptLog | null;
@@ -144,6 +148,9 @@ export class ServedLog implements Served, IoTable {
     this.copier = this.#resync?.copier;
     this.reads =
       this.parameters.directReads && new LocalReads(init.log, this.#mirrorLegs, this.counters, this.copier);
+    this.hot =
+      this.parameters.directWrites &&
+      new LocalWrites({ ...serving, log: init.log, mirror: this.#mirrorLegs, counters: this.counters });
     this.#io = new DeviceIo({
       uuid: init.name.uuid,
       device: this.device,
@@ -154,6 +161,7 @@ export class ServedLog implements Served, IoTable {
       afterLoss: () =>
         `Regions written since stay dirty until another table has copied them, whatever the next flush says. Repair the leg, then exchange the table: dmlogctl refresh ${this.dmName ?? this.uuid}`,
       onLoss: (say) => (this.#failover === null ? say() : this.#failover.suspect(this.#mirrorLegs, say)),
+      checkHotWrites: this.hot && init.checkHotWrites,
       standby: this.#standby,
       logger: init.logger,
     });

@@ -56,6 +56,11 @@ export const LOG_GAUGES: readonly LogMetric[] = [
     (log) => (log.reads?.path === 'direct' ? 1 : 0),
   ],
   [
+    'dmlog_log_hot_bytes',
+    'Size of the hot extents, whose writes go straight to the legs.',
+    (log) => log.hot?.bytes ?? 0,
+  ],
+  [
     'dmlog_log_needs_table',
     '1 where a leg may have lost writes, until another table has copied what is in doubt.',
     (log) => ((log.needsTable ?? 'reconnected') === 'reconnected' ? 0 : 1),

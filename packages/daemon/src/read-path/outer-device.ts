@@ -1,9 +1,22 @@
-import { loadCommand, mirrorNameOf, outerLine, resumeCommand } from '@dmlog/device-mapper/internal';
+import {
+  loadCommand,
+  mirrorNameOf,
+  outerLine,
+  resumeCommand,
+  routedOuterLine,
+} from '@dmlog/device-mapper/internal';
 import type { Logger } from '../base/logging.js';
 import type { InspectedDevice } from '../devices/mapper-control.js';
 import { withDaemonLock } from '../devices/table-lock.js';
 import { sectorsOf } from './plan.js';
 import type { ReadDevices } from './read-devices.js';
+
+interface InnerDevices {
+  readonly reads: InspectedDevice;
+  readonly writes: InspectedDevice;
+  /** Null without direct writes. */
+  readonly routes: InspectedDevice | null;
+}
 
 /**
  * Gives the device that users open the length and the traits of the mirror below it. A device learns at its
@@ -14,11 +27,15 @@ import type { ReadDevices } from './read-devices.js';
  */
 export async function followMirror(
   site: ReadDevices,
-  { reads, writes }: { readonly reads: InspectedDevice; readonly writes: InspectedDevice },
+  { reads, writes, routes }: InnerDevices,
   uuid: string,
   logger: Logger,
 ): Promise<boolean> {
-  const lineFor = (sectors: number): string => outerLine(sectors, reads.deviceNumber, writes.deviceNumber);
+  const inner = { reads: reads.deviceNumber, writes: writes.deviceNumber };
+  const lineFor = (sectors: number): string =>
+    routes === null
+      ? outerLine(sectors, inner.reads, inner.writes)
+      : routedOuterLine(sectors, inner, routes.deviceNumber);
   const line = lineFor(sectorsOf(writes));
   const outdated = async (): Promise<InspectedDevice | null> => {
     const outer = await site.inspect({ name: mirrorNameOf(writes.name) });

@@ -46,6 +46,15 @@ export function wantedPath(
   return { path: 'direct', line: readsLine(sectors, tableLegs), legs };
 }
 
+/** Whether a table of these legs may follow that of `reads` while extents are hot: it has the same ones. */
+export function hasLegs({ lines }: InspectedDevice, legs: readonly LegPlace[]): boolean {
+  const [, , target, device = '', offset] = (lines[0] ?? '').split(' ');
+  const live = target === 'linear' ? [{ device, offsetSectors: Number(offset) }] : legsIn(lines[0] ?? '');
+  const isLive = ({ deviceNumber, offsetSectors }: LegPlace): boolean =>
+    live.some((leg) => leg.device === deviceNumber && leg.offsetSectors === offsetSectors);
+  return live.length === legs.length && legs.every(isLive);
+}
+
 /** Which way reads take now. */
 export function pathOf(reads: InspectedDevice | null, writes: InspectedDevice | null): WantedPath['path'] {
   if (reads === null || reads.isSuspended || reads.lines.length === 0) return 'closed';
@@ -59,16 +68,21 @@ export function pathOf(reads: InspectedDevice | null, writes: InspectedDevice | 
  *
  * An indirect path is suspended before it gets another table. That suspend waits for reads in the mirror, which
  * may wait for the mirror's next table. An exchange in one step would then bring the legs of the old table.
+ *
+ * So is a path that may take hot writes. Its next table forgets which legs have failed them.
  */
 export function nextStep(
   reads: InspectedDevice | null,
   writes: InspectedDevice | null,
   wanted: WantedPath,
+  { isSpent = false, mayBeHot = false }: { readonly isSpent?: boolean; readonly mayBeHot?: boolean } = {},
 ): 'suspend' | 'exchange' | null {
   const path = pathOf(reads, writes);
   if (reads === null) return null;
   if (wanted.path === 'closed') return path === 'direct' ? 'suspend' : null;
-  if (path !== 'closed' && reads.lines[0] === wanted.line) return null;
+  if (path !== 'closed' && reads.lines[0] === wanted.line && !(isSpent && wanted.path === 'direct'))
+    return null;
+  if (path === 'direct' && mayBeHot) return 'suspend';
   return path === 'indirect' ? 'suspend' : 'exchange';
 }
 

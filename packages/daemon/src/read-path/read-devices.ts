@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { queueTraitsOf } from '@dmlog/block-device/internal';
+import { queueTraitsOf, writeCountOf } from '@dmlog/block-device/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { innerUuid } from '@dmlog/device-mapper/internal';
+import { type InnerRole, innerUuid } from '@dmlog/device-mapper/internal';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import { DmsetupShell } from '../devices/dmsetup-shell.js';
 import { dmsetupOnThread } from '../devices/dmsetup-thread.js';
@@ -13,11 +13,15 @@ import { DAEMON_TABLE_LOCK } from '../devices/table-lock.js';
 export interface ReadDevices {
   /** Null: there is no such device. Starts no process, and needs no answer of the daemon. */
   inspect(key: DeviceKey): Promise<InspectedDevice | null>;
+  /** The status lines of a device without a userspace log, in the same way. Empty: there is no such device. */
+  status(key: DeviceKey): Promise<readonly string[]>;
+  /** Writes that the device has ended. */
+  writeCount(deviceNumber: string): Promise<number>;
   /**
-   * For the commands of the read path of the log `uuid`. They wait for those of no other. `isAlone` is false
+   * For the commands of one inner device of the log `uuid`. They wait for those of no other. `isAlone` is false
    * while a command of an earlier daemon may still come.
    */
-  openShell(uuid: string): Pick<DmsetupShell, 'run' | 'isAlone' | 'close'>;
+  openShell(uuid: string, role: InnerRole): Pick<DmsetupShell, 'run' | 'isAlone' | 'close'>;
   /** For a command that may wait for the mirror's writes. */
   readonly actAlone: Dmsetup;
   /** Keeps dmlogctl from exchanging a table meanwhile. */
@@ -34,8 +38,10 @@ export function openReadDevices(runtimeDir: string): ReadDevices | null {
   if (control === null) return null;
   return {
     inspect: (key) => control.inspect(key),
-    openShell: (uuid) => {
-      const shell = new DmsetupShell(join(runtimeDir, `${innerUuid(uuid, 'reads')}.lock`));
+    status: (key) => control.status(key),
+    writeCount: writeCountOf,
+    openShell: (uuid, role) => {
+      const shell = new DmsetupShell(join(runtimeDir, `${innerUuid(uuid, role)}.lock`));
       shell.prepare();
       return shell;
     },

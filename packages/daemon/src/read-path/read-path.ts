@@ -1,14 +1,15 @@
 import { errorText } from '@dmlog/base';
-import type { ReadsStatus } from '@dmlog/control/internal';
-import { parseMirrorStatus } from '@dmlog/device-mapper';
+import type { HotStatus, ReadsStatus } from '@dmlog/control/internal';
+import { hasLostWrites, legsIn, parseMirrorStatus } from '@dmlog/device-mapper';
 import { innerUuid, loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { InspectedDevice } from '../devices/mapper-control.js';
+import { HotPath, type HotPathInit } from '../hot-extents/hot-path.js';
 import type { LateReply, Served } from '../requests/served.js';
 import { Repairs } from './leg-repair.js';
 import { followMirror } from './outer-device.js';
-import { CLOSED, demotedIn, nextStep, pathOf, type WantedPath, wantedPath } from './plan.js';
+import { CLOSED, demotedIn, hasLegs, nextStep, pathOf, type WantedPath, wantedPath } from './plan.js';
 import type { ReadDevices } from './read-devices.js';
 
 /** Between two looks at the devices. */
@@ -19,7 +20,7 @@ const EAGER_LOOKS = 250;
 /** A table that the kernel has refused, as when it names a pulled disk, is loaded again after this time. */
 const REFUSED_MS = 30_000;
 
-export interface ReadPathInit {
+export interface ReadPathInit extends Pick<HotPathInit, 'hotRegionsMax' | 'onTickNeeded'> {
   readonly uuid: string;
   readonly site: ReadDevices;
   /** The logs of the mirror's tables with direct reads. */
@@ -45,6 +46,7 @@ export class ReadPath {
   readonly #shell: ReturnType<ReadDevices['openShell']>;
   readonly #keys: { readonly uuid: string }[];
   readonly #repairs: Repairs;
+  readonly #hot: HotPath;
   /** As of the last look, or of the command under way. Only this class makes a path direct. */
   #path: WantedPath['path'] | 'unknown' = 'unknown';
   #wanted: WantedPath = CLOSED;
@@ -68,7 +70,8 @@ export class ReadPath {
 
   constructor(init: ReadPathInit) {
     this.#init = init;
-    this.#shell = init.site.openShell(init.uuid);
+    this.#shell = init.site.openShell(init.uuid, 'reads');
+    this.#hot = new HotPath({ ...init, onRouted: () => this.#hurry() });
     this.#keys = (['reads', 'writes'] as const).map((role) => ({ uuid: innerUuid(init.uuid, role) }));
     this.#repairs = new Repairs({
       ...init,
@@ -101,6 +104,19 @@ export class ReadPath {
     };
   }
 
+  hotStatusOf(served: Served): HotStatus {
+    return this.#hot.statusOf(served);
+  }
+
+  /** Tells the log of legs that have failed a hot write. Rejects if that cannot be found out now. */
+  async checkHotWrites(): Promise<void> {
+    const failed = await this.#hot.failedLegs();
+    if (failed.length === 0) return;
+    if (this.#isClosed || this.#init.isPaused()) throw new Error('another daemon takes over');
+    this.#hot.tell(failed);
+    this.#hurry();
+  }
+
   /** True: the log must not see this request yet. The kernel is made to repeat it. */
   defers(served: Served, view: FrameView, port: number): boolean {
     const { type } = view;
@@ -108,6 +124,7 @@ export class ReadPath {
       this.#afterRewrite.push(this.#again(view.seq, port));
       return true;
     }
+    this.#hot.heard(view);
     if (type !== RequestType.POSTSUSPEND && type !== RequestType.RESUME) return false;
     const { state } = served.log;
     // A kernel that reconnects resumes a live log.
@@ -118,6 +135,7 @@ export class ReadPath {
       return true;
     }
     this.#changing.delete(served);
+    if (isChange) this.#hot.tableChanges();
     if (type === RequestType.RESUME) {
       // The repetition of a suspend may have been lost.
       if (isChange) this.#changing.clear();
@@ -141,6 +159,7 @@ export class ReadPath {
     this.#isClosed = true;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#shell.close();
+    this.#hot.close();
     this.#repairs.close();
   }
 
@@ -185,42 +204,66 @@ export class ReadPath {
     const { site, tables, isPaused, onEnded } = this.#init;
     const isAlone = this.#shell.isAlone();
     const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => site.inspect(key)));
+    const seen = await this.#hot.look({ reads, writes });
     if (this.#isClosed || isPaused()) return EAGER_LOOK_MS;
     const path = pathOf(reads, writes);
     // An earlier daemon's command may yet resume a suspended device. An indirect path it can only suspend.
     this.#path = isAlone || path === 'indirect' ? path : 'unknown';
+    const gate = this.#path === 'direct' ? 'open' : this.#path === 'unknown' ? 'unknown' : 'closed';
+    this.#hot.saw(seen, { reads, writes }, gate);
     if (!this.#mayBeDirect) for (const resolve of this.#whenNotDirect.splice(0)) resolve();
     if (!isAlone) return EAGER_LOOK_MS;
     const wanted = this.#plan(reads, writes);
     this.#wanted = wanted;
-    const step =
-      nextStep(reads, writes, wanted) ?? (this.#isSpent && wanted.path === 'direct' ? 'exchange' : null);
+    const step = nextStep(reads, writes, wanted, {
+      isSpent: this.#isSpent,
+      mayBeHot: !this.#hot.state.isCold,
+    });
     if (reads !== null && step !== null) {
       if (step === 'suspend') await this.#shell.run(['suspend', '--noflush', '--nolockfs', reads.name]);
       else await this.#exchange(reads, wanted);
       return 0;
     }
     this.#lastProblem = '';
+    const hotMs = this.#hot.advance(seen, { reads, writes }, this.#hotObstacle(writes));
     if (tables().length === 0) onEnded();
     if (reads !== null && writes !== null && wanted.path !== 'closed') {
-      this.#tendOuter(reads, writes);
+      if (seen.routes === null || this.#hot.isSettled) this.#tendOuter(reads, writes, seen.routes);
       if (wanted.path === 'direct') {
         this.#eagerLooks = 0;
         if (wanted.legs.length > 1 && reads.events !== this.#events) return this.#readLetters(reads);
       }
     }
-    return this.#eagerLooks-- > 0 ? EAGER_LOOK_MS : LOOK_MS;
+    return this.#eagerLooks-- > 0 ? Math.min(hotMs, EAGER_LOOK_MS) : Math.min(hotMs, LOOK_MS);
+  }
+
+  /** Why the device for reads, which is as it is wanted, cannot take hot writes; or null. */
+  #hotObstacle(writes: InspectedDevice | null): string | null {
+    const wanted = this.#wanted;
+    if (wanted.path !== 'direct') return wanted.path === 'indirect' ? wanted.why : 'its table is changing';
+    if (wanted.legs.length < legsIn(writes?.lines[0] ?? '').length) return 'a leg is not complete';
+    return this.#repairs.legs.length > 0 ? 'bad sectors are being repaired' : null;
   }
 
   #plan(reads: InspectedDevice | null, writes: InspectedDevice | null): WantedPath {
     const isChanging = this.#init.tables().some((served) => this.#changing.has(served));
-    if (isChanging || this.#whenNotDirect.length > 0) return CLOSED;
+    if (isChanging || this.#whenNotDirect.length > 0 || this.#hot.needsLetters) return CLOSED;
     const verdicts = this.#live.flatMap((served) => served.reads?.verdict() ?? []);
     const [verdict] = verdicts;
     // The order of the legs is all that the previous daemon has left of its repairs.
     if (this.#events === null && this.#path === 'direct' && reads !== null && verdict?.kind === 'legs')
       for (const leg of demotedIn(reads, verdict.legs)) this.#repairs.begin(leg);
     const wanted = wantedPath(verdicts, writes, this.#repairs.legs);
+    const { isCold, areMarksKept } = this.#hot.state;
+    if (
+      wanted.path === 'direct' &&
+      !isCold &&
+      !(areMarksKept && reads !== null && hasLegs(reads, wanted.legs))
+    )
+      // Hot routes drain only through the mirror. Otherwise reads wait: the copier may rely on a direct path.
+      return this.#hot.isRouted
+        ? wantedPath([{ kind: 'unsure', why: 'its hot extents are cooling' }], writes, [])
+        : CLOSED;
     const refused = this.#refused;
     if (wanted.path !== 'direct' || wanted.line !== refused?.line || performance.now() >= refused.untilMs)
       return wanted;
@@ -248,18 +291,18 @@ export class ReadPath {
   async #readLetters(reads: InspectedDevice): Promise<number> {
     const status = parseMirrorStatus(await this.#shell.run(['status', '--noflush', reads.name]));
     this.#events = reads.events;
-    const failed = (status?.legs ?? []).filter(({ health }) => health !== 'A');
+    const failed = (status?.legs ?? []).filter((leg) => leg.health !== 'A' && !hasLostWrites(leg));
     for (const { device } of failed) this.#repairs.begin(device);
     this.#isSpent = failed.length > 0;
     return 0;
   }
 
   /** Runs beside the looks: it may wait for writes, which wait for this class. */
-  #tendOuter(reads: InspectedDevice, writes: InspectedDevice): void {
+  #tendOuter(reads: InspectedDevice, writes: InspectedDevice, routes: InspectedDevice | null): void {
     if (this.#outer !== 'due') return;
     const { site, uuid, logger } = this.#init;
     this.#outer = 'following';
-    void followMirror(site, { reads, writes }, uuid, logger)
+    void followMirror(site, { reads, writes, routes }, uuid, logger)
       .catch((error: unknown) => void this.#failed(error))
       .then((isDone) => {
         if (this.#outer === 'following') this.#outer = isDone === true ? 'current' : 'due';

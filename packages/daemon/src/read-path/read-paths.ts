@@ -1,4 +1,4 @@
-import type { ReadsStatus } from '@dmlog/control/internal';
+import type { LogStatus } from '@dmlog/control';
 import type { LogRegistry } from '@dmlog/log';
 import { Errno, type FrameView } from '@dmlog/protocol';
 import { RefusedError } from '../devices/opened-store.js';
@@ -7,7 +7,10 @@ import type { ReadDevices } from './read-devices.js';
 import { ReadPath, type ReadPathInit } from './read-path.js';
 
 export interface ReadPathsInit
-  extends Pick<ReadPathInit, 'isPaused' | 'bytesPerSecond' | 'reply' | 'logger'> {
+  extends Pick<
+    ReadPathInit,
+    'isPaused' | 'bytesPerSecond' | 'hotRegionsMax' | 'onTickNeeded' | 'reply' | 'logger'
+  > {
   readonly logs: LogRegistry<Served>;
   /** Called when the first mirror needs it. */
   readonly openSite: () => ReadDevices | null;
@@ -55,8 +58,17 @@ export class ReadPaths {
 
   readonly isDirect = (uuid: string): boolean => this.#paths.get(uuid)?.isDirect === true;
 
-  statusOf({ name, reads }: Served): ReadsStatus | undefined {
-    return reads && (this.#paths.get(name.uuid)?.status ?? { path: 'unknown', legs: [], repairs: [] });
+  /** See {@link ReadPath.checkHotWrites}. */
+  async checkHotWrites(uuid: string): Promise<void> {
+    await this.#pathOf(uuid)?.checkHotWrites();
+  }
+
+  statusOf(served: Served): Pick<LogStatus, 'reads' | 'hot'> {
+    const path = this.#paths.get(served.name.uuid);
+    return {
+      ...(served.reads && { reads: path?.status ?? { path: 'unknown', legs: [], repairs: [] } }),
+      ...(served.hot && { hot: path?.hotStatusOf(served) ?? { bytes: 0 } }),
+    };
   }
 
   close(): void {

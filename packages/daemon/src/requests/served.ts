@@ -1,7 +1,7 @@
 import type { LegPlace, Range } from '@dmlog/block-device/internal';
 import type { ClusterStatus } from '@dmlog/control';
 import type { DirtyLog, Effects, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
-import type { LegNote } from '@dmlog/log/internal';
+import type { LegNote, RegionRuns } from '@dmlog/log/internal';
 import type { FrameView } from '@dmlog/protocol';
 import type { MapperDevice } from '../devices/mapper-control.js';
 
@@ -86,6 +86,24 @@ export interface DirectReads {
   dropLeg(deviceNumber: string): void;
 }
 
+/** What the hot extents of a mirror need of its log. */
+export interface DirectWrites {
+  /** Why no extent may be hot now, or null. */
+  obstacle(): string | null;
+  /**
+   * Keeps these regions dirty. Those that an earlier call has named, and this one does not, have no write
+   * under way past the log. A log that is found again keeps all that is dirty until the first call.
+   */
+  keepHot(runs: RegionRuns): void;
+  /** The regions of the last {@link keepHot} would be known as dirty after a crash. */
+  readonly isDurable: boolean;
+  /**
+   * These legs have failed a write past the log. It is called again and again. True: the next daemon would not
+   * know of that without the kernel's letters.
+   */
+  legsFailed(deviceNumbers: readonly string[]): boolean;
+}
+
 /** `add`, `first`: `major:minor` on this node. `remove`: a leg's identity. */
 export interface SharedLegChange {
   readonly add?: string | undefined;
@@ -131,6 +149,8 @@ export interface Served {
   readonly shared?: SharedLog;
   /** Absent: the mirror has no direct reads. */
   readonly reads?: DirectReads | undefined;
+  /** Absent: the mirror has no direct writes. */
+  readonly hot?: DirectWrites | undefined;
   /** Whether a flush of the legs is under way. Absent: none. */
   readonly flushing?: boolean;
   /** Whether requests were left unanswered that are to be repeated when there is an answer. Absent: none. */

@@ -17,6 +17,8 @@ export class ImageWrites {
   unsure = new RegionBitmap(0);
   readonly #waitCurrent = new Waiters();
   readonly #waitNext = new Waiters();
+  /** The write that has the marks of the last {@link writeHotMarks}. Null: they are on stable media. */
+  #hotMarks: 'current' | 'next' | null = null;
   readonly #core: DiskCore;
   readonly #legRecord: LegRecord;
 
@@ -33,6 +35,18 @@ export class ImageWrites {
     const waiters = covered ? this.#waitCurrent : this.#waitNext;
     if (!waiters.add(view.seq, port)) return;
     effects.reply = ReplyKind.LATER;
+    this.beginMarks(effects);
+  }
+
+  get areHotMarksDurable(): boolean {
+    return this.#hotMarks === null;
+  }
+
+  /** Like {@link flush}, for marks that the daemon has made itself. */
+  writeHotMarks(effects: Effects): void {
+    const shadow = this.#core.shadow;
+    if (shadow.hasMarks) this.#hotMarks = 'next';
+    else this.#hotMarks = shadow.isWriting && shadow.writesMarks ? 'current' : null;
     this.beginMarks(effects);
   }
 
@@ -81,12 +95,14 @@ export class ImageWrites {
       core.commit();
     }
     shadow.written(errno === 0);
+    if (this.#hotMarks === 'current') this.#hotMarks = errno === 0 ? null : 'next';
     this.#waitCurrent.answer(errno, effects.late);
     // Flushes that waited for the header fail, too.
     if (shadow.isHeaderLast) this.#waitNext.answer(errno, effects.late);
     // The kernel may hold all writes until the record is written, and then sends no FLUSH.
     const isRecordDue = errno === 0 && !this.#legRecord.isWritten && shadow.hasMarks;
-    return this.#waitNext.count > 0 || headerNext || isRecordDue;
+    const areHotMarksDue = errno === 0 && this.#hotMarks === 'next' && shadow.hasMarks;
+    return this.#waitNext.count > 0 || headerNext || isRecordDue || areHotMarksDue;
   }
 
   failWaiters(effects: Effects): void {
@@ -114,6 +130,7 @@ export class ImageWrites {
     for (let block = shadow.nextInWrite(0); block >= 0; block = shadow.nextInWrite(block + 1))
       this.unsure.set(block);
     if (shadow.isInWrite(0)) this.#legRecord.stage();
+    if (this.#hotMarks === 'next' && shadow.writesAllMarks) this.#hotMarks = 'current';
     effects.write = true;
   }
 }

@@ -1,6 +1,7 @@
 import type { Effects } from '../effects.js';
 import { type LazyClearOptions, LazyClearTimer } from '../lazy-clear-timer.js';
 import { MarkAhead } from '../mark-ahead.js';
+import type { RegionRuns } from '../region-runs.js';
 import type { DiskCore } from './disk-core.js';
 import type { LegRecord } from './leg-record.js';
 
@@ -30,6 +31,20 @@ export class LazyRelease {
   /** Marks the regions that follow a sequence of marks, and holds them. */
   planAhead(): void {
     this.ahead.plan(this.#core.lazy, this.#markAhead);
+  }
+
+  /** Makes these regions dirty, and keeps them so until a later call leaves them out. */
+  pin(runs: RegionRuns): void {
+    const core = this.#core;
+    core.lazy.pin(runs);
+    for (const [from, to] of runs)
+      for (let region = from; region < to; region++) {
+        if (!core.clean.get(region)) continue;
+        // In this order: if the process dies in between, a clean region is held, and the next start mends that.
+        core.lazy.add(region);
+        core.clean.clear(region);
+        core.shadow.dirtied(region);
+      }
   }
 
   /** The kernel has cleared a region that is in sync and not clean. */
@@ -93,6 +108,10 @@ export class LazyRelease {
   /** With lazy clear off, regions that were cleared during a flush wait for no period. */
   releaseUnlessLazy(effects: Effects): void {
     if (this.#lazyTimer.isOff) this.#beginRelease(effects);
+  }
+
+  get isOff(): boolean {
+    return this.#lazyTimer.isOff;
   }
 
   setLazyClear(options: LazyClearOptions): void {

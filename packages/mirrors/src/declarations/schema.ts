@@ -49,6 +49,7 @@ const Keys = z.strictObject({
   clustered: z.boolean().optional(),
   integratedFlush: z.boolean().optional(),
   directReads: z.boolean().optional(),
+  directWrites: z.boolean().optional(),
   waitSeconds: z.number().int().min(0).max(WAIT_SECONDS_MAX).optional(),
   spares: spares.optional(),
   spareLogs: spares.optional(),
@@ -66,6 +67,20 @@ const LabelledKeys = Keys.extend({
   ...{ legs: byLabels, log: byLabels, size: byLabels, regionSize: byLabels, spareLogs: byLabels },
 }).transform((keys) => ({ ...keys, legs: [] }));
 
+/** Why the keys contradict `directWrites`, or null. */
+function writesProblem({
+  directWrites,
+  directReads,
+  log,
+  labelled,
+}: Omit<Declaration, 'name'>): string | null {
+  if (directWrites !== true) return null;
+  if (directReads === false) return 'it needs direct reads: remove the line with directReads, or this one';
+  return log === undefined && labelled !== true
+    ? 'it needs a log device: declare a log, or remove this line'
+    : null;
+}
+
 const EXAMPLES = {
   legs: '["/dev/disk/by-id/…", "/dev/disk/by-id/…"]',
   log: '"/dev/disk/by-id/…"',
@@ -76,6 +91,7 @@ const EXAMPLES = {
   clustered: 'true',
   integratedFlush: 'true',
   directReads: 'true',
+  directWrites: 'true',
   waitSeconds: '30',
   spares: '["/dev/disk/by-id/…"]',
   spareLogs: '["/dev/disk/by-id/…"]',
@@ -106,6 +122,9 @@ export function parseDeclaration(text: string, source: string): Declaration {
     throw new DeclarationError(source, line, `${what}; as in legs = ["/dev/disk/by-id/…", "…"]`, { cause });
   }
   const parsed = ((value as { labelled?: unknown }).labelled === true ? LabelledKeys : Keys).safeParse(value);
+  const problem = parsed.success ? writesProblem(parsed.data) : null;
+  if (problem !== null)
+    throw new DeclarationError(source, lineOf(text, 'directWrites'), `\`directWrites\`: ${problem}`);
   if (parsed.success) return { name, ...parsed.data };
   const [issue] = parsed.error.issues;
   const unknown = issue?.code === 'unrecognized_keys' ? issue.keys[0] : undefined;

@@ -34,6 +34,7 @@ import { isKernelName } from '../declarations/schema.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { requireDirectable, switchDirectReads, untilGrown } from '../tables/direct-reads.js';
+import { areWritesSwitched, switchDirectWrites } from '../tables/direct-writes.js';
 import { requireBare } from '../tables/labelled-tables.js';
 import { nodeOfNumber } from '../tables/live-mirrors.js';
 import { isUp, mirrorLinesOf, readMirror } from '../tables/live-table.js';
@@ -62,8 +63,10 @@ export function adjust(
     if (isBare) requireBare(name, 'its declaration lacks labelled = true', environment);
     const changes = [
       ...(isBare ? await adjustLog(declaration, flags, environment) : []),
+      ...(declaration.directWrites === true ? [] : await adjustWrites(declaration, flags, environment)),
       ...(isBare ? await adjustLive(declaration, flags, environment) : []),
       ...(await adjustReads(declaration, flags, environment)),
+      ...(declaration.directWrites === true ? await adjustWrites(declaration, flags, environment) : []),
     ];
     environment.out(
       changes.length === 0
@@ -75,7 +78,7 @@ export function adjust(
 
 /** Switches direct reads on or off, on this machine. Returns what changed. */
 async function adjustReads(
-  { name, directReads = false }: Declaration,
+  { name, directWrites = false, directReads = directWrites }: Declaration,
   { dryRun = false }: DeclaredFlags,
   environment: MirrorEnvironment,
 ): Promise<string[]> {
@@ -94,6 +97,26 @@ async function adjustReads(
     if (directReads) requireDirectable(name, mirror, lacksLeg);
     await switchDirectReads(name, device, environment, dryRun);
     return dryRun ? [] : [`direct reads are ${directReads ? 'on' : 'off'}`];
+  });
+}
+
+/** The same for direct writes. */
+async function adjustWrites(
+  { name, directWrites = false }: Declaration,
+  { dryRun = false }: DeclaredFlags,
+  environment: MirrorEnvironment,
+): Promise<string[]> {
+  const isAsDeclared = ([line = '']: readonly string[]): boolean => {
+    const mirror = parseMirrorLine(line);
+    return mirror === null || areWritesSwitched(name, mirror, directWrites, environment);
+  };
+  if (isAsDeclared(await mirrorLinesOf(name, environment))) return [];
+  return withLockedTables(environment, async () => {
+    const device = await readMirror(name, environment);
+    if (isAsDeclared(device.lines)) return [];
+    if (device.state === 'busy') throw atWork(device.name);
+    await switchDirectWrites(name, device, directWrites, environment, dryRun);
+    return dryRun ? [] : [`direct writes are ${directWrites ? 'on' : 'off'}`];
   });
 }
 

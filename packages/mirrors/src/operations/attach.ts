@@ -99,7 +99,7 @@ async function moveLogs(
   if (log !== undefined && hasDirectReads(log))
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${name} has direct reads, which need a log of the daemon. To switch them off: write directReads = false in its declaration, then dmlogctl adjust ${shellWord(name)}; nothing was changed`,
+      `${name} has direct reads, which need a log of the daemon. To switch them off: remove directReads and directWrites from its declaration, then dmlogctl adjust ${shellWord(name)}; nothing was changed`,
     );
   const device = await readDevice(dmsetup, name, typed);
   const moved = device.lines.map((line) => {

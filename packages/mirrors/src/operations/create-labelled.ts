@@ -72,6 +72,7 @@ export const declarationOf = (name: string, { mirror, isClustered }: Label): Dec
   uuid: logUuidOf(mirror),
   ...(isClustered ? { clustered: true } : {}),
   directReads: true,
+  directWrites: true,
 });
 
 /** @throws CommandFailure unless the daemon could serve the mirror. */

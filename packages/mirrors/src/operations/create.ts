@@ -9,6 +9,7 @@ import {
   standInCommand,
   standInPath,
   withDirectReads,
+  withDirectWrites,
 } from '@dmlog/device-mapper/internal';
 import { absentOf } from '@dmlog/legs/internal';
 import {
@@ -55,6 +56,7 @@ export interface CreateFlags extends DryRun, DeviceFlags {
   readonly size?: string;
   readonly integratedFlush?: boolean;
   readonly directReads?: boolean;
+  readonly directWrites?: boolean;
   readonly handleErrors: boolean;
   /** The operator has chosen the first leg as the right one. */
   readonly isSourceChosen?: boolean;
@@ -74,6 +76,8 @@ export async function createMirror(
   const flags = { ...typed, leg: typed.leg.filter((leg) => leg !== MISSING) };
   if (flags.leg.length < typed.leg.length && !(flags.leg.length === 1 && typed.leg.length === 2))
     throw new CommandFailure(ExitCode.USAGE, `"${MISSING}" takes the place of one of two legs`);
+  if (flags.directWrites === true && flags.log === undefined)
+    throw new CommandFailure(ExitCode.USAGE, `for direct writes ${name} needs a log device: give --log`);
   if (flags.uuid !== undefined) requireUuid(flags.uuid);
   const regionSectors = regionSectorsOf(flags.regionSize);
   const devices = await lookAt(name, flags, environment);
@@ -103,9 +107,13 @@ export async function createMirror(
       ...(isAlone ? [standInPath(mangledName(name)), '0'] : flags.handleErrors ? ['1', 'handle_errors'] : []),
     ],
   };
-  const isDirect = flags.directReads === true;
-  const table = withDirectReads(formatMirrorLine(line), isDirect);
-  requireShortArguments(parseMirrorLine(table) ?? line);
+  const isDirect = flags.directReads === true || flags.directWrites === true;
+  const table = withDirectWrites(
+    withDirectReads(formatMirrorLine(line), isDirect),
+    flags.directWrites === true,
+  );
+  const made = parseMirrorLine(table) ?? line;
+  requireShortArguments(made);
   if (isDirect) requireDirectable(name, line, isAlone);
   if (isDirect && (await deviceLinesOf(name, environment)) !== null)
     throw new CommandFailure(ExitCode.SYSTEM, `there is a device ${name} already (dmsetup ls)`);
@@ -115,7 +123,7 @@ export async function createMirror(
   if (flags.dryRun === true) {
     for (const absent of standIns) environment.out(commandLine(standInCommand(absent, lengthSectors)));
     environment.out(commandLine(command));
-    if (isDirect) await buildOuter(name, line, environment, true);
+    if (isDirect) await buildOuter(name, made, environment, true);
     return ExitCode.OK;
   }
   const repeatsLeg = new Set(devices.legs.map(({ word }) => word)).size < devices.legs.length;
@@ -139,7 +147,7 @@ export async function createMirror(
   }
   if (checked?.isShared === true) await requireAdmitted(name, environment);
   if (mustFound) await requireFounder(name, log.uuid ?? '', connection(), environment);
-  if (isDirect) await buildOuter(name, line, environment);
+  if (isDirect) await buildOuter(name, made, environment);
   if (flags.sync === 'sync') await forgetBareLegs(name, environment);
   if (settlesFindings) await forgetSharedFindings(logDevice, findings, environment);
   if (mistaken !== undefined)

@@ -49,7 +49,7 @@ export async function createAndSave(
 /** The mirror that was just made, by names that last, and with the length and uuid that it has. */
 async function declarationOf(
   name: string,
-  { leg, log, regionSize, clustered, integratedFlush, directReads }: CreateFlags,
+  { leg, log, regionSize, clustered, integratedFlush, directReads, directWrites }: CreateFlags,
   environment: MirrorEnvironment,
 ): Promise<Declaration> {
   const lasting = async (word: string): Promise<string> => {
@@ -75,5 +75,6 @@ async function declarationOf(
     ...(clustered === undefined ? {} : { clustered }),
     ...(integratedFlush === undefined ? {} : { integratedFlush }),
     ...(directReads === undefined ? {} : { directReads }),
+    ...(directWrites === undefined ? {} : { directWrites }),
   };
 }

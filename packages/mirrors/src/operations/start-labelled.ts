@@ -2,7 +2,7 @@ import { sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { answering } from '@dmlog/control/internal';
-import { labelledMirrorOf } from '@dmlog/device-mapper/internal';
+import { hasDirectReads, labelledMirrorOf } from '@dmlog/device-mapper/internal';
 import { recordWithout } from '@dmlog/legs';
 import {
   absentOf,
@@ -109,7 +109,7 @@ export async function startLabelled(
   });
   if (isClustered) await requireAdmitted(name, environment);
   if (isClustered && copiesAll) await requireFounder(name, uuid, connect(), environment);
-  if (declaration.directReads === true) await buildOuter(name, line, environment);
+  if (hasDirectReads(line.log)) await buildOuter(name, line, environment);
   if (away.length > 0 && !copiesAll)
     environment.error(`dmlogctl: ${name} begins without ${without}, and takes it back when it is there\n`);
   if (copiesAll && numbers.length === 1)

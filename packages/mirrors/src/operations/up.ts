@@ -179,7 +179,7 @@ export async function start(
 }
 
 function wantedMirror(
-  { log, uuid, clustered, integratedFlush, directReads, regionSize, size }: Declaration,
+  { log, uuid, clustered, integratedFlush, directReads, directWrites, regionSize, size }: Declaration,
   { legs, log: logDevice, known: record }: DeclaredDevices,
   ordered: readonly TypedDevice[],
   { dryRun, force, from }: DeclaredFlags,
@@ -204,6 +204,7 @@ function wantedMirror(
     ...(clustered === undefined ? {} : { clustered }),
     ...(integratedFlush === undefined ? {} : { integratedFlush }),
     ...(directReads === undefined ? {} : { directReads }),
+    ...(directWrites === undefined ? {} : { directWrites }),
     ...(dryRun === undefined ? {} : { dryRun }),
     ...(force === true && !hasSource && (clustered !== true || there.length === legs.length)
       ? { sync: 'sync' }

@@ -16,6 +16,7 @@ import {
 import {
   acknowledgesWithout,
   hasDirectReads,
+  hasDirectWrites,
   type InnerRole,
   indirectLine,
   innerName,
@@ -26,6 +27,7 @@ import {
   mangledName,
   outerLine,
   resumeCommand,
+  routedOuterLine,
   withDirectReads,
 } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
@@ -35,19 +37,19 @@ import { deviceLinesOf, hasMirror, mapperDirectoryOf } from './live-table.js';
 
 export const SLOW_READS = 'read a page at a time, many times slower than from a disk';
 
-const ROLES: readonly InnerRole[] = ['reads', 'writes'];
+const ROLES: readonly InnerRole[] = ['routes', 'reads', 'writes'];
 /** The removal of a mirror waits for its log to be written, and its growth for its writes. */
 const WAIT_MS_MAX = 60_000;
 const POLL_MS = 20;
 
 /** Runs dmsetup, or prints what it would run. */
-interface Builder {
+export interface Builder {
   run(args: readonly string[], table?: readonly string[]): Promise<unknown>;
   /** A device as a table names it. */
   placeOf(name: string): Promise<string>;
 }
 
-function builderOf({ dmsetup, out }: MirrorEnvironment, isDryRun: boolean): Builder {
+export function builderOf({ dmsetup, out }: MirrorEnvironment, isDryRun: boolean): Builder {
   if (isDryRun)
     return {
       run: async (args, table) => out(table === undefined ? commandLine(args) : tableLine(args, table)),
@@ -92,15 +94,23 @@ export async function buildOuter(
     });
   const [reads, writes] = [innerName(name, 'reads'), await placeOf(innerName(name, 'writes'))];
   await make(reads, [...createInner(name, 'reads', mirror), '--table', indirectLine(sectors, writes)]);
-  await make(name, ['create', name, '--table', outerLine(sectors, await placeOf(reads), writes)]);
-  await run(followOuter(name));
+  const inner = { reads: await placeOf(reads), writes };
+  const routes = hasDirectWrites(mirror.log) ? innerName(name, 'routes') : null;
+  if (routes !== null)
+    await make(routes, [...createInner(name, 'routes', mirror), '--table', indirectLine(sectors, writes)]);
+  const outer =
+    routes === null
+      ? outerLine(sectors, inner.reads, writes)
+      : routedOuterLine(sectors, inner, await placeOf(routes));
+  await make(name, ['create', name, '--table', outer]);
+  await run(followOuter(name, routes === null ? ['reads', 'writes'] : ROLES));
 }
 
 /** Has the kernel remove the inner devices as soon as no table has them. */
-const followOuter = (name: string): string[] => [
+export const followOuter = (name: string, roles: readonly InnerRole[]): string[] => [
   'remove',
   '--deferred',
-  ...ROLES.map((role) => innerName(name, role)),
+  ...roles.map((role) => innerName(name, role)),
 ];
 
 /** The sysfs directories of a mirror's inner devices. Each stays until its device's removal has ended. */
@@ -140,7 +150,7 @@ export function untilGrown(name: string, sectors: number, environment: MirrorEnv
   );
 }
 
-async function waitFor(
+export async function waitFor(
   isDone: () => Promise<boolean>,
   late: string,
   { signal }: MirrorEnvironment,
@@ -195,7 +205,7 @@ async function switchOn(
   await run(loadCommand({ name, readOnly }), [
     outerLine(sectors, await placeOf(reads), await placeOf(writes)),
   ]);
-  await run(followOuter(name));
+  await run(followOuter(name, ['reads', 'writes']));
   await run([...resumeCommand(name), writes]);
 }
 

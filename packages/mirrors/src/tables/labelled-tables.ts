@@ -12,6 +12,7 @@ import {
   makeStandIn,
   resumeCommand,
   withDirectReads,
+  withDirectWrites,
 } from '@dmlog/device-mapper/internal';
 import type { Label } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
@@ -61,7 +62,7 @@ export interface LabelledLegs {
 
 /** The line of a labelled mirror. `standIn` is the second leg if there is no other. */
 export function labelledLine(
-  { uuid = '', integratedFlush = false, directReads = false }: Declaration,
+  { uuid = '', integratedFlush = false, directWrites = false, directReads = directWrites }: Declaration,
   { lengthSectors, regionSectors, dataOffsetSectors, isClustered }: Label,
   { numbers, copiesAll }: Omit<LabelledLegs, 'lacksLeg'>,
   { anchor, standIn = null }: { readonly anchor: string; readonly standIn?: string | null },
@@ -79,7 +80,7 @@ export function labelledLine(
         ? [String(numbers.length), ...places, '1', 'handle_errors']
         : ['2', ...places, standIn, '0'],
   });
-  return withDirectReads(line, directReads);
+  return withDirectWrites(withDirectReads(line, directReads), directWrites);
 }
 
 /** Makes the device that has the log. With direct reads the devices above it are left to the caller. */
@@ -89,7 +90,7 @@ export async function makeLabelledMirror(
   legs: LabelledLegs,
   environment: MirrorEnvironment,
 ): Promise<MirrorLine> {
-  const { name, directReads = false } = declaration;
+  const { name, directWrites = false, directReads = directWrites } = declaration;
   const { dmsetup } = environment;
   const isAlone = legs.numbers.length === 1;
   // A clustered mirror names a leg twice in the place of a missing one.

@@ -28,6 +28,7 @@ const RESYNC_FAULTS = [
 ] as const;
 const READ_PATH_CHANCE = 0.01;
 const READ_PATH_FAULTS = ['killDaemon', 'killDaemon', 'repair', 'repair', ...RESYNC_FAULTS] as const;
+const REPAIR_CHANCE = 0.002;
 /** Longer than a daemon watches a leg that has failed three times. */
 const WAIT_MS = 300_000;
 
@@ -45,6 +46,7 @@ export class LegFaults {
   /** The fault of this step, if it has one. */
   draw(): LegFault | null {
     const { random, parameters, hosts, ledger } = this.#site;
+    if (parameters.hotNodeIds.length > 0) return this.#drawForHotExtents();
     // A resync after a power cut is short, and must be met by faults all the same.
     if (parameters.meetsResyncs && ledger.isEveryLegComplete) {
       if (ledger.faultCount === 0 && ledger.busy.size > 0 && random.chance(RESYNC_CHANCE)) return 'powerCut';
@@ -65,6 +67,20 @@ export class LegFaults {
       ? EXCHANGE_FACTOR
       : 1;
     return random.chance(parameters.faultRate * factor) ? random.pick(parameters.faults) : null;
+  }
+
+  /** Extents become hot only in a mirror that was whole for a second. So most faults wait for that. */
+  #drawForHotExtents(): LegFault | null {
+    const { random, parameters, hosts, disks } = this.#site;
+    if (disks.some(({ worksForAll }) => !worksForAll) && random.chance(REPAIR_CHANCE)) return 'repair';
+    const isChanging = hosts.some(
+      ({ mapper: { isOpen, routes, reads } }) =>
+        isOpen && (routes?.isBusy || (routes?.isHot && reads?.isBusy)),
+    );
+    if (isChanging && parameters.meetsResyncs && random.chance(READ_PATH_CHANCE / hosts.length / 2))
+      return random.pick([...READ_PATH_FAULTS, 'powerCut']);
+    const isHot = hosts.some(({ mapper }) => mapper.routes?.isHot);
+    return random.chance(parameters.faultRate / (isHot ? 3 : 30)) ? random.pick(parameters.faults) : null;
   }
 
   async happen(name: LegFault): Promise<void> {

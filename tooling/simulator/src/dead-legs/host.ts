@@ -61,9 +61,10 @@ export class Host implements System, MirrorIo {
     this.kernel = new Kernel({ io: this, random, shared });
     this.mapper = new Mapper(site, nodeId, this.kernel, (bio, ok) => this.#end(bio, ok));
     this.turns = new Turns(this.mapper);
-    const { reads } = this.mapper;
+    const { reads, routes } = this.mapper;
     this.#readSites = reads && new ReadSites(this.mapper, reads, this.turns);
     if (reads !== null) this.#moves.push(() => reads.step());
+    if (routes !== null) this.#moves.push(() => routes.step());
     for (const disk of random.shuffled(site.disks))
       if (disk.state === 'plugged' && !disk.cutFor.has(nodeId)) this.mapper.plug(disk);
   }
@@ -157,6 +158,18 @@ export class Host implements System, MirrorIo {
     };
   }
 
+  /** Writes that legs have got past the log, and that have not ended. */
+  get hotWrites(): Bio[] {
+    return [...(this.mapper.reads?.hotWrites ?? [])];
+  }
+
+  /** The regions of those, and the regions in which a write that begins now would be one. */
+  get unloggedRegions(): number[] {
+    const { routes, reads } = this.mapper;
+    const routed = routes?.live != null && reads?.readable.length ? routes.live.hot : [];
+    return [...routed, ...this.hotWrites.map(({ region }) => region)];
+  }
+
   // The file system
 
   readMirror(region: number): void {
@@ -164,7 +177,10 @@ export class Host implements System, MirrorIo {
   }
 
   submit(region: number, isWrite: boolean): void {
-    ((isWrite ? null : this.mapper.reads) ?? this.kernel).submit(this.#begin(region, isWrite));
+    const { reads, routes } = this.mapper;
+    ((region === FLUSH ? null : isWrite ? routes : reads) ?? this.kernel).submit(
+      this.#begin(region, isWrite),
+    );
   }
 
   #begin(region: number, isWrite: boolean): Bio {
@@ -184,6 +200,7 @@ export class Host implements System, MirrorIo {
     const { ledger, story, disks, parameters } = this.#site;
     story?.(`node ${this.nodeId} ${ok ? 'ends' : 'gets an error for'} ${describeBio(bio)}`);
     this.bios.delete(bio);
+    this.mapper.routes?.left(bio);
     ledger.end(bio, ok);
     if (ok) {
       this.coverage.saw(bio.isWrite ? 'write acknowledged' : 'read checked');
@@ -220,7 +237,9 @@ export class Host implements System, MirrorIo {
   /** When something happens here by itself. */
   get nextMs(): number {
     return Math.min(
-      ...[this.kernel, this.mapper.reads, this.daemon, this.#other].flatMap((one) => one?.nextMs ?? []),
+      ...[this.kernel, this.mapper.reads, this.mapper.routes, this.daemon, this.#other].flatMap(
+        (one) => one?.nextMs ?? [],
+      ),
     );
   }
 
@@ -245,12 +264,16 @@ export class Host implements System, MirrorIo {
     this.daemon?.kill(withMachine);
     this.#other?.kill(withMachine);
     this.daemon = null;
+    if (!withMachine && this.mapper.routes?.isHot === true)
+      this.coverage.saw('daemon died while an extent was hot');
     this.mapper.reads?.daemonDied();
+    this.mapper.routes?.daemonDied();
     this.turns.daemonDied();
   }
 
   /** The end of this boot: data on its way gets there in part. */
   crash(): void {
+    if (this.hotWrites.length > 0) this.coverage.saw('power cut under a hot write');
     for (const { tear } of this.mapper.transfers) tear();
     for (const bio of this.bios) this.#site.ledger.end(bio, false);
     this.killDaemon(true);
@@ -276,6 +299,7 @@ export class Host implements System, MirrorIo {
       runtimeDir: `/run/${nodeId}`,
       lazyClear: parameters.lazyClear,
       markAheadBytes: 0,
+      hotBytesMax: parameters.hotBytesMax,
       resyncRateMax: parameters.resyncRateMax,
       reload: 'dmsetup',
       nowMs: () => this.nowMs,

@@ -4,7 +4,7 @@ import { type Bio, FLUSH } from '../kernel/bio.js';
 import { BLOCKS } from '../legs.js';
 import type { LogDisk } from '../log-disk.js';
 import type { Disk, DiskPath } from './disk.js';
-import type { LegParameters } from './parameters.js';
+import { LARGE_HOT_BYTES, type LegParameters } from './parameters.js';
 
 /** What the mirror has promised to its users, and the checks of that. Each throws a `SimulationFailure`. */
 export class Ledger {
@@ -105,6 +105,16 @@ export class Ledger {
     }
   }
 
+  /** I1, for regions in which a write bypasses the log, or would if it came now. */
+  checkHotWrites(node: number, regions: readonly number[], logDisk: LogDisk): void {
+    const region = regions.find((one) => logDisk.isClean(one));
+    if (region === undefined || this.isLogOutdated) return;
+    throw new SimulationFailure('I1', 'a write may bypass the log, and the image says clean', {
+      node,
+      region,
+    });
+  }
+
   /** I6. */
   checkRecord(logDisk: LogDisk, disks: readonly Disk[]): void {
     const legs = readImageRecord(logDisk.media)?.devices ?? [];
@@ -121,7 +131,10 @@ export class Ledger {
 
   /** I7. */
   checkCopy(node: number, region: number, to: Disk): void {
-    if (!this.#settled.has(to) || this.#parameters.hotRegions.includes(region)) return;
+    const { hotRegions, hotBytesMax } = this.#parameters;
+    // All regions of a hot extent are dirty.
+    const extentOf = (one: number): number => (hotBytesMax === LARGE_HOT_BYTES ? one >> 2 : one);
+    if (!this.#settled.has(to) || hotRegions.some((one) => extentOf(one) === extentOf(region))) return;
     throw new SimulationFailure('I7', `a region that was never written is copied to ${to.name} again`, {
       node,
       region,

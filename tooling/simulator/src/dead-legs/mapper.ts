@@ -10,6 +10,7 @@ import { LOG_NUMBER, MIRROR_NUMBER } from '../system/system.js';
 import { type Disk, DiskPath } from './disk.js';
 import { DmsetupError, type Done, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
 import { READS_NAME, ReadDevice } from './read-device.js';
+import { ROUTES_NAME, RoutesDevice } from './routes-device.js';
 import type { Site } from './site.js';
 import { Table, type Transfer } from './table.js';
 
@@ -29,6 +30,8 @@ export class Mapper {
   readonly uuid: string;
   /** Null: the mirror has no direct reads. */
   readonly reads: ReadDevice | null;
+  /** Null: it has no direct writes. */
+  readonly routes: RoutesDevice | null;
   /** With direct reads, the table of the device that users open. Null: there is none. */
   outer: string | null = null;
   readonly devices = new Map<string, DiskPath>();
@@ -46,7 +49,7 @@ export class Mapper {
   #loading: Table | null = null;
   #sequence = 0;
 
-  /** `readEnded`: for reads that went to a leg directly. */
+  /** `readEnded`: for I/O that went to legs directly. */
   constructor(site: Site, nodeId: number, kernel: Kernel, readEnded: (bio: Bio, ok: boolean) => void) {
     this.site = site;
     this.nodeId = nodeId;
@@ -55,6 +58,9 @@ export class Mapper {
     this.name = isDirect ? innerName(MIRROR_NAME, 'writes') : MIRROR_NAME;
     this.uuid = isDirect ? innerUuid(LOG_UUID, 'writes') : '';
     this.reads = isDirect ? new ReadDevice(this, readEnded) : null;
+    this.routes = site.parameters.hotNodeIds.includes(nodeId)
+      ? new RoutesDevice(this, this.reads as ReadDevice)
+      : null;
   }
 
   get table(): Table | null {
@@ -136,6 +142,8 @@ export class Mapper {
       else if (name === MIRROR_NAME) done(this.#onOuter(verb, args, input.trim()));
       else if (name === READS_NAME)
         this.reads?.command(verb, input.trim(), done) || done(this.#unknown(args));
+      else if (name === ROUTES_NAME)
+        this.routes?.command(verb, input.trim(), done) || done(this.#unknown(args));
       else if (name !== null) done(this.#onStandIn(verb, name, args));
       else if (verb !== 'table') done(this.#unknown(args));
       else done(this.#listing);
@@ -145,6 +153,7 @@ export class Mapper {
     return [
       ...(this.outer === null ? [] : [`${MIRROR_NAME}: ${this.outer}`]),
       ...(this.reads?.live == null ? [] : [`${READS_NAME}: ${this.reads.live.line}`]),
+      ...(this.routes?.live?.line.split('\n') ?? []).map((line) => `${ROUTES_NAME}: ${line}`),
       ...(this.exists ? [`${this.name}: ${this.table?.line ?? ''}`] : []),
     ].join('\n');
   }
@@ -204,7 +213,12 @@ export class Mapper {
       case 'resume':
         return queue(kernel.resume(args.includes('--noflush')));
       case 'remove':
-        if (this.isOpen || this.outer !== null || this.reads?.held.includes(MIRROR_NUMBER))
+        if (
+          this.isOpen ||
+          this.outer !== null ||
+          this.routes?.live != null ||
+          this.reads?.held.includes(MIRROR_NUMBER)
+        )
           return done(new DmsetupError('the device is busy'));
         this.exists = false;
         return queue(kernel.remove());

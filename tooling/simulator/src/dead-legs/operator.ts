@@ -15,20 +15,23 @@ import {
   indirectLine,
   makeStandIn,
   outerLine,
+  routedOuterLine,
   withDirectReads,
+  withDirectWrites,
 } from '@dmlog/device-mapper/internal';
 import { readImageRecord } from '@dmlog/log';
 import { orderLegs } from '@dmlog/log/internal';
 import { withPluggedLegs } from '@dmlog/mirrors/internal';
 import { EMPTY } from '../legs.js';
 import { REGION_SECTORS } from '../parameters.js';
-import { LOG_NUMBER, MIRROR_NUMBER, READS_NUMBER } from '../system/system.js';
+import { LOG_NUMBER, MIRROR_NUMBER, READS_NUMBER, ROUTES_NUMBER } from '../system/system.js';
 import { settleInNameOf } from '../virtual-time.js';
 import { Disk, type DiskPath } from './disk.js';
 import { DmsetupError, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
 import type { Host } from './host.js';
 import type { Mapper } from './mapper.js';
 import { READS_NAME } from './read-device.js';
+import { ROUTES_NAME } from './routes-device.js';
 import type { Site } from './site.js';
 import { prepareStart, type Start, type Survey } from './start.js';
 
@@ -101,15 +104,22 @@ export class LegOperator {
     });
   }
 
-  async #buildOuter({ dmsetup, reads }: Mapper): Promise<void> {
+  async #buildOuter({ dmsetup, reads, routes }: Mapper): Promise<void> {
     const sectors = this.#site.parameters.regionCount * REGION_SECTORS;
     if (reads?.live === null) await dmsetup(['create', READS_NAME], indirectLine(sectors, MIRROR_NUMBER));
-    await dmsetup(['create', MIRROR_NAME], outerLine(sectors, READS_NUMBER, MIRROR_NUMBER));
+    if (routes?.live === null) await dmsetup(['create', ROUTES_NAME], indirectLine(sectors, MIRROR_NUMBER));
+    const inner = { reads: READS_NUMBER, writes: MIRROR_NUMBER };
+    const outer =
+      routes === null
+        ? outerLine(sectors, inner.reads, inner.writes)
+        : routedOuterLine(sectors, inner, ROUTES_NUMBER);
+    await dmsetup(['create', MIRROR_NAME], outer);
   }
 
   /** They go in any order, but the mirror not while the other one holds it. */
   async #removeInner(mapper: Mapper): Promise<void> {
-    const { dmsetup, name } = mapper;
+    const { dmsetup, name, routes } = mapper;
+    if (routes !== null) await dmsetup(['remove', ROUTES_NAME]);
     if (this.#site.random.chance(0.5)) await dmsetup(['remove', name]).catch(() => {});
     await dmsetup(['remove', READS_NAME]);
     if (mapper.exists) await dmsetup(['remove', name]);
@@ -254,7 +264,12 @@ export class LegOperator {
     });
   }
 
-  #line({ reads }: Mapper, numbers: readonly string[], copiesAll: boolean, handlesErrors: boolean): string {
+  #line(
+    { reads, routes }: Mapper,
+    numbers: readonly string[],
+    copiesAll: boolean,
+    handlesErrors: boolean,
+  ): string {
     const { kind, clustered, regionCount, integratedFlush } = this.#site.parameters;
     const args = [
       ...(kind === 'disk' ? [LOG_NUMBER] : []),
@@ -275,7 +290,7 @@ export class LegOperator {
       rest: [],
     });
     return withLegs(
-      withDirectReads(line, reads !== null),
+      withDirectWrites(withDirectReads(line, reads !== null), routes !== null),
       numbers.map((device) => ({ device, offsetSectors: 0 })),
       handlesErrors,
     );

@@ -1,4 +1,5 @@
 import { familyOf } from '../families.js';
+import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 
 const LEG_FAULTS = [
@@ -58,6 +59,9 @@ export interface LegParameters {
   readonly faults: readonly LegFault[];
   /** The nodes whose mirror has direct reads. */
   readonly directNodeIds: readonly number[];
+  /** Those of them that have direct writes, too. */
+  readonly hotNodeIds: readonly number[];
+  readonly hotBytesMax: number;
   /** A command for the read path reaches the kernel up to so long after its start. */
   readonly commandMsMax: number;
   /** Chance per step that a sector goes bad. */
@@ -66,10 +70,17 @@ export interface LegParameters {
   readonly shares: { readonly reads: number; readonly fsyncs: number };
 }
 
-type ReadParameters = Pick<LegParameters, 'directNodeIds' | 'commandMsMax' | 'badSectorRate' | 'shares'>;
+type ReadParameters = Pick<
+  LegParameters,
+  'directNodeIds' | 'hotNodeIds' | 'hotBytesMax' | 'commandMsMax' | 'badSectorRate' | 'shares'
+>;
 
 const MIXED = { reads: 0.4, fsyncs: 0.3 };
 const MANY_FSYNCS = { reads: 0.2, fsyncs: 0.8 };
+
+const REGION_BYTES = REGION_SECTORS * 512;
+/** With this limit an extent has four regions. */
+export const LARGE_HOT_BYTES = 256 * REGION_BYTES;
 
 const STREAM = -1;
 /** Another number changes the worlds of the seeds that tests and planted bugs name. */
@@ -79,14 +90,50 @@ function readParametersOf(seed: number, world: Omit<LegParameters, keyof ReadPar
   const random = new Random(seed, READS_STREAM);
   const { nodeIds, handlesErrors, hasStackedLegs } = world;
   if (!random.chance(1 / 3) || !handlesErrors)
-    return { directNodeIds: [], commandMsMax: 0, badSectorRate: 0, shares: MIXED };
+    return {
+      directNodeIds: [],
+      hotNodeIds: [],
+      hotBytesMax: 0,
+      commandMsMax: 0,
+      badSectorRate: 0,
+      shares: MIXED,
+    };
   const count = random.chance(0.5) ? nodeIds.length : 1 + random.below(nodeIds.length);
   return {
     directNodeIds: random.shuffled(nodeIds).slice(0, count).sort(),
+    hotNodeIds: [],
+    hotBytesMax: 0,
     commandMsMax: random.pick([20, 200, 2000]),
     badSectorRate: hasStackedLegs ? 0 : random.pick([0, 0.002, 0.02]),
     // Without writes the mirror itself notices no dead leg, and with many fsyncs it notices by an event alone.
     shares: random.pick([MIXED, MIXED, MIXED, { reads: 1, fsyncs: 0 }, MANY_FSYNCS, MANY_FSYNCS]),
+  };
+}
+
+/** Makes a world one in which extents become hot: it has a disk log, direct writes, and many writes. */
+function withHotExtents(world: LegParameters, random: Random, steps: number | null): LegParameters {
+  const { nodeIds, clustered, regionCount, hasStackedLegs } = world;
+  const hotNodeIds = random.chance(0.6) ? nodeIds : random.shuffled(nodeIds).slice(0, 1);
+  return {
+    ...world,
+    kind: 'disk',
+    handlesErrors: true,
+    hotNodeIds,
+    directNodeIds: random.chance(0.5) ? nodeIds : hotNodeIds,
+    hotBytesMax: random.pick([
+      ...[1, 2, regionCount].map((n) => n * REGION_BYTES),
+      LARGE_HOT_BYTES,
+      LARGE_HOT_BYTES,
+    ]),
+    resyncRateMax: random.pick([0, REGION_BYTES]),
+    lazyClear: { milliseconds: random.pick([10, 100, 3000]), regionsMax: random.pick([2, 1000, 1000]) },
+    steps: steps ?? (clustered ? 12_000 : 5000),
+    load: random.pick([0.05, 0.1, 0.2]),
+    logWriteMsMax: random.pick([1, 10, 60, 200]),
+    logFaultRate: clustered && random.chance(0.2) ? 0.0003 : 0,
+    commandMsMax: random.pick([20, 200, 600]),
+    badSectorRate: hasStackedLegs ? 0 : random.pick([0, 0, 0.0005]),
+    shares: random.pick([MIXED, { reads: 0.1, fsyncs: 0.1 }]),
   };
 }
 
@@ -132,7 +179,8 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
     meetsResyncs: seed % 2 === 1,
     hasStackedLegs: !clustered && seed % 8 === 0,
   };
-  const drawn = { ...world, ...readParametersOf(seed, world) };
+  const cold = { ...world, ...readParametersOf(seed, world) };
+  const drawn = familyOf(seed).startsWith('hot extents') ? withHotExtents(cold, random, steps) : cold;
   if (drawn.logFaultRate > 0) {
     // A dead first leg would need an operator who says `sync`. Any failed leg waits for the log device.
     const spared = ['destroy', ...random.pick([[], ['cutOff'], ['cutOff', 'cutPath', 'unplug']])];
@@ -154,6 +202,7 @@ export function describeLegWorld(one: LegParameters): string {
     ...(one.hasStackedLegs ? ['copied by the kernel'] : []),
     ...(one.startsByHand ? ['started by hand'] : []),
     ...(one.directNodeIds.length > 0 ? [`direct reads on node ${one.directNodeIds.join(' and ')}`] : []),
+    ...(one.hotNodeIds.length > 0 ? [`direct writes on node ${one.hotNodeIds.join(' and ')}`] : []),
     ...(one.badSectorRate > 0 ? ['bad sectors'] : []),
   ].join(', ');
 }

@@ -1,6 +1,6 @@
 import type { ServeParts } from '@dmlog/daemon';
 import { innerUuid } from '@dmlog/device-mapper/internal';
-import { MIRROR_NUMBER, READS_NUMBER, type SystemUser } from '../system/system.js';
+import { MIRROR_NUMBER, READS_NUMBER, ROUTES_NUMBER, type SystemUser } from '../system/system.js';
 import { DmsetupError, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
 import type { Mapper } from './mapper.js';
 import { READS_NAME, type ReadDevice } from './read-device.js';
@@ -11,15 +11,19 @@ type Inspected = NonNullable<Awaited<ReturnType<ReadSite['inspect']>>>;
 type Daemon = SystemUser & { readonly dead: boolean };
 
 const OUTER_NUMBER = '253:101';
-const UUIDS = { reads: innerUuid(LOG_UUID, 'reads'), writes: innerUuid(LOG_UUID, 'writes') };
+const UUIDS = {
+  reads: innerUuid(LOG_UUID, 'reads'),
+  writes: innerUuid(LOG_UUID, 'writes'),
+  routes: innerUuid(LOG_UUID, 'routes'),
+};
 
-/** The three devices of a mirror with direct reads, as the daemons of one boot reach them. */
+/** The devices of a mirror with direct reads, as the daemons of one boot reach them. */
 export class ReadSites {
   readonly #mapper: Mapper;
   readonly #reads: ReadDevice;
   readonly #turns: Turns;
-  /** Whether a process is left that has the lock of the shells. */
-  #isLocked: () => boolean = () => false;
+  /** Whether a process is left that has the lock of the shells, for each inner device. */
+  readonly #locks = new Map<string, () => boolean>();
 
   constructor(mapper: Mapper, reads: ReadDevice, turns: Turns) {
     this.#mapper = mapper;
@@ -30,8 +34,16 @@ export class ReadSites {
   readonly of = (daemon: Daemon): ReadSite => {
     const { site, devices } = this.#mapper;
     return {
-      inspect: (key) => daemon.later(() => this.#inspect(Object.values(key).join(''))),
-      openShell: () => this.#openShell(daemon),
+      inspect: async (key) => {
+        const word = Object.values(key).join('');
+        // A device that the world never has takes no step of it.
+        return word === UUIDS.routes && this.#mapper.routes === null
+          ? null
+          : daemon.later(() => this.#inspect(word));
+      },
+      status: () => daemon.later(() => [this.#reads.status]),
+      writeCount: () => daemon.later(() => this.#reads.writeCount),
+      openShell: (_, role) => this.#openShell(daemon, role),
       actAlone: (args, input = '') => daemon.dmsetup(args, input),
       lock: () => this.#turns.lock(daemon),
       // All disks of a world are of one kind.
@@ -44,14 +56,14 @@ export class ReadSites {
     };
   };
 
-  #openShell(daemon: Daemon): ReturnType<ReadSite['openShell']> {
+  #openShell(daemon: Daemon, role: string): ReturnType<ReadSite['openShell']> {
     const { site, dmsetup } = this.#mapper;
     let [isClosed, commands] = [false, 0];
     const isThere = (): boolean => commands > 0 || !(isClosed || daemon.dead);
     return {
       isAlone: () => {
-        if (!this.#isLocked()) this.#isLocked = isThere;
-        return this.#isLocked === isThere;
+        if (this.#locks.get(role)?.() !== true) this.#locks.set(role, isThere);
+        return this.#locks.get(role) === isThere;
       },
       run: async (args, input) => {
         if (isClosed) throw new DmsetupError('the shell has ended');
@@ -71,7 +83,7 @@ export class ReadSites {
 
   /** `key`: a name, a uuid or a number. */
   #inspect(key: string): Inspected | null {
-    const { name, exists, table, kernel, outer } = this.#mapper;
+    const { name, exists, table, kernel, outer, routes } = this.#mapper;
     const { live, isSuspended, events } = this.#reads;
     const devices: Omit<Inspected, 'readOnly'>[] = [];
     if (exists)
@@ -92,6 +104,19 @@ export class ReadSites {
         lines: [live.line],
         isSuspended,
         events,
+      });
+    }
+    if (routes?.live != null) {
+      const { name, live, isSuspended, hasInactive } = routes;
+      const lines = live.line.split('\n');
+      devices.push({
+        name,
+        uuid: UUIDS.routes,
+        deviceNumber: ROUTES_NUMBER,
+        lines,
+        isSuspended,
+        hasInactive,
+        events: 0,
       });
     }
     if (outer !== null)

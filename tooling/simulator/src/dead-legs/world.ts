@@ -26,6 +26,10 @@ const OPERATOR_STEPS = 200;
 /** After a day a daemon takes back a leg that failed too often. */
 const DAY_MS = 86_400_000;
 const SLEEP_MS_MAX = 1000;
+/** With direct writes, programs leave little time between two steps. Now and then they rest for a while. */
+const REST_MS = 4000;
+const REST_CHANCE = 0.0002;
+const BUSY_SLEEP_MS_MAX = 8;
 /** Reads and writes that a machine has under way. */
 const BIOS_MAX = 8;
 /** Chance per step that a mirror which is not there is started. */
@@ -52,6 +56,7 @@ export class LegWorld implements FaultSite {
   nowMs = 1000;
   stepNumber = 0;
   #boots = 0;
+  #restUntilMs = 0;
   /** `wait_for_all`: no mirror is started while a node that has booted may be in a ring of its own. */
   #isRingForming = false;
   /** Of earlier boots. */
@@ -122,8 +127,12 @@ export class LegWorld implements FaultSite {
         if (fault !== null) await this.#faults.happen(fault);
         this.#deadLog?.draw();
         this.#badSectors?.draw();
-        if (this.random.chance(parameters.load)) this.#use(this.random.pick(hosts));
-        await this.#step();
+        const isHot = parameters.hotNodeIds.length > 0;
+        if (isHot && this.random.chance(REST_CHANCE)) this.#restUntilMs = this.nowMs + REST_MS;
+        const isResting = this.nowMs < this.#restUntilMs;
+        if (this.random.chance(parameters.load) && !isResting) this.#use(this.random.pick(hosts));
+        const isBusy = isHot && !isResting && this.#isWorthHeating;
+        await this.#step(isBusy ? BUSY_SLEEP_MS_MAX : SLEEP_MS_MAX);
       }
       await this.#heal();
     } catch (error) {
@@ -132,6 +141,10 @@ export class LegWorld implements FaultSite {
     const requests = hosts.reduce((sum, { kernel }) => sum + kernel.proxy.seq, this.#requests);
     const failure = this.#failure && { step: this.stepNumber, error: this.#failure };
     return { seed, steps: this.stepNumber, requests, coverage, failure };
+  }
+
+  get #isWorthHeating(): boolean {
+    return this.hosts.every(({ mapper, kernel }) => mapper.isOpen && kernel.live?.legFailure === false);
   }
 
   #use(host: Host): void {
@@ -143,7 +156,7 @@ export class LegWorld implements FaultSite {
     else if (!ledger.busy.has(region)) host.submit(region, true);
   }
 
-  async #step(): Promise<void> {
+  async #step(sleepMsMax = SLEEP_MS_MAX): Promise<void> {
     const { random, hosts } = this;
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
     if (this.network !== null && random.chance(BOOT_CHANCE)) this.#faults.fence();
@@ -162,7 +175,7 @@ export class LegWorld implements FaultSite {
     else
       this.nowMs = Math.max(
         this.nowMs,
-        Math.min(this.nowMs + SLEEP_MS_MAX, ...hosts.map(({ nextMs }) => nextMs)),
+        Math.min(this.nowMs + sleepMsMax, ...hosts.map(({ nextMs }) => nextMs)),
       );
     this.operator.noteNewLegs(hosts);
     const table = hosts[0]?.mapper.table;
@@ -170,8 +183,10 @@ export class LegWorld implements FaultSite {
       table.hasSeenFault ||= this.disks.some(({ worksForAll, bad }) => !worksForAll || bad.size > 0);
     this.#deadLog?.check();
     if (this.#failure !== null) throw this.#failure;
-    for (const { mapper, nodeId } of hosts)
+    for (const { mapper, nodeId, unloggedRegions } of hosts) {
       if (mapper.outer !== null) this.ledger.checkReadPath(nodeId, mapper.reads?.readable ?? []);
+      this.ledger.checkHotWrites(nodeId, unloggedRegions, this.logDisk);
+    }
     if (
       !moved &&
       this.stepNumber % 8 === 0 &&
@@ -227,6 +242,7 @@ export class LegWorld implements FaultSite {
     if (this.parameters.clustered) this.operator.noteOldLegs(hosts);
     for (const disk of disks) this.#faults.repair(disk);
     await this.#reach(() => this.#unfinished() ?? waiting() ?? this.#slowReads(), true);
+    await this.#reach(() => this.#stillHot(), false);
     for (const disk of disks) {
       hosts[0]?.mapper.pathTo(disk)?.flush();
       if (ledger.hasAllData(disk) && disk.visible.join() === disks[0]?.visible.join()) continue;
@@ -272,6 +288,18 @@ export class LegWorld implements FaultSite {
       if (out !== undefined) return `the read path of node ${nodeId} lacks ${out.name}`;
     }
     return null;
+  }
+
+  /** Says what an idle mirror with direct writes has not given back, or is null. */
+  #stillHot(): string | null {
+    if (this.parameters.hotNodeIds.length === 0) return null;
+    const hot = this.hosts.find(({ mapper }) => mapper.routes?.isHot);
+    if (hot !== undefined) return `an extent of node ${hot.nodeId} stays hot`;
+    const isSound = this.hosts.every(({ daemon }) =>
+      daemon?.running?.status().logs.every(({ needsTable }) => needsTable == null),
+    );
+    const dirty = this.parameters.hotRegions.filter((region) => !this.logDisk.isClean(region));
+    return isSound && dirty.length > 0 ? `region ${dirty[0]} stays dirty` : null;
   }
 
   /** Why the mirror is not whole, or null. */

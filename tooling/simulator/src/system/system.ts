@@ -68,6 +68,7 @@ export interface SystemUser extends TimeOwner {
 export const LOG_NUMBER = '7:0';
 export const MIRROR_NUMBER = '253:0';
 export const READS_NUMBER = '253:100';
+export const ROUTES_NUMBER = '253:102';
 
 /** One for all: each error of its own would look at the stack. */
 export const NO_ENTRY = Object.assign(new Error('ENOENT (simulated)'), { code: 'ENOENT' });

@@ -38,6 +38,8 @@ export interface ClusterParts {
   readonly onReloadUrgent: (host: Reloadable) => void;
   /** Called when this node can no longer learn which legs the others use. */
   readonly onOutOfTouch: (uuid: string) => void;
+  /** Resolves when the log knows of each leg that has failed a hot write. */
+  readonly checkHotWrites: (uuid: string) => Promise<void>;
   /** Null: recovery does not wait for fencing. */
   readonly fencing: Fencing | null;
   /** For a replica with a log device. Null: its legs are left to the operator. */
@@ -59,4 +61,5 @@ export interface ClusterParts {
 export interface HostedLog extends IoTable {
   readonly log: ClusteredLog;
   readonly reads?: Served['reads'];
+  readonly hot?: Served['hot'];
 }

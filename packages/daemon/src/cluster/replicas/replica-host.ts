@@ -93,6 +93,7 @@ export class ReplicaHost {
       knowsOfLoss: () => this.replica.mayHaveLostWrites,
       isTended: () => this.coordinator?.isOn === true,
       onFailedFlush: (failure) => this.coordinator?.flushFailed(failure),
+      checkHotWrites: () => (this.#current?.hot === undefined ? null : parts.checkHotWrites(init.uuid)),
       cannotWrite:
         'log device cannot be written: unless all nodes agree to go on without it, their kernels are told so at every FLUSH that needs it; repair the device, then reload the tables',
       afterLoss: () =>

@@ -9,6 +9,7 @@ import { LEGS_BY_HAND, newServedCounters, type Served, type SharedLog } from '..
 import { changeSharedLegs } from '../legs/change-request.js';
 import { copySharedRegions } from '../legs/repair.js';
 import { SharedReads } from '../legs/shared-reads.js';
+import { SharedWrites } from '../legs/shared-writes.js';
 import { clusterStatusOf } from './cluster-status.js';
 import { LegEvents } from './leg-events.js';
 import type { ClusterParts, HostedLog } from './parts.js';
@@ -24,6 +25,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly legs: Legs | null;
   readonly counters = newServedCounters();
   readonly reads: SharedReads | undefined;
+  readonly hot: SharedWrites | undefined;
   readonly shared: SharedLog;
   readonly #lookup: NameLookup;
   readonly #onDiscard: () => void;
@@ -53,6 +55,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.store = init.store;
     this.legs = init.legs;
     this.reads = init.parameters.directReads && new SharedReads(init.host);
+    this.hot = init.parameters.directWrites && new SharedWrites(init.host);
     this.#file = init.file;
     this.#lookup = init.lookup;
     this.#onDiscard = init.onDiscard;
@@ -135,6 +138,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   restore(memory: LogMemory): string | null {
     const problem = this.log.restore(memory);
     if (problem !== null || this.log.state === 'constructed') return problem;
+    if (this.hot !== undefined) this.host.replica.hot.inherit();
     this.#lookup.look();
     if (this.log.state === 'live') this.host.use(this, this.log.marksUnknown);
     this.#events.lookSoon();

@@ -1,0 +1,288 @@
+import { errorText, SECTOR_BYTES } from '@dmlog/base';
+import type { HotStatus } from '@dmlog/control/internal';
+import { type Dmsetup, hasLostWrites, parseMirrorStatus } from '@dmlog/device-mapper';
+import {
+  hotRangesOf,
+  innerUuid,
+  loadCommand,
+  resumeCommand,
+  routesLines,
+} from '@dmlog/device-mapper/internal';
+import type { LogParameters } from '@dmlog/log';
+import { mergeRuns, type RegionRuns, regionsIn } from '@dmlog/log/internal';
+import { type FrameView, RequestType } from '@dmlog/protocol';
+import type { Logger } from '../base/logging.js';
+import type { DeviceKey, InspectedDevice } from '../devices/mapper-control.js';
+import type { Served } from '../requests/served.js';
+import { BusyExtents, WINDOW_MS } from './busy-extents.js';
+import { HotState } from './hot-state.js';
+
+/** Between two looks while marks are on their way to stable media. */
+const WARMING_MS = 10;
+/** After a table that failed. */
+const RETRY_MS = 1000;
+
+/** A shell whose `isAlone` is false while a command of an earlier daemon may still come. */
+interface Shell {
+  readonly run: Dmsetup;
+  isAlone(): boolean;
+  close(): void;
+}
+
+export interface HotPathInit {
+  readonly uuid: string;
+  readonly site: {
+    inspect(key: DeviceKey): Promise<InspectedDevice | null>;
+    status(key: DeviceKey): Promise<readonly string[]>;
+    writeCount(deviceNumber: string): Promise<number>;
+    queueTraits(deviceNumber: string): Promise<string>;
+    openShell(uuid: string, role: 'routes'): Shell;
+  };
+  /** The logs of the mirror's tables. */
+  readonly tables: () => readonly Served[];
+  /** So many regions of this size may be hot. */
+  readonly hotRegionsMax: (regionBytes: number) => number;
+  readonly onTickNeeded: () => void;
+  /** A table for routes was exchanged. */
+  readonly onRouted: () => void;
+  readonly logger: Logger;
+}
+
+/** What one look has found. */
+export interface HotLook {
+  /** The device for routes. Null: there is none. */
+  readonly routes: InspectedDevice | null;
+  /** No command for it was under way. */
+  readonly isAtRest: boolean;
+  /** Legs that have failed a hot write. */
+  readonly failed: readonly string[];
+  readonly writeCount: number;
+}
+
+export interface InnerPair {
+  readonly reads: InspectedDevice | null;
+  readonly writes: InspectedDevice | null;
+}
+
+/**
+ * Performs the steps of {@link HotState} for one mirror. The read path owns the device for reads, and calls this
+ * class at each of its looks. Commands run in a shell of their own: they wait for hot writes that a mirror
+ * holds, and those wait for the read path.
+ */
+export class HotPath {
+  readonly #init: HotPathInit;
+  readonly #state = new HotState();
+  readonly #keys: Record<'reads' | 'routes', DeviceKey>;
+  #shell: Shell | null = null;
+  #busy: BusyExtents | null = null;
+  #window = { endMs: 0, writeCount: 0 };
+  /** As of the last look. */
+  #routed: RegionRuns = [];
+  #obstacle: string | null = null;
+  #hasRoutes = true;
+  #areTraitsDue = true;
+  /** The device for routes takes other kinds of requests than the mirror. Without a write cache it drops FUA. */
+  #hasOtherTraits = false;
+  /** The log that was told of the failure that the device for reads shows. */
+  #told: { readonly served: Served; readonly needsLetters: boolean } | null = null;
+  #isExchanging = false;
+  #isSettled = false;
+  #isClosed = false;
+  #failure: { readonly text: string; readonly untilMs: number } | null = null;
+
+  constructor(init: HotPathInit) {
+    this.#init = init;
+    const keyOf = (role: 'reads' | 'routes'): DeviceKey => ({ uuid: innerUuid(init.uuid, role) });
+    this.#keys = { reads: keyOf('reads'), routes: keyOf('routes') };
+  }
+
+  /** See {@link HotState}. */
+  get state(): Pick<HotState, 'isCold' | 'areMarksKept'> {
+    return this.#state;
+  }
+
+  /**
+   * A leg has failed a hot write, and is about to be dropped. The device for reads keeps its table until then:
+   * it holds that write, and its letters are all that tells the next daemon which leg it was.
+   */
+  get needsLetters(): boolean {
+    return this.#told?.needsLetters === true && this.#told.served.log.state === 'live';
+  }
+
+  /** Its live table had hot extents at the last look. */
+  get isRouted(): boolean {
+    return this.#routed.length > 0;
+  }
+
+  /** The device for routes has the length and the traits of the mirror. */
+  get isSettled(): boolean {
+    return this.#isSettled && !this.#areTraitsDue && !this.#isExchanging;
+  }
+
+  statusOf({ parameters }: Served): HotStatus {
+    const { regionSizeSectors, targetSectors } = parameters;
+    const why = this.#failure?.text ?? this.#obstacle;
+    const sectors = Math.min(targetSectors, regionsIn(this.#routed) * regionSizeSectors);
+    return { bytes: sectors * SECTOR_BYTES, ...(why === null ? {} : { why }) };
+  }
+
+  /** Counts the marks of a request. */
+  heard(view: FrameView): void {
+    const busy = this.#busy;
+    if (busy === null || (view.type !== RequestType.MARK_REGION && view.type !== RequestType.FLUSH)) return;
+    for (let i = 0; i < view.regionCount; i++) busy.marked(view.region(i));
+  }
+
+  /** The mirror is suspended or resumed, and the device for reads is not open. */
+  tableChanges(): void {
+    this.#state.giveUp();
+    this.#areTraitsDue = true;
+    this.#keep([]);
+  }
+
+  /** Call it after the device for reads was inspected: the letters of a suspended table are final. */
+  async look({ reads, writes }: InnerPair): Promise<HotLook> {
+    const { site, tables, uuid } = this.#init;
+    const isWanted = tables().some(({ hot }) => hot !== undefined);
+    if (isWanted && !this.#isClosed) this.#shell ??= site.openShell(uuid, 'routes');
+    const isAtRest = !this.#isExchanging && !this.#isClosed && this.#shell?.isAlone() === true;
+    const routes = isWanted || this.#hasRoutes ? await site.inspect(this.#keys.routes) : null;
+    this.#hasRoutes = routes !== null;
+    if (routes !== null && !this.#isClosed) this.#shell ??= site.openShell(uuid, 'routes');
+    const failed = isWanted || routes !== null ? await this.failedLegs() : [];
+    if (routes === null || reads === null || writes === null)
+      return {
+        routes,
+        isAtRest: routes === null && (isAtRest || this.#shell === null),
+        failed,
+        writeCount: 0,
+      };
+    const compared = this.#areTraitsDue && isAtRest && !writes.isSuspended ? [routes, writes] : [];
+    if (compared.length > 0) this.#areTraitsDue = false;
+    const [own, mirrors] = await Promise.all(compared.map((device) => site.queueTraits(device.deviceNumber)));
+    this.#hasOtherTraits ||= own !== mirrors;
+    const writeCount = this.#state.isCold
+      ? this.#window.writeCount
+      : await site.writeCount(reads.deviceNumber);
+    return { routes, isAtRest, failed, writeCount };
+  }
+
+  /** The legs that have failed a hot write under the live table of the device for reads. */
+  async failedLegs(): Promise<string[]> {
+    const [line = ''] = await this.#init.site.status(this.#keys.reads);
+    return (parseMirrorStatus(line)?.legs ?? []).filter(hasLostWrites).map(({ device }) => device);
+  }
+
+  /** Tells the live log of them. A log of a later table is not told again. */
+  tell(failed: readonly string[]): void {
+    const served = this.#told?.served ?? this.#live;
+    if (failed.length === 0 || served?.log.state !== 'live') return;
+    this.#told = { served, needsLetters: served.hot?.legsFailed(failed) === true };
+  }
+
+  /** Takes in what a look has found. `reads`: whether the device for reads lets writes reach legs. */
+  saw(look: HotLook, { writes }: InnerPair, reads: 'open' | 'closed' | 'unknown'): void {
+    if (look.failed.length === 0) this.#told = null;
+    this.tell(look.failed);
+    const regionSectors = (this.#live ?? this.#init.tables()[0])?.parameters.regionSizeSectors ?? 1;
+    this.#routed = mergeRuns(
+      hotRangesOf(look.routes?.lines ?? [], writes?.deviceNumber ?? '').map(([from, to]) => [
+        Math.floor(from / regionSectors),
+        Math.ceil(to / regionSectors),
+      ]),
+    );
+    this.#state.saw(look.isAtRest ? this.#routed : null, reads);
+  }
+
+  /**
+   * Takes the next step. Returns when to look again.
+   *
+   * @param readsObstacle why the device for reads cannot take hot writes, or null.
+   */
+  advance(look: HotLook, { reads, writes }: InnerPair, readsObstacle: string | null): number {
+    const live = this.#live;
+    const { routes } = look;
+    if (live === undefined || reads === null || writes === null) return Number.POSITIVE_INFINITY;
+    const { parameters, hot } = live;
+    const regionsMax = this.#init.hotRegionsMax(parameters.regionSizeSectors * SECTOR_BYTES);
+    this.#obstacle =
+      hot === undefined || routes === null
+        ? 'its devices are half made: dmlogctl adjust puts them in order'
+        : (hot.obstacle() ?? readsObstacle ?? (regionsMax > 0 ? null : 'the settings allow no hot region'));
+    if (this.#obstacle !== null) this.#busy = null;
+    else if (this.#busy?.regionsMax !== regionsMax || this.#busy.regionCount !== parameters.regionCount)
+      this.#busy = new BusyExtents(parameters.regionCount, regionsMax);
+    const isReady = look.isAtRest && performance.now() >= (this.#failure?.untilMs ?? 0);
+    if (isReady) this.#failure = null;
+    this.#isSettled = isReady && routes !== null && !this.#hasOtherTraits && !isOutdated(routes, parameters);
+    const { keep, route } = this.#state.step({
+      routed: isReady ? this.#routed : null,
+      isOutdated: routes !== null && !this.#isSettled,
+      isAllowed: this.#obstacle === null,
+      isDurable: hot?.isDurable === true,
+      chosen: isReady && !this.#state.isWarming ? this.#choose(look.writeCount) : null,
+    });
+    if (keep !== null) this.#keep(keep);
+    if (route !== null && routes !== null) {
+      const { regionSizeSectors: size, targetSectors } = parameters;
+      const devices = { reads: reads.deviceNumber, writes: writes.deviceNumber };
+      const hotSectors = route.map(([from, to]) => [from * size, to * size] as const);
+      void this.#exchange(routes, routesLines(targetSectors, devices, hotSectors));
+    }
+    if (this.#state.isWarming) return WARMING_MS;
+    return this.#state.isCold && this.#busy?.isWritten !== true ? Number.POSITIVE_INFINITY : WINDOW_MS;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#shell?.close();
+  }
+
+  get #live(): Served | undefined {
+    return this.#init.tables().find(({ log }) => log.state === 'live');
+  }
+
+  #choose(writeCount: number): RegionRuns | null {
+    const nowMs = performance.now();
+    const { endMs, writeCount: before } = this.#window;
+    if (this.#busy === null || nowMs < endMs) return null;
+    // A timer may come a little early.
+    this.#window = { endMs: nowMs + 0.9 * WINDOW_MS, writeCount };
+    return this.#busy.choose(this.#routed, Math.max(0, writeCount - before));
+  }
+
+  #keep(runs: RegionRuns): void {
+    const { tables, onTickNeeded } = this.#init;
+    for (const { log, hot } of tables()) {
+      if (log.state === 'live' || (log.state === 'suspended' && runs.length === 0)) hot?.keepHot(runs);
+      if (log.needsTick) onTickNeeded();
+    }
+  }
+
+  /** The resume waits for the writes under way, and exchanges the table in one step. */
+  async #exchange(routes: InspectedDevice, lines: readonly string[]): Promise<void> {
+    const { uuid, logger, onRouted } = this.#init;
+    const { run } = this.#shell as Shell;
+    this.#isExchanging = true;
+    this.#hasOtherTraits = false;
+    try {
+      await run(loadCommand(routes), `${lines.join('\n')}\n`);
+      // The next daemon knows nothing of this table's marks.
+      if (!this.#isClosed) await run(resumeCommand(routes.name));
+    } catch (error) {
+      const text = `its hot extents cannot be changed: ${errorText(error)}`;
+      this.#failure = { text, untilMs: performance.now() + RETRY_MS };
+      this.#areTraitsDue = true;
+      // A mirror that is removed takes its inner devices along.
+      logger[this.#live === undefined ? 'debug' : 'warn']({ uuid, err: error }, `${text}; it is tried again`);
+    }
+    this.#isExchanging = false;
+    onRouted();
+  }
+}
+
+/** It has another length than the mirror, or a table waits in it that nobody keeps marks for. */
+function isOutdated({ lines, hasInactive }: InspectedDevice, { targetSectors }: LogParameters): boolean {
+  const [from, length] = (lines.at(-1) ?? '').split(' ');
+  return hasInactive === true || Number(from) + Number(length) !== targetSectors;
+}

@@ -1,0 +1,59 @@
+import { type DirtyLog, DiskLog, type Effects } from '@dmlog/log';
+import type { RegionRuns } from '@dmlog/log/internal';
+import type { ServedLegs } from '../failover/served-legs.js';
+import type { DirectWrites, ServedCounters } from '../requests/served.js';
+
+export interface LocalWritesInit {
+  readonly log: DirtyLog;
+  readonly mirror: ServedLegs;
+  readonly counters: ServedCounters;
+  /** Has the log do something, and performs what it asks for. */
+  readonly step: (change: (effects: Effects) => void) => void;
+}
+
+/** What the log of one machine's mirror does for its hot extents. */
+export class LocalWrites implements DirectWrites {
+  readonly #init: LocalWritesInit;
+  readonly #disk: DiskLog | null;
+
+  constructor(init: LocalWritesInit) {
+    this.#init = init;
+    this.#disk = init.log instanceof DiskLog ? init.log : null;
+  }
+
+  obstacle(): string | null {
+    const { failover, hasLeftLog, recorded, isInSync } = this.#init.mirror;
+    if (this.#disk === null || hasLeftLog) return 'its log is in memory';
+    if (failover === null) return 'deadLegs or cluster.reload leave its legs to you';
+    if (this.#disk.isLazyClearOff) return 'lazy clear is off';
+    if (recorded === null) return 'its legs are not known yet';
+    if (recorded.inTable < Math.max(2, recorded.devices.length)) return 'a leg is missing';
+    if (!isInSync) return 'it is not in sync';
+    return this.#disk.isSound ? null : 'a leg or the log device has failed';
+  }
+
+  keepHot(runs: RegionRuns): void {
+    this.#init.step((effects) => this.#disk?.keepHot(runs, effects));
+  }
+
+  get isDurable(): boolean {
+    return this.#disk?.areHotMarksDurable === true;
+  }
+
+  legsFailed(deviceNumbers: readonly string[]): boolean {
+    const { mirror, counters, step } = this.#init;
+    const { recorded, failover } = mirror;
+    const legs = recorded?.devices.slice(0, recorded.inTable).map(({ deviceNumber }) => deviceNumber);
+    const failed = deviceNumbers.filter((number) => legs?.includes(number) !== false);
+    // The table has lost these legs already.
+    if (failed.length === 0) return false;
+    for (const number of failed.filter((one) => !mirror.failedLegs.includes(one))) {
+      counters.legFailures++;
+      // Such a leg may have lost its cache, too (rule: a failed flush is not forgotten).
+      this.#disk?.distrust(0, 0);
+      mirror.failLeg(number);
+      step((effects) => this.#disk?.checkLegs(effects));
+    }
+    return failover !== null && failed.length < (legs?.length ?? 0);
+  }
+}
