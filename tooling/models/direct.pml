@@ -2,9 +2,10 @@
  * The read path and hot extents: one machine with power cuts, two legs with volatile caches, and one extent
  * of one region of one block. A block holds the number of a write. The legs stand in two kernel mirrors:
  *
- *   reads, fsyncs ---------------------> DIRECT: has no log of ours, and asks the daemon nothing
- *   writes -> switch -+- hot extent ---> DIRECT
+ *   reads -----------------------------> DIRECT: has no log of ours, and asks the daemon nothing
+ *   writes -> routes -+- hot extent ---> DIRECT
  *                     +- cold extent --> LOGGED: marks each write
+ *   fsyncs ----------------------------> LOGGED
  *
  * README.md has the rules and what is left out.
  */
@@ -12,20 +13,18 @@
 /* The counter-checks. `without` names the one that is played; 0 plays the design. */
 #define READ_PATH_LOSES_FIRST 1
 #define READ_PATH_GAINS_AFTER_COPY 2
-#define FSYNCS_BEFORE_COMPLETE 3
-#define RECORD_BEFORE_TABLE 4
-#define CHECK_SEES_LOGGED 5
-#define CHECK_SEES_DIRECT 6
-#define LETTERS_BEFORE_RELOAD 7
-#define DURABLE_BEFORE_HOT 8
-#define DRAIN_BEFORE_CLEAN 9
-#define COLD_DURING_REBUILD 10
-#define COLD_DURING_COPY 11
-#define COOL_BEFORE_COPY 12
-#define RESTART_READS_SWITCH 13
-#define RESTART_DRAINS 14
-#define RESTART_WAITS_FOR_COMMANDS 15
-#define A_WITNESS_LIVES 16
+#define RECORD_BEFORE_TABLE 3
+#define CHECK_SEES_LOGGED 4
+#define CHECK_SEES_DIRECT 5
+#define LETTERS_BEFORE_RELOAD 6
+#define DURABLE_BEFORE_HOT 7
+#define DRAIN_BEFORE_CLEAN 8
+#define COLD_DURING_REBUILD 9
+#define COLD_DURING_COPY 10
+#define COLD_BEFORE_OPEN 11
+#define RESTART_READS_ROUTES 12
+#define RESTART_WAITS_FOR_COMMANDS 13
+#define A_WITNESS_LIVES 14
 #define KEEPS(rule) (without != rule)
 
 #include "settings.pml"
@@ -55,8 +54,17 @@ byte complete = BOTH;
 byte tableLegs[2] = BOTH;
 /* For each mirror, the legs that `dmsetup status` shows as failed. */
 byte letters[2];
-/* The mirror to which the switch sends a write. */
-bit switchTo = LOGGED;
+/* DIRECT is live with a table of legs, or suspended, or has a table that leads into LOGGED. */
+#define OPEN 0
+#define CLOSED 1
+#define INDIRECT 2
+byte gate = OPEN;
+/* The mirror to which the routes send a write. */
+bit routedTo = LOGGED;
+/* A command has been started that exchanges the routes. It outlasts the daemon. */
+#define TO_HOT 1
+#define TO_COLD 2
+byte command;
 /* The region is in the hash of LOGGED: it is marked, and a write asks nothing. */
 bit isHashed;
 
@@ -79,13 +87,8 @@ bit isUnequal, isRebuilt;
 
 /* ---- The daemon's memory */
 
-#define COLD 0
-#define WARMING 1
-#define HOT 2
-#define DRAINING 3
-byte heat;
-/* A command that makes the extent hot has been started, and has not reached the switch yet. */
-bit isCommandDue;
+/* The log keeps the region dirty for its extent. */
+bit isKept;
 
 #define FLUSHED 1
 #define SAW_LOGGED 2
@@ -114,7 +117,7 @@ end: do
     completeLegLacksWrite = IS_STALE(complete, 0) || IS_STALE(complete, 1);
     assert(!completeLegLacksWrite);
     /* A bad sector sends a read to the other leg at any time, so every leg of the table counts. */
-    staleRead = IS_STALE(tableLegs[DIRECT], 0) || IS_STALE(tableLegs[DIRECT], 1);
+    staleRead = gate == OPEN && (IS_STALE(tableLegs[DIRECT], 0) || IS_STALE(tableLegs[DIRECT], 1));
     assert(!staleRead);
     cleanButUnequal = !isDirty && (cache[0] != cache[1] || media[0] != media[1] || media[0] < acknowledged);
     assert(!cleanButUnequal) }
@@ -131,12 +134,13 @@ inline endCopy() { copy = IDLE; copied = 0; source = 0 }
 
 proctype kernel() {
 end: do
-  /* A program writes, and the switch chooses the mirror. */
-  STEP(write == IDLE && issued < writesMax) issued++; writeMirror = switchTo; write = QUEUED }
+  /* A program writes, and the routes choose the mirror. */
+  STEP(write == IDLE && issued < writesMax) issued++; writeMirror = routedTo; write = QUEUED }
+  STEP(WRITE_IS(DIRECT, QUEUED) && gate == INDIRECT) writeMirror = LOGGED }
   /* MARK and FLUSH. The answer waits for a copy of the region, and for the log device. */
   STEP(WRITE_IS(LOGGED, QUEUED) && !isHashed && !copy) isDirty = 1; isHashed = 1; isQuiet = 0 }
   /* Rule 1: the write goes to every leg of its mirror's table. */
-  STEP(write == QUEUED && (writeMirror == DIRECT || isHashed))
+  STEP(write == QUEUED && (writeMirror == DIRECT -> gate == OPEN : isHashed))
     writeLegs = tableLegs[writeMirror]; write = ON_ITS_WAY }
   /* All legs have answered. */
   STEP(write == ON_ITS_WAY && !writeLegs)
@@ -147,38 +151,38 @@ end: do
   /* CLEAR. The region stays dirty until the check has passed. */
   STEP(isHashed && !WRITE_IS(LOGGED, ON_ITS_WAY) && !WRITE_IS(LOGGED, HELD)) isHashed = 0 }
   /* An fsync. It succeeds also on a leg that has failed an earlier one. */
-  STEP(true) flush(tableLegs[DIRECT]); synced = acknowledged }
+  STEP(true) flush(tableLegs[LOGGED]); synced = acknowledged }
   od
 }
 
-/* A suspend waits for writes on their way. The next table gets the held ones, and shows no failed leg. */
-inline reload(mirror, legs) {
-  if :: KEEPS(LETTERS_BEFORE_RELOAD) -> failed = failed | (letters[mirror] & members) :: else fi;
-  if :: WRITE_IS(mirror, HELD) -> write = QUEUED :: else fi;
-  tableLegs[mirror] = legs; letters[mirror] = 0
-}
-
-/* Rule 2. A rebuilt leg enters DIRECT before it is recorded as complete, because fsyncs go that way. */
-#define MAY_BE_READ (isRebuilt && KEEPS(FSYNCS_BEFORE_COMPLETE) || !KEEPS(READ_PATH_GAINS_AFTER_COPY))
+/* The next table of DIRECT forgets the letters. They are all that names the leg to the next daemon. */
+#define MAY_FORGET (!(letters[DIRECT] & complete) || !KEEPS(RECORD_BEFORE_TABLE))
+/* Rule 2. */
+#define READ_LEGS (KEEPS(READ_PATH_GAINS_AFTER_COPY) -> complete : members)
+#define IS_COLD (routedTo == LOGGED && !command)
+#define MAY_OPEN (IS_COLD || isKept && tableLegs[DIRECT] == READ_LEGS || !KEEPS(COLD_BEFORE_OPEN))
 
 /* Rule 5: tables are a function of the state. A table may be loaded again at any time. */
 proctype tables() {
 end: do
-  STEP(!WRITE_IS(DIRECT, ON_ITS_WAY) && MAY_BE_READ) reload(DIRECT, members) }
-  STEP(!WRITE_IS(DIRECT, ON_ITS_WAY) && !MAY_BE_READ) reload(DIRECT, complete) }
-  /* Rule 2: LOGGED loses a leg, and so acknowledges writes without it, only after DIRECT has lost it. */
-  STEP(!WRITE_IS(LOGGED, ON_ITS_WAY) && !copy && (!(tableLegs[DIRECT] & ~members) || !KEEPS(READ_PATH_LOSES_FIRST)))
-    reload(LOGGED, members); isHashed = 0 }
-  /* Counter-check only: DIRECT loses a failed leg that the record still calls complete. */
-  STEP(!KEEPS(RECORD_BEFORE_TABLE) && !WRITE_IS(DIRECT, ON_ITS_WAY) && failed) reload(DIRECT, complete & ~failed) }
+  /* A suspend waits for writes on their way. The next table gets the held ones. */
+  STEP(gate != CLOSED && !WRITE_IS(DIRECT, ON_ITS_WAY))
+    if :: WRITE_IS(DIRECT, HELD) -> write = QUEUED :: else fi;
+    gate = CLOSED }
+  STEP(gate == CLOSED && MAY_FORGET) gate = INDIRECT; tableLegs[DIRECT] = 0; letters[DIRECT] = 0 }
+  STEP(gate == CLOSED && MAY_FORGET && MAY_OPEN && tableLegs[LOGGED] == members)
+    gate = OPEN; tableLegs[DIRECT] = READ_LEGS; letters[DIRECT] = 0 }
+  /* Rule 2: LOGGED gets its next table only while DIRECT is not open. The log lets hot extents go then. */
+  STEP(!WRITE_IS(LOGGED, ON_ITS_WAY) && !copy && (gate != OPEN || !KEEPS(READ_PATH_LOSES_FIRST)))
+    if :: KEEPS(LETTERS_BEFORE_RELOAD) -> failed = failed | (letters[LOGGED] & members) :: else fi;
+    if :: WRITE_IS(LOGGED, HELD) -> write = QUEUED :: else fi;
+    tableLegs[LOGGED] = members; letters[LOGGED] = 0; isHashed = 0; isKept = isKept && gate == OPEN }
   od
 }
 
 #define SHOWN ((letters[LOGGED] | letters[DIRECT]) & members)
-#define UNUSED (!isHashed && heat == COLD)
-/* What is flushed now stays flushed: each later fsync reaches the rebuilt leg, too. */
-#define GETS_FSYNCS (tableLegs[DIRECT] == BOTH || !KEEPS(FSYNCS_BEFORE_COMPLETE))
-#define MAY_CHECK (!check && !copy && (complete == BOTH && isDirty && UNUSED || isRebuilt && GETS_FSYNCS))
+#define UNUSED (!isHashed && !isKept)
+#define MAY_CHECK (!check && !copy && (complete == BOTH && isDirty && UNUSED || isRebuilt))
 
 /* Rule 6: the daemon flushes the legs, and then sees them alive in both mirrors, one after the other. */
 proctype checks() {
@@ -202,7 +206,7 @@ proctype copier() {
 end: do
   /* A leg that was away lacks the region if that is dirty. */
   STEP(MAY_REBUILD && !isDirty) isRebuilt = 1 }
-  STEP(MAY_REBUILD && isDirty && !isHashed && (heat == COLD || !KEEPS(COOL_BEFORE_COPY)))
+  STEP(MAY_REBUILD && isDirty && !isHashed)
     source = (complete == BIT(1)); copy = LEASED }
   /* An unequal region is copied from either leg, after the check has shown that none has lost its cache. */
   STEP(isUnequal && check == PASSED && isQuiet) endCheck(); source = 0; copy = LEASED }
@@ -214,21 +218,19 @@ end: do
 
 #define DURABLY_DIRTY (isDirty || !KEEPS(DURABLE_BEFORE_HOT))
 #define ALL_COMPLETE (complete == BOTH && tableLegs[DIRECT] == BOTH || REBUILDING && !KEEPS(COLD_DURING_REBUILD))
-#define NOBODY_COPIES (!copy || !KEEPS(COLD_DURING_COPY))
-#define DRAINED (write == IDLE || writeMirror != DIRECT)
+#define NOBODY_COPIES (!copy && !isUnequal || !KEEPS(COLD_DURING_COPY))
 
 proctype hotExtents() {
 end: do
-  /* The daemon marks the extent for itself, and the mark reaches the log device. Or it gives up. */
-  STEP(heat == COLD) heat = WARMING; isQuiet = 0 }
-  STEP(heat == WARMING) isDirty = 1 }
-  STEP(heat == WARMING) heat = COLD }
-  /* It starts the command for the switch, which takes effect later. */
-  STEP(heat == WARMING && DURABLY_DIRTY && ALL_COMPLETE && NOBODY_COPIES) heat = HOT; isCommandDue = 1 }
-  STEP(isCommandDue) switchTo = DIRECT; isCommandDue = 0 }
-  /* It cools the extent: a message, and a suspend of the switch, which waits also for a held write. */
-  STEP(heat == HOT && !isCommandDue) switchTo = LOGGED; heat = DRAINING }
-  STEP(heat == DRAINING && (DRAINED || !KEEPS(DRAIN_BEFORE_CLEAN))) heat = COLD }
+  /* The daemon marks the extent for itself, and the mark reaches the log device. */
+  STEP(!isKept && IS_COLD) isKept = 1; isQuiet = 0 }
+  STEP(isKept) isDirty = 1 }
+  /* It starts a command for the routes. Their exchange waits for the write under way, also for a held one. */
+  STEP(isKept && IS_COLD && gate == OPEN && DURABLY_DIRTY && ALL_COMPLETE && NOBODY_COPIES) command = TO_HOT }
+  STEP(routedTo == DIRECT && !command) command = TO_COLD }
+  STEP(command && write == IDLE) routedTo = (command == TO_HOT); command = 0 }
+  /* The log lets the extent go. */
+  STEP(isKept && (IS_COLD || command == TO_COLD && !KEEPS(DRAIN_BEFORE_CLEAN))) isKept = 0 }
   od
 }
 
@@ -245,8 +247,9 @@ end: do
   STEP(media[l] != cache[l]) media[l] = cache[l] }
   STEP((writeLegs & BIT(l)) && MAY_FAIL(l))
     faults++; writeErrors = writeErrors | BIT(l); writeLegs = writeLegs & ~BIT(l) }
-  /* It loses its cache. Only one hears of that: DIRECT at an fsync, LOGGED at another write, or the check. */
-  STEP((tableLegs[DIRECT] & BIT(l)) && MAY_FAIL(l)) loseCache(l); letters[DIRECT] = letters[DIRECT] | BIT(l) }
+  /* It loses its cache. Only one hears of that: DIRECT at a hot write, LOGGED at an fsync, or the check. */
+  STEP(gate == OPEN && routedTo == DIRECT && (tableLegs[DIRECT] & BIT(l)) && MAY_FAIL(l))
+    loseCache(l); letters[DIRECT] = letters[DIRECT] | BIT(l) }
   STEP((tableLegs[LOGGED] & BIT(l)) && MAY_FAIL(l)) loseCache(l); letters[LOGGED] = letters[LOGGED] | BIT(l) }
   STEP(MAY_CHECK && MAY_FAIL(l)) loseCache(l); failed = failed | BIT(l) }
 
@@ -263,15 +266,13 @@ end: do
 proctype machine() {
 end: do
   /*
-   * The daemon dies, any number of times, and the next one asks the switch what is hot. The switch shows an
-   * extent that still drains as cold, so the next daemon drains once. It waits for its predecessor's commands.
+   * The daemon dies, any number of times. The next one keeps the region dirty until its predecessor's command
+   * has ended and it has read the routes. What it finds routed behind a gate that is not open, it lets go.
    */
-  STEP(!isCommandDue || !KEEPS(RESTART_WAITS_FOR_COMMANDS))
+  STEP(true)
     endCheck(); endCopy();
-    if
-    :: switchTo == DIRECT -> heat = (KEEPS(RESTART_READS_SWITCH) -> HOT : DRAINING)
-    :: else -> heat = (KEEPS(RESTART_DRAINS) -> DRAINING : COLD)
-    fi }
+    isKept = isKept && gate == OPEN &&
+      (routedTo == DIRECT && KEEPS(RESTART_READS_ROUTES) || command && KEEPS(RESTART_WAITS_FOR_COMMANDS)) }
 
   /* The power fails. The machine starts with the complete legs, and a dirty region is unequal. */
   STEP(faults < faultsMax)
@@ -279,9 +280,9 @@ end: do
     isExcused = (LOST_SYNCED_WRITE(0) || LOST_SYNCED_WRITE(1)) && KEEPS(A_WITNESS_LIVES);
     cache[0] = media[0]; cache[1] = media[1]; acknowledged = synced; emptied = 0;
     tableLegs[LOGGED] = complete; tableLegs[DIRECT] = complete; letters[LOGGED] = 0; letters[DIRECT] = 0;
-    switchTo = LOGGED; isHashed = 0; endWrite();
+    gate = OPEN; routedTo = LOGGED; isHashed = 0; endWrite();
     members = complete; failed = 0; isUnequal = isDirty && complete == BOTH; isRebuilt = 0;
-    heat = COLD; isCommandDue = 0; endCheck(); endCopy() }
+    isKept = 0; command = 0; endCheck(); endCopy() }
   od
 }
 
