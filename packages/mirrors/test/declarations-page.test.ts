@@ -30,7 +30,7 @@ describe('the reference of declarations', () => {
       waitSeconds: WAIT_SECONDS_DEFAULT,
       spareAfterSeconds: SPARE_AFTER_SECONDS_DEFAULT,
       // These have no constant: their readers test for the other value.
-      ...{ clustered: false, directReads: false, integratedFlush: false, atBoot: true },
+      ...{ clustered: false, directReads: false, directWrites: false, integratedFlush: false, atBoot: true },
       ...{ spares: [], spareLogs: [] },
     });
   });
