@@ -95,8 +95,8 @@ export const LEG_BUGS: readonly Mutation[] = [
     seed: 3_000_001,
     file: 'packages/daemon/src/cluster/legs/leader.ts',
     on: 'shared dead legs',
-    find: "copy === 'all')",
-    replace: "copy === 'all' && legs.missing.length === 0)",
+    find: "copy === 'all',",
+    replace: "copy === 'all' && legs.missing.length === 0,",
   },
   {
     name: 'legs: forget what a missing leg lacks (cluster)',
