@@ -19,6 +19,28 @@ const PROGRAMS = ['singled', 'clusterd', 'dmlogctl'];
 const REGION_SECTORS = 128;
 const REGION_COUNT = 64;
 
+/** Makes, compares and removes a mirror with the installed libraries, and no dmlogctl. */
+const OWN_PROGRAM = `
+const { Connection, conditionOf } = require('@dmlog/control');
+const { CommandFailure, Mirrors } = require('@dmlog/mirrors');
+const [first, second, log] = process.argv.slice(2);
+const [mirrors, daemon, watching] = [new Mirrors(), new Connection(), new AbortController()];
+(async () => {
+  let onPresent, onRemoved;
+  const present = new Promise((resolve) => (onPresent = resolve));
+  const removed = new Promise((resolve) => (onRemoved = resolve));
+  await mirrors.createBare('own', { legs: [first, second], log, force: true });
+  await mirrors.wait('own');
+  await mirrors.scrub('own', { rate: 'max' });
+  const logs = (await daemon.status()).status.logs.map((one) => [one.dmName, conditionOf(one).text]);
+  void daemon.watch(({ event }) => (event === 'removed' ? onRemoved(event) : onPresent()), watching.signal);
+  await present;
+  await mirrors.remove('own');
+  const refusal = await mirrors.up('nowhere').catch((error) => error instanceof CommandFailure && [error.exitCode, error.message]);
+  console.log(JSON.stringify({ logs, removal: await removed, refusal }));
+  watching.abort();
+})();`;
+
 /** Files of ours, wherever a package may put them. */
 async function traces(machine: Machine): Promise<string[]> {
   const names = ['*dmlog*', ...PROGRAMS.map((name) => `${name}*`)].map((name) => `-name '${name}'`);
@@ -126,6 +148,15 @@ describe('the Debian package', () => {
       { uuid: 'LVM-deb', regionCount: REGION_COUNT, inSyncCount: REGION_COUNT },
     ]);
     await machine.dmRemove('m');
+    const devices = ['leg0', 'leg1', 'log'].map((name) => machine.device(name)).join(' ');
+    const own = await machine.run(`NODE_PATH=/usr/lib/dmlog/node_modules node - ${devices}`, {
+      input: OWN_PROGRAM,
+    });
+    expect(JSON.parse(own.stdout)).toEqual({
+      logs: [['own', 'ok']],
+      removal: 'removed',
+      refusal: [66, expect.stringMatching(/^no mirror "nowhere" is declared/)],
+    });
     await singled.stop();
     await machine.run('dpkg --purge dmlog && ! command -v singled');
     expect(await traces(machine)).toEqual(before);
