@@ -198,6 +198,7 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
   )
     .option('--rate <size>', 'read so much of each leg a second, or max', SCRUB_RATE_DEFAULT)
     .option('--repair <leg>', 'where they differ, copy what this leg holds to the others')
+    .option('--restart', 'start at the beginning, not where the last scrub was stopped')
     .option('--json', 'print JSON');
   addLabelCommands((...command) => add(program, ...command));
   addDeclaredCommands(program, add, environment);

@@ -7,6 +7,7 @@ import { sampleLegs } from './devices/leg-samples.js';
 import { THIS_HOST } from './environment/boot-host.js';
 import { deviceBytes, type MirrorEnvironment } from './environment/environment.js';
 import { openTableLock } from './environment/table-lock.js';
+import { SCRUB_DIRECTORY } from './scrub/bookmark.js';
 import { isLogServed } from './tables/log-group.js';
 
 /** This machine's devices, without output. */
@@ -24,6 +25,7 @@ export function thisMachine(signal: AbortSignal): MirrorEnvironment {
     openLogDevice: openDevice,
     detachedReader,
     host: THIS_HOST,
+    scrubDirectory: SCRUB_DIRECTORY,
     sysfsRoot: '/sys',
     signal,
     terminal: null,

@@ -132,6 +132,38 @@ describe('scrub', () => {
     expect(await mirror.scrub()).toEqual({ ...NOTHING, outOfSync: [3, 5] });
   });
 
+  it('calls a region mendable only if one leg reads all of it, and the others agree where they can be read', async () => {
+    const mirror = new Mirror();
+    const bad = [
+      [1, 2],
+      [0, 3],
+      [0, 5],
+      [1, 5],
+      [1, 7],
+    ].map(([leg, region = 0]) => ({ leg, at: region * REGION_SECTORS + 40 }));
+    mirror.write(1, 7, 9);
+    const read: ScrubIo['read'] = async (leg, sector, sectors) =>
+      bad.some((one) => one.leg === leg && one.at >= sector && one.at < sector + sectors)
+        ? null
+        : mirror.io.read(leg, sector, sectors);
+    const { different, mendable } = await scrub(INIT, { ...mirror.io, read });
+    expect(different.count).toBe(4);
+    const sources = [...mendable].map(([leg, regions]) => [leg, regions.count, regions.nextOne(0)]);
+    expect(sources.sort()).toEqual([
+      [0, 1, 2],
+      [1, 1, 3],
+    ]);
+  });
+
+  it('starts at the region of a sector, and never reports progress past a difference', async () => {
+    const mirror = new Mirror();
+    for (const region of [1, 9]) mirror.write(1, region, 9);
+    const places: number[] = [];
+    const io = { ...mirror.io, onProgress: (_: number, equalUntil: number) => places.push(equalUntil) };
+    const { different } = await scrub({ ...INIT, fromSector: 3 * REGION_SECTORS + 5 }, io);
+    expect([different.count, different.nextOne(0), places.at(-1)]).toEqual([1, 9, 9 * REGION_SECTORS]);
+  });
+
   it('names the leg that cannot be read', async () => {
     const mirror = new Mirror();
     mirror.broken.add('1:4');

@@ -199,6 +199,24 @@ describe('leg replace', () => {
   });
 });
 
+it('a scrub goes on where it was stopped, and rewrites the bad sectors of each leg', async () => {
+  const data = disks.a.read();
+  // Its first MiB takes no time, and the second one a quarter of an hour.
+  await rig.machine.run(`for seconds in 3 10 30 100; do
+      timeout -s INT $seconds ${DMLOGCTL} scrub m --rate 1K
+      ! grep -qs '"sector":[1-9]' /var/lib/dmlog/scrub/* || break
+    done`);
+  await spoil('a', 9 * 2048);
+  await spoil('b', 12 * 2048 + 8);
+  const { stdout } = await rig.ctl('scrub m --rate max');
+  expect(stdout).toMatch(
+    /^m: goes on at 6 %.*\nm: unreadable sectors in 2 of its regions.*\nm: all legs are equal\n$/,
+  );
+  expect([await canRead('a'), await canRead('b')]).toEqual([true, true]);
+  expect([disks.a, disks.b].map((leg) => leg.read().equals(data))).toEqual([true, true]);
+  expect((await rig.machine.run('ls /var/lib/dmlog/scrub')).stdout).toBe('');
+});
+
 it('a sector that no complete leg has stops a rebuild and is named, and the mirror works on', async () => {
   await rig.machine.dmRemove('m');
   await spoil('a', 5000);

@@ -40,6 +40,8 @@ export interface MirrorEnvironment {
   readonly openLegReader?: (leg: ReadLegPlace) => Promise<LegReader>;
   /** Where mirrors are declared; default: /etc/dmlog/mirrors.d. */
   readonly mirrorsDirectory?: string;
+  /** Where a scrub notes how far it has come. Absent: each starts at the beginning. */
+  readonly scrubDirectory?: string;
   /** All block devices; default: those of sysfs. */
   readonly allDevices?: () => Promise<readonly NamedLeg[]>;
   /** Has the log on an unused device say this of its mirror; default: writes it there. */

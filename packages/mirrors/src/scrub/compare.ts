@@ -14,6 +14,8 @@ const PAUSE_MS = 500;
  * difference.
  */
 const LOOKS_MAX = 40;
+/** After so many unreadable blocks a leg is not read block by block any more: it needs a replacement. */
+const BAD_BLOCKS_MAX = 1024;
 
 /**
  * What the log says of a region. `quiet`: its legs are equal, as far as the log knows, and no write is under
@@ -30,6 +32,8 @@ export interface ScrubInit {
   readonly bytesPerSecond: number | null;
   /** Only these regions. Default: all. */
   readonly regions?: RegionBitmap;
+  /** Starts at the region of this sector. Default: 0. */
+  readonly fromSector?: number;
 }
 
 /** What a scrub does outside; tests give their own. */
@@ -46,7 +50,8 @@ export interface ScrubIo {
   now(): number;
   /** Whether to end before all was compared. */
   isOver(): boolean;
-  onProgress(comparedSectors: number): void;
+  /** `equalUntil`: nothing before this sector is left to judge, or was found to differ. */
+  onProgress(comparedSectors: number, equalUntil: number): void;
 }
 
 export interface ScrubReport {
@@ -54,6 +59,8 @@ export interface ScrubReport {
   readonly different: RegionBitmap;
   /** The legs on which a read failed. */
   readonly unreadable: readonly number[];
+  /** Those of `different` in which only unreadable blocks differ, by a leg that can be read there. */
+  readonly mendable: ReadonlyMap<number, RegionBitmap>;
   /** Regions that the log itself calls out of sync: they were not judged. */
   readonly outOfSync: RegionBitmap;
   /**
@@ -98,7 +105,8 @@ class Scrub {
   readonly #different: RegionBitmap;
   readonly #outOfSync: RegionBitmap;
   readonly #undecided: RegionBitmap;
-  readonly #unreadable = new Set<number>();
+  /** By leg: the regions in which it has failed a read, and the count of its failed blocks. */
+  readonly #unreadable = new Map<number, { readonly regions: RegionBitmap; blocks: number }>();
   #suspects: Suspect[] = [];
 
   constructor(init: ScrubInit, io: ScrubIo) {
@@ -111,12 +119,12 @@ class Scrub {
   }
 
   async run(): Promise<ScrubReport> {
-    const { lengthSectors, regionSectors, bytesPerSecond, regions } = this.#init;
+    const { lengthSectors, regionSectors, bytesPerSecond, regions, fromSector = 0 } = this.#init;
     const io = this.#io;
     const pieceSectors = Math.min(regionSectors, PIECE_SECTORS);
     const beganMs = io.now();
     let compared = 0;
-    for (let sector = 0; sector < lengthSectors && !io.isOver(); ) {
+    for (let sector = fromSector - (fromSector % regionSectors); sector < lengthSectors && !io.isOver(); ) {
       const region = Math.floor(sector / regionSectors);
       const next = regions?.nextOne(region) ?? region;
       if (next < 0) break;
@@ -128,7 +136,7 @@ class Scrub {
       if (!isWhole(held) || !areEqual(held)) await this.#suspect(sector, sectors, pieceSectors);
       sector += sectors;
       compared += sectors;
-      io.onProgress(compared);
+      io.onProgress(compared, this.#equalUntil(sector));
       if (bytesPerSecond !== null) {
         const aheadMs = (compared * SECTOR_BYTES * 1000) / bytesPerSecond - (io.now() - beganMs);
         if (aheadMs > 0) await io.pause(aheadMs);
@@ -137,13 +145,16 @@ class Scrub {
     }
     while (this.#suspects.length > 0 && !io.isOver()) await this.#lookAgain();
     for (const { region } of this.#suspects) this.#undecided.set(region);
+    const mendable = this.#mendable();
+    for (const { regions } of this.#unreadable.values())
+      for (const region of onesOf(regions)) this.#different.set(region);
     for (const found of [this.#different, this.#outOfSync]) {
-      for (let region = found.nextOne(0); region >= 0; region = found.nextOne(region + 1))
-        this.#undecided.clear(region);
+      for (const region of onesOf(found)) this.#undecided.clear(region);
     }
     return {
       different: this.#different,
-      unreadable: [...this.#unreadable].sort((a, b) => a - b),
+      unreadable: [...this.#unreadable.keys()].sort((a, b) => a - b),
+      mendable,
       outOfSync: this.#outOfSync,
       undecided: this.#undecided,
       isComplete: !io.isOver(),
@@ -155,15 +166,62 @@ class Scrub {
     return Promise.all(legs);
   }
 
-  /**
-   * Blocks in which the legs differ; null where one of them cannot be read: then the region has been judged.
-   */
-  async #compare({ sector, sectors, region }: Place): Promise<Map<number, number> | null> {
-    const held = await this.#read(sector, sectors);
+  #equalUntil(sector: number): number {
+    const found = [
+      this.#different,
+      this.#undecided,
+      ...[...this.#unreadable.values()].map(({ regions }) => regions),
+    ];
+    const firsts = found.flatMap((regions) =>
+      regions.count === 0 ? [] : regions.nextOne(0) * this.#init.regionSectors,
+    );
+    return Math.min(sector, ...firsts, this.#suspects[0]?.sector ?? sector);
+  }
+
+  #mendable(): Map<number, RegionBitmap> {
+    const mendable = new Map<number, RegionBitmap>();
+    const legs = Array.from({ length: this.#init.legs }, (_, leg) => leg);
+    for (const { regions } of this.#unreadable.values())
+      for (const region of onesOf(regions)) {
+        const source = legs.find((leg) => this.#unreadable.get(leg)?.regions.get(region) !== true);
+        const isOpen = [this.#different, this.#undecided, this.#outOfSync].some((found) => found.get(region));
+        if (source === undefined || isOpen) continue;
+        if (!mendable.has(source)) mendable.set(source, new RegionBitmap(this.#regionCount));
+        mendable.get(source)?.set(region);
+      }
+    return mendable;
+  }
+
+  /** Blocks in which the legs differ where they can be read. Null: too little can, so the region differs. */
+  async #compare(place: Place): Promise<Map<number, number> | null> {
+    const held = await this.#read(place.sector, place.sectors);
+    const whole = held.find((bytes) => bytes !== null) ?? null;
+    for (const [leg, bytes] of held.entries())
+      held[leg] = bytes ?? (await this.#readAround(leg, place, whole));
     if (isWhole(held)) return differences(held);
-    this.#different.set(region);
-    for (const [leg, bytes] of held.entries()) if (bytes === null) this.#unreadable.add(leg);
+    this.#different.set(place.region);
     return null;
+  }
+
+  /** What the leg holds, with the bytes of `whole` in the place of its unreadable blocks. */
+  async #readAround(
+    leg: number,
+    { sector, sectors, region }: Place,
+    whole: Uint8Array | null,
+  ): Promise<Uint8Array | null> {
+    const failed = this.#unreadable.get(leg) ?? { regions: new RegionBitmap(this.#regionCount), blocks: 0 };
+    this.#unreadable.set(leg, failed);
+    failed.regions.set(region);
+    if (whole === null) return null;
+    const bytes = Uint8Array.from(whole);
+    const step = BLOCK_BYTES / SECTOR_BYTES;
+    for (let at = 0; at < sectors; at += step) {
+      if (failed.blocks >= BAD_BLOCKS_MAX) return null;
+      const block = await this.#io.read(leg, sector + at, Math.min(step, sectors - at));
+      if (block === null) failed.blocks++;
+      else bytes.set(block, at * SECTOR_BYTES);
+    }
+    return bytes;
   }
 
   /** Notes each piece that differs, none of them in two regions. */
@@ -220,6 +278,10 @@ class Scrub {
     (isSteady ? this.#different : this.#undecided).set(region);
     return true;
   }
+}
+
+function* onesOf(bits: RegionBitmap): Generator<number> {
+  for (let region = bits.nextOne(0); region >= 0; region = bits.nextOne(region + 1)) yield region;
 }
 
 const isWhole = (held: readonly (Uint8Array | null)[]): held is Uint8Array[] => !held.includes(null);

@@ -1,10 +1,10 @@
-import { sleep } from '@dmlog/base';
+import { errorText, sleep } from '@dmlog/base';
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { ReadLegPlace } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import type { MirrorLine } from '@dmlog/device-mapper';
-import { exchangeTable, parseMirrorLine } from '@dmlog/device-mapper';
+import { exchangeTable, legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { withLegFirst } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { shellWord } from '../common/shell-line.js';
@@ -14,6 +14,7 @@ import { readMirror } from '../tables/live-table.js';
 import { withLockedTables } from '../tables/locked-tables.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { requireResyncs } from '../tables/named-logs.js';
+import type { ScrubReport } from './compare.js';
 
 const POLL_MS = 500;
 /** What the daemon takes in one request. */
@@ -58,7 +59,7 @@ export async function legNamed(
  */
 export async function copyFrom(
   leg: string,
-  { name, uuid, legs }: ScrubbedMirror,
+  { name, uuid }: ScrubbedMirror,
   regions: RegionBitmap,
   connection: Connection,
   environment: MirrorEnvironment,
@@ -80,11 +81,42 @@ export async function copyFrom(
     return untilCopied(uuid, connection, environment);
   }
   const exchange = () => withLockedTables(environment, () => putFirst(leg, name, uuid, environment));
-  if (legs[0]?.number !== leg) await exchange();
+  // An earlier copy of this command may have changed the order.
+  const { lines } = await readMirror(name, environment);
+  const [first] = legsIn(lines.find((line) => parseMirrorLine(line)?.log.uuid === uuid) ?? '');
+  if (first?.device !== leg) await exchange();
   for (const runs of requestsFor(regions)) await connection.request('distrust', { log: uuid, regions: runs });
   // The same order of legs: the new table's log copies what is dirty.
   await exchange();
   return untilCopied(uuid, connection, environment);
+}
+
+/**
+ * Copies the regions in which only unreadable blocks differ, from a leg that can be read. Those that are equal
+ * then leave the report's differences. Returns their count.
+ */
+export async function mend(
+  mirror: ScrubbedMirror,
+  { mendable, different }: ScrubReport,
+  compare: (regions: RegionBitmap) => Promise<ScrubReport>,
+  connection: Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  const before = different.count;
+  for (const [leg, regions] of mendable) {
+    try {
+      const source = await legNamed(mirror.legs[leg]?.number ?? '', [mirror], environment);
+      await copyFrom(source, mirror, regions, connection, environment);
+    } catch (error) {
+      environment.error(`dmlogctl: unreadable sectors were not rewritten: ${errorText(error)}\n`);
+      continue;
+    }
+    const after = await compare(regions);
+    if (!after.isComplete) break;
+    for (const open of [after.different, after.undecided, after.outOfSync]) regions.andNot(open);
+    different.andNot(regions);
+  }
+  return before - different.count;
 }
 
 async function untilCopied(

@@ -10,8 +10,9 @@ import { shellWord } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { readLiveLog } from '../labels/live-labels.js';
+import { Bookmark } from './bookmark.js';
 import { type RegionState, type ScrubReport, scrub } from './compare.js';
-import { copyFrom, legNamed, type ScrubbedMirror } from './repair.js';
+import { copyFrom, legNamed, mend, type ScrubbedMirror } from './repair.js';
 
 export const SCRUB_RATE_DEFAULT = '50M';
 /** A line that changes on a terminal does so this often. */
@@ -22,6 +23,8 @@ export interface ScrubFlags {
   readonly rate: string;
   /** A leg whose data the others get where they differ. */
   readonly repair?: string;
+  /** Start at the beginning, also after a scrub that was stopped. */
+  readonly restart?: boolean;
   readonly json?: boolean;
 }
 
@@ -40,20 +43,38 @@ export async function scrubMirror(
   for (const mirror of mirrors) {
     // The legs of a labelled mirror may differ where nothing was ever written.
     const written = mirror.labelled && (await readLiveLog(mirror.labelled)).written;
-    let report = await scrubOne(mirror, bytesPerSecond, connection, environment, written);
+    const say = (text: string): void => void (flags.json === true || environment.out(text));
+    const bookmark = new Bookmark(
+      environment.scrubDirectory,
+      mirror,
+      flags.restart === true || source !== null,
+    );
+    const percent = Math.floor((100 * bookmark.start) / mirror.lengthSectors);
+    if (bookmark.start > 0) say(`${mirror.name}: goes on at ${percent} %, where the last scrub stopped\n`);
+    const compare = (regions?: RegionBitmap, from?: Bookmark): Promise<ScrubReport> =>
+      scrubOne(mirror, bytesPerSecond, connection, environment, regions, from);
+    let report = await compare(written, bookmark);
+    await bookmark.close(report.isComplete);
     let repaired: RegionBitmap | null = null;
+    let mendedCount = 0;
     if (source !== null && report.isComplete && report.different.count > 0) {
-      if (flags.json !== true) environment.out(textOf(mirror, report));
+      say(textOf(mirror, report));
       repaired = report.different;
       await copyFrom(source, mirror, repaired, connection, environment);
-      report = await scrubOne(mirror, bytesPerSecond, connection, environment, repaired);
-    }
-    if (flags.json === true) reports.push(reportOf(mirror, report, repaired));
-    else environment.out(textOf(mirror, report, repaired));
+      report = await compare(repaired);
+    } else if (report.isComplete) mendedCount = await mend(mirror, report, compare, connection, environment);
+    if (mendedCount > 0) say(mendedText(mirror, report, mendedCount));
+    say(textOf(mirror, report, repaired));
+    reports.push({ ...reportOf(mirror, report, repaired), fromSector: bookmark.start, mendedCount });
     exitCode = worse(exitCode, scrubExitCode(report));
   }
   if (flags.json === true) environment.out(`${JSON.stringify({ mirrors: reports }, null, 2)}\n`);
   return exitCode;
+}
+
+function mendedText({ name, legs }: ScrubbedMirror, { unreadable }: ScrubReport, count: number): string {
+  const disks = unreadable.map((leg) => `leg ${legs[leg]?.number}`).join(' and ');
+  return `${name}: unreadable sectors in ${count} of its regions were rewritten: look at the health of ${disks}\n`;
 }
 
 function rateOf(text: string): number | null {
@@ -117,11 +138,15 @@ async function scrubOne(
   connection: Connection,
   { signal, terminal, error, openLegReader = openLeg }: MirrorEnvironment,
   regions?: RegionBitmap,
+  bookmark?: Bookmark,
 ): Promise<ScrubReport> {
   const readers: LegReader[] = [];
-  const total = regions === undefined ? mirror.lengthSectors : regions.count * mirror.regionSectors;
+  const fromSector = bookmark?.start ?? 0;
+  const total =
+    regions === undefined ? mirror.lengthSectors - fromSector : regions.count * mirror.regionSectors;
   let shownMs = 0;
-  const show = (sectors: number): void => {
+  const show = (sectors: number, equalUntil: number): void => {
+    bookmark?.advance(equalUntil);
     if (terminal === null || performance.now() - shownMs < PROGRESS_MS) return;
     shownMs = performance.now();
     error(`\r${mirror.name}: ${Math.floor((100 * sectors) / total)} % compared `);
@@ -129,7 +154,7 @@ async function scrubOne(
   try {
     for (const leg of mirror.legs) readers.push(await openLegReader(leg));
     const { lengthSectors, regionSectors, legs } = mirror;
-    const init = { lengthSectors, regionSectors, legs: legs.length, bytesPerSecond };
+    const init = { lengthSectors, regionSectors, legs: legs.length, bytesPerSecond, fromSector };
     return await scrub(regions === undefined ? init : { ...init, regions }, {
       read: (leg, sector, sectors) => (readers[leg] as LegReader).read(sector, sectors),
       regionState: (region) => regionState(connection, mirror.uuid, region),
@@ -172,7 +197,7 @@ function textOf(mirror: ScrubbedMirror, report: ScrubReport, repaired: RegionBit
     );
   }
   const legs = mirror.legs.map(({ number }) => number);
-  for (const leg of unreadable)
+  for (const leg of different.count > 0 ? unreadable : [])
     lines.push(`leg ${legs[leg]} cannot be read in some of them: the kernel log has its errors`);
   if (different.count > 0 && repaired === null) {
     lines.push(
