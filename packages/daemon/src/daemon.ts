@@ -224,7 +224,9 @@ class Daemon implements RunningDaemon {
       }),
       clustered: this.#cluster?.logs ?? null,
       logTypes,
-      openStore: parts.openStore ?? ((device) => openStore(device, { allowRegularFile, onBlind, logger })),
+      openStore:
+        parts.openStore ??
+        ((device, isAnchor = false) => openStore(device, { allowRegularFile, onBlind, isAnchor, logger })),
       allocateImage,
       findName: parts.findName ?? mirrorName,
       requireReadPaths: () => this.#readPaths.requireSite(),

@@ -27,6 +27,7 @@ export type { TableOf } from './labels/scan.js';
 export { adjust } from './operations/adjust.js';
 export { attachMirror, handOverMirror } from './operations/attach.js';
 export type { LegChange } from './operations/change-legs.js';
+export { convertMirror } from './operations/convert.js';
 export { REGION_SIZE_DEFAULT, removeMirror } from './operations/create.js';
 export { createLabelled, type LabelledFlags } from './operations/create-labelled.js';
 export { destroyLabelled, requireLabelled } from './operations/destroy.js';

@@ -14,9 +14,9 @@ export interface ImageState {
  * Reads the image of a log device; the machine may be running, writes of its log reach the file as they are
  * made.
  */
-export function readImageState(log: Disk): ImageState {
-  const header = readHeader(log.read(0, 512));
-  const bytes = log.read(BITMAP_OFFSET, Math.ceil(header.regionCount / 8));
+export function readImageState(log: Disk, at = 0): ImageState {
+  const header = readHeader(log.read(at, 512));
+  const bytes = log.read(at + BITMAP_OFFSET, Math.ceil(header.regionCount / 8));
   const clean = Array.from(
     { length: header.regionCount },
     (_, r) => (((bytes[r >> 3] ?? 0) >> (r & 7)) & 1) === 1,

@@ -1,11 +1,12 @@
 import type { DaemonStatus } from '@dmlog/control';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFailed } from 'vitest';
 import { FENCE_COMMAND, GFS2_MACHINES, killAndFence, makeGfs2, mountGfs2, startDlm } from '../src/gfs2.js';
 import { bootCluster, disk, legsEqual } from '../src/index.js';
 import { dirtyRegions, readImageState } from '../src/region-map.js';
 import { WAIT } from './cluster-rig.js';
 import { FileWriter } from './file-writer.js';
-import { Rig } from './legs-rig.js';
+import { areEqual } from './labelled-rig.js';
+import { type Leg, Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
 const lab = useLab();
@@ -122,4 +123,67 @@ it('keeps all files of gfs2 while the first leg dies and comes back, and then a 
   await survivor.machine.run(`umount ${MOUNT} && fsck.gfs2 -n ${MIRROR}`);
   await expect.poll(() => dirtyRegions(readImageState(disks.log)), WAIT).toEqual([]);
   expect(legsEqual(disks.a, disks.b)).toBe(true);
+});
+
+it('does the same on a labelled mirror, which also gets a new leg, and starts with one leg by its witness', async () => {
+  const shared = (size: string) => disk(size, { shared: true });
+  const disks = { a: shared('64M'), b: shared('64M'), c: shared('64M'), log: shared('1M') };
+  const modules = [...GFS2_MACHINES.modules, 'dm-delay'];
+  const cluster = await bootCluster(lab(), { ...GFS2_MACHINES, modules, disks, votes: [1, 2] });
+  await startDlm(cluster);
+  const nodeOf = (id: number) => Rig.ofNode(cluster.node(id).machine, disks, [], CONFIG);
+  const nodes = await Promise.all([nodeOf(1), nodeOf(2)]);
+  const [victim, survivor] = nodes;
+  onTestFailed(() => {
+    for (const node of nodes) console.log(node.singled.process.output().slice(-6000));
+  });
+  // These devices have no uuid, and other numbers on each node.
+  const wrap = ({ machine }: Rig, names: readonly Leg[]) =>
+    machine.run(
+      names
+        .map(
+          (name) =>
+            `dmsetup create ${name} --table "0 ${disks[name].sectors} linear ${machine.device(name)} 0"`,
+        )
+        .join(' && '),
+    );
+  await Promise.all([wrap(victim, ['a', 'b', 'c']), wrap(survivor, ['c', 'b', 'a'])]);
+  await victim.ctl(
+    `create m /dev/mapper/a /dev/mapper/b --clustered --witness ${victim.machine.device('log')}`,
+  );
+  await survivor.ctl('import m');
+  await runOn(nodes, 'a b');
+  await makeGfs2(cluster, MIRROR, 'm');
+  await mountGfs2(cluster, MIRROR, MOUNT);
+  const files = new Files(nodes);
+
+  await files.during('legs-change', async () => {
+    await Promise.all(nodes.map((node) => node.kill('a')));
+    await runOn(nodes, 'b');
+    await Promise.all(nodes.map((node) => node.heal('a')));
+    await runOn(nodes, 'b a');
+    await survivor.ctl('leg replace m /dev/mapper/b /dev/mapper/c');
+    await runOn(nodes, 'a c');
+  });
+
+  const [ofVictim, ofSurvivor] = await files.write('node-dies');
+  await ofVictim.more(5);
+  await killAndFence(cluster, 1);
+  await ofVictim.verify(survivor.machine);
+  await ofSurvivor.more();
+  await ofSurvivor.end();
+  await runOn([survivor], 'a c');
+  for (const writer of files.steps.flat()) await writer.verify(survivor.machine);
+  await survivor.machine.run(`umount ${MOUNT}`);
+  await survivor.ctl('wait m');
+  expect(areEqual(disks.a, disks.c, 59 << 20)).toBe(true);
+
+  await survivor.ctl('down m');
+  // Unlike `kill`, this keeps the disk below out of sight.
+  await survivor.machine.run(
+    `dmsetup load a --table "0 8 linear ${survivor.machine.device('a')} 0" && dmsetup resume a`,
+  );
+  await survivor.ctl('up m --wait 0');
+  await runOn([survivor], 'c');
+  await survivor.machine.run(`fsck.gfs2 -n ${MIRROR}`);
 });

@@ -5,12 +5,11 @@ import { type Daemon, startSingled } from '../src/singled.js';
 import { BLOCK_BYTES, interleaved, type Share, Writer } from './block-writer.js';
 import { DMLOGCTL, SLOW } from './legs-rig.js';
 
-/** Where the mirror begins on a small leg, and what the label takes in all. */
+/** Where the mirror begins on a small leg. */
 export const DATA_AT = 4 << 20;
-export const LABEL_ROOM = 5 << 20;
 
 const mountSystem = (device: string): string => `set -e
-mkdir -p /etc/dmlog
+mkdir -p /etc/dmlog; echo one >/etc/machine-id
 mount -t ext4 ${device} /etc/dmlog || { mkfs.ext4 -q ${device}; mount ${device} /etc/dmlog; }`;
 
 /**
@@ -33,6 +32,11 @@ export class LabelledRig {
     const machine = await lab.boot({ disks, modules: ['dm-delay', 'dm-flakey'] });
     if ('system' in disks) await machine.run(mountSystem(machine.device('system')));
     return new LabelledRig(machine, await startSingled(machine, { args: ['--log-level', 'info'] }), disks);
+  }
+
+  async restartDaemon(): Promise<void> {
+    await this.daemon.stop('SIGKILL');
+    this.daemon = await startSingled(this.machine, { args: ['--log-level', 'info'] });
   }
 
   ctl(command: string, check = true) {

@@ -124,7 +124,7 @@ describe('a labelled mirror', () => {
   it('is imported by another machine, where a lone leg has no witness', async () => {
     await Promise.all([rig.kill('b'), rig.kill('clone')]);
     await rig.machine.run(`dmsetup remove m; while dmsetup info m-dmlog-writes; do sleep 0.1; done
-      rm -r /etc/dmlog/mirrors.d; echo another >/tmp/id; touch /etc/machine-id; mount --bind /tmp/id /etc/machine-id`);
+      rm -r /etc/dmlog/mirrors.d; echo another >/etc/machine-id`);
     expect(await refusal('import m')).toMatch(/the machine \S+ has m up/);
     await rig.kill('c');
     expect(await refusal('import m --force')).toContain('no witness tells whether');
@@ -158,5 +158,26 @@ describe('a labelled mirror', () => {
       'blkid -p /dev/mapper/a; ls /etc/dmlog/mirrors.d; dmsetup ls | grep ^m; true',
     );
     expect(left.stdout).toBe('');
+  });
+
+  it('comes of a bare mirror that is written meanwhile, outlives its daemon, and takes a spare', async () => {
+    await Promise.all([rig.heal('b'), rig.heal('clone')]);
+    const [first, second] = ['/dev/mapper/clone', '/dev/mapper/b'];
+    await rig.ctl(`mirror create m --leg ${first} ${second} --size 4M --direct-reads --force --save`);
+    writers.length = 0;
+    await rig.machine.run('dd if=/dev/zero of=/dev/mapper/m bs=1M count=4 oflag=direct');
+    const writer = await rig.write(writers, WRITTEN);
+    await rig.ctl('convert m /dev/mapper/a /dev/mapper/c');
+    await rig.restartDaemon();
+    await writer.more(20);
+    await rig.machine.run(`dd if=/dev/zero of=${second} bs=1M count=1 oflag=direct
+      printf 'spares = ["${second}"]\\nspareAfterSeconds = 0\\n' >>/etc/dmlog/mirrors.d/m.toml`);
+    await rig.kill('a');
+    await rig.becomes('complete', 'missing');
+    await rig.ctl('monitor --once');
+    await rig.becomes('complete', 'complete');
+    await writer.end();
+    await hasAll();
+    expect(areEqual(c, b, WRITTEN)).toBe(true);
   });
 });

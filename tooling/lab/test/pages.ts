@@ -56,11 +56,11 @@ export async function paste(machine: Machine, commands: string): Promise<string>
 export async function followReadme(machine: Machine, before = ''): Promise<void> {
   const input = `${before}${commandsOf('README.md', 'Try it')}\nwait`;
   const { stdout } = await machine.run('bash -e -s', { input, timeoutMs: 400_000 });
-  const [, afterFaults, atTheEnd] = stdout.split('all regions are in sync\n');
+  const [afterFaults, atTheEnd] = stdout.split('all regions are in sync\n');
   expect(afterFaults).toMatch(
-    / m +disk +live +32 MiB +512 KiB +100 % .*goes on without loop0.*is copied whole/s,
+    / m +disk +live +27 MiB +512 KiB +100 % .*goes on without loop0.*gets what was ever written/s,
   );
-  expect(atTheEnd).toBe('the legs are equal\n');
+  expect(atTheEnd).toMatch(/^m is gone.*\nthe legs are equal\n$/);
   expect(await machine.dmesg()).not.toMatch(/I\/O error.* dm-|EXT4-fs error/);
   expect((await machine.run('dmsetup ls; losetup -a')).stdout.trim()).toBe('No devices found');
 }

@@ -41,6 +41,19 @@ export const MODELS: readonly Model[] = [
     },
   },
   {
+    file: 'epochs.pml',
+    writes: 2,
+    faults: 3,
+    counterChecks: {
+      EPOCH_BEFORE_ACK: 'staleLegWins',
+      LONE_LEG_NEEDS_WITNESS: 'noNewestLabel',
+      WITNESS_BEFORE_SETTLED: 'noNewestLabel',
+      LEAVING_COUNTS: 'noNewestLabel',
+      MARK_ON_ALL_COPIES: 'cleanButUnequal',
+      CLEAN_WINS: 'cleanButUnequal',
+    },
+  },
+  {
     file: 'direct.pml',
     writes: 3,
     faults: 3,

@@ -14,13 +14,13 @@ export const ROOT = dirname(dirname(HERE));
  * path of the bundle. Nothing in the tree is changed. What the daemon asks of Linux goes to
  * {@link STAND_INS}.
  */
-export async function bundle(mutation: Mutation | null = null): Promise<string> {
+export async function bundle(mutation: Mutation | null = null, entry = 'simulation.ts'): Promise<string> {
   const directory = join(HERE, 'build');
   mkdirSync(directory, { recursive: true });
   const name = mutation === null ? 'simulation' : `bug-${mutation.name.replace(/[^a-z0-9]+/gi, '-')}`;
   const outfile = join(directory, `${name}-${process.pid}.mjs`);
   await build({
-    entryPoints: [join(HERE, 'src', 'simulation.ts')],
+    entryPoints: [join(HERE, 'src', entry)],
     outfile,
     bundle: true,
     platform: 'node',

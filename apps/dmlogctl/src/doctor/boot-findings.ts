@@ -40,7 +40,10 @@ export function bootFindings(facts: BootFacts, only?: string): ProcessFinding[] 
     .map((mirror) => stackOf(mirror, facts));
   // A labelled leg shows nothing of what is on its mirror. LVM takes the outer device of direct reads for no mirror.
   const bare = stacks.filter(({ declaration }) => declaration?.labelled !== true);
-  const plain = stacks.filter((stack) => bare.includes(stack) || stack.declaration?.directReads !== true);
+  const plain = stacks.filter(
+    (stack) =>
+      bare.includes(stack) || (stack.declaration?.directReads ?? stack.declaration?.directWrites) !== true,
+  );
   const found = [
     ...installationFindings(facts),
     ...stacks.flatMap((stack) => [

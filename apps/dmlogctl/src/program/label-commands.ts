@@ -1,4 +1,5 @@
 import {
+  convertMirror,
   createLabelled,
   examineDisk,
   importLabelled,
@@ -9,6 +10,7 @@ import {
 import type { Command } from 'commander';
 import { destroy } from '../commands/destroy.js';
 import { adviseOnBoot } from '../doctor/boot-advice.js';
+import { number } from '../shell/option-values.js';
 import type { Action } from './action.js';
 
 /** The commands that write and read labels. */
@@ -47,4 +49,13 @@ export function addLabelCommands(add: (name: string, description: string, action
   )
     .option('--as <name>', 'its name on this machine')
     .option('--force', 'the machine that has it up is off for certain');
+  add(
+    'convert <mirror> <disks...>',
+    'move a bare mirror to empty disks while it is in use, and label them',
+    async ([name, disks], flags, to, environment) =>
+      convertMirror(await newMirrorName(name, true, environment), disks ?? [], flags, to, environment),
+  )
+    .option('--witness <device>', 'as for create')
+    .option('--force', 'overwrite what stands on the disks')
+    .option('--timeout <seconds>', 'wait so long for the copy at most', number, 7 * 86_400);
 }

@@ -29,6 +29,8 @@ export interface OpenStoreOptions {
   readonly allowRegularFile: boolean;
   /** Device-mapper cannot be asked about mirrors, for this reason. Called once per process. */
   readonly onBlind?: (error: unknown) => void;
+  /** The table says `labelled`. */
+  readonly isAnchor?: boolean;
   /** For what happens to the legs of a labelled mirror. */
   readonly logger?: Logger;
 }
@@ -55,11 +57,7 @@ export function mapperControl(onBlind?: (error: unknown) => void): MapperControl
 
 /** Opens a log device and finds what a log has to know of it. Rejects with `DeviceError`. */
 export async function openStore(path: string, options: OpenStoreOptions): Promise<OpenedStore> {
-  // An anchor is always named by its number.
-  const mirror = isNumber(path)
-    ? anchoredMirror((await readAttribute(`/sys/dev/block/${path}/dm/uuid`)) ?? '')
-    : null;
-  if (mirror !== null) return openAnchor(path, mirror, options);
+  if (options.isAnchor === true) return openAnchor(path, options);
   const device = await LogDevice.open(path, { writable: true, allowRegularFile: options.allowRegularFile });
   const isFile = device.deviceNumber === NO_DEVICE_NUMBER;
   const physical = device.physicalBlockBytes;
@@ -77,11 +75,16 @@ export async function openStore(path: string, options: OpenStoreOptions): Promis
   };
 }
 
-function openAnchor(
-  anchor: string,
-  mirror: string,
-  { onBlind, logger }: OpenStoreOptions,
-): Promise<OpenedStore> {
+async function openAnchor(anchor: string, { onBlind, logger }: OpenStoreOptions): Promise<OpenedStore> {
+  const uuid = isNumber(anchor)
+    ? await readAttribute(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${anchor}/dm/uuid`)
+    : null;
+  const mirror = anchoredMirror(uuid ?? '');
+  if (mirror === null)
+    throw new RefusedError(
+      `${anchor} is no anchor of a labelled mirror: dmlogctl up makes those`,
+      Errno.EINVAL,
+    );
   const mapper = mapperControl(onBlind);
   if (mapper === null)
     throw new RefusedError(

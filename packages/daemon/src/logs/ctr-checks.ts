@@ -93,15 +93,6 @@ async function isHeld(device: string, openStore: CtrContext['openStore']): Promi
   }
 }
 
-/** The argument `labelled` and an anchor go together. */
-export function requireAnchor({ labelled, device }: LogParameters, { store }: OpenedStore): void {
-  if ((labelled === true) === (store.labelled !== undefined)) return;
-  throw new RefusedError(
-    `${device} does not go with this table: dmlogctl up makes labelled mirrors`,
-    Errno.EINVAL,
-  );
-}
-
 /** The daemon and dmlogctl load tables under the table lock. Nobody else knows which legs a table may have. */
 export function refuseForeignTable(): void {
   if (isTableLockTaken()) return;

@@ -4,7 +4,7 @@ import type { Logger } from '../base/logging.js';
 import { blockBytesFor, closeStore, type OpenedStore, refuseForeignImage } from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
 import type { StateFile } from '../state/state-file.js';
-import { refuseForeignTable, refuseMoved, refuseSharing, requireAnchor } from './ctr-checks.js';
+import { refuseForeignTable, refuseMoved, refuseSharing } from './ctr-checks.js';
 import type { LogTypes } from './local-logs.js';
 
 export interface LogFactoryInit {
@@ -18,7 +18,7 @@ export interface LogFactoryInit {
    * Opens a log device by path or `major:minor`; rejects with an error that has a positive `errno` and says
    * what to do.
    */
-  readonly openStore: (device: string) => Promise<OpenedStore>;
+  readonly openStore: (device: string, isAnchor?: boolean) => Promise<OpenedStore>;
   readonly allocateImage: (bytes: number) => Uint8Array;
   /** The mirror's device-mapper name by its log's uuid and log device, or null. */
   readonly findName: (uuid: string, logDeviceNumber: string | null) => Promise<string | null>;
@@ -93,10 +93,9 @@ export class LogFactory {
   /** The same, without a look at the logs that are served: for a daemon that serves none yet. */
   async openUnshared(parameters: LogParameters, reconnected: boolean): Promise<OpenedStore> {
     const device = parameters.device as string;
-    const opened = await this.#init.openStore(device);
+    const opened = await this.#init.openStore(device, parameters.labelled);
     try {
-      requireAnchor(parameters, opened);
-      if (parameters.labelled) return opened;
+      if (opened.store.labelled !== undefined) return opened;
       const needed = imageBytes(parameters.regionCount, opened.logicalBlockBytes);
       requireSize(device, opened.sizeBytes, needed, `${parameters.regionCount} regions need`);
       if (parameters.syncMode === 'default' || reconnected)

@@ -273,9 +273,12 @@ export class LogCopies {
   async #change(session: Session, change: EpochChange): Promise<void> {
     await this.#follow(session);
     if (session.copies.length === 0) session.failed.clear();
-    const joiners = await this.#join(session);
+    await this.#join(session);
+    const former = absentOf(session.label, []);
+    const joiners = session.copies.filter((copy) => !former.includes(idOf(copy)));
     for (let isSettled = false; !isSettled; ) {
-      if (session.copies.length === 0) throw noCopy(session);
+      // Joiners alone would go on without a member that has never heard of them, and may start by itself.
+      if (session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);
       isSettled = await this.#beginAndSettle(session, joiners, change);
     }
     this.#hasBegunEpoch = true;
@@ -283,7 +286,7 @@ export class LogCopies {
   }
 
   /** Gives the whole log to the wanted legs that have no copy. */
-  async #join(session: Session): Promise<LabelledDisk[]> {
+  async #join(session: Session): Promise<void> {
     const { wanted, failed, label, content } = session;
     const joiners: LabelledDisk[] = [];
     for (const id of wanted) {
@@ -298,7 +301,6 @@ export class LogCopies {
     }
     session.copies = [...session.copies, ...joiners];
     await this.#onEach(session, joiners, ({ disk }) => writeAll(disk, content.pieces));
-    return joiners;
   }
 
   async #beginAndSettle(

@@ -76,6 +76,16 @@ export function adjust(
   });
 }
 
+/** Switches both direct reads and direct writes. */
+export async function switchDirectPaths(
+  name: string,
+  isOn: boolean,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  for (const step of isOn ? [adjustReads, adjustWrites] : [adjustWrites, adjustReads])
+    await step({ name, legs: [], directWrites: isOn }, {}, environment);
+}
+
 /** Switches direct reads on or off, on this machine. Returns what changed. */
 async function adjustReads(
   { name, directWrites = false, directReads = directWrites }: Declaration,

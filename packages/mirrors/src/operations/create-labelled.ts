@@ -47,9 +47,11 @@ export async function createLabelled(
   const disks = await lookAtNewDisks(name, words, flags, environment);
   const layout = layoutOf(disks.legs, flags.size);
   await requireDaemon(await answering(connect, 0, environment.signal), flags.clustered === true);
-  const { label, copiesAll } = await labelNewDisks(name, disks, layout, {
-    isClustered: flags.clustered === true,
-  });
+  const wiped = await wipeNewDisks(name, disks, layout, flags.clustered === true);
+  const { label } = wiped;
+  // The daemon zeroes a region of such a disk before its first write, but not in a cluster.
+  const copiesAll = label.isClustered && wiped.legs.some(({ own }) => own.hasOldData);
+  await labelNewDisks(wiped, copiesAll ? 'unequal' : 'empty');
   const declaration = declarationOf(name, label);
   await writeDeclaration(directory, name, formatDeclaration(declaration));
   await startLabelled(declaration, { wait: 0 }, connect, environment).catch((cause: Error) => {
@@ -77,7 +79,6 @@ export const declarationOf = (name: string, { mirror, isClustered }: Label): Dec
 
 /** @throws CommandFailure unless the daemon could serve the mirror. */
 export async function requireDaemon(connection: Connection, isClustered: boolean): Promise<void> {
-  if (isClustered) throw refusal('labelled mirrors cannot be clustered yet');
   const { status } = await connection.status();
   if (status.labelVersion === undefined)
     throw refusal(`the daemon is of version ${status.version}, and knows no labelled mirrors: upgrade it`);
@@ -128,16 +129,25 @@ export function layoutOf(legs: readonly TypedDevice[], size: string | undefined)
   );
 }
 
-/**
- * @param options.isFull the caller fills all of the mirror before its first start.
- * @throws CommandFailure if two of the disks are one.
- */
-export async function labelNewDisks(
+interface WipedDisk {
+  readonly device: TypedDevice;
+  /** The label that it is to get. */
+  readonly own: Label;
+}
+
+export interface WipedDisks {
+  readonly label: Label;
+  readonly legs: readonly WipedDisk[];
+  readonly witness: WipedDisk | null;
+}
+
+/** Takes all signatures off the disks, and plans their labels. */
+export async function wipeNewDisks(
   name: string,
   { legs, witness }: NewDisks,
   layout: Layout,
-  { isClustered, isFull = false }: { readonly isClustered: boolean; readonly isFull?: boolean },
-): Promise<{ label: Label; copiesAll: boolean }> {
+  isClustered: boolean,
+): Promise<WipedDisks> {
   const ids = legs.map(newId);
   const witnessDevice = witness && newId();
   const label: Label = {
@@ -146,30 +156,35 @@ export async function labelNewDisks(
     ...{ epoch: 1, settled: 1, tags: [newTag()], legs: ids.map((id) => ({ id, state: 'member', epoch: 1 })) },
     ...{ witness: witnessDevice, witnessSince: 1, witnessDevice, owner: null },
   };
+  const wipe = async (device: TypedDevice, leg: string): Promise<WipedDisk> => {
+    const own = { ...label, leg };
+    return { device, own: { ...own, hasOldData: await wipeDisk(device, own) } };
+  };
+  return {
+    label,
+    legs: await Promise.all(legs.map((device, i) => wipe(device, ids[i] as string))),
+    witness: witness && (await wipe(witness, witnessDevice as string)),
+  };
+}
+
+/** @throws CommandFailure if two of the disks are one. */
+export async function labelNewDisks(
+  { label, legs, witness }: WipedDisks,
+  state: 'empty' | 'full' | 'unequal',
+): Promise<void> {
+  const named = legs.map(({ device, own }) => ({ identity: own.leg, name: device.leg?.name ?? '' }));
+  const content = firstContent(label, named, { state, now: Math.floor(Date.now() / 1000) }, alignedBuffer);
   const all = witness === null ? legs : [...legs, witness];
-  const wiped = await Promise.all(
-    all.map(async (device, i) => {
-      const own = { ...label, leg: ids[i] ?? (witnessDevice as string) };
-      return { device, own: { ...own, hasOldData: await wipeDisk(device, own) } };
-    }),
-  );
-  // The daemon zeroes a region before its first write, but not in a cluster.
-  const copiesAll = isClustered && wiped.slice(0, legs.length).some(({ own }) => own.hasOldData);
-  const named = legs.map(({ leg }, i) => ({ identity: ids[i] as string, name: leg?.name ?? '' }));
-  const state = copiesAll ? 'unequal' : isFull ? 'full' : 'empty';
-  const content = firstContent(layout, named, { state, now: Math.floor(Date.now() / 1000) }, alignedBuffer);
-  for (const [i, { device, own }] of wiped.entries())
-    await labelDisk(device, own, i < legs.length ? content : null);
-  for (const { device, own } of wiped) {
+  for (const disk of all) await labelDisk(disk.device, disk.own, disk === witness ? null : content);
+  for (const { device, own } of all) {
     const reading = await readLabelOf(device.number);
-    const other = wiped.find((one) => reading.kind === 'label' && one.own.leg === reading.label.leg);
+    const other = all.find((one) => reading.kind === 'label' && one.own.leg === reading.label.leg);
     if (other?.own === own) continue;
-    for (const { number } of all) await unlabelDisk(number);
+    for (const disk of all) await unlabelDisk(disk.device.number);
     throw refusal(
       other === undefined
         ? `${device.word} does not keep what is written to it`
         : `${device.word} and ${other.device.word} are two paths to one disk: name its multipath device, and another disk`,
     );
   }
-  return { label, copiesAll };
 }

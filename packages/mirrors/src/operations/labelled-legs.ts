@@ -44,7 +44,7 @@ const refusal = (message: string, exitCode: ExitCode = ExitCode.USAGE): CommandF
   new CommandFailure(exitCode, `${message}; nothing was changed`);
 
 /**
- * `leg replace|add|remove` of a labelled mirror. An old leg that works stays until the new one has all data.
+ * `leg replace|add|remove` of a labelled mirror.
  *
  * @param onAdded is called once the new disk is a leg.
  */
@@ -63,12 +63,10 @@ export async function changeLabelledLegs(
   const old = change.old === undefined ? null : await oldLeg(name, change.old, legs, isLeg);
   if (isLeg && old?.state !== 'missing' && old?.deviceNumber === device?.number)
     throw refusal(`${change.new} is a leg of ${name} already`);
-  const count = legs.length + (device === null || isLeg ? 0 : 1);
-  if (count - (old === null ? 0 : 1) < 2)
+  const count = legs.length + (device === null || isLeg ? 0 : 1) - (old === null ? 0 : 1);
+  if (count < 2)
     throw refusal(`${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>`);
-  const stays = device !== null && old?.state === 'complete' && count <= RECORD_LEGS_MAX;
-  if (count - (old === null ? 0 : 1) > RECORD_LEGS_MAX)
-    throw refusal(`a mirror has ${RECORD_LEGS_MAX} legs at most`);
+  if (count > RECORD_LEGS_MAX) throw refusal(`a mirror has ${RECORD_LEGS_MAX} legs at most`);
   const label = device === null || isLeg ? null : await fitLabel(subject, device, change.old);
   if (flags.dryRun === true) {
     environment.out(`# dmlog would change the legs of ${name}\n`);
@@ -76,17 +74,13 @@ export async function changeLabelledLegs(
   }
   if (device !== null && label !== null) {
     await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
-    await exchange(subject, device, stays ? null : old);
+    await exchange(subject, device, old);
     environment.out(`${name}: ${device.word} is a leg now, and gets what was ever written\n`);
-  } else if (old !== null && !stays) await exchange(subject, null, old);
+  } else if (old !== null) await exchange(subject, null, old);
   await onAdded();
-  if (old !== null && !stays) environment.out(`${name}: ${old.name} is no leg any more\n`);
-  if (device !== null && flags.wait) await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
-  if (!stays) return ExitCode.OK;
-  if (flags.wait) await exchange(subject, null, old);
-  const later = `stays until the copy has ended. Then: dmlogctl leg remove ${name} ${change.old}`;
-  environment.out(`${name}: ${old.name} ${flags.wait ? 'is no leg any more' : later}\n`);
-  return ExitCode.OK;
+  if (old !== null) environment.out(`${name}: ${old.name} is no leg any more\n`);
+  if (device === null || !flags.wait) return ExitCode.OK;
+  return waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
 }
 
 async function legsOf({ name, line, connect }: Subject): Promise<readonly LegStatus[]> {

@@ -1,0 +1,197 @@
+import { errorText, removeFile } from '@dmlog/base';
+import { flushDevices } from '@dmlog/block-device/internal';
+import type { Connection } from '@dmlog/control';
+import {
+  exchangeTable,
+  formatMirrorLine,
+  type LiveDevice,
+  legsIn,
+  type MirrorLine,
+  parseMirrorLine,
+  parseMirrorStatus,
+  withLegs,
+} from '@dmlog/device-mapper';
+import { acknowledgesWithout, isClustered, loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
+import { type Label, type Layout, LogCopies } from '@dmlog/legs/internal';
+import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { requireFit } from '../checks/device-fit.js';
+import { liveSectorBytes } from '../checks/new-legs.js';
+import { CommandFailure, ExitCode } from '../common/failure.js';
+import { declaredNames, fileOf, MIRRORS_DIRECTORY, textOf, writeDeclaration } from '../declarations/files.js';
+import { formatDeclaration, parseDeclaration } from '../declarations/schema.js';
+import { numberOf } from '../devices/block-device.js';
+import type { MirrorEnvironment } from '../environment/environment.js';
+import { copiesSite, thisOwner } from '../labels/disks.js';
+import { unlabelDisk } from '../labels/format.js';
+import { labelledLine, makeAnchor, removeAnchor, requireBare } from '../tables/labelled-tables.js';
+import { mirrorLinesOf, readMirror } from '../tables/live-table.js';
+import { withLockedTables } from '../tables/locked-tables.js';
+import { requireNotLvm } from '../tables/lvm-mirrors.js';
+import { followDeclarations } from '../udev/hide.js';
+import { switchDirectPaths } from './adjust.js';
+import { atWork } from './attach.js';
+import {
+  declarationOf,
+  type LabelledFlags,
+  labelNewDisks,
+  layoutOf,
+  lookAtNewDisks,
+  requireDaemon,
+  type WipedDisks,
+  wipeNewDisks,
+} from './create-labelled.js';
+import { waitInSync } from './wait.js';
+
+export interface ConvertFlags extends Pick<LabelledFlags, 'witness' | 'force'> {
+  /** Seconds that the copy may take. */
+  readonly timeout: number;
+}
+
+const refusal = (message: string): CommandFailure =>
+  new CommandFailure(ExitCode.USAGE, `${message}; nothing was changed`);
+
+/**
+ * `convert`: moves a bare mirror to labelled disks while it is in use. The disks are further legs of the bare
+ * mirror until they have all data. Only then do they get their labels.
+ */
+export async function convertMirror(
+  name: string,
+  words: readonly string[],
+  flags: ConvertFlags,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<number> {
+  const line = await convertible(name, words, environment);
+  await requireDaemon(connect(), false);
+  const disks = await lookAtNewDisks(name, words, flags, environment);
+  const lengthSectors = Number(line.lengthSectors);
+  const layout = layoutOf(disks.legs, `${lengthSectors}s`);
+  const sectorBytes = await liveSectorBytes(legsIn(formatMirrorLine(line)), environment);
+  for (const leg of disks.legs) requireFit(leg, { name, lengthSectors, sectorBytes });
+  await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
+  const wiped = await wipeNewDisks(name, disks, layout, false);
+  const numbers = disks.legs.map(({ number }) => number);
+  await withLockedTables(environment, () => addLegs(name, numbers, layout, environment));
+  environment.out(`${name} is copied to ${words.join(' and ')}\n`);
+  try {
+    await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
+    // The log gets another uuid, and those of inner devices come from it.
+    await switchDirectPaths(name, false, environment);
+    await withLockedTables(environment, async () =>
+      switchOver(await readMirror(name, environment), wiped, environment),
+    );
+  } catch (cause) {
+    const message = `${errorText(cause)}. ${name} is still bare: dmlogctl adjust ${name} takes the new disks out again`;
+    throw new CommandFailure(ExitCode.NOT_DONE, message, { cause });
+  }
+  await switchDirectPaths(name, true, environment);
+  await followDeclarations(environment);
+  environment.out(
+    `${name} is labelled now. Its old legs and log device are free, and hold old data: wipe them\n`,
+  );
+  return ExitCode.OK;
+}
+
+async function convertible(
+  name: string,
+  words: readonly string[],
+  environment: MirrorEnvironment,
+): Promise<MirrorLine> {
+  const [text = '', ...more] = await mirrorLinesOf(name, environment);
+  requireBare(name, 'it needs no conversion', environment);
+  await requireNotLvm(name, 'adjust', environment);
+  const line = parseMirrorLine(text);
+  if (line === null || more.length > 0) throw refusal(`${name} has several segments`);
+  if (line.log.kind !== 'userspace')
+    throw refusal(`${name} has a log of the kernel: dmlogctl mirror attach ${name}`);
+  if (isClustered(line.log))
+    throw refusal(`${name} is clustered, and only a mirror of one machine is converted`);
+  if (acknowledgesWithout(line)) throw refusal(`${name} lacks a leg, or handle_errors`);
+  const legs = legsIn(text).map(({ device }) => device);
+  if (legs.length + words.length > RECORD_LEGS_MAX)
+    throw refusal(`old and new legs together are more than ${RECORD_LEGS_MAX}`);
+  for (const word of words)
+    if (legs.includes(await numberOf(word)))
+      throw refusal(
+        `${word} is in the table of ${name}: name other disks, or take it out with dmlogctl adjust ${name}`,
+      );
+  return line;
+}
+
+async function addLegs(
+  name: string,
+  numbers: readonly string[],
+  layout: Layout,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const device = await readMirror(name, environment);
+  await requireWhole(device, environment);
+  const [text = ''] = device.lines;
+  const line = parseMirrorLine(text) as MirrorLine;
+  const added = numbers.map((number) => ({ device: number, offsetSectors: layout.dataOffsetSectors }));
+  const copied = formatMirrorLine({ ...line, log: { ...line.log, args: [...line.log.args, 'sync'] } });
+  const next = withLegs(copied, [...legsIn(text), ...added], true);
+  if (!(await exchangeTable(environment.dmsetup, device, () => [next]))) throw atWork(device.name);
+}
+
+/** @throws CommandFailure unless all legs, and these among them, are alive and have all data. */
+async function requireWhole(
+  { name }: LiveDevice,
+  { dmsetup }: MirrorEnvironment,
+  numbers: readonly string[] = [],
+): Promise<void> {
+  const status = parseMirrorStatus(await dmsetup(['status', '--noflush', name]));
+  const isAlive = status?.legs.every(({ health }) => health === 'A') === true;
+  const hasAll = numbers.every((number) => status?.legs.some(({ device }) => device === number));
+  if (isAlive && hasAll && status.inSync === status.regions) return;
+  throw new CommandFailure(ExitCode.NOT_DONE, 'a leg has failed meanwhile: see dmlogctl status');
+}
+
+/** The declaration decides which disks a boot takes. So no write comes between it and the new table. */
+async function switchOver(
+  device: LiveDevice,
+  wiped: WipedDisks,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const { name } = device;
+  const { dmsetup, mirrorsDirectory: directory = MIRRORS_DIRECTORY } = environment;
+  if (device.state !== 'live') throw atWork(name);
+  const numbers = wiped.legs.map(({ device: { number } }) => number);
+  const before = (await declaredNames(directory)).includes(name) ? await textOf(directory, name) : null;
+  const { atBoot, waitSeconds, spares, spareAfterSeconds } =
+    before === null ? declarationOf(name, wiped.label) : parseDeclaration(before, fileOf(directory, name));
+  const declaration = { ...declarationOf(name, wiped.label), atBoot, waitSeconds, spares, spareAfterSeconds };
+  const anchor = await makeAnchor(name, wiped.label.mirror, environment);
+  const table = labelledLine(
+    { ...declaration, directReads: false, directWrites: false },
+    wiped.label,
+    { numbers, copiesAll: false },
+    { anchor },
+  );
+  try {
+    await dmsetup(['suspend', '--noflush', '--nolockfs', name]);
+    await requireWhole(device, environment, numbers);
+    await flushDevices(numbers.map((deviceNumber) => ({ deviceNumber })));
+    await labelNewDisks(wiped, 'full');
+    await beginFirstEpoch(wiped.label, numbers, wiped.witness?.device.number ?? null);
+    await writeDeclaration(directory, name, formatDeclaration(declaration));
+    await dmsetup(loadCommand(device), `${table}\n`);
+  } catch (error) {
+    if (before !== null) await writeDeclaration(directory, name, before);
+    else await removeFile(fileOf(directory, name)).catch(() => {});
+    await Promise.allSettled([...numbers.map(unlabelDisk), removeAnchor(name, environment)]);
+    throw error;
+  } finally {
+    await dmsetup(resumeCommand(name));
+  }
+}
+
+async function beginFirstEpoch(
+  { mirror, witnessDevice }: Label,
+  numbers: readonly string[],
+  witness: string | null,
+): Promise<void> {
+  const find = async (id: string) => (id === witnessDevice ? witness : null);
+  const copies = new LogCopies(copiesSite(mirror, { legs: async () => numbers, find, isWritable: true }));
+  await copies.beginEpoch({ owner: thisOwner() }).finally(() => copies.close());
+}

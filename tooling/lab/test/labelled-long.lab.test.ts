@@ -1,0 +1,90 @@
+import { describe, expect, it, onTestFailed } from 'vitest';
+import { type Disk, disk } from '../src/index.js';
+import { lostWrites, type Writer } from './block-writer.js';
+import { areEqual, LabelledRig } from './labelled-rig.js';
+import { useLab } from './support.js';
+
+const lab = useLab();
+
+/** `DMLOG_LABELLED_ROUNDS=100` plays these, with so many power cuts. */
+const ROUNDS = Number(process.env['DMLOG_LABELLED_ROUNDS'] ?? 0);
+const WRITTEN = 8 << 20;
+
+describe.runIf(ROUNDS > 0)('a labelled mirror, with DMLOG_LABELLED_ROUNDS', () => {
+  it('of 12 TiB gives a new leg only its data', async () => {
+    const [a, b, c] = [disk('12288G'), disk('12288G'), disk('12288G')] as const;
+    const rig = await LabelledRig.boot(lab(), { a, b, c });
+    const [first, second, third] = ['a', 'b', 'c'].map((name) => rig.machine.device(name));
+    const timed = async (what: string, command: string): Promise<void> => {
+      const began = performance.now();
+      await rig.ctl(command);
+      console.log(`${what}: ${Math.round(performance.now() - began)} ms`);
+    };
+    await timed('dmlogctl alone', 'status');
+    await timed('create', `create m ${first} ${second}`);
+    await rig.machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=1M count=16 seek=12000000 oflag=direct');
+    await timed('leg replace', `leg replace m ${second} ${third}`);
+    const { stdout } = await rig.ctl(`examine ${third} --json`);
+    expect(JSON.parse(stdout).writtenRegions).toBeLessThan(64);
+    expect((await rig.ctl('scrub m')).stdout).toContain('all legs are equal');
+    await rig.machine.powerCut();
+  });
+
+  it('prints the cost of a first write, beside that of a bare mirror', async () => {
+    const names = ['a', 'b', 'c', 'd', 'log'];
+    const rig = await LabelledRig.boot(lab(), Object.fromEntries(names.map((name) => [name, disk('64M')])));
+    await rig.wrap(...names);
+    await rig.ctl('create m /dev/mapper/a /dev/mapper/b');
+    await rig.ctl(
+      'mirror create bare --leg /dev/mapper/c /dev/mapper/d --log /dev/mapper/log --sync nosync --direct-reads',
+    );
+    for (const name of names) await rig.delay(name, 4);
+    const script = `for region in $(seq 0 3 110); do for mirror in m bare; do echo $mirror $(dd if=/dev/zero of=/dev/mapper/$mirror bs=4k count=1 seek=$((region * 128)) oflag=direct 2>&1 | sed -n 's/.*copied, \\(\\S*\\) s.*/\\1/p'); done; done`;
+    const lines = (await rig.machine.run(script)).stdout.trim().split('\n');
+    for (const mirror of ['m', 'bare']) {
+      const times = lines
+        .flatMap((line) => (line.startsWith(`${mirror} `) ? 1000 * Number(line.split(' ')[1]) : []))
+        .sort((a, b) => a - b);
+      expect(times.filter((ms) => ms >= 8)).toHaveLength(37);
+      console.log(`${mirror}: least ${times[0]} ms, median ${times[18]} ms`);
+    }
+    await rig.machine.powerCut();
+  });
+
+  it('loses no write at power cuts, while legs die, return and change their names', {
+    timeout: 600_000 * ROUNDS,
+  }, async () => {
+    const legs: Record<string, Disk> = { a: disk('16M'), b: disk('16M') };
+    const others = { system: disk('8M'), copy: disk('8M') };
+    const writers: Writer[] = [];
+    let rig: LabelledRig;
+    onTestFailed(() => console.log(rig.daemon.process.output().slice(-6000)));
+    for (let round = 0; round <= ROUNDS; round++) {
+      const names = round % 2 === 0 ? ['a', 'b'] : ['b', 'a'];
+      const victim = names[(round >> 1) % 2] as string;
+      rig = await LabelledRig.boot(lab(), {
+        ...Object.fromEntries(names.map((name) => [name, legs[name] as Disk])),
+        ...others,
+      });
+      await rig.wrap(...names);
+      await rig.ctl(round === 0 ? 'create m /dev/mapper/a /dev/mapper/b' : 'up m');
+      expect(lostWrites(await rig.readBack(), writers), `round ${round}`).toEqual([]);
+      await rig.becomes('complete', 'complete');
+      expect(areEqual(legs['a'] as Disk, legs['b'] as Disk, WRITTEN), `round ${round}`).toBe(true);
+      const writer = await rig.write(writers, WRITTEN);
+      // The cut comes in plain writes, in the middle of a drop, after it, or as the leg comes back.
+      const stage = round % 5;
+      if (stage > 0) await rig.kill(victim);
+      if (stage > 1) await writer.more(20);
+      if (stage > 2) await rig.heal(victim);
+      if (stage > 3)
+        await expect
+          .poll(async () => (await rig.daemon.status()).logs.at(-1)?.legs?.at(-1)?.state, {
+            timeout: 120_000,
+            interval: 20,
+          })
+          .not.toBe('missing');
+      await rig.machine.powerCut();
+    }
+  });
+});

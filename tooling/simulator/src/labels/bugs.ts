@@ -1,0 +1,37 @@
+import type { Mutation } from '../mutate.js';
+
+const LABELS = 'packages/legs/src/labels';
+
+/** Bugs that the play of labels has to find. */
+export const LABEL_BUGS: readonly Mutation[] = [
+  {
+    name: 'an epoch is written after the acknowledgement',
+    file: `${LABELS}/log-copies.ts`,
+    find: 'if (this.#needsEpoch(session)) await this.#change(session, {});',
+    replace: 'if (this.#needsEpoch(session)) queueMicrotask(() => void this.beginEpoch({}).catch(() => {}));',
+  },
+  {
+    name: 'a lone leg starts without a witness',
+    file: `${LABELS}/epochs.ts`,
+    find: "return lacksLeg ? 'unproven' : null;",
+    replace: 'return null;',
+  },
+  {
+    name: 'a written region is not on record as written',
+    file: `${LABELS}/copy-content.ts`,
+    find: 'isLost ? null : fresh)) pieces.push(this.#writtenPiece(from, to));',
+    replace: 'isLost ? null : fresh));',
+  },
+  {
+    name: 'a leg leaves without the witness',
+    file: `${LABELS}/log-copies.ts`,
+    find: 'if (leaves && !isForced) throw untold(session.label);',
+    replace: '',
+  },
+  {
+    name: 'a label is written over its newest slot',
+    file: `${LABELS}/labelled-disk.ts`,
+    find: 'const slot = 1 - this.#slot;',
+    replace: 'const slot = 0;',
+  },
+];
