@@ -47,11 +47,7 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
 const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
   [/^node:fs$|^@dmlog\/base$/, /daemon\/src\/state\//, 'memory-fs.ts'],
   [/^node:crypto$/, /daemon\/src\/cluster\/replicas\//, 'drawn-crypto.ts'],
-  [
-    /^node:fs(\/promises)?$/,
-    /block-device\/src\/(sysfs|device-samples|leg-identity|missing-legs)\.ts/,
-    'system/sysfs.ts',
-  ],
+  [/^node:fs(\/promises)?$/, /block-device\/src\/(sysfs|leg-identity|missing-legs)\.ts/, 'system/sysfs.ts'],
   [
     /^node:fs(\/promises)?$|^@dmlog\/base$/,
     /daemon\/src\/.*\/(state-dir|outdated-logs)\.ts/,

@@ -19,9 +19,6 @@ export async function realpath(path: string): Promise<string> {
   return path;
 }
 
-/** No device of the model has a link of its own. */
-export const readlink = (): Promise<string> => Promise.reject(NO_ENTRY);
-
 export async function readFile(path: string): Promise<string> {
   const { number, file } = split(path);
   if (file === 'holders/dm-0/dev') return MIRROR_NUMBER;
