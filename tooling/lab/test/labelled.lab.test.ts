@@ -180,4 +180,24 @@ describe('a labelled mirror', () => {
     await hasAll();
     expect(areEqual(c, b, WRITTEN)).toBe(true);
   });
+
+  it('names twins and a damaged label, writes none of them, and is not made of two paths to one disk', async () => {
+    await rig.ctl('down m');
+    clone.write(0, b.read());
+    for (const slot of [12_288, 49_152]) a.write(slot + 100, Buffer.from('damage'));
+    await rig.heal('a');
+    const before = [a, b, clone].map((one) => one.read());
+    const { stderr } = await rig.ctl('up m --wait 0');
+    expect(stderr).toContain('/dev/mapper/a has a damaged label');
+    expect(stderr).toContain(
+      '/dev/mapper/b is left alone: it is a clone of /dev/mapper/clone, or another path to it',
+    );
+    await expect.poll(() => rig.errors().join(), SLOW).toContain('DISKS b and clone ARE LEFT ALONE');
+    await hasAll();
+    expect([a, b, clone].map((one, i) => one.read().equals(before[i] as Buffer))).toEqual([true, true, true]);
+    await rig.machine.run('dmsetup table a | dmsetup create path');
+    expect(await refusal('create other /dev/mapper/a /dev/mapper/path --force')).toContain(
+      'two paths to one disk',
+    );
+  });
 });

@@ -18,7 +18,9 @@ describe('the copies of a labelled mirror', { timeout: 600_000 }, () => {
   it('lose no write, and start with all disks', async () => {
     const play = await built(null);
     const outcomes = [];
-    for (let seed = FIRST; seed < FIRST + COUNT; seed++) outcomes.push({ seed, ...(await play(seed)) });
+    const seeds = Array.from({ length: COUNT }, (_, i) => FIRST + i);
+    for (const seed of [...seeds, ...LABEL_BUGS.flatMap((bug) => bug.seed ?? [])])
+      outcomes.push({ seed, ...(await play(seed)) });
     expect(outcomes.filter(({ failure }) => failure !== null)).toEqual([]);
     for (const count of ['provenStarts', 'refusals'] as const)
       expect(outcomes.filter((outcome) => outcome[count] > 0).length).toBeGreaterThan(COUNT / 4);
@@ -26,7 +28,7 @@ describe('the copies of a labelled mirror', { timeout: 600_000 }, () => {
 
   it.for(LABEL_BUGS)('fail if $name', async (bug) => {
     const play = await built(bug);
-    let seed = 1;
+    let seed = bug.seed ?? 1;
     while (seed <= BUG_SEEDS_MAX && (await play(seed)).failure === null) seed++;
     expect(seed).toBeLessThanOrEqual(BUG_SEEDS_MAX);
   });

@@ -29,6 +29,13 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'a joiner may be the only member',
+    seed: 272,
+    file: `${LABELS}/log-copies.ts`,
+    find: 'session.copies.every((copy) => joiners.includes(copy))',
+    replace: 'session.copies.length === 0',
+  },
+  {
     name: 'a label is written over its newest slot',
     file: `${LABELS}/labelled-disk.ts`,
     find: 'const slot = 1 - this.#slot;',
