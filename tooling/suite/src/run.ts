@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { createVitest } from 'vitest/node';
+import { createVitest, type Vitest } from 'vitest/node';
 import { Story } from './story.js';
 import { StoryReporter } from './story-reporter.js';
 
@@ -45,18 +45,24 @@ const LANES: Readonly<Record<typeof chosen, readonly Lane[]>> = {
 };
 
 const story = new Story();
-await Promise.all(LANES[chosen].map(run));
+// One after the other: after a change of dependencies each would empty the cache that they share.
+const lanes: Vitest[] = [];
+for (const lane of LANES[chosen]) lanes.push(await open(lane));
+await Promise.all(lanes.map(run));
 story.end();
 
-async function run({ project, maxWorkers }: Lane): Promise<void> {
+function open({ project, maxWorkers }: Lane): Promise<Vitest> {
   const reporters = [new StoryReporter(story)];
-  const vitest = await createVitest('test', {
+  return createVitest('test', {
     root: ROOT,
     watch: false,
     project: [...project],
     maxWorkers,
     reporters,
   });
+}
+
+async function run(vitest: Vitest): Promise<void> {
   // Its workers would go on.
   const end = () => void vitest.exit(true);
   process.once('SIGINT', end).once('SIGTERM', end);
