@@ -158,7 +158,10 @@ class Daemon implements RunningDaemon {
       openSite: () => parts.readSite ?? openReadDevices(config.runtimeDir),
       isPaused: () => this.#ticker.isPaused,
       bytesPerSecond,
-      hotRegionsMax: (regionBytes) => settings.hotRegionsMax(regionBytes),
+      hotRegionsMax: (regionBytes) => {
+        const { lazyClearRegionsMax, hotBytesMax = 0 } = settings.read();
+        return Math.min(lazyClearRegionsMax, Math.floor(hotBytesMax / regionBytes));
+      },
       onTickNeeded: this.#ticker.start,
       reply: this.#dispatcher.replyLate,
       logger,

@@ -4,6 +4,8 @@ import { RegionBitmap } from '@dmlog/bitmap';
 import { EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
 import type { Replica } from './replica.js';
 
+type ReplicaView = Pick<Replica, 'member' | 'state' | 'image' | 'mirror'>;
+
 /**
  * The writer makes regions dirty that a leg lacks: all for a new leg, else those that missing legs have missed.
  * Returns a check that is true once that cannot be lost any more. Call the check after each step.
@@ -11,7 +13,7 @@ import type { Replica } from './replica.js';
  * @param unwritten regions that hold no data, which a new leg does not lack either.
  */
 export function doubtLacking(
-  { member, state, image }: Replica,
+  { member, state, image }: ReplicaView,
   isNew: boolean,
   unwritten: RegionBitmap | null = null,
 ): () => boolean {
@@ -31,7 +33,7 @@ export function doubtLacking(
 }
 
 /** This node's suspended table will not be resumed, so recovery need not wait for its reload. */
-export function retireTable({ member, state, mirror }: Replica): void {
+export function retireTable({ member, state, mirror }: ReplicaView): void {
   if (mirror === 'suspended' && member !== null && state?.needReload.has(member.self.nodeId) === true)
     member.submit([entry(EntryType.SUSPENDED, [0])]);
 }
@@ -40,7 +42,10 @@ export function retireTable({ member, state, mirror }: Replica): void {
  * The legs differ in these runs of regions, first and last of each. The regions become stale, marked or not.
  * Returns a check that is true from then until they are copied.
  */
-export function doubtRegions(replica: Replica, runs: readonly (readonly [number, number])[]): () => boolean {
+export function doubtRegions(
+  replica: ReplicaView,
+  runs: readonly (readonly [number, number])[],
+): () => boolean {
   const isTrusted = (region: number): boolean => {
     const { state } = replica;
     return state === null || (state.inSync.get(region) && !state.stale.get(region));

@@ -35,11 +35,6 @@ export class LiveSettings {
     return this.#lazyClear;
   }
 
-  /** So many regions of this size may be hot in one mirror. */
-  hotRegionsMax(regionBytes: number): number {
-    return Math.min(this.#lazyClear.regionsMax, Math.floor(this.#hotBytesMax / regionBytes));
-  }
-
   read(): Settings {
     const { milliseconds, regionsMax, markAheadBytes = 0 } = this.#lazyClear;
     return {
