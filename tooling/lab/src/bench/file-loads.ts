@@ -34,6 +34,8 @@ export interface FileSubject {
   /** The md array that its rates are multiples of. Such an array has none itself. */
   readonly peer?: FileSubject;
   readonly onlyReads?: boolean;
+  /** Each workload that writes runs for so long before it is measured. */
+  readonly warmMs?: number;
 }
 
 export const mountPoint = ({ name }: FileSubject): string => `/mnt/${name}`;
@@ -78,16 +80,19 @@ export class FileLoads {
    * A Markdown table. The subjects take turns at each workload, so that they meet the same load of the host,
    * and each round begins with another one.
    */
-  async table(rounds: number, measureMs: number): Promise<string> {
+  async table(rounds: number, measureMs: number, only: RegExp = /./): Promise<string> {
     const samples: Sample[] = [];
+    const workloads = WORKLOADS.filter(({ name }) => only.test(name));
     for (let round = 0; round < rounds; round++)
-      for (const workload of WORKLOADS) {
+      for (const workload of workloads) {
         const able = this.#subjects.filter(({ onlyReads }) => !(onlyReads && workload.writes));
         const first = round % able.length;
-        for (const subject of [...able.slice(first), ...able.slice(0, first)])
+        for (const subject of [...able.slice(first), ...able.slice(0, first)]) {
+          if (workload.writes && subject.warmMs) await this.#measure(subject, workload.name, subject.warmMs);
           samples.push({ workload, subject, ...(await this.#measure(subject, workload.name, measureMs)) });
+        }
       }
-    return tableOf(this.#subjects, samples);
+    return tableOf(this.#subjects, workloads, samples);
   }
 
   async #measure(
@@ -115,7 +120,11 @@ const directoryOf = (subject: FileSubject, machine: Machine): string =>
 const whole = (value: number): string => Math.round(value).toLocaleString('en-US');
 
 /** A multiple is the median of the rounds' multiples: the host's load changes between rounds. */
-function tableOf(subjects: readonly FileSubject[], samples: readonly Sample[]): string {
+function tableOf(
+  subjects: readonly FileSubject[],
+  workloads: readonly Workload[],
+  samples: readonly Sample[],
+): string {
   const of = (workload: Workload, subject: FileSubject): Sample[] =>
     samples.filter((sample) => sample.workload === workload && sample.subject === subject);
   const cell = (workload: Workload, subject: FileSubject): string => {
@@ -132,7 +141,9 @@ function tableOf(subjects: readonly FileSubject[], samples: readonly Sample[]): 
   return [
     line(['workload', ...subjects.map(({ title }) => title)]),
     `|---|${'---:|'.repeat(subjects.length)}`,
-    ...WORKLOADS.map((workload) => line([workload.title, ...subjects.map((one) => cell(workload, one))])),
-    line([`disk requests to read ${COUNTED_MIB} MiB`, ...subjects.map(requests)]),
+    ...workloads.map((workload) => line([workload.title, ...subjects.map((one) => cell(workload, one))])),
+    ...(workloads.includes(READ_LARGE)
+      ? [line([`disk requests to read ${COUNTED_MIB} MiB`, ...subjects.map(requests)])]
+      : []),
   ].join('\n');
 }

@@ -15,7 +15,7 @@ const DIRECT_TIMEOUT_MS = 120_000;
 
 export interface FileMirror extends FileSubject {
   /** The `name` of an md array is that of its device, such as `md0`. */
-  readonly kind: 'md' | 'dmlog' | 'direct reads';
+  readonly kind: 'md' | 'dmlog' | 'direct reads' | 'direct writes';
   readonly lacksLeg?: boolean;
 }
 
@@ -67,6 +67,7 @@ export async function createMirror(machines: readonly Machine[], mirror: FileMir
     `node ${programPath('dmlogctl')} mirror create ${name} --leg ${legs} --log /dev/mapper/${name}-log`,
     ...(isClustered ? ['--clustered'] : []),
     ...(kind === 'direct reads' ? ['--direct-reads'] : []),
+    ...(kind === 'direct writes' ? ['--direct-writes'] : []),
   ].join(' ');
   const [create, join] =
     kind === 'md'
@@ -80,7 +81,7 @@ export async function createMirror(machines: readonly Machine[], mirror: FileMir
 
 /** Waits until the daemon has switched the reads of all mirrors that ask for it. */
 export async function readsAreDirect(daemon: Daemon, mirrors: readonly FileMirror[]): Promise<void> {
-  const wanted = mirrors.filter(({ kind }) => kind === 'direct reads').length;
+  const wanted = mirrors.filter(({ kind }) => kind.startsWith('direct')).length;
   const deadline = Date.now() + DIRECT_TIMEOUT_MS;
   for (;;) {
     const { logs } = (await daemon.status()) as DaemonStatus;

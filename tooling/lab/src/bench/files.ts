@@ -20,11 +20,22 @@ const EXT4_MEASURE_MS = 600;
 const GFS2_MEASURE_MS = 1500;
 const DELAY_MS = 4;
 const QUIET = { args: ['--log-level', 'info'] };
+/** A hundredth of the file that is written. */
+const SCATTERED_HOT_BYTES = Math.floor((64 << 20) / 100);
+/** Extents become hot only with fencing. No node dies here. */
+const FENCING = '[cluster]\nfencing = "manual"\n';
 const NO_UDEV = { MDADM_NO_UDEV: '1' };
 
 const MD: FileMirror = { name: 'md0', title: 'md', kind: 'md' };
 const DMLOG: FileMirror = { name: 'plain', title: 'dmlog', kind: 'dmlog', peer: MD };
 const DIRECT: FileMirror = { name: 'direct', title: 'with direct reads', kind: 'direct reads', peer: MD };
+const HOT: FileMirror = {
+  name: 'hot',
+  title: 'and direct writes',
+  kind: 'direct writes',
+  peer: MD,
+  warmMs: 2000,
+};
 const DEGRADED = { lacksLeg: true, onlyReads: true };
 const MD_DEGRADED: FileMirror = { ...MD, ...DEGRADED, name: 'md1', title: 'md, a leg missing' };
 const DIRECT_DEGRADED: FileMirror = {
@@ -39,8 +50,19 @@ function print(what: string, rounds: number, table: string): void {
   console.log(`\n${what}: multiples of the md to their left, medians of ${rounds} rounds\n\n${table}`);
 }
 
-export async function ext4Files(lab: Lab, rounds: number): Promise<void> {
-  const mirrors = [MD, DMLOG, DIRECT, MD_DEGRADED, DIRECT_DEGRADED];
+export const ext4Files = (lab: Lab, rounds: number): Promise<void> =>
+  ext4(lab, rounds, [MD, DMLOG, DIRECT, HOT, MD_DEGRADED, DIRECT_DEGRADED], /./);
+
+/** The part of it that direct writes change. */
+export const ext4Writes = (lab: Lab, rounds: number): Promise<void> =>
+  ext4(lab, rounds, [MD, DIRECT, HOT], /^write/);
+
+async function ext4(
+  lab: Lab,
+  rounds: number,
+  mirrors: readonly FileMirror[],
+  workloads: RegExp,
+): Promise<void> {
   const machine = await lab.boot({
     disks: slicedDisks(mirrors, false),
     processors: 2,
@@ -57,16 +79,23 @@ export async function ext4Files(lab: Lab, rounds: number): Promise<void> {
     await machine.run(`set -e
       mkfs.ext4 -q -b 4096 -N 2048 -E nodiscard,lazy_itable_init=0,lazy_journal_init=1 ${deviceOf(mirror)}
       mkdir ${mountPoint(mirror)}; mount -t ext4 -o noatime ${deviceOf(mirror)} ${mountPoint(mirror)}`);
-  const loads = await FileLoads.prepare([machine], mirrors, DMLOG);
-  print('ext4, disks in memory', rounds, await loads.table(rounds, EXT4_MEASURE_MS));
+  const loads = await FileLoads.prepare([machine], mirrors, mirrors[1] as FileMirror);
+  print('ext4, disks in memory', rounds, await loads.table(rounds, EXT4_MEASURE_MS, workloads));
   await delaySlices(machine, mirrors, DELAY_MS);
   await readsAreDirect(daemon, mirrors);
-  print(`ext4, disks of ${DELAY_MS} ms`, rounds, await loads.table(rounds, EXT4_MEASURE_MS));
+  print(`ext4, disks of ${DELAY_MS} ms`, rounds, await loads.table(rounds, EXT4_MEASURE_MS, workloads));
+  await delaySlices(machine, mirrors, 0);
+  await daemon.set({ hotBytesMax: SCATTERED_HOT_BYTES });
+  print(
+    'ext4, disks in memory, 100 times as much as may be hot',
+    rounds,
+    await loads.table(rounds, EXT4_MEASURE_MS, /write-deep/),
+  );
   await machine.powerCut();
 }
 
 export async function gfs2Files(lab: Lab, rounds: number): Promise<void> {
-  const mirrors = [MD, DMLOG, DIRECT];
+  const mirrors = [MD, DMLOG, DIRECT, HOT];
   const cluster = await bootCluster(lab, {
     ...GFS2_MACHINES,
     disks: slicedDisks(mirrors, true),
@@ -77,6 +106,8 @@ export async function gfs2Files(lab: Lab, rounds: number): Promise<void> {
   const machines = cluster.nodes.map(({ machine }) => machine);
   await startDlm(cluster);
   await Promise.all(machines.map((machine) => createSlices(machine, mirrors)));
+  for (const machine of machines)
+    await machine.run('mkdir -p /etc/dmlog && cat >/etc/dmlog/clusterd.toml', { input: FENCING });
   const daemons = await Promise.all(machines.map((machine) => startClusterd(machine, QUIET)));
   for (const mirror of mirrors) await createMirror(machines, mirror);
   for (const daemon of daemons) await readsAreDirect(daemon, mirrors);
