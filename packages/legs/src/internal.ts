@@ -46,9 +46,11 @@ export { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind 
 export {
   ID_BYTES,
   isWitness,
+  LABEL_SLOTS,
   LABEL_VERSION,
   type Label,
   type LabelReading,
+  readLabel,
   TAG_BYTES,
 } from './labels/label.js';
 export { labelOn, type RawDisk, writeFirstLabel } from './labels/labelled-disk.js';

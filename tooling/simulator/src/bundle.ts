@@ -37,6 +37,7 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
       pageForEsbuild,
       standIns(),
       planted(MANY_BOOTS),
+      planted(MANY_PROCESSES),
       ...(mutation === null ? [] : [planted(mutation)]),
     ],
   });
@@ -47,12 +48,24 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
 const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
   [/^node:fs$|^@dmlog\/base$/, /daemon\/src\/state\//, 'memory-fs.ts'],
   [/^node:crypto$/, /daemon\/src\/cluster\/replicas\//, 'drawn-crypto.ts'],
-  [/^node:fs(\/promises)?$/, /block-device\/src\/(sysfs|leg-identity|missing-legs)\.ts/, 'system/sysfs.ts'],
+  [
+    /^node:fs(\/promises)?$/,
+    /block-device\/src\/(sysfs|device-samples|leg-identity|missing-legs)\.ts/,
+    'system/sysfs.ts',
+  ],
   [
     /^node:fs(\/promises)?$|^@dmlog\/base$/,
     /daemon\/src\/.*\/(state-dir|outdated-logs)\.ts/,
     'system/files.ts',
   ],
+  [/^node:fs\/promises$/, /mirrors\/src\/(labels\/scan|devices\/block-device)\.ts/, 'system/sysfs.ts'],
+  [/^node:crypto$/, /mirrors\/src\/labels\//, 'drawn-crypto.ts'],
+  [
+    /^node:(fs|fs\/promises|os)$|^@dmlog\/base$/,
+    /mirrors\/src\/(labels\/disks|tables\/(live-table|labelled-tables|direct-reads)|udev\/partitions)\.ts/,
+    'system/machine-files.ts',
+  ],
+  [/^@dmlog\/mirrors\/internal$/, /daemon\/src\/devices\/table-lock\.ts/, 'system/table-lock.ts'],
   [/\/leg-signature\.js$/, /./, 'system/blkid.ts'],
   [/\/wake-mirror\.js$/, /./, 'system/wake-mirror.ts'],
   [/\/health-watch\.js$/, /./, 'system/health-watch.ts'],
@@ -70,6 +83,14 @@ const MANY_BOOTS: Mutation = {
   file: 'packages/block-device/src/leg-identity.ts',
   find: 'boot ??= ',
   replace: 'boot = ',
+};
+
+/** Each daemon has its own variables. A simulating thread runs many daemons. */
+const MANY_PROCESSES: Mutation = {
+  name: 'many processes',
+  file: 'packages/daemon/src/devices/labelled-store.ts',
+  find: 'const OPEN = new Map<',
+  replace: `import { ProcessMap } from ${JSON.stringify(join(HERE, 'src/system/process-map.ts'))}; const OPEN = new ProcessMap<`,
 };
 
 function standIns(): Plugin {

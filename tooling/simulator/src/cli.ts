@@ -50,12 +50,7 @@ const program = new Command('simulate')
     'Plays stories of kernels, daemons, disks and networks that fail, one for each seed, and checks what must hold.',
   )
   .option('--seed <n>', 'one run, bit for bit as it was', whole)
-  .option(
-    '--from <n>',
-    'first seed; 1000001: only dead legs, 2000001: only fencing, 3000001: only dead legs in clusters',
-    whole,
-    1,
-  )
+  .option('--from <n>', 'first seed; from 1000001 on, each million is one family: see README.md', whole, 1)
   .option('--seeds <n>', `how many; default ${SEEDS_DEFAULT}`, whole)
   .option('--steps <n>', 'steps with faults, instead of as many as the seed has', whole)
   .option('--only <list>', 'of those only these: 1-5,9')

@@ -7,6 +7,7 @@ export const FAMILIES = {
   'dead log and shared dead legs': 4_000_000,
   'hot extents and dead legs': 5_000_000,
   'hot extents and shared dead legs': 6_000_000,
+  labels: 7_000_000,
 } as const;
 export type Family = keyof typeof FAMILIES;
 

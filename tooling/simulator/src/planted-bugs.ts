@@ -3,6 +3,7 @@ import { HOT_BUGS } from './dead-legs/hot-bugs.js';
 import { LOG_BUGS } from './dead-legs/log-bugs.js';
 import { READ_BUGS } from './dead-legs/read-bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
+import { LABEL_BUGS } from './labels/bugs.js';
 import type { Mutation } from './mutate.js';
 
 const REGIONS = 'packages/cluster/src/agreed/region-state.ts';
@@ -316,4 +317,5 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...LOG_BUGS,
   ...READ_BUGS,
   ...HOT_BUGS,
+  ...LABEL_BUGS,
 ];

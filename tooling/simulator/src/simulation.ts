@@ -1,6 +1,7 @@
 import { parentPort } from 'node:worker_threads';
 import { LegWorld } from './dead-legs/world.js';
 import { familyOf } from './families.js';
+import { LabelWorld } from './labels/world.js';
 import type { Order, Report } from './orders.js';
 import { processorMs } from './processor-time.js';
 import { installVirtualTime } from './virtual-time.js';
@@ -19,8 +20,9 @@ process.on('unhandledRejection', (error) => onLost(error));
 export async function simulate(order: Order): Promise<Report> {
   const story: string[] = [];
   const startedMs = processorMs();
-  const Kind = familyOf(order.seed).endsWith('dead legs') ? LegWorld : World;
-  const world: World | LegWorld = new Kind({
+  const family = familyOf(order.seed);
+  const Kind = family.endsWith('labels') ? LabelWorld : family.endsWith('dead legs') ? LegWorld : World;
+  const world: World | LegWorld | LabelWorld = new Kind({
     ...order,
     only: order.only === null ? null : new Set(order.only),
     story: order.trace

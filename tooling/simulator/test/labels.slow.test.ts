@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { bundle } from '../src/bundle.js';
-import { LABEL_BUGS } from '../src/labels/bugs.js';
+import { COPY_BUGS } from '../src/labels/bugs.js';
 import type { LabelsOutcome } from '../src/labels/play.js';
 import type { Mutation } from '../src/mutate.js';
 
@@ -19,14 +19,14 @@ describe('the copies of a labelled mirror', { timeout: 600_000 }, () => {
     const play = await built(null);
     const outcomes = [];
     const seeds = Array.from({ length: COUNT }, (_, i) => FIRST + i);
-    for (const seed of [...seeds, ...LABEL_BUGS.flatMap((bug) => bug.seed ?? [])])
+    for (const seed of [...seeds, ...COPY_BUGS.flatMap((bug) => bug.seed ?? [])])
       outcomes.push({ seed, ...(await play(seed)) });
     expect(outcomes.filter(({ failure }) => failure !== null)).toEqual([]);
     for (const count of ['provenStarts', 'refusals'] as const)
       expect(outcomes.filter((outcome) => outcome[count] > 0).length).toBeGreaterThan(COUNT / 4);
   });
 
-  it.for(LABEL_BUGS)('fail if $name', async (bug) => {
+  it.for(COPY_BUGS)('fail if $name', async (bug) => {
     const play = await built(bug);
     let seed = bug.seed ?? 1;
     while (seed <= BUG_SEEDS_MAX && (await play(seed)).failure === null) seed++;

@@ -17,6 +17,8 @@ const FAMILY_SEEDS = [
 const READ_SEEDS = [1_000_017, 1_000_068, 1_000_100, 1_001_297, 1_002_373, 1_002_967, 1_004_321, 3_000_003];
 /** Worlds with hot extents. */
 const HOT_SEEDS = [5_000_001, 5_000_002, 5_000_006, 5_000_011, 5_000_031, 5_000_037, 6_000_001];
+/** Worlds with a labelled mirror. */
+const LABEL_SEEDS = Array.from({ length: 8 }, (_, i) => 7_000_001 + i);
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
 let path: string;
@@ -35,7 +37,14 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, async () => {
   const rounds = Array.from({ length: SEEDS }, (_, i) =>
     SEEDS > SEEDS_DEFAULT ? seedsOfRound(i + 1) : i + 1,
   );
-  const seeds = new Set([...rounds.flat(), ...DISK_SEEDS, ...FAMILY_SEEDS, ...READ_SEEDS, ...HOT_SEEDS]);
+  const seeds = new Set([
+    ...rounds.flat(),
+    ...DISK_SEEDS,
+    ...FAMILY_SEEDS,
+    ...READ_SEEDS,
+    ...HOT_SEEDS,
+    ...LABEL_SEEDS,
+  ]);
   await runAll(path, [...seeds].map(orderOf).values(), {
     threads: Math.min(2, availableParallelism()),
     onReport: (report) => {
@@ -70,6 +79,9 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, async () => {
     'hot write held for a failed leg',
     'hot write went through the mirror',
     'daemon died while an extent was hot',
+    'write of a label torn',
+    'region zeroed before its first write',
+    'start without a member, by the witness',
     'late write while recovery waits for fencing',
   ] as const)
     expect(coverage.counts[situation], situation).toBeGreaterThan(0);

@@ -14,6 +14,8 @@ export class Disk {
   readonly cutFor = new Set<number>();
   /** Regions that fail reads until they are written. */
   readonly bad = new Set<number>();
+  /** Its files in sysfs, if they do not tell its name. */
+  readonly attributes: Readonly<Record<string, string>> | null = null;
 
   constructor(name: string, regionCount: number, content: number, hasCache: boolean) {
     this.name = name;
@@ -51,7 +53,7 @@ export class DiskPath implements BlockDevice {
   }
 
   get name(): string {
-    return this.attributes['dm/name'] as string;
+    return this.attributes['dm/name'] ?? this.disk?.name ?? this.number;
   }
 
   get works(): boolean {

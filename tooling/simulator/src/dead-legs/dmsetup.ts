@@ -2,8 +2,8 @@
 
 /** The name under which users know the mirror. */
 export const MIRROR_NAME = 'm';
-/** Of the mirror's log. */
-export const LOG_UUID = 'simulated';
+/** Of the mirror's log. It has the form that a labelled mirror needs. */
+export const LOG_UUID = '51515151-5151-5151-5151-515151515151';
 
 /** The kernel has refused a command. */
 export class DmsetupError extends Error {}

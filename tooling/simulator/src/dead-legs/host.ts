@@ -65,7 +65,7 @@ export class Host implements System, MirrorIo {
     this.#readSites = reads && new ReadSites(this.mapper, reads, this.turns);
     if (reads !== null) this.#moves.push(() => reads.step());
     if (routes !== null) this.#moves.push(() => routes.step());
-    for (const disk of random.shuffled(site.disks))
+    for (const disk of random.shuffled([...site.disks, ...(site.otherDisks ?? [])]))
       if (disk.state === 'plugged' && !disk.cutFor.has(nodeId)) this.mapper.plug(disk);
   }
 
@@ -246,14 +246,14 @@ export class Host implements System, MirrorIo {
   // The daemon
 
   async startDaemon(): Promise<void> {
-    this.daemon = new DaemonProcess(this.#ground());
+    this.daemon = new DaemonProcess(this.ground());
     await this.daemon.start();
   }
 
   async handOver(): Promise<void> {
     const { daemon } = this;
     if (daemon?.ready !== true || this.#other?.dead === false) return;
-    const next = new DaemonProcess(this.#ground());
+    const next = new DaemonProcess(this.ground());
     this.#other = next;
     await next.succeed(daemon, (taken) => {
       if (taken) [this.daemon, this.#other] = [next, daemon];
@@ -285,7 +285,7 @@ export class Host implements System, MirrorIo {
     return this.daemon?.deliver(frame, length, false) === true;
   }
 
-  #ground(): Ground {
+  protected ground(): Ground {
     const { network, story, parameters, fail } = this.#site;
     const { nodeId, random, coverage, bootId } = this;
     const { proxy } = this.kernel;

@@ -29,9 +29,10 @@ export class Ledger {
   /** When the mirror was last seen whole, no disk had failed under its table. */
   #isUnharmed = false;
 
-  constructor(parameters: LegParameters) {
+  /** `unwritten`: the least that a block may hold before its first write. */
+  constructor(parameters: LegParameters, unwritten = 0) {
     this.#parameters = parameters;
-    this.acknowledged = Array<number>(parameters.regionCount * BLOCKS).fill(0);
+    this.acknowledged = Array<number>(parameters.regionCount * BLOCKS).fill(unwritten);
     this.#synced = parameters.haveCaches ? [...this.acknowledged] : this.acknowledged;
   }
 
@@ -59,7 +60,7 @@ export class Ledger {
     for (const [block, value] of this.#synced.entries()) this.acknowledged[block] = value;
   }
 
-  hasAllData({ visible, durable }: Disk): boolean {
+  hasAllData({ visible, durable }: Pick<Disk, 'visible' | 'durable'>): boolean {
     return lacking(visible, this.acknowledged) < 0 && lacking(durable, this.#synced) < 0;
   }
 

@@ -1,5 +1,11 @@
 import { legsIn, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
-import { acknowledgesWithout, innerName, innerUuid, logArguments } from '@dmlog/device-mapper/internal';
+import {
+  acknowledgesWithout,
+  anchorName,
+  innerName,
+  innerUuid,
+  logArguments,
+} from '@dmlog/device-mapper/internal';
 import { Errno } from '@dmlog/protocol';
 import { SimulationFailure } from '../failure.js';
 import type { Bio } from '../kernel/bio.js';
@@ -90,7 +96,8 @@ export class Mapper {
   /** The kernel finds the disk, unless it has it already. */
   plug(disk: Disk): void {
     const identity = this.site.parameters.haveIdentities ? { wwid: `naa.${disk.name}` } : {};
-    if (this.pathTo(disk) === undefined) this.#add(8, { 'dm/name': disk.name, ...identity }, disk);
+    const attributes = disk.attributes ?? { 'dm/name': disk.name, ...identity };
+    if (this.pathTo(disk) === undefined) this.#add(8, attributes, disk);
   }
 
   unplug(disk: Disk): void {
@@ -105,12 +112,12 @@ export class Mapper {
     const taken = [...this.devices.keys(), ...this.held, ...(this.reads?.held ?? [])];
     let minor = 1;
     while (taken.includes(`${major}:${minor}`)) minor++;
-    const number = `${major}:${minor}`;
+    const number = attributes['dm/name'] === anchorName(MIRROR_NAME) ? LOG_NUMBER : `${major}:${minor}`;
     this.devices.set(
       number,
       new DiskPath(this.nodeId, number, { ...attributes, diskseq: `${++this.#sequence}` }, disk),
     );
-    this.site.story?.(`node ${this.nodeId}: ${attributes['dm/name']} is ${number}`);
+    this.site.story?.(`node ${this.nodeId}: ${disk?.name ?? attributes['dm/name']} is ${number}`);
   }
 
   /** Begins the next command that waits. False: none can. */
@@ -203,7 +210,7 @@ export class Mapper {
         return kernel.live === null ? done('') : kernel.inquire(this.#status(kernel.live, done));
       case 'create':
         this.exists = true;
-        return queue(this.#create(input));
+        return args.includes('--notable') ? done('') : queue(this.#create(input));
       case 'load':
         return queue(this.#load(input));
       case 'clear':

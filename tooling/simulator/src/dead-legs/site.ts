@@ -15,6 +15,8 @@ export interface Site {
   readonly logDisk: LogDisk;
   /** The disks that the operator has declared as legs. */
   readonly disks: Disk[];
+  /** Disks that every boot finds, too. */
+  readonly otherDisks?: readonly Disk[];
   readonly ledger: Ledger;
   readonly nowMs: number;
   /** Null where nobody listens. */

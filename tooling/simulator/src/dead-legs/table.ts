@@ -39,9 +39,9 @@ export class Table implements TableLegs, LegIo {
     return this.paths.length;
   }
 
-  write(leg: number, { region, value }: Bio, done: (ok: boolean) => void): void {
+  write(leg: number, { region, from, to, value }: Bio, done: (ok: boolean) => void): void {
     if (region === FLUSH) this.#transfer(leg, 'a flush', (path) => path.flush(), done);
-    else this.#put(leg, region, Array<number>(BLOCKS).fill(value), done);
+    else this.#put(leg, from, Array<number>(to - from).fill(value), done);
   }
 
   read(leg: number, bio: Bio, done: (ok: boolean) => void): void {
@@ -57,7 +57,7 @@ export class Table implements TableLegs, LegIo {
       `a read of region ${region} for a copy`,
       (path) => {
         if (target.works) this.#site.ledger.checkCopy(this.#nodeId, region, target.disk as Disk);
-        this.#put(to, region, path.read(region), (ok) => done(true, ok));
+        this.#put(to, region * BLOCKS, path.read(region), (ok) => done(true, ok));
       },
       (ok) => {
         if (!ok) done(false, true);
@@ -66,11 +66,12 @@ export class Table implements TableLegs, LegIo {
     );
   }
 
-  #put(leg: number, region: number, values: readonly number[], done: (ok: boolean) => void): void {
+  #put(leg: number, from: number, values: readonly number[], done: (ok: boolean) => void): void {
+    const region = Math.floor(from / BLOCKS);
     const path = this.paths[leg] as DiskPath;
     const put = (chance: number): void => {
       for (const [i, value] of values.entries())
-        if (path.works && this.#site.random.chance(chance)) path.write(region * BLOCKS + i, value);
+        if (path.works && this.#site.random.chance(chance)) path.write(from + i, value);
     };
     this.#transfer(leg, `write ${values[0]} to region ${region}`, () => put(1), done, {
       tear: () => put(0.5),

@@ -2,26 +2,33 @@ import type { Mutation } from '../mutate.js';
 
 const LABELS = 'packages/legs/src/labels';
 
-/** Bugs that the play of labels has to find. */
+/** Bugs that the worlds with labels have to find. */
 export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'an epoch is written after the acknowledgement',
+    on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'if (this.#needsEpoch(session)) await this.#change(session, {});',
     replace: 'if (this.#needsEpoch(session)) queueMicrotask(() => void this.beginEpoch({}).catch(() => {}));',
   },
   {
     name: 'a lone leg starts without a witness',
+    on: 'labels',
     file: `${LABELS}/epochs.ts`,
     find: "return lacksLeg ? 'unproven' : null;",
     replace: 'return null;',
   },
   {
     name: 'a written region is not on record as written',
+    on: 'labels',
     file: `${LABELS}/copy-content.ts`,
     find: 'isLost ? null : fresh)) pieces.push(this.#writtenPiece(from, to));',
     replace: 'isLost ? null : fresh));',
   },
+];
+
+/** Bugs that `play.ts` has to find. */
+export const COPY_BUGS: readonly Mutation[] = [
   {
     name: 'a leg leaves without the witness',
     file: `${LABELS}/log-copies.ts`,

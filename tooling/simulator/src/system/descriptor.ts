@@ -14,6 +14,8 @@ interface Descriptor {
   readonly device: BlockDevice;
   /** The daemon tries a disk that no table has. */
   readonly isExclusive: boolean;
+  /** A write is on the medium when it ends. */
+  readonly isSynchronous: boolean;
 }
 
 export function openDescriptor(path: string, flags: number): Promise<Descriptor> {
@@ -24,7 +26,7 @@ export function openDescriptor(path: string, flags: number): Promise<Descriptor>
     const isExclusive = (flags & O.O_EXCL) !== 0;
     if (isExclusive && [...system.held, ...(system.readDevice?.held ?? [])].includes(device.number))
       throw BUSY;
-    return { device, isExclusive };
+    return { device, isExclusive, isSynchronous: (flags & O.O_DSYNC) !== 0 };
   });
 }
 
@@ -74,8 +76,14 @@ export function readDescriptor(
   target: Uint8Array,
   offset: number,
   length: number,
-  position: number,
+  onDisk: number,
 ): Promise<number> {
+  const { labelled } = caller().system;
+  if (labelled?.isData(onDisk, length) === false)
+    return whileItWorks(device, () =>
+      labelled.read(device, target.subarray(offset, offset + length), onDisk),
+    );
+  const position = onDisk - (labelled?.dataOffsetBytes ?? 0);
   return caller().later(() => {
     const { system } = caller();
     const { random, readErrorChance } = system;
@@ -100,14 +108,17 @@ export function readDescriptor(
 
 /** On a slow disk the data lands late, and the daemon may die before it hears of that. */
 export async function writeDescriptor(
-  { device, isExclusive }: Descriptor,
+  { device, isExclusive, isSynchronous }: Descriptor,
   source: Uint8Array,
   offset: number,
   length: number,
-  position: number,
+  onDisk: number,
 ): Promise<number> {
   const process = caller();
-  const { random, legWriteMsMax } = process.system;
+  const { random, legWriteMsMax, labelled } = process.system;
+  if (labelled !== undefined && (isSynchronous || !labelled.isData(onDisk, length)))
+    return labelled.write(device, source.slice(offset, offset + length), onDisk, isSynchronous);
+  const position = onDisk - (labelled?.dataOffsetBytes ?? 0);
   const slow = () => new Promise<void>((resolve) => process.io.after(random.below(legWriteMsMax), resolve));
   const lands = isExclusive ? () => {} : process.system.beginCopy(device);
   if (legWriteMsMax > 0) await slow();

@@ -46,3 +46,11 @@ export function readdir(path: string): Promise<string[]> {
     throw NO_ENTRY;
   });
 }
+
+/** Devices are named by their numbers, and no loop device has a file behind it. */
+export async function stat(): Promise<never> {
+  throw NO_ENTRY;
+}
+
+/** Only the watch of health follows links. */
+export const readlink = stat;

@@ -8,6 +8,7 @@ import type { BlockWrite, LogDisk } from '../log-disk.js';
 import type { Random } from '../random.js';
 import type { StoreIo } from '../store-io.js';
 import { currentOwner, type TimeOwner } from '../virtual-time.js';
+import type { WitnessFile } from './witness-file.js';
 
 /** A block device of one machine and one boot. */
 export interface BlockDevice {
@@ -25,7 +26,25 @@ export interface BlockDevice {
   flush(): void;
 }
 
+/** What a labelled mirror needs of a system beyond that. */
+export interface LabelledSystem {
+  /** The regions of a disk begin here. */
+  readonly dataOffsetBytes: number;
+  readonly machineId: string;
+  readonly witnessFile: WitnessFile;
+  /** The uuids of the device-mapper devices, by name. */
+  readonly mapperUuids: ReadonlyMap<string, string>;
+  isData(position: number, length: number): boolean;
+  /** Of any part of a disk that works. Both return the count of bytes. */
+  read(device: BlockDevice, target: Uint8Array, position: number): number;
+  write(device: BlockDevice, source: Uint8Array, position: number, isSynchronous: boolean): Promise<number>;
+  /** For the process that runs now. Null: somebody has the lock. */
+  lockTables(): (() => void) | null;
+}
+
 export interface System {
+  /** Absent: the legs are bare. */
+  readonly labelled?: LabelledSystem;
   readonly nodeId: number;
   readonly bootId: string;
   readonly random: Random;
@@ -82,4 +101,11 @@ export function currentSystem(): System | null {
 export function caller(): SystemUser & { readonly system: System } {
   if (currentSystem() === null) throw new Error('a system call outside of every simulated system');
   return currentOwner() as SystemUser & { readonly system: System };
+}
+
+/** The same, where the mirror is labelled. */
+export function labelledSystem(): LabelledSystem {
+  const { labelled } = caller().system;
+  if (labelled === undefined) throw new Error('a system call for labels, and the legs are bare');
+  return labelled;
 }

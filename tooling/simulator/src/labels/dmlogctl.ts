@@ -1,0 +1,166 @@
+/** The commands of dmlogctl, with the product's own code, on a simulated machine. */
+
+import { withTimeout } from '@dmlog/base';
+import { findLeg } from '@dmlog/block-device/internal';
+import { type Connection, ControlError } from '@dmlog/control';
+import { operatorMethods } from '@dmlog/daemon/internal';
+import { type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
+import { labelledMirrorOf } from '@dmlog/device-mapper/internal';
+import type { Label } from '@dmlog/legs/internal';
+import type { MirrorEnvironment } from '@dmlog/mirrors';
+import {
+  changeLabelledLegs,
+  finishBrokenOff,
+  type LegChange,
+  labelNewDisks,
+  refresh,
+  start,
+  takeDown,
+} from '@dmlog/mirrors/internal';
+import type { DaemonProcess } from '../daemon-process.js';
+import type { DiskPath } from '../dead-legs/disk.js';
+import { LOG_UUID, MIRROR_NAME } from '../dead-legs/dmsetup.js';
+import { randomBytes } from '../drawn-crypto.js';
+import { type LabelledDisk, OLD_DATA } from './disk.js';
+import type { LabelHost } from './host.js';
+import type { LabelSite } from './site.js';
+
+type Device = Awaited<ReturnType<NonNullable<MirrorEnvironment['lookAtDevice']>>>;
+export type StartFlags = Parameters<typeof start>[1] & { readonly takesOver?: boolean };
+
+const newId = (bytes = 16): string => randomBytes(bytes).toString('hex');
+
+export class Dmlogctl {
+  readonly #site: LabelSite;
+  readonly #host: LabelHost;
+  readonly #process: DaemonProcess;
+  readonly #environment: MirrorEnvironment;
+
+  /** `isServed`: whether some node has joined the group of the log. */
+  constructor(site: LabelSite, host: LabelHost, process: DaemonProcess, isServed: () => boolean) {
+    const say = (text: string | Uint8Array): void => site.story?.(`node ${host.nodeId}: ${`${text}`.trim()}`);
+    this.#site = site;
+    this.#host = host;
+    this.#process = process;
+    this.#environment = {
+      out: say,
+      error: say,
+      dmsetup: (args, input = '') => process.dmsetup(args, input),
+      tableLock: () => host.turns.lock(process),
+      deviceBytes: async (word) => (await this.#lookAt(word)).sizeBytes,
+      lookAtDevice: (word) => this.#lookAt(word),
+      isLogServed: () => process.later(isServed),
+      sysfsRoot: '/sys',
+      signal: new AbortController().signal,
+      terminal: null,
+    };
+  }
+
+  /** The part of `create` that writes labels. Its wipe would leave no old data on disks as small as these. */
+  async create(): Promise<void> {
+    const { parameters, disks, otherDisks, ledger } = this.#site;
+    const [ids, witness] = [disks.map(() => newId()), otherDisks.length === 0 ? null : newId()];
+    const label: Label = {
+      ...{ ...parameters.layout, mirror: labelledMirrorOf(LOG_UUID), leg: '', name: MIRROR_NAME },
+      ...{ isClustered: parameters.clustered, hasOldData: false, sequence: 0, owner: null },
+      ...{
+        epoch: 1,
+        settled: 1,
+        tags: [newId(8)],
+        legs: ids.map((id) => ({ id, state: 'member', epoch: 1 })),
+      },
+      ...{ witness, witnessSince: 1, witnessDevice: witness },
+    };
+    const wiped = async (disk: LabelledDisk, leg: string) => ({
+      device: await this.#lookAt((this.#host.mapper.pathTo(disk) as DiskPath).number),
+      own: { ...label, leg, hasOldData: disk.visible.includes(OLD_DATA) },
+    });
+    const legs = await Promise.all(disks.map((disk, i) => wiped(disk, ids[i] as string)));
+    const copiesAll = parameters.clustered && legs.some(({ own }) => own.hasOldData);
+    ledger.isAllWritten = copiesAll;
+    await labelNewDisks(
+      { label, legs, witness: witness === null ? null : await wiped(otherDisks[0] as LabelledDisk, witness) },
+      copiesAll ? 'unequal' : 'empty',
+    );
+  }
+
+  /** What a killed `up` has left is completed. If that is no mirror, the operator takes it down first. */
+  async up(flags: StartFlags): Promise<void> {
+    const { clustered, integratedFlush, hotNodeIds } = this.#site.parameters;
+    const { mapper, kernel } = this.#host;
+    const directWrites = hotNodeIds.length > 0;
+    const declaration = { name: MIRROR_NAME, legs: [], labelled: true, uuid: LOG_UUID };
+    await finishBrokenOff(MIRROR_NAME, {}, this.#environment);
+    if (kernel.live !== null) return;
+    if (mapper.exists) await this.#environment.dmsetup(['remove', mapper.name]);
+    await start(
+      { ...declaration, clustered, integratedFlush, directWrites, directReads: directWrites },
+      { wait: 0, ...flags },
+      this.#connect,
+      this.#environment,
+    );
+  }
+
+  async down(): Promise<void> {
+    await takeDown(MIRROR_NAME, {}, this.#environment);
+  }
+
+  async refresh(): Promise<void> {
+    await refresh(this.#connect(), [LOG_UUID], {}, this.#environment);
+  }
+
+  async changeLegs(change: LegChange): Promise<void> {
+    const line = parseMirrorLine(this.#host.mapper.table?.line ?? '') as MirrorLine;
+    const flags = { wait: false, timeout: 0, force: true };
+    const subject = {
+      name: MIRROR_NAME,
+      line,
+      flags,
+      connect: this.#connect,
+      environment: this.#environment,
+    };
+    await changeLabelledLegs(subject, change, async () => {});
+  }
+
+  async #lookAt(number: string): Promise<Device> {
+    const leg = await findLeg(number);
+    const { mapper } = this.#host;
+    const path = mapper.devices.get(number);
+    return {
+      ...{ word: number, number, leg, below: [] },
+      sizeBytes: Number(path?.attributes['size'] ?? 0) * 512,
+      holders: [...mapper.held, ...(mapper.reads?.held ?? [])].includes(number) ? [MIRROR_NAME] : [],
+      content: path?.works === true ? { isLog: false, signatures: [] } : 'unreadable',
+    };
+  }
+
+  /** The control socket. A daemon that dies does not answer. */
+  readonly #connect = (): Connection => {
+    const request = async (method: string, params: unknown, waitMs = 5000): Promise<unknown> => {
+      const { daemon } = this.#host;
+      const running = daemon?.running;
+      if (daemon == null || running == null)
+        throw new ControlError('ERR_CONTROL_NOT_RUNNING', 'no daemon runs');
+      const ask = async (): Promise<unknown> =>
+        method === 'status' || running.operable === undefined
+          ? running.status()
+          : operatorMethods(running.operable, () => running.status())[method]?.(params as never);
+      const answer = new Promise((resolve, reject) => {
+        const tell = (end: (result: unknown) => void) => (result: unknown) =>
+          void this.#process.later(() => end(result));
+        void daemon.later(
+          () =>
+            void ask().then(
+              tell((result) => resolve(result ?? null)),
+              tell(reject),
+            ),
+        );
+      });
+      const result = await withTimeout(answer, waitMs);
+      if (result === undefined) throw new ControlError('ERR_CONTROL_TIMEOUT', 'the daemon does not answer');
+      return result;
+    };
+    const status = async () => ({ status: await request('status', undefined) });
+    return { path: 'control', program: 'daemon', request, status } as unknown as Connection;
+  };
+}

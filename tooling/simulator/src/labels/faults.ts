@@ -1,0 +1,216 @@
+import type { LabelledDisk } from './disk.js';
+import type { LabelHost } from './host.js';
+import type { LabelOperator, OperatorSite } from './operator.js';
+import type { LabelFault } from './parameters.js';
+
+/** The world as its faults see it. */
+export interface FaultSite extends OperatorSite {
+  readonly operator: LabelOperator;
+  /** Puts the next boot in the place of a machine that has crashed. `isMoved`: it is one of another machine. */
+  boot(host: LabelHost, isMoved?: boolean): void;
+}
+
+const REPAIR_CHANCE = 0.002;
+/** While an extent is hot or a table is being exchanged, faults are so many times as likely. */
+const BUSY_FACTOR = 2;
+
+/**
+ * What may go wrong, at any moment between two steps. What the disks hold and what has happened to them decides
+ * whether a fault is fair. No label, record or daemon is asked.
+ */
+export class LabelFaults {
+  readonly #site: FaultSite;
+
+  constructor(site: FaultSite) {
+    this.#site = site;
+  }
+
+  /** The fault of this step, if it has one. */
+  draw(): LabelFault | null {
+    const { random, parameters, hosts } = this.#site;
+    if (random.chance(REPAIR_CHANCE)) return 'repair';
+    const isBusy = hosts.some(({ mapper }) => mapper.isBusy || mapper.routes?.isHot);
+    const aimed = hosts.some(({ diskIo }) => diskIo.isWriting) ? parameters.aimedFaultRate : 0;
+    const rate = parameters.faultRate * (isBusy ? BUSY_FACTOR : 1) + aimed;
+    return random.chance(rate) ? random.pick(parameters.labelFaults) : null;
+  }
+
+  async happen(name: LabelFault): Promise<void> {
+    const { random, hosts, disks, otherDisks, legs, operator, coverage, story } = this.#site;
+    const host = random.pick(hosts);
+    const disk = random.pick(disks.filter(({ state }) => state !== 'dead'));
+    switch (name) {
+      case 'cutPath':
+      case 'unplug':
+        return this.#fail(disk, name === 'unplug' ? null : random.chance(0.5) ? hosts : [host]);
+      case 'destroy':
+        return this.#destroy(disk);
+      case 'failWitness':
+        return this.#failWitness(host);
+      case 'repair':
+        host.machine.witnessFile.fails &&= random.chance(0.5);
+        return this.repair(random.shuffled([...disks, ...otherDisks]).find(isBroken));
+      case 'replace': {
+        const old = legs.find(({ worksForAll }) => !worksForAll) ?? random.pick(legs);
+        if (old === undefined || !this.#isDispensable(old)) return;
+        this.#count(null);
+        return operator.replace(host, old);
+      }
+      case 'powerCut':
+      case 'move':
+        return this.powerCut(name === 'move', true);
+      case 'crash':
+        this.#count(`node ${host.nodeId} crashes`);
+        host.crash();
+        return this.#site.boot(host);
+      case 'killDaemon':
+        if (host.daemon === null || host.kernel.wide.reconnecting > 0) return;
+        this.#count(`node ${host.nodeId}: the daemon dies`);
+        coverage.saw('daemon death');
+        host.killDaemon(false);
+        return host.startDaemon();
+      case 'killCommand':
+        if (host.command === null) return;
+        this.#count(`node ${host.nodeId}: dmlogctl is killed`);
+        coverage.saw('command killed');
+        return host.killCommand(false);
+      case 'handOver':
+        this.#site.harm.serial++;
+        story?.(`*** node ${host.nodeId}: the daemon is to hand over its place`);
+        return host.handOver();
+      case 'reload':
+        if (host.mapper.table?.paths.some(({ works }) => works) !== true) return;
+        this.#count(null);
+        return operator.refresh(host);
+      case 'down':
+        return operator.down(host);
+    }
+  }
+
+  /** The disk works again with what it had, unless it is dead. */
+  repair(disk: LabelledDisk | undefined): void {
+    if (disk === undefined || !isBroken(disk)) return;
+    const { story, coverage, ledger, hosts, harm, disks } = this.#site;
+    story?.(`*** ${disk.name} works again`);
+    harm.serial++;
+    if (disks.includes(disk)) harm.noteRebuild();
+    if (disks.includes(disk) && !ledger.hasAllData(disk)) coverage.saw('leg came back stale');
+    disk.state = 'plugged';
+    disk.cutFor.clear();
+    for (const { mapper } of hosts) mapper.plug(disk);
+  }
+
+  /** `losesDisks`: the next boot may not find them all. */
+  powerCut(isMoved: boolean, losesDisks: boolean): void {
+    const site = this.#site;
+    const { hosts, disks, otherDisks, random, ledger, coverage, harm, parameters } = site;
+    this.#count(isMoved ? 'the power is cut, and the disks move to the other machine' : 'the power is cut');
+    coverage.saw(isMoved ? 'disks moved to another machine' : 'power cut of all machines');
+    for (const host of hosts) host.crash();
+    for (const disk of disks) disk.losePower(random);
+    ledger.powerCut();
+    harm.forgetful.clear();
+    harm.isWitnessHarmed ||= isMoved && parameters.witness === 'file';
+    for (const disk of losesDisks ? [...disks, ...otherDisks] : []) {
+      if (random.chance(0.5)) this.repair(disk);
+      else if (disk.state === 'plugged' && random.chance(disks.includes(disk) ? 0.4 : 0.2)) {
+        this.#hit(disk, 'is missing at the boot');
+        disk.state = 'unplugged';
+      }
+    }
+    for (const host of hosts) site.boot(host, isMoved);
+  }
+
+  /** `hosts`: whose paths fail. Null: the disk is unplugged, and loses its cache if a sound leg is left. */
+  #fail(disk: LabelledDisk, hosts: readonly LabelHost[] | null): void {
+    const { harm, random, coverage, operator } = this.#site;
+    const isLast = harm.soundWithout(disk).length === 0;
+    // A mirror without a working source does little, so that is rare.
+    if (disk.state !== 'plugged' || operator.isForcing || (isLast && !random.chance(0.4))) return;
+    if (isLast && this.#usesForgetfulDisk) return;
+    this.#hit(disk, hosts === null ? 'is unplugged' : `fails for node ${hosts.map(({ nodeId }) => nodeId)}`);
+    coverage.saw(hosts === null ? 'leg unplugged' : 'leg failed');
+    for (const { nodeId } of hosts ?? []) disk.cutFor.add(nodeId);
+    if (hosts !== null) return;
+    if (isLast) disk.durable.splice(0, disk.durable.length, ...disk.visible);
+    else harm.forgetful.add(disk);
+    disk.losePower(random);
+    this.#unplug(disk);
+  }
+
+  /** If all legs fail, what one of them had in its cache may be lost. */
+  get #usesForgetfulDisk(): boolean {
+    const { hosts, harm, parameters } = this.#site;
+    const hasPulled = hosts.some(({ mapper }) =>
+      mapper.table?.paths.some(({ disk, attributes }) => disk === null && !('dm/name' in attributes)),
+    );
+    return parameters.haveCaches && harm.forgetful.size > 0 && hasPulled;
+  }
+
+  #unplug(disk: LabelledDisk): void {
+    disk.state = 'unplugged';
+    for (const { mapper } of this.#site.hosts) mapper.unplug(disk);
+  }
+
+  #destroy(disk: LabelledDisk): void {
+    const { harm, coverage, operator } = this.#site;
+    if (disk.state !== 'plugged' || operator.isForcing || !this.#isDispensable(disk)) return;
+    if (harm.soundWithout(disk).length === 0 && this.#usesForgetfulDisk) return;
+    this.#hit(disk, 'dies');
+    coverage.saw('leg died for good');
+    harm.needsWord = true;
+    disk.state = 'dead';
+  }
+
+  /** A sound leg is left, or another leg holds all that this one holds. */
+  #isDispensable(disk: LabelledDisk): boolean {
+    const { disks, ledger, harm, hosts } = this.#site;
+    const covers = (own: readonly number[], other: readonly number[]): boolean =>
+      own.every((value, block) => value <= Math.max(0, other[block] as number));
+    return (
+      harm.soundWithout(disk).length > 0 ||
+      disks.some(
+        (other) =>
+          other !== disk &&
+          other.worksForAll &&
+          (other.label?.epoch ?? 0) > 0 &&
+          hosts.every(({ command }) => command === null) &&
+          ledger.hasAllData(other) &&
+          covers(disk.visible, other.visible) &&
+          covers(disk.durable, other.durable),
+      )
+    );
+  }
+
+  #failWitness({ machine, nodeId }: LabelHost): void {
+    const { otherDisks, harm, coverage, random, operator } = this.#site;
+    const [device] = otherDisks;
+    if (operator.isForcing) return;
+    coverage.saw('witness failed');
+    if (device !== undefined && random.chance(0.8)) {
+      this.#hit(device, 'fails');
+      if (random.chance(0.5)) this.#unplug(device);
+      else device.cutFor.add(nodeId);
+      return;
+    }
+    this.#count('the file of the witness fails');
+    harm.isWitnessHarmed = true;
+    machine.witnessFile.fails = true;
+  }
+
+  #hit(disk: LabelledDisk, what: string): void {
+    const { harm, otherDisks } = this.#site;
+    this.#count(`${disk.name} ${what}`);
+    harm.hit(disk);
+    harm.isWitnessHarmed ||= otherDisks.includes(disk);
+  }
+
+  #count(what: string | null): void {
+    const { story, ledger, harm } = this.#site;
+    if (what !== null) story?.(`*** ${what}`);
+    ledger.faultCount++;
+    harm.serial++;
+  }
+}
+
+const isBroken = ({ state, worksForAll }: LabelledDisk): boolean => state !== 'dead' && !worksForAll;

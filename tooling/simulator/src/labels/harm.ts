@@ -1,0 +1,40 @@
+import type { Disk } from '../dead-legs/disk.js';
+
+/** What has really happened to the disks since the mirror was last seen whole. */
+export class Harm {
+  /** Counts the faults of the whole run. */
+  serial = 0;
+  /** The witness has failed, or is out of reach. */
+  isWitnessHarmed = false;
+  /** A leg is dead, or a forced start was broken off. Only the operator's word may start the mirror. */
+  needsWord = false;
+  /** Disks that have lost their cache while the power was on. */
+  readonly forgetful = new Set<Disk>();
+  /** The legs that nothing has happened to. The mirror must go on with them. */
+  #sound: readonly Disk[] = [];
+  /** A leg has come back or was added. During a rebuild only the first leg counts as complete. */
+  #mayRebuild = false;
+
+  get sound(): readonly Disk[] {
+    return this.#sound;
+  }
+
+  sawWhole(legs: readonly Disk[]): void {
+    this.#sound = legs;
+    this.#mayRebuild = this.isWitnessHarmed = this.needsWord = false;
+    this.forgetful.clear();
+  }
+
+  /** The legs that stay sound if this disk fails. */
+  soundWithout(disk: Disk): readonly Disk[] {
+    return this.#mayRebuild && this.#sound.includes(disk) ? [] : this.#sound.filter((one) => one !== disk);
+  }
+
+  hit(disk: Disk): void {
+    this.#sound = this.soundWithout(disk);
+  }
+
+  noteRebuild(): void {
+    this.#mayRebuild = true;
+  }
+}

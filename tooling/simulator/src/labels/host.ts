@@ -1,0 +1,110 @@
+import type { Dmsetup } from '@dmlog/device-mapper';
+import { innerUuid } from '@dmlog/device-mapper/internal';
+import { DaemonProcess } from '../daemon-process.js';
+import { DmsetupError, LOG_UUID, MIRROR_NAME } from '../dead-legs/dmsetup.js';
+import { Host } from '../dead-legs/host.js';
+import { READS_NAME } from '../dead-legs/read-device.js';
+import { ROUTES_NAME } from '../dead-legs/routes-device.js';
+import { caller, type LabelledSystem, MIRROR_NUMBER, READS_NUMBER, ROUTES_NUMBER } from '../system/system.js';
+import { settleInNameOf } from '../virtual-time.js';
+import { DiskIo } from './disk-io.js';
+import type { LabelSite, Machine } from './site.js';
+
+/** A machine in one boot, on which dmlogctl runs as a process of its own. */
+export class LabelHost extends Host {
+  readonly machine: Machine;
+  readonly labelled: LabelledSystem;
+  readonly diskIo: DiskIo;
+  /** dmlogctl, while it runs. */
+  command: DaemonProcess | null = null;
+
+  constructor(site: LabelSite, nodeId: number, boot: number, machine: Machine) {
+    super(site, nodeId, boot, new Map());
+    const io = new DiskIo(site, nodeId);
+    const mapperUuids = (): Map<string, string> => this.#mapperUuids;
+    this.machine = machine;
+    this.diskIo = io;
+    this.labelled = {
+      dataOffsetBytes: io.dataOffsetBytes,
+      machineId: machine.id,
+      witnessFile: machine.witnessFile,
+      get mapperUuids() {
+        return mapperUuids();
+      },
+      isData: io.isData.bind(io),
+      read: io.read.bind(io),
+      write: io.write.bind(io),
+      lockTables: () => this.turns.lock(caller() as unknown as DaemonProcess),
+    };
+  }
+
+  /** Resolves when the command has begun. It goes on with the steps of the machine. Never rejects. */
+  async run(act: (process: DaemonProcess) => Promise<void>): Promise<void> {
+    const ground = this.ground();
+    const process = new DaemonProcess({ ...ground, dmsetup: this.#dmsetup });
+    const end = (): void => {
+      process.kill(false);
+      this.command = null;
+    };
+    this.command = process;
+    await settleInNameOf(process, () => void act(process).catch(ground.fail).finally(end));
+  }
+
+  killCommand(withMachine: boolean): void {
+    this.command?.kill(withMachine);
+    this.command = null;
+    this.diskIo.endOrphans(withMachine);
+  }
+
+  override killDaemon(withMachine: boolean): void {
+    super.killDaemon(withMachine);
+    this.diskIo.endOrphans(withMachine);
+  }
+
+  override crash(): void {
+    super.crash();
+    this.killCommand(true);
+    this.machine.witnessFile.losePower(this.random);
+  }
+
+  override step(): boolean {
+    const { command } = this;
+    if (command === null) return super.step();
+    const own = (): boolean => command.runJob() || command.runTimer();
+    return this.random.chance(0.4) ? own() || super.step() : super.step() || own();
+  }
+
+  override get nextMs(): number {
+    return Math.min(super.nextMs, this.command?.nextMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  get #mapperUuids(): Map<string, string> {
+    const { devices, exists, name, uuid, reads, routes, outer } = this.mapper;
+    const found = new Map<string, string>();
+    for (const { attributes, name } of devices.values())
+      if (attributes['dm/uuid'] !== undefined) found.set(name, attributes['dm/uuid']);
+    if (exists || this.kernel.live !== null) found.set(name, uuid);
+    if (reads?.live != null) found.set(READS_NAME, innerUuid(LOG_UUID, 'reads'));
+    if (routes?.live != null) found.set(ROUTES_NAME, innerUuid(LOG_UUID, 'routes'));
+    if (outer !== null) found.set(MIRROR_NAME, '');
+    return found;
+  }
+
+  /** The forms of dmsetup that only dmlogctl uses. Inner devices go when `down` removes them one by one. */
+  readonly #dmsetup: Dmsetup = async (args, input) => {
+    const { mapper } = this;
+    const [verb, name = ''] = [args[0], args.at(-1)];
+    const inner = { [mapper.name]: MIRROR_NUMBER, [READS_NAME]: READS_NUMBER, [ROUTES_NAME]: ROUTES_NUMBER };
+    const isOwn = name in inner || name === MIRROR_NAME;
+    if (isOwn && verb !== 'create' && !this.#mapperUuids.has(name))
+      throw new DmsetupError('Device does not exist');
+    if (isOwn && args.includes('major,minor')) return inner[name] as string;
+    if (verb === 'remove' && args[1] === '--deferred' && args.length > 3) return '';
+    if (verb === 'table' && name === MIRROR_NAME && mapper.outer !== null)
+      return args.includes('--inactive') ? '' : mapper.outer;
+    if (verb === 'table' && name === READS_NAME) return mapper.reads?.live?.line ?? '';
+    if (verb === 'table' && name === ROUTES_NAME) return mapper.routes?.live?.line ?? '';
+    if (verb === 'create' && this.#mapperUuids.has(args[1] ?? '')) throw new DmsetupError('it exists');
+    return mapper.dmsetup(args, args.at(-2) === '--table' ? name : input);
+  };
+}

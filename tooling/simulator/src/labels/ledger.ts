@@ -1,0 +1,143 @@
+import { type Label, planLabelledStart } from '@dmlog/legs/internal';
+import type { Disk } from '../dead-legs/disk.js';
+import { Ledger } from '../dead-legs/ledger.js';
+import { LARGE_HOT_BYTES } from '../dead-legs/parameters.js';
+import { SimulationFailure } from '../failure.js';
+import { type Bio, FLUSH } from '../kernel/bio.js';
+import { BLOCKS, EMPTY } from '../legs.js';
+import type { Random } from '../random.js';
+import type { Pages } from '../system/pages.js';
+import { type LabelledDisk, labelIn } from './disk.js';
+import type { LabelParameters } from './parameters.js';
+
+interface Subject {
+  readonly parameters: LabelParameters;
+  readonly random: Random;
+  readonly disks: readonly LabelledDisk[];
+  /** The slots of all witnesses, as a power cut would leave them. */
+  readonly witnesses: () => readonly Pages[];
+}
+
+/** The promises of a labelled mirror. The checks read the disks, and ask no daemon. */
+export class LabelLedger extends Ledger {
+  /** There was a reason to take every region for written. */
+  isAllWritten = false;
+  readonly #subject: Subject;
+  /** Regions in which a write has begun. */
+  readonly #touched = new Set<number>();
+  /** What {@link #members} and {@link #loneStarters} were found for. */
+  #version = -1;
+  #members: readonly LabelledDisk[] = [];
+  #loneStarters: readonly LabelledDisk[] = [];
+
+  constructor(subject: Subject) {
+    super(subject.parameters, EMPTY);
+    this.#subject = subject;
+  }
+
+  /** Half of the writes fill only one block of their region. */
+  override begin(region: number, isWrite: boolean): Bio {
+    const bio = super.begin(region, isWrite);
+    if (!isWrite || region === FLUSH) return bio;
+    const { random } = this.#subject;
+    this.#touched.add(region);
+    const from = bio.from + random.below(BLOCKS);
+    return random.chance(0.5) ? bio : { ...bio, from, to: from + 1 };
+  }
+
+  /** The members of the last settled epoch that are not dead. */
+  get members(): readonly LabelledDisk[] {
+    this.#look();
+    return this.#members.filter(({ state }) => state !== 'dead');
+  }
+
+  #look(): void {
+    const { disks } = this.#subject;
+    const witnesses = this.#subject.witnesses();
+    const version = [...disks, ...witnesses].reduce((sum, one) => sum + one.version, 0);
+    if (version === this.#version) return;
+    this.#version = version;
+    const [newest] = disks
+      .flatMap(({ label, state }) => (state === 'dead' ? [] : (label ?? [])))
+      .sort((a, b) => b.settled - a.settled || b.epoch - a.epoch);
+    this.#members = disks.filter(({ label }) =>
+      newest?.legs.some(({ id, state, epoch }) => id === label?.leg && state === 'member' && epoch > 0),
+    );
+    const said = [null, ...witnesses.map(labelIn)];
+    this.#loneStarters = disks.filter((disk) => said.some((witness) => startsAlone(disk, witness)));
+  }
+
+  /** I6 and I1, for every disk that a start could rely on. */
+  override checkRecord(): void {
+    const { members, acknowledged } = this;
+    for (const { name, durable, state } of this.#loneStarters)
+      if (state !== 'dead' && !this.hasAllData({ visible: acknowledged, durable }))
+        throw new SimulationFailure('I6', `${name} lacks a write, and would start the mirror alone`);
+    for (const disk of members) {
+      const complete = members.filter(({ label }) =>
+        disk.record?.devices.some(
+          ({ identity, staleSince }) => identity === label?.leg && staleSince === null,
+        ),
+      );
+      for (const region of this.#touched) {
+        if (!disk.isWritten(region) && hasData(acknowledged, region))
+          throw new SimulationFailure('I1', `${disk.name} does not know a region as written`, { region });
+        if (disk.isClean(region) && differ(complete, region, true))
+          throw new SimulationFailure('I1', `complete legs differ, and ${disk.name} says clean`, { region });
+      }
+    }
+  }
+
+  override checkHotWrites(node: number, regions: readonly number[]): void {
+    for (const disk of regions.length === 0 ? [] : this.members) {
+      const region = regions.find((one) => disk.isClean(one));
+      if (region === undefined) continue;
+      throw new SimulationFailure('I1', `a write may bypass the log, and ${disk.name} says clean`, {
+        node,
+        region,
+      });
+    }
+  }
+
+  /** I7. All regions of a hot extent count as written. A disk that held other data gets all regions. */
+  override checkCopy(node: number, region: number, to: Disk): void {
+    const shift = this.#subject.parameters.hotBytesMax === LARGE_HOT_BYTES ? 2 : 0;
+    if (this.isAllWritten || [...this.#touched].some((one) => one >> shift === region >> shift)) return;
+    throw new SimulationFailure('I7', `a region that was never written is copied to ${to.name}`, {
+      node,
+      region,
+    });
+  }
+
+  /** I1, for the legs of a mirror that is in sync. */
+  checkEqual(legs: readonly Disk[]): void {
+    const short = legs.find((leg) => !this.hasAllData(leg));
+    if (short !== undefined)
+      throw new SimulationFailure('I1', `the mirror is in sync, and ${short.name} lacks data`);
+    const region = [...this.#touched].find((one) => !this.busy.has(one) && differ(legs, one, false));
+    if (region !== undefined)
+      throw new SimulationFailure('I1', 'the mirror is in sync, and its legs differ', { region });
+  }
+}
+
+/** Whether `up` would start with this disk and no other, if it found that label on a witness. */
+function startsAlone({ label, record }: LabelledDisk, witness: Label | null): boolean {
+  if (label === null || label.epoch === 0 || record === null) return false;
+  if (witness !== null && witness.leg !== label.witness) return false;
+  const facts = { label, record, present: [label.leg], witness, isServed: false };
+  return planLabelledStart(facts, { isForced: false, machine: null }).kind === 'start';
+}
+
+const blocksOf = (region: number): number[] => Array.from({ length: BLOCKS }, (_, i) => region * BLOCKS + i);
+
+const hasData = (blocks: readonly number[], region: number): boolean =>
+  blocksOf(region).some((block) => (blocks[block] as number) > 0);
+
+/** A region that no write has reached may differ. `orCould`: also if they could after a power cut. */
+function differ(legs: readonly Disk[], region: number, orCould: boolean): boolean {
+  const all = legs.flatMap(({ visible, durable }) => (orCould ? [visible, durable] : [visible]));
+  return (
+    blocksOf(region).some((block) => all.some((blocks) => blocks[block] !== all[0]?.[block])) &&
+    all.some((blocks) => hasData(blocks, region))
+  );
+}

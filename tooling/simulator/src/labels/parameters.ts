@@ -1,0 +1,96 @@
+import type { Layout } from '@dmlog/legs/internal';
+import { LARGE_HOT_BYTES, type LegParameters } from '../dead-legs/parameters.js';
+import { familyOf } from '../families.js';
+import { REGION_SECTORS } from '../parameters.js';
+import { Random } from '../random.js';
+
+const FAULTS = [
+  'cutPath',
+  'unplug',
+  'destroy',
+  'repair',
+  'replace',
+  'failWitness',
+  'powerCut',
+  'killDaemon',
+  'killCommand',
+  'handOver',
+  'reload',
+  'down',
+] as const;
+export type LabelFault = (typeof FAULTS)[number] | 'move' | 'crash';
+
+/** What a seed decides once of a world with a labelled mirror. */
+export interface LabelParameters extends LegParameters {
+  readonly layout: Layout;
+  /** `none`: there is no device, and the root file system cannot be written. */
+  readonly witness: 'device' | 'file' | 'none';
+  /** Chance that a disk held other data. */
+  readonly oldDataChance: number;
+  /** Each fault as often as its weight. */
+  readonly labelFaults: readonly LabelFault[];
+  /** Chance per step of a fault while a label or a copy of the log is being written. */
+  readonly aimedFaultRate: number;
+}
+
+const STREAM = -1;
+const REGION_BYTES = REGION_SECTORS * 512;
+/** 2 MiB, the least that the format allows. */
+const DATA_OFFSET_SECTORS = 4096;
+
+export function labelParametersOf(seed: number, steps: number | null): LabelParameters {
+  const random = new Random(seed, STREAM);
+  const clustered = familyOf(seed) !== 'labels';
+  const nodeIds = clustered ? [1, 2, 3].slice(0, random.pick([2, 2, 3])) : [1];
+  const regionCount = random.pick([3, 6, 12]);
+  // `create` makes both. A declaration can switch them off.
+  const directNodeIds = random.chance(0.85) ? nodeIds : [];
+  const weighted = (name: LabelFault): LabelFault[] => Array(random.pick([0, 0, 1, 2])).fill(name);
+  return {
+    ...{ kind: 'disk', clustered, unmended: false, nodeIds, regionCount, handlesErrors: true },
+    ...{ haveIdentities: false, startsByHand: false, hasStackedLegs: false, meetsResyncs: false },
+    ...{ logFaultRate: 0, badSectorRate: 0, readErrorChance: 0, faults: [] },
+    layout: {
+      dataOffsetSectors: DATA_OFFSET_SECTORS,
+      lengthSectors: regionCount * REGION_SECTORS,
+      regionSectors: REGION_SECTORS,
+    },
+    legCount: random.pick([2, 2, 3]),
+    hotRegions: [...new Set(Array.from({ length: regionCount }, () => random.below(regionCount)))],
+    witness: random.pick(clustered ? ['device', 'none'] : ['device', 'device', 'file', 'file', 'none']),
+    oldDataChance: random.pick([0, 0, 0.5, 1]),
+    haveCaches: random.chance(0.5),
+    integratedFlush: random.chance(0.5),
+    lazyClear: { milliseconds: random.pick([0, 10, 100, 3000]), regionsMax: random.pick([2, 1000]) },
+    logWriteMsMax: random.pick([1, 10, 60]),
+    legWriteMsMax: clustered ? 0 : random.pick([0, 30, 300]),
+    resyncRateMax: random.pick([0, 0, REGION_BYTES]),
+    steps: steps ?? (clustered ? 9000 : 5000),
+    load: random.pick([0.02, 0.05, 0.15]),
+    shares: random.pick([
+      { reads: 0.4, fsyncs: 0.3 },
+      { reads: 0.1, fsyncs: 0.1 },
+    ]),
+    faultRate: random.pick([0.001, 0.002, 0.005]) / (clustered ? 3 : 1),
+    aimedFaultRate: random.pick([0, 0.005, 0.02]),
+    labelFaults: [
+      ...(['cutPath', 'repair', 'powerCut'] as const),
+      ...[...FAULTS, clustered ? ('crash' as const) : ('move' as const)].flatMap(weighted),
+    ],
+    directNodeIds,
+    hotNodeIds: directNodeIds,
+    hotBytesMax: random.pick([REGION_BYTES, regionCount * REGION_BYTES, LARGE_HOT_BYTES]),
+    commandMsMax: random.pick([20, 200, 600]),
+  };
+}
+
+export function describeLabelWorld(one: LabelParameters): string {
+  return [
+    one.clustered ? `${one.nodeIds.length} nodes` : 'one machine',
+    `${one.legCount} labelled legs of ${one.regionCount} regions`,
+    one.witness === 'none' ? 'no witness' : `a ${one.witness} as witness`,
+    ...(one.oldDataChance > 0 ? ['old data'] : []),
+    ...(one.haveCaches ? ['volatile caches'] : []),
+    ...(one.directNodeIds.length > 0 ? ['direct reads and writes'] : []),
+  ].join(', ');
+}

@@ -1,0 +1,331 @@
+import { SimulatedNetwork, TAME_NETWORK } from '@dmlog/cluster';
+import { Coverage } from '../coverage.js';
+import { drawFrom } from '../drawn-crypto.js';
+import { asFailure, SimulationFailure } from '../failure.js';
+import { FLUSH } from '../kernel/bio.js';
+import { EMPTY } from '../legs.js';
+import { LogDisk } from '../log-disk.js';
+import { memoryFiles } from '../memory-fs.js';
+import { Random } from '../random.js';
+import { WitnessFile } from '../system/witness-file.js';
+import { lastActor, settleInNameOf, setWorldClock } from '../virtual-time.js';
+import type { RunOptions, RunResult } from '../world.js';
+import { LabelledDisk } from './disk.js';
+import { type FaultSite, LabelFaults } from './faults.js';
+import { Harm } from './harm.js';
+import { LabelHost } from './host.js';
+import { LabelLedger } from './ledger.js';
+import { LabelOperator } from './operator.js';
+import { describeLabelWorld, type LabelParameters, labelParametersOf } from './parameters.js';
+import type { Machine } from './site.js';
+
+/** Steps for each node within which a goal must be reached after the faults (I3). */
+const GOAL_STEPS_MAX = 12_000;
+/** So often, in steps, the operator looks at a mirror that is not whole after the faults. */
+const OPERATOR_STEPS = 200;
+/** After a day a daemon takes back a leg that failed too often. */
+const DAY_MS = 86_400_000;
+const SLEEP_MS_MAX = 1000;
+/** Programs leave little time between two steps, so extents become hot. Now and then they rest. */
+const BUSY_SLEEP_MS_MAX = 8;
+const REST_MS = 4000;
+const REST_CHANCE = 0.0005;
+/** Reads and writes that a machine has under way. */
+const BIOS_MAX = 8;
+/** Chance per step that a mirror which is not there is started, and that a node which is off boots. */
+const START_CHANCE = 0.05;
+const BOOT_CHANCE = 0.005;
+
+/** One run of a labelled mirror, from `create` on. */
+export class LabelWorld implements FaultSite {
+  readonly parameters: LabelParameters;
+  readonly random: Random;
+  readonly coverage = new Coverage();
+  readonly network: SimulatedNetwork | null;
+  /** The anchor, which fails all I/O. */
+  readonly logDisk = new LogDisk(0);
+  readonly ledger: LabelLedger;
+  readonly harm = new Harm();
+  readonly disks: LabelledDisk[] = [];
+  readonly otherDisks: readonly LabelledDisk[];
+  readonly hosts: LabelHost[] = [];
+  readonly operator: LabelOperator = new LabelOperator(this);
+  readonly story: RunOptions['story'];
+  readonly #faults = new LabelFaults(this);
+  /** One for each node, and one to which the disks can move. */
+  readonly #machines: Machine[];
+  readonly #options: RunOptions;
+  nowMs = 1000;
+  stepNumber = 0;
+  #boots = 0;
+  #restUntilMs = 0;
+  /** `wait_for_all`: no mirror is started while a node that has booted may be in a ring of its own. */
+  #isRingForming: boolean;
+  /** Of earlier boots. */
+  #requests = 0;
+  #failure: SimulationFailure | null = null;
+
+  constructor(options: RunOptions) {
+    const parameters = labelParametersOf(options.seed, options.steps);
+    const { clustered, nodeIds, legCount, witness } = parameters;
+    const random = new Random(options.seed, 0);
+    this.#options = options;
+    this.story = options.story;
+    this.parameters = parameters;
+    this.random = random;
+    drawFrom(random.next);
+    setWorldClock(() => this.nowMs);
+    memoryFiles.reset();
+    // `two_node`: each half keeps its quorum.
+    const expectedVotes = nodeIds.length === 2 ? 1 : nodeIds.length;
+    this.network = clustered
+      ? new SimulatedNetwork({ nodes: nodeIds, random: random.next, chances: TAME_NETWORK, expectedVotes })
+      : null;
+    this.#isRingForming = clustered;
+    for (const nodeId of nodeIds) this.logDisk.cutFor.add(nodeId);
+    this.#machines = [...nodeIds, 0].map((id) => ({
+      id: `machine${id}`,
+      witnessFile: new WitnessFile(witness === 'none'),
+    }));
+    this.otherDisks = witness === 'device' ? [new LabelledDisk('witness', parameters, EMPTY)] : [];
+    const witnesses = () => [
+      ...this.otherDisks.map(({ slots }) => slots),
+      ...this.#machines.map(({ witnessFile }) => witnessFile.durable),
+    ];
+    this.ledger = new LabelLedger({ parameters, random, disks: this.disks, witnesses });
+    for (let leg = 0; leg < legCount; leg++) this.disks.push(this.operator.newDisk());
+  }
+
+  get description(): string {
+    return describeLabelWorld(this.parameters);
+  }
+
+  /** Equal for equal runs. */
+  get digest(): string {
+    return `${this.ledger.acknowledged.reduce((sum, value) => (sum * 31 + value) % 1e9)}-${this.nowMs.toFixed(3)}`;
+  }
+
+  get legs(): LabelledDisk[] {
+    const ids = this.ledger.members[0]?.record?.legs ?? [];
+    return this.disks.filter(({ label }) => label !== null && ids.includes(label.leg));
+  }
+
+  /** The first failure counts. */
+  readonly fail = (error: unknown): void => {
+    this.#failure ??= asFailure(error);
+  };
+
+  /** A node is lost only by its crash. */
+  readonly askFence: FaultSite['askFence'] = (_, answer) => answer(null);
+
+  boot(before: LabelHost, isMoved = false): void {
+    const { nodeId, machine, kernel } = before;
+    const next = isMoved ? (this.#machines.find((one) => one !== machine) as Machine) : machine;
+    this.#requests += kernel.proxy.seq;
+    this.network?.crashNode(nodeId);
+    this.hosts[this.hosts.indexOf(before)] = new LabelHost(this, nodeId, ++this.#boots, next);
+  }
+
+  async run(): Promise<RunResult> {
+    const { parameters, hosts, coverage, random } = this;
+    const { seed, only } = this.#options;
+    try {
+      await this.#create();
+      while (this.stepNumber < parameters.steps) {
+        random.begin(++this.stepNumber);
+        if (only?.has(this.stepNumber) === false) continue;
+        const fault = this.#faults.draw();
+        if (fault !== null) await this.#faults.happen(fault);
+        if (random.chance(REST_CHANCE)) this.#restUntilMs = this.nowMs + REST_MS;
+        const isResting = this.nowMs < this.#restUntilMs;
+        if (random.chance(parameters.load) && !isResting) this.#use(random.pick(hosts));
+        const isBusy = !isResting && hosts.every(({ mapper, bios }) => mapper.isOpen && bios.size < BIOS_MAX);
+        await this.#step(isBusy && this.harm.sound.length > 1 ? BUSY_SLEEP_MS_MAX : SLEEP_MS_MAX);
+      }
+      await this.#heal();
+    } catch (error) {
+      this.fail(error);
+    }
+    const requests = hosts.reduce((sum, { kernel }) => sum + kernel.proxy.seq, this.#requests);
+    const failure = this.#failure && { step: this.stepNumber, error: this.#failure };
+    return { seed, steps: this.stepNumber, requests, coverage, failure };
+  }
+
+  /** Before the first step, and without faults. */
+  async #create(): Promise<void> {
+    for (const [i, nodeId] of this.parameters.nodeIds.entries())
+      this.hosts.push(new LabelHost(this, nodeId, ++this.#boots, this.#machines[i] as Machine));
+    const host = this.hosts[0] as LabelHost;
+    await this.operator.create(host);
+    for (let step = 0; host.command !== null && step < GOAL_STEPS_MAX; step++) await this.#move(SLEEP_MS_MAX);
+    if (!this.ledger.isAllWritten) this.harm.sawWhole([...this.disks]);
+    // A file hears of the mirror at its first start.
+    this.harm.isWitnessHarmed = this.parameters.witness === 'file';
+  }
+
+  #use(host: LabelHost): void {
+    const { random, parameters, ledger } = this;
+    if (!host.mapper.isOpen || host.bios.size >= BIOS_MAX) return;
+    // Regions come into use one by one, so first writes meet faults, too.
+    const used = Math.ceil((parameters.hotRegions.length * (this.stepNumber + 1)) / parameters.steps);
+    const region = random.pick(parameters.hotRegions.slice(0, used));
+    if (random.chance(parameters.shares.reads)) host.submit(random.below(parameters.regionCount), false);
+    else if (parameters.haveCaches && random.chance(parameters.shares.fsyncs)) host.submit(FLUSH, true);
+    else if (!ledger.busy.has(region)) host.submit(region, true);
+  }
+
+  /** One thing happens, or time passes. */
+  async #move(sleepMsMax: number): Promise<void> {
+    const { random, hosts } = this;
+    this.nowMs += random.next() * 2;
+    lastActor.owner = null;
+    const stepNetwork = (): boolean => {
+      const hasMoved = this.network?.step() === true;
+      this.#isRingForming &&= hasMoved;
+      return hasMoved;
+    };
+    if (
+      (random.chance(0.5) && stepNetwork()) ||
+      random.shuffled(hosts).some((host) => host.step()) ||
+      stepNetwork()
+    )
+      await settleInNameOf(lastActor.owner, () => {});
+    else
+      this.nowMs = Math.max(
+        this.nowMs,
+        Math.min(this.nowMs + sleepMsMax, ...hosts.map(({ nextMs }) => nextMs)),
+      );
+    if (this.#failure !== null) throw this.#failure;
+  }
+
+  async #step(sleepMsMax = SLEEP_MS_MAX): Promise<void> {
+    const { hosts, ledger } = this;
+    for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
+    await this.#move(sleepMsMax);
+    ledger.checkRecord();
+    for (const { mapper, nodeId, unloggedRegions, machine } of hosts) {
+      if (mapper.outer !== null) ledger.checkReadPath(nodeId, mapper.reads?.readable ?? []);
+      ledger.checkHotWrites(nodeId, unloggedRegions);
+      if (mapper.table === null) continue;
+      mapper.table.hasSeenFault ||=
+        machine.witnessFile.fails ||
+        this.otherDisks.some(({ worksForAll }) => !worksForAll) ||
+        mapper.table.paths.some(({ disk }) => disk?.worksForAll !== true);
+    }
+    if (this.stepNumber % 16 === 0 && this.#unfinished() === null) this.#sawWhole();
+  }
+
+  #sawWhole(): void {
+    const { legs, ledger, hosts } = this;
+    ledger.checkEqual(legs);
+    // The daemon may drop a leg that has failed under this table, even after its repair.
+    if (ledger.faultCount === 0 || hosts.some(({ mapper }) => mapper.table?.hasSeenFault)) return;
+    this.story?.('the mirror is whole');
+    this.coverage.saw('labelled mirror seen whole');
+    ledger.faultCount = 0;
+    this.harm.sawWhole(legs);
+  }
+
+  /** A machine starts its daemon and its mirror. Then it opens the mirror, and reads all of it. */
+  async #bringUp(host: LabelHost): Promise<void> {
+    const { mapper, kernel } = host;
+    if (this.network?.nodeState(host.nodeId) === 'down') {
+      if (!this.random.chance(BOOT_CHANCE)) return;
+      this.network.restartNode(host.nodeId);
+      this.#isRingForming = true;
+    }
+    if (host.daemon === null) return host.startDaemon();
+    if (host.daemon.running === null || host.command !== null || mapper.isBusy) return;
+    if (!mapper.exists && this.#isRingForming) return;
+    if (kernel.live === null || mapper.lacksOuter) {
+      if (this.random.chance(START_CHANCE)) await this.operator.up(host);
+    } else if (!kernel.suspended) {
+      mapper.isOpen = true;
+      for (let region = 0; region < this.parameters.regionCount; region++) host.submit(region, false);
+    }
+  }
+
+  /** I3: with a sound leg the mirror goes on by itself. After the repairs it becomes whole. */
+  async #heal(): Promise<void> {
+    const { hosts, harm } = this;
+    const waiting = (): string | null => {
+      const host = hosts.find(({ bios }) => bios.size > 0);
+      return host === undefined ? null : `reads or writes of node ${host.nodeId} wait`;
+    };
+    this.story?.('no more faults');
+    if (harm.sound.length > 0 && !harm.isWitnessHarmed) await this.#reach(waiting, false);
+    this.story?.('the operator repairs');
+    for (const disk of [...this.disks, ...this.otherDisks]) this.#faults.repair(disk);
+    for (const { witnessFile } of this.#machines) witnessFile.fails = false;
+    await this.#reach(() => this.#unfinished() ?? waiting(), true);
+    this.ledger.checkEqual(this.legs);
+    await this.#reach(() => this.#stillDirty(), false);
+  }
+
+  /** Steps until `left` has nothing to say. */
+  async #reach(left: () => string | null, withOperator: boolean): Promise<void> {
+    const { length } = this.hosts;
+    for (let round = 1; left() !== null; round++) {
+      if (round > GOAL_STEPS_MAX * length) throw new SimulationFailure('I3', left() as string);
+      this.random.begin(++this.stepNumber);
+      if (withOperator && round % (OPERATOR_STEPS * length) === 0)
+        await this.#help(this.random.pick(this.hosts));
+      await this.#step();
+    }
+  }
+
+  /** The operator does what no daemon can. */
+  async #help(host: LabelHost): Promise<void> {
+    const { random, operator, legs, ledger, parameters, harm } = this;
+    const { mapper } = host;
+    if (!mapper.isOpen || mapper.isBusy || this.hosts.some(({ command }) => command !== null)) return;
+    const [region = 0] = parameters.hotRegions;
+    const dead = legs.find(({ state }) => state === 'dead');
+    const hasSource = mapper.table?.paths[0]?.works === true;
+    // Only I/O shows that a device of the table is gone.
+    if (random.chance(0.2) && !ledger.busy.has(region)) host.submit(region, true);
+    else if (random.chance(0.2)) this.nowMs += DAY_MS;
+    else if (!hasSource && harm.sound.length === 0 && random.chance(0.5)) this.#faults.powerCut(false, false);
+    else if ((dead !== undefined || legs.length < parameters.legCount) && random.chance(0.7))
+      await operator.replace(host, dead ?? null);
+    else await operator.refresh(host);
+  }
+
+  /** Says what an idle mirror has not given back, or is null. */
+  #stillDirty(): string | null {
+    const { hosts, legs, parameters } = this;
+    const hot = hosts.find(({ mapper }) => mapper.routes?.isHot);
+    if (hot !== undefined) return `an extent of node ${hot.nodeId} stays hot`;
+    const dirty = parameters.hotRegions.find((region) => legs.some((leg) => !leg.isClean(region)));
+    const isSound = (): boolean =>
+      hosts.every(({ daemon }) =>
+        daemon?.running?.status().logs.every(({ needsTable }) => needsTable == null),
+      );
+    return dirty !== undefined && isSound() ? `region ${dirty} stays dirty` : null;
+  }
+
+  /** Why the mirror is not whole, or null. */
+  #unfinished(): string | null {
+    const { legs, ledger, parameters } = this;
+    const { members } = ledger;
+    if (legs.length < parameters.legCount) return `the mirror has ${legs.length} legs`;
+    for (const { mapper, kernel, nodeId, command } of this.hosts) {
+      const { reads, table } = mapper;
+      if (!mapper.isOpen) return `node ${nodeId} has no mirror`;
+      if (mapper.isBusy || kernel.suspended || kernel.hasInactive || command !== null)
+        return `node ${nodeId} exchanges its table`;
+      if (kernel.live?.inSync !== true || kernel.live.legFailure) return `node ${nodeId} is not in sync`;
+      for (const paths of [table?.paths ?? [], ...(reads === null ? [] : [reads.readable])]) {
+        const out = legs.find((leg) => !leg.worksForAll || !paths.some(({ disk }) => disk === leg));
+        if (out !== undefined) return `a table of node ${nodeId} lacks ${out.name}`;
+      }
+    }
+    for (const leg of legs) {
+      if (!members.includes(leg) || leg.label?.settled !== leg.label?.epoch)
+        return `${leg.name} is no member`;
+      if (leg.record?.devices.some(({ staleSince }) => staleSince !== null) !== false)
+        return `${leg.name} records a stale leg`;
+    }
+    return null;
+  }
+}

@@ -1,0 +1,41 @@
+import type { Random } from '../random.js';
+import { Pages } from './pages.js';
+
+/** The file of a witness on one machine's root file system, with its page cache. */
+export class WitnessFile {
+  /** Null: there is no such file. */
+  size: number | null = null;
+  cached = new Pages();
+  durable = new Pages();
+  /** It cannot be read or written for now. */
+  fails = false;
+  /** It is not there, and cannot be made. */
+  readonly isReadOnly: boolean;
+  #durableSize = 0;
+  #isLinked = false;
+
+  constructor(isReadOnly: boolean) {
+    this.isReadOnly = isReadOnly;
+  }
+
+  sync(): void {
+    this.durable.copyFrom(this.cached);
+    this.#durableSize = this.size ?? 0;
+  }
+
+  syncDirectory(): void {
+    this.#isLinked = this.size !== null;
+  }
+
+  /** Each sector in the cache is lost, or gets to the medium. */
+  losePower(random: Random): void {
+    if (this.size === null) return;
+    this.#isLinked ||= random.chance(0.5);
+    if (!this.#isLinked) [this.size, this.durable] = [null, new Pages()];
+    else if (this.size > this.#durableSize && random.chance(0.5)) this.size = this.#durableSize;
+    else this.durable.copyFrom(this.cached, () => random.chance(0.5));
+    this.#durableSize = this.size ?? 0;
+    this.cached = new Pages();
+    this.cached.copyFrom(this.durable);
+  }
+}
