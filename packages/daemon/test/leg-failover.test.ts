@@ -1,5 +1,5 @@
 import { LOOK_MS } from '@dmlog/legs/internal';
-import { type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log';
+import { Effects, type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
@@ -194,6 +194,30 @@ describe('a mirror that is resumed with a stale leg first', () => {
     expect(machine.did[1]).toBe(`create m ${mirror('2 4008:16 64 4008:0 0')}`);
     expect(lines).toEqual([
       expect.stringMatching(/^MIRROR m IS NOT STARTED AS ITS TABLE SAYS: sda lacks writes/),
+    ]);
+  });
+
+  const withoutSource = () => ({ ...staleFirst(null), absent: { devices: [leg(2)], boot: null } });
+
+  it('waits for a complete leg that its table lacks, and puts it first', async () => {
+    let there: string | null = null;
+    const { machine, failover } = setUp(() => there);
+    machine.isOpen = true;
+    const open = Object.assign(new FakeMirror([leg(0), leg(1)]), { hasDirectReads: true });
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+    const refused = failover.refuse(open, withoutSource());
+    await vi.advanceTimersByTimeAsync(10_000);
+    await refused;
+    const answer = new Effects();
+    answer.value(0);
+    open.facts.guard(R.IN_SYNC, answer);
+    expect([machine.did, answer.first]).toEqual([['remove m'], 1]);
+    there = '4008:48';
+    machine.onResume = () => Object.assign(open, { isLive: false });
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect(machine.did.slice(1)).toEqual([
+      `load m ${mirror('3 4008:48 128 4008:0 0 4008:16 64')}`,
+      'resume --noflush m',
     ]);
   });
 

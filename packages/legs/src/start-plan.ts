@@ -27,7 +27,7 @@ export function planStart(before: RecordedLegs | null, subject: ImageSubject, is
   if (subject.recordsResync === false && before?.boot === boot && describes(before, devices))
     return { kind: 'begin', legs: before };
   const order = orderLegs(before && notedLegs(before, devices), devices, boot);
-  if (order.order?.[0] !== 0) return { kind: 'refuse', doubt: doubtStaleFirst(devices, order) };
+  if (order.order?.[0] !== 0) return { kind: 'refuse', doubt: doubtStaleFirst(devices, order, before) };
   // A leg that is absent at a boot is missing. Nobody has removed it.
   const hasStandIn = subject.hasStandIn === true || before?.boot !== boot;
   const belief = { isOld: false, isBelieved: true, isWhole };
@@ -38,11 +38,13 @@ export function planStart(before: RecordedLegs | null, subject: ImageSubject, is
 export function doubtStaleFirst(
   devices: Required<ImageSubject>['devices'],
   order: LegOrder,
+  record: RecordedLegs | null,
 ): Required<ImageDoubt> {
   return {
     reason: staleReason(devices, order),
     copies: false,
     rightFirst: order.order?.[0] ?? null,
     areOthersComplete: order.standings.slice(1).every((standing) => standing === 'complete'),
+    absent: { devices: order.missing, boot: record?.boot ?? null },
   };
 }

@@ -25,6 +25,8 @@ export interface ImageDoubt {
   readonly rightFirst?: number | null;
   /** With `rightFirst`: all legs of the table but the first have all data. */
   readonly areOthersComplete?: boolean;
+  /** Present if the record calls the first leg stale: its complete legs that the table lacks. */
+  readonly absent?: Pick<RecordedLegs, 'devices' | 'boot'>;
 }
 
 /** What a new log says from its start. */
@@ -200,7 +202,10 @@ export function legsOfTable(
   // Without a stand-in, an operator has removed the leg. A leg that was new is copied whole if it comes back.
   const isMissed = (leg: RecordedLeg): boolean =>
     !entries.includes(leg) && (hasStandIn || (leg.staleSince !== null && !leg.isNew));
-  const missing = (isBelieved ? (before?.devices ?? []) : [])
+  // Bits that are not believed say nothing against the record of the very same legs.
+  const isSameMirror =
+    isBelieved || (syncMode === 'default' && found.every((_, i) => entries[i]?.identity != null));
+  const missing = (isSameMirror ? (before?.devices ?? []) : [])
     .filter(isMissed)
     .map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
   const all = { devices: [...inTable, ...missing], inTable: inTable.length, boot };

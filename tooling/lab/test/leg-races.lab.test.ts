@@ -57,6 +57,32 @@ it('the daemon and dmlogctl wait for the lock, and a table with a failed leg fir
   expect(legsEqual(disks.a, disks.b)).toBe(true);
 });
 
+it('a table without a complete leg holds the writes, and gets that leg back', async () => {
+  const { machine } = rig;
+  const table = await begin('lacking');
+  await rig.plug('c');
+  const writers: Writer[] = [];
+  const writer = await rig.write(writers);
+  const lock = await machine.start(LOCK);
+  await lock.waitFor('locked');
+  await rig.kill('a');
+  await expect.poll(firstLegState, SLOW).toBe('copying');
+  await rig.heal('a');
+  await machine.run(
+    `dmsetup load m --table "${table.replace('mapper/b', 'mapper/c')}" && dmsetup resume --noflush m`,
+  );
+  expect(rig.errors().at(-1)).toMatch(/^MIRROR m HAS A TABLE THAT LOSES DATA.*writes wait/);
+  const held = writer.count;
+  expect(await rig.look()).toBe('a c');
+  expect(writer.count).toBe(held);
+  lock.kill();
+  await writer.more(1);
+  await writer.end();
+  await rig.becomes('b a c in sync');
+  expect(lostWrites(disks.b, writers)).toEqual([]);
+  expect([legsEqual(disks.a, disks.b), legsEqual(disks.c, disks.b)]).toEqual([true, true]);
+});
+
 it('a leg that fails one fsync and works again at once is the one that is copied to', async () => {
   const { machine, singled } = rig;
   await begin('fsync');

@@ -34,12 +34,13 @@ export interface DmsetupPair {
  * Stops a mirror that must not begin, tells the operator, and puts it right if it can. False: the mirror was
  * not removed, as it is in use. Never rejects.
  *
+ * @param waits the caller looks for a complete leg that the table lacks.
  * @param leavesOpen the caller puts a mirror right that is in use.
  */
 export async function stopStart(
   beside: DmsetupPair,
   logger: Logger,
-  { uuid, why, rightFirst }: { uuid: string; why: string; rightFirst: number | null },
+  { uuid, why, rightFirst, waits }: { uuid: string; why: string; rightFirst: number | null; waits?: boolean },
   leavesOpen = false,
 ): Promise<boolean> {
   try {
@@ -51,10 +52,14 @@ export async function stopStart(
       kind === 'removed'
         ? `MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS`
         : `MIRROR ${name} HAS A TABLE THAT LOSES DATA`;
+    const meanwhile =
+      waits === true && kind === 'in-use'
+        ? 'writes wait until a leg with all data is found and put first; '
+        : '';
     const next =
       rightFirst !== null
         ? 'it gets the same table with the right leg first'
-        : `to begin with what the first leg of a table has all the same, and lose the rest: dmlogctl mirror create ${name} --sync sync, that leg first`;
+        : `${meanwhile}to begin with what the first leg of a table has all the same, and lose the rest: dmlogctl mirror create ${name} --sync sync, that leg first`;
     logger.error({ uuid, mirror: name }, `${what}: ${why}; ${next}`);
     // Not before RESUME was answered, which both wait for.
     if (rightFirst !== null && (kind === 'removed' || !leavesOpen))

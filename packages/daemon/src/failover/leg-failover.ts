@@ -28,11 +28,11 @@ import {
   exchangeLegs,
   leaveLogDevice,
   lookAtLegs,
-  putFirst,
   surveyTable,
   withLogInMemory,
 } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
+import { mayHoldWrites, planRightFirst } from './wrong-first.js';
 
 /** After an exchange that failed, the next attempt comes this much later. */
 export const RETRY_MS = 2000;
@@ -110,7 +110,7 @@ export class LegFailover {
   /** The mirror has another table, or this process has found it again. */
   resumed(mirror: WatchedMirror): void {
     if (this.#isClosed) return;
-    if (mirror.facts.rightFirst !== null) return this.#later(this.#watchOf(mirror), BUSY_MS);
+    if (mirror.facts.hasWrongFirst) return this.#later(this.#watchOf(mirror), BUSY_MS);
     if (mirror.recorded === null) return;
     for (const shell of this.#shells) shell.prepare();
     const known = this.#watches.get(mirror.uuid);
@@ -134,10 +134,11 @@ export class LegFailover {
   async learn(mirror: WatchedMirror, start: SyncMode | null = null): Promise<void> {
     const { memory, uuid } = mirror;
     const isWhole = mirror.isInSync || mirror.facts.wasWhole;
-    if (memory == null || memory.legs !== null || mirror.facts.rightFirst !== null || this.#isClosed) return;
+    if (memory == null || memory.legs !== null || mirror.facts.hasWrongFirst || this.#isClosed) return;
     try {
       const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
       if (found === null || isLvmUuid(await mapperUuidOf(this.#beside.ask, found.name))) return;
+      mirror.facts.inherited = mirror.previousLegs ?? null;
       const before = memory.note ?? mirror.previousLegs ?? null;
       const subject = { ...subjectOf(found.legs, before), recordsResync: start !== null };
       memory.identify(mirrorNameOf(found.name), subject.devices);
@@ -203,14 +204,14 @@ export class LegFailover {
    */
   async refuse(mirror: WatchedMirror, doubt: ImageDoubt): Promise<void> {
     const { reason: why, rightFirst = null } = doubt;
-    mirror.facts.noteWrongFirst(doubt);
+    mirror.facts.noteWrongFirst(doubt, await mayHoldWrites(this.#beside.ask, this.#search, mirror, doubt));
     const isRemoved = await stopStart(
       this.#beside,
       this.#logger,
-      { uuid: mirror.uuid, why, rightFirst },
+      { uuid: mirror.uuid, why, rightFirst, waits: mirror.facts.isFirstStale },
       true,
     );
-    if (!isRemoved && rightFirst !== null) this.resumed(mirror);
+    if (!isRemoved && mirror.facts.hasWrongFirst) this.resumed(mirror);
   }
 
   /** The mirror is being resumed, and its first leg is dead. */
@@ -274,12 +275,11 @@ export class LegFailover {
     watch.isBusy = true;
     const isSuspect = watch.isSuspect;
     watch.isSuspect = false;
-    const work =
-      watch.mirror.facts.rightFirst !== null
-        ? this.#reorder(watch)
-        : isSuspect
-          ? this.#leaveDead(watch)
-          : this.#takeBack(watch);
+    const work = watch.mirror.facts.hasWrongFirst
+      ? this.#reorder(watch)
+      : isSuspect
+        ? this.#leaveDead(watch)
+        : this.#takeBack(watch);
     work
       .catch((error: unknown) => {
         this.#logger.error(
@@ -296,7 +296,7 @@ export class LegFailover {
         const { recorded: legs } = watch.mirror;
         if (nextMs !== null) this.#later(watch, nextMs);
         else if (watch.isSuspect) this.#work(watch);
-        else if (watch.mirror.facts.rightFirst !== null && watch.mirror.isLive) this.#later(watch, RETRY_MS);
+        else if (watch.mirror.facts.hasWrongFirst && watch.mirror.isLive) this.#later(watch, RETRY_MS);
         else if (legs !== null && missingLegs(legs).length > 0) this.#later(watch, LOOK_MS);
       });
   }
@@ -308,11 +308,10 @@ export class LegFailover {
 
   /** Replaces a table that has the wrong leg first. */
   async #reorder({ mirror, left }: Watch): Promise<number | null> {
-    const { uuid, facts } = mirror;
-    const found = mirror.isLive ? await left.deviceOf(this.#run, uuid, true) : null;
-    if (found === null) return null;
-    const exchange = () => putFirst(this.#run, found, uuid, facts.rightFirst as number, this.#search.look);
-    return (await this.#inTurn(mirror, exchange)) ? null : BUSY_MS;
+    const exchange = mirror.isLive ? await planRightFirst(this.#run, this.#search, mirror) : null;
+    const found = exchange && (await left.deviceOf(this.#run, mirror.uuid, true));
+    if (exchange === null || found === null) return null;
+    return (await this.#inTurn(mirror, () => exchange(found))) ? null : BUSY_MS;
   }
 
   /** Goes on without legs that have failed. Returns when to look again; null: when something happens. */

@@ -22,6 +22,8 @@ export interface LegSearch {
     boot: string | null,
     isLeg?: (deviceNumber: string) => Promise<boolean>,
   ) => Promise<string | null>;
+  /** The same for a leg that has to read only, and that direct reads may hold open. Absent: {@link find}. */
+  readonly locate?: (leg: RecordedLeg, boot: string | null) => Promise<string | null>;
   /** Why a disk does not hold the mirror's data, or null. Absent: its identity is believed. */
   readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
   /** What there is to know of a device. */
@@ -37,6 +39,7 @@ export const SEARCH: LegSearch = {
   flush: flushDevices,
   fails: isFailing,
   whyNotLeg,
+  locate: findReadable,
   find: usable(findReadable),
 };
 
@@ -55,4 +58,10 @@ function usable(
 export const byLabels = (search: LegSearch, labelled: LabelledLegs | undefined): LegSearch =>
   labelled === undefined
     ? search
-    : { ...search, look: labelled.look, whyNotLeg: labelled.whyNotLeg, find: usable(labelled.find) };
+    : {
+        ...search,
+        look: labelled.look,
+        whyNotLeg: labelled.whyNotLeg,
+        locate: labelled.find,
+        find: usable(labelled.find),
+      };

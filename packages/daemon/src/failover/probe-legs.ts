@@ -44,6 +44,16 @@ export async function withProvenSurvivor(
 /** RESUME waits for the probe. A leg that takes longer counts as neither dead nor working. */
 const PROBE_MS_MAX = 1000;
 
+/** Undefined: the leg is slow. Never rejects. */
+export const isReadable = ({
+  deviceNumber,
+  offsetSectors,
+}: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>): Promise<boolean | undefined> =>
+  withTimeout(
+    canRead(deviceNumber ?? '', offsetSectors).catch(() => false),
+    PROBE_MS_MAX,
+  );
+
 /**
  * Finds a first leg that has died unnoticed. Once the table has begun, the other legs count as being copied
  * from it, and the mirror cannot go on with them. Null: the table may begin. Never rejects.
@@ -51,18 +61,13 @@ const PROBE_MS_MAX = 1000;
 export async function doubtDeadFirst(
   record: RecordedLegs | null,
   { devices = [], boot = null }: ImageSubject,
-): Promise<Required<ImageDoubt> | null> {
+): Promise<ImageDoubt | null> {
   const [first, ...others] = devices;
   if (record === null || first === undefined || others.length === 0) return null;
   // Until the next table, the kernel reads from any of the others.
   if (matchLegs(record, devices, boot).some((leg) => leg?.staleSince !== null)) return null;
-  const works = ({ deviceNumber, offsetSectors }: typeof first): Promise<boolean | undefined> =>
-    withTimeout(
-      canRead(deviceNumber ?? '', offsetSectors).catch(() => false),
-      PROBE_MS_MAX,
-    );
-  if ((await works(first)) !== false) return null;
-  const rightFirst = (await Promise.all(others.map(works))).indexOf(true) + 1;
+  if ((await isReadable(first)) !== false) return null;
+  const rightFirst = (await Promise.all(others.map(isReadable))).indexOf(true) + 1;
   const reason = `the first leg, ${first.name || first.deviceNumber}, cannot be read`;
   return rightFirst === 0 ? null : { reason, copies: false, rightFirst, areOthersComplete: true };
 }

@@ -93,10 +93,10 @@ export class ServedLegs implements WatchedMirror {
     this.#held = new HeldFailures(init.reply);
     // A core log has to ask for its letters after each restart, and its status would be one short meanwhile.
     const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
-    this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.#hasDirectReads);
+    this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.hasDirectReads);
   }
 
-  get #hasDirectReads(): boolean {
+  get hasDirectReads(): boolean {
     return this.#init.log.parameters.directReads === true;
   }
 
@@ -128,7 +128,8 @@ export class ServedLegs implements WatchedMirror {
   }
 
   get previousLegs(): RecordedLegs | null {
-    return this.#init.previous()?.recordedLegs ?? null;
+    const previous = this.#init.previous();
+    return previous?.recordedLegs ?? previous?.inheritedLegs ?? null;
   }
 
   get failedLegs(): string[] {
@@ -215,7 +216,7 @@ export class ServedLegs implements WatchedMirror {
 
   lettersRead(hasDead = false): void {
     this.#areLettersDue = false;
-    this.#hasDeadLetter ||= hasDead && this.#hasDirectReads;
+    this.#hasDeadLetter ||= hasDead && this.hasDirectReads;
     // After a failed fsync the kernel writes on, to the first leg alone. A disk log finds that out by itself.
     if (this.#events.hasFailed && this.acknowledgesFailed && this.#disk === null) this.facts.noteLostWrites();
     this.#events.hasFailed = false;
@@ -228,7 +229,7 @@ export class ServedLegs implements WatchedMirror {
       if (this.#disk === null) this.lettersRead();
       return false;
     }
-    this.#areLettersDue ||= this.#hasDirectReads && this.recorded.inTable > 1;
+    this.#areLettersDue ||= this.hasDirectReads && this.recorded.inTable > 1;
     failover.suspect(this);
     return true;
   }
@@ -275,11 +276,15 @@ export class ServedLegs implements WatchedMirror {
    * After a failed fsync the kernel asks whether all is in sync. If so, it forgets which leg failed
    * (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the failover knows the leg.
    * The kernel would also go on to write one leg alone, which direct reads cannot allow under this table.
+   *
+   * Beside a stand-in the count is always short. Such a table lacks `handle_errors`, so after that reset the
+   * kernel would acknowledge a write or fsync that its only leg has just failed.
    */
   #counts(seq: number, port: number, effects: Effects): void {
     const { log, reply, replyCount, isServed, whenServed } = this.#init;
     const { regionCount } = log.parameters;
     if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount) return;
+    if (this.recorded?.inTable === 1) return effects.value(regionCount - 1);
     const watching = this.#areLettersDue ? this.#watching : null;
     if (watching === null && !this.#events.isPolling) return;
     effects.later();

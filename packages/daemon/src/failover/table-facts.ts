@@ -2,16 +2,21 @@
  * What the daemon knows of a table's legs and no record says. The log's notes keep it for the next daemon.
  * Their first word is free while the second is 0 (`EventWords`): in a core log, and in a refused disk log.
  */
-import { type CoreLog, type Effects, ReplyKind } from '@dmlog/log';
+import { type CoreLog, type Effects, type RecordedLegs, ReplyKind } from '@dmlog/log';
 import type { ImageDoubt } from '@dmlog/log/internal';
 import { Errno, RequestType } from '@dmlog/protocol';
 
 const RIGHT_FIRST = 0xff;
-const OTHERS_COMPLETE = 0x100;
+const HOLDS_WRITES = 0x100;
 const WAS_WHOLE = 0x200;
 const LOST_WRITES = 0x400;
+const STALE_FIRST = 0x800;
 
 export class TableFacts {
+  /** The complete legs that a table with a stale first leg lacks. Not kept for the next daemon. */
+  absent: ImageDoubt['absent'];
+  /** The legs of the table before one that must be replaced. They hold for the next. Not kept either. */
+  inherited: RecordedLegs | null = null;
   readonly #log: CoreLog | null;
   /** A copy: {@link guard} reads it for every request. */
   #word: number;
@@ -32,6 +37,16 @@ export class TableFacts {
     return this.#word & RIGHT_FIRST || null;
   }
 
+  /** The first leg may lack acknowledged data. Without {@link rightFirst}, so may all legs of the table. */
+  get isFirstStale(): boolean {
+    return (this.#word & STALE_FIRST) !== 0;
+  }
+
+  /** The table has to be replaced by one with another first leg. */
+  get hasWrongFirst(): boolean {
+    return (this.#word & (RIGHT_FIRST | STALE_FIRST)) !== 0;
+  }
+
   /** All legs of this core log's table have had all data. What is out of sync since is due to a failure. */
   get wasWhole(): boolean {
     return (this.#word & WAS_WHOLE) !== 0;
@@ -46,8 +61,16 @@ export class TableFacts {
     this.#note(this.#word | LOST_WRITES);
   }
 
-  noteWrongFirst({ rightFirst, areOthersComplete }: ImageDoubt): void {
-    if (rightFirst != null) this.#note(rightFirst | (areOthersComplete ? OTHERS_COMPLETE : 0));
+  /** `holdsWrites`: see {@link guard}. */
+  noteWrongFirst(
+    { rightFirst, areOthersComplete, absent }: ImageDoubt,
+    holdsWrites = areOthersComplete,
+  ): void {
+    if (rightFirst == null && absent === undefined) return;
+    this.absent = absent;
+    this.#note(
+      (rightFirst ?? 0) | (absent === undefined ? 0 : STALE_FIRST) | (holdsWrites ? HOLDS_WRITES : 0),
+    );
   }
 
   noteWhole(): void {
@@ -57,13 +80,14 @@ export class TableFacts {
   /**
    * Changes the log's answer while the wrong leg is first. The kernel writes a region that is out of sync to
    * that leg alone, so every region is called in sync. Every FLUSH fails: under `handle_errors` the kernel
-   * then holds the writes, and otherwise gives them to all legs. The kernel reads a region that is in sync
-   * from any leg, so this needs the others to be complete.
+   * then holds the writes, and otherwise gives them to all legs. But once the first leg has failed a read,
+   * the kernel reads such a region from any leg. So a first leg that is dead is left to fail all I/O if
+   * reads could reach another stale leg.
    */
   guard(type: number, effects: Effects): void {
-    if (this.rightFirst === null) return;
+    if (!this.hasWrongFirst) return;
     if (effects.reply === ReplyKind.SILENT || effects.reply === ReplyKind.UNKNOWN) return;
-    if (type === RequestType.IN_SYNC) effects.value((this.#word & OTHERS_COMPLETE) === 0 ? 0 : 1);
+    if (type === RequestType.IN_SYNC) effects.value((this.#word & HOLDS_WRITES) === 0 ? 0 : 1);
     else if (type === RequestType.GET_RESYNC_WORK) effects.pair(0, 0);
     else if (type === RequestType.FLUSH) effects.fail(Errno.EIO);
   }

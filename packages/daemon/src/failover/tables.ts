@@ -17,6 +17,7 @@ import {
 import { devicesOf, dropStandIn, makeStandIn, mirrorNameOf, withLogOn } from '@dmlog/device-mapper/internal';
 import type { SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
+import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 
 /** The device whose table has the log of this uuid. */
 export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice | null> {
@@ -83,10 +84,30 @@ export async function putFirst(
   first: number,
   look: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<boolean> {
-  const found = await surveyLine(device.lines[lineOf(device.lines, uuid)] ?? '', look);
-  const legs = found.filter(({ isStandIn }) => isStandIn !== true);
+  const legs = await realLegs(device, uuid, look);
   const others = legs.filter((_, i) => i !== first);
   return exchangeLegs(run, device, uuid, [legs[first] as SurveyedLeg, ...others]);
+}
+
+/** Gives the mirror its table with one more leg, in front. False as of {@link exchangeLegs}. */
+export async function putBack(
+  run: Dmsetup,
+  device: LiveDevice,
+  uuid: string,
+  first: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>,
+  look: (deviceNumber: string) => Promise<NamedLeg>,
+): Promise<boolean> {
+  const legs = await realLegs(device, uuid, look);
+  return exchangeLegs(run, device, uuid, [first, ...legs].slice(0, RECORD_LEGS_MAX));
+}
+
+async function realLegs(
+  { lines }: LiveDevice,
+  uuid: string,
+  look: (deviceNumber: string) => Promise<NamedLeg>,
+): Promise<SurveyedLeg[]> {
+  const found = await surveyLine(lines[lineOf(lines, uuid)] ?? '', look);
+  return found.filter(({ isStandIn }) => isStandIn !== true);
 }
 
 /** Which of a device's lines is the mirror with the log of this uuid; −1: none. */

@@ -11,6 +11,7 @@ export interface WatchedMirror {
   readonly logDevice: string | null;
   /** Absent: the legs have no labels. */
   readonly labelled?: LabelledLegs | undefined;
+  readonly hasDirectReads?: boolean;
   readonly isLive: boolean;
   readonly isInSync: boolean;
   /** What the log says of the legs; null: nothing. */

@@ -49,7 +49,8 @@ export async function checkImage(
       : { kind: 'same' as const };
   const order =
     parameters.syncMode === 'default' ? orderLegs(readImageRecord(image), devices, subject.boot) : null;
-  if (order !== null && order.order?.[0] !== 0) return { ...subject, doubt: doubtStaleFirst(devices, order) };
+  if (order !== null && order.order?.[0] !== 0)
+    return { ...subject, doubt: doubtStaleFirst(devices, order, readImageRecord(image)) };
   // Nothing is there to be compared with.
   if (devices.length === 1 && verdict.kind === 'unsure') return subject;
   if (verdict.kind === 'same')

@@ -225,6 +225,11 @@ export class ServedLog implements Served, IoTable {
     return this.#mirrorLegs.recorded;
   }
 
+  get inheritedLegs(): RecordedLegs | null {
+    const { facts } = this.#mirrorLegs;
+    return facts.hasWrongFirst ? facts.inherited : null;
+  }
+
   get hasLostWrites(): boolean {
     return this.#mirrorLegs.facts.hasLostWrites;
   }

@@ -22,12 +22,14 @@ export class LocalReads implements DirectReads {
   verdict(): ReadVerdict {
     const { failover, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync } = this.#mirror;
     const { needsTable } = this.#log.summary();
+    // A read through the mirror would reach that leg.
+    if (facts.isFirstStale) return { kind: 'halted' };
     // Without failover the record does not say which legs a copy has still to reach.
     if (failover === null && !(this.#log instanceof DiskLog && isInSync))
       return unsure(
         'it is not in sync on a log device, and deadLegs or cluster.reload leave its legs to you',
       );
-    if (recorded === null || facts.rightFirst !== null || needsTable === 'reconnected')
+    if (recorded === null || facts.hasWrongFirst || needsTable === 'reconnected')
       return unsure('its legs are not known yet');
     // After an early answer the mirror could read a stale leg. A table that the daemon copies has handle_errors.
     if (acknowledgesFailed && recorded.inTable > 1 && this.#copier?.hasAnsweredEarly !== true)

@@ -168,6 +168,8 @@ export interface Served {
   reconnects?(): void;
   /** What its log device says of the legs. Absent or null: nothing. */
   readonly recordedLegs?: RecordedLegs | null;
+  /** Of a table that was not let begin: the legs of the table before it. */
+  readonly inheritedLegs?: RecordedLegs | null;
   /** The legs may differ until the next table, and the log does not know it. */
   readonly hasLostWrites?: boolean;
   /** Its table lacks `handle_errors`, so only events of the device `mirror` (`major:minor`) tell of lost writes. */

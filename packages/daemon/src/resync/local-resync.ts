@@ -134,7 +134,7 @@ export class LocalResync {
     if (legs === null) await withTimeout(mirror.learn(), LEARN_MS_MAX);
     const found = legs === null ? null : ((await legs.survey?.(uuid)) ?? []);
     const { recorded, failover, facts } = mirror;
-    if (recorded === null || failover === null || facts.rightFirst !== null) return null;
+    if (recorded === null || failover === null || facts.hasWrongFirst) return null;
     const places = placesOf(recorded);
     if (found !== null) return describes(recorded, found) ? places : null;
     return places !== null && !mirror.acknowledgesFailed && (await mayWriteLegs(places)) ? places : null;

@@ -1,0 +1,41 @@
+/** What is done for an open mirror whose table has a stale or dead leg first. */
+
+import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
+import type { ImageDoubt } from '@dmlog/log/internal';
+import { byLabels, type LegSearch } from './leg-search.js';
+import { isReadable } from './probe-legs.js';
+import { putBack, putFirst, surveyTable } from './tables.js';
+import type { WatchedMirror } from './watched-mirror.js';
+
+/** Whether writes can be held without sending reads to a second stale leg (`TableFacts.guard`). Never rejects. */
+export async function mayHoldWrites(
+  ask: Dmsetup,
+  { look }: LegSearch,
+  { uuid, hasDirectReads }: WatchedMirror,
+  { areOthersComplete, absent }: ImageDoubt,
+): Promise<boolean> {
+  if (absent === undefined) return false;
+  // Direct reads wait for the next table.
+  if (areOthersComplete === true || hasDirectReads === true) return true;
+  const first = (await surveyTable(ask, uuid, look).catch(() => null))?.legs[0];
+  return first === undefined || (await isReadable(first)) !== false;
+}
+
+/** What gives the mirror a table with a complete leg first. Null: no such leg is there. */
+export async function planRightFirst(
+  run: Dmsetup,
+  search: LegSearch,
+  { uuid, facts, labelled }: WatchedMirror,
+): Promise<((device: LiveDevice) => Promise<boolean>) | null> {
+  const { rightFirst, absent } = facts;
+  // A restart has lost the absent legs. The RESUME of the same table names them again.
+  if (rightFirst !== null || absent === undefined)
+    return (device) => putFirst(run, device, uuid, rightFirst ?? 0, search.look);
+  const { find, locate = find } = byLabels(search, labelled);
+  for (const leg of absent.devices) {
+    const deviceNumber = await locate(leg, absent.boot);
+    if (deviceNumber !== null)
+      return (device) => putBack(run, device, uuid, { ...leg, deviceNumber }, search.look);
+  }
+  return null;
+}

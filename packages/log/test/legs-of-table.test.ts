@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest';
+import type { RecordedLeg } from '../src/image-record.js';
+import { legsOfTable } from '../src/image-subject.js';
+
+const leg = (name: string, staleSince: number | null = null): RecordedLeg => ({
+  identity: name.repeat(32),
+  deviceNumber: null,
+  sequence: null,
+  offsetSectors: 0,
+  name,
+  staleSince,
+  isNew: false,
+});
+
+it.each([
+  ['ab', 'default', 'abc'],
+  ['ad', 'default', 'ad'],
+  ['ab', 'sync', 'ab'],
+] as const)('an image of a, b and missing c is not believed: %s (%s) records %s', (table, mode, recorded) => {
+  const before = { devices: [leg('a'), leg('b'), leg('c', 1)], inTable: 2, boot: null };
+  const devices = [...table].map((name) => leg(name));
+  const subject = { legs: devices.map(({ identity }) => identity), devices, doubt: null };
+  const after = legsOfTable(before, subject, mode, { isOld: false, isBelieved: false, isWhole: false });
+  expect(after.devices.map(({ name }) => name).join('')).toBe(recorded);
+});
