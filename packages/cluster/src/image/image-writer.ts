@@ -220,7 +220,7 @@ export class ImageWriter {
    * The image was read, or could not be (`errno` > 0). Returns for a founder `found`, the regions to begin
    * with (null: none), or `refusal`, why it must not found the log. For a new writer it returns `entries` to
    * submit.
-   * @param subject the mirror for which the log is founded. Null: unknown.
+   * @param subject the mirror for which the log is founded, or taken over. Null: unknown.
    */
   imageRead(
     image: Uint8Array,
@@ -248,6 +248,7 @@ export class ImageWriter {
       return { ...news, problem: 'the log device cannot be read' };
     }
     this.#image = image;
+    this.record.takesOver(subject);
     this.#deviceWorks();
     this.#knowsAll = false;
     if (!knowsAll || (isOutdated && this.#lookAfterMs === 0)) this.#lookAfter(LATE_WRITE_MS);

@@ -15,6 +15,10 @@ import type { ImageOutage } from './outage.js';
 
 const lacksLeg = (legs: RecordedLegs | null): boolean => legs !== null && legs.inTable < legs.devices.length;
 
+/** Nothing is known of the legs but that the first is the source. */
+const unjudged = (of: ImageSubject | null, { count, regionCount }: RegionBitmap) =>
+  of && { of, belief: { isOld: count > 0, isBelieved: false, isWhole: count === regionCount } };
+
 /**
  * What the image says of the mirror that it belongs to. The member that founds the log judges and writes the
  * record. Later writers keep it, and change its legs.
@@ -31,6 +35,8 @@ export class MirrorRecord {
    * is.
    */
   #subject: { readonly of: ImageSubject | null; readonly belief: Belief } | null = null;
+  /** The mirror that the next {@link adopt} names in an image without a record. */
+  #own: ImageSubject | null = null;
   #legs: RecordedLegs | null = null;
   #wanted: RecordedLegs | null = null;
   /** Some leg of the table lacks data, and none is missing. */
@@ -61,6 +67,14 @@ export class MirrorRecord {
     return reason;
   }
 
+  /**
+   * This member has read the image to take it over. A founder may have died before it named the legs. Then
+   * this member names those of its own table, unless that lacks one.
+   */
+  takesOver(subject: ImageSubject | null): void {
+    this.#own = subject?.doubt === null && subject.hasStandIn !== true ? subject : null;
+  }
+
   /** This member does not found the log any more. */
   forget(): void {
     this.#subject = null;
@@ -88,7 +102,9 @@ export class MirrorRecord {
 
   /** This member is the writer from now on. Names the mirror in the image, if it founded the log. */
   adopt(image: Uint8Array, blockBytes: number, clean: RegionBitmap): ImageKeeper {
-    const isNew = this.#subject !== null && this.#describe(image, this.#subject);
+    const subject = this.#subject ?? (readImageRecord(image) === null ? unjudged(this.#own, clean) : null);
+    const isNew = subject !== null && this.#describe(image, subject);
+    this.#own = null;
     this.#wanted = null;
     this.#read(image);
     this.#untouched = lacksLeg(this.#legs) ? this.#cleanInAll(image, clean) : null;

@@ -30,10 +30,12 @@ export function judgeFounder(
 ): NonNullable<ImageRead['judge']> | null {
   const { uuid, replica, coordinator, standby } = founder;
   if (coordinator === null && standby === null) return null;
+  const isFounding = replica.image?.isFounding === true;
   return async (isRead, check) => {
     // A halted table may be older than the record, and is never resumed.
     if (coordinator !== null && replica.mirror === 'suspended') return null;
     const found = isRead ? await refusePulled(await check(), coordinator) : null;
+    if (!isFounding) return found;
     const subject = standby === null ? found : await standby.judge(isRead ? image : null, found);
     const doubt = subject?.doubt;
     if (

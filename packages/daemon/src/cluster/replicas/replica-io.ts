@@ -1,4 +1,5 @@
 import type { ClusterEffects, Replica } from '@dmlog/cluster';
+import { readImageRecord } from '@dmlog/log';
 import type { DeviceIo, ImageRead } from '../../logs/device-io.js';
 import type { HostedLog } from './parts.js';
 
@@ -39,10 +40,13 @@ export class ReplicaIo {
   readImage(): void {
     const { replica, io, step, table, cannotRead } = this.#init;
     const image = this.#image as Uint8Array;
+    // The founder has died before it recorded the legs, and this node has not begun.
+    const isUnnamed = (): boolean =>
+      replica.image?.isFounding === false && replica.mirror === 'resuming' && readImageRecord(image) === null;
     const read: ImageRead = {
       cannotRead,
       judge: this.#init.judge(image),
-      subjectOf: () => (replica.wantsSubject ? (table()?.log.parameters ?? null) : null),
+      subjectOf: () => (replica.wantsSubject || isUnnamed() ? (table()?.log.parameters ?? null) : null),
     };
     io.read(image, read, (errno, subject) =>
       step((effects) => replica.imageRead(image, errno, effects, subject)),
