@@ -2,6 +2,7 @@
 
 export {
   type AheadFacts,
+  blamed,
   canSpare,
   copyOf,
   dueToDrop,

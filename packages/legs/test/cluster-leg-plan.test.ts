@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import {
   type AheadFacts,
+  blamed,
   copyOf,
   isFirstAhead,
   losesFirst,
@@ -70,6 +71,27 @@ describe('failed legs', () => {
         ),
       ),
     ).toBe(next);
+  });
+
+  it.each([
+    ['AB', [{ b: false }, { b: false }], 'leg a has failed, and no node reaches b'],
+    ['AB', [{ b: false }, {}], 'leg a has failed, and no node reaches b'],
+    ['AB', [{ b: false }, { b: true }], 'B|a'],
+    ['ABC', [{ b: false, c: true }], 'C|ab'],
+  ])('%s, where a has failed and the nodes reach %j: %s', (text, reaches, next) => {
+    const legs = legsOf(text);
+    const reports = reaches.map((some, i) => reportOf(legs, i === 0 ? 'a' : '', some as Report['reaches']));
+    expect(textOf(planDrop(legs, reports, 7))).toBe(next);
+  });
+
+  it.each([
+    ['AB', 'ab', 'a', 'a'],
+    ['AB', 'ab', '', 'ab'],
+    ['AB', 'ab', 'ab', 'ab'],
+    ['Ab', 'ab', 'a', 'ab'],
+    ['ABC', 'ab', 'a', 'ab'],
+  ])('%s, of which %s failed and "%s" were pulled: %s are reported', (text, failed, pulled, reported) => {
+    expect(blamed(legsOf(text), [...failed], [...pulled]).join('')).toBe(reported);
   });
 
   it('keep a first leg that may be ahead of the others', () => {

@@ -19,6 +19,18 @@ const READ_SEEDS = [1_000_017, 1_000_068, 1_000_100, 1_001_297, 1_002_373, 1_002
 const HOT_SEEDS = [5_000_001, 5_000_002, 5_000_006, 5_000_011, 5_000_031, 5_000_037, 6_000_001];
 /** Worlds with a labelled mirror. */
 const LABEL_SEEDS = Array.from({ length: 8 }, (_, i) => 7_000_001 + i);
+const STORY_SEEDS = [
+  // An open mirror gets a table without a complete leg.
+  1_901_124, 1_902_850,
+  // A reload overtakes the table that puts a dead first leg last.
+  1_700_934,
+  // The founder of a cluster dies before it has recorded the legs.
+  3_900_402,
+  // All legs of a cluster fail, one after the other.
+  3_012_385, 4_010_673,
+  // A disk is pulled and plugged again while a halt is cancelled.
+  3_600_050,
+];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
 let path: string;
@@ -44,6 +56,7 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, async () => {
     ...READ_SEEDS,
     ...HOT_SEEDS,
     ...LABEL_SEEDS,
+    ...STORY_SEEDS,
   ]);
   await runAll(path, [...seeds].map(orderOf).values(), {
     threads: Math.min(2, availableParallelism()),

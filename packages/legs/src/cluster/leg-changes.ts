@@ -46,7 +46,8 @@ export const withAllCopied = (legs: SharedLegs): SharedLegs => ({
 
 /**
  * Drops the legs that have failed on one node, or that most nodes cannot reach. Reports are not added up: two
- * nodes may each have lost another leg. Null: no leg has failed.
+ * nodes may each have lost another leg. A leg that no node reaches is no survivor (rule: the survivor proves
+ * that it works). Null: no leg has failed.
  */
 export function planDrop(
   legs: SharedLegs,
@@ -59,14 +60,21 @@ export function planDrop(
     ...reports.map(({ failed }) => legs.used.filter(({ identity }) => failed.includes(identity))),
     legs.used.filter(isOutOfReach),
   ].filter((dead) => dead.length > 0);
-  for (const dead of losses) {
-    const used = completeFirst(legs.used.filter((leg) => !dead.includes(leg)));
-    const gone = dead.map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
-    if (used !== null) return { used, missing: [...legs.missing, ...gone] };
-  }
-  return losses[0] === undefined
-    ? null
-    : `leg ${namesOf(losses[0])} has failed, and no other leg has all data`;
+  const lost = losses.find((dead) => completeFirst(legs.used.filter((leg) => !dead.includes(leg))) !== null);
+  if (lost === undefined)
+    return losses[0] === undefined
+      ? null
+      : `leg ${namesOf(losses[0])} has failed, and no other leg has all data`;
+  const unproved = legs.used.filter((leg) => {
+    const found = reports.map((report) => reachOf(report, legs, leg));
+    return !lost.includes(leg) && found.includes(false) && !found.includes(true);
+  });
+  const dead = [...lost, ...unproved];
+  const used = completeFirst(legs.used.filter((leg) => !dead.includes(leg)));
+  // The failed leg may have lost its cache, so it does not become the source either.
+  if (used === null) return `leg ${namesOf(lost)} has failed, and no node reaches ${namesOf(unproved)}`;
+  const gone = dead.map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
+  return { used, missing: [...legs.missing, ...gone] };
 }
 
 /** Some node has found that the disk with this leg's identity does not hold the mirror's data. */
@@ -136,6 +144,18 @@ export function copyOf(
 /** The mirror could go on without the legs of these identities. */
 export const canSpare = ({ used }: SharedLegs, failed: readonly string[]): boolean =>
   completeFirst(used.filter(({ identity }) => !failed.includes(identity))) !== null;
+
+/**
+ * Which of a node's failed legs it reports. If the mirror cannot spare them all, those that were pulled go:
+ * they have lost their cache, and the others may not have.
+ */
+export function blamed(
+  legs: SharedLegs,
+  failed: readonly string[],
+  pulled: readonly string[],
+): readonly string[] {
+  return !canSpare(legs, failed) && pulled.length > 0 && canSpare(legs, pulled) ? pulled : failed;
+}
 
 /** The legs that have failed on some node, and can be spared. */
 export function dueToDrop(legs: SharedLegs, reports: readonly Report[]): SharedLeg[] {

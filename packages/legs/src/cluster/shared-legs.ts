@@ -42,7 +42,7 @@ const Report = z.object({
   key: z.string(),
   /** Legs that have failed in this node's table. */
   failed: z.array(Identity),
-  /** Whether this node could read a leg at its last try. */
+  /** Whether this node could use a leg at its last try. Each halt tries the legs that are to stay. */
   reaches: z.record(Identity, z.boolean()),
   /**
    * Missing legs for whose identity this node reaches a disk without the mirror's data. Absent: it does not

@@ -224,9 +224,6 @@ export class LegOperator {
       const idle = hosts.find(
         (one) => one.mapper.isOpen && one.kernel.live?.inSync === false && one.bios.size === 0,
       );
-      // A founder that does not believe the log forgets the legs that are missing then.
-      const lost = disks.find(({ name }) => host.record?.devices.every((leg) => leg.name !== name));
-      if (dead.length === 0 && lost !== undefined && idle === undefined) return this.#addShared(host, lost);
       return dead[0] ? this.replaceShared(host, dead[0], hosts) : this.#useMirror(idle ?? host);
     }
     const recorded = host.record?.devices ?? [];

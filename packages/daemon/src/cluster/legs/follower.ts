@@ -2,6 +2,7 @@ import { errorText, parseJson } from '@dmlog/base';
 import { retireTable } from '@dmlog/cluster/internal';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
+  blamed,
   canSpare,
   dueToDrop,
   keyOf,
@@ -33,6 +34,8 @@ const Kept = z.object({
   isSuspending: z.boolean().default(false),
   /** As in the report. A leg tells of lost writes once. */
   failed: z.array(z.string()).default([]),
+  /** Those of them whose disks were pulled. */
+  pulled: z.array(z.string()).default([]),
 });
 
 /** A replica whose legs are cared for. */
@@ -55,6 +58,9 @@ interface FollowerInit {
 }
 
 const nameOf = ({ device }: SeenTable): string => mirrorNameOf(device.name);
+
+const pulledOf = ({ legs }: SeenTable): string[] =>
+  legs.flatMap(({ identity, isPulled }) => (isPulled === true ? (identity ?? []) : []));
 
 /** Makes this node's table what the writer orders, and reports what this node sees of the legs. */
 export class LegFollower {
@@ -79,6 +85,9 @@ export class LegFollower {
   aside: string | null = null;
   readonly #init: FollowerInit;
   #kept: z.infer<typeof Kept>;
+  /** As ordered last. */
+  #legs: SharedLegs | null = null;
+  #pulled: readonly string[];
   #isSeen = false;
   #isSuspending: boolean;
   /** The live table holds a device that is gone. */
@@ -91,6 +100,7 @@ export class LegFollower {
     this.#kept = parseJson(Kept, init.kept?.read()) ?? Kept.parse({ followed: null, isHalted: false });
     this.#isSuspending = this.#kept.isSuspending;
     this.report.failed = this.#kept.failed;
+    this.#pulled = this.#kept.pulled;
   }
 
   get followed(): string | null {
@@ -127,23 +137,30 @@ export class LegFollower {
   exchanged(isRetry: boolean): void {
     this.#isSeen = false;
     this.#hasPulled = false;
-    if (isRetry) this.#setFailed([]);
+    if (!isRetry) return;
+    // A leg that only waits for the survivor's proof gets none, nor does one that has lost its cache.
+    const due = this.isHalted ? this.report.failed : this.#pulled;
+    this.#setFailed(this.#legs !== null && canSpare(this.#legs, due) ? due : []);
   }
 
   /** Reports the legs of these identities until they are dropped. */
-  noteFailed(identities: readonly string[]): void {
+  noteFailed(identities: readonly string[], pulled: readonly string[] = []): void {
+    this.#pulled = [...new Set([...this.#pulled, ...pulled.filter((one) => identities.includes(one))])];
     if (identities.length > 0) this.#setFailed([...new Set([...this.report.failed, ...identities])]);
   }
 
   #setFailed(identities: readonly string[]): void {
     const { report } = this;
-    report.failed = identities.filter((identity) => report.key === '' || report.key.includes(identity));
+    const failed = identities.filter((identity) => report.key === '' || report.key.includes(identity));
+    this.#pulled = this.#pulled.filter((identity) => failed.includes(identity));
+    report.failed = this.#legs === null ? failed : [...blamed(this.#legs, failed, this.#pulled)];
     this.#store(this.followed, this.isHalted);
   }
 
   /** Takes note of the legs that are ordered. True if they make another table than those before. */
   hear(legs: SharedLegs): boolean {
     const { report } = this;
+    this.#legs = legs;
     if (report.key === keyOf(legs)) return false;
     report.key = keyOf(legs);
     report.reaches = {};
@@ -166,10 +183,10 @@ export class LegFollower {
     if (mirror === 'resuming') return this.#nextInResume(order, legs, dueToDrop(legs, reports));
     const key = keyOf(legs);
     const isAwaited = halt !== null && this.report.halted !== halt.id;
-    if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id) : null;
+    if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id, legs, reports) : null;
     const { followed, isHalted } = this.#kept;
     if (isHalted || (followed !== null && followed !== key))
-      return performance.now() < this.#retryAtMs ? null : (table) => this.#follow(table, legs);
+      return performance.now() < this.#retryAtMs ? null : (table) => this.#follow(table, legs, reports);
     if (mirror !== 'live') return null;
     if (!this.#isSeen) return (table) => this.#check(table, legs);
     // After a failure the halt is on its way, and looks at the legs again.
@@ -208,10 +225,14 @@ export class LegFollower {
     }
   }
 
-  /** Tries these legs, and reports the result. Returns those that are out of reach. */
-  async probe(legs: readonly SharedLeg[]): Promise<SharedLeg[]> {
+  /** Tries these legs, and reports the result. Returns those that are out of reach. `isProof`: with a flush. */
+  async probe(legs: readonly SharedLeg[], isProof = false): Promise<SharedLeg[]> {
     const { reaches } = this.report;
-    const reached = await Promise.all(legs.map((leg) => this.#init.table.reaches(leg)));
+    const { table } = this.#init;
+    // A leg that has failed a flush may still read.
+    const reached = await Promise.all(
+      legs.map((leg) => (isProof || reaches[leg.identity] === false ? table.works(leg) : table.reaches(leg))),
+    );
     for (const [i, { identity }] of legs.entries()) reaches[identity] = reached[i] === true;
     return legs.filter((_, i) => !reached[i]);
   }
@@ -262,9 +283,15 @@ export class LegFollower {
       again(legs).catch((error: unknown) => this.#say(`${name} was not made: ${errorText(error)}`));
   }
 
-  async #halt(table: SeenTable, id: string): Promise<void> {
+  async #halt(table: SeenTable, id: string, legs: SharedLegs, reports: readonly Report[]): Promise<void> {
     const admissions = this.#admissions;
     await this.#suspend(table);
+    // Rule: the survivor proves that it works.
+    const doomed = dueToDrop(legs, [...reports, this.report]);
+    await this.probe(
+      legs.used.filter((leg) => !doomed.includes(leg)),
+      true,
+    );
     this.#retryAtMs = 0;
     // A table that was admitted meanwhile may be live. The next turn suspends it.
     if (admissions === this.#admissions) this.report.halted = id;
@@ -287,17 +314,25 @@ export class LegFollower {
     // The next table will not show this. The letters of a table that stood still are old news.
     const failed = wasLive ? await own.failed(table) : [];
     onChange();
-    this.noteFailed(failed);
+    this.noteFailed(failed, pulledOf(table));
   }
 
-  async #follow(table: SeenTable, legs: SharedLegs): Promise<void> {
+  async #follow(table: SeenTable, legs: SharedLegs, reports: readonly Report[]): Promise<void> {
     const { host, table: own } = this.#init;
     if (table.device.state !== 'busy' || host.replica.mirror !== 'suspended') {
       // This node has missed the halt, so its last writes may have missed a leg.
       if (fitOf(table, legs) === 'other') host.losesWrites();
       await this.#suspend(table);
     }
-    const away = [...new Set([...(await this.probe(legs.used)), ...this.#awaitDrop(table, legs)])];
+    // The suspend may have been another daemon's. Once: a table that stays outlives the leg's return.
+    const pulled = pulledOf(table);
+    if (!this.#hasPulled) this.noteFailed(pulled, pulled);
+    this.#hasPulled ||= pulled.length > 0;
+    // Such disks have lost their cache, so no table may name them before their drop.
+    const doomed = dueToDrop(legs, [...reports, this.report]).filter(({ identity }) =>
+      pulled.includes(identity),
+    );
+    const away = [...new Set([...(await this.probe(legs.used)), ...doomed])];
     if (away.length > 0) return this.#stepAside(table, away);
     this.#init.onChange();
     await own.load(table, legs);
@@ -310,12 +345,6 @@ export class LegFollower {
     this.#init.onChange();
     await own.resume(table);
     this.#keep(keyOf(legs), false);
-  }
-
-  /** Failed disks that were pulled, and can be spared. They have lost their cache, and no table may name them. */
-  #awaitDrop(table: SeenTable, legs: SharedLegs): SharedLeg[] {
-    const pulled = table.legs.flatMap(({ identity, isPulled }) => (isPulled === true ? identity : []));
-    return dueToDrop(legs, [this.report]).filter(({ identity }) => pulled.includes(identity));
   }
 
   /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */
@@ -358,7 +387,7 @@ export class LegFollower {
     const failed = named.length > 0 ? named : await own.broken(legs.used);
     onChange();
     this.#hasPulled = table.legs.some(({ isPulled }) => isPulled);
-    this.noteFailed(failed);
+    this.noteFailed(failed, pulledOf(table));
     // A leg that dies takes its cache along.
     if (failed.length > 0) this.#init.host.losesWrites();
   }
@@ -369,7 +398,13 @@ export class LegFollower {
   }
 
   #store(followed: string | null, isHalted: boolean): void {
-    this.#kept = { followed, isHalted, isSuspending: this.#isSuspending, failed: this.report.failed };
+    this.#kept = {
+      followed,
+      isHalted,
+      isSuspending: this.#isSuspending,
+      failed: this.report.failed,
+      pulled: [...this.#pulled],
+    };
     this.#init.kept?.write(this.#kept);
   }
 

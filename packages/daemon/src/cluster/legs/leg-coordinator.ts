@@ -385,7 +385,8 @@ export class LegCoordinator {
     // What was found for a request that is over says nothing for the next one.
     const known = [...legs.used, ...legs.missing, ...requested].map(({ identity }) => identity);
     for (const identity of Object.keys(reaches)) if (!known.includes(identity)) delete reaches[identity];
-    const due = performance.now() >= this.#probeAtMs ? legs.missing : [];
+    const unproved = legs.used.filter(({ identity }) => reaches[identity] === false);
+    const due = performance.now() >= this.#probeAtMs ? [...legs.missing, ...unproved] : [];
     const sought = [...due, ...requested.filter(({ identity }) => reaches[identity] === undefined)];
     if (sought.length === 0) return;
     this.#tasks.run('probe', async () => {
