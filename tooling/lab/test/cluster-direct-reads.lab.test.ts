@@ -15,9 +15,9 @@ let first: Rig;
 let second: Rig;
 
 const onBoth = <T>(act: (rig: Rig) => Promise<T>) => Promise.all([first, second].map(act));
-const declare = (rig: Rig, directReads: boolean) =>
+const declare = (rig: Rig, directReads: boolean, size = '3M') =>
   rig.declare(`legs = ["/dev/mapper/a", "/dev/mapper/b"]
-    log = "/dev/mapper/log"\nclustered = true\ndirectReads = ${directReads}\n`);
+    log = "/dev/mapper/log"\nclustered = true\nsize = "${size}"\ndirectReads = ${directReads}\n`);
 const tell = () =>
   onTestFailed(() => {
     for (const rig of [first, second]) console.log(rig.singled.process.output().slice(-6000));
@@ -57,6 +57,22 @@ describe('a clustered mirror with direct reads', () => {
     await first.heal('a');
     await onBoth((rig) => readsFrom(rig, 'b', 'a'));
     expect(await output(second, get(100, 'a'))).toBe('new');
+  });
+
+  it('grows, and each node reads directly what the other wrote to the new part', async () => {
+    tell();
+    const longer = `dmsetup table m-dmlog-writes | sed 's/^0 [0-9]*/0 ${first.sectors}/'`;
+    for (const step of [`${longer} | dmsetup load`, 'dmsetup suspend --noflush', 'dmsetup resume'])
+      await onBoth((rig) => output(rig, `${step} m-dmlog-writes`));
+    await onBoth(async (rig) => {
+      await declare(rig, true, '4M');
+      await expect.poll(() => output(rig, 'blockdev --getsz /dev/mapper/m'), WAIT).toBe(`${rig.sectors}`);
+      await rig.becomes('b a in sync');
+      await readsFrom(rig, 'b', 'a');
+    });
+    await output(first, put(1000, 'grown'));
+    expect(await output(second, `${get(1000)}; ${get(100)}`)).toBe('grown\nnew');
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
   });
 
   it('is read while the daemon of a node is away', async () => {
