@@ -78,7 +78,9 @@ export class LegFinder {
   async find(id: string, hint: string | null = null): Promise<string | null> {
     const hasIt = (found: Label | 'other' | null): boolean => typeof found === 'object' && found?.leg === id;
     const tried = new Set<string>();
-    for (const [deviceNumber, { label, sequence, wasInTable }] of [...this.#seen]) {
+    // The mirror may have used two devices that lead to this disk. The table has the one of the hint.
+    const sightings = [...this.#seen].sort(([a], [b]) => Number(b === hint) - Number(a === hint));
+    for (const [deviceNumber, { label, sequence, wasInTable }] of sightings) {
       if (label.leg !== id || !wasInTable) continue;
       if ((await findLeg(deviceNumber).catch(() => null))?.sequence !== sequence) continue;
       if (hasIt(await this.read(deviceNumber))) return deviceNumber;
