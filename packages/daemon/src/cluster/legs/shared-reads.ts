@@ -37,7 +37,7 @@ export class SharedReads implements DirectReads {
   }
 
   /** Other nodes may write the blocks. So the group has a kernel copy their regions, from the first leg. */
-  async rewrite({ source, blocks, buffer, isStopped }: Rewrite): Promise<Range[]> {
+  async rewrite({ leg, source, blocks, buffer, isStopped }: Rewrite): Promise<Range[]> {
     const { coordinator, replica } = this.#host;
     const copied: Range[] = [];
     // A copy that cannot read its source would have the source dropped.
@@ -53,7 +53,10 @@ export class SharedReads implements DirectReads {
       (await copySharedRegions(this.#host, source.deviceNumber, runs));
     if (obstacle !== null) throw new Error(obstacle);
     await waitUntil(() => this.#isInSync || isStopped(), COPIED_MS_MAX, POLL_MS);
-    return this.#isInSync ? copied : [];
+    const { devices = [], inTable = 0 } = coordinator.recorded ?? {};
+    // A leg that was dropped meanwhile has got nothing.
+    const isUsed = devices.slice(0, inTable).some(({ deviceNumber }) => deviceNumber === leg.deviceNumber);
+    return this.#isInSync && isUsed ? copied : [];
   }
 
   dropLeg(deviceNumber: string): void {
