@@ -5,6 +5,7 @@ import { shellWord } from '../common/shell-line.js';
 import { declaredNames, MIRRORS_DIRECTORY } from '../declarations/files.js';
 import { lookAtDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { namedLogs } from '../tables/named-logs.js';
 import { changeLegs, type LegChange, type LegFlags } from './change-legs.js';
 import { waitInSync } from './wait.js';
@@ -27,6 +28,7 @@ export async function changeLegsInSteps(
       : await stayingLeg(name, { old, next }, connect, environment).catch(() => null);
   if (staying === null || old === undefined || next === undefined)
     return changeLegs(name, change, flags, connect, environment);
+  await requireNotLvm(name, 'replace', environment);
   const added = await changeLegs(name, { new: next }, { ...flags, wait: false }, connect, environment);
   const removal = `dmlogctl leg remove ${shellWord(name)} ${shellWord(old)}`;
   if (flags.dryRun === true) {
