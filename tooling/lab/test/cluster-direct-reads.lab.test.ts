@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest'
 import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
 import { WAIT } from './cluster-rig.js';
-import { ALL_THREE, devicesOfM, get, output, put, readsFrom, readsOf } from './direct-rig.js';
+import { ALL_THREE, devicesOfM, get, hotOf, output, put, readsFrom, readsOf } from './direct-rig.js';
 import { Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -45,6 +45,12 @@ describe('a clustered mirror with direct reads', () => {
     await second.ctl('adjust m');
     expect(await devicesOfM(second)).toEqual(ALL_THREE);
     await onBoth((rig) => readsFrom(rig, 'a', 'b'));
+  });
+
+  it('keeps all extents cold without fencing', async () => {
+    await first.machine.run(`echo 'directWrites = true' >>/etc/dmlog/mirrors.d/m.toml`);
+    await first.ctl('adjust m');
+    await expect.poll(() => hotOf(first), WAIT).toEqual({ bytes: 0, why: 'cluster.fencing is off' });
   });
 
   it('is not read from a leg that another node has lost', async () => {

@@ -4,6 +4,7 @@ import { FENCE_COMMAND, GFS2_MACHINES, killAndFence, makeGfs2, mountGfs2, startD
 import { bootCluster, disk, legsEqual } from '../src/index.js';
 import { dirtyRegions, readImageState } from '../src/region-map.js';
 import { WAIT } from './cluster-rig.js';
+import { becomesHot } from './direct-rig.js';
 import { FileWriter } from './file-writer.js';
 import { areEqual } from './labelled-rig.js';
 import { type Leg, Rig } from './legs-rig.js';
@@ -20,7 +21,7 @@ fencing = "command"
 fenceCommand = "${FENCE_COMMAND}"
 `;
 const CREATE =
-  'mirror create m --leg /dev/mapper/a /dev/mapper/b --log /dev/mapper/log --clustered --direct-reads';
+  'mirror create m --leg /dev/mapper/a /dev/mapper/b --log /dev/mapper/log --clustered --direct-writes';
 
 type Pair<T> = readonly [T, T];
 
@@ -30,7 +31,10 @@ async function runOn(nodes: readonly Rig[], legs: string): Promise<void> {
     const view = async () => {
       const [log] = ((await node.singled.status()) as DaemonStatus).logs;
       const complete = log?.legs?.filter(({ state }) => state === 'complete');
-      return { legs: complete?.map(({ name }) => name).join(' '), reads: log?.reads?.path };
+      return {
+        legs: complete?.map(({ name }) => name).join(' '),
+        reads: log?.reads?.why ?? log?.reads?.path,
+      };
     };
     await expect.poll(view, WAIT).toEqual({ legs, reads: 'direct' });
   }
@@ -100,6 +104,7 @@ it('keeps all files of gfs2 while the first leg dies and comes back, and then a 
   const files = new Files(nodes);
 
   await files.during('leg-dies', async () => {
+    await Promise.all(nodes.map(becomesHot));
     await Promise.all(nodes.map((node) => node.kill('a')));
     await runOn(nodes, 'b');
   });
@@ -111,6 +116,7 @@ it('keeps all files of gfs2 while the first leg dies and comes back, and then a 
   });
 
   const [ofVictim, ofSurvivor] = await files.write('node-dies');
+  await Promise.all(nodes.map(becomesHot));
   await ofVictim.more(5);
   await killAndFence(cluster, 1);
   // This waits for the dead node's locks, and so for the replay of its journal.

@@ -3,6 +3,7 @@ import { type RecordedLegs, readImageRecord } from '@dmlog/log';
 import { expect } from 'vitest';
 import { disk, type Lab, legsEqual } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
+import { becomesHot, DIRECT_WRITES } from './direct-rig.js';
 import { type Disks, DMLOGCTL, type Leg, Rig, SLOW } from './legs-rig.js';
 import { between, seededRandom } from './seeded.js';
 
@@ -18,6 +19,7 @@ const DECLARATION = `legs = ["/dev/mapper/a", "/dev/mapper/b"]
 log = "/dev/mapper/log"
 regionSize = "64K"
 waitSeconds = 0
+${DIRECT_WRITES ? 'directWrites = true' : ''}
 `;
 
 /**
@@ -57,6 +59,8 @@ export class DeadLegRounds {
     const moment = MOMENTS[this.#turn++ % MOMENTS.length] as Moment;
     const rig = await this.#boot();
     const writer = await rig.write(this.#writers);
+    const [log] = (await rig.singled.status()).logs;
+    if (DIRECT_WRITES && log?.type === 'disk') await becomesHot(rig);
     const [first, second] = (await rig.look()).split(' ') as [Leg, Leg];
     // The first leg may die only if the other has all data.
     const victim = (await rig.isWhole()) && this.#random() < 0.5 ? first : second;
@@ -88,7 +92,7 @@ export class DeadLegRounds {
 
   async #boot(): Promise<Rig> {
     const disks = Object.fromEntries(this.#shuffled(Object.entries(this.#disks))) as Disks;
-    const rig = await Rig.boot(this.#lab, disks, []);
+    const rig = await Rig.boot(this.#lab, disks, [], { modules: DIRECT_WRITES ? ['dm-delay'] : [] });
     const note = (await rig.singled.status()).legNotes?.find(({ stamp }) => stamp === undefined);
     const known = (note ?? this.#record)?.devices ?? [];
     // Now and then one leg comes late, and a dead log device stays dead.

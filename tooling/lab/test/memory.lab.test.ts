@@ -2,9 +2,11 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { guestProgram } from '../src/guest-program.js';
-import { disk, legsEqual, mirrorTable } from '../src/index.js';
+import { disk, legsEqual, type Machine, mirrorTable } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { Writer } from './block-writer.js';
+import { becomesHot, DIRECT_WRITES } from './direct-rig.js';
+import { DMLOGCTL } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /**
@@ -55,6 +57,30 @@ const DIRTY = again(
   `dd if=/dev/urandom of=/dev/mapper/m bs=64k count=${(LEG_MIB - DIRTY_FROM_MIB) << 4} seek=${DIRTY_FROM_MIB << 4} conv=notrunc status=none`,
 );
 
+async function createMirror(machine: Machine): Promise<void> {
+  const [log, ...legs] = ['log', 'leg0', 'leg1'].map((key) => machine.device(key)) as [
+    string,
+    string,
+    string,
+  ];
+  if (DIRECT_WRITES) {
+    await machine.run(
+      `${DMLOGCTL} mirror create m --leg ${legs.join(' ')} --log ${log} --region-size ${REGION_SECTORS}s --sync nosync --direct-writes`,
+    );
+    return;
+  }
+  await machine.dmCreate(
+    'm',
+    mirrorTable({
+      lengthSectors: REGIONS * REGION_SECTORS,
+      log: { kind: 'userspace', uuid: 'LVM-memory', type: 'disk', args: [log, REGION_SECTORS] },
+      legs,
+      features: ['handle_errors'],
+    }),
+  );
+  await machine.waitInSync('m');
+}
+
 describe(`${DAEMON} in ${MEMORY_MIB} MiB`, () => {
   it(
     'serves on while memory is exhausted: the mirror makes progress, the daemon is never the victim and does not grow',
@@ -62,10 +88,14 @@ describe(`${DAEMON} in ${MEMORY_MIB} MiB`, () => {
       const leg = `${LEG_MIB}M`;
       const program = await guestProgram('block-writer');
       const disks = { leg0: disk(leg), leg1: disk(leg), log: disk('1M') };
-      const machine = await lab().boot({ disks, memoryMiB: MEMORY_MIB });
+      const machine = await lab().boot({
+        disks,
+        memoryMiB: MEMORY_MIB,
+        modules: DIRECT_WRITES ? ['dm-delay'] : [],
+      });
       await machine.run(`sysctl -p ${SYSCTLS}`);
       const daemon = await startDaemon(machine, {
-        args: ['--log-level', 'info', '--unsafe-accept-user-requests'],
+        args: ['--log-level', 'info', ...(DIRECT_WRITES ? [] : ['--unsafe-accept-user-requests'])],
         // As under a service manager: the process executes itself once more, so that V8's threads are
         // flushers, too.
         env: { NOTIFY_SOCKET: '@dmlog-lab-nobody' },
@@ -74,21 +104,7 @@ describe(`${DAEMON} in ${MEMORY_MIB} MiB`, () => {
       expect((await machine.run(`cat /proc/${pid}/oom_score_adj`)).stdout.trim()).toBe('-1000');
       expect((await machine.run(`grep VmLck /proc/${pid}/status`)).stdout).toMatch(/[1-9]\d+ kB/);
       expect(daemon.lines().filter(({ msg }) => String(msg).startsWith('under memory pressure'))).toEqual([]);
-      await machine.dmCreate(
-        'm',
-        mirrorTable({
-          lengthSectors: REGIONS * REGION_SECTORS,
-          log: {
-            kind: 'userspace',
-            uuid: 'LVM-memory',
-            type: 'disk',
-            args: [machine.device('log'), REGION_SECTORS],
-          },
-          legs: [machine.device('leg0'), machine.device('leg1')],
-          features: ['handle_errors'],
-        }),
-      );
-      await machine.waitInSync('m');
+      await createMirror(machine);
       /**
        * How often the kernel has killed for want of memory: from outside, since a command in the machine
        * waits for memory too.
@@ -111,9 +127,11 @@ describe(`${DAEMON} in ${MEMORY_MIB} MiB`, () => {
       });
       await writer.more(WARM_WRITES);
       const log = (await daemon.status()).logs[0];
-      const asker = await machine.start(
-        `${SPARED} ${await guestProgram('asker')} ${pid} ${log?.uuid} ${log?.luid}`,
-      );
+      if (DIRECT_WRITES) await becomesHot({ singled: daemon });
+      // A daemon that answers users exchanges no tables, and so has no hot extents.
+      const asker = DIRECT_WRITES
+        ? null
+        : await machine.start(`${SPARED} ${await guestProgram('asker')} ${pid} ${log?.uuid} ${log?.luid}`);
       const before = await residentKiB();
       const hogs = [await machine.start(HOG), await machine.start(DIRTY)];
       await killsMoreThan(0);
@@ -124,13 +142,13 @@ describe(`${DAEMON} in ${MEMORY_MIB} MiB`, () => {
       }
       await machine.run(`${SPARED} touch /run/tmp/enough`, { timeoutMs: PRESSURE_MS_MAX });
       await writer.end();
-      asker.kill('SIGTERM');
-      expect(await asker.exited, asker.output()).toBe(0);
-      const [, answers, slowestAnswerMs] = /^end (\d+) slowest (\d+)$/m.exec(asker.output()) ?? [];
+      asker?.kill('SIGTERM');
+      if (asker !== null) expect(await asker.exited, asker.output()).toBe(0);
+      const [, answers = 0, slowestAnswerMs] = /^end (\d+) slowest (\d+)$/m.exec(asker?.output() ?? '') ?? [];
       for (const hog of hogs) await hog.exited;
       const after = await residentKiB();
       console.log(
-        `${kills()} processes killed; the slowest of ${writer.count} writes took ${writer.slowestMs} ms, of ${answers} answers of the daemon ${slowestAnswerMs} ms; resident ${before} KiB, then ${after} KiB`,
+        `${kills()} processes killed; the slowest of ${writer.count} writes took ${writer.slowestMs} ms, of ${answers} answers of the daemon ${slowestAnswerMs ?? 0} ms; resident ${before} KiB, then ${after} KiB`,
       );
       // As far back as the kernel's own log reaches.
       expect(await machine.dmesg()).not.toContain(`Killed process ${pid} `);
@@ -138,11 +156,11 @@ describe(`${DAEMON} in ${MEMORY_MIB} MiB`, () => {
       expect(daemon.process.running).toBe(true);
       expect(after).toBeLessThan(before + (GROWTH_MIB_MAX << 10));
       expect(writer.slowestMs).toBeLessThan(PROGRESS_MS_MAX);
-      expect(Number(slowestAnswerMs)).toBeLessThan(ANSWER_MS_MAX);
+      if (asker !== null) expect(Number(slowestAnswerMs)).toBeLessThan(ANSWER_MS_MAX);
       const { logs } = await daemon.status();
       expect(logs[0]).toMatchObject({ inSyncCount: REGIONS, deviceStatus: 'A' });
       expect(await machine.dmesg()).not.toMatch(/I\/O error/);
-      await machine.dmRemove('m');
+      await (DIRECT_WRITES ? machine.run(`${DMLOGCTL} mirror remove m`) : machine.dmRemove('m'));
       await daemon.stop();
       await machine.halt();
       expect(legsEqual(disks.leg0, disks.leg1)).toBe(true);

@@ -7,8 +7,8 @@ const lab = useLab();
 
 const MACHINES: readonly [string, StormInit][] = [
   [
-    'four processors, legs with large sectors, direct reads',
-    { processors: 4, large: ['a', 'b'], faults: FAULTS, directReads: true },
+    'four processors, legs with large sectors, direct reads and writes',
+    { processors: 4, large: ['a', 'b'], faults: FAULTS, isDirect: true },
   ],
   [
     'the real-time kernel, one leg and the log device with large sectors',

@@ -21,6 +21,7 @@ const FSYNCS = `perl -MIO::Handle -e 'open my $m, "+<", "/dev/mapper/m" or die; 
 
 const READS = `sh -c 'while dd if=/dev/mapper/m of=/dev/null bs=64k count=16 iflag=direct status=none; do sleep 0.2; done'`;
 const UNTIL_DIRECT = "until dmsetup table m-dmlog-reads | grep -q ' mirror '; do sleep 0.2; done";
+const UNTIL_HOT = 'until dmsetup deps -o devname m-dmlog-routes | grep -q reads; do sleep 0.3; done';
 
 export const FAULTS = ['kill', 'handOver', 'reload', 'suspend', 'loseLeg'] as const;
 
@@ -29,18 +30,15 @@ export interface StormInit extends Needs {
   /** Disks with sectors of 4,096 bytes. */
   readonly large?: readonly (keyof Disks)[];
   readonly faults: readonly (typeof FAULTS)[number][];
-  /** The mirror has direct reads, and is read all the time. */
-  readonly directReads?: boolean;
+  /** The mirror has direct reads and writes, and is read all the time. Each fault waits until an extent is hot. */
+  readonly isDirect?: boolean;
 }
 
 /**
  * Writers on every processor share all regions, with fsyncs among them, while the faults come in random
  * order. No write fails or is lost, and the legs are equal afterwards.
  */
-export async function storm(
-  lab: Lab,
-  { large = [], faults, directReads, ...needs }: StormInit,
-): Promise<void> {
+export async function storm(lab: Lab, { large = [], faults, isDirect, ...needs }: StormInit): Promise<void> {
   const made = (name: keyof Disks) => disk(LEG_BYTES, { sectorBytes: large.includes(name) ? 4096 : 512 });
   const disks = { a: made('a'), b: made('b'), c: made('c'), log: made('log') };
   disks.a.randomize(1);
@@ -52,7 +50,7 @@ export async function storm(
     needs.realTime === true,
   ]);
   await machine.run(
-    `${DMLOGCTL} mirror create m --leg /dev/mapper/a /dev/mapper/b --log ${machine.device('log')} --region-size 64K ${directReads ? '--direct-reads' : ''}`,
+    `${DMLOGCTL} mirror create m --leg /dev/mapper/a /dev/mapper/b --log ${machine.device('log')} --region-size 64K ${isDirect ? '--direct-writes' : ''}`,
   );
   const random = seededRandom(STORM_SEED);
   const program = await guestProgram('block-writer');
@@ -71,20 +69,21 @@ export async function storm(
       }),
     );
     writers.push(...writing);
-    const others = await Promise.all(
-      [FSYNCS, ...(directReads ? [READS] : [])].map((job) => machine.start(job)),
-    );
+    const others = await Promise.all([FSYNCS, ...(isDirect ? [READS] : [])].map((job) => machine.start(job)));
     const goOn = () => Promise.all(writing.map((writer) => writer.more(between(random, 10, 100))));
     await goOn();
     for (const left = [...faults]; left.length > 0; await goOn())
-      for (const fault of left.splice(between(random, 0, left.length), 1)) await strike[fault](goOn);
+      for (const fault of left.splice(between(random, 0, left.length), 1)) {
+        if (isDirect) await machine.run(UNTIL_HOT, { timeoutMs: SLOW.timeout });
+        await strike[fault](goOn);
+      }
     await Promise.all(writing.map((writer) => writer.end()));
     for (const other of others) {
       expect(other.running, other.output()).toBe(true);
       other.kill();
     }
     await rig.becomes(/^[ab] [ab] in sync/);
-    if (directReads) await rig.machine.run(UNTIL_DIRECT, { timeoutMs: SLOW.timeout });
+    if (isDirect) await rig.machine.run(UNTIL_DIRECT, { timeoutMs: SLOW.timeout });
     expect(lostWrites(disks.a, writers)).toEqual([]);
     expect(legsEqual(disks.a, disks.b)).toBe(true);
     rounds++;
