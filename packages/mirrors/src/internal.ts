@@ -14,6 +14,7 @@ export { lookAtDevice, lookAtLeg, numberOf } from './devices/block-device.js';
 export { type ImageSource, openSource, readWhatCan } from './devices/image-source.js';
 export { readFindings } from './devices/log-findings.js';
 export { type BootHost, THIS_HOST } from './environment/boot-host.js';
+export { daemonRequests } from './environment/daemon-requests.js';
 export {
   NO_TABLE_LOCK,
   openTableLock,

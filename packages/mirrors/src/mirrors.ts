@@ -1,5 +1,6 @@
 import { Connection, type ConnectionFlags } from '@dmlog/control';
 import { CommandFailure, ExitCode } from './common/failure.js';
+import { daemonRequests } from './environment/daemon-requests.js';
 import type { MirrorEnvironment } from './environment/environment.js';
 import { adjust } from './operations/adjust.js';
 import type { LegChange } from './operations/change-legs.js';
@@ -56,7 +57,7 @@ export class Mirrors {
   constructor(options: MirrorsOptions = {}) {
     const { signal = new AbortController().signal, environment } = options;
     this.#options = options;
-    this.#machine = { ...thisMachine(signal), ...environment };
+    this.#machine = { ...thisMachine(signal), ...daemonRequests(() => new Connection()), ...environment };
   }
 
   /** `dmlogctl create`: labels the disks, declares their mirror, and starts it. */

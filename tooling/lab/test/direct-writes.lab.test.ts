@@ -1,5 +1,6 @@
 import { basename } from 'node:path';
 import type { DaemonStatus, LogStatus } from '@dmlog/control';
+import { LAZY_CLEAR_DEFAULT } from '@dmlog/log';
 import { beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { dirtyRegions, readImageState } from '../src/region-map.js';
@@ -103,6 +104,33 @@ describe('a mirror with direct writes', () => {
     expect(await sh('dmsetup table m-dmlog-routes | wc -l')).toBe('1');
     expect(await liveLog()).toMatchObject({ inSyncCount: 48, needsTable: null });
     expect(lost()).toEqual([]);
+  });
+
+  it('becomes clean by its default settings, and then starts no process and writes nothing', async () => {
+    tell();
+    await rig.singled.set({ lazyClearMs: LAZY_CLEAR_DEFAULT.milliseconds });
+    const beganMs = performance.now();
+    const writer = await heat();
+    const hotMs = performance.now();
+    await writer.end();
+    const idleMs = performance.now();
+    await becomesClean();
+    console.log(
+      `hot after ${Math.round(hotMs - beganMs)} ms, clean after ${Math.round(performance.now() - idleMs)} ms`,
+    );
+    await rig.ctl('flush');
+    const { pid } = rig.singled.process;
+    const stats = (['a', 'b', 'log'] as const).map(
+      (key) => `/sys/block/${basename(rig.machine.device(key))}/stat`,
+    );
+    // The page faults of ended children, of the daemon and of its shells; the writes and flushes of the disks.
+    const activity = `cat /proc/[0-9]*/stat 2>/dev/null | awk '$1 == ${pid} || $4 == ${pid} { print $1, $11 }'
+      awk '{ print $5, $16 }' ${stats.join(' ')}`;
+    const before = await sh(activity);
+    expect(before.split('\n').length).toBeGreaterThan(stats.length + 1);
+    // Longer than any period of the daemon, with this setting.
+    await rig.singled.set({ lazyClearMs: 300 });
+    expect(await sh(`sleep 3; ${activity}`)).toBe(before);
   });
 
   it('keeps what is hot dirty across a restart, and copies nothing for a reload', async () => {
@@ -226,7 +254,7 @@ describe('a mirror with direct writes', () => {
     expect(legsEqual(disks.a, disks.b)).toBe(true);
   });
 
-  it('is clean after it was taken down hot, and copies what was hot after a power cut', async () => {
+  it('is clean after it was taken down hot, and copies what was hot at a bare removal or a power cut', async () => {
     tell();
     const inSyncAtStart = () =>
       rig.singled.lines().findLast(({ msg }) => msg === 'log resumed from its image');
@@ -235,6 +263,25 @@ describe('a mirror with direct writes', () => {
     expect(await devicesOfM(rig)).toEqual([]);
     await rig.ctl('up m');
     expect(inSyncAtStart()).toMatchObject({ inSync: 64 });
+    // All legs fail a hot write, and the kernel forgets that before any daemon has seen it.
+    const writer = await heat();
+    await killDaemon();
+    await writer.end();
+    await Promise.all([rig.failWrites('a'), rig.failWrites('b')]);
+    await sh(
+      `if dd if=/dev/zero of=/dev/mapper/m bs=4k seek=${HOT_BLOCK} count=1 oflag=direct; then exit 1; fi`,
+    );
+    await Promise.all([rig.heal('a'), rig.heal('b')]);
+    const removal = await rig.machine.start('dmsetup remove m');
+    await expect
+      .poll(() => sh('ls /sys/block/dm-*/dm/name | xargs cat'), POLL)
+      .not.toContain('m-dmlog-reads');
+    await startDaemon();
+    expect(await removal.exited).toBe(0);
+    await expect.poll(async () => (await rig.singled.status()).logs, POLL).toEqual([]);
+    await rig.ctl('up m');
+    expect(inSyncAtStart()).toMatchObject({ inSync: 32 });
+    await rig.ctl('wait m');
     await heat();
     // What a hot write leaves that has reached one leg.
     await sh(`echo torn | dd of=/dev/mapper/a bs=4k seek=${HOT_BLOCK} oflag=direct conv=sync,notrunc,fsync`);

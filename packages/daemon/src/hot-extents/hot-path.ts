@@ -54,8 +54,8 @@ export interface HotLook {
   readonly routes: InspectedDevice | null;
   /** No command for it was under way. */
   readonly isAtRest: boolean;
-  /** Legs that have failed a hot write. */
-  readonly failed: readonly string[];
+  /** Legs that have failed a hot write. Null: the device for reads is gone, and its letters with it. */
+  readonly failed: readonly string[] | null;
   readonly writeCount: number;
 }
 
@@ -167,9 +167,10 @@ export class HotPath {
     return { routes, isAtRest, failed, writeCount };
   }
 
-  /** The legs that have failed a hot write under the live table of the device for reads. */
-  async failedLegs(): Promise<string[]> {
-    const [line = ''] = await this.#init.site.status(this.#keys.reads);
+  /** The legs that have failed a hot write under the live table of the device for reads. Null: it is gone. */
+  async failedLegs(): Promise<string[] | null> {
+    const [line] = await this.#init.site.status(this.#keys.reads);
+    if (line === undefined) return null;
     return (parseMirrorStatus(line)?.legs ?? []).filter(hasLostWrites).map(({ device }) => device);
   }
 
@@ -182,8 +183,10 @@ export class HotPath {
 
   /** Takes in what a look has found. `reads`: whether the device for reads lets writes reach legs. */
   saw(look: HotLook, { writes }: InnerPair, reads: 'open' | 'closed' | 'unknown'): void {
-    if (look.failed.length === 0) this.#told = null;
-    this.tell(look.failed);
+    const failed = look.failed ?? [];
+    if (look.failed === null && this.#state.mayBeHot) this.#live?.hot?.outcomeUnknown();
+    if (failed.length === 0) this.#told = null;
+    this.tell(failed);
     const regionSectors = (this.#live ?? this.#init.tables()[0])?.parameters.regionSizeSectors ?? 1;
     this.#routed = mergeRuns(
       hotRangesOf(look.routes?.lines ?? [], writes?.deviceNumber ?? '').map(([from, to]) => [

@@ -50,6 +50,11 @@ export class HotState {
     return this.#marks === 'kept';
   }
 
+  /** Writes may have passed the log since the letters of the device for reads were last read. */
+  get mayBeHot(): boolean {
+    return !this.#isCold && this.#marks !== 'given-up';
+  }
+
   get isWarming(): boolean {
     return this.#warming !== null;
   }

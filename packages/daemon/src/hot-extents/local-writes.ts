@@ -40,6 +40,10 @@ export class LocalWrites implements DirectWrites {
     return this.#disk?.areHotMarksDurable === true;
   }
 
+  outcomeUnknown(): void {
+    this.#disk?.distrust(0, 0);
+  }
+
   legsFailed(deviceNumbers: readonly string[]): boolean {
     const { mirror, counters, step } = this.#init;
     const { recorded, failover } = mirror;

@@ -110,7 +110,7 @@ export class ReadPath {
 
   /** Tells the log of legs that have failed a hot write. Rejects if that cannot be found out now. */
   async checkHotWrites(): Promise<void> {
-    const failed = await this.#hot.failedLegs();
+    const failed = (await this.#hot.failedLegs()) ?? [];
     if (failed.length === 0) return;
     if (this.#isClosed || this.#init.isPaused()) throw new Error('another daemon takes over');
     this.#hot.tell(failed);

@@ -102,6 +102,8 @@ export interface DirectWrites {
    * know of that without the kernel's letters.
    */
   legsFailed(deviceNumbers: readonly string[]): boolean;
+  /** Whether the last writes past the log have failed cannot be known. What is dirty stays so. */
+  outcomeUnknown(): void;
 }
 
 /** `add`, `first`: `major:minor` on this node. `remove`: a leg's identity. */

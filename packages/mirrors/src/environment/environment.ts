@@ -61,6 +61,8 @@ export interface MirrorEnvironment {
   ) => Promise<Sample[]>;
   /** What the daemon has noted of mirrors; default: it is asked. */
   readonly legNotes?: () => Promise<readonly LegNote[]>;
+  /** Has the daemon cool and clean this mirror's hot extents, if it has any and can. Never rejects. */
+  readonly coolExtents?: (name: string) => Promise<void>;
   /** The machine's udev and boot settings; absent: they are neither read nor changed. */
   readonly host?: BootHost;
   readonly sysfsRoot: string;

@@ -256,6 +256,8 @@ export async function removeMirror(
     environment.out(commandLine(command));
     return ExitCode.OK;
   }
+  // Extents that are hot at the removal stay dirty: the kernel forgets whether their last writes have failed.
+  if (inner.length > 0) await environment.coolExtents?.(name);
   // A start that was ended half way leaves inner devices only.
   if (inner.length === 0 || (await deviceLinesOf(name, environment)) !== null)
     await change(environment, command).finally(

@@ -41,7 +41,7 @@ export class ReadSites {
           ? null
           : daemon.later(() => this.#inspect(word));
       },
-      status: () => daemon.later(() => [this.#reads.status]),
+      status: () => daemon.later(() => (this.#reads.live === null ? [] : [this.#reads.status])),
       writeCount: () => daemon.later(() => this.#reads.writeCount),
       openShell: (_, role) => this.#openShell(daemon, role),
       actAlone: (args, input = '') => daemon.dmsetup(args, input),

@@ -37,11 +37,14 @@ export class SharedWrites implements DirectWrites {
     return this.#host.replica.hot.isDurable;
   }
 
+  outcomeUnknown(): void {
+    if (!this.#host.replica.mayHaveLostWrites) this.#host.losesWrites();
+  }
+
   /** The report of failed legs outlives this process. It names them by identities, which take a while to learn. */
   legsFailed(deviceNumbers: readonly string[]): boolean {
-    const host = this.#host;
-    const { coordinator } = host;
-    if (!host.replica.mayHaveLostWrites) host.losesWrites();
+    const { coordinator } = this.#host;
+    this.outcomeUnknown();
     if (coordinator === null || coordinator.order?.off != null) return false;
     const { devices = [], inTable = 0 } = coordinator.recorded ?? {};
     if (inTable === 0 || devices.slice(0, inTable).some(({ deviceNumber }) => deviceNumber === null))
