@@ -30,6 +30,8 @@ const STORY_SEEDS = [
   3_012_385, 4_010_673,
   // A disk is pulled and plugged again while a halt is cancelled.
   3_600_050,
+  // A read meets a bad sector while hot extents cool, and reads go through the mirror.
+  5_600_411,
 ];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 

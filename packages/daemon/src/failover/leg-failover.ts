@@ -32,7 +32,7 @@ import {
   withLogInMemory,
 } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
-import { mayHoldWrites, planRightFirst } from './wrong-first.js';
+import { mayHoldWrites, planRightFirst, withUnreadLast } from './wrong-first.js';
 
 /** After an exchange that failed, the next attempt comes this much later. */
 export const RETRY_MS = 2000;
@@ -344,6 +344,11 @@ export class LegFailover {
     if (plan.kind !== 'leave' && !watch.isSuspect)
       mirror.lettersRead?.(seen.some(({ health }) => health === 'D'));
     if (plan.kind === 'none') {
+      const legs = await withUnreadLast(this.#search, mirror, seen);
+      if (legs !== null)
+        return (await this.#inTurn(mirror, () => exchangeLegs(this.#run, found, uuid, legs)))
+          ? null
+          : BUSY_MS;
       otherwise?.();
       if (mirror.hasLeftLog !== true) return null;
       return (await this.#inTurn(mirror, () => leaveLogDevice(this.#run, found, mirror))) ? null : BUSY_MS;

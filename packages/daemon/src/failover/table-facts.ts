@@ -17,6 +17,8 @@ export class TableFacts {
   absent: ImageDoubt['absent'];
   /** The legs of the table before one that must be replaced. They hold for the next. Not kept either. */
   inherited: RecordedLegs | null = null;
+  /** Device numbers of legs that have failed a read, until the read path takes them. Not kept either. */
+  readonly unread: string[] = [];
   readonly #log: CoreLog | null;
   /** A copy: {@link guard} reads it for every request. */
   #word: number;

@@ -1,6 +1,8 @@
-/** What is done for an open mirror whose table has a stale or dead leg first. */
+/** What is done for an open mirror whose table has a stale or failing leg first. */
 
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
+import { planLoss, type SeenLeg } from '@dmlog/legs/internal';
+import type { RecordedLeg } from '@dmlog/log';
 import type { ImageDoubt } from '@dmlog/log/internal';
 import { byLabels, type LegSearch } from './leg-search.js';
 import { isReadable } from './probe-legs.js';
@@ -38,4 +40,20 @@ export async function planRightFirst(
       return (device) => putBack(run, device, uuid, { ...leg, deviceNumber }, search.look);
   }
   return null;
+}
+
+/**
+ * The order for a table that has those legs last which only failed a read. A disk log takes the event of that
+ * read for lost writes, so direct reads and their repairs need another table. Null: none is needed, or helps.
+ */
+export async function withUnreadLast(
+  search: LegSearch,
+  { recorded, hasDirectReads, logDevice, facts }: WatchedMirror,
+  seen: readonly SeenLeg[],
+): Promise<RecordedLeg[] | null> {
+  if (recorded === null || hasDirectReads !== true || logDevice === null) return null;
+  const plan = planLoss(seen, recorded, false, 0);
+  if (plan.kind !== 'leave' || (await search.fails?.(plan.legs[0] as RecordedLeg)) === true) return null;
+  facts.unread.push(...plan.dead.flatMap(({ deviceNumber }) => deviceNumber ?? []));
+  return [...plan.legs, ...plan.dead];
 }

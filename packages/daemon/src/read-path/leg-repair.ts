@@ -211,6 +211,9 @@ export class Repairs {
   /** By device number, in the order of the last failures. */
   readonly #repairs = new Map<string, LegRepair>();
 
+  /** Legs that have failed a read through the mirror. */
+  readonly #due = new Set<string>();
+
   constructor(init: Omit<LegRepairInit, 'deviceNumber'>) {
     this.#init = init;
   }
@@ -230,6 +233,17 @@ export class Repairs {
     this.#repairs.delete(deviceNumber);
     this.#repairs.set(deviceNumber, repair);
     repair.begin();
+  }
+
+  /** Takes over the legs that have failed a read through this table of the mirror. */
+  hear({ reads }: Served): void {
+    for (const leg of reads?.takeUnreadLegs() ?? []) this.#due.add(leg);
+  }
+
+  /** Such a leg is copied to first. Its search begins when it is one of several `complete` legs again. */
+  beginDue(complete: readonly LegPlace[]): void {
+    if (complete.length < 2) return;
+    for (const { deviceNumber } of complete) if (this.#due.delete(deviceNumber)) this.begin(deviceNumber);
   }
 
   close(): void {

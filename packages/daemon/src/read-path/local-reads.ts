@@ -19,6 +19,10 @@ export class LocalReads implements DirectReads {
     this.#counters = counters;
   }
 
+  takeUnreadLegs(): readonly string[] {
+    return this.#mirror.facts.unread.splice(0);
+  }
+
   verdict(): ReadVerdict {
     const { failover, recorded, facts, acknowledgesFailed, mayHaveFailedLeg, isInSync } = this.#mirror;
     const { needsTable } = this.#log.summary();

@@ -126,6 +126,7 @@ export class ReadPath {
     }
     this.#hot.heard(view);
     if (type !== RequestType.POSTSUSPEND && type !== RequestType.RESUME) return false;
+    this.#repairs.hear(served);
     const { state } = served.log;
     // A kernel that reconnects resumes a live log.
     const isChange = type === RequestType.POSTSUSPEND || (state !== 'live' && state !== 'resuming');
@@ -253,6 +254,8 @@ export class ReadPath {
     // The order of the legs is all that the previous daemon has left of its repairs.
     if (this.#events === null && this.#path === 'direct' && reads !== null && verdict?.kind === 'legs')
       for (const leg of demotedIn(reads, verdict.legs)) this.#repairs.begin(leg);
+    for (const served of this.#live) this.#repairs.hear(served);
+    if (verdict?.kind === 'legs') this.#repairs.beginDue(verdict.legs);
     const wanted = wantedPath(verdicts, writes, this.#repairs.legs);
     const { isCold, areMarksKept } = this.#hot.state;
     if (

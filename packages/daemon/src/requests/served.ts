@@ -79,6 +79,8 @@ export interface Rewrite {
 
 /** What the read path of a mirror needs of its live log. */
 export interface DirectReads {
+  /** Device numbers of legs that work, and have failed a read through the mirror since the last call. */
+  takeUnreadLegs(): readonly string[];
   verdict(): ReadVerdict;
   /** Resolves with the blocks that were given to the leg. The others have to wait. */
   rewrite(job: Rewrite): Promise<Range[]>;

@@ -182,6 +182,14 @@ export class LegCoordinator {
     this.#wake();
   }
 
+  /** As `DirectReads.takeUnreadLegs`. */
+  takeUnreadLegs(): string[] {
+    const { unread } = this.#table;
+    const legs = [...unread];
+    unread.clear();
+    return legs;
+  }
+
   /** The kernel resumes a table. `isOther`: not the one that had the mirror. */
   resumes(isOther: boolean): void {
     this.#table.device.forget();

@@ -12,6 +12,7 @@ import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
 import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
 import { refuseStart } from '../../failover/block-stale-start.js';
+import { isReadable } from '../../failover/probe-legs.js';
 import { ReturnCheck } from '../../failover/return-check.js';
 import { lineOf, lookAtLegs } from '../../failover/tables.js';
 import { KnownDevice, type NamedHost } from './known-device.js';
@@ -54,6 +55,8 @@ export class OwnTable {
   readonly numbers = new Map<string, string>();
   /** The other way round. A disk that was plugged again is here under both its numbers. */
   readonly identities = new Map<string, string>();
+  /** Device numbers of legs that have failed a read of the kernel, and can be read elsewhere. */
+  readonly unread = new Set<string>();
   readonly device: KnownDevice;
   readonly #site: LegSite;
   readonly #uuid: string;
@@ -117,7 +120,7 @@ export class OwnTable {
 
   /**
    * The identities of the legs that lost a write, by the kernel's letters, or that were pulled. If there are
-   * none, those that failed a read: what is in doubt must not be copied from them. No leg gets any I/O.
+   * none, those that failed a read: what is in doubt must not be copied from them. It waits for no leg.
    */
   async failed({ device, legs }: SeenTable): Promise<string[]> {
     const { ask, search } = this.#site;
@@ -126,6 +129,12 @@ export class OwnTable {
       legs.map((leg) => search.look(leg.deviceNumber ?? '').catch(() => null)),
     );
     const lost = legs.filter((_, i) => present[i] === null || !'AR'.includes(letters[i] ?? 'A'));
+    const places = legsIn(device.lines[lineOf(device.lines, this.#uuid)] ?? '');
+    for (const [i, { device: deviceNumber, offsetSectors }] of places.entries())
+      if (letters[i] === 'R')
+        void isReadable({ deviceNumber, offsetSectors }).then(
+          (works) => works && this.unread.add(deviceNumber),
+        );
     const failed = lost.length > 0 ? lost : legs.filter((_, i) => letters[i] === 'R');
     return failed.flatMap(({ identity }) => identity ?? []);
   }

@@ -21,6 +21,10 @@ export class SharedReads implements DirectReads {
     this.#host = host;
   }
 
+  takeUnreadLegs(): readonly string[] {
+    return this.#host.coordinator?.takeUnreadLegs() ?? [];
+  }
+
   verdict(): ReadVerdict {
     const { coordinator, replica } = this.#host;
     if (coordinator === null) return unsure('clusterd does not look after its legs (log device, deadLegs)');
