@@ -2,6 +2,7 @@ import { Connection, LOG_EVENTS } from '@dmlog/control';
 import { answering, COLUMNS } from '@dmlog/control/internal';
 import { addCompletion, LOG_LEVELS, manPage } from '@dmlog/daemon/internal';
 import {
+  askingPermits,
   daemonRequests,
   logName,
   logNames,
@@ -58,7 +59,11 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     )
     .addHelpText('after', EXIT_CODES_HELP);
   const connection = (): Connection => new Connection(program.opts());
-  const environment: Environment = { ...daemonRequests(connection), ...surroundings };
+  const environment: Environment = {
+    ...daemonRequests(connection),
+    ...surroundings,
+    dmsetup: askingPermits(surroundings.dmsetup, connection),
+  };
   const does = (command: Command, action: Action): Command =>
     command.allowExcessArguments(false).action(async (...given: unknown[]) => {
       const flags = given[given.length - 2];

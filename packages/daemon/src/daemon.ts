@@ -19,6 +19,7 @@ import { dmsetupOnThread } from './devices/dmsetup-thread.js';
 import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, openStore } from './devices/store.js';
 import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';
+import { permitted } from './devices/table-permits.js';
 import { type LegFailover, openLegFailover } from './failover/leg-failover.js';
 import type { LegSearch } from './failover/leg-search.js';
 import { type LegsDirectory, openLegsDirectory } from './failover/memory-legs.js';
@@ -193,7 +194,7 @@ class Daemon implements RunningDaemon {
       );
     // Requests of users come from no mirror.
     const reloads = config.cluster.reload !== 'off' && !config.unsafeAcceptUserRequests;
-    const run = reloads ? (parts.dmsetup ?? dmsetupOnThread) : null;
+    const run = reloads ? permitted(parts.dmsetup ?? dmsetupOnThread) : null;
     this.#reloads = new LocalReloads(run, logger, parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK);
     this.#failover = run === null || config.deadLegs === 'hold' ? null : openLegFailover(parts, logger);
     this.#notes = openLegsDirectory(config, this.#failover !== null, logger);

@@ -11,6 +11,7 @@ export { parseConfig } from './config/load.js';
 export type { MapperDevice } from './devices/mapper-control.js';
 export type { OpenedStore } from './devices/opened-store.js';
 export { openStore } from './devices/store.js';
+export { permitted } from './devices/table-permits.js';
 export { goneDevices } from './health/device-watch.js';
 export { HttpServer } from './http/server.js';
 export { daemonMetrics } from './metrics/daemon-metrics.js';

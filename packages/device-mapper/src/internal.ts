@@ -43,5 +43,6 @@ export {
 } from './mirror-line.js';
 export { LEG_HEALTH_TEXTS } from './mirror-status.js';
 export { isLvmUuid, mapperUuidOf } from './owner.js';
+export { withPermits } from './permit.js';
 export { devicesOf, loadCommand, mirrorsOf, reloadTable, resumeCommand, uuidsOf } from './reload.js';
 export { systemProgramEnvironment, withoutUdevWait } from './run.js';

@@ -13,6 +13,8 @@ export interface TableLog {
   readonly type?: string;
   /** What follows the type: the log device of disk logs, the region size in sectors, options. */
   readonly args: readonly string[];
+  /** The argument with which a labelled table was loaded. It is spent, so {@link formatMirrorLine} leaves it out. */
+  readonly permit?: string;
 }
 
 /**
@@ -26,6 +28,9 @@ export interface MirrorLine {
   /** From the number of legs on, word by word. */
   readonly rest: readonly string[];
 }
+
+/** Begins the argument that lets a labelled table be loaded once. */
+export const PERMIT = 'permit=';
 
 /** The mirror that a line of a table describes, or null where its target is another one. */
 export function parseMirrorLine(line: string): MirrorLine | null {
@@ -42,10 +47,12 @@ function parseLog(kind: string, args: readonly string[]): TableLog {
   const [uuid, ...more] = args;
   const integratedFlush = more[0] === 'integrated_flush';
   const [type, ...typeArgs] = integratedFlush ? more.slice(1) : more;
+  const permit = typeArgs.find((word) => word.startsWith(PERMIT));
   return {
     kind,
     integratedFlush,
-    args: typeArgs,
+    args: typeArgs.filter((word) => word !== permit),
+    ...(permit === undefined ? {} : { permit }),
     ...(uuid === undefined ? {} : { uuid }),
     ...(type === undefined ? {} : { type }),
   };
@@ -141,5 +148,7 @@ export const LOG_ARGUMENT_BYTES_MAX = 331;
  * What the kernel sends to the daemon that makes the log: `<length> <type> <arguments>`. Of `userspace` logs.
  */
 export function logArguments({ lengthSectors, log }: Pick<MirrorLine, 'lengthSectors' | 'log'>): string {
-  return [lengthSectors, log.type ?? '', ...log.args].join(' ');
+  return [lengthSectors, log.type ?? '', ...log.args, ...(log.permit === undefined ? [] : [log.permit])].join(
+    ' ',
+  );
 }

@@ -1,6 +1,7 @@
 import { type LiveDevice, readDevice } from './device.js';
 import { type DeviceLines, parseDevices, parseLines } from './lines.js';
 import { asOldLog, parseMirrorLine } from './mirror-line.js';
+import { withoutPermit } from './permit.js';
 import { allTables, type Dmsetup } from './run.js';
 
 /**
@@ -87,7 +88,9 @@ export async function exchangeTable(
   if (state === 'busy') return false;
   const next = (await change?.(lines, name)) ?? lines;
   if (state === 'waiting') {
-    const waiting = parseLines(await run(['table', '--inactive', name])).join('\n');
+    const waiting = parseLines(await run(['table', '--inactive', name]))
+      .map(withoutPermit)
+      .join('\n');
     const own = [next, (await change?.(typedLines, name)) ?? typedLines].map((table) => table.join('\n'));
     if (!own.includes(waiting)) return false;
   }

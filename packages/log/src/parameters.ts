@@ -38,6 +38,8 @@ export interface LogParameters {
   readonly directWrites?: true;
   /** `labelled`: the log has a copy on each leg, and {@link device} only says which mirror this is. */
   readonly labelled?: true;
+  /** `permit=…`, of a labelled log: shows that dmlog has loaded this table. */
+  readonly permit?: string;
   /** Everything after the target length, for STATUS_TABLE and for messages. */
   readonly argumentText: string;
 }
@@ -82,6 +84,8 @@ export interface ConstructorOptions {
 
 const MEMORY_TYPE = { kind: 'core', clustered: false } as const;
 
+const PERMIT = 'permit=';
+
 /**
  * Reads CTR's payload: `<target length in sectors> <log type> <args…>`, dm-log-userspace-base.c
  * `build_constructor_string`.
@@ -109,10 +113,11 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
       EOPNOTSUPP,
     );
   }
-  const args = rest.filter((word) => !['direct_reads', 'direct_writes', 'labelled'].includes(word));
+  const labelled = rest.includes('labelled');
+  const permit = labelled ? rest.find((word) => word.startsWith(PERMIT)) : undefined;
+  const args = rest.filter((word) => !['direct_reads', 'direct_writes', 'labelled', permit].includes(word));
   const [directReads, directWrites] = [rest.includes('direct_reads'), rest.includes('direct_writes')];
   if (directWrites && !directReads) throw new ConstructorError('direct_writes', 'it needs direct_reads, too');
-  const labelled = rest.includes('labelled');
   if (labelled && known.kind !== 'disk')
     throw new ConstructorError('labelled', 'only a disk log can be on the legs');
   if (args.at(-1) === 'block_on_error') args.pop();
@@ -141,6 +146,7 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
     syncMode: parseSyncMode(args[1]),
     ...(directReads ? { directReads } : {}),
     ...(labelled ? { labelled } : {}),
+    ...(permit === undefined ? {} : { permit: permit.slice(PERMIT.length) }),
     ...(directWrites ? { directWrites } : {}),
     argumentText: [typeName, ...rest].join(' '),
   };

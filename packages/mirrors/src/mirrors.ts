@@ -15,6 +15,7 @@ import { down, up } from './operations/up.js';
 import { waitInSync } from './operations/wait.js';
 import { SCRUB_RATE_DEFAULT, scrubMirror } from './scrub/scrub-mirror.js';
 import { logName, mirrorName, newMirrorName } from './tables/mirror-name.js';
+import { askingPermits } from './tables/permits.js';
 import { thisMachine } from './this-machine.js';
 
 const WAIT_SECONDS = 7 * 86_400;
@@ -57,7 +58,8 @@ export class Mirrors {
   constructor(options: MirrorsOptions = {}) {
     const { signal = new AbortController().signal, environment } = options;
     this.#options = options;
-    this.#machine = { ...thisMachine(signal), ...daemonRequests(() => new Connection()), ...environment };
+    const machine = { ...thisMachine(signal), ...daemonRequests(this.#connect), ...environment };
+    this.#machine = { ...machine, dmsetup: askingPermits(machine.dmsetup, this.#connect) };
   }
 
   /** `dmlogctl create`: labels the disks, declares their mirror, and starts it. */

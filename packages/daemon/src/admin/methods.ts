@@ -5,6 +5,7 @@ import { Identity } from '@dmlog/legs/internal';
 import { type DirtyLog, DiskLog } from '@dmlog/log';
 import { RequestType } from '@dmlog/protocol';
 import * as z from 'zod';
+import { newPermit } from '../devices/table-permits.js';
 import { hotCountOf, lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
 import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
 import { requestTotals } from '../requests/request-totals.js';
@@ -72,6 +73,7 @@ export function operatorMethods(daemon: Operable, status: () => DaemonStatus): R
     distrust: (params) => distrust(daemon, checked(DistrustParams, params)),
     fenced: (params) => fenced(daemon, checked(FencedParams, params).node),
     legs: (params) => changeLegs(daemon, checked(LegsParams, params)),
+    permit: () => ({ permit: newPermit() }),
     watch: () => new ControlStream((emit) => new EventWatch(status, emit).start()),
     trace: (params) => trace(daemon, checked(TraceParams, params ?? {})),
   };

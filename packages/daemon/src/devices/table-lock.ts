@@ -1,4 +1,3 @@
-import type { Dmsetup } from '@dmlog/device-mapper';
 import { openTableLock, TABLE_LOCK_PATH, type TableLock, withTableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 
@@ -22,18 +21,3 @@ export function withDaemonLock<Result>(
     );
   return withTableLock(lock, { waitMs: LOCK_MS_MAX, onLate }, change);
 }
-
-/** Whether this daemon or a command is changing some table now. */
-export function isTableLockTaken(): boolean {
-  const release = openTableLock()();
-  release?.();
-  return release === null;
-}
-
-/** The same commands, with the table lock taken by somebody meanwhile. They do not wait for it. */
-export const underTableLock =
-  (run: Dmsetup): Dmsetup =>
-  (args, input) => {
-    const release = args[0] === 'load' || args[0] === 'create' ? DAEMON_TABLE_LOCK() : null;
-    return run(args, input).finally(() => release?.());
-  };

@@ -18,6 +18,7 @@ import type { Logger } from '../base/logging.js';
 import { DmsetupShell } from '../devices/dmsetup-shell.js';
 import { dmsetupOnThread } from '../devices/dmsetup-thread.js';
 import { DAEMON_TABLE_LOCK, withDaemonLock } from '../devices/table-lock.js';
+import { permitted } from '../devices/table-permits.js';
 import { AbandonedTable } from './abandoned-table.js';
 import { type DmsetupPair, stopStart } from './block-stale-start.js';
 import { LegReturns } from './leg-returns.js';
@@ -426,10 +427,10 @@ export function openLegFailover(
   logger: Logger,
 ): LegFailover {
   const search = legDevices ?? (openStore === undefined ? SEARCH : { ...SEARCH, fails: async () => false });
-  if (dmsetup !== undefined) return new LegFailover(dmsetup, logger, search, { lock: tableLock });
+  if (dmsetup !== undefined) return new LegFailover(permitted(dmsetup), logger, search, { lock: tableLock });
   const [shell, questions] = [new DmsetupShell(), new DmsetupShell()];
-  const beside = { ask: questions.run, act: dmsetupOnThread };
-  return new LegFailover(shell.run, logger, search, {
+  const beside = { ask: questions.run, act: permitted(dmsetupOnThread) };
+  return new LegFailover(permitted(shell.run), logger, search, {
     beside,
     shells: [shell, questions],
     lock: DAEMON_TABLE_LOCK,

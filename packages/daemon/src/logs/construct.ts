@@ -9,7 +9,7 @@ import type { Served } from '../requests/served.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 import type { StateFile } from '../state/state-file.js';
 import type { ClusterService } from './cluster-service.js';
-import { refuseLongText } from './ctr-checks.js';
+import { refuseForeignTable, refuseLongText } from './ctr-checks.js';
 import { keyOf, type LogFactory, type LogInit } from './log-factory.js';
 import type { LogRestorer } from './restore.js';
 
@@ -107,7 +107,10 @@ export class LogConstructor implements Constructor {
   ): Promise<OpenedStore | null> {
     const { factory, logs, logger, cluster } = this.#init;
     const parameters = factory.parse(text);
-    if (!reconnected) refuseLongText(text);
+    if (!reconnected) {
+      refuseLongText(text);
+      refuseForeignTable(parameters, found);
+    }
     // A failed `dmsetup create` is better than a mirror that waits for an unreachable group. A log that is
     // already in use joins later.
     if (parameters.clustered && !reconnected) await cluster?.check(name.uuid);

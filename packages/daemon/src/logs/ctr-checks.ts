@@ -4,7 +4,7 @@ import type { LogName, LogParameters, LogRegistry } from '@dmlog/log';
 import { Errno, REQUEST_DATA_BYTES_MAX } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import { closeStore, type OpenedStore, RefusedError } from '../devices/opened-store.js';
-import { isTableLockTaken } from '../devices/table-lock.js';
+import { spendPermit } from '../devices/table-permits.js';
 import type { Served } from '../requests/served.js';
 
 export interface CtrContext {
@@ -93,9 +93,15 @@ async function isHeld(device: string, openStore: CtrContext['openStore']): Promi
   }
 }
 
-/** The daemon and dmlogctl load tables under the table lock. Nobody else knows which legs a table may have. */
-export function refuseForeignTable(): void {
-  if (isTableLockTaken()) return;
+/**
+ * Only the daemon and dmlogctl know which legs a labelled mirror's table may have.
+ *
+ * @param found the log that has this CTR's name. If it has the same permit and is unused, the CTR is a repeat.
+ */
+export function refuseForeignTable({ labelled, permit }: LogParameters, found: Served | null): void {
+  if (labelled !== true) return;
+  const isRepeat = found?.log.state === 'constructed' && found.parameters.permit === permit;
+  if (permit !== undefined && (spendPermit(permit) || isRepeat)) return;
   throw new RefusedError(
     'only dmlog loads the tables of a labelled mirror: use dmlogctl up, leg or refresh',
     constants.errno.EPERM,

@@ -4,7 +4,7 @@ import type { Logger } from '../base/logging.js';
 import { blockBytesFor, closeStore, type OpenedStore, refuseForeignImage } from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
 import type { StateFile } from '../state/state-file.js';
-import { refuseForeignTable, refuseMoved, refuseSharing } from './ctr-checks.js';
+import { refuseMoved, refuseSharing } from './ctr-checks.js';
 import type { LogTypes } from './local-logs.js';
 
 export interface LogFactoryInit {
@@ -80,7 +80,6 @@ export class LogFactory {
     if (parameters.device === null) return null;
     const opened = await this.openUnshared(parameters, reconnected);
     try {
-      if (parameters.labelled && !reconnected) refuseForeignTable();
       refuseSharing(name, opened, this.#init);
       if (!reconnected) await refuseMoved(name, parameters, opened, this.#init);
       return opened;

@@ -1,4 +1,4 @@
-/** The devices of a labelled mirror. The daemon accepts its tables only under the table lock. */
+/** The devices of a labelled mirror. */
 
 import { textIn } from '@dmlog/base';
 import { formatMirrorLine, isDeviceAbsent, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';

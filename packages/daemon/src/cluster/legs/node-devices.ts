@@ -5,7 +5,8 @@ import type { TableLock } from '@dmlog/mirrors/internal';
 import { DmsetupShell } from '../../devices/dmsetup-shell.js';
 import { dmsetupOnThread } from '../../devices/dmsetup-thread.js';
 import type { LabelledLegs } from '../../devices/opened-store.js';
-import { DAEMON_TABLE_LOCK, underTableLock } from '../../devices/table-lock.js';
+import { DAEMON_TABLE_LOCK } from '../../devices/table-lock.js';
+import { permitted } from '../../devices/table-permits.js';
 import type { LegSearch } from '../../failover/leg-search.js';
 
 /** The devices of one node, as the `LegCoordinator` uses them. */
@@ -52,8 +53,8 @@ export function labelledSite(site: LegSite, labelled: LabelledLegs): LegSite {
   return {
     ...site,
     labelled,
-    act: underTableLock(site.act),
-    actAlone: underTableLock(site.actAlone),
+    act: permitted(site.act),
+    actAlone: permitted(site.actAlone),
     search: { ...site.search, look, find, whyNotLeg },
   };
 }

@@ -1,0 +1,25 @@
+/** The permits for tables of labelled mirrors that this process has given out, and that no CTR has spent. */
+
+import { randomBytes } from 'node:crypto';
+import type { Dmsetup } from '@dmlog/device-mapper';
+import { withPermits } from '@dmlog/device-mapper/internal';
+
+const PERMIT_BYTES = 8;
+/** A load that fails before its CTR leaves its permit behind. The oldest are forgotten. */
+const UNSPENT_MAX = 1024;
+
+const unspent = new Set<string>();
+
+export function newPermit(): string {
+  const permit = randomBytes(PERMIT_BYTES).toString('hex');
+  unspent.add(permit);
+  const [oldest = ''] = unspent;
+  if (unspent.size > UNSPENT_MAX) unspent.delete(oldest);
+  return permit;
+}
+
+/** False if it is unknown, or was spent before. */
+export const spendPermit = (permit: string): boolean => unspent.delete(permit);
+
+/** For the tables that the daemon loads itself. */
+export const permitted = (run: Dmsetup): Dmsetup => withPermits(run, newPermit);
