@@ -27,6 +27,8 @@ const SECTIONS = {
   unsure: CORE_SECTIONS.count + 2,
 } as const;
 
+const NO_REGION = (): boolean => false;
+
 /**
  * A log whose state survives a power cut: the kernel's `disk` log with lazy clears, one write for many
  * requests, and writes of changed blocks only.
@@ -57,6 +59,7 @@ export class DiskLog extends CoreLog {
   readonly #release: LazyRelease;
   readonly #drain: Drain;
   readonly #waitResume = new Waiters();
+  readonly #isInSync = (region: number): boolean => this.inSync.get(region);
 
   constructor(init: DiskLogInit) {
     super(init.parameters, init.reconnected ?? false, init.home ?? null);
@@ -76,6 +79,14 @@ export class DiskLog extends CoreLog {
 
   get runCount(): number {
     return this.#core.shadow.runCount;
+  }
+
+  /**
+   * Tells of a region that the current write makes dirty whether that is for a write to the mirror. Otherwise it
+   * is in doubt: out of sync, or dirty only because the kernel's marks are unknown.
+   */
+  get marksInWrite(): (region: number) => boolean {
+    return this.marksUnknown ? NO_REGION : this.#isInSync;
   }
 
   override get needsTick(): boolean {

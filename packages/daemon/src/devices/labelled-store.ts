@@ -139,8 +139,8 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
       deviceNumber: anchor,
       labelled: mirror,
       readImage: (image, done) => void read(image).then(() => done(null), done),
-      writeRuns: (image, runs, count, done) =>
-        void copies.write(image, runs, count).then(() => done(null), done),
+      writeRuns: (image, runs, count, done, isMarked = () => false) =>
+        void copies.write(image, runs, count, isMarked).then(() => done(null), done),
       close: () => {
         if (isClosed) return;
         isClosed = true;

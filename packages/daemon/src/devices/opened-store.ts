@@ -80,12 +80,15 @@ export interface ImageStore {
   /**
    * Writes `count` (offset, length) pairs of `image` to the same offsets of the device; on stable media when
    * `done(null)` is called.
+   *
+   * @param isMarked for the copies on legs. Absent: no region is known to be dirty for a write.
    */
   writeRuns(
     image: Uint8Array,
     runs: readonly number[],
     count: number,
     done: (error: Error | null) => void,
+    isMarked?: (region: number) => boolean,
   ): void;
   close(): void;
 }

@@ -207,11 +207,7 @@ export class HotPath {
     const { routes } = look;
     if (live === undefined || reads === null || writes === null) return Number.POSITIVE_INFINITY;
     const { parameters, hot } = live;
-    const regionsMax = Math.min(
-      this.#init.hotRegionsMax(parameters.regionSizeSectors * SECTOR_BYTES),
-      // The copies on the legs take a log that is all dirty for a lost one, and then zero no new region.
-      parameters.labelled ? Math.floor(parameters.regionCount / 2) : Number.POSITIVE_INFINITY,
-    );
+    const regionsMax = this.#init.hotRegionsMax(parameters.regionSizeSectors * SECTOR_BYTES);
     this.#obstacle =
       hot === undefined || routes === null
         ? 'its devices are half made: dmlogctl adjust puts them in order'

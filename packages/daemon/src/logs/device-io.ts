@@ -32,6 +32,8 @@ export interface ImageRuns {
   readonly image: Uint8Array;
   readonly runs: readonly number[];
   readonly runCount: number;
+  /** See `DiskLog.marksInWrite`. */
+  readonly marksInWrite?: (region: number) => boolean;
 }
 
 export interface ImageRead {
@@ -150,7 +152,7 @@ export class DeviceIo {
       const { counters, store } = table;
       counters.writes++;
       for (let i = 0; i < found.runCount; i++) counters.bytesWritten += found.runs[2 * i + 1] as number;
-      store.writeRuns(found.image, found.runs, found.runCount, end);
+      store.writeRuns(found.image, found.runs, found.runCount, end, found.marksInWrite);
     });
   }
 

@@ -18,10 +18,16 @@ export interface Piece {
   readonly position: number;
 }
 
+/**
+ * Whether a region that a write of the log makes dirty is so for a write to come. If not, the log only doubts it,
+ * as it doubts all regions after it has lost its state.
+ */
+export type IsMarked = (region: number) => boolean;
+
 /** What one write of the log changes. */
 export interface CopyChange {
   readonly pieces: readonly Piece[];
-  /** Regions that are dirty for the first time. */
+  /** Regions that are about to get their first write. */
   readonly fresh: readonly number[];
 }
 
@@ -99,24 +105,24 @@ export class CopyContent {
   }
 
   /** Takes in `count` pairs of offset and length of the log's image. */
-  apply(image: Uint8Array, runs: readonly number[], count: number): CopyChange {
+  apply(image: Uint8Array, runs: readonly number[], count: number, isMarked: IsMarked): CopyChange {
     const pieces: Piece[] = [];
     const fresh: number[] = [];
-    // A log that has lost its state makes all regions dirty. That is no first write of any of them.
-    const hasHeader = runs[0] === 0;
-    const isLost = isAllDirty(image, hasHeader ? BITMAP_OFFSET : COPY_BLOCK_BYTES);
+    const onNew = (region: number): void => {
+      if (isMarked(region)) fresh.push(region);
+    };
     for (let run = 0; run < count; run++) {
       const from = runs[2 * run] as number;
       const to = from + (runs[2 * run + 1] as number);
       this.image.set(image.subarray(from, to), from);
       pieces.push(this.#imagePiece(from, to));
-      if (this.#noteDirty(from, to, isLost ? null : fresh)) pieces.push(this.#writtenPiece(from, to));
+      if (this.#noteDirty(from, to, onNew)) pieces.push(this.#writtenPiece(from, to));
     }
     return { pieces, fresh };
   }
 
   /** True if a region in these bytes of the image is dirty for the first time. */
-  #noteDirty(from: number, to: number, fresh: number[] | null): boolean {
+  #noteDirty(from: number, to: number, onNew: ((region: number) => void) | null): boolean {
     const [clean, written] = [wordsOf(this.image), wordsOf(this.#written)];
     const first = BITMAP_OFFSET / 4;
     const end = Math.min(to / 4, first + Math.ceil(this.#regionCount / 32));
@@ -127,8 +133,8 @@ export class CopyContent {
       if (bits === 0) continue;
       isNews = true;
       (written[word] as number) |= bits;
-      for (let bit = 0; fresh !== null && bit < 32; bit++)
-        if ((bits >>> bit) & 1) fresh.push((word - first) * 32 + bit);
+      for (let bit = 0; onNew !== null && bit < 32; bit++)
+        if ((bits >>> bit) & 1) onNew((word - first) * 32 + bit);
     }
     return isNews;
   }
@@ -173,9 +179,6 @@ export function firstContent(
 
 const wordsOf = (bytes: Uint8Array): Int32Array =>
   new Int32Array(bytes.buffer, bytes.byteOffset, bytes.byteLength / 4);
-
-const isAllDirty = (image: Uint8Array, from: number): boolean =>
-  wordsOf(image.subarray(from)).every((word) => word === 0);
 
 const isSame = (a: Uint8Array, b: Uint8Array, from: number, to: number): boolean =>
   a.subarray(from, to).every((byte, i) => byte === b[from + i]);

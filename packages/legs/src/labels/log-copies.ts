@@ -1,6 +1,6 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { ImageRecord } from '@dmlog/log';
-import { CopyContent, type Piece } from './copy-content.js';
+import { CopyContent, type IsMarked, type Piece } from './copy-content.js';
 import { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './epochs.js';
 import { allEnded, CopiesError } from './errors.js';
 import { type Label, LISTED_LEGS_MAX } from './label.js';
@@ -91,14 +91,19 @@ export class LogCopies {
   }
 
   /** Writes `count` pairs of offset and length of the image, in whole blocks. */
-  write(image: Uint8Array, runs: readonly number[], count: number): Promise<void> {
+  write(
+    image: Uint8Array,
+    runs: readonly number[],
+    count: number,
+    isMarked: IsMarked = () => true,
+  ): Promise<void> {
     return this.#inTurn(false, async (session) => {
       await this.#repair(session);
-      const { pieces, fresh } = session.content.apply(image, runs, count);
+      const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
       if (runs[0] === 0) await this.#follow(session);
-      await this.#onEach(session, session.copies, (copy) =>
-        allEnded([writeAll(copy.disk, pieces), this.#zero(copy, fresh)]),
-      );
+      // First: a region that any copy calls written is never zeroed again, whatever ends this write.
+      if (fresh.length > 0) await this.#onEach(session, session.copies, (copy) => this.#zero(copy, fresh));
+      await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, pieces));
       if (this.#needsEpoch(session)) await this.#change(session, {});
     });
   }
@@ -257,7 +262,7 @@ export class LogCopies {
    * region before this has ended. A node of a cluster could be late with it, so clustered legs are never zeroed.
    */
   async #zero({ disk, label }: LabelledDisk, regions: readonly number[]): Promise<void> {
-    if (regions.length === 0 || !label.hasOldData || label.isClustered) return;
+    if (!label.hasOldData || label.isClustered) return;
     const { dataOffsetSectors, lengthSectors, regionSectors } = label;
     this.#zeros ??= this.#site.allocate(regionSectors * SECTOR_BYTES);
     const zeros = this.#zeros;

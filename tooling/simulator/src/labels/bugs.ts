@@ -22,8 +22,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a written region is not on record as written',
     on: 'labels',
     file: `${LABELS}/copy-content.ts`,
-    find: 'isLost ? null : fresh)) pieces.push(this.#writtenPiece(from, to));',
-    replace: 'isLost ? null : fresh));',
+    find: 'onNew)) pieces.push(this.#writtenPiece(from, to));',
+    replace: 'onNew));',
   },
 ];
 
