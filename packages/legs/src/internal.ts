@@ -45,6 +45,7 @@ export { LOOK_MS } from './flap-backoff.js';
 export { CopyContent, firstContent } from './labels/copy-content.js';
 export { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './labels/epochs.js';
 export {
+  clusterInLabel,
   ID_BYTES,
   isWitness,
   LABEL_SLOTS,

@@ -110,10 +110,14 @@ describe('the labels of a mirror', () => {
     expect(sortLabels([a, b, { ...b }])).toMatchObject({ usable: [a], twins: [b, b] });
   });
 
-  it('do not take a leg back that they cannot tell any more', () => {
+  it('take a leg back after any number of epochs, but no disk with another history', () => {
+    const unsettled = { ...both, settled: FIRST.settled };
+    const others = [after(both, B), after(FIRST, A, B), FIRST];
     let label = both;
-    for (let start = 1; start < TAGS_MAX; start++) label = after(label, A);
-    expect(whyNotBehind(label, on(B, both).label)).toBeNull();
-    expect(whyNotBehind(after(label, A), on(B, both).label)).toContain('earlier time');
+    for (let start = 1; start < 2 * TAGS_MAX; start++) {
+      label = (readLabel([slotOf(after(label, A))]) as { label: Label }).label;
+      for (const left of [both, unsettled]) expect(whyNotBehind(label, on(B, left).label)).toBeNull();
+      for (const other of others) expect(whyNotBehind(label, on(B, other).label)).not.toBeNull();
+    }
   });
 });

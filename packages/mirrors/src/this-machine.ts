@@ -8,7 +8,7 @@ import { THIS_HOST } from './environment/boot-host.js';
 import { deviceBytes, type MirrorEnvironment } from './environment/environment.js';
 import { openTableLock } from './environment/table-lock.js';
 import { SCRUB_DIRECTORY } from './scrub/bookmark.js';
-import { isLogServed } from './tables/log-group.js';
+import { clusterName, isLogServed } from './tables/log-group.js';
 
 /** This machine's devices, without output. */
 export function thisMachine(signal: AbortSignal): MirrorEnvironment {
@@ -22,6 +22,7 @@ export function thisMachine(signal: AbortSignal): MirrorEnvironment {
     sampleLegs,
     whyNotLeg,
     isLogServed,
+    clusterName,
     openLogDevice: openDevice,
     detachedReader,
     host: THIS_HOST,

@@ -1,11 +1,15 @@
 /** How labels follow each other, and what one says of another (rule: a copy leaves by an epoch). Pure. */
 
-import { type Label, LISTED_LEGS_MAX, type ListedLeg, TAGS_MAX } from './label.js';
+import { KEPT_TAGS_MAX, type Label, LISTED_LEGS_MAX, type ListedLeg, TAGS_MAX } from './label.js';
 
 const tagOf = ({ epoch, tags }: Label, wanted: number): string | undefined => tags[epoch - wanted];
 
 /** The tags do not reach back to `other`'s last settled epoch. */
 const isOutOfReach = (label: Label, other: Label): boolean => label.epoch - other.settled >= TAGS_MAX;
+
+/** A kept tag shows that `other` has acknowledged nothing since it left. */
+const isKept = ({ keptTags = [] }: Label, other: Label): boolean =>
+  keptTags.some(({ epoch, tag }) => epoch >= other.settled && tagOf(other, epoch) === tag);
 
 /** Whether all that was acknowledged under `other` belongs to the history of `label`. */
 export function covers(label: Label, other: Label): boolean {
@@ -17,7 +21,8 @@ export function covers(label: Label, other: Label): boolean {
 /** `other` is from an earlier time than its leg has reached, or too old to tell. The log does not know what it lacks. */
 export function isOldCopy(label: Label, other: Label): boolean {
   const reached = label.legs.find(({ id }) => id === other.leg)?.epoch ?? 0;
-  return covers(label, other) && (other.epoch < reached || (other.epoch > 0 && isOutOfReach(label, other)));
+  const isUnknown = other.epoch > 0 && isOutOfReach(label, other) && !isKept(label, other);
+  return covers(label, other) && (other.epoch < reached || isUnknown);
 }
 
 /** Why the disk with the label `other` must not be written as a leg of `label`'s mirror, or null. */
@@ -71,12 +76,26 @@ export function nextEpoch(
   const epoch = label.epoch + 1;
   return {
     ...label,
+    ...keepingTags(label),
     epoch,
     tags: [tag, ...label.tags].slice(0, TAGS_MAX),
     legs: legs.filter((leg) => !forgotten.includes(leg)),
     witness,
     witnessSince: witness === label.witness ? label.witnessSince : epoch,
   };
+}
+
+/** The tags that the next epoch has to keep: a leg may be away for any number of epochs. */
+function keepingTags(label: Label): Pick<Label, 'keptTags'> {
+  const { epoch, tags, legs, keptTags = [] } = label;
+  if (tags.length < TAGS_MAX) return {};
+  // A leg that missed the end of its last epoch is out of reach one epoch sooner.
+  const oldest = [2, 1].map((fromEnd) => epoch - TAGS_MAX + fromEnd);
+  const added = oldest
+    .filter((one) => !keptTags.some((kept) => kept.epoch === one))
+    .map((one) => ({ epoch: one, tag: tagOf(label, one) as string }));
+  const needed = [...added, ...keptTags].filter((kept) => legs.some((leg) => leg.epoch === kept.epoch));
+  return { keptTags: needed.slice(0, KEPT_TAGS_MAX) };
 }
 
 /** The label once all its members have it. */

@@ -26,6 +26,8 @@ import { isLayout, type Layout } from './layout.js';
  * |    120 |    16 | owner          | bytes | zeros: none                                                |
  * |    136 |    64 | owner's name   | text  | ASCII, zeros behind                                        |
  * |    200 |   128 | name           | text  | of the mirror; ASCII, zeros behind                         |
+ * |    328 |    64 | cluster        | text  | ASCII, zeros behind                                        |
+ * |    392 |  12·8 | kept tag       |       | u32 epoch, 8 bytes tag; zeros behind the last              |
  * |    512 |  24·n | listed leg     |       | 16 bytes id, u32 epoch, u32 state: 0 out, 1 member, 2 leaving |
  * |   2048 |   8·n | tag            | bytes | of this epoch, then of those before it                     |
  */
@@ -36,6 +38,8 @@ export const LABEL_VERSION = 1;
 export const ID_BYTES = 16;
 export const TAG_BYTES = 8;
 export const TAGS_MAX = 256;
+/** A mirror of nine legs can miss so many. */
+export const KEPT_TAGS_MAX = 8;
 export const LISTED_LEGS_MAX = 64;
 
 const MAGIC = 'DMLOGLEG';
@@ -59,11 +63,15 @@ const AT = {
   owner: 120,
   ownerName: 136,
   name: 200,
+  cluster: 328,
+  keptTags: 392,
   legs: 512,
   tags: 2048,
 } as const;
 const OWNER_NAME_BYTES = 64;
 const NAME_BYTES = 128;
+const CLUSTER_BYTES = 64;
+const KEPT_BYTES = 12;
 const LISTED_BYTES = 24;
 const CLUSTERED = 1;
 const OLD_DATA = 2;
@@ -96,6 +104,8 @@ export interface Label extends Layout {
   readonly settled: number;
   /** A random tag for each epoch, the newest first. They tell two histories with the same numbers apart. */
   readonly tags: readonly string[];
+  /** Tags that have left {@link tags}, of the last epochs of legs that are out. The newest first. */
+  readonly keptTags?: readonly { readonly epoch: number; readonly tag: string }[];
   readonly legs: readonly ListedLeg[];
   /** Hears of each leg that leaves: {@link witnessDevice}, or the machine that keeps a file. */
   readonly witness: string | null;
@@ -104,6 +114,8 @@ export interface Label extends Layout {
   readonly witnessDevice: string | null;
   /** The machine that has the mirror up. */
   readonly owner: { readonly id: string; readonly name: string } | null;
+  /** The cluster that may start a clustered mirror: {@link clusterInLabel}. Absent or empty: any. */
+  readonly cluster?: string;
 }
 
 export type LabelReading =
@@ -153,7 +165,13 @@ function decodeFields(bytes: Uint8Array): Label | null {
     if (id === null || state === undefined || legs.some((other) => other.id === id)) return null;
     legs.push({ id, state, epoch: u32(at + ID_BYTES) });
   }
+  const cluster = printable(textAt(bytes, AT.cluster, CLUSTER_BYTES));
+  const keptTags = Array.from({ length: KEPT_TAGS_MAX }, (_, i) => AT.keptTags + i * KEPT_BYTES)
+    .map((at) => ({ epoch: u32(at), tag: hexAt(bytes, at + 4, TAG_BYTES) }))
+    .filter(({ epoch }) => epoch > 0);
   const label: Label = {
+    ...(cluster === '' ? {} : { cluster }),
+    ...(keptTags.length === 0 ? {} : { keptTags }),
     mirror,
     leg,
     name: textAt(bytes, AT.name, NAME_BYTES),
@@ -195,6 +213,11 @@ export function encodeLabel(target: Uint8Array, label: Label): void {
   putHex(target, AT.owner, label.owner?.id ?? '');
   putText(target, AT.ownerName, OWNER_NAME_BYTES, printable(label.owner?.name ?? ''));
   putText(target, AT.name, NAME_BYTES, label.name);
+  putText(target, AT.cluster, CLUSTER_BYTES, label.cluster ?? '');
+  for (const [i, { epoch, tag }] of (label.keptTags ?? []).entries()) {
+    data.setUint32(AT.keptTags + i * KEPT_BYTES, epoch, true);
+    putHex(target, AT.keptTags + i * KEPT_BYTES + 4, tag);
+  }
   for (const [i, { id, epoch, state }] of label.legs.entries()) {
     const at = AT.legs + i * LISTED_BYTES;
     putHex(target, at, id);
@@ -207,6 +230,9 @@ export function encodeLabel(target: Uint8Array, label: Label): void {
 
 /** Whether this is the label of a witness, which holds no data. */
 export const isWitness = ({ leg, witnessDevice }: Label): boolean => leg === witnessDevice;
+
+/** A cluster's name as a label has it. */
+export const clusterInLabel = (name: string): string => printable(name).slice(0, CLUSTER_BYTES);
 
 const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, LABEL_BYTES);
 

@@ -30,6 +30,7 @@ export interface CopiesSite {
 
 export interface EpochChange {
   readonly owner?: Label['owner'];
+  readonly cluster?: string;
   /** Legs leave even if the witness cannot be told. */
   readonly isForced?: boolean;
 }
@@ -313,11 +314,11 @@ export class LogCopies {
     joiners: readonly LabelledDisk[],
     change: EpochChange,
   ): Promise<boolean> {
-    const { owner = session.label.owner, isForced = false } = change;
+    const { owner = session.label.owner, cluster = session.label.cluster ?? '', isForced = false } = change;
     const members = session.copies.map(idOf);
     const leaves = absentOf(session.label, members).length > 0;
     const begin = async (witness: string | null): Promise<boolean> => {
-      const label = { ...nextEpoch(session.label, members, witness, this.#site.newTag()), owner };
+      const label = { ...nextEpoch(session.label, members, witness, this.#site.newTag()), owner, cluster };
       session.label = label;
       // A joiner must not know of an epoch that the others could go on without.
       for (const isJoiner of [false, true]) {

@@ -36,6 +36,8 @@ export interface MirrorEnvironment {
   readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
   /** Whether some node serves the clustered log of this uuid. Null or absent: unknown. */
   readonly isLogServed?: (uuid: string) => Promise<boolean | null>;
+  /** The name of this node's cluster. Empty or absent: it has none, or that is unknown. */
+  readonly clusterName?: () => Promise<string>;
   /** Opens a leg of a live mirror for reading; default: the device. */
   readonly openLegReader?: (leg: ReadLegPlace) => Promise<LegReader>;
   /** Where mirrors are declared; default: /etc/dmlog/mirrors.d. */

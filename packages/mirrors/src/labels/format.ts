@@ -7,12 +7,15 @@ import {
   COPY_BLOCK_BYTES,
   type CopyContent,
   encodeProtection,
+  firstContent,
   isWitness,
   type Label,
+  type Layout,
   type RawDisk,
   writeFirstLabel,
 } from '@dmlog/legs/internal';
 import type { TypedDevice } from '../devices/block-device.js';
+import { newId, newTag } from './disks.js';
 
 const MIB = 1 << 20;
 export const WITNESS_BYTES_MIN = MIB;
@@ -71,19 +74,48 @@ export function labelDisk(
   label: Label,
   content: CopyContent | null,
 ): Promise<void> {
-  return withDisk(number, async (disk) => {
-    for (const { bytes, position } of content?.pieces ?? []) await disk.write(bytes, position);
-    const head = alignedBuffer(COPY_BLOCK_BYTES);
-    encodeProtection(head, Math.floor(sizeBytes / sectorBytes));
-    await disk.write(head, 0);
-    await writeFirstLabel(disk, { ...label, sequence: 0 }, alignedBuffer);
-  });
+  return withDisk(number, (disk) => labelOpenDisk(disk, Math.floor(sizeBytes / sectorBytes), label, content));
 }
+
+/** The same for an open disk with so many sectors of its own size. */
+export async function labelOpenDisk(
+  disk: RawDisk,
+  sectors: number,
+  label: Label,
+  content: CopyContent | null,
+): Promise<void> {
+  for (const { bytes, position } of content?.pieces ?? []) await disk.write(bytes, position);
+  const head = alignedBuffer(COPY_BLOCK_BYTES);
+  encodeProtection(head, sectors);
+  await disk.write(head, 0);
+  await writeFirstLabel(disk, { ...label, sequence: 0 }, alignedBuffer);
+}
+
+/** The label of a new mirror with these legs, as the first gets it. `cluster`: null unless it is clustered. */
+export const newMirrorLabel = (
+  name: string,
+  layout: Layout,
+  ids: readonly string[],
+  { witnessDevice, cluster }: { readonly witnessDevice: string | null; readonly cluster: string | null },
+): Label => ({
+  ...layout,
+  ...{ mirror: newId(), leg: ids[0] as string, name, hasOldData: false, sequence: 0 },
+  ...{ isClustered: cluster !== null, cluster: cluster ?? '' },
+  ...{ epoch: 1, settled: 1, tags: [newTag()], legs: ids.map((id) => ({ id, state: 'member', epoch: 1 })) },
+  ...{ witness: witnessDevice, witnessSince: 1, witnessDevice, owner: null },
+});
+
+/** The log of a new mirror: see `firstContent`. */
+export const firstLog = (
+  layout: Layout,
+  legs: readonly { readonly identity: string; readonly name: string }[],
+  state: 'empty' | 'full' | 'unequal',
+): CopyContent => firstContent(layout, legs, { state, now: Math.floor(Date.now() / 1000) }, alignedBuffer);
 
 /** The label of a leg that is to be added to the mirror of `label`. */
 export const newLegLabel = (label: Label, leg: string, hasOldData: boolean): Label => ({
   ...label,
-  ...{ leg, hasOldData, epoch: 0, settled: 0, tags: [], legs: [] },
+  ...{ leg, hasOldData, epoch: 0, settled: 0, tags: [], keptTags: [], legs: [] },
   ...{ witness: null, witnessSince: 0, owner: null },
 });
 

@@ -69,7 +69,7 @@ export async function convertMirror(
   const sectorBytes = await liveSectorBytes(legsIn(formatMirrorLine(line)), environment);
   for (const leg of disks.legs) requireFit(leg, { name, lengthSectors, sectorBytes });
   await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
-  const wiped = await wipeNewDisks(name, disks, layout, false);
+  const wiped = await wipeNewDisks(name, disks, layout, null);
   const numbers = disks.legs.map(({ number }) => number);
   await withLockedTables(environment, () => addLegs(name, numbers, layout, environment));
   environment.out(`${name} is copied to ${words.join(' and ')}\n`);

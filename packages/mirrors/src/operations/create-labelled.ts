@@ -1,9 +1,8 @@
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
-import { alignedBuffer } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
 import { answering } from '@dmlog/control/internal';
 import { logUuidOf } from '@dmlog/device-mapper/internal';
-import { firstContent, isLayout, type Label, type Layout, layoutFor } from '@dmlog/legs/internal';
+import { isLayout, type Label, type Layout, layoutFor } from '@dmlog/legs/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireLabelFit } from '../checks/labelled-disks.js';
 import { requireApart } from '../checks/mirror-checks.js';
@@ -13,8 +12,16 @@ import { declaredNames, fileOf, MIRRORS_DIRECTORY, writeDeclaration } from '../d
 import { type Declaration, formatDeclaration } from '../declarations/schema.js';
 import { lookAtDevice, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { newId, newTag, readLabelOf } from '../labels/disks.js';
-import { labelDisk, unlabelDisk, WITNESS_BYTES_MIN, wipeDisk } from '../labels/format.js';
+import { newId, readLabelOf } from '../labels/disks.js';
+import {
+  firstLog,
+  labelDisk,
+  newMirrorLabel,
+  unlabelDisk,
+  WITNESS_BYTES_MIN,
+  wipeDisk,
+} from '../labels/format.js';
+import { ownCluster } from '../labels/own-cluster.js';
 import { linesOf } from '../tables/live-table.js';
 import { followDeclarations } from '../udev/hide.js';
 import { startLabelled } from './start-labelled.js';
@@ -47,7 +54,12 @@ export async function createLabelled(
   const disks = await lookAtNewDisks(name, words, flags, environment);
   const layout = layoutOf(disks.legs, flags.size);
   await requireDaemon(await answering(connect, 0, environment.signal), flags.clustered === true);
-  const wiped = await wipeNewDisks(name, disks, layout, flags.clustered === true);
+  const wiped = await wipeNewDisks(
+    name,
+    disks,
+    layout,
+    flags.clustered === true ? await ownCluster(environment) : null,
+  );
   const { label } = wiped;
   // The daemon zeroes a region of such a disk before its first write, but not in a cluster.
   const copiesAll = label.isClustered && wiped.legs.some(({ own }) => own.hasOldData);
@@ -141,21 +153,16 @@ export interface WipedDisks {
   readonly witness: WipedDisk | null;
 }
 
-/** Takes all signatures off the disks, and plans their labels. */
+/** Takes all signatures off the disks, and plans their labels. `cluster`: null unless the mirror is clustered. */
 export async function wipeNewDisks(
   name: string,
   { legs, witness }: NewDisks,
   layout: Layout,
-  isClustered: boolean,
+  cluster: string | null,
 ): Promise<WipedDisks> {
   const ids = legs.map(newId);
   const witnessDevice = witness && newId();
-  const label: Label = {
-    ...layout,
-    ...{ mirror: newId(), leg: ids[0] as string, name, isClustered, hasOldData: false, sequence: 0 },
-    ...{ epoch: 1, settled: 1, tags: [newTag()], legs: ids.map((id) => ({ id, state: 'member', epoch: 1 })) },
-    ...{ witness: witnessDevice, witnessSince: 1, witnessDevice, owner: null },
-  };
+  const label = newMirrorLabel(name, layout, ids, { witnessDevice, cluster });
   const wipe = async (device: TypedDevice, leg: string): Promise<WipedDisk> => {
     const own = { ...label, leg };
     return { device, own: { ...own, hasOldData: await wipeDisk(device, own) } };
@@ -173,7 +180,7 @@ export async function labelNewDisks(
   state: 'empty' | 'full' | 'unequal',
 ): Promise<void> {
   const named = legs.map(({ device, own }) => ({ identity: own.leg, name: device.leg?.name ?? '' }));
-  const content = firstContent(label, named, { state, now: Math.floor(Date.now() / 1000) }, alignedBuffer);
+  const content = firstLog(label, named, state);
   const all = witness === null ? legs : [...legs, witness];
   for (const disk of all) await labelDisk(disk.device, disk.own, disk === witness ? null : content);
   for (const { device, own } of all) {

@@ -7,6 +7,7 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { thisOwner, witnessFileOf } from '../labels/disks.js';
 import { unlabelDisk } from '../labels/format.js';
 import { MirrorDisks, pathsOf, scanDisks } from '../labels/found-disks.js';
+import { whyForeign } from '../labels/own-cluster.js';
 import { followDeclarations } from '../udev/hide.js';
 import { takeDown } from './create.js';
 
@@ -37,6 +38,8 @@ export async function destroyLabelled(name: string, environment: MirrorEnvironme
     if (label.owner !== null && label.owner.id !== thisOwner().id && label === (disks.newest?.label ?? label))
       throw refusal(`the machine ${label.owner.name} has ${name} up: take it down there first`);
   }
+  const foreign = disks.newest && (await whyForeign(disks.newest.label, environment));
+  if (foreign !== null) throw refusal(`${name} was not destroyed: ${foreign}`);
   if (disks.legs.some(({ label }) => label.isClustered)) await requireDownEverywhere(name, uuid, environment);
   const read = await disks.withCopies({ isWritable: false }, (copies) => copies.read()).catch(() => null);
   const strangers = disks.strangers(read?.record ?? null);

@@ -53,6 +53,7 @@ function reportOf(label: Label, content: CopyContent | null) {
     id: leg,
     epoch,
     owner: label.owner?.name ?? null,
+    cluster: label.cluster ?? null,
     witness: label.witness === null ? 'none' : label.witness === label.witnessDevice ? 'device' : 'file',
     ...{ dataOffsetSectors, lengthSectors, regionSectors },
     writtenRegions: content?.written.count ?? null,
@@ -75,7 +76,9 @@ function textOf(word: string, report: ReturnType<typeof reportOf>): string {
     ['size', `${size(lengthSectors)} in regions of ${size(regionSectors)}`],
     [report.role, report.id],
     ['epoch', String(report.epoch)],
-    ...(report.clustered ? [] : [['up on', report.owner ?? 'no machine']]),
+    ...(report.clustered
+      ? [['cluster', report.cluster ?? 'any']]
+      : [['up on', report.owner ?? 'no machine']]),
     ...(isLeg
       ? [
           ['witness', report.witness],

@@ -8,6 +8,7 @@ import { formatDeclaration } from '../declarations/schema.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { thisOwner } from '../labels/disks.js';
 import { type FoundDisk, MirrorDisks, scanDisks } from '../labels/found-disks.js';
+import { whyForeign } from '../labels/own-cluster.js';
 import { linesOf } from '../tables/live-table.js';
 import { newMirrorName } from '../tables/mirror-name.js';
 import { declaredMirrors } from '../udev/declared.js';
@@ -18,7 +19,7 @@ import { startLabelled } from './start-labelled.js';
 export interface ImportFlags {
   /** The name on this machine. Default: the label's. */
   readonly as?: string;
-  /** The machine that has the mirror up is off. */
+  /** The machine or cluster that the labels name does not use the mirror any more. */
   readonly force?: boolean;
 }
 
@@ -103,6 +104,12 @@ export async function importLabelled(
       ExitCode.NOT_DONE,
       `the machine ${offer.owner} has ${word} up. Take it down there. If that machine is off for certain, give --force`,
     );
+  const foreign = flags.force === true ? null : await whyForeign(offer.label, environment);
+  if (foreign !== null)
+    throw refusal(
+      ExitCode.NOT_DONE,
+      `${word} was not imported: ${foreign}. If no node there has it up, give --force`,
+    );
   const declaration = declarationOf(name, offer.label);
   await writeDeclaration(
     environment.mirrorsDirectory ?? MIRRORS_DIRECTORY,
@@ -110,7 +117,7 @@ export async function importLabelled(
     formatDeclaration(declaration),
   );
   environment.out(`${name} is declared\n`);
-  const start = { wait: 0, takesOver: flags.force === true };
+  const start = { wait: 0, takeOver: flags.force === true };
   await startLabelled(declaration, start, connect, environment).finally(() =>
     followDeclarations(environment),
   );

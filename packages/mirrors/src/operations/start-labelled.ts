@@ -21,6 +21,7 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { newId, thisOwner } from '../labels/disks.js';
 import { newLegLabel, relabelDisk } from '../labels/format.js';
 import { type FoundDisk, MirrorDisks, pathsOf, scanDisks } from '../labels/found-disks.js';
+import { ownCluster, whyForeign } from '../labels/own-cluster.js';
 import { buildOuter } from '../tables/direct-reads.js';
 import { makeLabelledMirror } from '../tables/labelled-tables.js';
 import { explained } from './create.js';
@@ -32,8 +33,8 @@ export interface StartFlags {
   readonly force?: boolean;
   readonly from?: string;
   readonly dryRun?: boolean;
-  /** The machine that the labels name is off. */
-  readonly takesOver?: boolean;
+  /** The machine or cluster that the labels name does not use the mirror any more. */
+  readonly takeOver?: boolean;
 }
 
 interface Survey {
@@ -69,11 +70,12 @@ export async function startLabelled(
       name,
       `by its labels it is ${facts.label.isClustered ? '' : 'not '}clustered: declare it so`,
     );
-  const plan = planLabelledStart(facts, {
-    isForced: flags.force === true || flags.from !== undefined,
-    // Whoever starts a mirror with atBoot = false knows which machine has it.
-    machine: declaration.atBoot === false || flags.takesOver === true ? null : thisOwner().id,
-  });
+  const isForced = flags.force === true || flags.from !== undefined;
+  const takesOver = isForced || flags.takeOver === true;
+  const foreign = facts.isServed ? null : await whyForeign(facts.label, environment);
+  if (foreign !== null && !takesOver)
+    throw notStarted(name, `${foreign}. If no node there has it up: dmlogctl up ${name} --take-over`);
+  const plan = planLabelledStart(facts, { isForced, machine: takesOver ? null : thisOwner().id });
   if (plan.kind !== 'start') throw notStarted(name, refusalText(name, plan, found, facts.record));
   const legs = plan.legs.flatMap((id) => found.legs.find(({ label }) => label.leg === id) ?? []);
   const others = flags.from === undefined ? [] : othersOf(found, facts);
@@ -88,7 +90,9 @@ export async function startLabelled(
   if (isClustered && copiesAll) await requireUnserved(name, uuid, environment);
   if (isClustered && away.length > 0) await requireGuard(name, connect());
   // Other nodes may be writing the labels. clusterd begins the epoch of an ordinary start.
-  if (!isClustered || plan.isOverruled || copiesAll) await beginEpoch(found, legs, plan.isOverruled);
+  const moves = foreign === null ? {} : { cluster: await ownCluster(environment) };
+  if (!isClustered || plan.isOverruled || copiesAll || foreign !== null)
+    await beginEpoch(found, legs, { isForced: plan.isOverruled, ...moves });
   for (const { deviceNumber, label } of others)
     if (whyNotBehind(facts.label, label) !== null)
       await relabelDisk(deviceNumber, newLegLabel(facts.label, newId(), true));
@@ -178,11 +182,11 @@ function othersOf({ disks, legs: [source] }: Survey, { label, record }: StartFac
 function beginEpoch(
   { disks, legs: known }: Survey,
   legs: readonly FoundDisk[],
-  isForced: boolean,
+  change: { readonly isForced: boolean; readonly cluster?: string },
 ): Promise<unknown> {
   return disks.withCopies({ legs: known, isWritable: true }, async (copies) => {
     const { label, image, record } = await copies.read();
-    await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), isForced });
+    await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), ...change });
     const present = legs.map((disk) => ({ ...disk, identity: disk.label.leg }));
     const next = recordWithout(record, present, currentBoot(), Math.floor(Date.now() / 1000));
     if (next === null || label.isClustered) return;
@@ -209,7 +213,7 @@ function refusalText(
 ): string {
   const force = `dmlogctl up ${name} --force`;
   if (plan.kind === 'owned')
-    return `the machine ${plan.owner} has it up. Take it down there. If that machine is off for certain: ${force}`;
+    return `the machine ${plan.owner} has it up. Take it down there. If that machine is off for certain: dmlogctl up ${name} --take-over`;
   const there = pathsOf(legs);
   const names = plan.absent.map((id) => record.devices.find(({ identity }) => identity === id)?.name ?? id);
   const away = names.length === 0 ? 'another disk' : `the leg that was ${names.join(' and ')}`;

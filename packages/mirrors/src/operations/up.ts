@@ -35,6 +35,8 @@ export interface DeclaredFlags extends DryRun {
   readonly force?: boolean;
   /** Begin with this leg, and copy it whole to the others. */
   readonly from?: string;
+  /** Of a labelled mirror: the machine or cluster that its labels name does not use it any more. */
+  readonly takeOver?: boolean;
 }
 
 /**

@@ -21,12 +21,19 @@ export function clusteredUuid(name: string): string {
   );
 }
 
+async function ask(program: string, ...args: string[]): Promise<string> {
+  const options = { timeout: COROSYNC_MS_MAX, env: systemProgramEnvironment() };
+  return (await promisify(execFile)(program, args, options)).stdout;
+}
+
+/** The name of this node's cluster. Empty: it has none, or corosync does not run. */
+export async function clusterName(): Promise<string> {
+  const said = await ask('corosync-cmapctl', '-g', 'totem.cluster_name').catch(() => '');
+  return /^totem\.cluster_name \(str\) = (.*)$/m.exec(said)?.[1] ?? '';
+}
+
 /** Whether some node serves the log of this uuid. Null: corosync cannot tell, as without quorum. */
 export async function isLogServed(uuid: string): Promise<boolean | null> {
-  const ask = async (program: string, option: string): Promise<string> => {
-    const options = { timeout: COROSYNC_MS_MAX, env: systemProgramEnvironment() };
-    return (await promisify(execFile)(program, [option], options)).stdout;
-  };
   try {
     if (!/^Quorate:\s+Yes/m.test(await ask('corosync-quorumtool', '-s'))) return null;
     const groups = (await ask('corosync-cpgtool', '-n')).split('\n');
