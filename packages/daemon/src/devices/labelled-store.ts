@@ -11,6 +11,15 @@ import { copiesSite, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import type { LabelledLegs, Legs, OpenedStore } from './opened-store.js';
 
+/** A witness device that has died is given up after this time, so that it cannot keep a leg from leaving. */
+const WITNESS_LOOK_MS = 10_000;
+
+/** The disks among which a mirror's legs are. */
+export interface LabelledDisks {
+  readonly finder: Pick<LegFinder, 'look' | 'find' | 'read' | 'labelOf'>;
+  readonly site: typeof copiesSite;
+}
+
 export interface LabelledStoreInit {
   /** `major:minor` of the anchor. */
   readonly anchor: string;
@@ -21,6 +30,8 @@ export interface LabelledStoreInit {
   readonly findLine: () => Promise<string | null>;
   readonly tableOf: TableOf;
   readonly logger?: Logger | undefined;
+  /** Default: those of this machine. */
+  readonly disks?: LabelledDisks;
 }
 
 /** By anchor and mirror. All tables of a mirror write the same copies, and each must know what the last has done. */
@@ -29,20 +40,24 @@ const OPEN = new Map<string, LabelledMirror>();
 class LabelledMirror implements LabelledLegs {
   users = 0;
   onFailed: (deviceNumber: string) => void = () => {};
+  onWriteDue: () => void = () => {};
   readonly copies: LogCopies;
-  readonly #finder: LegFinder;
+  #witnessTimer: NodeJS.Timeout | undefined;
+  readonly #finder: LabelledDisks['finder'];
   readonly #init: LabelledStoreInit;
 
   constructor(init: LabelledStoreInit) {
-    const { mirror, tableOf, logger } = init;
+    const { mirror, tableOf, logger, disks } = init;
     this.#init = init;
-    this.#finder = new LegFinder(mirror, tableOf, (names) =>
-      logger?.error(
-        { uuid: logUuidOf(mirror) },
-        `DISKS ${names.join(' and ')} ARE LEFT ALONE: they have the same label, as clones or two paths to one disk have. Unplug all but one`,
-      ),
-    );
-    const site = copiesSite(mirror, {
+    this.#finder =
+      disks?.finder ??
+      new LegFinder(mirror, tableOf, (names) =>
+        logger?.error(
+          { uuid: logUuidOf(mirror) },
+          `DISKS ${names.join(' and ')} ARE LEFT ALONE: they have the same label, as clones or two paths to one disk have. Unplug all but one`,
+        ),
+      );
+    const site = (disks?.site ?? copiesSite)(mirror, {
       legs: () => this.#readTable(),
       find: (id) => this.#finder.find(id),
       isWritable: true,
@@ -84,6 +99,25 @@ class LabelledMirror implements LabelledLegs {
     return line === null ? null : surveyLine(line, look);
   }
 
+  /** Looks at the witness device from now on. */
+  watchWitness(): void {
+    if (this.#witnessTimer === undefined) this.#lookLater();
+  }
+
+  close(): void {
+    clearTimeout(this.#witnessTimer);
+    void this.copies.close();
+  }
+
+  #lookLater(): void {
+    if (this.users === 0) return;
+    this.#witnessTimer = setTimeout(async () => {
+      if ((await this.copies.checkWitness()) && this.users > 0) this.onWriteDue();
+      this.#lookLater();
+    }, WITNESS_LOOK_MS);
+    this.#witnessTimer.unref();
+  }
+
   async #labelOn(deviceNumber: string): Promise<Label> {
     const label = await this.#finder.read(deviceNumber);
     if (label === null || label === 'other') throw new Error(`the label of ${deviceNumber} cannot be read`);
@@ -118,7 +152,7 @@ class LabelledMirror implements LabelledLegs {
 
 export async function openLabelledStore(init: LabelledStoreInit): Promise<OpenedStore> {
   const { anchor, legs } = init;
-  const held = (await mapperHoldersOf(anchor)).length > 0;
+  const held = init.disks !== undefined || (await mapperHoldersOf(anchor)).length > 0;
   const key = `${anchor} ${init.mirror}`;
   const mirror = OPEN.get(key) ?? new LabelledMirror(init);
   const { copies } = mirror;
@@ -126,7 +160,8 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
   mirror.users++;
   let isClosed = false;
   const read = async (target: Uint8Array): Promise<void> => {
-    const { image, isSteady } = await copies.read();
+    const { image, isSteady, label } = await copies.read();
+    if (label.witnessDevice !== null) mirror.watchWitness();
     if (image.byteLength !== target.byteLength)
       throw new Error('the table has another length than the labels');
     target.set(image);
@@ -146,7 +181,7 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
         isClosed = true;
         if (--mirror.users > 0) return;
         OPEN.delete(key);
-        void copies.close();
+        mirror.close();
       },
     },
     legs: { ...others, survey: () => mirror.survey() },

@@ -110,6 +110,8 @@ export interface LabelledLegs {
   unwritten(added?: readonly string[]): RegionBitmap | null;
   /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */
   onFailed: (deviceNumber: string) => void;
+  /** Called while the labels have to change, which only a write of the image does. The table in use sets it. */
+  onWriteDue: () => void;
 }
 
 /** Flushes the volatile caches of a mirror's legs. */

@@ -393,12 +393,22 @@ export class ServedLog implements Served, IoTable {
 
   #lookAtTable(): void {
     const labelled = this.log.state === 'live' ? this.store?.labelled : undefined;
-    if (labelled !== undefined) labelled.onFailed = (deviceNumber) => this.#mirrorLegs.failLeg(deviceNumber);
+    if (labelled !== undefined) {
+      labelled.onFailed = (deviceNumber) => this.#mirrorLegs.failLeg(deviceNumber);
+      labelled.onWriteDue = () => this.#writeRecordAgain();
+    }
     this.#events?.lookSoon();
     this.#mirrorLegs.resumed(() =>
       this.legs === null ? undefined : acknowledgesFailed(this.legs, this.uuid),
     );
     if (this.wantsReload) this.#onTableNeeded(this);
+  }
+
+  #writeRecordAgain(): void {
+    const disk = this.#disk;
+    const legs = disk?.legs ?? null;
+    if (legs !== null && !this.#closed && !this.#io.isPaused)
+      this.#step((effects) => disk?.recordLegs(legs, effects));
   }
 
   /** An error if a leg has failed in the kernel's hands since the last look, or null. */

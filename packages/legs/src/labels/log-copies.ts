@@ -70,6 +70,9 @@ export class LogCopies {
   /** Outlives a session: no later one may go back behind it. */
   #known: Label | null = null;
   #hasBegunEpoch = false;
+  /** Whether the witness device could be read at the last look. Null: there was none. */
+  #wasWitnessThere: boolean | null = null;
+  #isWitnessNews = false;
   #last: Promise<unknown> = Promise.resolve();
   #zeros: Uint8Array | null = null;
 
@@ -111,7 +114,26 @@ export class LogCopies {
 
   /** No command starts a clustered mirror for all nodes, so its writer begins the epoch of a start. */
   #needsEpoch(session: Session): boolean {
-    return (session.label.isClustered && !this.#hasBegunEpoch) || !hasItsMembers(session);
+    return (
+      this.#isWitnessNews || (session.label.isClustered && !this.#hasBegunEpoch) || !hasItsMembers(session)
+    );
+  }
+
+  /**
+   * Reads the witness device, and holds up no other call. True: it has gone or come back, and the next write
+   * changes the witness. A dead one can only be given up while no leg is leaving. Never rejects.
+   */
+  async checkWitness(): Promise<boolean> {
+    const label = this.#session?.label;
+    if (label === undefined || label.witnessDevice === null) return false;
+    const isThere = (await this.witnessOf({ ...label, witness: label.witnessDevice })) !== null;
+    const isUsed = (this.#session?.label ?? label).witness === label.witnessDevice;
+    // One that can be read and not written is tried once.
+    this.#isWitnessNews = isUsed
+      ? !isThere
+      : isThere && (this.#isWitnessNews || this.#wasWitnessThere !== true);
+    this.#wasWitnessThere = isThere;
+    return this.#isWitnessNews;
   }
 
   /** Begins an epoch. Clones from before it are old copies afterwards. */
@@ -288,6 +310,7 @@ export class LogCopies {
       isSettled = await this.#beginAndSettle(session, joiners, change);
     }
     this.#hasBegunEpoch = true;
+    this.#isWitnessNews = false;
     for (const [leg, error] of session.failed) this.#site.onFailed?.(leg, error);
   }
 

@@ -2,7 +2,7 @@ import { COPY_BLOCK_BYTES } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { liesOnMirror, tablesBy, tryLabelOf } from '../labels/scan.js';
+import { isLeftToMultipath, liesOnMirror, tablesBy, tryLabelOf } from '../labels/scan.js';
 import { requireWritable } from './device-fit.js';
 import { requireEmpty } from './mirror-checks.js';
 
@@ -28,6 +28,10 @@ export async function requireLabelFit(
     );
   const isIgnored = force && typeof content === 'object';
   requireEmpty(isIgnored ? { ...device, content: { isLog: false, signatures: [] } } : device, name);
+  if (await isLeftToMultipath(number))
+    throw refusal(
+      `${word} is a path that multipath claims, or udev has not seen it yet: name its multipath device`,
+    );
   if (await liesOnMirror(number, tablesBy(environment.dmsetup)))
     throw refusal(`${word} lies on a mirror of dmlog, where no label is looked for: name another disk`);
 }

@@ -10,6 +10,8 @@ import type { LabelReading } from '@dmlog/legs/internal';
 import { readLabelOf } from './disks.js';
 
 const BLOCK_DEVICES = '/sys/dev/block';
+const UDEV = '/run/udev';
+const MULTIPATH_WWIDS = '/etc/multipath/wwids';
 /** 1 MiB, the least that a witness has. */
 const SECTORS_MIN = 2048;
 /** A disk that has to spin up answers within this time. */
@@ -24,7 +26,27 @@ export interface BlockDevice extends NamedLeg {
   readonly deviceNumber: string;
 }
 
-/** The devices that nothing is built on. A path below a multipath device is none of them. */
+/**
+ * Whether multipath claims the device as a path, or may yet. Its udev rule says so before the multipath device is
+ * there, and md goes by the same word.
+ */
+export async function isLeftToMultipath(deviceNumber: string): Promise<boolean> {
+  const record = await readAttribute(`${UDEV}/data/b${deviceNumber}`);
+  if (record !== null) return /^E:DM_MULTIPATH_DEVICE_PATH=[12]$/m.test(record);
+  const exists = (path: string): Promise<boolean> =>
+    stat(path).then(
+      () => true,
+      () => false,
+    );
+  // udev has not seen it yet. Virtual devices are no paths.
+  for (const path of [MULTIPATH_WWIDS, `${UDEV}/control`]) if (!(await exists(path))) return false;
+  return (
+    !(await exists(`${BLOCK_DEVICES}/${deviceNumber}/dm`)) &&
+    !(await exists(`${BLOCK_DEVICES}/${deviceNumber}/loop`))
+  );
+}
+
+/** The devices that nothing is built on. A path of a multipath device is none of them. */
 export async function topDevices(): Promise<BlockDevice[]> {
   const found = await Promise.all(
     (await readdir(BLOCK_DEVICES)).map(async (deviceNumber) => {
@@ -32,6 +54,7 @@ export async function topDevices(): Promise<BlockDevice[]> {
       if (Number(await attribute('size')) < SECTORS_MIN || (await attribute('dm/suspended')) === '1')
         return [];
       if (isInnerUuid((await attribute('dm/uuid')) ?? '') || (await attribute('hidden')) === '1') return [];
+      if (await isLeftToMultipath(deviceNumber)) return [];
       const device = await findLeg(deviceNumber).catch(() => null);
       const holders = await holdersOf(deviceNumber).catch(() => []);
       return device === null || device.isStandIn || holders.length > 0 ? [] : { ...device, deviceNumber };

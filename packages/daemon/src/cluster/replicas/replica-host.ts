@@ -157,7 +157,15 @@ export class ReplicaHost {
     this.#current = log;
     log.legs?.invalidate();
     const labelled = log.store?.labelled;
-    if (labelled !== undefined) labelled.onFailed = (deviceNumber) => this.coordinator?.failLeg(deviceNumber);
+    if (labelled !== undefined) {
+      labelled.onFailed = (deviceNumber) => this.coordinator?.failLeg(deviceNumber);
+      labelled.onWriteDue = () => {
+        // The writer reads the image, and is told that it has to write.
+        if (this.replica.image?.keeper == null) return;
+        this.replica.image.lookAgain();
+        this.#parts.onTickNeeded();
+      };
+    }
     if (reconnected && !this.#marksUnknown) {
       this.#parts.logger.warn(
         { uuid: this.uuid },
