@@ -17,7 +17,7 @@ it.each([
     const machine = new ModelledMachine();
     const writes: number[] = [];
     const demo = await startDemo('127.0.0.1:0', machine, async () => {
-      const mirror = await machine.create('m', names, REGIONS, 'nosync');
+      const mirror = await machine.create('m', names, REGIONS, 'empty');
       return () => mirror.work(writes.splice(0));
     });
     onTestFinished(() => demo.close());

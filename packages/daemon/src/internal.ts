@@ -8,6 +8,7 @@ export { exitCodeOf } from './base/exit-codes.js';
 export { LOG_LEVELS } from './base/logging.js';
 export { parseHttpAddress } from './config/http-address.js';
 export { parseConfig } from './config/load.js';
+export { type LabelledDisks, openLabelledStore } from './devices/labelled-store.js';
 export type { MapperDevice } from './devices/mapper-control.js';
 export type { OpenedStore } from './devices/opened-store.js';
 export { openStore } from './devices/store.js';

@@ -61,6 +61,8 @@ export { readMirror } from './tables/live-table.js';
 export { groupNameOf } from './tables/log-group.js';
 export { belongsToLvm } from './tables/lvm-mirrors.js';
 export { logName, logNames, mirrorName, mirrorNames, newMirrorName } from './tables/mirror-name.js';
+export { labelOfOpenDisk, newId, newTag } from './labels/disks.js';
+export { firstLog, labelOpenDisk, newMirrorLabel } from './labels/format.js';
 export { askingPermits } from './tables/permits.js';
 export { withPluggedLegs } from './tables/replugged-legs.js';
 export { thisMachine } from './this-machine.js';

@@ -10,7 +10,7 @@ import {
   RequestType,
   type TraceRecord,
 } from '@dmlog/protocol';
-import { memoryStore } from '../demo/memory-store.js';
+import { memoryStore } from '../traces/memory-store.js';
 import type { Environment } from '../shell/environment.js';
 import { DaemonCopies } from '../traces/daemon-copies.js';
 import { TraceFile } from '../traces/trace-file.js';

@@ -1,11 +1,12 @@
-import { createHash } from 'node:crypto';
 import { SECTOR_BYTES, sleep } from '@dmlog/base';
 import type { LegIo, LegPlace, NamedLeg } from '@dmlog/block-device/internal';
-import { LEG_IDENTITY_BYTES } from '@dmlog/log/internal';
+import { newId } from '@dmlog/mirrors/internal';
 
 /** Regions of 512 KiB. */
 export const REGION_SECTORS = 1024;
 const REGION_BYTES = REGION_SECTORS * SECTOR_BYTES;
+/** Label and log lie ahead of the data. */
+export const DATA_OFFSET_SECTORS = 8192;
 /** Linux gives no driver this major number, so nothing in the demo can reach a real device. */
 export const DEMO_MAJOR = 4008;
 /** How long the daemon's reads and writes take. */
@@ -15,7 +16,10 @@ const IO_MS = 2;
 export class ModelledDisk {
   readonly name: string;
   readonly deviceNumber: string;
+  /** In its label. */
+  readonly id = newId();
   readonly regions: Uint32Array;
+  readonly #head = new Uint8Array(DATA_OFFSET_SECTORS * SECTOR_BYTES);
   /** False: all I/O fails. */
   works = true;
   /** Regions that the daemon has written. */
@@ -27,14 +31,26 @@ export class ModelledDisk {
     this.regions = new Uint32Array(regionCount);
   }
 
-  /** What sysfs would tell. */
+  /** What sysfs and its label tell. */
   get facts(): NamedLeg {
-    const { name, deviceNumber } = this;
-    const identity = createHash('sha256')
-      .update(name)
-      .digest('hex')
-      .slice(0, 2 * LEG_IDENTITY_BYTES);
-    return { name, deviceNumber, identity, sequence: 1, isStandIn: false };
+    const { name, deviceNumber, id } = this;
+    return { name, deviceNumber, identity: id, sequence: 1, isStandIn: false };
+  }
+
+  /** What lies ahead of the data, byte for byte. */
+  get head() {
+    const transfer = async (move: () => void): Promise<void> => {
+      await sleep(0);
+      if (!this.works) throw new Error(`${this.name}: input/output error`);
+      move();
+    };
+    return {
+      name: this.name,
+      read: (target: Uint8Array, at: number) =>
+        transfer(() => target.set(this.#head.subarray(at, at + target.byteLength))),
+      write: (source: Uint8Array, at: number) => transfer(() => this.#head.set(source, at)),
+      close: async () => {},
+    };
   }
 
   /** A write of the kernel. False: it has failed. */

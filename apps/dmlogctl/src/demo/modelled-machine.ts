@@ -1,19 +1,20 @@
 import { type NamedLeg, surveyLine } from '@dmlog/block-device/internal';
 import type { DaemonParts } from '@dmlog/daemon';
-import type { OpenedStore } from '@dmlog/daemon/internal';
+import { type LabelledDisks, type OpenedStore, openLabelledStore, permitted } from '@dmlog/daemon/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { imageBytes } from '@dmlog/log';
+import { LABELLED, logUuidOf } from '@dmlog/device-mapper/internal';
 import { ModelledKernel } from '@dmlog/testing';
-import { memoryStore } from './memory-store.js';
-import { DEMO_MAJOR, ModelledDisk, REGION_SECTORS } from './modelled-disk.js';
+import { DATA_OFFSET_SECTORS, DEMO_MAJOR, ModelledDisk, REGION_SECTORS } from './modelled-disk.js';
+import { labelDisks, standIn } from './modelled-labels.js';
 import { ModelledMirror } from './modelled-mirror.js';
 
 /** A mirror with what lies below it. */
 interface Stack {
   readonly mirror: ModelledMirror;
-  readonly uuid: string;
-  readonly logDevice: string;
-  readonly image: Uint8Array;
+  /** In the labels. */
+  readonly id: string;
+  readonly anchor: string;
+  readonly disks: LabelledDisks;
 }
 
 /** Disks, mirrors and dmsetup in memory. A daemon that gets {@link ModelledMachine.parts} takes them for real. */
@@ -31,12 +32,13 @@ export class ModelledMachine {
     return {
       openTransport: this.#kernel.openTransport,
       openState: () => null,
-      openStore: async (device) => this.#openStore(device),
-      findName: async (uuid) => this.#stacks.find((stack) => stack.uuid === uuid)?.mirror.name ?? null,
+      openStore: (device) => this.#openStore(device),
+      findName: async (uuid) => this.#stacks.find(({ id }) => logUuidOf(id) === uuid)?.mirror.name ?? null,
       dmsetup: this.dmsetup,
       legDevices: {
         look: this.#look,
         find: async (leg) => (isDead(leg) ? null : leg.deviceNumber),
+        isUsable: async (deviceNumber) => !isDead({ deviceNumber }),
         fails: async (leg) => isDead(leg),
         flush: async (legs) => {
           if (legs.some(isDead)) throw new Error('input/output error');
@@ -47,22 +49,24 @@ export class ModelledMachine {
     };
   }
 
-  /** Makes a mirror on new disks of these names. With `nosync` it begins in sync. */
+  /** Makes a labelled mirror on new disks of these names. `unequal`: the first is copied to the others. */
   async create(
     name: string,
     diskNames: readonly string[],
     regionCount: number,
-    mode?: 'nosync',
+    state: 'empty' | 'unequal',
   ): Promise<ModelledMirror> {
     const disks = diskNames.map((each) => new ModelledDisk(each, ++this.#minor, regionCount));
     this.disks.push(...disks);
     const mirror = new ModelledMirror(name, this.#kernel, (deviceNumber) => this.#disk(deviceNumber));
-    const [uuid, logDevice] = [`demo-${name}`, `${DEMO_MAJOR}:${++this.#minor}`];
-    this.#stacks.push({ mirror, uuid, logDevice, image: new Uint8Array(imageBytes(regionCount, 4096)) });
-    const log = [uuid, 'disk', logDevice, REGION_SECTORS, ...(mode === undefined ? [] : [mode])];
-    const legs = `${disks.length} ${disks.map(({ deviceNumber }) => `${deviceNumber} 0`).join(' ')}`;
-    await mirror.load(
-      `0 ${regionCount * REGION_SECTORS} mirror userspace ${log.length} ${log.join(' ')} ${legs} 1 handle_errors`,
+    const labelled = await labelDisks(name, disks, regionCount, state);
+    const anchor = `${DEMO_MAJOR}:${++this.#minor}`;
+    this.#stacks.push({ mirror, id: labelled.mirror, anchor, disks: labelled.disks });
+    const log = [logUuidOf(labelled.mirror), 'disk', anchor, REGION_SECTORS, LABELLED];
+    const legs = disks.map(({ deviceNumber }) => `${deviceNumber} ${DATA_OFFSET_SECTORS}`);
+    await permitted((args, input = '') => this.#onMirror(mirror, args, input))(
+      ['load', name],
+      `0 ${regionCount * REGION_SECTORS} mirror userspace ${log.length} ${log.join(' ')} ${legs.length} ${legs.join(' ')} 1 handle_errors`,
     );
     await mirror.resume();
     return mirror;
@@ -81,9 +85,9 @@ export class ModelledMachine {
     if (args.join(' ') === 'status --noflush') return listing((each) => each.status());
     if (verb === 'create' && name !== undefined && args.at(-1)?.endsWith(' error') === true)
       this.#standIns.set(name, this.#standIns.get(name) ?? `${DEMO_MAJOR}:${++this.#minor}`);
-    const standIn = this.#standIns.get(name ?? '');
-    if (standIn === undefined) throw notModelled(args);
-    return verb === 'info' ? `${standIn}\n` : '';
+    const number = this.#standIns.get(name ?? '');
+    if (number === undefined) throw notModelled(args);
+    return verb === 'info' ? `${number}\n` : '';
   };
 
   async #onMirror(mirror: ModelledMirror, args: readonly string[], input: string): Promise<string> {
@@ -108,26 +112,25 @@ export class ModelledMachine {
   }
 
   readonly #look = async (deviceNumber: string): Promise<NamedLeg> =>
-    this.#disk(deviceNumber)?.facts ?? {
-      name: '',
-      deviceNumber,
-      identity: null,
-      sequence: null,
-      isStandIn: true,
-    };
+    this.#disk(deviceNumber)?.facts ?? standIn(deviceNumber);
 
-  #openStore(device: string): OpenedStore {
-    const { mirror, image } = this.#stacks.find(({ logDevice }) => logDevice === device) as Stack;
-    const opened = memoryStore(device, image);
+  #openStore(anchor: string): Promise<OpenedStore> {
+    const { mirror, id, disks } = this.#stacks.find((stack) => stack.anchor === anchor) as Stack;
     const survey = () => surveyLine(mirror.line(), this.#look);
     const flush = async (): Promise<Error | null> => {
       const dead = (await survey()).find(({ deviceNumber }) => this.#disk(deviceNumber)?.works === false);
       return dead === undefined ? null : new Error(`${dead.name}: input/output error`);
     };
-    return {
-      ...opened,
-      legs: { ...opened.legs, survey, mayWrite: async () => true, flush: (done) => void flush().then(done) },
-    };
+    return openLabelledStore({
+      ...{ anchor, mirror: id, disks },
+      legs: {
+        ...{ invalidate: () => {}, close: () => {} },
+        mayWrite: async () => true,
+        flush: (done) => void flush().then(done),
+      },
+      findLine: async () => mirror.line() || null,
+      tableOf: async () => [],
+    });
   }
 }
 

@@ -17,9 +17,9 @@ export const FIRST_TO_FAIL = 1;
 
 /** Makes the mirrors, and returns what performs the next step. */
 export async function beginStory(machine: ModelledMachine): Promise<() => Promise<void>> {
-  const home = await machine.create('home', ['sda', 'sdb'], HOME_REGIONS, 'nosync');
-  const mail = await machine.create('mail', ['sdc', 'sdd', 'sde'], MAIL_REGIONS);
-  const backup = await machine.create('backup', ['sdf', 'sdg'], 65_536);
+  const home = await machine.create('home', ['sda', 'sdb'], HOME_REGIONS, 'empty');
+  const mail = await machine.create('mail', ['sdc', 'sdd', 'sde'], MAIL_REGIONS, 'unequal');
+  const backup = await machine.create('backup', ['sdf', 'sdg'], 65_536, 'unequal');
   let step = 0;
   return async () => {
     step++;

@@ -30,6 +30,8 @@ export interface LegSearch {
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** Whether the leg fails a flush, or reads. Absent: it is believed to work. Never rejects. */
   readonly fails?: (leg: RecordedLeg) => Promise<boolean>;
+  /** Whether a disk that was found by its label takes writes. Default: the device is tried. */
+  readonly isUsable?: typeof isUsable;
   /** Empties the caches of these devices. */
   readonly flush: (legs: readonly RecordedLeg[]) => Promise<void>;
 }
@@ -46,11 +48,12 @@ export const SEARCH: LegSearch = {
 /** Only what `locate` finds, and what takes writes. */
 function usable(
   locate: (leg: RecordedLeg, boot: string | null) => Promise<string | null>,
+  takesWrites = isUsable,
 ): LegSearch['find'] {
   return async (leg, boot, isLeg) => {
     const found = await locate(leg, boot);
     if (found === null || (await isLeg?.(found)) === false) return null;
-    return (await isUsable(found, leg.offsetSectors)) ? found : null;
+    return (await takesWrites(found, leg.offsetSectors)) ? found : null;
   };
 }
 
@@ -63,5 +66,5 @@ export const byLabels = (search: LegSearch, labelled: LabelledLegs | undefined):
         look: labelled.look,
         whyNotLeg: labelled.whyNotLeg,
         locate: labelled.find,
-        find: usable(labelled.find),
+        find: usable(labelled.find, search.isUsable),
       };

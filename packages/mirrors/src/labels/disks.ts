@@ -37,8 +37,10 @@ export function thisOwner(): NonNullable<Label['owner']> {
 /** Rejects if the device cannot be read. */
 export async function readLabelOf(deviceNumber: string): Promise<LabelReading> {
   const disk = await openDirectDisk(deviceNumber, false);
-  return labelOn(disk, alignedBuffer).finally(() => disk.close());
+  return labelOfOpenDisk(disk).finally(() => disk.close());
 }
+
+export const labelOfOpenDisk = (disk: RawDisk): Promise<LabelReading> => labelOn(disk, alignedBuffer);
 
 export const witnessFileOf = (mirror: string): string => `${WITNESS_DIRECTORY}/${mirror}`;
 
