@@ -2,7 +2,7 @@ import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import { SUSPEND_FLUSH_MS_MAX } from '../src/disk/drain.js';
 import { IMAGE_MAGIC } from '../src/image.js';
-import { ReplyKind, readHeader, writeHeader } from '../src/index.js';
+import { type DiskLog, ReplyKind, readHeader, writeHeader } from '../src/index.js';
 import { CLEAR_RUNS_PER_WRITE_MAX } from '../src/shadow-image.js';
 import { resumed, TestHost } from './host.js';
 
@@ -554,6 +554,15 @@ describe('a log that the kernel reconnects to after its daemon died', () => {
       lazyClear: { milliseconds: 60_000, regionsMax: 10 },
     });
   }
+
+  it('calls no dirty region a first write, and neither does a log of a region that is out of sync', () => {
+    const marksOf = ({ log }: TestHost) => [0, 1].map((log as DiskLog).marksInWrite);
+    const media = new Uint8Array(2048);
+    writeHeader(media, 16);
+    media.set([0xf6, 0xff], 1024);
+    expect(marksOf(reconnected())).toEqual([false, false]);
+    expect(marksOf(manual(RECONNECTED, { media }))).toEqual([false, true]);
+  });
 
   it('covers marks that only the dead daemon knew: every region is dirty on the medium', () => {
     const host = reconnected();

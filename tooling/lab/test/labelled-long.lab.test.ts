@@ -2,35 +2,59 @@ import { describe, expect, it, onTestFailed } from 'vitest';
 import { type Disk, disk } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
 import { areEqual, LabelledRig } from './labelled-rig.js';
+import { SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
 const lab = useLab();
 
 /** `DMLOG_LABELLED_ROUNDS=100` plays these, with so many power cuts. */
 const ROUNDS = Number(process.env['DMLOG_LABELLED_ROUNDS'] ?? 0);
+const STREAM_MIB = 64;
 const WRITTEN = 8 << 20;
 
 describe.runIf(ROUNDS > 0)('a labelled mirror, with DMLOG_LABELLED_ROUNDS', () => {
-  it('of 12 TiB gives a new leg only its data', async () => {
+  it('of 12 TiB is made in 5 s, and gives a new leg only its data', async () => {
     const [a, b, c] = [disk('12288G'), disk('12288G'), disk('12288G')] as const;
     const rig = await LabelledRig.boot(lab(), { a, b, c });
     const [first, second, third] = ['a', 'b', 'c'].map((name) => rig.machine.device(name));
-    const timed = async (what: string, command: string): Promise<void> => {
+    const timed = async (what: string, command: string): Promise<number> => {
       const began = performance.now();
       await rig.ctl(command);
-      console.log(`${what}: ${Math.round(performance.now() - began)} ms`);
+      const ms = Math.round(performance.now() - began);
+      console.log(`${what}: ${ms} ms`);
+      return ms;
     };
     await timed('dmlogctl alone', 'status');
-    await timed('create', `create m ${first} ${second}`);
-    await rig.machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=1M count=16 seek=12000000 oflag=direct');
+    expect.soft(await timed('create', `create m ${first} ${second}`)).toBeLessThan(5000);
+    const write = (how: string) =>
+      rig.machine.run(`dd if=/dev/zero of=/dev/mapper/m oflag=direct ${how}`, { timeoutMs: 300_000 });
+    await write(`bs=1M count=${STREAM_MIB} seek=12000000`);
+    const writtenMib = async (): Promise<number> => {
+      const { writtenRegions, regionSectors } = JSON.parse((await rig.ctl(`examine ${first} --json`)).stdout);
+      return (writtenRegions * regionSectors) / 2048;
+    };
+    const ofStream = await writtenMib();
+    // One busy block makes its extent hot.
+    const busy = await rig.machine.start(
+      'while :; do dd if=/dev/zero of=/dev/mapper/m oflag=direct bs=4k count=1 status=none; done',
+    );
+    await expect
+      .poll(async () => (await rig.daemon.status()).logs[0]?.hot?.bytes, SLOW)
+      .toBeGreaterThan(0);
+    busy.kill('SIGKILL');
+    const ofBlock = (await writtenMib()) - ofStream;
+    console.log(
+      `counted as written: ${ofStream} MiB for ${STREAM_MIB} MiB in a row, ${ofBlock} MiB for a busy block`,
+    );
+    expect(ofStream - STREAM_MIB).toBeLessThanOrEqual(64);
+    expect(ofBlock).toBeLessThanOrEqual(16);
     await timed('leg replace', `leg replace m ${second} ${third}`);
-    const { stdout } = await rig.ctl(`examine ${third} --json`);
-    expect(JSON.parse(stdout).writtenRegions).toBeLessThan(64);
-    expect((await rig.ctl('scrub m')).stdout).toContain('all legs are equal');
+    expect(await writtenMib()).toBe(ofStream + ofBlock);
+    expect((await rig.ctl('scrub m --rate max')).stdout).toContain('all legs are equal');
     await rig.machine.powerCut();
   });
 
-  it('prints the cost of a first write, beside that of a bare mirror', async () => {
+  it('costs a first write no more than a log device does', async () => {
     const names = ['a', 'b', 'c', 'd', 'log'];
     const rig = await LabelledRig.boot(lab(), Object.fromEntries(names.map((name) => [name, disk('64M')])));
     await rig.wrap(...names);
@@ -41,13 +65,16 @@ describe.runIf(ROUNDS > 0)('a labelled mirror, with DMLOG_LABELLED_ROUNDS', () =
     for (const name of names) await rig.delay(name, 4);
     const script = `for region in $(seq 0 3 110); do for mirror in m bare; do echo $mirror $(dd if=/dev/zero of=/dev/mapper/$mirror bs=4k count=1 seek=$((region * 128)) oflag=direct 2>&1 | sed -n 's/.*copied, \\(\\S*\\) s.*/\\1/p'); done; done`;
     const lines = (await rig.machine.run(script)).stdout.trim().split('\n');
-    for (const mirror of ['m', 'bare']) {
+    const [labelled = 0, bare = 0] = ['m', 'bare'].map((mirror) => {
       const times = lines
         .flatMap((line) => (line.startsWith(`${mirror} `) ? 1000 * Number(line.split(' ')[1]) : []))
         .sort((a, b) => a - b);
       expect(times.filter((ms) => ms >= 8)).toHaveLength(37);
       console.log(`${mirror}: least ${times[0]} ms, median ${times[18]} ms`);
-    }
+      return times[18] as number;
+    });
+    // A further write in a row would add 4 ms.
+    expect(labelled - bare).toBeLessThan(2);
     await rig.machine.powerCut();
   });
 

@@ -105,3 +105,23 @@ export class LabelledRig {
 /** Whether two legs hold the same in the first `bytes` of their mirror. */
 export const areEqual = (a: Disk, b: Disk, bytes: number): boolean =>
   a.read(DATA_AT, bytes).equals(b.read(DATA_AT, bytes));
+
+/** Loads tables into the mirror `m` by hand, even under the lock that dmlog takes. Each must fail. */
+export async function refusesTablesByHand(machine: Machine): Promise<void> {
+  const look = async () =>
+    (await machine.run('dmsetup table m-dmlog-writes; dmsetup table --inactive m-dmlog-writes')).stdout;
+  const before = await look();
+  const own = before.trim();
+  const edited = [
+    own.replace(/permit=\w+/, 'labelled'),
+    own.replace(/permit=\w+/, 'nosync'),
+    own.replace(/ 2 (\S+ \d+) (\S+ \d+)/, ' 2 $2 $1'),
+    own.replace(/ 1 handle_errors$/, ''),
+  ];
+  expect(edited).not.toContain(own);
+  for (const input of [own, ...edited]) {
+    const load = 'flock /dev/mapper/control dmsetup load m-dmlog-writes';
+    expect((await machine.run(load, { input, check: false })).stderr).toContain('reload ioctl');
+  }
+  expect(await look()).toBe(before);
+}

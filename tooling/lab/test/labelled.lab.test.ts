@@ -1,7 +1,7 @@
 import { afterAll, beforeEach, describe, expect, it, onTestFailed } from 'vitest';
 import { type Disk, disk } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
-import { areEqual, DATA_AT, LabelledRig } from './labelled-rig.js';
+import { areEqual, DATA_AT, LabelledRig, refusesTablesByHand } from './labelled-rig.js';
 import { SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -52,20 +52,7 @@ describe('a labelled mirror', () => {
       dd if=/dev/zero of=/dev/mapper/m bs=1M count=4 oflag=direct`);
     expect(areEqual(a, b, 27 << 20)).toBe(false);
     expect((await rig.ctl('scrub m --rate max')).stdout).toContain('all legs are equal');
-    // With a spent permit, with none, and with other legs and nosync. All under the lock that dmlog takes.
-    const edits = [
-      '',
-      's/ permit=\\w*/ labelled/',
-      's/permit=\\w*/nosync/; s/ 2 \\(\\S*\\) 8192 \\S*/ 2 \\1 8192 \\1/',
-    ];
-    const table = async () =>
-      (await rig.machine.run('dmsetup table m-dmlog-writes; dmsetup info -c -o attr m-dmlog-writes')).stdout;
-    const before = await table();
-    for (const edit of edits) {
-      const load = `dmsetup table m-dmlog-writes | sed '${edit}' | flock /dev/mapper/control dmsetup load m-dmlog-writes`;
-      expect((await rig.machine.run(load, { check: false })).stderr).toContain('reload ioctl');
-    }
-    expect(await table()).toBe(before);
+    await refusesTablesByHand(rig.machine);
     await expect.poll(() => rig.errors().join(), SLOW).toContain('only dmlog loads the tables');
     await rig.ctl('refresh m');
   });

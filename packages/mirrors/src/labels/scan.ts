@@ -31,7 +31,7 @@ export interface BlockDevice extends NamedLeg {
  * there, and md goes by the same word.
  */
 export async function isLeftToMultipath(deviceNumber: string): Promise<boolean> {
-  const record = await readAttribute(`${UDEV}/data/b${deviceNumber}`);
+  const record = await readAttribute(`${UDEV}/data/b${deviceNumber}`).catch(() => null);
   if (record !== null) return /^E:DM_MULTIPATH_DEVICE_PATH=[12]$/m.test(record);
   const exists = (path: string): Promise<boolean> =>
     stat(path).then(
