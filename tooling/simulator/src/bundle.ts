@@ -37,7 +37,7 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
       pageForEsbuild,
       standIns(),
       planted(MANY_BOOTS),
-      planted(MANY_PROCESSES),
+      ...MANY_PROCESSES.map(planted),
       ...(mutation === null ? [] : [planted(mutation)]),
     ],
   });
@@ -59,13 +59,12 @@ const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
     'system/files.ts',
   ],
   [/^node:fs\/promises$/, /mirrors\/src\/(labels\/scan|devices\/block-device)\.ts/, 'system/sysfs.ts'],
-  [/^node:crypto$/, /mirrors\/src\/labels\//, 'drawn-crypto.ts'],
+  [/^node:crypto$/, /mirrors\/src\/labels\/|daemon\/src\/devices\/table-permits\.ts/, 'drawn-crypto.ts'],
   [
     /^node:(fs|fs\/promises|os)$|^@dmlog\/base$/,
     /mirrors\/src\/(labels\/disks|tables\/(live-table|labelled-tables|direct-reads)|udev\/partitions)\.ts/,
     'system/machine-files.ts',
   ],
-  [/^@dmlog\/mirrors\/internal$/, /daemon\/src\/devices\/table-lock\.ts/, 'system/table-lock.ts'],
   [/\/leg-signature\.js$/, /./, 'system/blkid.ts'],
   [/\/wake-mirror\.js$/, /./, 'system/wake-mirror.ts'],
   [/\/health-watch\.js$/, /./, 'system/health-watch.ts'],
@@ -86,12 +85,15 @@ const MANY_BOOTS: Mutation = {
 };
 
 /** Each daemon has its own variables. A simulating thread runs many daemons. */
-const MANY_PROCESSES: Mutation = {
+const MANY_PROCESSES: readonly Mutation[] = [
+  ['labelled-store.ts', 'const OPEN = ', 'new Map<string, LabelledMirror>()'],
+  ['table-permits.ts', 'const unspent = ', 'new Set<string>()'],
+].map(([file, declaration, value]) => ({
   name: 'many processes',
-  file: 'packages/daemon/src/devices/labelled-store.ts',
-  find: 'const OPEN = new Map<',
-  replace: `import { ProcessMap } from ${JSON.stringify(join(HERE, 'src/system/process-map.ts'))}; const OPEN = new ProcessMap<`,
-};
+  file: `packages/daemon/src/devices/${file}`,
+  find: `${declaration}${value}`,
+  replace: `import { perProcess } from ${JSON.stringify(join(HERE, 'src/system/per-process.ts'))}; ${declaration}perProcess(() => ${value})`,
+}));
 
 function standIns(): Plugin {
   return {

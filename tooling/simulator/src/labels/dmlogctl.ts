@@ -6,13 +6,14 @@ import { type Connection, ControlError } from '@dmlog/control';
 import { operatorMethods } from '@dmlog/daemon/internal';
 import { type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
 import { labelledMirrorOf } from '@dmlog/device-mapper/internal';
-import type { Label } from '@dmlog/legs/internal';
 import type { MirrorEnvironment } from '@dmlog/mirrors';
 import {
+  askingPermits,
   changeLabelledLegs,
   finishBrokenOff,
   type LegChange,
   labelNewDisks,
+  newMirrorLabel,
   refresh,
   start,
   takeDown,
@@ -26,9 +27,9 @@ import type { LabelHost } from './host.js';
 import type { LabelSite } from './site.js';
 
 type Device = Awaited<ReturnType<NonNullable<MirrorEnvironment['lookAtDevice']>>>;
-export type StartFlags = Parameters<typeof start>[1] & { readonly takesOver?: boolean };
+export type StartFlags = Parameters<typeof start>[1] & { readonly takeOver?: boolean };
 
-const newId = (bytes = 16): string => randomBytes(bytes).toString('hex');
+const newId = (): string => randomBytes(16).toString('hex');
 
 export class Dmlogctl {
   readonly #site: LabelSite;
@@ -45,7 +46,7 @@ export class Dmlogctl {
     this.#environment = {
       out: say,
       error: say,
-      dmsetup: (args, input = '') => process.dmsetup(args, input),
+      dmsetup: askingPermits((args, input = '') => process.dmsetup(args, input), this.#connect),
       tableLock: () => host.turns.lock(process),
       deviceBytes: async (word) => (await this.#lookAt(word)).sizeBytes,
       lookAtDevice: (word) => this.#lookAt(word),
@@ -60,16 +61,10 @@ export class Dmlogctl {
   async create(): Promise<void> {
     const { parameters, disks, otherDisks, ledger } = this.#site;
     const [ids, witness] = [disks.map(() => newId()), otherDisks.length === 0 ? null : newId()];
-    const label: Label = {
-      ...{ ...parameters.layout, mirror: labelledMirrorOf(LOG_UUID), leg: '', name: MIRROR_NAME },
-      ...{ isClustered: parameters.clustered, hasOldData: false, sequence: 0, owner: null },
-      ...{
-        epoch: 1,
-        settled: 1,
-        tags: [newId(8)],
-        legs: ids.map((id) => ({ id, state: 'member', epoch: 1 })),
-      },
-      ...{ witness, witnessSince: 1, witnessDevice: witness },
+    const where = { witnessDevice: witness, cluster: parameters.clustered ? '' : null };
+    const label = {
+      ...newMirrorLabel(MIRROR_NAME, parameters.layout, ids, where),
+      mirror: labelledMirrorOf(LOG_UUID),
     };
     const wiped = async (disk: LabelledDisk, leg: string) => ({
       device: await this.#lookAt((this.#host.mapper.pathTo(disk) as DiskPath).number),

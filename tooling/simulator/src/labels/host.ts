@@ -5,7 +5,7 @@ import { DmsetupError, LOG_UUID, MIRROR_NAME } from '../dead-legs/dmsetup.js';
 import { Host } from '../dead-legs/host.js';
 import { READS_NAME } from '../dead-legs/read-device.js';
 import { ROUTES_NAME } from '../dead-legs/routes-device.js';
-import { caller, type LabelledSystem, MIRROR_NUMBER, READS_NUMBER, ROUTES_NUMBER } from '../system/system.js';
+import { type LabelledSystem, MIRROR_NUMBER, READS_NUMBER, ROUTES_NUMBER } from '../system/system.js';
 import { settleInNameOf } from '../virtual-time.js';
 import { DiskIo } from './disk-io.js';
 import type { LabelSite, Machine } from './site.js';
@@ -34,7 +34,6 @@ export class LabelHost extends Host {
       isData: io.isData.bind(io),
       read: io.read.bind(io),
       write: io.write.bind(io),
-      lockTables: () => this.turns.lock(caller() as unknown as DaemonProcess),
     };
   }
 

@@ -69,7 +69,7 @@ export class LabelOperator {
       if (mustStart && serial === harm.serial) fail(new SimulationFailure('I3', `up fails: ${message}`));
     };
     const act = async (dmlogctl: Dmlogctl): Promise<void> => {
-      await dmlogctl.up({ takesOver: true });
+      await dmlogctl.up({ takeOver: true });
       this.#wasRefused = false;
       if (lacksMember && serial === harm.serial) coverage.saw('start without a member, by the witness');
     };

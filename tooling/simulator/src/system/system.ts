@@ -38,8 +38,6 @@ export interface LabelledSystem {
   /** Of any part of a disk that works. Both return the count of bytes. */
   read(device: BlockDevice, target: Uint8Array, position: number): number;
   write(device: BlockDevice, source: Uint8Array, position: number, isSynchronous: boolean): Promise<number>;
-  /** For the process that runs now. Null: somebody has the lock. */
-  lockTables(): (() => void) | null;
 }
 
 export interface System {
