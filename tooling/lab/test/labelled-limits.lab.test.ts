@@ -117,7 +117,8 @@ describe('a labelled mirror', () => {
     });
     await one.ctl('create m /dev/mapper/a /dev/mapper/b --clustered --witness /dev/mapper/log');
     disks.c.write(0, disks.b.read());
-    await one.kill('log');
+    // Unlike `kill`, this keeps the disk below out of sight.
+    await one.killLater('log');
     await expect.poll(async () => (await examined(one.machine, '/dev/mapper/a')).witness, SLOW).toBe('none');
     expect((await two.ctl('import m')).stderr).toContain(
       `${two.machine.device('c')} is left alone: it is a copy of a leg from an earlier time`,
