@@ -22,7 +22,8 @@ export {
   type TableLock,
   withTableLock,
 } from './environment/table-lock.js';
-export { copiesSite } from './labels/disks.js';
+export { copiesSite, labelOfOpenDisk, newId, newTag } from './labels/disks.js';
+export { firstLog, labelOpenDisk, newMirrorLabel } from './labels/format.js';
 export { LegFinder } from './labels/leg-finder.js';
 export type { TableOf } from './labels/scan.js';
 export { adjust } from './operations/adjust.js';
@@ -61,8 +62,6 @@ export { readMirror } from './tables/live-table.js';
 export { groupNameOf } from './tables/log-group.js';
 export { belongsToLvm } from './tables/lvm-mirrors.js';
 export { logName, logNames, mirrorName, mirrorNames, newMirrorName } from './tables/mirror-name.js';
-export { labelOfOpenDisk, newId, newTag } from './labels/disks.js';
-export { firstLog, labelOpenDisk, newMirrorLabel } from './labels/format.js';
 export { askingPermits } from './tables/permits.js';
 export { withPluggedLegs } from './tables/replugged-legs.js';
 export { thisMachine } from './this-machine.js';

@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFailed } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
+import { PACKAGE_DIRECTORY } from '../src/constants.js';
 import { corosyncConf, startCorosync } from '../src/corosync.js';
 import { bootCluster, disk, type Machine } from '../src/index.js';
-import { PACKAGE_DIRECTORY } from '../src/constants.js';
 import { lostWrites, type Writer } from './block-writer.js';
 import { areEqual, DATA_AT, LabelledRig, refusesTablesByHand } from './labelled-rig.js';
 import { DMLOGCTL, Rig, SLOW } from './legs-rig.js';

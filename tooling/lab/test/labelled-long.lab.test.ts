@@ -1,3 +1,4 @@
+import type { DaemonStatus } from '@dmlog/control';
 import { describe, expect, it, onTestFailed } from 'vitest';
 import { type Disk, disk } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
@@ -39,7 +40,7 @@ describe.runIf(ROUNDS > 0)('a labelled mirror, with DMLOG_LABELLED_ROUNDS', () =
       'while :; do dd if=/dev/zero of=/dev/mapper/m oflag=direct bs=4k count=1 status=none; done',
     );
     await expect
-      .poll(async () => (await rig.daemon.status()).logs[0]?.hot?.bytes, SLOW)
+      .poll(async () => ((await rig.daemon.status()) as DaemonStatus).logs[0]?.hot?.bytes, SLOW)
       .toBeGreaterThan(0);
     busy.kill('SIGKILL');
     const ofBlock = (await writtenMib()) - ofStream;

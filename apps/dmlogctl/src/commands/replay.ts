@@ -10,9 +10,9 @@ import {
   RequestType,
   type TraceRecord,
 } from '@dmlog/protocol';
-import { memoryStore } from '../traces/memory-store.js';
 import type { Environment } from '../shell/environment.js';
 import { DaemonCopies } from '../traces/daemon-copies.js';
+import { memoryStore } from '../traces/memory-store.js';
 import { TraceFile } from '../traces/trace-file.js';
 import { type Exchange, TraceWindow } from '../traces/trace-window.js';
 import { answerText, TracePrinter } from '../views/trace-printer.js';
