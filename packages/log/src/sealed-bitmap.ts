@@ -150,6 +150,24 @@ export class SealedBitmap extends RegionBitmap {
     this.#close();
   }
 
+  override and(other: RegionBitmap): void {
+    this.#seal[OPEN] = 1;
+    super.and(other);
+    this.#close();
+  }
+
+  override or(other: RegionBitmap): void {
+    this.#seal[OPEN] = 1;
+    super.or(other);
+    this.#close();
+  }
+
+  override andNot(other: RegionBitmap): void {
+    this.#seal[OPEN] = 1;
+    super.andNot(other);
+    this.#close();
+  }
+
   #close(): void {
     const digest = digestOf(this.#words);
     if (this.#seal[DIGEST] !== digest) this.#seal[DIGEST] = digest;

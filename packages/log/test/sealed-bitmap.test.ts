@@ -51,6 +51,15 @@ describe('a sealed bitmap', () => {
     bitmap.assertValid();
   });
 
+  it.for(['and', 'or', 'andNot'] as const)('is whole after %s with another one', (operation) => {
+    const having = (...regions: number[]): Kept =>
+      bitmapAfter(regions.map((region) => ({ set: true, region })));
+    const kept = having(1, 2);
+    open(kept)[operation](open(having(2, 3)));
+    expect(kept.bytes).not.toEqual(having(1, 2).bytes);
+    expect(whole(kept)).toBe(true);
+  });
+
   it('is whole wherever the process died within a change', () => {
     fc.assert(
       fc.property(fc.array(change, { maxLength: 40 }), change, (changes, last) => {
