@@ -92,7 +92,7 @@ export async function startLabelled(
   // Other nodes may be writing the labels. clusterd begins the epoch of an ordinary start.
   const moves = foreign === null ? {} : { cluster: await ownCluster(environment) };
   if (!isClustered || plan.isOverruled || copiesAll || foreign !== null)
-    await beginEpoch(found, legs, { isForced: plan.isOverruled, ...moves });
+    await beginEpoch(found, legs, { isForced, ...moves });
   for (const { deviceNumber, label } of others)
     if (whyNotBehind(facts.label, label) !== null)
       await relabelDisk(deviceNumber, newLegLabel(facts.label, newId(), true));
