@@ -86,7 +86,8 @@ export class DiskLog extends CoreLog {
    * is in doubt: out of sync, or dirty only because the kernel's marks are unknown.
    */
   get marksInWrite(): (region: number) => boolean {
-    return this.marksUnknown ? NO_REGION : this.#isInSync;
+    // After a failed FLUSH the kernel may have written the region already.
+    return this.marksUnknown || this.hasFailedFlush ? NO_REGION : this.#isInSync;
   }
 
   override get needsTick(): boolean {
@@ -141,6 +142,11 @@ export class DiskLog extends CoreLog {
     this.#legRecord.change(legs);
     this.#writes.beginMarks(effects);
     return true;
+  }
+
+  /** Writes what a failed write has left, though no FLUSH asks for it. */
+  writeMarks(effects: Effects): void {
+    if (this.state === 'live') this.#writes.beginMarks(effects);
   }
 
   override get needsTable(): NeedsTable | null {

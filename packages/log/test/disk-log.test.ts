@@ -2,7 +2,7 @@ import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import { SUSPEND_FLUSH_MS_MAX } from '../src/disk/drain.js';
 import { IMAGE_MAGIC } from '../src/image.js';
-import { type DiskLog, ReplyKind, readHeader, writeHeader } from '../src/index.js';
+import { type DiskLog, Effects, ReplyKind, readHeader, writeHeader } from '../src/index.js';
 import { CLEAR_RUNS_PER_WRITE_MAX } from '../src/shadow-image.js';
 import { resumed, TestHost } from './host.js';
 
@@ -96,6 +96,18 @@ describe('FLUSH', () => {
     host.endWrite();
     expect(again.errno).toBe(0);
     expect(host.cleanOnMedia()).not.toContain(3);
+  });
+
+  it('that failed is written again on request, and is no first write then', () => {
+    const host = manual();
+    const log = host.log as DiskLog;
+    host.ask(R.MARK_REGION, 3);
+    host.later(R.FLUSH);
+    expect(log.marksInWrite(3)).toBe(true);
+    host.endWrite(5);
+    const effects = new Effects();
+    log.writeMarks(effects);
+    expect([effects.write, log.marksInWrite(3)]).toEqual([true, false]);
   });
 
   it('that failed makes what is cleared later stay dirty, as its kernel tells nobody of a leg that fails', () => {

@@ -6,6 +6,7 @@ import { mapperHoldersOf, type NamedLeg, type SurveyedLeg, surveyLine } from '@d
 import { legsIn } from '@dmlog/device-mapper';
 import { logUuidOf } from '@dmlog/device-mapper/internal';
 import { COPY_BLOCK_BYTES, type Label, LogCopies, whyNotBehind } from '@dmlog/legs/internal';
+import { readImageRecord } from '@dmlog/log';
 import { outdateHeader } from '@dmlog/log/internal';
 import { copiesSite, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
@@ -13,6 +14,9 @@ import type { LabelledLegs, Legs, OpenedStore } from './opened-store.js';
 
 /** A witness device that has died is given up after this time, so that it cannot keep a leg from leaving. */
 const WITNESS_LOOK_MS = 10_000;
+
+/** The kernel may write without its marks once a write of the log has failed. So that is tried again unasked. */
+const RETRY_MS = 1000;
 
 /** The disks among which a mirror's legs are. */
 export interface LabelledDisks {
@@ -43,6 +47,7 @@ class LabelledMirror implements LabelledLegs {
   onWriteDue: () => void = () => {};
   readonly copies: LogCopies;
   #witnessTimer: NodeJS.Timeout | undefined;
+  #retryTimer: NodeJS.Timeout | undefined;
   readonly #finder: LabelledDisks['finder'];
   readonly #init: LabelledStoreInit;
 
@@ -99,6 +104,24 @@ class LabelledMirror implements LabelledLegs {
     return line === null ? null : surveyLine(line, look);
   }
 
+  async write(
+    image: Uint8Array,
+    runs: readonly number[],
+    count: number,
+    isMarked: (region: number) => boolean,
+  ): Promise<void> {
+    clearTimeout(this.#retryTimer);
+    try {
+      if (readImageRecord(image) !== null) return await this.copies.write(image, runs, count, isMarked);
+      const first = (await this.survey())?.[0]?.identity ?? null;
+      if (first === null) throw new Error('the label of the first leg cannot be read');
+      await this.copies.doubtAll(first, Math.floor(Date.now() / 1000));
+    } catch (error) {
+      if (this.users > 0) this.#retryTimer = setTimeout(() => this.onWriteDue(), RETRY_MS).unref();
+      throw error;
+    }
+  }
+
   /** Looks at the witness device from now on. */
   watchWitness(): void {
     if (this.#witnessTimer === undefined) this.#lookLater();
@@ -106,6 +129,7 @@ class LabelledMirror implements LabelledLegs {
 
   close(): void {
     clearTimeout(this.#witnessTimer);
+    clearTimeout(this.#retryTimer);
     void this.copies.close();
   }
 
@@ -175,7 +199,7 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
       labelled: mirror,
       readImage: (image, done) => void read(image).then(() => done(null), done),
       writeRuns: (image, runs, count, done, isMarked = () => false) =>
-        void copies.write(image, runs, count, isMarked).then(() => done(null), done),
+        void mirror.write(image, runs, count, isMarked).then(() => done(null), done),
       close: () => {
         if (isClosed) return;
         isClosed = true;

@@ -110,7 +110,7 @@ export interface LabelledLegs {
   unwritten(added?: readonly string[]): RegionBitmap | null;
   /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */
   onFailed: (deviceNumber: string) => void;
-  /** Called while the labels have to change, which only a write of the image does. The table in use sets it. */
+  /** Called when the image has to be written again: a write has failed, or the labels have to change. The table in use sets it. */
   onWriteDue: () => void;
 }
 

@@ -407,8 +407,8 @@ export class ServedLog implements Served, IoTable {
   #writeRecordAgain(): void {
     const disk = this.#disk;
     const legs = disk?.legs ?? null;
-    if (legs !== null && !this.#closed && !this.#io.isPaused)
-      this.#step((effects) => disk?.recordLegs(legs, effects));
+    if (this.#closed || this.#io.isPaused) return;
+    this.#step((effects) => (legs === null ? disk?.writeMarks(effects) : disk?.recordLegs(legs, effects)));
   }
 
   /** An error if a leg has failed in the kernel's hands since the last look, or null. */

@@ -1,5 +1,6 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
-import type { ImageRecord } from '@dmlog/log';
+import { type ImageRecord, writeImageRecord } from '@dmlog/log';
+import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { CopyContent, type IsMarked, type Piece } from './copy-content.js';
 import { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './epochs.js';
 import { allEnded, CopiesError } from './errors.js';
@@ -110,6 +111,25 @@ export class LogCopies {
       await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, pieces));
       if (this.#needsEpoch(session)) await this.#change(session, {});
     });
+  }
+
+  /**
+   * In the place of a write by a log that could not read its image. Such a log has no record and nothing in sync,
+   * so the kernel writes the leg `first` alone, whatever a FLUSH says. All regions become dirty, and the other
+   * legs stale. `now`: seconds since 1970.
+   */
+  async doubtAll(first: string, now: number): Promise<void> {
+    const { label, content } = await this.#inTurn(false, async (session) => session);
+    const { image, record } = content;
+    if (label.isClustered) throw new CopiesError('the log began while its copies could not be read');
+    const next = this.#site.allocate(image.byteLength);
+    next.set(image.subarray(0, BITMAP_OFFSET));
+    const devices = record.devices.map((leg) =>
+      leg.identity === first ? leg : { ...leg, staleSince: leg.staleSince ?? now },
+    );
+    writeImageRecord(next, { ...record, devices });
+    if (next.some((byte, i) => byte !== image[i]))
+      await this.write(next, [0, next.byteLength], 1, () => false);
   }
 
   /** No command starts a clustered mirror for all nodes, so its writer begins the epoch of a start. */

@@ -1,0 +1,49 @@
+import { isCleanIn } from '@dmlog/log';
+import { expect, it } from 'vitest';
+import { firstContent } from '../src/labels/copy-content.js';
+import type { Label } from '../src/labels/label.js';
+import { type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
+import { legBytesOf } from '../src/labels/layout.js';
+import { LogCopies } from '../src/labels/log-copies.js';
+
+const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 64, regionSectors: 8 };
+const LEGS = ['a', 'b'].map((digit) => digit.repeat(32));
+const LABEL: Label = {
+  ...{ ...LAYOUT, mirror: '1'.repeat(32), leg: '', name: 'm', isClustered: false, hasOldData: false },
+  ...{ sequence: 0, epoch: 1, settled: 1, tags: ['0'.repeat(16)], owner: null },
+  ...{ legs: LEGS.map((id) => ({ id, state: 'member', epoch: 1 })) },
+  ...{ witness: null, witnessSince: 1, witnessDevice: null },
+};
+
+const allocate = (bytes: number): Uint8Array => new Uint8Array(bytes);
+
+async function newLeg(leg: string): Promise<RawDisk> {
+  const media = allocate(legBytesOf(LAYOUT));
+  const disk: RawDisk = {
+    name: leg,
+    read: async (target, at) => target.set(media.subarray(at, at + target.length)),
+    write: async (source, at) => media.set(source, at),
+    close: async () => {},
+  };
+  const named = LEGS.map((identity) => ({ identity, name: '' }));
+  for (const { bytes, position } of firstContent(LAYOUT, named, { state: 'empty', now: 1 }, allocate).pieces)
+    await disk.write(bytes, position);
+  await writeFirstLabel(disk, { ...LABEL, leg }, allocate);
+  return disk;
+}
+
+async function newCopies(): Promise<LogCopies> {
+  const disks = await Promise.all(LEGS.map(newLeg));
+  return new LogCopies({
+    ...{ mirror: LABEL.mirror, machine: 'c'.repeat(32), allocate, newTag: () => '1'.repeat(16) },
+    ...{ openLegs: async () => disks, open: async () => null, openFile: async () => null },
+  });
+}
+
+it('a log that could not be read leaves all regions dirty, and the first leg of its table complete', async () => {
+  const copies = await newCopies();
+  await copies.doubtAll(LEGS[1] as string, 7);
+  const { image, record } = await copies.read();
+  expect(record.devices.map(({ staleSince }) => staleSince)).toEqual([7, null]);
+  expect([0, 7].map((region) => isCleanIn(image, region))).toEqual([false, false]);
+});
