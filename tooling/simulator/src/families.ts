@@ -8,6 +8,7 @@ export const FAMILIES = {
   'hot extents and dead legs': 5_000_000,
   'hot extents and shared dead legs': 6_000_000,
   labels: 7_000_000,
+  'shared labels': 8_000_000,
 } as const;
 export type Family = keyof typeof FAMILIES;
 

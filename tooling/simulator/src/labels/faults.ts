@@ -1,4 +1,6 @@
+import { memoryFiles } from '../memory-fs.js';
 import type { LabelledDisk } from './disk.js';
+import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
 import type { LabelOperator, OperatorSite } from './operator.js';
 import type { LabelFault } from './parameters.js';
@@ -6,6 +8,7 @@ import type { LabelFault } from './parameters.js';
 /** The world as its faults see it. */
 export interface FaultSite extends OperatorSite {
   readonly operator: LabelOperator;
+  readonly exposure: Exposure;
   /** Puts the next boot in the place of a machine that has crashed. `isMoved`: it is one of another machine. */
   boot(host: LabelHost, isMoved?: boolean): void;
 }
@@ -13,6 +16,8 @@ export interface FaultSite extends OperatorSite {
 const REPAIR_CHANCE = 0.002;
 /** While an extent is hot or a table is being exchanged, faults are so many times as likely. */
 const BUSY_FACTOR = 2;
+/** The share of faults that do not wait for a hot extent. */
+const COLD_CHANCE = 0.05;
 
 /**
  * What may go wrong, at any moment between two steps. What the disks hold and what has happened to them decides
@@ -27,8 +32,12 @@ export class LabelFaults {
 
   /** The fault of this step, if it has one. */
   draw(): LabelFault | null {
-    const { random, parameters, hosts } = this.#site;
+    const { random, parameters, hosts, harm, ledger, exposure } = this.#site;
     if (random.chance(REPAIR_CHANCE)) return 'repair';
+    if (ledger.isStateLost || exposure.isUncovered) return null;
+    const isCold = hosts.every(({ mapper }) => mapper.routes?.isHot !== true);
+    if (parameters.waitsForHeat && isCold && harm.sound.length > 1 && !random.chance(COLD_CHANCE))
+      return null;
     const isBusy = hosts.some(({ mapper }) => mapper.isBusy || mapper.routes?.isHot);
     const aimed = hosts.some(({ diskIo }) => diskIo.isWriting) ? parameters.aimedFaultRate : 0;
     const rate = parameters.faultRate * (isBusy ? BUSY_FACTOR : 1) + aimed;
@@ -64,10 +73,12 @@ export class LabelFaults {
         host.crash();
         return this.#site.boot(host);
       case 'killDaemon':
+      case 'loseState':
         if (host.daemon === null || host.kernel.wide.reconnecting > 0) return;
         this.#count(`node ${host.nodeId}: the daemon dies`);
         coverage.saw('daemon death');
         host.killDaemon(false);
+        if (name === 'loseState') this.#loseState(host);
         return host.startDaemon();
       case 'killCommand':
         if (host.command === null) return;
@@ -85,6 +96,19 @@ export class LabelFaults {
       case 'down':
         return operator.down(host);
     }
+  }
+
+  /** Only of a whole mirror. No fault follows until it is whole again. */
+  #loseState({ nodeId }: LabelHost): void {
+    const { ledger, harm, coverage, hosts } = this.#site;
+    if (ledger.faultCount > 1 || hosts.some(({ command, mapper }) => command !== null || !mapper.isOpen))
+      return;
+    this.#count(`node ${nodeId}: its daemon's state is lost`);
+    coverage.saw('daemon state lost');
+    for (const path of memoryFiles.list(`/run/${nodeId}`)) memoryFiles.remove(path);
+    for (const disk of harm.sound) harm.hit(disk);
+    for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault = true;
+    ledger.isAllWritten = ledger.hasLeftovers = ledger.isStateLost = true;
   }
 
   /** The disk works again with what it had, unless it is dead. */

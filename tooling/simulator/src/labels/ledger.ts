@@ -22,9 +22,15 @@ interface Subject {
 export class LabelLedger extends Ledger {
   /** There was a reason to take every region for written. */
   isAllWritten = false;
+  /** Regions have become written without being zeroed. Blocks that no write has reached may differ. */
+  hasLeftovers = false;
+  /** A daemon has lost its state. Until the next table the kernel writes dirty regions to one leg. */
+  isStateLost = false;
   readonly #subject: Subject;
   /** Regions in which a write has begun. */
   readonly #touched = new Set<number>();
+  /** Those, and the others of their extents, which may have been hot. */
+  readonly #mayBeWritten = new Set<number>();
   /** What {@link #members} and {@link #loneStarters} were found for. */
   #version = -1;
   #members: readonly LabelledDisk[] = [];
@@ -39,8 +45,10 @@ export class LabelLedger extends Ledger {
   override begin(region: number, isWrite: boolean): Bio {
     const bio = super.begin(region, isWrite);
     if (!isWrite || region === FLUSH) return bio;
-    const { random } = this.#subject;
+    const { random, parameters } = this.#subject;
+    const extent = parameters.hotBytesMax === LARGE_HOT_BYTES ? 4 : 1;
     this.#touched.add(region);
+    for (let i = 0; i < extent; i++) this.#mayBeWritten.add(region - (region % extent) + i);
     const from = bio.from + random.below(BLOCKS);
     return random.chance(0.5) ? bio : { ...bio, from, to: from + 1 };
   }
@@ -54,7 +62,7 @@ export class LabelLedger extends Ledger {
   #look(): void {
     const { disks } = this.#subject;
     const witnesses = this.#subject.witnesses();
-    const version = [...disks, ...witnesses].reduce((sum, one) => sum + one.version, 0);
+    const version = [...disks, ...witnesses].reduce((sum, one) => (sum * 31 + one.version) % 2 ** 40, 0);
     if (version === this.#version) return;
     this.#version = version;
     const [newest] = disks
@@ -67,10 +75,13 @@ export class LabelLedger extends Ledger {
     this.#loneStarters = disks.filter((disk) => said.some((witness) => startsAlone(disk, witness)));
   }
 
-  /** I6 and I1, for every disk that a start could rely on. */
-  override checkRecord(): void {
+  /** The world checks after each step. */
+  override checkRecord(): void {}
+
+  /** I6, I1 and I7, for every disk that a start could rely on. */
+  checkDisks(): void {
     const { members, acknowledged } = this;
-    for (const { name, durable, state } of this.#loneStarters)
+    for (const { name, durable, state } of this.isStateLost ? [] : this.#loneStarters)
       if (state !== 'dead' && !this.hasAllData({ visible: acknowledged, durable }))
         throw new SimulationFailure('I6', `${name} lacks a write, and would start the mirror alone`);
     for (const disk of members) {
@@ -79,10 +90,13 @@ export class LabelLedger extends Ledger {
           ({ identity, staleSince }) => identity === label?.leg && staleSince === null,
         ),
       );
+      for (let region = 0; region < this.#subject.parameters.regionCount && !this.isAllWritten; region++)
+        if (disk.isWritten(region) && !this.#mayBeWritten.has(region))
+          throw new SimulationFailure('I7', `${disk.name} takes an unused region for written`, { region });
       for (const region of this.#touched) {
         if (!disk.isWritten(region) && hasData(acknowledged, region))
           throw new SimulationFailure('I1', `${disk.name} does not know a region as written`, { region });
-        if (disk.isClean(region) && differ(complete, region, true))
+        if (disk.isClean(region) && this.#differ(complete, region, true))
           throw new SimulationFailure('I1', `complete legs differ, and ${disk.name} says clean`, { region });
       }
     }
@@ -99,10 +113,9 @@ export class LabelLedger extends Ledger {
     }
   }
 
-  /** I7. All regions of a hot extent count as written. A disk that held other data gets all regions. */
+  /** I7. */
   override checkCopy(node: number, region: number, to: Disk): void {
-    const shift = this.#subject.parameters.hotBytesMax === LARGE_HOT_BYTES ? 2 : 0;
-    if (this.isAllWritten || [...this.#touched].some((one) => one >> shift === region >> shift)) return;
+    if (this.#mayBeWritten.has(region) || this.isAllWritten) return;
     throw new SimulationFailure('I7', `a region that was never written is copied to ${to.name}`, {
       node,
       region,
@@ -114,9 +127,19 @@ export class LabelLedger extends Ledger {
     const short = legs.find((leg) => !this.hasAllData(leg));
     if (short !== undefined)
       throw new SimulationFailure('I1', `the mirror is in sync, and ${short.name} lacks data`);
-    const region = [...this.#touched].find((one) => !this.busy.has(one) && differ(legs, one, false));
+    const region = [...this.#touched].find((one) => !this.busy.has(one) && this.#differ(legs, one, false));
     if (region !== undefined)
       throw new SimulationFailure('I1', 'the mirror is in sync, and its legs differ', { region });
+  }
+
+  /** A region that no write has reached may differ. `orCould`: also if they could after a power cut. */
+  #differ(legs: readonly Disk[], region: number, orCould: boolean): boolean {
+    const all = legs.flatMap(({ visible, durable }) => (orCould ? [visible, durable] : [visible]));
+    const counts = (block: number): boolean =>
+      all.some((blocks) => (this.hasLeftovers ? (blocks[block] as number) > 0 : hasData(blocks, region)));
+    return blocksOf(region).some(
+      (block) => all.some((one) => one[block] !== all[0]?.[block]) && counts(block),
+    );
   }
 }
 
@@ -132,12 +155,3 @@ const blocksOf = (region: number): number[] => Array.from({ length: BLOCKS }, (_
 
 const hasData = (blocks: readonly number[], region: number): boolean =>
   blocksOf(region).some((block) => (blocks[block] as number) > 0);
-
-/** A region that no write has reached may differ. `orCould`: also if they could after a power cut. */
-function differ(legs: readonly Disk[], region: number, orCould: boolean): boolean {
-  const all = legs.flatMap(({ visible, durable }) => (orCould ? [visible, durable] : [visible]));
-  return (
-    blocksOf(region).some((block) => all.some((blocks) => blocks[block] !== all[0]?.[block])) &&
-    all.some((blocks) => hasData(blocks, region))
-  );
-}

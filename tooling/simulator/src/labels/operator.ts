@@ -13,6 +13,10 @@ import type { LabelSite } from './site.js';
 export interface OperatorSite extends LabelSite {
   readonly hosts: readonly LabelHost[];
   readonly harm: Harm;
+  /** The disks have been on another machine. */
+  readonly hasMoved: boolean;
+  /** A forced start tells no witness on another machine, so the operator deletes those. */
+  forgetOtherMachines(): void;
   /** The disks that the newest copy of the log names. */
   readonly legs: readonly LabelledDisk[];
 }
@@ -57,9 +61,13 @@ export class LabelOperator {
     const isCalm = areAllThere && hosts.every(({ machine }) => !machine.witnessFile.fails);
     const isAlone = hosts.every((one) => one === host || (!one.mapper.exists && one.command === null));
     if (this.isForcing) return;
-    if (isCalm && isAlone && harm.needsWord && this.#wasRefused) return this.#force(host);
+    // A change of legs may have been broken off, of which the file on another machine has to hear.
+    const lacksFile =
+      harm.isWitnessHarmed && ledger.members.some(({ label }) => label?.witness !== label?.witnessDevice);
+    const mayNeedWord = harm.needsWord || (lacksFile && this.#site.hasMoved);
+    if (isCalm && isAlone && mayNeedWord && this.#wasRefused) return this.#force(host);
     const isProven = harm.sound.length > 0 && parameters.witness !== 'none' && !harm.isWitnessHarmed;
-    const mustStart = isAlone && (isProven || (isCalm && !harm.needsWord));
+    const mustStart = isAlone && (isProven || (isCalm && !mayNeedWord));
     const { serial } = harm;
     const present = disks.flatMap((disk) => (disk.worksForAll ? (disk.label?.leg ?? []) : []));
     const lacksMember = ledger.members.some(({ label }) => label && absentOf(label, present).length > 0);
@@ -77,7 +85,7 @@ export class LabelOperator {
   }
 
   async #force(host: LabelHost): Promise<void> {
-    const { disks, ledger, coverage, random } = this.#site;
+    const { disks, ledger, coverage, random, harm } = this.#site;
     const source = [...ledger.members, ...random.shuffled(disks)].find(
       (disk) => disk.worksForAll && (disk.label?.epoch ?? 0) > 0 && ledger.hasAllData(disk),
     );
@@ -86,7 +94,10 @@ export class LabelOperator {
     coverage.saw('start forced');
     ledger.isAllWritten = true;
     this.#wasRefused = false;
-    await this.#run(host, `up --from ${source.name}`, (dmlogctl) => dmlogctl.up({ from }));
+    this.#site.forgetOtherMachines();
+    if (harm.needsWord)
+      await this.#run(host, `up --from ${source.name}`, (dmlogctl) => dmlogctl.up({ from }));
+    else await this.#run(host, 'up --force', (dmlogctl) => dmlogctl.up({ force: true }));
     this.#forcing = host.command;
   }
 

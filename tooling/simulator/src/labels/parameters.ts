@@ -13,6 +13,7 @@ const FAULTS = [
   'failWitness',
   'powerCut',
   'killDaemon',
+  'loseState',
   'killCommand',
   'handOver',
   'reload',
@@ -31,6 +32,8 @@ export interface LabelParameters extends LegParameters {
   readonly labelFaults: readonly LabelFault[];
   /** Chance per step of a fault while a label or a copy of the log is being written. */
   readonly aimedFaultRate: number;
+  /** Programs write much, and most faults wait until an extent is hot. */
+  readonly waitsForHeat: boolean;
 }
 
 const STREAM = -1;
@@ -45,6 +48,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   const regionCount = random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off.
   const directNodeIds = random.chance(0.85) ? nodeIds : [];
+  const waitsForHeat = directNodeIds.length > 0 && random.chance(0.35);
   const weighted = (name: LabelFault): LabelFault[] => Array(random.pick([0, 0, 1, 2])).fill(name);
   return {
     ...{ kind: 'disk', clustered, unmended: false, nodeIds, regionCount, handlesErrors: true },
@@ -61,12 +65,16 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     oldDataChance: random.pick([0, 0, 0.5, 1]),
     haveCaches: random.chance(0.5),
     integratedFlush: random.chance(0.5),
-    lazyClear: { milliseconds: random.pick([0, 10, 100, 3000]), regionsMax: random.pick([2, 1000]) },
+    lazyClear: {
+      milliseconds: random.pick([waitsForHeat ? 10 : 0, 10, 100, 3000]),
+      regionsMax: random.pick([2, 1000]),
+    },
     logWriteMsMax: random.pick([1, 10, 60]),
     legWriteMsMax: clustered ? 0 : random.pick([0, 30, 300]),
     resyncRateMax: random.pick([0, 0, REGION_BYTES]),
     steps: steps ?? (clustered ? 9000 : 5000),
-    load: random.pick([0.02, 0.05, 0.15]),
+    load: waitsForHeat ? 0.2 : random.pick([0.02, 0.05, 0.15]),
+    waitsForHeat,
     shares: random.pick([
       { reads: 0.4, fsyncs: 0.3 },
       { reads: 0.1, fsyncs: 0.1 },

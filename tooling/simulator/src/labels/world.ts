@@ -11,6 +11,7 @@ import { WitnessFile } from '../system/witness-file.js';
 import { lastActor, settleInNameOf, setWorldClock } from '../virtual-time.js';
 import type { RunOptions, RunResult } from '../world.js';
 import { LabelledDisk } from './disk.js';
+import { Exposure } from './exposure.js';
 import { type FaultSite, LabelFaults } from './faults.js';
 import { Harm } from './harm.js';
 import { LabelHost } from './host.js';
@@ -46,6 +47,7 @@ export class LabelWorld implements FaultSite {
   readonly logDisk = new LogDisk(0);
   readonly ledger: LabelLedger;
   readonly harm = new Harm();
+  readonly exposure: Exposure = new Exposure(this);
   readonly disks: LabelledDisk[] = [];
   readonly otherDisks: readonly LabelledDisk[];
   readonly hosts: LabelHost[] = [];
@@ -57,6 +59,7 @@ export class LabelWorld implements FaultSite {
   readonly #options: RunOptions;
   nowMs = 1000;
   stepNumber = 0;
+  hasMoved = false;
   #boots = 0;
   #restUntilMs = 0;
   /** `wait_for_all`: no mirror is started while a node that has booted may be in a ring of its own. */
@@ -121,9 +124,15 @@ export class LabelWorld implements FaultSite {
   boot(before: LabelHost, isMoved = false): void {
     const { nodeId, machine, kernel } = before;
     const next = isMoved ? (this.#machines.find((one) => one !== machine) as Machine) : machine;
+    this.hasMoved ||= isMoved;
     this.#requests += kernel.proxy.seq;
     this.network?.crashNode(nodeId);
     this.hosts[this.hosts.indexOf(before)] = new LabelHost(this, nodeId, ++this.#boots, next);
+  }
+
+  forgetOtherMachines(): void {
+    for (const machine of this.#machines)
+      if (this.hosts.every((host) => host.machine !== machine)) machine.witnessFile.remove();
   }
 
   async run(): Promise<RunResult> {
@@ -202,7 +211,7 @@ export class LabelWorld implements FaultSite {
     const { hosts, ledger } = this;
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
     await this.#move(sleepMsMax);
-    ledger.checkRecord();
+    this.exposure.check();
     for (const { mapper, nodeId, unloggedRegions, machine } of hosts) {
       if (mapper.outer !== null) ledger.checkReadPath(nodeId, mapper.reads?.readable ?? []);
       ledger.checkHotWrites(nodeId, unloggedRegions);
@@ -217,12 +226,14 @@ export class LabelWorld implements FaultSite {
 
   #sawWhole(): void {
     const { legs, ledger, hosts } = this;
-    ledger.checkEqual(legs);
     // The daemon may drop a leg that has failed under this table, even after its repair.
-    if (ledger.faultCount === 0 || hosts.some(({ mapper }) => mapper.table?.hasSeenFault)) return;
+    const hasSeenFault = hosts.some(({ mapper }) => mapper.table?.hasSeenFault);
+    if (!(hasSeenFault && ledger.isStateLost)) ledger.checkEqual(legs);
+    if (ledger.faultCount === 0 || hasSeenFault) return;
     this.story?.('the mirror is whole');
     this.coverage.saw('labelled mirror seen whole');
     ledger.faultCount = 0;
+    ledger.isStateLost = false;
     this.harm.sawWhole(legs);
   }
 
@@ -257,7 +268,9 @@ export class LabelWorld implements FaultSite {
     this.story?.('the operator repairs');
     for (const disk of [...this.disks, ...this.otherDisks]) this.#faults.repair(disk);
     for (const { witnessFile } of this.#machines) witnessFile.fails = false;
-    await this.#reach(() => this.#unfinished() ?? waiting(), true);
+    const lost = (): string | null =>
+      this.ledger.isStateLost ? 'no reload after the loss of the state' : null;
+    await this.#reach(() => this.#unfinished() ?? waiting() ?? lost(), true);
     this.ledger.checkEqual(this.legs);
     await this.#reach(() => this.#stillDirty(), false);
   }
@@ -288,7 +301,9 @@ export class LabelWorld implements FaultSite {
     else if (!hasSource && harm.sound.length === 0 && random.chance(0.5)) this.#faults.powerCut(false, false);
     else if ((dead !== undefined || legs.length < parameters.legCount) && random.chance(0.7))
       await operator.replace(host, dead ?? null);
-    else await operator.refresh(host);
+    // With a sound leg and its witness the daemon needs no help to take the others back.
+    else if (harm.sound.length === 0 || harm.isWitnessHarmed || mapper.kernel.hasInactive)
+      await operator.refresh(host);
   }
 
   /** Says what an idle mirror has not given back, or is null. */

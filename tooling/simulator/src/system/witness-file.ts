@@ -27,12 +27,17 @@ export class WitnessFile {
     this.#isLinked = this.size !== null;
   }
 
+  remove(): void {
+    [this.size, this.cached, this.durable] = [null, new Pages(), new Pages()];
+    [this.#durableSize, this.#isLinked] = [0, false];
+  }
+
   /** Each sector in the cache is lost, or gets to the medium. */
   losePower(random: Random): void {
     if (this.size === null) return;
     this.#isLinked ||= random.chance(0.5);
-    if (!this.#isLinked) [this.size, this.durable] = [null, new Pages()];
-    else if (this.size > this.#durableSize && random.chance(0.5)) this.size = this.#durableSize;
+    if (!this.#isLinked) return this.remove();
+    if (this.size > this.#durableSize && random.chance(0.5)) this.size = this.#durableSize;
     else this.durable.copyFrom(this.cached, () => random.chance(0.5));
     this.#durableSize = this.size ?? 0;
     this.cached = new Pages();

@@ -1,0 +1,48 @@
+import type { Table } from '../dead-legs/table.js';
+import type { OperatorSite } from './operator.js';
+
+/** A daemon tries a failed write of the log again each second. */
+const COVERED_MS_MAX = 3000;
+
+/**
+ * A known limit: the kernel writes a lone leg, or a region that is out of sync, though the log has failed. That
+ * takes a failure of the last leg, or of a leg and the witness. The checks of the disks then wait until the
+ * daemon can have written the log, and no fault comes meanwhile.
+ */
+export class Exposure {
+  /** The disks do not tell of a write now. */
+  isUncovered = false;
+  /** When that was last seen under a table. */
+  readonly #failedAtMs = new WeakMap<Table, number>();
+  readonly #site: OperatorSite;
+
+  constructor(site: OperatorSite) {
+    this.#site = site;
+  }
+
+  check(): void {
+    const { hosts, harm, ledger, otherDisks, nowMs } = this.#site;
+    let isExcused = false;
+    for (const { mapper, kernel, daemon, machine } of hosts) {
+      const { table } = mapper;
+      if (table === null) continue;
+      if (harm.sound.length === 0 && table.paths[0]?.works === false) {
+        this.#failedAtMs.set(table, nowMs);
+        // Regions are not zeroed after a failed FLUSH. A log that cannot be read calls all regions dirty.
+        ledger.hasLeftovers = true;
+        ledger.isAllWritten ||= kernel.suspended || daemon?.running == null;
+      }
+      const lacksWitness = machine.witnessFile.fails || otherDisks.some(({ worksForAll }) => !worksForAll);
+      if (lacksWitness && kernel.live?.inSync === false && table.paths.some(({ works }) => !works))
+        this.#failedAtMs.set(table, nowMs);
+      isExcused ||= nowMs < (this.#failedAtMs.get(table) ?? Number.NEGATIVE_INFINITY) + COVERED_MS_MAX;
+    }
+    try {
+      ledger.checkDisks();
+      this.isUncovered = false;
+    } catch (error) {
+      if (!isExcused) throw error;
+      this.isUncovered = true;
+    }
+  }
+}
