@@ -7,6 +7,7 @@ import { groupNameOf } from '@dmlog/mirrors/internal';
 import { collectsAlone, lockFilePages } from '../base/io-path.js';
 import type { Logger } from '../base/logging.js';
 import { LEG_GRACE_SECONDS_DEFAULT, STATE_DIR } from '../config/schema.js';
+import { permitted } from '../devices/table-permits.js';
 import type { ClusterDaemon, ClusterService } from '../logs/cluster-service.js';
 import { Reloader } from '../logs/reloader.js';
 import { lateCounts, latePairs } from '../requests/late-values.js';
@@ -57,7 +58,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   const reloader =
     config.cluster.reload === 'off'
       ? null
-      : new Reloader(access.dmsetup ?? dmsetup, logger, access.legSite?.lock);
+      : new Reloader(permitted(access.dmsetup ?? dmsetup), logger, access.legSite?.lock);
   const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
   const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
   // Requests of users come from no mirror.
