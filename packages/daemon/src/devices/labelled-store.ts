@@ -43,7 +43,9 @@ const OPEN = new Map<string, LabelledMirror>();
 
 class LabelledMirror implements LabelledLegs {
   users = 0;
-  onFailed: (deviceNumber: string) => void = () => {};
+  /** Devices of the table whose labels could not be read, since the image was last read. */
+  readonly unnamed = new Set<string>();
+  #onFailed: LabelledLegs['onFailed'] = () => {};
   onWriteDue: () => void = () => {};
   readonly copies: LogCopies;
   #witnessTimer: NodeJS.Timeout | undefined;
@@ -68,6 +70,18 @@ class LabelledMirror implements LabelledLegs {
       isWritable: true,
     });
     this.copies = new LogCopies({ ...site, onFailed: (leg, error) => void this.#failed(leg, error) });
+  }
+
+  get onFailed(): LabelledLegs['onFailed'] {
+    return this.#onFailed;
+  }
+
+  /** An unnamed device has failed. It must leave even if it works again: the record may take it for another leg. */
+  set onFailed(tell: LabelledLegs['onFailed']) {
+    const unnamed = [...this.unnamed];
+    this.#onFailed = tell;
+    this.unnamed.clear();
+    for (const deviceNumber of unnamed) tell(deviceNumber);
   }
 
   readonly look = (deviceNumber: string): Promise<NamedLeg> => this.#finder.look(deviceNumber);
@@ -100,7 +114,10 @@ class LabelledMirror implements LabelledLegs {
     const line = await this.#init.findLine();
     const unknown = { identity: null, sequence: null, name: '', isStandIn: false, isPulled: true };
     const look = (deviceNumber: string): Promise<NamedLeg> =>
-      this.look(deviceNumber).catch(() => ({ ...unknown, deviceNumber }));
+      this.look(deviceNumber).catch(() => {
+        this.unnamed.add(deviceNumber);
+        return { ...unknown, deviceNumber };
+      });
     return line === null ? null : surveyLine(line, look);
   }
 
@@ -184,6 +201,7 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
   mirror.users++;
   let isClosed = false;
   const read = async (target: Uint8Array): Promise<void> => {
+    mirror.unnamed.clear();
     const { image, isSteady, label } = await copies.read();
     if (label.witnessDevice !== null) mirror.watchWitness();
     if (image.byteLength !== target.byteLength)
