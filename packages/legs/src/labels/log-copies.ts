@@ -327,6 +327,7 @@ export class LogCopies {
     for (let isSettled = false; !isSettled; ) {
       // Joiners alone would go on without a member that has never heard of them, and may start by itself.
       if (session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);
+      if (this.#isInUse && hasOnlyStale(session)) throw noCopy(session);
       isSettled = await this.#beginAndSettle(session, joiners, change);
     }
     this.#hasBegunEpoch = true;
@@ -432,6 +433,14 @@ function hasItsMembers({ label, copies, wanted, failed }: Session): boolean {
     copies.every((copy) => copy.label.settled === label.epoch) &&
     absentOf(label, ids).length === 0 &&
     wanted.every((id) => ids.includes(id) || failed.has(id))
+  );
+}
+
+/** Such copies have no data to go on with, and an epoch of theirs would part the labels. */
+function hasOnlyStale({ content, copies }: Session): boolean {
+  const complete = content.record.devices.filter(({ staleSince }) => staleSince === null);
+  return (
+    complete.length > 0 && !complete.some(({ identity }) => copies.some((copy) => idOf(copy) === identity))
   );
 }
 
