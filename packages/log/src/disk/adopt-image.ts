@@ -44,4 +44,6 @@ export function adoptUnreadable(core: DiskCore): void {
   core.shadow.distrust();
   core.clean.fill(false);
   core.inSync.fill(false);
+  // Without its record a labelled log knows of no other leg. A copy to a stand-in would count as done.
+  core.doubts.oneLeg = core.log.parameters.labelled === true;
 }
