@@ -6,7 +6,7 @@ const on = 'dead log and shared dead legs';
 export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
-    seed: 4_000_041,
+    seed: 4_000_015,
     file: 'packages/legs/src/cluster/outage-agreement.ts',
     on,
     find: 'nodes?.every((nodeId) => words.has',
