@@ -33,7 +33,9 @@ export class Exposure {
         ledger.isAllWritten ||= kernel.suspended || daemon?.running == null;
       }
       const lacksWitness = machine.witnessFile.fails || otherDisks.some(({ worksForAll }) => !worksForAll);
-      if (lacksWitness && kernel.live?.inSync === false && table.paths.some(({ works }) => !works))
+      const lacksCopy = lacksWitness || (hosts.length > 1 && harm.sound.length === 0);
+      const isFailing = hosts.some((host) => host.mapper.table?.paths.some(({ works }) => !works));
+      if (lacksCopy && kernel.live?.inSync === false && isFailing)
         this.#failedAtMs.set(table, nowMs);
       isExcused ||= nowMs < (this.#failedAtMs.get(table) ?? Number.NEGATIVE_INFINITY) + COVERED_MS_MAX;
     }

@@ -291,14 +291,15 @@ export class LabelWorld implements FaultSite {
   async #help(host: LabelHost): Promise<void> {
     const { random, operator, legs, ledger, parameters, harm } = this;
     const { mapper } = host;
+    // The last complete leg is dead, or was pulled: only a new start helps.
+    const lacksSource = this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
+    if (lacksSource && harm.sound.length === 0 && random.chance(0.2)) return this.#faults.powerCut(false, false);
     if (!mapper.isOpen || mapper.isBusy || this.hosts.some(({ command }) => command !== null)) return;
     const [region = 0] = parameters.hotRegions;
     const dead = legs.find(({ state }) => state === 'dead');
-    const hasSource = mapper.table?.paths[0]?.works === true;
     // Only I/O shows that a device of the table is gone.
     if (random.chance(0.2) && !ledger.busy.has(region)) host.submit(region, true);
     else if (random.chance(0.2)) this.nowMs += DAY_MS;
-    else if (!hasSource && harm.sound.length === 0 && random.chance(0.5)) this.#faults.powerCut(false, false);
     else if ((dead !== undefined || legs.length < parameters.legCount) && random.chance(0.7))
       await operator.replace(host, dead ?? null);
     // With a sound leg and its witness the daemon needs no help to take the others back.
