@@ -32,12 +32,15 @@ async function newLeg(leg: string): Promise<RawDisk> {
   return disk;
 }
 
-async function newCopies(): Promise<LogCopies> {
+async function newCopies(known?: Label): Promise<LogCopies> {
   const disks = await Promise.all(LEGS.map(newLeg));
-  return new LogCopies({
-    ...{ mirror: LABEL.mirror, machine: 'c'.repeat(32), allocate, newTag: () => '1'.repeat(16) },
-    ...{ openLegs: async () => disks, open: async () => null, openFile: async () => null },
-  });
+  return new LogCopies(
+    {
+      ...{ mirror: LABEL.mirror, machine: 'c'.repeat(32), allocate, newTag: () => '1'.repeat(16) },
+      ...{ openLegs: async () => disks, open: async () => null, openFile: async () => null },
+    },
+    known,
+  );
 }
 
 it('a log that could not be read leaves all regions dirty, and the first leg of its table complete', async () => {
@@ -46,4 +49,9 @@ it('a log that could not be read leaves all regions dirty, and the first leg of 
   const { image, record } = await copies.read();
   expect(record.devices.map(({ staleSince }) => staleSince)).toEqual([7, null]);
   expect([0, 7].map((region) => isCleanIn(image, region))).toEqual([false, false]);
+});
+
+it('begins no epoch on legs that are behind a label that was seen before', async () => {
+  const copies = await newCopies({ ...LABEL, epoch: 2, settled: 2, tags: ['2'.repeat(16), ...LABEL.tags] });
+  await expect(copies.beginEpoch({ owner: null })).rejects.toThrow('outdated');
 });

@@ -69,7 +69,7 @@ export class LogCopies {
   readonly #site: CopiesSite;
   #session: Session | null = null;
   /** Outlives a session: no later one may go back behind it. */
-  #known: Label | null = null;
+  #known: Label | null;
   #hasBegunEpoch = false;
   /** Whether the witness device could be read at the last look. Null: there was none. */
   #wasWitnessThere: boolean | null = null;
@@ -77,8 +77,10 @@ export class LogCopies {
   #last: Promise<unknown> = Promise.resolve();
   #zeros: Uint8Array | null = null;
 
-  constructor(site: CopiesSite) {
+  /** `known`: a label that was seen before. Legs that are behind it are not believed. */
+  constructor(site: CopiesSite, known: Label | null = null) {
     this.#site = site;
+    this.#known = known;
   }
 
   /** As of the last read or write. Null: that has failed. */

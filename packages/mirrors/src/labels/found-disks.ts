@@ -81,6 +81,8 @@ export class MirrorDisks {
         find: async (id) => reachable.find(({ label }) => label.leg === id)?.deviceNumber ?? null,
         isWritable,
       }),
+      // The newest leg may have gone since the scan.
+      sortLabels(legs).newest?.label,
     );
     return use(copies).finally(() => copies.close());
   }
