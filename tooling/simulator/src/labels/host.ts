@@ -17,6 +17,9 @@ export class LabelHost extends Host {
   readonly diskIo: DiskIo;
   /** dmlogctl, while it runs. */
   command: DaemonProcess | null = null;
+  /** `remove --deferred`: the inner devices go as soon as nothing lies on them. */
+  #isDeferred = false;
+  #isRemoving = false;
 
   constructor(site: LabelSite, nodeId: number, boot: number, machine: Machine) {
     super(site, nodeId, boot, new Map());
@@ -68,6 +71,7 @@ export class LabelHost extends Host {
 
   override step(): boolean {
     const { command } = this;
+    if (this.isGoing && this.#removeNext()) return true;
     if (command === null) return super.step();
     const own = (): boolean => command.runJob() || command.runTimer();
     return this.random.chance(0.4) ? own() || super.step() : super.step() || own();
@@ -75,6 +79,23 @@ export class LabelHost extends Host {
 
   override get nextMs(): number {
     return Math.min(super.nextMs, this.command?.nextMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** The kernel is removing the inner devices. */
+  get isGoing(): boolean {
+    return this.#isDeferred && this.mapper.outer === null;
+  }
+
+  #removeNext(): boolean {
+    const { routes, reads, exists, name, dmsetup } = this.mapper;
+    if (this.#isRemoving || routes?.isBusy || reads?.isBusy) return false;
+    const next = routes?.live ? ROUTES_NAME : reads?.live ? READS_NAME : exists ? name : null;
+    this.#isRemoving = this.#isDeferred = next !== null;
+    const ended = (): void => {
+      this.#isRemoving = false;
+    };
+    if (next !== null) dmsetup(['remove', next]).then(ended, ended);
+    return true;
   }
 
   get #mapperUuids(): Map<string, string> {
@@ -89,7 +110,7 @@ export class LabelHost extends Host {
     return found;
   }
 
-  /** The forms of dmsetup that only dmlogctl uses. Inner devices go when `down` removes them one by one. */
+  /** The forms of dmsetup that only dmlogctl uses. */
   readonly #dmsetup: Dmsetup = async (args, input) => {
     const { mapper } = this;
     const [verb, name = ''] = [args[0], args.at(-1)];
@@ -98,7 +119,10 @@ export class LabelHost extends Host {
     if (isOwn && verb !== 'create' && !this.#mapperUuids.has(name))
       throw new DmsetupError('Device does not exist');
     if (isOwn && args.includes('major,minor')) return inner[name] as string;
-    if (verb === 'remove' && args[1] === '--deferred' && args.length > 3) return '';
+    if (isOwn && args[1] === '--deferred') {
+      this.#isDeferred = true;
+      return '';
+    }
     if (verb === 'table' && name === MIRROR_NAME && mapper.outer !== null)
       return args.includes('--inactive') ? '' : mapper.outer;
     if (verb === 'table' && name === READS_NAME) return mapper.reads?.live?.line ?? '';

@@ -85,11 +85,14 @@ export class LabelLedger extends Ledger {
       if (state !== 'dead' && !this.hasAllData({ visible: acknowledged, durable }))
         throw new SimulationFailure('I6', `${name} lacks a write, and would start the mirror alone`);
     for (const disk of members) {
-      const complete = members.filter(({ label }) =>
-        disk.record?.devices.some(
-          ({ identity, staleSince }) => identity === label?.leg && staleSince === null,
-        ),
-      );
+      const isComplete = members.every((one) => callsComplete(one, disk));
+      if (
+        isComplete &&
+        !this.isStateLost &&
+        !this.hasAllData({ visible: acknowledged, durable: disk.durable })
+      )
+        throw new SimulationFailure('I6', `${disk.name} lacks a write, and all copies call it complete`);
+      const complete = members.filter((one) => callsComplete(disk, one));
       for (let region = 0; region < this.#subject.parameters.regionCount && !this.isAllWritten; region++)
         if (disk.isWritten(region) && !this.#mayBeWritten.has(region))
           throw new SimulationFailure('I7', `${disk.name} takes an unused region for written`, { region });
@@ -150,6 +153,9 @@ function startsAlone({ label, record }: LabelledDisk, witness: Label | null): bo
   const facts = { label, record, present: [label.leg], witness, isServed: false };
   return planLabelledStart(facts, { isForced: false, machine: null }).kind === 'start';
 }
+
+const callsComplete = ({ record }: LabelledDisk, { label }: LabelledDisk): boolean =>
+  record?.devices.some(({ identity, staleSince }) => identity === label?.leg && staleSince === null) === true;
 
 const blocksOf = (region: number): number[] => Array.from({ length: BLOCKS }, (_, i) => region * BLOCKS + i);
 

@@ -246,7 +246,7 @@ export class LabelWorld implements FaultSite {
       this.#isRingForming = true;
     }
     if (host.daemon === null) return host.startDaemon();
-    if (host.daemon.running === null || host.command !== null || mapper.isBusy) return;
+    if (host.daemon.running === null || host.command !== null || mapper.isBusy || host.isGoing) return;
     if (!mapper.exists && this.#isRingForming) return;
     if (kernel.live === null || mapper.lacksOuter) {
       if (this.random.chance(START_CHANCE)) await this.operator.up(host);
@@ -293,10 +293,13 @@ export class LabelWorld implements FaultSite {
     const { mapper } = host;
     // The last complete leg is dead, or was pulled: only a new start helps.
     const lacksSource = this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
-    if (lacksSource && harm.sound.length === 0 && random.chance(0.2)) return this.#faults.powerCut(false, false);
+    if (lacksSource && harm.sound.length === 0 && random.chance(0.2))
+      return this.#faults.powerCut(false, false);
     if (!mapper.isOpen || mapper.isBusy || this.hosts.some(({ command }) => command !== null)) return;
     const [region = 0] = parameters.hotRegions;
     const dead = legs.find(({ state }) => state === 'dead');
+    // A daemon without its state learns of the mirror by a request, and hot writes make none.
+    if (ledger.isStateLost) host.readMirror(0);
     // Only I/O shows that a device of the table is gone.
     if (random.chance(0.2) && !ledger.busy.has(region)) host.submit(region, true);
     else if (random.chance(0.2)) this.nowMs += DAY_MS;
