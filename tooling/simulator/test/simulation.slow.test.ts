@@ -18,7 +18,10 @@ const READ_SEEDS = [1_000_017, 1_000_068, 1_000_100, 1_001_297, 1_002_373, 1_002
 /** Worlds with hot extents. */
 const HOT_SEEDS = [5_000_001, 5_000_002, 5_000_006, 5_000_011, 5_000_031, 5_000_037, 6_000_001];
 /** Worlds with a labelled mirror. */
-const LABEL_SEEDS = Array.from({ length: 8 }, (_, i) => 7_000_001 + i);
+const LABEL_SEEDS = [
+  7_000_001, 7_000_002, 7_000_003, 7_000_084, 7_000_191, 7_000_195, 7_000_212, 7_000_225, 7_000_527,
+  8_000_026,
+];
 const STORY_SEEDS = [
   // An open mirror gets a table without a complete leg.
   1_901_124, 1_902_850,

@@ -36,6 +36,7 @@ export class Exposure {
       const lacksCopy = lacksWitness || (hosts.length > 1 && harm.sound.length === 0);
       const isFailing = hosts.some((host) => host.mapper.table?.paths.some(({ works }) => !works));
       if (lacksCopy && kernel.live?.inSync === false && isFailing) this.#failedAtMs.set(table, nowMs);
+      if (lacksWitness && this.#failedAtMs.has(table)) this.#failedAtMs.set(table, nowMs);
       isExcused ||= nowMs < (this.#failedAtMs.get(table) ?? Number.NEGATIVE_INFINITY) + COVERED_MS_MAX;
     }
     try {
