@@ -6,6 +6,7 @@ const LABELS = 'packages/legs/src/labels';
 export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'an epoch is written after the acknowledgement',
+    seed: 7_000_002,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'if (this.#needsEpoch(session)) await this.#change(session, {});',
@@ -13,6 +14,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a lone leg starts without a witness',
+    seed: 7_000_002,
     on: 'labels',
     file: `${LABELS}/epochs.ts`,
     find: "return lacksLeg ? 'unproven' : null;",
@@ -24,6 +26,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: `${LABELS}/copy-content.ts`,
     find: 'onNew)) pieces.push(this.#writtenPiece(from, to));',
     replace: 'onNew));',
+  },
+  {
+    name: 'stale legs may be the only members',
+    seed: 7_000_191,
+    on: 'labels',
+    file: `${LABELS}/log-copies.ts`,
+    find: 'this.#isInUse && hasOnlyStale(session)',
+    replace: 'false',
   },
 ];
 
@@ -39,8 +49,9 @@ export const COPY_BUGS: readonly Mutation[] = [
     name: 'a joiner may be the only member',
     seed: 272,
     file: `${LABELS}/log-copies.ts`,
-    find: 'session.copies.every((copy) => joiners.includes(copy))',
-    replace: 'session.copies.length === 0',
+    // Most joiners are stale, so the next line would stop them.
+    find: 'session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);\n      if (',
+    replace: 'session.copies.length === 0) throw noCopy(session);\n      if (false && ',
   },
   {
     name: 'a label is written over its newest slot',

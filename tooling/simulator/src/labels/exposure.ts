@@ -1,8 +1,8 @@
 import type { Table } from '../dead-legs/table.js';
 import type { OperatorSite } from './operator.js';
 
-/** A daemon tries a failed write of the log again each second. */
-const COVERED_MS_MAX = 3000;
+/** A daemon tries a failed write of the log again each second, and a device that it could not read after 10 s. */
+const COVERED_MS_MAX = 13_000;
 
 /**
  * A known limit: the kernel writes a lone leg, or a region that is out of sync, though the log has failed. That
@@ -36,7 +36,8 @@ export class Exposure {
       const lacksCopy = lacksWitness || (hosts.length > 1 && harm.sound.length === 0);
       const isFailing = hosts.some((host) => host.mapper.table?.paths.some(({ works }) => !works));
       if (lacksCopy && kernel.live?.inSync === false && isFailing) this.#failedAtMs.set(table, nowMs);
-      if (lacksWitness && this.#failedAtMs.has(table)) this.#failedAtMs.set(table, nowMs);
+      if (lacksWitness && (this.isUncovered || this.#failedAtMs.has(table)))
+        this.#failedAtMs.set(table, nowMs);
       isExcused ||= nowMs < (this.#failedAtMs.get(table) ?? Number.NEGATIVE_INFINITY) + COVERED_MS_MAX;
     }
     try {
