@@ -134,7 +134,7 @@ it('keeps all files of gfs2 while the first leg dies and comes back, and then a 
 it('does the same on a labelled mirror, which also gets a new leg, and starts with one leg by its witness', async () => {
   const shared = (size: string) => disk(size, { shared: true });
   const disks = { a: shared('64M'), b: shared('64M'), c: shared('64M'), log: shared('1M') };
-  const modules = [...GFS2_MACHINES.modules, 'dm-delay'];
+  const modules = [...GFS2_MACHINES.modules, 'dm-delay', 'dm-flakey'];
   const cluster = await bootCluster(lab(), { ...GFS2_MACHINES, modules, disks, votes: [1, 2] });
   await startDlm(cluster);
   const nodeOf = (id: number) => Rig.ofNode(cluster.node(id).machine, disks, [], CONFIG);
@@ -164,7 +164,8 @@ it('does the same on a labelled mirror, which also gets a new leg, and starts wi
   const files = new Files(nodes);
 
   await files.during('legs-change', async () => {
-    await Promise.all(nodes.map((node) => node.kill('a')));
+    // `kill` would uncover the disk below, and the nodes would find the leg there.
+    await Promise.all(nodes.map((node) => node.killLater('a')));
     await runOn(nodes, 'b');
     await Promise.all(nodes.map((node) => node.heal('a')));
     await runOn(nodes, 'b a');
