@@ -34,23 +34,21 @@ describe.runIf(ROUNDS > 0)('a labelled mirror, with DMLOG_LABELLED_ROUNDS', () =
       const { writtenRegions, regionSectors } = JSON.parse((await rig.ctl(`examine ${first} --json`)).stdout);
       return (writtenRegions * regionSectors) / 2048;
     };
+    const hotBytes = async () => ((await rig.daemon.status()) as DaemonStatus).logs[0]?.hot?.bytes;
+    await expect.poll(hotBytes, SLOW).toBe(0);
     const ofStream = await writtenMib();
-    // One busy block makes its extent hot.
-    const busy = await rig.machine.start(
-      'while :; do dd if=/dev/zero of=/dev/mapper/m oflag=direct bs=4k count=1 status=none; done',
-    );
-    await expect
-      .poll(async () => ((await rig.daemon.status()) as DaemonStatus).logs[0]?.hot?.bytes, SLOW)
-      .toBeGreaterThan(0);
-    busy.kill('SIGKILL');
-    const ofBlock = (await writtenMib()) - ofStream;
+    // One busy region makes its extent hot.
+    const busy = await rig.write([], 1 << 19);
+    await expect.poll(hotBytes, SLOW).toBeGreaterThan(0);
+    await busy.end();
+    const ofRegion = (await writtenMib()) - ofStream;
     console.log(
-      `counted as written: ${ofStream} MiB for ${STREAM_MIB} MiB in a row, ${ofBlock} MiB for a busy block`,
+      `counted as written: ${ofStream} MiB for ${STREAM_MIB} MiB in a row, ${ofRegion} MiB for a busy region`,
     );
     expect(ofStream - STREAM_MIB).toBeLessThanOrEqual(64);
-    expect(ofBlock).toBeLessThanOrEqual(16);
+    expect(ofRegion).toBe(16);
     await timed('leg replace', `leg replace m ${second} ${third}`);
-    expect(await writtenMib()).toBe(ofStream + ofBlock);
+    expect(await writtenMib()).toBe(ofStream + ofRegion);
     expect((await rig.ctl('scrub m --rate max')).stdout).toContain('all legs are equal');
     await rig.machine.powerCut();
   });
