@@ -54,6 +54,8 @@ export class ImageWriter {
   #knowsAll = false;
   /** Memory that was read into; becomes the keeper's. */
   #image: Uint8Array | null = null;
+  /** The mirror of this member's table, as it was when the image was read to be taken over. */
+  #ownMirror: ImageSubject | null = null;
   #adopting = 0;
   #retryAtMs = 0;
   /** When the image is looked at once more; 0: it is not. */
@@ -248,7 +250,7 @@ export class ImageWriter {
       return { ...news, problem: 'the log device cannot be read' };
     }
     this.#image = image;
-    this.record.takesOver(subject);
+    this.#ownMirror = subject;
     this.#deviceWorks();
     this.#knowsAll = false;
     if (!knowsAll || (isOutdated && this.#lookAfterMs === 0)) this.#lookAfter(LATE_WRITE_MS);
@@ -344,7 +346,8 @@ export class ImageWriter {
   #keep(member: Member): void {
     const { state } = member;
     if (state === null || this.#image === null) return;
-    this.keeper = this.record.adopt(this.#image, this.#init.blockBytes, state.clean);
+    this.keeper = this.record.adopt(this.#image, this.#init.blockBytes, state.clean, this.#ownMirror);
+    this.#ownMirror = null;
     this.#waived = 0;
     this.#image = null;
   }

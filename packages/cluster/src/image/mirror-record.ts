@@ -16,8 +16,10 @@ import type { ImageOutage } from './outage.js';
 const lacksLeg = (legs: RecordedLegs | null): boolean => legs !== null && legs.inTable < legs.devices.length;
 
 /** Nothing is known of the legs but that the first is the source. */
-const unjudged = (of: ImageSubject | null, { count, regionCount }: RegionBitmap) =>
-  of && { of, belief: { isOld: count > 0, isBelieved: false, isWhole: count === regionCount } };
+const unjudged = (of: ImageSubject, { count, regionCount }: RegionBitmap) => ({
+  of,
+  belief: { isOld: count > 0, isBelieved: false, isWhole: count === regionCount },
+});
 
 /**
  * What the image says of the mirror that it belongs to. The member that founds the log judges and writes the
@@ -35,8 +37,6 @@ export class MirrorRecord {
    * is.
    */
   #subject: { readonly of: ImageSubject | null; readonly belief: Belief } | null = null;
-  /** The mirror that the next {@link adopt} names in an image without a record. */
-  #own: ImageSubject | null = null;
   #legs: RecordedLegs | null = null;
   #wanted: RecordedLegs | null = null;
   /** Some leg of the table lacks data, and none is missing. */
@@ -67,14 +67,6 @@ export class MirrorRecord {
     return reason;
   }
 
-  /**
-   * This member has read the image to take it over. A founder may have died before it named the legs. Then
-   * this member names those of its own table, unless that lacks one.
-   */
-  takesOver(subject: ImageSubject | null): void {
-    this.#own = subject?.doubt === null && subject.hasStandIn !== true ? subject : null;
-  }
-
   /** This member does not found the log any more. */
   forget(): void {
     this.#subject = null;
@@ -100,11 +92,16 @@ export class MirrorRecord {
     this.#wanted = legs;
   }
 
-  /** This member is the writer from now on. Names the mirror in the image, if it founded the log. */
-  adopt(image: Uint8Array, blockBytes: number, clean: RegionBitmap): ImageKeeper {
-    const subject = this.#subject ?? (readImageRecord(image) === null ? unjudged(this.#own, clean) : null);
+  /**
+   * This member is the writer from now on. Names the mirror in the image, if it founded the log.
+   *
+   * @param own the mirror of this member's table, if it read the image to take it over. A founder may have died
+   * before it named the legs. Then this member names those of its own table, unless that lacks one.
+   */
+  adopt(image: Uint8Array, blockBytes: number, clean: RegionBitmap, own?: ImageSubject | null): ImageKeeper {
+    const namesOwn = own?.doubt === null && own.hasStandIn !== true && readImageRecord(image) === null;
+    const subject = this.#subject ?? (namesOwn ? unjudged(own, clean) : null);
     const isNew = subject !== null && this.#describe(image, subject);
-    this.#own = null;
     this.#wanted = null;
     this.#read(image);
     this.#untouched = lacksLeg(this.#legs) ? this.#cleanInAll(image, clean) : null;
