@@ -2,10 +2,10 @@
  * Reads the state of block devices from sysfs (Documentation/block/stat.rst). No device is opened, so a disk
  * that hangs cannot hold the caller.
  */
-import { close, open, read } from 'node:fs';
-import { readdir, readFile, readlink } from 'node:fs/promises';
+import { readdir, readlink } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { systemCode } from '@dmlog/base';
+import { readShortFile } from './short-file.js';
 
 /** The requests of one direction. */
 export interface Traffic {
@@ -35,8 +35,6 @@ const LEVELS_MAX = 16;
 const READS = { requests: [0], busyMs: [3] };
 const WRITES = { requests: [4, 11, 15], busyMs: [7, 14, 16] };
 const IN_FLIGHT = 8;
-/** sysfs hands out an attribute in one read. */
-const ATTRIBUTE_BYTES = 1024;
 
 /**
  * Rejects if sysfs cannot be read: a device counts as removed only if sysfs says so.
@@ -92,22 +90,6 @@ async function sampleSlaves(directory: string, levels: number): Promise<DeviceSa
 /** Null if the file or its device is not there. */
 export const readAttribute = async (path: string): Promise<string | null> =>
   (await orAbsent(readShortFile(path)))?.trim() ?? null;
-
-/** The daemon reads dozens of attributes a second. `readFile` would cost it five calls and a handle for each. */
-function readShortFile(path: string): Promise<string> {
-  const buffer = Buffer.allocUnsafe(ATTRIBUTE_BYTES);
-  return new Promise((resolve, reject) =>
-    open(path, 'r', (notOpen, fd) => {
-      if (notOpen !== null) return reject(notOpen);
-      read(fd, buffer, 0, buffer.length, null, (notRead, bytes) =>
-        close(fd, () => {
-          if (notRead !== null) reject(notRead);
-          else resolve(bytes < buffer.length ? buffer.toString('utf8', 0, bytes) : readFile(path, 'utf8'));
-        }),
-      );
-    }),
-  );
-}
 
 const readNumbers = async (path: string): Promise<number[] | undefined> =>
   (await readAttribute(path))?.split(/\s+/).map(Number);

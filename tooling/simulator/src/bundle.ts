@@ -65,6 +65,7 @@ const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
     /mirrors\/src\/(labels\/disks|tables\/(live-table|labelled-tables|direct-reads)|udev\/partitions)\.ts/,
     'system/machine-files.ts',
   ],
+  [/\/short-file\.js$/, /./, 'system/sysfs.ts'],
   [/\/leg-signature\.js$/, /./, 'system/blkid.ts'],
   [/\/wake-mirror\.js$/, /./, 'system/wake-mirror.ts'],
   [/\/health-watch\.js$/, /./, 'system/health-watch.ts'],

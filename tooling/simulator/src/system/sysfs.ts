@@ -31,6 +31,8 @@ export async function readFile(path: string): Promise<string> {
   return text;
 }
 
+export const readShortFile = readFile;
+
 export function readdir(path: string): Promise<string[]> {
   const { system } = caller();
   const { number, file } = split(path);
