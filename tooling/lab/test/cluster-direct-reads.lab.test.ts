@@ -23,6 +23,12 @@ const tell = () =>
     for (const rig of [first, second]) console.log(rig.singled.process.output().slice(-6000));
   });
 
+async function restart(rig: Rig, meanwhile?: () => Promise<void>): Promise<void> {
+  await rig.singled.stop('SIGKILL');
+  await meanwhile?.();
+  rig.singled = await startClusterd(rig.machine, { args: ['--log-level', 'info'] });
+}
+
 beforeAll(async () => {
   disks.a.randomize(1);
   cluster = await bootCluster(lab(), { machines: 2, disks, modules: ['dm-delay', 'dm-dust'] });
@@ -36,21 +42,30 @@ beforeAll(async () => {
 afterAll(() => cluster?.powerCut());
 
 describe('a clustered mirror with direct reads', () => {
+  it('is read and written through the mirror until fencing is on', async () => {
+    tell();
+    const why = 'cluster.fencing is off';
+    await first.machine.run(`echo 'directWrites = true' >>/etc/dmlog/mirrors.d/m.toml`);
+    await first.ctl('adjust m');
+    await expect.poll(() => hotOf(first), WAIT).toEqual({ bytes: 0, why });
+    await expect.poll(() => readsOf(first), WAIT).toMatchObject({ path: 'indirect', why });
+    await declare(first, true);
+    await first.ctl('adjust m');
+    for (const rig of [first, second]) {
+      await rig.machine.run('cat >>/etc/dmlog/clusterd.toml', { input: '[cluster]\nfencing = "manual"\n' });
+      await restart(rig);
+    }
+    await readsFrom(first, 'a', 'b');
+  });
+
   it('is switched on node by node, and each reads what the other wrote', async () => {
     tell();
-    await readsFrom(first, 'a', 'b');
     await output(second, put(100, 'old'));
     expect(await output(first, get(100))).toBe('old');
     await declare(second, true);
     await second.ctl('adjust m');
     expect(await devicesOfM(second)).toEqual(ALL_THREE);
     await onBoth((rig) => readsFrom(rig, 'a', 'b'));
-  });
-
-  it('keeps all extents cold without fencing', async () => {
-    await first.machine.run(`echo 'directWrites = true' >>/etc/dmlog/mirrors.d/m.toml`);
-    await first.ctl('adjust m');
-    await expect.poll(() => hotOf(first), WAIT).toEqual({ bytes: 0, why: 'cluster.fencing is off' });
   });
 
   it('is not read from a leg that another node has lost', async () => {
@@ -83,9 +98,7 @@ describe('a clustered mirror with direct reads', () => {
 
   it('is read while the daemon of a node is away', async () => {
     tell();
-    await second.singled.stop('SIGKILL');
-    expect(await output(second, get(100))).toBe('new');
-    second.singled = await startClusterd(second.machine, { args: ['--log-level', 'info'] });
+    await restart(second, async () => expect(await output(second, get(100))).toBe('new'));
     await readsFrom(second, 'b', 'a');
   });
 

@@ -11,7 +11,11 @@ import { copySharedRegions } from './repair.js';
 const COPIED_MS_MAX = 120_000;
 const POLL_MS = 100;
 
-type Host = Steered & { readonly coordinator: LegCoordinator | null };
+interface Host extends Steered {
+  readonly coordinator: LegCoordinator | null;
+  /** Null: fencing is off. */
+  readonly fence: object | null;
+}
 
 /** What a clustered log tells this node's read path, and does for it. */
 export class SharedReads implements DirectReads {
@@ -26,9 +30,11 @@ export class SharedReads implements DirectReads {
   }
 
   verdict(): ReadVerdict {
-    const { coordinator, replica } = this.#host;
+    const { coordinator, fence, replica } = this.#host;
     if (coordinator === null) return unsure('clusterd does not look after its legs (log device, deadLegs)');
     if (coordinator.isHalted) return { kind: 'halted' };
+    // A lost node without a daemon goes on reading. Only a fence ends its reads before the others drop a leg.
+    if (fence === null) return unsure('cluster.fencing is off');
     const { order, recorded } = coordinator;
     if (order === null) return unsure('this node has no quorum, or has not caught up');
     if (order.off !== null) return unsure(order.off);
