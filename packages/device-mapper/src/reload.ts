@@ -1,3 +1,4 @@
+import { isLabelled } from './anchor.js';
 import { type LiveDevice, readDevice } from './device.js';
 import { type DeviceLines, parseDevices, parseLines } from './lines.js';
 import { asOldLog, parseMirrorLine } from './mirror-line.js';
@@ -87,7 +88,7 @@ export async function exchangeTable(
   const { name, lines, typedLines, state } = device;
   if (state === 'busy') return false;
   const next = (await change?.(lines, name)) ?? lines;
-  if (state === 'waiting') {
+  if (state === 'waiting' && !isLoadedUnderLock(lines)) {
     const waiting = parseLines(await run(['table', '--inactive', name]))
       .map(withoutPermit)
       .join('\n');
@@ -97,6 +98,15 @@ export async function exchangeTable(
   await run(loadCommand(device), `${next.join('\n')}\n`);
   await run(resumeCommand(name));
   return true;
+}
+
+/**
+ * Only dmlog loads the tables of a labelled mirror, and on one machine it resumes each under the table lock. So a
+ * table that the holder of the lock finds waiting was left by a process that died.
+ */
+function isLoadedUnderLock([line = '']: readonly string[]): boolean {
+  const log = parseMirrorLine(line)?.log;
+  return log !== undefined && isLabelled(log) && log.type === 'disk';
 }
 
 /**

@@ -99,6 +99,17 @@ describe('a device on which somebody else is at work', () => {
     expect(dm.changes).toEqual([]);
   });
 
+  it.each([
+    ['disk', 'reloaded'],
+    ['clustered-disk', 'at-work'],
+  ])('is told from a labelled mirror whose change of legs broke off: %s, %s', async (type, outcome) => {
+    const lines = [mirror(0, 'U', `${type} 254:3 1024 labelled`)];
+    const inactive = [mirror(0, 'U', `${type} 254:3 1024 labelled sync`).replace('8:16', '8:32')];
+    const dm = new DeviceMapper({ m: { lines, inactive, attributes: 'LI-w' } });
+    expect(await reloadMirrors(dm.run, 'U')).toMatchObject([{ name: 'm', outcome }]);
+    expect(dm.device('m').lines).toEqual(lines);
+  });
+
   it('is told from one whose command died between its two steps, by name or number of the log', async () => {
     const held = ['8:0', '8:16', '254:3'];
     for (const device of ['/dev/thelog', '254:3']) {
