@@ -15,5 +15,5 @@
 export type { Content, Signature } from '@dmlog/block-device';
 export { ExitCode, type TypedDevice } from '@dmlog/mirrors';
 export { dmlogctl, systemEnvironment } from './dmlogctl.js';
+export { EXIT_CODE_TEXTS } from './program.js';
 export type { Environment, Terminal } from './shell/environment.js';
-export { EXIT_CODE_TEXTS } from './shell/exit-codes.js';

@@ -14,7 +14,6 @@ import {
 } from '@dmlog/mirrors/internal';
 import { RequestType } from '@dmlog/protocol';
 import { Command, Option } from 'commander';
-import manifest from '../package.json' with { type: 'json' };
 import { fenced, flush, settings, trace, watch } from './commands/daemon-commands.js';
 import { doctor } from './commands/doctor.js';
 import { inspect, verify } from './commands/inspect.js';
@@ -25,10 +24,28 @@ import { addBootCommands } from './program/boot-commands.js';
 import { addLabelCommands } from './program/label-commands.js';
 import { addDeclaredCommands, addMirrorCommands } from './program/mirror-commands.js';
 import type { Environment } from './shell/environment.js';
-import { EXIT_CODE_TEXTS } from './shell/exit-codes.js';
 import { columnNames, number, upperCase, wholeNumber } from './shell/option-values.js';
 import { CLUSTER_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from './views/status-table.js';
 import { top } from './views/top-screen.js';
+
+/** One line per exit code, for help and manual. */
+export const EXIT_CODE_TEXTS: readonly (readonly [code: number, text: string])[] = [
+  [0, 'done; nothing is wrong'],
+  [
+    1,
+    'what was looked at is not as it should be (verify, repair without --write, inspect --difference, scrub, doctor, replay)',
+  ],
+  [64, 'wrong command line'],
+  [65, 'the file or device holds no log image, no trace, or no declaration of a mirror'],
+  [66, 'there is no such file, device, log or mirror'],
+  [69, 'no daemon answers'],
+  [70, 'internal error: please report it'],
+  [71, 'dmsetup, a file or a device failed'],
+  [75, 'not done in time: try again'],
+  [77, 'missing rights: run as root'],
+];
+
+import manifest from '../package.json' with { type: 'json' };
 
 export const EXIT_CODES_HELP = `\nExit codes:\n${EXIT_CODE_TEXTS.map(([code, text]) => `  ${String(code).padEnd(4)} ${text}`).join('\n')}`;
 

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { LOG_EVENTS } from '@dmlog/control';
 import { describe, expect, it } from 'vitest';
-import { EXIT_CODE_TEXTS } from '../src/shell/exit-codes.js';
+import { EXIT_CODE_TEXTS } from '../src/program.js';
 import { CLUSTER_COLUMNS, HOT_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from '../src/views/status-table.js';
 import { run } from './helpers/daemon.js';
 

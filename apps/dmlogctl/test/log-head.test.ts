@@ -5,10 +5,10 @@ import { describeUnless } from '@dmlog/config/describe-unless';
 import { type ImageRecord, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
 import { lookAtDevice, readFindings } from '@dmlog/mirrors/internal';
 import { expect, it, onTestFinished } from 'vitest';
-import { detachedReader } from '../../../packages/mirrors/src/devices/detached-reader.js';
 import { openDevice } from '../../../packages/mirrors/src/devices/image-source.js';
 import { addFindings } from '../../../packages/mirrors/src/devices/log-findings.js';
 import { writeRecord } from '../../../packages/mirrors/src/devices/log-head.js';
+import { detachedReader } from '../../../packages/mirrors/src/this-machine.js';
 import { scratch } from './helpers/daemon.js';
 
 function loopObstacle(): string | null {

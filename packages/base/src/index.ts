@@ -6,11 +6,10 @@
  */
 
 export { forEachLimited, monotonicMs, retry, sleep, waitUntil, withTimeout } from './async.js';
-export { removeFile, writeWhole } from './durable-files.js';
 export { errorText, isOwnFault, plainErrorText, systemCode } from './errors.js';
+export { linkOf, namesIn, removeFile, textIn, writeWhole } from './files.js';
 export { BYTES_MAX_DEFAULT, type FileLimit, FileLimitError, readLimitedFile } from './limited-file.js';
 export { parseJson, parseToml } from './parse.js';
 export { runOnThread } from './run-on-thread.js';
-export { linkOf, namesIn, textIn } from './system-files.js';
 export { decodeText, readTextFile, readTextLines } from './text-file.js';
 export { formatBytes, SECTOR_BYTES } from './units.js';

@@ -1,5 +1,32 @@
-import { closeDescriptor, O, readDescriptor, writeDescriptor } from './descriptor.js';
-import { openNumbered } from './numbered-device.js';
+import {
+  closeDescriptor,
+  O,
+  openDescriptor,
+  readDescriptor,
+  statDescriptor,
+  writeDescriptor,
+} from './descriptor.js';
+import { deviceNumberOf, nodePathsOf, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
+
+/** Opens the block device `major:minor`, and no other that has its name by now. Rejects with the last error. */
+export async function openNumbered(
+  deviceNumber: string,
+  flags: number,
+  roots: SystemRoots = SYSTEM_ROOTS,
+): Promise<{ readonly path: string; readonly fd: number }> {
+  let failure: unknown = new Error('it has no device node');
+  for (const path of await nodePathsOf(deviceNumber, roots)) {
+    try {
+      const fd = await openDescriptor(path, flags);
+      const found = await statDescriptor(fd).catch(() => null);
+      if (found?.isBlockDevice() && deviceNumberOf(found.rdev) === deviceNumber) return { path, fd };
+      await closeDescriptor(fd);
+    } catch (error) {
+      failure = error;
+    }
+  }
+  throw failure;
+}
 
 /** A whole disk, past the page cache. A transfer that is not whole rejects. */
 export interface DirectDisk {

@@ -19,7 +19,7 @@ export {
   sampleDevice,
   type Traffic,
 } from './device-samples.js';
-export { openDirectDisk } from './direct-disk.js';
+export { openDirectDisk, openNumbered } from './direct-disk.js';
 export { DEVICE_ERRNO, LostWritesError, mayHaveLostWrites } from './errors.js';
 export { type LegReturn, whyNotLeg } from './leg-content.js';
 export { currentBoot, findLeg, type NamedLeg } from './leg-identity.js';
@@ -37,7 +37,6 @@ export {
 } from './leg-survey.js';
 export { requireSize } from './log-device.js';
 export { canRead, findReadable, flushDevices, isFailing, isUsable } from './missing-legs.js';
-export { openNumbered } from './numbered-device.js';
 export { contentOf, HEAD_BYTES, TAIL_BYTES } from './signatures.js';
 export {
   holderNamesOf,

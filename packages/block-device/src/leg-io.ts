@@ -3,7 +3,7 @@
 import { isOwnFault, SECTOR_BYTES } from '@dmlog/base';
 import type { RecordedLeg } from '@dmlog/log';
 import { closeDescriptor, O, readDescriptor, writeDescriptor } from './descriptor.js';
-import { openNumbered } from './numbered-device.js';
+import { openNumbered } from './direct-disk.js';
 
 export type LegPlace = Pick<RecordedLeg, 'name' | 'offsetSectors'> & { readonly deviceNumber: string };
 

@@ -20,14 +20,14 @@ export {
 } from './agreed/node-state.js';
 export {
   /** @deprecated Internal. */
-  SimulationCounters,
-} from './group/counters.js';
-export {
-  /** @deprecated Internal. */
   checkGroupName,
   /** @deprecated Internal. */
   GROUP_NAME_CHARACTERS_MAX,
-} from './group/group-name.js';
+} from './group/contract.js';
+export {
+  /** @deprecated Internal. */
+  SimulationCounters,
+} from './group/counters.js';
 export type {
   /** @deprecated Internal. */
   MemberState,
@@ -35,7 +35,7 @@ export type {
 export type {
   /** @deprecated Internal. */
   SimulatedJoinOptions,
-} from './group/network-options.js';
+} from './group/network.js';
 export {
   /** @deprecated Internal. */
   ImageWriter,
@@ -43,7 +43,7 @@ export {
 export type {
   /** @deprecated Internal. */
   MirrorState,
-} from './kept/mirror-state.js';
+} from './kept/kept-replica.js';
 export type {
   /** @deprecated Internal. */
   MemberCounters,

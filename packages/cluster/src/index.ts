@@ -26,8 +26,8 @@ export {
 } from './group/contract.js';
 export { type CorosyncGroupOptions, corosyncGroup } from './group/corosync.js';
 export { SimulatedMember } from './group/member.js';
+export type { SimulatedNetworkInit } from './group/network.js';
 export { SimulatedNetwork } from './group/network.js';
-export type { SimulatedNetworkInit } from './group/network-options.js';
 export { KeptReplica, keptReplicaBytes } from './kept/kept-replica.js';
 export { Member } from './membership/member.js';
 export type { MemberInit, MemberListener } from './membership/member-types.js';

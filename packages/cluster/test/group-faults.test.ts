@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { TAME_NETWORK } from '../src/group/chances.js';
+import type { SimulatedNetworkInit } from '../src/group/network.js';
 import { SimulatedNetwork } from '../src/group/network.js';
-import type { SimulatedNetworkInit } from '../src/group/network-options.js';
 import { eventsOf, texts } from './group-participants.js';
 import { randomFrom } from './group-random.js';
 import { encodeText, type RecordedEvent, Recorder } from './group-recorder.js';

@@ -1,8 +1,8 @@
 import { expect } from 'vitest';
 import type { GroupMember } from '../src/group/contract.js';
 import type { SimulatedMember } from '../src/group/member.js';
+import type { SimulatedNetworkInit } from '../src/group/network.js';
 import { SimulatedNetwork } from '../src/group/network.js';
-import type { SimulatedNetworkInit } from '../src/group/network-options.js';
 import { randomFrom } from './group-random.js';
 
 /** What one member delivered between two rings that it was told of. */

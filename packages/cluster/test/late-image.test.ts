@@ -3,7 +3,7 @@ import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
 import { bootIdWords, EntryType, entry } from '../src/agreed/entries.js';
-import type { StateWatcher } from '../src/agreed/watcher.js';
+import type { StateWatcher } from '../src/agreed/region-state.js';
 import { CommitTracker } from '../src/membership/commit-tracker.js';
 import { NO_POSITIONS } from '../src/membership/messages.js';
 import { ClusteredLog } from '../src/node/clustered-log.js';

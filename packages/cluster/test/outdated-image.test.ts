@@ -2,8 +2,8 @@ import { RegionBitmap } from '@dmlog/bitmap';
 import { imageBytes, type RecordedLeg, writeHeader } from '@dmlog/log';
 import { BITMAP_OFFSET, changeLegs } from '@dmlog/log/internal';
 import { expect, it } from 'vitest';
+import { parametersOf } from '../src/image/image-writer.js';
 import { MirrorRecord } from '../src/image/mirror-record.js';
-import { parametersOf } from '../src/image/writer-init.js';
 
 const REGIONS = 8;
 const PARAMETERS = parametersOf({ regionCount: REGIONS, syncMode: 'default', blockBytes: 512 });

@@ -28,5 +28,5 @@ export { netlinkTransport } from './netlink.js';
 export { type ConnectorListener, connectorListeners } from './netlink-table.js';
 export { type OpenTransportOptions, openTransport } from './open.js';
 export { POLL_MICROSECONDS_MAX } from './options.js';
-export { emptyStats } from './stats.js';
 export * from './transport.js';
+export { emptyStats } from './transport.js';

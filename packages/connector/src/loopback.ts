@@ -1,9 +1,9 @@
 import { type FaultSink, faultSink, overran, sendFailed } from './faults.js';
 import { type CheckedOptions, checkOptions } from './options.js';
 import { requireStartable, serveFrame } from './serve-frame.js';
-import { emptyStats } from './stats.js';
 import {
   BATCH_SLOTS_MAX,
+  emptyStats,
   type FrameHandler,
   SLOT_BYTES,
   type SocketHandOver,

@@ -5,9 +5,9 @@ import { openNetlinkSocket } from './netlink-socket.js';
 import type { DropCounter } from './netlink-table.js';
 import { type CheckedOptions, checkOptions } from './options.js';
 import { requireStartable, serveFrame } from './serve-frame.js';
-import { emptyStats } from './stats.js';
 import {
   BATCH_SLOTS_MAX,
+  emptyStats,
   type FrameHandler,
   SLOT_BYTES,
   type Transport,

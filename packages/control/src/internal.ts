@@ -16,8 +16,16 @@ export {
 export { EventWatch, WATCH_MS } from './events/event-watch.js';
 export { MAP_CELLS_MAX, type RegionMap, type Requests, type RequestTotals } from './status/answers.js';
 export { LegNoteSchema } from './status/legs.js';
-export { isResyncing, knowsRegions, missingOf, sinceWhen } from './status/log-facts.js';
-export { byName, keyOf, type Progress, progressOf } from './status/progress.js';
+export {
+  byName,
+  isResyncing,
+  keyOf,
+  knowsRegions,
+  missingOf,
+  type Progress,
+  progressOf,
+  sinceWhen,
+} from './status/log-facts.js';
 export {
   HotStatus,
   ReadsStatus,
@@ -41,7 +49,6 @@ export {
   nameOfRow,
   type StatusRow,
 } from './wording/columns.js';
-export { standardDisplay } from './wording/display.js';
 export { downTroubles, faultSentence } from './wording/faults.js';
 export {
   formatByNode,
@@ -55,5 +62,5 @@ export {
 } from './wording/format.js';
 export { COLUMNS_OF_LEGS, type LegRow, legRowsOf } from './wording/leg-rows.js';
 export { LATENCY_LOOKS, quantile, type RequestRow, requestRows } from './wording/request-rows.js';
-export { briefTable, chosenTable, fittingTable, truncate, wrap } from './wording/tables.js';
+export { briefTable, chosenTable, fittingTable, standardDisplay, truncate, wrap } from './wording/tables.js';
 export { type FencingTrouble, fencingTroubles } from './wording/troubles.js';

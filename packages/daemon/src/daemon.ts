@@ -15,7 +15,7 @@ import { ExitCode } from './base/exit-codes.js';
 import { type Logger, nameMirrors } from './base/logging.js';
 import { Ticker } from './base/ticker.js';
 import type { DaemonConfig } from './config/schema.js';
-import { dmsetupOnThread } from './devices/dmsetup-thread.js';
+import { dmsetupOnThread } from './devices/dmsetup-shell.js';
 import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, openStore } from './devices/store.js';
 import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';

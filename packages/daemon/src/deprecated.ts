@@ -315,7 +315,7 @@ export {
 export type {
   /** @deprecated Internal. */
   ConfirmFenced,
-} from './cluster/fencing/confirm.js';
+} from './cluster/fencing/fencing.js';
 export type {
   /** @deprecated Internal. */
   LegSite,
@@ -487,11 +487,9 @@ export {
   sizeThreadPool,
   /** @deprecated Internal. */
   THREAD_POOL_THREADS,
-} from './program/program.js';
-export {
   /** @deprecated Internal. */
   writeAll,
-} from './program/write-all.js';
+} from './program/program.js';
 export type {
   /** @deprecated Internal. */
   Served,

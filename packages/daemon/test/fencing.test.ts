@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { operatorMethods } from '../src/admin/methods.js';
 import type { Operable } from '../src/admin/operable.js';
-import { type ConfirmFenced, confirmationOf } from '../src/cluster/fencing/confirm.js';
+import { type ConfirmFenced, confirmationOf } from '../src/cluster/fencing/fencing.js';
 import { Losses } from '../src/cluster/fencing/losses.js';
 import { parseConfig } from '../src/config/load.js';
 import { clusterOf, replyTo } from './cluster-nodes.js';

@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { RequestType as R } from '@dmlog/protocol';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
-import { DmsetupShell } from '../src/devices/dmsetup-shell.js';
-import { dmsetupOnThread } from '../src/devices/dmsetup-thread.js';
+import { DmsetupShell, dmsetupOnThread } from '../src/devices/dmsetup-shell.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 
 const A = log('LVM-aaaa', 0x1000);

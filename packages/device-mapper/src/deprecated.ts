@@ -2,6 +2,10 @@
 
 export {
   /** @deprecated Internal. */
+  isLvmUuid,
+  /** @deprecated Internal. */
+  mapperUuidOf,
+  /** @deprecated Internal. */
   withLogDevice,
 } from './device.js';
 export {
@@ -76,12 +80,6 @@ export {
   /** @deprecated Internal. */
   LEG_HEALTH_TEXTS,
 } from './mirror-status.js';
-export {
-  /** @deprecated Internal. */
-  isLvmUuid,
-  /** @deprecated Internal. */
-  mapperUuidOf,
-} from './owner.js';
 export {
   /** @deprecated Internal. */
   devicesOf,

@@ -1,3 +1,4 @@
+import { isInnerUuid } from './direct-reads.js';
 import { isNumber, parseDependencies, parseLines } from './lines.js';
 import { asOldLog, formatMirrorLine, logDeviceOf, numbersIn, parseMirrorLine } from './mirror-line.js';
 import { parseMirrorStatus } from './mirror-status.js';
@@ -92,4 +93,15 @@ export function withLogDevice(line: string, device: string): string {
   const mirror = parseMirrorLine(line);
   if (mirror === null) return line;
   return formatMirrorLine({ ...mirror, log: { ...mirror.log, args: [device, ...mirror.log.args.slice(1)] } });
+}
+
+/**
+ * Whether a device with this device-mapper uuid belongs to LVM. LVM keeps legs and log in its own metadata, and
+ * loads its own table at the next activation.
+ */
+export const isLvmUuid = (uuid = ''): boolean => uuid.startsWith('LVM-') && !isInnerUuid(uuid);
+
+/** The device-mapper uuid of a device; empty if it has none. */
+export async function mapperUuidOf(run: Dmsetup, name: string): Promise<string> {
+  return (await run(['info', '-c', '--noheadings', '-o', 'uuid', name])).trim();
 }

@@ -1,15 +1,6 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
-export {
-  anchorCommand,
-  anchoredMirror,
-  anchorName,
-  isLabelled,
-  LABELLED,
-  labelledMirrorOf,
-  logUuidOf,
-} from './anchor.js';
-export { withLogDevice } from './device.js';
+export { isLvmUuid, mapperUuidOf, withLogDevice } from './device.js';
 export {
   hasDirectReads,
   type InnerRole,
@@ -29,6 +20,16 @@ export {
   routesLines,
   withDirectWrites,
 } from './direct-writes.js';
+export {
+  anchorCommand,
+  anchoredMirror,
+  anchorName,
+  isLabelled,
+  LABELLED,
+  labelledMirrorOf,
+  logUuidOf,
+  withPermits,
+} from './labelled.js';
 export { isNumber, mangledName, parseDevices } from './lines.js';
 export { dropStandIn, makeStandIn, STAND_IN_UUID, standInCommand, standInPath } from './mirror-legs.js';
 export {
@@ -42,7 +43,5 @@ export {
   withoutSyncMode,
 } from './mirror-line.js';
 export { LEG_HEALTH_TEXTS } from './mirror-status.js';
-export { isLvmUuid, mapperUuidOf } from './owner.js';
-export { withPermits } from './permit.js';
 export { devicesOf, loadCommand, mirrorsOf, reloadTable, resumeCommand, uuidsOf } from './reload.js';
 export { systemProgramEnvironment, withoutUdevWait } from './run.js';

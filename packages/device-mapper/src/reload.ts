@@ -1,8 +1,7 @@
-import { isLabelled } from './anchor.js';
 import { type LiveDevice, readDevice } from './device.js';
+import { isLabelled, withoutPermit } from './labelled.js';
 import { type DeviceLines, parseDevices, parseLines } from './lines.js';
 import { asOldLog, parseMirrorLine } from './mirror-line.js';
-import { withoutPermit } from './permit.js';
 import { allTables, type Dmsetup } from './run.js';
 
 /**

@@ -6,7 +6,6 @@ import { adoptImage, adoptUnreadable } from './disk/adopt-image.js';
 import { DiskCore } from './disk/disk-core.js';
 import { Drain } from './disk/drain.js';
 import { ImageWrites } from './disk/image-writes.js';
-import type { DiskLogInit } from './disk/init.js';
 import { checkImage } from './disk/invariants.js';
 import { LazyRelease } from './disk/lazy-release.js';
 import { LegRecord } from './disk/leg-record.js';
@@ -15,10 +14,29 @@ import type { RecordedLegs } from './image-record.js';
 import type { ImageSubject } from './image-subject.js';
 import { LAZY_CLEAR_DEFAULT, type LazyClearOptions } from './lazy-clear-timer.js';
 import { LazyClears } from './lazy-clears.js';
-import type { KeptState, Section } from './log-memory.js';
+import type { KeptState, MemoryHome, Section } from './log-memory.js';
+import type { LogParameters } from './parameters.js';
 import { areSameRuns, type RegionRuns, regionsIn } from './region-runs.js';
 import { ShadowImage } from './shadow-image.js';
 import { CORE_SECTIONS } from './state-keeper.js';
+
+export interface DiskLogInit {
+  readonly parameters: LogParameters;
+  /** `major:minor` of the log device, for STATUS_INFO. */
+  readonly deviceNumber: string;
+  /** Unit of writes in bytes: a multiple of the device's logical block, at most 4096. */
+  readonly blockBytes: number;
+  /**
+   * Memory for the image, at least `imageBytes(regionCount, blockBytes)`; aligned as the device's I/O needs
+   * it.
+   */
+  readonly image: Uint8Array;
+  readonly lazyClear?: LazyClearOptions;
+  /** The kernel already uses this log (a reconnect): the image is believed, even under `sync` or `nosync`. */
+  readonly reconnected?: boolean;
+  /** Where the state is kept for the next process. Default: nowhere. */
+  readonly home?: MemoryHome | null;
+}
 
 /** Bitmaps of the log's memory that follow the core log's. `unsure` has a bit per block of the image. */
 const SECTIONS = {

@@ -21,7 +21,7 @@
 export { CoreLog } from './core-log.js';
 export * from './deprecated.js';
 export type { DirtyLog, LogState, LogSummary, NeedsTable } from './dirty-log.js';
-export type { DiskLogInit } from './disk/init.js';
+export type { DiskLogInit } from './disk-log.js';
 export { DiskLog } from './disk-log.js';
 export { Effects, ReplyKind } from './effects.js';
 export {

@@ -14,7 +14,7 @@ export { lookAtDevice, lookAtLeg, numberOf } from './devices/block-device.js';
 export { type ImageSource, openSource, readWhatCan } from './devices/image-source.js';
 export { readFindings } from './devices/log-findings.js';
 export { type BootHost, THIS_HOST } from './environment/boot-host.js';
-export { daemonRequests } from './environment/daemon-requests.js';
+export { askingPermits, daemonRequests } from './environment/daemon-requests.js';
 export {
   NO_TABLE_LOCK,
   openTableLock,
@@ -37,7 +37,7 @@ export { examineDisk } from './operations/examine.js';
 export { type ImportFlags, importLabelled, listImports } from './operations/import.js';
 export { changeLabelledLegs } from './operations/labelled-legs.js';
 export { monitor } from './operations/monitor.js';
-export { recover } from './operations/recover.js';
+export { mirrorWord, missingTroubles, recover, replaceAdvice } from './operations/recover.js';
 export { refresh } from './operations/refresh.js';
 export { changeLegsInSteps } from './operations/replace-leg.js';
 export { replaceLog } from './operations/replace-log.js';
@@ -47,7 +47,6 @@ export { waitInSync } from './operations/wait.js';
 export { SCRUB_RATE_DEFAULT, scrubMirror } from './scrub/scrub-mirror.js';
 export { SLOW_READS } from './tables/direct-reads.js';
 export { anchoredAs } from './tables/labelled-tables.js';
-export { mirrorWord, missingTroubles, replaceAdvice } from './tables/leg-advice.js';
 export {
   failedLegs,
   inTime,
@@ -62,7 +61,6 @@ export { readMirror } from './tables/live-table.js';
 export { groupNameOf } from './tables/log-group.js';
 export { belongsToLvm } from './tables/lvm-mirrors.js';
 export { logName, logNames, mirrorName, mirrorNames, newMirrorName } from './tables/mirror-name.js';
-export { askingPermits } from './tables/permits.js';
 export { withPluggedLegs } from './tables/replugged-legs.js';
 export { thisMachine } from './this-machine.js';
 export {

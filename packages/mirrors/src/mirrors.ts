@@ -1,6 +1,6 @@
 import { Connection, type ConnectionFlags } from '@dmlog/control';
 import { CommandFailure, ExitCode } from './common/failure.js';
-import { daemonRequests } from './environment/daemon-requests.js';
+import { askingPermits, daemonRequests } from './environment/daemon-requests.js';
 import type { MirrorEnvironment } from './environment/environment.js';
 import { adjust } from './operations/adjust.js';
 import type { LegChange } from './operations/change-legs.js';
@@ -15,7 +15,6 @@ import { down, up } from './operations/up.js';
 import { waitInSync } from './operations/wait.js';
 import { SCRUB_RATE_DEFAULT, scrubMirror } from './scrub/scrub-mirror.js';
 import { logName, mirrorName, newMirrorName } from './tables/mirror-name.js';
-import { askingPermits } from './tables/permits.js';
 import { thisMachine } from './this-machine.js';
 
 const WAIT_SECONDS = 7 * 86_400;

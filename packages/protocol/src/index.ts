@@ -49,7 +49,7 @@ export {
 } from './constants.js';
 export { DecodeCode, DecodeError, decodeCodeMessage, decodeCodeName } from './decode-error.js';
 export { encodeAckInto, encodeReplyInto, encodeRequestInto } from './encode.js';
-export { FrameView, NO_REPLY_BYTES } from './frame-view.js';
+export { FrameView, NO_REPLY_BYTES, type UuidKey, uuidKey } from './frame-view.js';
 export {
   type AckReply,
   decodeReply,
@@ -68,4 +68,3 @@ export {
   TraceParser,
   type TraceRecord,
 } from './trace.js';
-export { type UuidKey, uuidKey } from './uuid.js';

@@ -1,7 +1,6 @@
 import { Connection } from '@dmlog/control';
 import { ExitCode } from '@dmlog/mirrors';
-import { startDemo } from '../demo/demo-daemon.js';
-import { FIRST_TO_FAIL } from '../demo/story.js';
+import { FIRST_TO_FAIL, startDemo } from '../demo/demo-daemon.js';
 import type { Environment } from '../shell/environment.js';
 import { top } from '../views/top-screen.js';
 

@@ -1,12 +1,11 @@
 import { errorText, withTimeout } from '@dmlog/base';
 import type { Connection, DaemonStatus } from '@dmlog/control';
 import { ExitCode } from '@dmlog/mirrors';
-import { sharedBareLegFindings } from '../doctor/bare-legs.js';
 import { cacheFindings } from '../doctor/caches.js';
 import { declarationFindings } from '../doctor/declarations.js';
 import { type Facts, gatherFacts } from '../doctor/facts.js';
 import { machineFindings } from '../doctor/machine.js';
-import { mirrorFindings } from '../doctor/mirrors.js';
+import { mirrorFindings, sharedBareLegFindings } from '../doctor/mirrors.js';
 import { nextBootFindings } from '../doctor/next-boot.js';
 import { isInItsUnit, type ProcessFinding, processFindings } from '../doctor/process.js';
 import { spareFindings } from '../doctor/spares.js';

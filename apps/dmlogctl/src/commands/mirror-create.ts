@@ -6,7 +6,7 @@ import {
   type SaveFlags,
   SLOW_READS,
 } from '@dmlog/mirrors/internal';
-import { adviseOnBoot } from '../doctor/boot-advice.js';
+import { adviseOnBoot } from '../doctor/next-boot.js';
 import type { Environment } from '../shell/environment.js';
 
 /** `mirror create`: makes the mirror, then says what is left to do. */

@@ -14,8 +14,15 @@ import {
 import { ExitCode } from '@dmlog/mirrors';
 import { lookAtDeclared, type MirrorView, mirrorsToShow, nodeOfNumber } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
-import { lettersOf, RATE_MS, type Seen } from '../views/status-rows.js';
-import { formatChosen, formatForTerminal, formatStatusTable, formatWide } from '../views/status-table.js';
+import {
+  formatChosen,
+  formatForTerminal,
+  formatStatusTable,
+  formatWide,
+  lettersOf,
+  RATE_MS,
+  type Seen,
+} from '../views/status-table.js';
 
 export interface StatusFlags {
   readonly json?: boolean;

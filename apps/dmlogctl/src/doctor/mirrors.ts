@@ -1,13 +1,23 @@
 /** Judges the mirrors of a machine. Pure: the facts come in, findings go out. */
 
+import { errorText } from '@dmlog/base';
 import { conditionOf, type LogStatus } from '@dmlog/control';
 import { downTroubles, fencingTroubles } from '@dmlog/control/internal';
 import { innerName, mirrorNameOf } from '@dmlog/device-mapper/internal';
-import { mirrorWord, shellWord } from '@dmlog/mirrors/internal';
+import {
+  anchoredAs,
+  choice,
+  declaredNames,
+  MIRRORS_DIRECTORY,
+  mirrorWord,
+  readFindings,
+  SLOW_READS,
+  shellWord,
+} from '@dmlog/mirrors/internal';
+import type { Environment } from '../shell/environment.js';
 import type { Facts } from './facts.js';
 import { LOG_PROBLEMS, type LogFacts, type Problem } from './logs.js';
 import type { ProcessFinding } from './process.js';
-import { readNotes } from './reads.js';
 
 /** The problems that belong to no single log, by their codes. {@link LOG_PROBLEMS} has the others. */
 export const MACHINE_PROBLEMS = {
@@ -148,3 +158,61 @@ function notes(logs: readonly LogFacts[], leftOver: readonly LogStatus[]): Proce
 const distinct = (found: readonly ProcessFinding[]): ProcessFinding[] => [
   ...new Map(found.map((finding) => [finding[1], finding])).values(),
 ];
+
+/** Says which mirrors are read slowly, and which have direct writes in vain. */
+export function readNotes(logs: readonly LogStatus[]): ProcessFinding[] {
+  const live = logs.filter(({ state }) => state === 'live');
+  const nameOf = ({ dmName, uuid }: LogStatus): string => dmName ?? uuid;
+  const plain = [...new Set(live.filter(({ reads }) => reads === undefined).map(nameOf))];
+  const found = live.flatMap((log): ProcessFinding[] =>
+    log.reads?.why === undefined
+      ? []
+      : [
+          [
+            'note',
+            `files on ${nameOf(log)} are ${SLOW_READS}: ${log.reads.why}`,
+            'reads are direct when that ends',
+          ],
+        ],
+  );
+  for (const log of live)
+    if (log.hot?.why !== undefined)
+      found.push([
+        'note',
+        `no extent of ${nameOf(log)} can become hot: ${log.hot.why}`,
+        'writes are direct when that ends',
+      ]);
+  if (plain.length === 0) return found;
+  const advice =
+    "write directReads = true in the declaration, then: dmlogctl adjust NAME. LVM's mirrors and tables by hand keep the slow reads";
+  return [['note', `files on ${plain.join(', ')} are ${SLOW_READS}`, advice], ...found];
+}
+
+/**
+ * Reports what a start on any node has recorded on the log device of a clustered mirror. Looks at the mirrors that
+ * are up on this node: a start of any other one reads the log device itself.
+ */
+export async function sharedBareLegFindings(
+  { detachedReader, sysfsRoot, mirrorsDirectory = MIRRORS_DIRECTORY }: Environment,
+  { kernel, status }: Pick<Facts, 'kernel' | 'status'>,
+): Promise<ProcessFinding[]> {
+  if (detachedReader === undefined) return [];
+  const declared = await declaredNames(mirrorsDirectory).catch((): string[] => []);
+  const found = (kernel?.mirrors ?? []).map(async ({ name, uuid, log }): Promise<ProcessFinding[]> => {
+    const served = status?.logs.find((one) => one.uuid === uuid && one.state === 'live');
+    if (served?.cluster === undefined || log?.device == null) return [];
+    if (anchoredAs(name, { sysfsRoot }) !== null) return [];
+    // Other checks report a log device that fails, hangs or is gone.
+    if (served.failedLog !== undefined || served.deviceFaults?.some(({ role }) => role === 'log')) return [];
+    const advice = choice({ name, isClustered: true, isDeclared: declared.includes(name) });
+    try {
+      return (await readFindings(await detachedReader(log.device)))
+        .flatMap(({ findings }) => findings)
+        .map((finding) => ['problem', `the legs of ${name} may differ: ${finding}`, advice, 'bare-leg']);
+    } catch (error) {
+      const what = `the log device of ${name} cannot be read on this node: ${errorText(error).replace(/\s+/g, ' ').trim()}`;
+      return [['problem', what, "run this as root, or repair this node's path to the device"]];
+    }
+  });
+  return (await Promise.all(found)).flat();
+}

@@ -21,3 +21,15 @@ export async function nextBootFindings(
       found.push(...quorumUnitFindings(unit, await unitProperties(unit), isAtBoot ? 'problem' : 'note'));
   return found;
 }
+
+/** Says what the operator has to add before the next boot. */
+export async function adviseOnBoot(
+  name: string,
+  { host, error, mirrorsDirectory }: Environment,
+): Promise<void> {
+  const facts =
+    host === undefined ? null : await gatherBootFacts(host, mirrorsDirectory ?? MIRRORS_DIRECTORY);
+  if (facts?.hasUdev !== true) return;
+  for (const [level, what, advice] of bootFindings(facts, name))
+    if (level !== 'ok') error(`dmlogctl: ${what}\n  → ${advice}\n`);
+}

@@ -9,7 +9,7 @@ import {
 } from '@dmlog/mirrors/internal';
 import type { Command } from 'commander';
 import { destroy } from '../commands/destroy.js';
-import { adviseOnBoot } from '../doctor/boot-advice.js';
+import { adviseOnBoot } from '../doctor/next-boot.js';
 import { number } from '../shell/option-values.js';
 import type { Action } from './action.js';
 

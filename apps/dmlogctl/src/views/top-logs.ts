@@ -14,7 +14,7 @@ import {
   type StatusRow,
 } from '@dmlog/control/internal';
 import type { MirrorView } from '@dmlog/mirrors/internal';
-import { rowsOf } from './status-rows.js';
+import { rowsOf } from './status-table.js';
 
 /** A log now and one look before. */
 interface LiveRow extends StatusRow {

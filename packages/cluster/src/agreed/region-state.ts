@@ -2,7 +2,23 @@ import { RegionBitmap } from '@dmlog/bitmap';
 import { Leases } from './leases.js';
 import { type NodeState, Presence } from './node-state.js';
 import { TrackedBitmap } from './tracked-bitmap.js';
-import { NOBODY, type StateWatcher } from './watcher.js';
+
+/**
+ * What the owner of a disk image has to hear of changes of the state. Called while an ordered message is
+ * applied.
+ */
+export interface StateWatcher {
+  /** The region was clean and is dirty now. */
+  dirtied(region: number): void;
+  /** The region was dirty and is clean now. */
+  cleaned(region: number): void;
+  /** A node that was taken for dead is back. */
+  returned(): void;
+  /** A node that is not the writer has written the image. */
+  wroteLate(): void;
+}
+
+export const NOBODY: StateWatcher = { dirtied() {}, cleaned() {}, returned() {}, wroteLate() {} };
 
 /** Regions that the search for {@link RegionState.syncHint} looks at. */
 const LOOKS_MAX = 256;

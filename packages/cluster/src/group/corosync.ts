@@ -1,5 +1,6 @@
 import type { CpgChange, CpgGroup, CpgHandlers, CpgOptions, CpgRing } from 'corosync-cpg-napi';
 import {
+  checkGroupName,
   type GroupHandlers,
   type GroupMember,
   type JoinedMember,
@@ -9,7 +10,6 @@ import {
   type LeftMember,
   type OrderedGroup,
 } from './contract.js';
-import { checkGroupName } from './group-name.js';
 
 /** Settings of the binding, but the group's name. */
 export type CorosyncGroupOptions = Omit<CpgOptions, 'group' | 'handlers' | 'quorum'>;

@@ -1,7 +1,31 @@
-import type { GroupHandlers, GroupMember, OrderedGroup } from './contract.js';
+import type {
+  GroupHandlers,
+  GroupMember,
+  JoinedMember,
+  LeftMember,
+  OrderedGroup,
+  RingId,
+} from './contract.js';
 import type { SimulationCounters } from './counters.js';
-import type { MemberEvent } from './member-event.js';
 import type { Process } from './ring.js';
+
+/** What a member's engine has for it, in order. */
+export type MemberEvent =
+  | { readonly kind: 'message'; readonly sender: GroupMember; readonly bytes: Uint8Array }
+  | {
+      readonly kind: 'confchg';
+      readonly members: readonly GroupMember[];
+      readonly left: readonly LeftMember[];
+      readonly joined: readonly JoinedMember[];
+    }
+  | {
+      readonly kind: 'ring';
+      readonly ring: RingId;
+      readonly nodes: readonly number[];
+      readonly quorate: boolean;
+    }
+  | { readonly kind: 'left' }
+  | { readonly kind: 'died'; readonly error: Error };
 
 /**
  * A member is `joining` until it gets its own confchg. It is `leaving` from {@link SimulatedMember.leave}

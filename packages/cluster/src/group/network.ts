@@ -1,12 +1,32 @@
 import { type SimulationChances, WILD_NETWORK } from './chances.js';
 import type { GroupHandlers, RingId } from './contract.js';
+import { checkGroupName } from './contract.js';
 import { SimulationCounters } from './counters.js';
-import { checkGroupName } from './group-name.js';
 import { type MemberLimits, type MemberPort, SimulatedMember } from './member.js';
-import type { SimulatedJoinOptions, SimulatedNetworkInit } from './network-options.js';
 import { FIRST_PID, SimulatedNode } from './node.js';
 import { EntryKind, type Process, type Ring, sameProcess } from './ring.js';
 import { formRing, wholeRing } from './ring-change.js';
+
+export interface SimulatedNetworkInit {
+  /** Node ids, 1 to 2^32-1. */
+  readonly nodes: readonly number[];
+  /** The only source of chance: a number in [0, 1). The same numbers and calls give the same run. */
+  readonly random: () => number;
+  /** A ring has quorum with more than half of these. Default: the number of nodes. */
+  readonly expectedVotes?: number;
+  readonly chances?: Partial<SimulationChances>;
+  /** Default 1,047,552, as corosync has it. */
+  readonly maxMessageBytes?: number;
+  /** Own messages under way at which `send` refuses. Default 64. */
+  readonly undeliveredMax?: number;
+  /** Entries that one visit of the token lets a node send, at most. Default 4. */
+  readonly tokenEntriesMax?: number;
+}
+
+export interface SimulatedJoinOptions {
+  /** Default: a number that this node has not used since its start. */
+  readonly pid?: number;
+}
 
 /** The actor of a step: a member reads, a node delivers or sends, nodes form a ring. */
 type Doer = SimulatedMember | SimulatedNode | SimulatedNode[];

@@ -1,7 +1,6 @@
 import { type GroupMember, JoinReason, LeaveReason, type LeftMember } from './contract.js';
 import type { SimulationCounters } from './counters.js';
-import type { SimulatedMember } from './member.js';
-import type { MemberEvent } from './member-event.js';
+import type { MemberEvent, SimulatedMember } from './member.js';
 import {
   compareMembers,
   type Entry,

@@ -1,5 +1,5 @@
 import type { GroupMember, RingId } from './contract.js';
-import type { MemberEvent } from './member-event.js';
+import type { MemberEvent } from './member.js';
 
 /**
  * A process as the engines know it: a member of one group. Compared by value, as corosync does: pids recur.

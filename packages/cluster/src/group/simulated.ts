@@ -10,5 +10,5 @@
 export { type SimulationChances, TAME_NETWORK, WILD_NETWORK } from './chances.js';
 export { SimulationCounters } from './counters.js';
 export { type MemberState, SimulatedMember } from './member.js';
+export type { SimulatedJoinOptions, SimulatedNetworkInit } from './network.js';
 export { SimulatedNetwork } from './network.js';
-export type { SimulatedJoinOptions, SimulatedNetworkInit } from './network-options.js';

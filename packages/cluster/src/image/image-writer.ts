@@ -1,15 +1,39 @@
 import { RegionBitmap } from '@dmlog/bitmap';
-import { imageBytes } from '@dmlog/log';
-import { BITMAP_OFFSET, type ImageSubject } from '@dmlog/log/internal';
+import { imageBytes, type LogParameters, type SyncMode } from '@dmlog/log';
+import { BITMAP_OFFSET, type ImageSubject, REGION_SIZE_SECTORS_MIN } from '@dmlog/log/internal';
 import { EntryType, runEntries } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Member } from '../membership/member.js';
 import { foundOn, type ImageNews } from './founding.js';
 import type { ImageKeeper } from './image-keeper.js';
-import { MirrorRecord } from './mirror-record.js';
-import { ImageOutage } from './outage.js';
-import { UnwrittenClears } from './unwritten-clears.js';
-import { type ImageWriterInit, type PlainImageInit, parametersOf } from './writer-init.js';
+import { ImageOutage, MirrorRecord } from './mirror-record.js';
+import { type KeptClears, UnwrittenClears } from './unwritten-clears.js';
+
+export interface ImageWriterInit {
+  readonly parameters: LogParameters;
+  /** Unit of writes, in bytes. */
+  readonly blockBytes: number;
+  /** Memory that outlives the process for what the image may lack, with what an earlier one left. */
+  readonly kept?: KeptClears | null;
+}
+
+/** Gives a region count in place of parameters. The image is believed without a check of its mirror. */
+export interface PlainImageInit extends Omit<ImageWriterInit, 'parameters'> {
+  readonly regionCount: number;
+  readonly syncMode: SyncMode;
+}
+
+export const parametersOf = ({ regionCount, syncMode }: PlainImageInit): LogParameters => ({
+  typeName: 'clustered-disk',
+  kind: 'disk',
+  clustered: true,
+  device: null,
+  targetSectors: regionCount * REGION_SIZE_SECTORS_MIN,
+  regionSizeSectors: REGION_SIZE_SECTORS_MIN,
+  regionCount,
+  syncMode,
+  argumentText: '',
+});
 
 /** After a failed read or write, the next attempt comes this much later. */
 const RETRY_MS = 1000;

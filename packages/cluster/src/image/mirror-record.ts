@@ -11,7 +11,16 @@ import {
   wholeLegs,
 } from '@dmlog/log/internal';
 import { ImageKeeper } from './image-keeper.js';
-import type { ImageOutage } from './outage.js';
+
+/**
+ * How the daemon wants a failing log device treated (docs/internals/failover.md). The default fails FLUSH.
+ */
+export class ImageOutage {
+  /** What becomes of requests that need the image while its device fails. `waive`: they do without it. */
+  policy: 'fail' | 'wait' | 'waive' = 'fail';
+  /** Some node may have done without the image. What is read from it then calls no region clean. */
+  isOutdated = false;
+}
 
 const lacksLeg = (legs: RecordedLegs | null): boolean => legs !== null && legs.inTable < legs.devices.length;
 

@@ -2,8 +2,10 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import type { LogMemory, Section } from '@dmlog/log';
 import { bodyBytes, KeptState, readRecord } from '@dmlog/log/internal';
 import type { History } from '../membership/history.js';
-import type { MirrorState } from './mirror-state.js';
 import { StateCopy } from './state-copy.js';
+
+/** How the mirror of this node stands. */
+export type MirrorState = 'suspended' | 'resuming' | 'live' | 'suspending';
 
 /** What this node's kernel recovers, as far as the next process has to know. */
 export interface RecoveryToKeep {

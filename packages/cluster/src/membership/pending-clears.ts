@@ -1,5 +1,5 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
-import type { StateWatcher } from '../agreed/watcher.js';
+import type { StateWatcher } from '../agreed/region-state.js';
 
 /**
  * Clears that the image may lack. A joining node needs them, as it may become the writer as soon as it takes

@@ -5,11 +5,22 @@ import { bootIdWords, type Entry, EntryType, entry, regionEntries, runEntries } 
 import { Presence } from '../agreed/node-state.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { ClusterEffects } from '../cluster-effects.js';
-import type { MirrorState } from '../kept/mirror-state.js';
+import type { MirrorState } from '../kept/kept-replica.js';
 import type { Member } from '../membership/member.js';
-import type { MirrorTable, ResumedTable } from './mirror-table.js';
+import { answerAll, type Waiter } from './participation.js';
 import type { ReplicaCore } from './replica-core.js';
-import { answerAll, type Waiter } from './waiters.js';
+
+/** The log of one of the mirror's tables. */
+export interface MirrorTable {
+  /** Another table has the mirror from now on. */
+  exchanged(): void;
+}
+
+/** How a table is resumed, see `Replica.resume`. */
+export interface ResumedTable {
+  readonly reconnected: boolean;
+  readonly writesOneLeg: boolean;
+}
 
 /**
  * POSTSUSPEND waits this long for the legs' flush, then goes on with the regions dirty. The kernel repeats a

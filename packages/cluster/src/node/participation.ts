@@ -10,7 +10,17 @@ import { mergeHistories } from '../membership/merge-histories.js';
 import type { Geometry } from '../membership/messages.js';
 import type { MirrorLife } from './mirror-life.js';
 import type { ReplicaCore } from './replica-core.js';
-import { answerAll, type Waiter } from './waiters.js';
+
+/** A request that is answered later. */
+export interface Waiter {
+  readonly seq: number;
+  readonly port: number;
+}
+
+/** Answers all waiters, and forgets them. */
+export function answerAll(waiters: Waiter[], errno: number, effects: ClusterEffects): void {
+  for (const { seq, port } of waiters.splice(0)) effects.late.push(seq, port, errno);
+}
 
 /** After the group was lost, it is joined again this much later. */
 const RETRY_MS = 1000;

@@ -1,8 +1,8 @@
 import net from 'node:net';
 import { errorText, systemCode } from '@dmlog/base';
 import type { z } from 'zod';
-import { ControlError } from './errors.js';
 import {
+  ControlError,
   ControlEvent,
   ControlResponse,
   checkSocketPath,

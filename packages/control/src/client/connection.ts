@@ -4,7 +4,7 @@ import * as z from 'zod';
 import type { LogEvent } from '../events/event-watch.js';
 import { DaemonStatus } from '../status/schema.js';
 import { controlRequest, controlStream } from './client.js';
-import { ControlError } from './errors.js';
+import { ControlError } from './protocol.js';
 
 export interface ConnectionFlags {
   readonly runtimeDir?: string;

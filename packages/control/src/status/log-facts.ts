@@ -1,7 +1,8 @@
 /** What follows from a log's status. The page's script has this too, so the schemas are imported as types only. */
 
+import { SECTOR_BYTES } from '@dmlog/base';
 import type { LegStatus } from './legs.js';
-import type { LogStatus } from './schema.js';
+import type { DaemonStatus, LogStatus } from './schema.js';
 
 /**
  * Whether a log's region counts are valid. A node that does not take part in a clustered log (no quorum, not
@@ -29,4 +30,34 @@ export function regionsLacked(log: LogStatus, { state }: Pick<LegStatus, 'state'
   if (state === 'copying') return log.regionCount - log.inSyncCount;
   // A log in memory does not remember what was written.
   return log.logDevice === null ? log.regionCount : log.dirtyCount;
+}
+
+/** How fast a log's regions come to be in sync. */
+export interface Progress {
+  readonly bytesPerSecond: number;
+  /** Infinity while nothing moves. */
+  readonly secondsLeft: number;
+}
+
+/** Sorts the logs by name. The daemon lists them in no order. */
+export function byName<Status extends DaemonStatus>(status: Status): Status {
+  const nameOf = (log: LogStatus): string => log.dmName ?? log.uuid;
+  const logs = [...status.logs].sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }));
+  return { ...status, logs };
+}
+
+/** Identifies one table. A uuid may have two: the live table and the next. */
+export const keyOf = ({ uuid, luid }: { uuid: string; luid: string }): string => `${uuid} ${luid}`;
+
+/** The progress of each log that is being resynced. */
+export function progressOf(before: DaemonStatus, now: DaemonStatus, seconds: number): Map<string, Progress> {
+  const old = new Map(before.logs.map((log) => [keyOf(log), log]));
+  return new Map(
+    now.logs.filter(isResyncing).map((log) => {
+      const done = Math.max(0, log.inSyncCount - (old.get(keyOf(log))?.inSyncCount ?? log.inSyncCount));
+      const bytesPerSecond = (done * log.regionSizeSectors * SECTOR_BYTES) / seconds;
+      const left = (log.regionCount - log.inSyncCount) * log.regionSizeSectors * SECTOR_BYTES;
+      return [keyOf(log), { bytesPerSecond, secondsLeft: left / bytesPerSecond }];
+    }),
+  );
 }

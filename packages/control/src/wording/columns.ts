@@ -1,6 +1,6 @@
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
 import { type Condition, conditionOf } from '../status/condition.js';
-import type { Progress } from '../status/progress.js';
+import type { Progress } from '../status/log-facts.js';
 import type { ClusterStatus, LogStatus } from '../status/schema.js';
 import { formatByNode, formatDirty, formatDuration, formatInSync } from './format.js';
 

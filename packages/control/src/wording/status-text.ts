@@ -1,8 +1,8 @@
 import type { ClusterStatus, DaemonStatus, LogStatus } from '../status/schema.js';
 import { COLUMNS, type Column, nameOfRow } from './columns.js';
-import type { Display } from './display.js';
 import { downTroubles, faultTroubles } from './faults.js';
 import { formatRuns, formatTable, formatUptime, printable } from './format.js';
+import type { Display } from './tables.js';
 import { briefTable } from './tables.js';
 import { fencingTroubles } from './troubles.js';
 

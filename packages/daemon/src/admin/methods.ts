@@ -7,12 +7,10 @@ import { RequestType } from '@dmlog/protocol';
 import * as z from 'zod';
 import { newPermit } from '../devices/table-permits.js';
 import { hotCountOf, lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
-import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
-import { requestTotals } from '../requests/request-totals.js';
 import { LEGS_BY_HAND, type Served } from '../requests/served.js';
+import { LATENCY_BOUNDS_SECONDS, requestTotals } from '../requests/statistics.js';
 import { type ControlMethod, ControlStream } from './control-server.js';
 import { SettingsChange } from './live-settings.js';
-import { luidOf } from './luid.js';
 import type { Operable } from './operable.js';
 import { regionMap } from './region-map.js';
 
@@ -294,4 +292,10 @@ function checked<T>(schema: z.ZodType<T>, params: unknown): T {
   if (parsed.success) return parsed.data;
   const what = parsed.error.issues.map(({ path, message }) => `${path.join('.') || 'params'}: ${message}`);
   throw new ControlError('ERR_CONTROL_BAD_REQUEST', what.join('; '));
+}
+
+/** A log's luid as operators see it: `0x` and 16 hexadecimal digits; it does not fit a double. */
+export function luidOf({ luidLow, luidHigh }: { luidLow: number; luidHigh: number }): string {
+  const hex = (word: number) => word.toString(16).padStart(8, '0');
+  return `0x${hex(luidHigh)}${hex(luidLow)}`;
 }

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
+import { runOnThread } from '@dmlog/base';
 import { loadBinding } from '@dmlog/connector';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { withoutUdevWait } from '@dmlog/device-mapper/internal';
@@ -149,3 +150,7 @@ function openLock(path: string | null): number | null {
 }
 
 const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
+
+/** Runs `dmsetup` as `dmsetup` of @dmlog/device-mapper does, for the daemon that the mirrors wait for. */
+export const dmsetupOnThread: Dmsetup = (args, input = '') =>
+  runOnThread('dmsetup', withoutUdevWait(args), input, DMSETUP_MS_MAX);

@@ -9,8 +9,7 @@ import { regionsOf } from '../admin/methods.js';
 import type { Operable } from '../admin/operable.js';
 import type { Logger } from '../base/logging.js';
 import { type HttpAddress, isOwnHost } from '../config/http-address.js';
-import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
-import { requestTotals } from '../requests/request-totals.js';
+import { LATENCY_BOUNDS_SECONDS, requestTotals } from '../requests/statistics.js';
 import page from './page/index.html?page';
 import type { PageStatus } from './page-status.js';
 

@@ -3,8 +3,7 @@ import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/control';
 import { knowsRegions } from '@dmlog/control/internal';
 import type { Operable } from '../admin/operable.js';
 import type { LoopDelays } from '../base/ticker.js';
-import { LATENCY_BOUNDS_SECONDS } from '../requests/latency.js';
-import { requestTotals } from '../requests/request-totals.js';
+import { LATENCY_BOUNDS_SECONDS, requestTotals } from '../requests/statistics.js';
 import { Metrics, type Sample } from './metrics.js';
 import {
   CLUSTER_GAUGES,

@@ -1,7 +1,7 @@
 import { type FrameHandler, REPLY_LATER, type Transport } from '@dmlog/connector';
 import { seqOfReply, u32, uuidOf } from './frame-fields.js';
-import { LatencyHistograms } from './latency.js';
 import { Repeats, repeatKey } from './repeats.js';
+import { LatencyHistograms } from './statistics.js';
 
 /**
  * One in so many of the requests answered in place is timed, because the clock costs as much as serving one.

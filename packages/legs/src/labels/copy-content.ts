@@ -1,8 +1,8 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, readHeader, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, IMAGE_MAGIC } from '@dmlog/log/internal';
-import { allEnded, CopiesError } from './errors.js';
 import type { Allocate, RawDisk } from './labelled-disk.js';
+import { allEnded, CopiesError } from './labelled-disk.js';
 import {
   COPY_BLOCK_BYTES,
   copyBytesOf,

@@ -3,9 +3,15 @@ import { type ImageRecord, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { CopyContent, type IsMarked, type Piece } from './copy-content.js';
 import { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './epochs.js';
-import { allEnded, CopiesError } from './errors.js';
 import { type Label, LISTED_LEGS_MAX } from './label.js';
-import { type Allocate, LabelledDisk, type RawDisk, writeFirstLabel } from './labelled-disk.js';
+import {
+  type Allocate,
+  allEnded,
+  CopiesError,
+  LabelledDisk,
+  type RawDisk,
+  writeFirstLabel,
+} from './labelled-disk.js';
 
 const SECTOR_BYTES = 512;
 /** Regions that are zeroed at once on one leg. */

@@ -1,7 +1,36 @@
-/** Changes of files that survive a power cut. */
+/** Small files: those of the system that may be absent, and our own that must survive a power cut. */
 
+import { readdirSync, readlinkSync } from 'node:fs';
 import { mkdir, open, rename, rm } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
+import { readLimitedFile } from './limited-file.js';
+
+/** What a directory of /proc or /sys holds; nothing where it cannot be read. */
+export function namesIn(directory: string): string[] {
+  try {
+    return readdirSync(directory);
+  } catch {
+    return [];
+  }
+}
+
+/** The text of a file of /proc or /sys, without the white space around it; empty where it cannot be read. */
+export function textIn(path: string): string {
+  try {
+    return readLimitedFile(path, { kind: 'a file of the system' }).toString().trim();
+  } catch {
+    return '';
+  }
+}
+
+/** Where a symbolic link of /proc or /sys points; null where there is none. */
+export function linkOf(path: string): string | null {
+  try {
+    return readlinkSync(path);
+  } catch {
+    return null;
+  }
+}
 
 /** Writes the file whole, or leaves it as it was. */
 export async function writeWhole(path: string, text: string): Promise<void> {

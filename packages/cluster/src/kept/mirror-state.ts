@@ -1,2 +1,0 @@
-/** How the mirror of this node stands. */
-export type MirrorState = 'suspended' | 'resuming' | 'live' | 'suspending';
