@@ -15,7 +15,7 @@ export {
 } from './client/protocol.js';
 export { EventWatch, WATCH_MS } from './events/event-watch.js';
 export { MAP_CELLS_MAX, type RegionMap, type Requests, type RequestTotals } from './status/answers.js';
-export { LegNoteSchema } from './status/legs.js';
+export { SavedLegsSchema } from './status/legs.js';
 export {
   byName,
   isResyncing,

@@ -357,7 +357,7 @@ class Daemon implements RunningDaemon {
       ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
       labelVersion: LABEL_VERSION,
       refusals: [...this.#constructs.refusals.list],
-      ...(this.#notes?.notes.length ? { legNotes: this.#notes.notes } : {}),
+      ...(this.#notes?.all.length ? { legNotes: this.#notes.all } : {}),
       ...this.#health?.status,
     };
   }

@@ -7,7 +7,7 @@ import {
   type OutageVote,
   outdatedRefusal,
 } from '@dmlog/legs/internal';
-import type { LegNote } from '@dmlog/log/internal';
+import type { SavedLegs } from '@dmlog/log/internal';
 import pino from 'pino';
 import { describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
@@ -46,7 +46,7 @@ describe('the pact', () => {
 
   it('is sealed by the promises of all nodes, and holds when one leaves', () => {
     const step = node();
-    expect(step('written', [FAILS, PROMISE, OFFER]).obstacle).toMatch('node 3 has not noted');
+    expect(step('written', [FAILS, PROMISE, OFFER]).obstacle).toMatch('node 3 has not saved');
     expect(step('written', [FAILS, PROMISE, PROMISE], { nodes: null }).obstacle).toMatch('which nodes');
     expect(step('written', [FAILS, PROMISE, PROMISE]).obstacle).toBeNull();
     expect(step('written', [FAILS, PROMISE]).obstacle).toBeNull();
@@ -73,7 +73,7 @@ describe('the pact', () => {
   });
 });
 
-function noteOf(legs: string, device = 'old'): LegNote {
+function noteOf(legs: string, device = 'old'): SavedLegs {
   const rest = { deviceNumber: null, sequence: null, offsetSectors: 0, staleSince: null, isNew: false };
   const devices = [...legs].map((name) => ({ ...rest, identity: name, name }));
   return { uuid: 'm', devices, inTable: legs.length, boot: null, failedLog: { device, since: 1 } };
@@ -88,7 +88,7 @@ it.each([
   ['a new log device and another leg first', null, 'ba', null],
   ['an unreadable log device', 'unreadable', 'ab', null],
 ] as const)('judges a start after an outage with %s', (_, record, legs, outcome) => {
-  const refusal = outdatedRefusal({ record, noted: noteOf('ab'), isLeft: false, legs: [...legs] });
+  const refusal = outdatedRefusal({ record, saved: noteOf('ab'), isLeft: false, legs: [...legs] });
   expect(refusal === null ? 'begins' : refusal.rightFirst).toBe(outcome);
 });
 

@@ -57,7 +57,7 @@ it('a configuration is read to its last byte at the limit, and refused one byte 
   expect(() => loadConfig({ file })).toThrow('the limit');
 });
 
-it('a note of legs that is too large, or a pipe, is logged, and the other notes are read', async () => {
+it('a state file that is too large, or a pipe, is logged, and the others are read', async () => {
   const files = new StateDirFiles(folder, logger);
   await files.write('good.json', { uuid: 'u', devices: [], inTable: 0, boot: null });
   sparseFile('large.json', 1024 * MIB);
@@ -67,7 +67,7 @@ it('a note of legs that is too large, or a pipe, is logged, and the other notes 
   expect(logged).toContain('pipe.json is a pipe');
 });
 
-it('a note of the runtime state that is too large is logged and ignored', () => {
+it('a record of the runtime state that is too large is logged and ignored', () => {
   expect(new RuntimeRecord(sparseFile('a.legs', 1024 * MIB), 'boot', logger).read()).toBeNull();
   expect(logged).toContain('a.legs has 1073741824 bytes');
 });

@@ -30,8 +30,8 @@ it('the next daemon finds which leg is stale, and nothing once none is', async (
   const stale = legs(leg(0, { staleSince: 5 }), leg(1));
   expect(await new LegsDirectory(path, logger).of('U').record(stale)).toBe(true);
   const next = new LegsDirectory(path, logger);
-  expect(next.of('U').note).toMatchObject(stale);
-  expect(next.of('other').note).toBeNull();
+  expect(next.of('U').saved).toMatchObject(stale);
+  expect(next.of('other').saved).toBeNull();
   await next.of('U').record(legs(leg(0), leg(1)));
   expect(readdirSync(path)).toEqual([]);
 });
@@ -66,10 +66,10 @@ it('a note is found by a leg, and for legs without identity by the name of the m
   };
   const nameless = leg(1, { identity: null });
   await memoryOf('U', 'm', leg(0)).record(legs(leg(0, { staleSince: 5 }), nameless));
-  expect(memoryOf('V', 'renamed', leg(0)).note?.uuid).toBe('U');
-  expect(memoryOf('V', 'm', nameless).note?.uuid).toBe('U');
-  expect(memoryOf('V', 'other', nameless).note).toBeNull();
-  expect(memoryOf('V', 'other', leg(0, { offsetSectors: 2048 })).note).toBeNull();
+  expect(memoryOf('V', 'renamed', leg(0)).saved?.uuid).toBe('U');
+  expect(memoryOf('V', 'm', nameless).saved?.uuid).toBe('U');
+  expect(memoryOf('V', 'other', nameless).saved).toBeNull();
+  expect(memoryOf('V', 'other', leg(0, { offsetSectors: 2048 })).saved).toBeNull();
 });
 
 describe('a mirror that begins', () => {

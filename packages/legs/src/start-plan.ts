@@ -6,8 +6,8 @@ import {
   type ImageSubject,
   type LegOrder,
   legsOfTable,
-  notedLegs,
   orderLegs,
+  withNewLegs,
 } from '@dmlog/log/internal';
 import { describes } from './leg-loss.js';
 import { staleReason } from './messages.js';
@@ -26,7 +26,7 @@ export function planStart(before: RecordedLegs | null, subject: ImageSubject, is
   // The daemon before this one may have recorded a dead first leg, and ended before the next table.
   if (subject.recordsResync === false && before?.boot === boot && describes(before, devices))
     return { kind: 'begin', legs: before };
-  const order = orderLegs(before && notedLegs(before, devices), devices, boot);
+  const order = orderLegs(before && withNewLegs(before, devices), devices, boot);
   if (order.order?.[0] !== 0) return { kind: 'refuse', doubt: doubtStaleFirst(devices, order, before) };
   // A leg that is absent at a boot is missing. Nobody has removed it.
   const hasStandIn = subject.hasStandIn === true || before?.boot !== boot;

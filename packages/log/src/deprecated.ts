@@ -102,18 +102,6 @@ export {
 } from './lazy-clears.js';
 export {
   /** @deprecated Internal. */
-  findNote,
-  /** @deprecated Internal. */
-  isOutdated,
-  /** @deprecated Internal. */
-  type LegNote,
-  /** @deprecated Internal. */
-  type NotedMirror,
-  /** @deprecated Internal. */
-  notedLegs,
-} from './leg-note.js';
-export {
-  /** @deprecated Internal. */
   type LegOrder,
   /** @deprecated Internal. */
   type LegStanding,
@@ -158,6 +146,18 @@ export {
   /** @deprecated Internal. */
   startsWork,
 } from './request-kinds.js';
+export {
+  /** @deprecated Internal. */
+  findSavedLegs as findNote,
+  /** @deprecated Internal. */
+  isOutdated,
+  /** @deprecated Internal. */
+  type MirrorKey as NotedMirror,
+  /** @deprecated Internal. */
+  type SavedLegs as LegNote,
+  /** @deprecated Internal. */
+  withNewLegs as notedLegs,
+} from './saved-legs.js';
 export {
   /** @deprecated Internal. */
   change as digestChange,

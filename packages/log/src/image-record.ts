@@ -18,7 +18,7 @@
  * |     56 |    1 | in the table  | u8     | how many legs, from the first, are in the table; the others are missing       |
  * |     57 |    1 | –             |        | zero                                                                          |
  * |     58 |    2 | new           | u16    | bit n: leg n is stale only until its resync has ended                         |
- * |     60 |    4 | stamp         | u32    | tells this log from earlier logs of the mirror (`LegNote`); 0: none           |
+ * |     60 |    4 | stamp         | u32    | tells this log from earlier logs of the mirror (`SavedLegs`); 0: none           |
  * |     64 | 48·n | leg           |        | the table's in its order, then those that are missing                         |
  *
  * | in a leg | size | field       | type   | note                                                                          |

@@ -33,7 +33,6 @@ export {
 export { keepValues, NOTES, NOTES_AT, readKeptValues } from './kept-record.js';
 export { LazyClearTimer } from './lazy-clear-timer.js';
 export { LazyClears } from './lazy-clears.js';
-export { findNote, isOutdated, type LegNote, type NotedMirror, notedLegs } from './leg-note.js';
 export { type LegOrder, matchLegs, orderLegs } from './leg-order.js';
 export { bodyBytes, CONTROL_BYTES, freshControl, KeptState, readRecord } from './log-memory.js';
 export { MarkAhead } from './mark-ahead.js';
@@ -41,5 +40,6 @@ export { REGION_COUNT_MAX, REGION_SIZE_SECTORS_MIN } from './parameters.js';
 export { areSameRuns, mergeRuns, type RegionRun, type RegionRuns, regionsIn } from './region-runs.js';
 export { LOGS_MAX } from './registry.js';
 export { asksOfRegions, startsWork } from './request-kinds.js';
+export { findSavedLegs, isOutdated, type MirrorKey, type SavedLegs, withNewLegs } from './saved-legs.js';
 export { change, SealedBitmap } from './sealed-bitmap.js';
 export { ShadowImage } from './shadow-image.js';

@@ -1,4 +1,4 @@
-import type { LegNote } from '@dmlog/log/internal';
+import type { SavedLegs } from '@dmlog/log/internal';
 import { type Daemon as AnyDaemon, startDaemon } from './daemon.js';
 import type { Machine } from './machine.js';
 import { programPath } from './programs.js';
@@ -9,7 +9,7 @@ export type Daemon = AnyDaemon<DaemonStatus>;
 /** What scenarios read of `singled status --json`. */
 export interface DaemonStatus {
   readonly pid: number;
-  readonly legNotes?: readonly LegNote[];
+  readonly legNotes?: readonly SavedLegs[];
   readonly transport: Readonly<Record<string, number | string>>;
   readonly logs: readonly {
     readonly uuid: string;

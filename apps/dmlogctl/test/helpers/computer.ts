@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ImageRecord } from '@dmlog/log';
-import type { LegNote } from '@dmlog/log/internal';
+import type { SavedLegs } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode, type TypedDevice } from '@dmlog/mirrors';
 import type { Environment } from '../../src/index.js';
 import { noDevice, scratch, TestDaemon } from './daemon.js';
@@ -33,7 +33,7 @@ export class Computer {
   /** Disks that have the id of another one. */
   readonly identities: Record<string, string> = {};
   written: ImageRecord | null = null;
-  notes: LegNote[] = [];
+  notes: SavedLegs[] = [];
   /** Disks that something other than a mirror has. */
   readonly claimed = new Set<string>();
   /** Further parts of the commands' environment. */

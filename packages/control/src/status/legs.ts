@@ -18,8 +18,8 @@ export const LegStatus = z.object({
 });
 export type LegStatus = z.infer<typeof LegStatus>;
 
-/** A `LegNote` of @dmlog/log, in its file and in a daemon's status. */
-export const LegNoteSchema = z.object({
+/** A `SavedLegs` of @dmlog/log, in its file and in a daemon's status. */
+export const SavedLegsSchema = z.object({
   uuid: z.string(),
   mirror: z.string().optional(),
   targetSectors: z.number().optional(),

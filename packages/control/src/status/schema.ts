@@ -4,7 +4,7 @@
  */
 
 import * as z from 'zod';
-import { LegNoteSchema, LegStatus } from './legs.js';
+import { LegStatus, SavedLegsSchema } from './legs.js';
 
 const Count = z.number().int().min(0);
 /** Runs of regions, first and last region of each. */
@@ -269,7 +269,7 @@ export const DaemonStatus = z.object({
   /** The last logs that were refused, oldest first. Absent: an older daemon. */
   refusals: z.array(Refusal).optional(),
   /** What `stateDir` says of mirrors, whether they are up or not. Absent: nothing. */
-  legNotes: z.array(LegNoteSchema).optional(),
+  legNotes: z.array(SavedLegsSchema).optional(),
   /** As of the daemon's last look, some seconds ago. Absent: none, or an older daemon. */
   declaredMirrors: z.array(DeclaredMirror).optional(),
 });

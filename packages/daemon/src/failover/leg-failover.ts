@@ -139,11 +139,11 @@ export class LegFailover {
       const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
       if (found === null || isLvmUuid(await mapperUuidOf(this.#beside.ask, found.name))) return;
       mirror.facts.inherited = mirror.previousLegs ?? null;
-      const before = memory.note ?? mirror.previousLegs ?? null;
+      const before = memory.saved ?? mirror.previousLegs ?? null;
       const subject = { ...subjectOf(found.legs, before), recordsResync: start !== null };
       memory.identify(mirrorNameOf(found.name), subject.devices);
-      const { note } = memory;
-      const plan = planStart(start === 'sync' || note?.stamp !== undefined ? null : note, subject, isWhole);
+      const { saved } = memory;
+      const plan = planStart(start === 'sync' || saved?.stamp !== undefined ? null : saved, subject, isWhole);
       if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withhold?.();
       if (plan.kind === 'refuse') return await this.refuse(mirror, plan.doubt);
       const dead = start === 'default' ? await doubtDeadFirst(mirror.previousLegs ?? null, subject) : null;

@@ -29,14 +29,14 @@ export interface LogStandbyInit {
 }
 
 /**
- * Moves the record of a disk log between its device and the mirror's note (rule: an outdated log is never
- * believed). When the device fails, the note takes over before any FLUSH is answered. When a table brings a
- * device again, a new log is written there before the note gives way to it.
+ * Moves the record of a disk log between its device and the mirror's state file (rule: an outdated log is never
+ * believed). When the device fails, the state file takes over before any FLUSH is answered. When a table brings a
+ * device again, a new log is written there before the state file gives way to it.
  */
 export class LogStandby {
   /** The log device is written no more. The log lives in memory until the next table. */
   isLeft = false;
-  /** The new log that the note does not point to yet. */
+  /** The new log that the state file does not point to yet. */
   #renewal: ImageRenewal | null = null;
   readonly #init: LogStandbyInit;
 
@@ -51,32 +51,32 @@ export class LogStandby {
   /** This process has found the log again. The last one may have left the device. */
   restored(): void {
     const { memory } = this.#init;
-    const { note } = memory;
-    if (note === null || note.stamp !== undefined) return;
-    memory.legs = note;
+    const { saved } = memory;
+    if (saved === null || saved.stamp !== undefined) return;
+    memory.legs = saved;
     this.isLeft = true;
   }
 
   /** A write has failed, or is part of a new log. Resolves to the error that the log is to get. */
   async settle(error: Error | null): Promise<Error | null> {
     const { disk, memory, mayLeave, findName, isOpen, acknowledgesFailed, onLeft } = this.#init;
-    if (error === null && (await this.#pointNote())) return null;
+    if (error === null && (await this.#saveStamp())) return null;
     const legs = memory.legs ?? disk.legs;
     if (legs === null || !(mayLeave() || this.isRenewing)) return error;
     memory.identify(await findName(), legs.devices);
-    let isNoted = false;
+    let isSaved = false;
     await retry(async () => {
-      isNoted = await memory.record(legs, this.#device);
-      return isNoted || !(error === null || acknowledgesFailed());
+      isSaved = await memory.record(legs, this.#device);
+      return isSaved || !(error === null || acknowledgesFailed());
     }, isOpen);
-    if (!isNoted) return error;
+    if (!isSaved) return error;
     this.#leave(error);
     onLeft();
     return null;
   }
 
-  /** False if the new log is complete, and the note cannot point to it. */
-  async #pointNote(): Promise<boolean> {
+  /** False if the new log is complete, and the state file cannot point to it. */
+  async #saveStamp(): Promise<boolean> {
     const { disk, memory } = this.#init;
     // The header is written last.
     if (this.#renewal === null || disk.runs[0] !== 0) return true;
@@ -102,21 +102,21 @@ export class LogStandby {
     if (isRead && !memory.hasStale) return null;
     const found = await legs.survey?.(uuid).catch(() => null);
     if (found == null) return null;
-    const subject = { ...subjectOf(found, memory.note), recordsResync: true };
+    const subject = { ...subjectOf(found, memory.saved), recordsResync: true };
     memory.identify(await findName(), subject.devices);
-    const { note } = memory;
+    const { saved } = memory;
     const record = isRead ? readImageRecord(disk.image) : null;
-    if (note === null && (isRead || !mayLeave())) return null;
-    if (note?.stamp !== undefined && !isOutdated(record, note)) {
-      // The note is found by the legs, so it follows them.
+    if (saved === null && (isRead || !mayLeave())) return null;
+    if (saved?.stamp !== undefined && !isOutdated(record, saved)) {
+      // The state file is found by the legs, so it follows them.
       const plan = planStart(null, subject, true);
-      const isNew = subject.legs.some((leg) => !note.devices.some(({ identity }) => identity === leg));
-      if (isNew && plan.kind === 'begin') void memory.leaveTo(note.stamp, plan.legs);
+      const isNew = subject.legs.some((leg) => !saved.devices.some(({ identity }) => identity === leg));
+      if (isNew && plan.kind === 'begin') void memory.leaveTo(saved.stamp, plan.legs);
       return null;
     }
     if (disk.parameters.syncMode !== 'default') return this.#begin(null, subject, isRead);
     const before =
-      note !== null && note.stamp === undefined ? note : (this.#init.previous()?.recordedLegs ?? null);
+      saved !== null && saved.stamp === undefined ? saved : (this.#init.previous()?.recordedLegs ?? null);
     const fault = isRead ? recordFault(disk.image) : UNREADABLE_LOG;
     // A blank device is a new log, as for any mirror.
     if (before !== null || (fault === null && record === null)) return this.#begin(before, subject, isRead);

@@ -1,15 +1,15 @@
 /**
- * Records the stale legs of mirrors whose log is in memory, in notes that outlive a power cut. A mirror has a
- * note while a leg is stale, and for ever once its log device has failed.
+ * Records the stale legs of mirrors whose log is in memory, in state files that outlive a power cut. A mirror has a
+ * state file while a leg is stale, and for ever once its log device has failed.
  */
 
 import type { RecordedLegs } from '@dmlog/log';
-import { findNote, type LegNote, matchLegs, type NotedMirror } from '@dmlog/log/internal';
+import { findSavedLegs, type MirrorKey, matchLegs, type SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
 import { type DaemonConfig, STATE_DIR } from '../config/schema.js';
-import { noteNameOf, StateDirFiles } from './state-dir.js';
+import { StateDirFiles, stateFileNameOf } from './state-dir.js';
 
-/** A daemon that exchanges no tables reads the notes too: it must not believe an outdated log either. */
+/** A daemon that exchanges no tables reads the state files too: it must not believe an outdated log either. */
 export function openLegsDirectory(
   config: DaemonConfig,
   hasKeeper: boolean,
@@ -19,93 +19,93 @@ export function openLegsDirectory(
   return path === null || config.unsafeAcceptUserRequests ? null : new LegsDirectory(path, logger);
 }
 
-/** All notes. They are kept in memory too, so that no file is opened for a healthy mirror. */
+/** All state files. They are kept in memory too, so that no file is opened for a healthy mirror. */
 export class LegsDirectory {
   readonly #files: StateDirFiles;
   readonly #logger: Logger;
-  #notes: Map<string, LegNote>;
+  #all: Map<string, SavedLegs>;
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(path: string, logger: Logger) {
     this.#files = new StateDirFiles(path, logger);
     this.#logger = logger;
-    this.#notes = this.#files.read();
+    this.#all = this.#files.read();
   }
 
   /** Another daemon may have changed the files. */
   readAgain(): void {
-    this.#notes = this.#files.read();
+    this.#all = this.#files.read();
   }
 
-  get notes(): LegNote[] {
-    return [...this.#notes.values()];
+  get all(): SavedLegs[] {
+    return [...this.#all.values()];
   }
 
   of(uuid: string, targetSectors?: number): MemoryLegs {
     return new MemoryLegs({ uuid, targetSectors }, this);
   }
 
-  /** Changes a mirror's note, after all earlier changes. False: the mirror must not be written yet. */
-  change(of: NotedMirror, next: (before: LegNote | null) => LegNote): Promise<boolean> {
+  /** Changes a mirror's state file, after all earlier changes. False: the mirror must not be written yet. */
+  change(of: MirrorKey, next: (before: SavedLegs | null) => SavedLegs): Promise<boolean> {
     const done = this.#last.then(() => {
-      const before = findNote(this.notes, of);
+      const before = findSavedLegs(this.all, of);
       return this.#keep(before, next(before));
     });
     this.#last = done;
     return done;
   }
 
-  async #keep(before: LegNote | null, note: LegNote): Promise<boolean> {
-    const name = [...this.#notes].find(([, found]) => found === before)?.[0] ?? this.#freeName(note.uuid);
-    const isKept = isVital(note) || isResyncKnown(note);
+  async #keep(before: SavedLegs | null, saved: SavedLegs): Promise<boolean> {
+    const name = [...this.#all].find(([, found]) => found === before)?.[0] ?? this.#freeName(saved.uuid);
+    const isKept = isVital(saved) || isResyncKnown(saved);
     try {
-      if (isKept) await this.#files.write(name, note);
+      if (isKept) await this.#files.write(name, saved);
       else if (before !== null) await this.#files.remove(name);
     } catch (error) {
-      const mayGoOn = before === null ? !isVital(note) : covers(before, note);
+      const mayGoOn = before === null ? !isVital(saved) : covers(before, saved);
       this.#logger[mayGoOn ? 'warn' : 'error'](
-        { uuid: note.uuid, err: error },
-        `it cannot be noted which leg of a mirror lacks data${mayGoOn ? '' : ': writes to it wait'}; make stateDir writable`,
+        { uuid: saved.uuid, err: error },
+        `it cannot be saved which leg of a mirror lacks data${mayGoOn ? '' : ': writes to it wait'}; make stateDir writable`,
       );
       return mayGoOn;
     }
-    if (isKept) this.#notes.set(name, note);
-    else this.#notes.delete(name);
+    if (isKept) this.#all.set(name, saved);
+    else this.#all.delete(name);
     return true;
   }
 
   #freeName(text: string): string {
-    const name = noteNameOf(text);
-    return this.#notes.has(name) ? this.#freeName(name) : name;
+    const name = stateFileNameOf(text);
+    return this.#all.has(name) ? this.#freeName(name) : name;
   }
 }
 
-/** A device has failed or is missing: no write may be acknowledged before the note is on stable media. */
-const isVital = ({ devices, inTable, failedLog, stamp }: LegNote): boolean =>
+/** A device has failed or is missing: no write may be acknowledged before the state file is on stable media. */
+const isVital = ({ devices, inTable, failedLog, stamp }: SavedLegs): boolean =>
   failedLog !== undefined ||
   stamp !== undefined ||
   inTable === 1 ||
   devices.some(({ staleSince, isNew }) => staleSince !== null && !isNew);
 
 /** A leg is being copied, and the next boot could tell which. */
-const isResyncKnown = ({ devices }: LegNote): boolean =>
+const isResyncKnown = ({ devices }: SavedLegs): boolean =>
   devices.some(({ isNew }) => isNew) && devices.every(({ identity }) => identity !== null);
 
-/** Whether the old note is as safe as the new one: it trusts no leg and no image that the new one does not. */
-function covers(before: LegNote, note: LegNote): boolean {
-  if (before.stamp !== undefined || note.stamp !== undefined) return before.stamp === note.stamp;
-  const entries = matchLegs(before, note.devices, note.boot);
-  const complete = entries.filter((_, i) => note.devices[i]?.staleSince === null);
+/** Whether the old state file is as safe as the new one: it trusts no leg and no image that the new one does not. */
+function covers(before: SavedLegs, saved: SavedLegs): boolean {
+  if (before.stamp !== undefined || saved.stamp !== undefined) return before.stamp === saved.stamp;
+  const entries = matchLegs(before, saved.devices, saved.boot);
+  const complete = entries.filter((_, i) => saved.devices[i]?.staleSince === null);
   return before.devices.every((leg) => leg.staleSince !== null || complete.includes(leg));
 }
 
-type Table = Pick<LegNote, 'uuid' | 'targetSectors'>;
+type Table = Pick<SavedLegs, 'uuid' | 'targetSectors'>;
 
-/** The note of one table's mirror. */
+/** The state file of one table's mirror. */
 export class MemoryLegs {
   /** The legs of the live table. Null: the daemon has not read them, or a log device records them. */
   legs: RecordedLegs | null = null;
-  #of: NotedMirror;
+  #of: MirrorKey;
   #writes = 0;
   readonly #table: Table;
   readonly #directory: LegsDirectory;
@@ -116,13 +116,13 @@ export class MemoryLegs {
     this.#directory = directory;
   }
 
-  /** Some mirror has a note. A table must be looked at before it is used, as it may be that mirror's. */
+  /** Some mirror has a state file. A table must be looked at before it is used, as it may be that mirror's. */
   get hasStale(): boolean {
-    return this.#directory.notes.length > 0;
+    return this.#directory.all.length > 0;
   }
 
-  /** Says which mirror this is, for a note from a start with another uuid. */
-  identify(mirror: string | null, devices: NotedMirror['devices']): void {
+  /** Says which mirror this is, for a state file from a start with another uuid. */
+  identify(mirror: string | null, devices: MirrorKey['devices']): void {
     this.#of = { uuid: this.#table.uuid, mirror: mirror ?? undefined, devices };
   }
 
@@ -130,18 +130,18 @@ export class MemoryLegs {
     return this.#of.mirror ?? null;
   }
 
-  get note(): LegNote | null {
-    return findNote(this.#directory.notes, this.#of);
+  get saved(): SavedLegs | null {
+    return findSavedLegs(this.#directory.all, this.#of);
   }
 
   get isWriting(): boolean {
     return this.#writes > 0;
   }
 
-  /** Notes the legs. From then on every image of the mirror is outdated. */
+  /** Saves the legs. From then on every image of the mirror is outdated. */
   async record(legs: RecordedLegs, failedDevice?: string): Promise<boolean> {
     const isKept = await this.#change(legs, (before) => {
-      // The note must stay while an outdated image exists.
+      // The state file must stay while an outdated image exists.
       const device = failedDevice ?? (before?.stamp === undefined ? undefined : '');
       const since = Math.floor(Date.now() / 1000);
       return { failedLog: before?.failedLog ?? (device === undefined ? undefined : { device, since }) };
@@ -150,7 +150,7 @@ export class MemoryLegs {
     return isKept;
   }
 
-  /** Notes that the image with this stamp is the mirror's log, and records the legs from now on. */
+  /** Saves that the image with this stamp is the mirror's log, and records the legs from now on. */
   async leaveTo(stamp: number, legs: RecordedLegs): Promise<boolean> {
     const isKept = await this.#change(legs, () => ({ stamp }));
     if (isKept) this.legs = null;
@@ -159,7 +159,7 @@ export class MemoryLegs {
 
   async #change(
     { devices, inTable, boot }: RecordedLegs,
-    logOf: (before: LegNote | null) => Pick<LegNote, 'failedLog' | 'stamp'>,
+    logOf: (before: SavedLegs | null) => Pick<SavedLegs, 'failedLog' | 'stamp'>,
   ): Promise<boolean> {
     this.#writes++;
     const isKept = await this.#directory.change(this.#of, (before) => {

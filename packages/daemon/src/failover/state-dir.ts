@@ -1,6 +1,6 @@
 /**
- * The files of `LegNote`s, one for each mirror that has a note: `<SHA-256 of its first uuid>.json` holds the
- * note's fields and `"version": 1`.
+ * The files of `SavedLegs`s, one for each mirror that has a state file: `<SHA-256 of its first uuid>.json` holds the
+ * state file's fields and `"version": 1`.
  */
 
 import { createHash } from 'node:crypto';
@@ -8,19 +8,20 @@ import { readdirSync } from 'node:fs';
 import { mkdir, open, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { readLimitedFile, systemCode } from '@dmlog/base';
-import { LegNoteSchema } from '@dmlog/control/internal';
-import type { LegNote } from '@dmlog/log/internal';
+import { SavedLegsSchema } from '@dmlog/control/internal';
+import type { SavedLegs } from '@dmlog/log/internal';
 import * as z from 'zod';
 import type { Logger } from '../base/logging.js';
 import { STATE_DIR } from '../config/schema.js';
 
 const VERSION = 1;
-const NoteFile = LegNoteSchema.extend({ version: z.literal(VERSION) });
+const StateFileSchema = SavedLegsSchema.extend({ version: z.literal(VERSION) });
 
 /** Takes the place of {@link STATE_DIR} if /var is a file system of its own: mirrors start before its mount. */
 export const EARLY_STATE_DIR = '/etc/dmlog/state';
 
-export const noteNameOf = (uuid: string): string => `${createHash('sha256').update(uuid).digest('hex')}.json`;
+export const stateFileNameOf = (uuid: string): string =>
+  `${createHash('sha256').update(uuid).digest('hex')}.json`;
 
 export class StateDirFiles {
   readonly #path: string;
@@ -33,16 +34,16 @@ export class StateDirFiles {
     this.#logger = logger;
   }
 
-  /** All notes, by the names of their files. */
-  read(): Map<string, LegNote> {
-    const notes = new Map<string, LegNote>();
+  /** All state files, by the names of their files. */
+  read(): Map<string, SavedLegs> {
+    const all = new Map<string, SavedLegs>();
     for (const directory of new Set([this.#path, this.#early])) {
       for (const name of this.#names(directory)) {
         const path = join(directory, name);
         try {
-          const text = readLimitedFile(path, { kind: 'a note of legs' }).toString();
-          const { version: _version, ...note } = NoteFile.parse(JSON.parse(text));
-          notes.set(name, note);
+          const text = readLimitedFile(path, { kind: 'a state file' }).toString();
+          const { version: _version, ...saved } = StateFileSchema.parse(JSON.parse(text));
+          all.set(name, saved);
         } catch (error) {
           this.#logger.error(
             { err: error, path },
@@ -51,17 +52,17 @@ export class StateDirFiles {
         }
       }
     }
-    return notes;
+    return all;
   }
 
-  /** The whole note is on stable media when this resolves. Before that the old file is there. */
-  async write(name: string, note: LegNote): Promise<void> {
+  /** The whole state file is on stable media when this resolves. Before that the old file is there. */
+  async write(name: string, saved: SavedLegs): Promise<void> {
     const directory = await this.#directory();
     const made = await mkdir(directory, { recursive: true, mode: 0o700 });
     const path = join(directory, name);
     const file = await open(`${path}.next`, 'w', 0o600);
     try {
-      await file.writeFile(JSON.stringify({ version: VERSION, ...note }));
+      await file.writeFile(JSON.stringify({ version: VERSION, ...saved }));
       await file.sync();
     } finally {
       await file.close();

@@ -9,7 +9,7 @@ import {
   type RecordedLegs,
   ReplyKind,
 } from '@dmlog/log';
-import type { ImageSubject, LegNote } from '@dmlog/log/internal';
+import type { ImageSubject, SavedLegs } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { MapperDevice } from '../devices/mapper-control.js';
@@ -246,8 +246,8 @@ export class ServedLog implements Served, IoTable {
     return this.#lookup.name ?? this.#memory?.mirror ?? null;
   }
 
-  get failedLog(): LegNote['failedLog'] {
-    return this.#memory?.note?.failedLog;
+  get failedLog(): SavedLegs['failedLog'] {
+    return this.#memory?.saved?.failedLog;
   }
 
   request(view: FrameView, port: number, effects: Effects): void {

@@ -1,7 +1,7 @@
 import type { LegPlace, Range } from '@dmlog/block-device/internal';
 import type { ClusterStatus } from '@dmlog/control';
 import type { DirtyLog, Effects, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
-import type { LegNote, RegionRuns } from '@dmlog/log/internal';
+import type { RegionRuns, SavedLegs } from '@dmlog/log/internal';
 import type { FrameView } from '@dmlog/protocol';
 import type { MapperDevice } from '../devices/mapper-control.js';
 
@@ -179,7 +179,7 @@ export interface Served {
   /** Its table lacks `handle_errors`, so only events of the device `mirror` (`major:minor`) tell of lost writes. */
   watchEvents?(mirror: string): void;
   /** The log device that the mirror goes on without. */
-  readonly failedLog?: LegNote['failedLog'];
+  readonly failedLog?: SavedLegs['failedLog'];
   /**
    * A region could not be written, or copied, to all legs. True if the daemon handles the failure. Absent: it
    * does not.

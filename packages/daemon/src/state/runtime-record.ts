@@ -17,7 +17,7 @@ export class RuntimeRecord {
   /** Null: there is none of this boot. */
   read(): string | null {
     try {
-      const text = readLimitedFile(this.#path, { kind: 'a note of the runtime state' }).toString();
+      const text = readLimitedFile(this.#path, { kind: 'a record of the runtime state' }).toString();
       return text.startsWith(this.#head) ? text.slice(this.#head.length) : null;
     } catch (error) {
       this.#complain(error);

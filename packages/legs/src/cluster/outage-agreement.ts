@@ -119,6 +119,6 @@ export class OutageAgreement {
     if (away !== undefined)
       return `node ${away} would believe the outdated log: it is off, has not started the mirror, or its clusterd is older or does not look after legs`;
     const late = nodes.filter((nodeId) => words.get(nodeId)?.promises !== true);
-    return `node ${late.join(', ')} has not noted in its stateDir that the log is outdated`;
+    return `node ${late.join(', ')} has not saved in its stateDir that the log is outdated`;
   }
 }

@@ -6,7 +6,7 @@ export interface OutdatedStart {
   /** What the log device says of the legs. Null: it is blank. */
   readonly record: RecordedLegs | null | 'unreadable';
   /** The legs in this node's file. Null: it has none. */
-  readonly noted: RecordedLegs | null;
+  readonly saved: RecordedLegs | null;
   /** The mirror has moved from this log device to another one. */
   readonly isLeft: boolean;
   /** Of the table. */
@@ -20,11 +20,11 @@ const refusal = (reason: string, rightFirst: number | null = null): ImageDoubt =
 });
 
 /** Null: the table may begin. Kernels may have written regions on the first leg alone, and no record tells. */
-export function outdatedRefusal({ record, noted, isLeft, legs }: OutdatedStart): ImageDoubt | null {
+export function outdatedRefusal({ record, saved, isLeft, legs }: OutdatedStart): ImageDoubt | null {
   if (isLeft && record !== null)
     return refusal('the log has moved from this device to another one: name that one, or wipe this one');
-  if (noted === null) return null;
-  const [first] = (record === null || record === 'unreadable' ? noted : record).devices;
+  if (saved === null) return null;
+  const [first] = (record === null || record === 'unreadable' ? saved : record).devices;
   const what = `the mirror went on without its log device, and only ${first?.name || 'its first leg of that time'} has all data for certain`;
   if (record === 'unreadable')
     return refusal(`${what}. The log device still cannot be read: name a new one, and that leg first`);

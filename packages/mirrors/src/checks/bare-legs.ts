@@ -97,11 +97,11 @@ async function distrust(
   bare: readonly TypedDevice[],
   environment: MirrorEnvironment,
 ): Promise<string> {
-  const { record, log, legs, note, isClustered, hasLog } = start;
+  const { record, log, legs, saved, isClustered, hasLog } = start;
   const wins = `Free it, and start the mirror again: ${bare[0]?.word} is then copied whole to the other legs`;
   const hasNoLog = !hasLog || (log !== null && !contentOn(log).isLog);
   // Such a start copies the first leg to the others anyway.
-  if (hasNoLog && !isClustered && note === null && bare.every((leg) => leg === legs[0])) return wins;
+  if (hasNoLog && !isClustered && saved === null && bare.every((leg) => leg === legs[0])) return wins;
   // The image of a clustered mirror that is up elsewhere belongs to the node that writes it.
   const isLogFree =
     !isClustered || (await environment.isLogServed?.(start.uuid ?? clusteredUuid(start.name))) === false;
@@ -230,7 +230,7 @@ export async function requireChoice(start: Start, environment: MirrorEnvironment
   const its = entries.filter((entry) => start.legs.some((leg) => leg === null || isEntryOf(entry, leg)));
   const shared = (await sharedFindingsOf(start, environment)).flatMap(({ findings }) => findings);
   const all = [...its.map(({ finding }) => finding), ...shared];
-  const fault = recordFaultOf(start.log, start.note);
+  const fault = recordFaultOf(start.log, start.saved);
   if (fault !== null) all.push(fault);
   if (all.length === 0) return;
   throw new CommandFailure(

@@ -2,7 +2,7 @@ import { currentBoot } from '@dmlog/block-device/internal';
 import { staleReason } from '@dmlog/legs';
 import { OUTDATED_LOG } from '@dmlog/legs/internal';
 import type { RecordedLegs } from '@dmlog/log';
-import { notedLegs, orderLegs } from '@dmlog/log/internal';
+import { orderLegs, withNewLegs } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { Knowledge } from './known-legs.js';
@@ -15,14 +15,14 @@ import type { Knowledge } from './known-legs.js';
  */
 export function completeLegFirst(
   typed: readonly TypedDevice[],
-  { record, note, hasLogMoved }: Knowledge,
+  { record, saved, hasLogMoved }: Knowledge,
 ): readonly TypedDevice[] {
   if (hasLogMoved) throw unsafeStart(OUTDATED_LOG);
   // A resync from a dead leg would make the healthy ones stale.
   const isDead = ({ content }: TypedDevice): number => Number(content === 'unreadable');
   const legs = [...typed].sort((a, b) => isDead(a) - isDead(b));
   const known = legs.flatMap(({ leg }) => (leg === undefined ? [] : [leg]));
-  const recorded = note === null ? record : notedLegs(note, known);
+  const recorded = saved === null ? record : withNewLegs(saved, known);
   if (recorded === null || known.length < legs.length) return typed;
   const found = orderLegs(recorded, known, currentBoot());
   if (found.order !== null) return found.order.map((i) => legs[i] as TypedDevice);

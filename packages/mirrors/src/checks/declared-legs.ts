@@ -44,7 +44,7 @@ export async function findDeclared(
   const named: (TypedDevice | null)[] = [];
   for (const word of words) named.push(await orNull(lookAtLeg(word, environment)));
   const knowledge = await knowledgeOf({ name, uuid }, named, log, environment);
-  const { known: record, note } = knowledge;
+  const { known: record, saved } = knowledge;
   const declared = named.map((device) => device?.leg ?? null);
   const mayBeElsewhere = record !== null && named.some((device) => !isKnown(device, record));
   const others = mayBeElsewhere ? await allDevicesOf(environment) : [];
@@ -64,7 +64,7 @@ export async function findDeclared(
     ...knowledge,
     missing: [
       ...words.filter((_, i) => legs[i] === null),
-      ...(logWord !== undefined && log === null && note?.failedLog === undefined ? [logWord] : []),
+      ...(logWord !== undefined && log === null && saved?.failedLog === undefined ? [logWord] : []),
     ],
     strangers: words.filter(isStranger),
   };

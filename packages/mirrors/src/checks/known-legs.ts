@@ -1,5 +1,5 @@
 import type { ImageRecord, RecordedLegs } from '@dmlog/log';
-import { findNote, isOutdated, type LegIdentity, type LegNote } from '@dmlog/log/internal';
+import { findSavedLegs, isOutdated, type LegIdentity, type SavedLegs } from '@dmlog/log/internal';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 
@@ -8,13 +8,13 @@ export interface KnownLegs extends RecordedLegs {
   readonly targetSectors?: number | undefined;
 }
 
-/** What the log device and the daemon's note say of a mirror. */
+/** What the log device and the daemon's state file say of a mirror. */
 export interface Knowledge {
   /** The record on the log device, unless it is outdated. */
   readonly record: ImageRecord | null;
-  /** The note of a mirror whose log is in memory. */
-  readonly note: LegNote | null;
-  /** The legs, by the note or else the record. */
+  /** The state file of a mirror whose log is in memory. */
+  readonly saved: SavedLegs | null;
+  /** The legs, by the state file or else the record. */
   readonly known: KnownLegs | null;
   /** The log has moved from this log device to another. */
   readonly hasLogMoved: boolean;
@@ -23,9 +23,9 @@ export interface Knowledge {
 export const recordOn = (log: TypedDevice | null): ImageRecord | null =>
   typeof log?.content === 'object' ? (log.content.record ?? null) : null;
 
-/** Why the record cannot be read, unless a note knows the legs in its place. */
-export const recordFaultOf = (log: TypedDevice | null, note: LegNote | null): string | null =>
-  note === null && typeof log?.content === 'object' ? (log.content.recordFault ?? null) : null;
+/** Why the record cannot be read, unless a state file knows the legs in its place. */
+export const recordFaultOf = (log: TypedDevice | null, saved: SavedLegs | null): string | null =>
+  saved === null && typeof log?.content === 'object' ? (log.content.recordFault ?? null) : null;
 
 export async function knowledgeOf(
   { name, uuid }: { readonly name: string; readonly uuid?: string | undefined },
@@ -35,11 +35,11 @@ export async function knowledgeOf(
 ): Promise<Knowledge> {
   const record = recordOn(log);
   const devices = legs.flatMap((device) => device?.leg ?? []);
-  const note = findNote((await legNotes?.()) ?? [], { uuid, mirror: name, devices });
-  if (note === null || !isOutdated(record, note))
-    return { record, note: null, known: record, hasLogMoved: false };
-  if (note.stamp !== undefined)
-    return { record: null, note: null, known: null, hasLogMoved: record !== null };
-  const known = { ...note, legs: note.devices.map(({ identity }) => identity) };
-  return { record: null, note, known, hasLogMoved: false };
+  const saved = findSavedLegs((await legNotes?.()) ?? [], { uuid, mirror: name, devices });
+  if (saved === null || !isOutdated(record, saved))
+    return { record, saved: null, known: record, hasLogMoved: false };
+  if (saved.stamp !== undefined)
+    return { record: null, saved: null, known: null, hasLogMoved: record !== null };
+  const known = { ...saved, legs: saved.devices.map(({ identity }) => identity) };
+  return { record: null, saved, known, hasLogMoved: false };
 }

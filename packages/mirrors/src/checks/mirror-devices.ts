@@ -65,8 +65,8 @@ export async function checkedDevices(
   const isClustered = flags.clustered === true;
   const legs: TypedDevice[] = [];
   for (const word of flags.leg) legs.push(await lookAtLeg(word, environment));
-  const { note } = await knowledgeOf(mirror, legs, null, environment);
-  const hasLogFailed = note?.failedLog !== undefined && !isClustered;
+  const { saved } = await knowledgeOf(mirror, legs, null, environment);
+  const hasLogFailed = saved?.failedLog !== undefined && !isClustered;
   const log = await lookAtLog(flags, hasLogFailed, environment.lookAtDevice ?? lookAtDevice);
   const knowledge = await knowledgeOf(mirror, legs, log, environment);
   const typed = { legs, log };

@@ -10,7 +10,7 @@ import {
 import type { Display } from '@dmlog/control';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import type { ImageRecord } from '@dmlog/log';
-import type { LegNote } from '@dmlog/log/internal';
+import type { SavedLegs } from '@dmlog/log/internal';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { ImageSource } from '../devices/image-source.js';
 import type { Sample } from '../devices/leg-samples.js';
@@ -62,7 +62,7 @@ export interface MirrorEnvironment {
     leg: string,
   ) => Promise<Sample[]>;
   /** What the daemon has noted of mirrors; default: it is asked. */
-  readonly legNotes?: () => Promise<readonly LegNote[]>;
+  readonly legNotes?: () => Promise<readonly SavedLegs[]>;
   /** Has the daemon cool and clean this mirror's hot extents, if it has any and can. Never rejects. */
   readonly coolExtents?: (name: string) => Promise<void>;
   /** The machine's udev and boot settings; absent: they are neither read nor changed. */

@@ -234,7 +234,7 @@ function requireSameLog(
   const isOther =
     (log === undefined) !== (device === null) || (found.log !== null && found.log.number !== device);
   const changed = [
-    ...(isOther && found.note?.failedLog === undefined ? ['log'] : []),
+    ...(isOther && found.saved?.failedLog === undefined ? ['log'] : []),
     ...(uuid === undefined || uuid === live.uuid ? [] : ['uuid']),
     ...(regionSize === undefined || parseBytes(regionSize, 'regionSize') === liveRegion
       ? []

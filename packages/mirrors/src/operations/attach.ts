@@ -143,14 +143,14 @@ async function exchangeSuspended(
   // What the kernel holds since a leg failed goes to the next table, instead of ending with an I/O error.
   const suspend = ['suspend', '--noflush', name];
   if (flags.dryRun === true) {
-    const { next, notes } = withWhatIsInSync(name, lines, await dmsetup(['status', name]));
-    out(notes + commandLine(suspend) + loadLine(device, next) + commandLine(resumeCommand(name)));
+    const { next, warnings } = withWhatIsInSync(name, lines, await dmsetup(['status', name]));
+    out(warnings + commandLine(suspend) + loadLine(device, next) + commandLine(resumeCommand(name)));
     return;
   }
   await dmsetup(suspend);
   try {
-    const { next, notes } = withWhatIsInSync(name, lines, await dmsetup(['status', name]));
-    out(notes);
+    const { next, warnings } = withWhatIsInSync(name, lines, await dmsetup(['status', name]));
+    out(warnings);
     await dmsetup(loadCommand(device), `${next.join('\n')}\n`);
     await dmsetup(resumeCommand(name));
   } catch (error) {
@@ -171,9 +171,9 @@ function withWhatIsInSync(
   name: string,
   lines: readonly string[],
   status: string,
-): { readonly next: readonly string[]; readonly notes: string } {
+): { readonly next: readonly string[]; readonly warnings: string } {
   const statuses = parseLines(status).map(parseMirrorStatus);
-  let notes = '';
+  let warnings = '';
   const next = lines.map((line) => {
     const mirror = parseMirrorLine(line);
     if (mirror === null || !isInMemory(mirror)) return line;
@@ -187,10 +187,10 @@ function withWhatIsInSync(
     const letters = its.legs.map(({ health }) => health).join('');
     if (its.inSync === its.regions && /^A+$/.test(letters))
       return formatMirrorLine({ ...mirror, log: { ...mirror.log, args: [...mirror.log.args, 'nosync'] } });
-    notes += `${name}: ${its.inSync} of ${its.regions} regions are in sync, legs ${letters}: all will be copied again\n`;
+    warnings += `${name}: ${its.inSync} of ${its.regions} regions are in sync, legs ${letters}: all will be copied again\n`;
     return line;
   });
-  return { next, notes };
+  return { next, warnings };
 }
 
 export function atWork(name: string): CommandFailure {

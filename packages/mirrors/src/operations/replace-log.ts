@@ -4,7 +4,7 @@ import { lastingName } from '@dmlog/block-device';
 import { exchangeTable, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
 import { resumeCommand, withLogOn } from '@dmlog/device-mapper/internal';
 import { imageBytes } from '@dmlog/log';
-import { findNote, type LegNote } from '@dmlog/log/internal';
+import { findSavedLegs, type SavedLegs } from '@dmlog/log/internal';
 import { findDeclared, liveDeclaration } from '../checks/declared-legs.js';
 import { areTwins, requireWritable, twinsRefusal } from '../checks/device-fit.js';
 import { recordOn } from '../checks/known-legs.js';
@@ -71,8 +71,8 @@ export async function adjustLog(
   flags: LogFlags,
   environment: MirrorEnvironment,
 ): Promise<string[]> {
-  const { log, note } = await findDeclared(declaration, environment);
-  if (note?.failedLog === undefined || declaration.log === undefined) return [];
+  const { log, saved } = await findDeclared(declaration, environment);
+  if (saved?.failedLog === undefined || declaration.log === undefined) return [];
   if (log === null) return [`its log stays in memory, as ${declaration.log} is missing or cannot be read`];
   return (await planMove(declaration.name, log, flags, environment))();
 }
@@ -85,11 +85,11 @@ async function planMove(
   environment: MirrorEnvironment,
 ): Promise<() => Promise<string[]>> {
   const { dmsetup, out } = environment;
-  const { note, named } = await findDeclared(await liveDeclaration(name, environment), environment);
+  const { saved, named } = await findDeclared(await liveDeclaration(name, environment), environment);
   const device = await readMirror(name, environment);
   const [line = '', ...more] = device.lines;
   const mirror = parseMirrorLine(line);
-  if (note?.failedLog === undefined || mirror?.log.type !== 'core' || more.length > 0)
+  if (saved?.failedLog === undefined || mirror?.log.type !== 'core' || more.length > 0)
     throw new CommandFailure(
       ExitCode.USAGE,
       `${name} is no mirror of one segment whose log device has failed (dmlogctl status); nothing was changed`,
@@ -98,7 +98,7 @@ async function planMove(
   requireApart({ legs, log });
   requireWritable(log);
   for (const leg of legs) if (areTwins(leg, log)) throw twinsRefusal(leg, log);
-  if (flags.force !== true && !isOwnLog(log, note)) requireEmpty(log, name);
+  if (flags.force !== true && !isOwnLog(log, saved)) requireEmpty(log, name);
   const needed = imageBytes(
     Math.ceil(Number(mirror.lengthSectors) / Number(mirror.log.args[0])),
     BLOCK_BYTES_MAX,
@@ -123,8 +123,8 @@ async function planMove(
   };
 }
 
-/** Whether the device holds an earlier log of the note's mirror. */
-function isOwnLog(log: TypedDevice, note: LegNote): boolean {
+/** Whether the device holds an earlier log of the state file's mirror. */
+function isOwnLog(log: TypedDevice, saved: SavedLegs): boolean {
   const devices = recordOn(log)?.devices ?? [];
-  return log.holders.length === 0 && findNote([note], { mirror: note.mirror, devices }) !== null;
+  return log.holders.length === 0 && findSavedLegs([saved], { mirror: saved.mirror, devices }) !== null;
 }

@@ -15,7 +15,7 @@ import {
   sharedOf,
 } from '@dmlog/legs/internal';
 import { readImageRecord } from '@dmlog/log';
-import type { ImageSubject, LegNote, NotedMirror } from '@dmlog/log/internal';
+import type { ImageSubject, MirrorKey, SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import type { Steered } from '../fencing/gate.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
@@ -27,7 +27,7 @@ const AGREE_MS_MAX = 10_000;
 
 export interface SharedStandbyInit {
   readonly host: Steered;
-  /** Null: this node makes no promise, and only distrusts what it has noted before. */
+  /** Null: this node makes no promise, and only distrusts what it has saved before. */
   readonly coordinator: LegCoordinator | null;
   readonly files: OutdatedLogs;
   readonly listNodes: () => Promise<readonly number[]>;
@@ -48,17 +48,17 @@ export class SharedStandby {
   readonly #agreement: OutageAgreement;
   readonly #words = new Map<number, OutageVote>();
   /** The mirror's legs as far as they are known. They find a file from a start with another uuid. */
-  #devices: NotedMirror['devices'] = [];
+  #devices: MirrorKey['devices'] = [];
   #device: string | null = null;
   #nodes: readonly number[] | null = null;
   #nodesRing = -1;
   #isWritten = false;
-  readonly #tasks = new TaskRunner<'note'>({
+  readonly #tasks = new TaskRunner<'save'>({
     wake: () => this.#wake(),
     complain: (error, isNews) =>
       this.#init.logger[isNews ? 'error' : 'debug'](
         { uuid: this.#init.host.uuid, err: error },
-        `this node cannot note whether the log device is outdated: ${errorText(error)}; it is tried again every second`,
+        `this node cannot save whether the log device is outdated: ${errorText(error)}; it is tried again every second`,
       ),
   });
   #failsSinceMs: number | null = null;
@@ -86,7 +86,7 @@ export class SharedStandby {
 
   /** When the mirror began to go on without its log device, in seconds since 1970. Null: it does not. */
   get since(): number | null {
-    return this.outage?.state === 'memory' ? (this.#note?.failedLog?.since ?? null) : null;
+    return this.outage?.state === 'memory' ? (this.#saved?.failedLog?.since ?? null) : null;
   }
 
   /**
@@ -107,14 +107,14 @@ export class SharedStandby {
     const { host, files, device, logger } = this.#init;
     const isLeft = files.isLeft(await device);
     this.#devices = subject?.devices ?? this.#devices;
-    const noted = this.#note;
-    if (noted === null && !isLeft) return subject;
+    const saved = this.#saved;
+    if (saved === null && !isLeft) return subject;
     this.#image.outage.isOutdated = true;
     if (host.replica.parameters.syncMode !== 'default') return subject;
     const legs = subject?.legs ?? [];
     const doubt = outdatedRefusal({
       record: image === null ? 'unreadable' : readImageRecord(image),
-      noted,
+      saved,
       isLeft,
       legs,
     });
@@ -142,7 +142,7 @@ export class SharedStandby {
     this.#tasks.close();
   }
 
-  get #note(): LegNote | null {
+  get #saved(): SavedLegs | null {
     return this.#init.files.find({ uuid: this.#init.host.uuid, devices: this.#devices });
   }
 
@@ -160,7 +160,7 @@ export class SharedStandby {
     const before = outage.policy;
     this.#hear();
     this.#devices = coordinator?.recorded?.devices ?? this.#devices;
-    outage.isOutdated = this.#note !== null || [...this.#words.values()].some(({ promises }) => promises);
+    outage.isOutdated = this.#saved !== null || [...this.#words.values()].some(({ promises }) => promises);
     if (member === null) this.#agreement.leave();
     if (member?.operational === true) return this.#takePart(member) || outage.policy !== before;
     outage.policy = coordinator === null ? 'fail' : 'wait';
@@ -184,11 +184,11 @@ export class SharedStandby {
   /** True if the `LegCoordinator` has news. */
   #takePart(member: Member): boolean {
     const { host, coordinator } = this.#init;
-    const [note, words, { writer }] = [this.#note, this.#words, member];
-    const legs = this.#legsOf(note);
-    const file = note === null ? 'none' : this.#isWritten ? 'written' : 'found';
+    const [saved, words, { writer }] = [this.#saved, this.#words, member];
+    const legs = this.#legsOf(saved);
+    const file = saved === null ? 'none' : this.#isWritten ? 'written' : 'found';
     const ofWriter = words.get(writer);
-    const isActive = note !== null || isLogFailing(ofWriter);
+    const isActive = saved !== null || isLogFailing(ofWriter);
     // The cluster may have got another node.
     if (!isActive || this.#nodesRing !== member.ring.seq) this.#nodes = null;
     const nodes = this.#nodes && [...new Set([...this.#nodes, ...member.ringNodes])];
@@ -205,16 +205,16 @@ export class SharedStandby {
     host.replica.steering.notes.say(Topic.LOG, word);
 
     if (isActive && nodes === null) this.#listNodes(member.ring.seq);
-    this.#tendFile(step.task, note, legs);
-    this.#show(ofWriter, note);
+    this.#tendFile(step.task, saved, legs);
+    this.#show(ofWriter, saved);
     if (isActive || !this.#tasks.isIdle || (isWriter && own === null)) this.#tasks.tickLater();
     return coordinator?.logFails(isLogFailing(ofWriter), step.obstacle === null ? legs : null) === true;
   }
 
   /** The legs with which this node would go on. A writer's image has to name the same. */
-  #legsOf(note: LegNote | null): SharedLegs | null {
+  #legsOf(saved: SavedLegs | null): SharedLegs | null {
     const offered = [...this.#words.values()].flatMap((word) => word.legs ?? []);
-    const legs = this.#init.coordinator?.steadyLegs(sharedOf(note), offered) ?? null;
+    const legs = this.#init.coordinator?.steadyLegs(sharedOf(saved), offered) ?? null;
     if (legs === null || this.#image.keeper === null) return legs;
     const recorded = sharedOf(this.#image.record.legs);
     return recorded !== null && keyOf(recorded) === keyOf(legs) ? legs : null;
@@ -235,41 +235,42 @@ export class SharedStandby {
   }
 
   #listNodes(ring: number): void {
-    this.#tasks.run('note', async () => {
+    this.#tasks.run('save', async () => {
       this.#nodes = await this.#init.listNodes();
       this.#nodesRing = ring;
     });
   }
 
-  #tendFile(task: OutageStep['task'], note: LegNote | null, legs: SharedLegs | null): void {
+  #tendFile(task: OutageStep['task'], saved: SavedLegs | null, legs: SharedLegs | null): void {
     const { files, host } = this.#init;
     const device = this.#device;
     if (device === null) return;
-    if (files.isLeft(device)) return this.#tasks.run('note', () => files.reuse(device));
+    if (files.isLeft(device)) return this.#tasks.run('save', () => files.reuse(device));
     if (task === 'remove')
-      return this.#tasks.run('note', () => {
+      return this.#tasks.run('save', () => {
         this.#isWritten = false;
-        return files.replace(note, null, device);
+        return files.replace(saved, null, device);
       });
     if (legs === null) return;
-    const noted = sharedOf(note);
+    const savedLegs = sharedOf(saved);
     const isOld =
-      note !== null && (noted === null || keyOf(noted) !== keyOf(legs) || note.failedLog?.device !== device);
+      saved !== null &&
+      (savedLegs === null || keyOf(savedLegs) !== keyOf(legs) || saved.failedLog?.device !== device);
     if (task !== 'write' && !isOld) return;
-    const failedLog = { device, since: note?.failedLog?.since ?? Math.floor(Date.now() / 1000) };
-    this.#tasks.run('note', async () => {
-      await files.replace(note, { uuid: host.uuid, ...recordedOf(legs), failedLog }, device);
+    const failedLog = { device, since: saved?.failedLog?.since ?? Math.floor(Date.now() / 1000) };
+    this.#tasks.run('save', async () => {
+      await files.replace(saved, { uuid: host.uuid, ...recordedOf(legs), failedLog }, device);
       this.#isWritten = true;
     });
   }
 
-  #show(ofWriter: OutageVote | undefined, note: LegNote | null): void {
+  #show(ofWriter: OutageVote | undefined, saved: SavedLegs | null): void {
     if (ofWriter?.image == null) return;
     const { host, logger } = this.#init;
     const { image, why } = ofWriter;
     const before = this.outage;
     if (image !== 'current') this.outage = { state: image, why };
-    else this.outage = note === null ? null : { state: 'noted', why };
+    else this.outage = saved === null ? null : { state: 'noted', why };
     if (before?.state === this.outage?.state && before?.why === this.outage?.why) return;
     const about = { uuid: host.uuid };
     if (this.outage === null) logger.warn(about, 'the log device is up to date, and is believed again');

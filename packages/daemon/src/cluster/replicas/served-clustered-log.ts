@@ -1,6 +1,6 @@
 import { ClusteredLog } from '@dmlog/cluster';
 import type { Effects, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
-import type { LegNote } from '@dmlog/log/internal';
+import type { SavedLegs } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import type { ImageStore, Legs } from '../../devices/opened-store.js';
@@ -99,7 +99,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     return this.host.coordinator?.recorded ?? null;
   }
 
-  get failedLog(): LegNote['failedLog'] {
+  get failedLog(): SavedLegs['failedLog'] {
     const since = this.host.standby?.since ?? null;
     return since === null ? undefined : { device: this.device ?? '', since };
   }

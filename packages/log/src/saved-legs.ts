@@ -2,10 +2,10 @@
 import type { FoundLeg, ImageRecord, RecordedLeg, RecordedLegs } from './image-record.js';
 
 /**
- * Without a stamp the mirror's log is in memory: the note says which legs are stale, and every image is
+ * Without a stamp the mirror's log is in memory: the state file says which legs are stale, and every image is
  * outdated. With a stamp the log is on a device again, and only the image with that stamp knows the legs.
  */
-export interface LegNote extends RecordedLegs {
+export interface SavedLegs extends RecordedLegs {
   /** Of the last table. A mirror may get a new uuid at each start. */
   readonly uuid: string;
   /** The mirror's device-mapper name, if it was known. */
@@ -18,35 +18,38 @@ export interface LegNote extends RecordedLegs {
 
 type PlacedLeg = FoundLeg & { readonly offsetSectors?: number };
 
-/** What is known of a mirror whose note is looked for. */
-export interface NotedMirror {
+/** What is known of a mirror whose state file is looked for. */
+export interface MirrorKey {
   readonly uuid?: string | undefined;
   readonly mirror?: string | undefined;
   readonly devices: readonly PlacedLeg[];
 }
 
-/** Finds a mirror's note by its uuid, else by a leg. For legs without identity the mirror's name must fit. */
-export function findNote(notes: readonly LegNote[], { uuid, mirror, devices }: NotedMirror): LegNote | null {
-  const sharesLeg = (note: LegNote): boolean =>
-    note.devices.some(
+/** Finds a mirror's state file by its uuid, else by a leg. For legs without identity the mirror's name must fit. */
+export function findSavedLegs(
+  all: readonly SavedLegs[],
+  { uuid, mirror, devices }: MirrorKey,
+): SavedLegs | null {
+  const sharesLeg = (saved: SavedLegs): boolean =>
+    saved.devices.some(
       (leg) =>
-        (leg.identity !== null || (mirror !== undefined && note.mirror === mirror)) &&
+        (leg.identity !== null || (mirror !== undefined && saved.mirror === mirror)) &&
         devices.some(
           ({ identity, offsetSectors = 0 }) =>
             identity === leg.identity && offsetSectors === leg.offsetSectors,
         ),
     );
-  return notes.find((note) => note.uuid === uuid) ?? notes.find(sharesLeg) ?? null;
+  return all.find((saved) => saved.uuid === uuid) ?? all.find(sharesLeg) ?? null;
 }
 
 /** Whether the mirror has been written without the image that has this record. */
-export const isOutdated = (record: ImageRecord | null, { stamp }: LegNote): boolean =>
+export const isOutdated = (record: ImageRecord | null, { stamp }: SavedLegs): boolean =>
   stamp === undefined || record?.stamp !== stamp;
 
-/** The legs of a note, for `orderLegs`. A device that is certainly none of them counts as a new leg. */
-export function notedLegs(note: RecordedLegs, devices: readonly PlacedLeg[]): RecordedLegs {
+/** The legs of a state file, for `orderLegs`. A device that is certainly none of them counts as a new leg. */
+export function withNewLegs(saved: RecordedLegs, devices: readonly PlacedLeg[]): RecordedLegs {
   const strangers = devices
-    .filter(({ identity }) => identity !== null && !note.devices.some((leg) => leg.identity === identity))
+    .filter(({ identity }) => identity !== null && !saved.devices.some((leg) => leg.identity === identity))
     .map((leg): RecordedLeg => ({ offsetSectors: 0, name: '', ...leg, staleSince: 1, isNew: true }));
-  return { ...note, devices: [...note.devices, ...strangers] };
+  return { ...saved, devices: [...saved.devices, ...strangers] };
 }
