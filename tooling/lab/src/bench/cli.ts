@@ -179,8 +179,7 @@ async function rebuilds(lab: Lab, rounds: number): Promise<void> {
 const BENCHMARKS = [
   { name: 'files', run: ext4Files, rounds: 5 },
   { name: 'writes', run: ext4Writes, rounds: 5 },
-  // In longer runs both machines can freeze while they write a file on md.
-  { name: 'gfs2', run: gfs2Files, rounds: 1 },
+  { name: 'gfs2', run: gfs2Files, rounds: 5 },
   { name: 'machine', run: oneMachine, rounds: 3 },
   { name: 'cluster', run: threeMachines, rounds: 3 },
   { name: 'rebuild', run: rebuilds, rounds: 3 },

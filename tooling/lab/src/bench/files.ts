@@ -116,6 +116,9 @@ export async function gfs2Files(lab: Lab, rounds: number): Promise<void> {
     await mountGfs2(cluster, deviceOf(mirror), mountPoint(mirror));
   }
   const loads = await FileLoads.prepare(machines, mirrors, DMLOG);
-  print('gfs2, two nodes at once, disks in memory', rounds, await loads.table(rounds, GFS2_MEASURE_MS));
+  const title = 'gfs2, two nodes at once, disks in memory';
+  print(title, rounds, await loads.table(rounds, GFS2_MEASURE_MS, /^(?!write-new)/));
+  // Last and once: a machine can freeze when both write a file on md for the second time.
+  print(title, 1, await loads.table(1, GFS2_MEASURE_MS, /write-new/));
   await cluster.powerCut();
 }
