@@ -61,7 +61,7 @@ export const deviceOf = ({ kind, name }: FileMirror): string =>
 export async function createMirror(machines: readonly Machine[], mirror: FileMirror): Promise<void> {
   const { name, kind, lacksLeg } = mirror;
   const isClustered = machines.length > 1;
-  const legs = `/dev/mapper/${name}-a ${lacksLeg ? 'missing' : `/dev/mapper/${name}-b`}`;
+  const legs = `/dev/mapper/${name}-a ${lacksLeg && !isClustered ? 'missing' : `/dev/mapper/${name}-b`}`;
   const bitmap = isClustered ? `clustered --nodes ${machines.length}` : 'internal';
   const dmlog = [
     `node ${programPath('dmlogctl')} mirror create ${name} --leg ${legs} --log /dev/mapper/${name}-log`,
@@ -77,6 +77,16 @@ export async function createMirror(machines: readonly Machine[], mirror: FileMir
         ]
       : [`${dmlog} --sync nosync`, dmlog];
   for (const [index, machine] of machines.entries()) await machine.run(index === 0 ? create : join);
+  if (lacksLeg && isClustered) await loseLeg(machines, mirror);
+}
+
+/** Neither kind of clustered mirror can be made with one leg. So the second fails under a write. */
+async function loseLeg(machines: readonly Machine[], mirror: FileMirror): Promise<void> {
+  const leg = `${mirror.name}-b`;
+  for (const machine of machines)
+    await machine.run(`dmsetup load ${leg} --table '0 ${SLICE_SECTORS.b} error' && dmsetup resume ${leg}`);
+  for (const machine of machines)
+    await machine.run(`dd if=/dev/zero of=${deviceOf(mirror)} bs=4k count=1 oflag=direct conv=fsync`);
 }
 
 /** Waits until the daemon has switched the reads of all mirrors that ask for it. */

@@ -45,13 +45,13 @@ const DIRECT_DEGRADED: FileMirror = {
   title: 'direct reads, a leg missing',
   peer: MD_DEGRADED,
 };
+const ALL = [MD, DMLOG, DIRECT, HOT, MD_DEGRADED, DIRECT_DEGRADED];
 
 function print(what: string, rounds: number, table: string): void {
   console.log(`\n${what}: multiples of the md to their left, medians of ${rounds} rounds\n\n${table}`);
 }
 
-export const ext4Files = (lab: Lab, rounds: number): Promise<void> =>
-  ext4(lab, rounds, [MD, DMLOG, DIRECT, HOT, MD_DEGRADED, DIRECT_DEGRADED], /./);
+export const ext4Files = (lab: Lab, rounds: number): Promise<void> => ext4(lab, rounds, ALL, /./);
 
 /** The part of it that direct writes change. */
 export const ext4Writes = (lab: Lab, rounds: number): Promise<void> =>
@@ -95,7 +95,7 @@ async function ext4(
 }
 
 export async function gfs2Files(lab: Lab, rounds: number): Promise<void> {
-  const mirrors = [MD, DMLOG, DIRECT, HOT];
+  const mirrors = ALL;
   const cluster = await bootCluster(lab, {
     ...GFS2_MACHINES,
     disks: slicedDisks(mirrors, true),
