@@ -150,7 +150,7 @@ export class MemoryLegs {
     return isKept;
   }
 
-  /** Saves that the image with this stamp is the mirror's log, and records the legs from now on. */
+  /** Saves the stamp of the image that is the mirror's log from now on, and that records its legs. */
   async leaveTo(stamp: number, legs: RecordedLegs): Promise<boolean> {
     const isKept = await this.#change(legs, () => ({ stamp }));
     if (isKept) this.legs = null;

@@ -1,6 +1,6 @@
 /**
- * The files of `SavedLegs`s, one for each mirror that has a state file: `<SHA-256 of its first uuid>.json` holds the
- * state file's fields and `"version": 1`.
+ * The state files, at most one for each mirror: `<SHA-256 of its first uuid>.json` holds the fields of
+ * `SavedLegs` and `"version": 1`.
  */
 
 import { createHash } from 'node:crypto';
@@ -34,7 +34,7 @@ export class StateDirFiles {
     this.#logger = logger;
   }
 
-  /** All state files, by the names of their files. */
+  /** What all files hold, by their names. */
   read(): Map<string, SavedLegs> {
     const all = new Map<string, SavedLegs>();
     for (const directory of new Set([this.#path, this.#early])) {

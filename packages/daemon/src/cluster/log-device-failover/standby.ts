@@ -58,7 +58,7 @@ export class SharedStandby {
     complain: (error, isNews) =>
       this.#init.logger[isNews ? 'error' : 'debug'](
         { uuid: this.#init.host.uuid, err: error },
-        `this node cannot save whether the log device is outdated: ${errorText(error)}; it is tried again every second`,
+        `this node cannot record whether the log device is outdated: ${errorText(error)}; it is tried again every second`,
       ),
   });
   #failsSinceMs: number | null = null;
