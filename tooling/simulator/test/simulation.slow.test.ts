@@ -30,6 +30,8 @@ const LABEL_SEEDS = [
   8_000_026,
 ];
 const STORY_SEEDS = [
+  // The daemon dies while it stops a mirror that begins with a stale leg.
+  1_950_573,
   // An open mirror gets a table without a complete leg.
   1_901_124, 1_902_850,
   // A reload overtakes the table that puts a dead first leg last.

@@ -134,7 +134,8 @@ export class LegFailover {
   async learn(mirror: WatchedMirror, start: SyncMode | null = null): Promise<void> {
     const { memory, uuid } = mirror;
     const isWhole = mirror.isInSync || mirror.facts.wasWhole;
-    if (memory == null || memory.legs !== null || mirror.facts.hasWrongFirst || this.#isClosed) return;
+    const isJudged = start === null && mirror.facts.hasWrongFirst;
+    if (memory == null || memory.legs !== null || isJudged || this.#isClosed) return;
     try {
       const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
       if (found === null || isLvmUuid(await mapperUuidOf(this.#beside.ask, found.name))) return;

@@ -306,6 +306,8 @@ export class ServedLegs implements WatchedMirror {
   #resumes(seq: number, port: number, effects: Effects): void {
     if (this.memory === null) return;
     const { log, reply, whenServed } = this.#init;
+    // The daemon before this one may have died between its verdict and the removal of the mirror.
+    if (this.#start === null && this.facts.hasWrongFirst) this.#learning = null;
     // The `sync` of a table that was in use overrules nothing.
     this.#start = log.summary().needsTable === 'reconnected' ? 'default' : log.parameters.syncMode;
     if (!this.memory.hasStale && this.previousLegs === null) return;
