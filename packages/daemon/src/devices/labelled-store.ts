@@ -50,6 +50,8 @@ class LabelledMirror implements LabelledLegs {
   readonly copies: LogCopies;
   #witnessTimer: NodeJS.Timeout | undefined;
   #retryTimer: NodeJS.Timeout | undefined;
+  /** A device that is being removed shows no table any more, and its log is still to be written. */
+  #lastLine = '';
   readonly #finder: LabelledDisks['finder'];
   readonly #init: LabelledStoreInit;
 
@@ -111,7 +113,7 @@ class LabelledMirror implements LabelledLegs {
 
   /** A disk whose label was never read fails all I/O, as a pulled one does. The record tells which leg it was. */
   async survey(): Promise<SurveyedLeg[] | null> {
-    const line = await this.#init.findLine();
+    const line = await this.#findLine();
     const unknown = { identity: null, sequence: null, name: '', isStandIn: false, isPulled: true };
     const look = (deviceNumber: string): Promise<NamedLeg> =>
       this.look(deviceNumber).catch(() => {
@@ -165,8 +167,14 @@ class LabelledMirror implements LabelledLegs {
     return label;
   }
 
+  async #findLine(): Promise<string | null> {
+    const line = await this.#init.findLine();
+    this.#lastLine = line ?? this.#lastLine;
+    return line;
+  }
+
   async #numbers(): Promise<string[]> {
-    return [...new Set(legsIn((await this.#init.findLine()) ?? '').map(({ device }) => device))];
+    return [...new Set(legsIn((await this.#findLine()) ?? this.#lastLine).map(({ device }) => device))];
   }
 
   /** A disk may have got another label since it was last in a table. */
