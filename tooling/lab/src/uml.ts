@@ -10,6 +10,7 @@ import type { Disk } from './disk.js';
 import { type Engine, type MachinePlan, type Needs, processorsOf } from './engine.js';
 import { LabError } from './errors.js';
 import { findHostProgram, hostCommand, SYSTEM_PATH } from './host-command.js';
+import { onOneCore } from './host-cores.js';
 import { ensureKernel } from './kernel.js';
 import { kernelArgument } from './switch-port.js';
 
@@ -32,7 +33,7 @@ export async function openUml(): Promise<Engine> {
     bootValues: { LAB_ARCHITECTURE: 'amd64', LAB_LINE: '/dev/ttyS0' },
     command: (plan) => {
       copyFileSync(`${HOST_DIRECTORY}/${WHOLE_REGISTERS}`, `${plan.directory}/${WHOLE_REGISTERS}`);
-      const [file, ...args] = [...launcher, kernel.binary, ...commandLine(plan)];
+      const [file, ...args] = [...onOneCore(), ...launcher, kernel.binary, ...commandLine(plan)];
       const environment = {
         PATH: SYSTEM_PATH.join(':'),
         // UML maps its memory from a file there, which must allow execution.
