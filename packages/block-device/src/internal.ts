@@ -48,4 +48,5 @@ export {
   siblingsOf,
   stackedDevicesOf,
   writeCountOf,
+  writesInFlightOf,
 } from './sysfs.js';

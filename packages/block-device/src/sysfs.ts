@@ -3,11 +3,12 @@
  * and `slaves`), drivers/base/core.c (`uevent`).
  */
 
-import { readdir, readFile, realpath } from 'node:fs/promises';
+import { readdir, realpath } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { SECTOR_BYTES, systemCode } from '@dmlog/base';
 import { isInnerUuid, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import { DeviceError } from './errors.js';
+import { readShortFile } from './short-file.js';
 
 /** Where the kernel's trees are mounted. Tests give a tree of their own. */
 export interface SystemRoots {
@@ -217,6 +218,14 @@ export async function writeCountOf(deviceNumber: string, roots: SystemRoots = SY
   return Number(fields?.[4] ?? 0);
 }
 
+/** Writes that the device has begun and not ended. 0 for a device that is gone. */
+export async function writesInFlightOf(deviceNumber: string): Promise<number> {
+  const fields = (await readTrimmed(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${deviceNumber}/inflight`))?.split(
+    /\s+/,
+  );
+  return Number(fields?.[1] ?? 0);
+}
+
 /** The percentage of time that the kernel may spend on the resync of mirrors (dm-raid1.c). */
 export async function readResyncThrottle(roots: SystemRoots = SYSTEM_ROOTS): Promise<number> {
   const text = await readTrimmed(`${roots.sysfsRoot}/module/dm_mirror/parameters/raid1_resync_throttle`);
@@ -269,7 +278,7 @@ async function readNames(directory: string): Promise<string[]> {
 
 async function readTrimmed(path: string): Promise<string | null> {
   try {
-    return (await readFile(path, 'utf8')).trim();
+    return (await readShortFile(path)).trim();
   } catch {
     return null;
   }

@@ -16,6 +16,7 @@ import { type Logger, nameMirrors } from './base/logging.js';
 import { Ticker } from './base/ticker.js';
 import type { DaemonConfig } from './config/schema.js';
 import { dmsetupOnThread } from './devices/dmsetup-shell.js';
+import { legTraffic } from './devices/leg-traffic.js';
 import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, openStore } from './devices/store.js';
 import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';
@@ -216,6 +217,7 @@ class Daemon implements RunningDaemon {
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
           openLegs: parts.legDevices?.open,
+          traffic: hasOwnDevices && parts.openStore === undefined ? legTraffic : undefined,
           areReadsDirect: this.#readPaths.isDirect,
         },
         again,

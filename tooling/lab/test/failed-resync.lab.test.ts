@@ -1,6 +1,6 @@
 import { beforeAll, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
-import { type Disks, Rig } from './legs-rig.js';
+import { type Disks, Rig, SLOW } from './legs-rig.js';
 import { startLoad } from './resync-load.js';
 import { useLab } from './support.js';
 
@@ -23,6 +23,31 @@ it.for(['disk', 'core'] as const)('writes go on with the first leg: %s log', asy
   await rig.failWrites('b');
   await rig.becomes(/^a m-missing/);
   await endLoad();
+  await rig.heal('b');
+  await rig.becomes('a b in sync');
+  await machine.dmRemove('m');
+  expect(legsEqual(disks.a, disks.b)).toBe(true);
+});
+
+it('writes go on where the kernel copies, and an fsync fails while its next region is being written', async () => {
+  const { machine, sectors } = rig;
+  const first = machine.device('a');
+  const slowWrites = `0 ${sectors} delay ${first} 0 0 ${first} 0 12000 ${first} 0 0`;
+  // dm-delay does not count a write that it delays.
+  await machine.dmCreate('slow', slowWrites);
+  await machine.run(`dmsetup load a --table "0 ${sectors} linear /dev/mapper/slow 0" && dmsetup resume a`);
+  await rig.delay('b', 700);
+  // The daemon copies no regions of 8 MiB.
+  await machine.dmCreate('m', rig.table('a', 'b').replace(/4 LVM-m disk \S+ 1024/, '3 large core 16384'));
+  const write = machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=6144 oflag=direct');
+  const status = async () => (await machine.run('dmsetup status --noflush m')).stdout;
+  await expect.poll(status, { ...SLOW, interval: 200 }).toContain(' 3/4 ');
+  await rig.failWrites('b');
+  const fsync = machine.run('sync /dev/mapper/m');
+  expect((await machine.run('cat /sys/block/dm-0/inflight')).stdout).not.toMatch(/ 0\n/);
+  await Promise.all([write, fsync]);
+  await rig.becomes(/^a m-missing/);
+  await rig.heal('a');
   await rig.heal('b');
   await rig.becomes('a b in sync');
   await machine.dmRemove('m');

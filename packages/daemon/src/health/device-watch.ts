@@ -2,9 +2,9 @@ import { type DeviceSample, sampleDevice } from '@dmlog/block-device/internal';
 import type { DeviceFault, LogStatus } from '@dmlog/control';
 import { faultSentence } from '@dmlog/control/internal';
 import type { Logger } from '../base/logging.js';
+import { type MirrorDevices, MirrorTables, type ReadTable } from '../devices/mirror-tables.js';
 import type { Served } from '../requests/served.js';
 import { nextStalls, type Stalls, whyGone, whyHanging } from './judge.js';
-import { type MirrorDevices, MirrorTables, type ReadTable } from './mirror-tables.js';
 
 /** A resync stands still if no region has come into sync for so long. */
 export const RESYNC_STALL_MS = 30_000;

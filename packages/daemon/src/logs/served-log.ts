@@ -252,6 +252,7 @@ export class ServedLog implements Served, IoTable {
 
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
+    this.#resync?.drain.hears(view);
     if (this.copier?.isActive === true && this.copier.takes(view, port, effects)) return;
     if (view.type === RequestType.RESUME) {
       if (this.#resync?.resumes(view.seq, port, effects) === 'later') return;
@@ -261,6 +262,7 @@ export class ServedLog implements Served, IoTable {
     if (effects.reply === ReplyKind.SILENT && this.log.state === 'resuming')
       this.#unanswered.add(view.seq, port);
     this.#mirrorLegs.served(view, port, effects);
+    if (view.type === RequestType.GET_RESYNC_WORK) this.#resync?.drain.offers(view.seq, port, effects);
     this.#perform(effects);
   }
 

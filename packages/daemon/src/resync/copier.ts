@@ -13,6 +13,7 @@ import {
 import { type CoreLog, DiskLog, Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
+import type { LegTraffic } from '../devices/leg-traffic.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, ServedCopier } from '../requests/served.js';
 import type { CopyLimits } from './copy-limits.js';
@@ -27,6 +28,8 @@ export interface CopierParts {
   readonly replyWork: LateValues;
   /** Default: opens this machine's devices. */
   readonly openLegs?: typeof openLegs | undefined;
+  /** See `WriteDrain`. Absent: the legs are not this machine's devices. */
+  readonly traffic?: (() => LegTraffic | null) | undefined;
   /** Whether no read of the mirror with this log goes through its table now. */
   readonly areReadsDirect: (uuid: string) => boolean;
 }
@@ -275,12 +278,13 @@ export class Copier implements ServedCopier {
   #ask(question: Question, effects: Effects): boolean {
     this.#finish();
     this.#review();
-    if (!this.#answer(question.region, effects)) {
+    const isTaken = question.region !== WORK || this.isActive;
+    if (isTaken && !this.#answer(question.region, effects)) {
       this.#questions.push(question);
       effects.later();
     }
     this.#advance();
-    return true;
+    return isTaken;
   }
 
   /** False: the answer has to wait. */
@@ -295,14 +299,13 @@ export class Copier implements ServedCopier {
     }
     // An idle kernel does not ask again. So it waits until it is known that the daemon can copy.
     if (isCopying && typeof this.#legs === 'string') return false;
-    if (this.isActive) effects.pair(0, 0);
-    else log.offerWork(effects);
+    effects.pair(0, 0);
     return true;
   }
 
   /** Does all that has become possible. */
   #advance(): void {
-    const { log, isServed, replyValue, replyWork } = this.#init;
+    const { log, isServed, reply, replyValue, replyWork } = this.#init;
     if (this.#isClosed || !isServed()) return;
     if (this.#runs.isIdle) for (const run of this.#whenIdle.splice(0)) run();
     if (log.state !== 'live') return this.#closeLegs();
@@ -311,8 +314,10 @@ export class Copier implements ServedCopier {
     for (const question of this.#questions.splice(0)) {
       const { seq, port, region } = question;
       if (!this.#answer(region, effects)) this.#questions.push(question);
-      else if (region === WORK) replyWork(seq, port, effects.first, effects.second);
-      else replyValue(seq, port, effects.first);
+      else if (region !== WORK) replyValue(seq, port, effects.first);
+      else if (this.isActive) replyWork(seq, port, 0, 0);
+      // The log answers the repetition.
+      else reply(seq, port, Errno.EAGAIN);
     }
     const isWanted = isDaemonCopying(this.#state) && (this.#inUse === 'yes' || this.#questions.length > 0);
     if (!isWanted) return this.#closeLegs();

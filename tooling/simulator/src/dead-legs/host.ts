@@ -97,6 +97,10 @@ export class Host implements System, MirrorIo {
     return this.mapper.held;
   }
 
+  writesInFlight(deviceNumber: string): number {
+    return this.mapper.transfers.filter(({ writesTo }) => writesTo === deviceNumber).length;
+  }
+
   get readDevice(): System['readDevice'] {
     const { reads } = this.mapper;
     return reads?.live == null ? null : { line: reads.live.line, held: reads.held };
@@ -208,6 +212,15 @@ export class Host implements System, MirrorIo {
     } else if (ledger.faultCount <= 1 && parameters.handlesErrors)
       throw new SimulationFailure('I/O', `${describeBio(bio)} ended with an error after a single fault`, {
         node: this.nodeId,
+      });
+  }
+
+  /** An fsync that fails now would hang the mirror for ever. That is too rare to wait for. */
+  recovers(region: number): void {
+    if (this.mapper.transfers.some(({ writes }) => writes === region))
+      throw new SimulationFailure('I7', 'the kernel is to copy a region under a write', {
+        node: this.nodeId,
+        region,
       });
   }
 

@@ -9,6 +9,10 @@ export interface Transfer {
   readonly run: () => void;
   /** What is left of it if the machine dies. */
   readonly tear: () => void;
+  /** The number of the device, for a write or flush of the mirror. */
+  readonly writesTo?: string | undefined;
+  /** The region of such a write. */
+  readonly writes?: number | undefined;
 }
 
 /** A loaded table: its line, and the I/O to the devices that it names. */
@@ -75,6 +79,7 @@ export class Table implements TableLegs, LegIo {
     };
     this.#transfer(leg, `write ${values[0]} to region ${region}`, () => put(1), done, {
       tear: () => put(0.5),
+      writes: region,
     });
   }
 
@@ -83,7 +88,7 @@ export class Table implements TableLegs, LegIo {
     what: string,
     act: (path: DiskPath) => void,
     done: (ok: boolean) => void,
-    { tear = () => {}, reads }: { readonly tear?: () => void; readonly reads?: number } = {},
+    { tear = () => {}, reads, writes }: Partial<Transfer> & { readonly reads?: number } = {},
   ): void {
     const path = this.paths[leg] as DiskPath;
     const run = (): void => {
@@ -92,6 +97,6 @@ export class Table implements TableLegs, LegIo {
       if (ok) act(path);
       done(ok);
     };
-    this.#transfers.push({ run, tear });
+    this.#transfers.push({ run, tear, writes, writesTo: reads === undefined ? path.number : undefined });
   }
 }

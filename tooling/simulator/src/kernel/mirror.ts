@@ -17,6 +17,8 @@ export interface MirrorIo {
   ended(bio: Bio, ok: boolean): void;
   /** The bio waits for the next table. */
   requeued(bio: Bio): void;
+  /** The log has handed out this region. */
+  recovers?(region: number): void;
   readonly nowMs: number;
   readonly random: Random;
   readonly coverage: Coverage;
@@ -189,6 +191,7 @@ export class Mirror {
         break;
       }
       hash.prepare(yield* this.#find(key));
+      this.#io.recovers?.(key);
     }
     for (const region of hash.quiesced.splice(0)) this.#copy(region);
     if (!this.inSync && (yield* log.getSyncCount()) === this.#regionCount) {

@@ -2,6 +2,7 @@
 import { caller, currentSystem, LOG_NUMBER, MIRROR_NUMBER, NO_ENTRY, READS_NUMBER } from './system.js';
 
 const BLOCK = '/sys/dev/block';
+const MIRROR = '/sys/block/dm-0';
 
 /** The boot's id: nothing else is read this way. */
 export function readFileSync(): string {
@@ -21,6 +22,8 @@ export async function realpath(path: string): Promise<string> {
 
 export async function readFile(path: string): Promise<string> {
   const { number, file } = split(path);
+  if (path === `${MIRROR}/dev`) return MIRROR_NUMBER;
+  if (file === 'inflight') return caller().later(() => `0 ${caller().system.writesInFlight(number)}`);
   if (file === 'holders/dm-0/dev') return MIRROR_NUMBER;
   if (file === 'holders/dm-100/dev') return READS_NUMBER;
   const slave = /^holders\/dm-0\/slaves\/(.*)\/dev$/.exec(file)?.[1];
@@ -37,6 +40,8 @@ export function readdir(path: string): Promise<string[]> {
   const { system } = caller();
   const { number, file } = split(path);
   return caller().later(() => {
+    if (path === '/sys/block') return system.mirror === null ? [] : ['dm-0'];
+    if (path === `${MIRROR}/slaves`) return [...system.held];
     if (path === BLOCK) return [...system.devices.keys()];
     if (file === 'holders')
       return [

@@ -62,6 +62,8 @@ export interface System {
   readonly readDevice: { readonly line: string; readonly held: readonly string[] } | null;
   /** The mirror with its live table; null: there is none. */
   readonly mirror: (MapperDevice & { readonly line: string }) | null;
+  /** Writes and flushes of the mirror that are on their way to this device. */
+  writesInFlight(deviceNumber: string): number;
   /** A process of the daemon reads a region of the mirror. */
   readMirror(region: number): void;
   /** The legs lie on another mirror of the daemon, so it leaves all copies to the kernel. */

@@ -1,7 +1,7 @@
 import { listDirectory, mapperDirectories, readAttribute } from '@dmlog/block-device/internal';
 import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { uuidsOf } from '@dmlog/device-mapper/internal';
-import { hidesFailures } from '../devices/mirror-events.js';
+import { hidesFailures } from './mirror-events.js';
 
 /** The lines of a device's live table, by the device's number. Must not need the daemon's answer. */
 export type ReadTable = (deviceNumber: string) => Promise<readonly string[]>;

@@ -1,0 +1,104 @@
+import { sleep } from '@dmlog/base';
+import { type CoreLog, type Effects, ReplyKind } from '@dmlog/log';
+import { type FrameView, RequestType } from '@dmlog/protocol';
+import type { LegTraffic } from '../devices/leg-traffic.js';
+import type { LateValues } from '../requests/late-values.js';
+
+/** Beyond so many regions, all count as written. */
+const WRITTEN_MAX = 16_384;
+const POLL_MS = 2;
+/** The mirror's I/O waits meanwhile. */
+const WAIT_MS_MAX = 1000;
+/** A leg that others write too may never be idle. The mirror's own writes have ended after this time. */
+const SHARED_MS = 250;
+
+export interface WriteDrainInit {
+  readonly uuid: string;
+  /** New, or restored. */
+  readonly log: CoreLog;
+  /** Null: the legs cannot be watched. */
+  readonly traffic: () => LegTraffic | null;
+  readonly replyWork: LateValues;
+  /** Runs `run` now, or after a hand-over that fails. */
+  readonly whenServed: (run: () => void) => void;
+}
+
+/**
+ * Gives the kernel a region to copy only when no write to it is under way (rule: no resync under a write). If an
+ * fsync fails before such a write ends, the kernel never begins the copy, and every suspend waits for it until a
+ * reboot (dm-region-hash.c, dm_rh_dec).
+ *
+ * The kernel tells of no write to a region that is out of sync. But its worker begins none while it waits for
+ * this answer, so the legs run idle.
+ */
+export class WriteDrain {
+  readonly #init: WriteDrainInit;
+  /** Regions that the kernel may write without a request. Null: all. */
+  #written: Set<number> | null;
+  #legs: readonly string[] = [];
+  /** A leg has kept its writes for too long. It is not waited for again until it was idle. */
+  #isStuck = false;
+
+  constructor(init: WriteDrainInit) {
+    this.#init = init;
+    const isNew = init.log.state === 'constructed' && init.log.needsTable === null;
+    this.#written = isNew ? new Set() : null;
+  }
+
+  /** Call it for each request, before the log sees it. */
+  hears(view: FrameView): void {
+    const { type } = view;
+    if (type === RequestType.IN_SYNC) {
+      const { log } = this.#init;
+      const region = view.region(0);
+      if (region < log.regionCount && !log.isInSync(region)) this.#note(region);
+    } else if (type === RequestType.SET_REGION_SYNC) {
+      if (view.inSync()) this.#written?.delete(view.region(0));
+      else this.#note(view.region(0));
+    }
+  }
+
+  /** The log has answered GET_RESYNC_WORK in `effects`. That answer may have to wait. */
+  offers(seq: number, port: number, effects: Effects): void {
+    const region = effects.second;
+    if (effects.reply !== ReplyKind.PAIR || effects.first === 0 || this.#written?.has(region) === false)
+      return;
+    const { traffic, replyWork, whenServed } = this.#init;
+    const legs = traffic();
+    if (legs === null) return;
+    effects.later();
+    void this.#drain(legs)
+      .catch(() => true)
+      .then((isIdle) => {
+        this.#isStuck = !isIdle;
+        // The end of the write wakes the kernel, and the log offers the same region again.
+        whenServed(() => replyWork(seq, port, isIdle ? 1 : 0, isIdle ? region : 0));
+      });
+  }
+
+  #note(region: number): void {
+    if (this.#written !== null && this.#written.add(region).size > WRITTEN_MAX) this.#written = null;
+  }
+
+  /** False: a write is still under way. */
+  async #drain(traffic: LegTraffic): Promise<boolean> {
+    if (this.#legs.length === 0) this.#legs = await traffic.legsOf(this.#init.uuid);
+    return (await Promise.all(this.#legs.map((leg) => this.#drainLeg(traffic, leg)))).every(Boolean);
+  }
+
+  /** A leg must be idle at two looks: dm-crypt counts a write only once it is encrypted. */
+  async #drainLeg(traffic: LegTraffic, leg: string): Promise<boolean> {
+    const look = () => Promise.all([traffic.writesInFlight(leg), traffic.writesEnded(leg)]);
+    const beganMs = performance.now();
+    let [inFlight, ended] = await look();
+    if (inFlight > 0 && this.#isStuck) return false;
+    const ownEnd = ended + inFlight;
+    for (let waitedMs = 0; waitedMs < WAIT_MS_MAX; waitedMs = performance.now() - beganMs) {
+      const idleAt = inFlight === 0 ? ended : null;
+      await sleep(POLL_MS, { ref: false });
+      [inFlight, ended] = await look();
+      if (inFlight === 0 ? ended === idleAt : waitedMs >= SHARED_MS && ended > ownEnd) return true;
+    }
+    return inFlight === 0;
+  }
+}
