@@ -144,11 +144,11 @@ it.each([
 
 describe('an fsync that a leg fails', () => {
   it('is noticed by its event, and the end of a resync is not taken for one', async () => {
-    const watched = { isLive: true, isInSync: false, failed: vi.fn() };
+    const watched = { isLive: true, mayKnowSync: false, failed: vi.fn() };
     const device = { name: 'm', events: 7 };
     const poll = new EventPoll(watched);
     await poll.start(async () => async () => device);
-    watched.isInSync = true;
+    watched.mayKnowSync = true;
     for (const failures of [0, 1]) {
       device.events++;
       await vi.advanceTimersByTimeAsync(2 * POLL_MS);
@@ -161,7 +161,7 @@ describe('an fsync that a leg fails', () => {
 
   it('is not certain where the event may be a late one of the resync', async () => {
     const device = { name: 'm', events: 7 };
-    const poll = new EventPoll({ isLive: true, isInSync: true, failed: () => {} });
+    const poll = new EventPoll({ isLive: true, mayKnowSync: true, failed: () => {} });
     await poll.start(async () => async () => device);
     for (const isCertain of [false, true]) {
       device.events++;

@@ -76,8 +76,8 @@ describe('a mirror that begins', () => {
   /** With legs a and b in its table, and `before` noted. */
   async function begun(
     before: RecordedLegs | null,
-    start: 'default' | 'sync' = 'default',
-  ): Promise<{ did: string[]; memory: MemoryLegs }> {
+    start: 'default' | 'sync' | null = 'default',
+  ): Promise<{ did: string[]; memory: MemoryLegs; first: RecordedLegs | null }> {
     const directory = new LegsDirectory(scratchDirectory(), logger);
     if (before !== null) await directory.of('U').record(before);
     const memory = directory.of('U');
@@ -114,19 +114,25 @@ describe('a mirror that begins', () => {
       withhold: () => void did.push('withhold'),
     };
     await failover.learn(mirror, start);
+    const first = memory.legs;
     if (memory.legs !== null) {
       Object.assign(mirror, { isInSync: true });
       failover.synced(mirror);
       await expect.poll(() => memory.legs?.devices[1]?.staleSince).toBeNull();
     }
     failover.close();
-    return { did, memory };
+    return { did, memory, first };
   }
 
   it('knows its legs, and that all have the data once they were copied', async () => {
     const { did, memory } = await begun(null);
     expect(did).toEqual([]);
     expect(memory.legs).toMatchObject({ devices: [leg(0), leg(1)], inTable: 2 });
+  });
+
+  it('calls only its first leg complete, also if the daemon that saw its RESUME died before it said so', async () => {
+    const { first } = await begun(legs(leg(0), leg(1), leg(2, { staleSince: 5 })), null);
+    expect(first?.devices.map(({ staleSince }) => staleSince === null)).toEqual([true, false, false]);
   });
 
   it('is refused with a stale leg first, and not with a stale one behind', async () => {

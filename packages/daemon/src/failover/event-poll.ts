@@ -9,7 +9,8 @@ export const LOOK_MS_MAX = 200;
 
 interface Polled {
   readonly isLive: boolean;
-  readonly isInSync: boolean;
+  /** The kernel may have heard that all is in sync. Until then each event is a failure. */
+  readonly mayKnowSync: boolean;
   failed(): void;
 }
 
@@ -74,8 +75,8 @@ export class EventPoll {
   async #look(): Promise<void> {
     const device = this.isPolling ? await this.#read?.().catch(() => null) : null;
     if (device == null || this.#state === 'closed' || !this.#mirror.isLive) return;
-    const { words, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.isInSync);
-    if (this.#seen[1] === 0) this.#mayOweSyncEvent = this.#mirror.isInSync;
+    const { words, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.mayKnowSync);
+    if (this.#seen[1] === 0) this.#mayOweSyncEvent = this.#mirror.mayKnowSync;
     this.#seen = words;
     this.hasFailed ||= hasFailed && !this.#mayOweSyncEvent;
     this.#mayOweSyncEvent &&= !hasFailed;

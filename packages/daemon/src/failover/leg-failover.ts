@@ -141,7 +141,9 @@ export class LegFailover {
       if (found === null || isLvmUuid(await mapperUuidOf(this.#beside.ask, found.name))) return;
       mirror.facts.inherited = mirror.previousLegs ?? null;
       const before = memory.saved ?? mirror.previousLegs ?? null;
-      const subject = { ...subjectOf(found.legs, before), recordsResync: start !== null };
+      // The daemon before this one may have died between RESUME and its record.
+      const recordsResync = start !== null || !(isWhole || mirror.beginsInSync === true);
+      const subject = { ...subjectOf(found.legs, before), recordsResync };
       memory.identify(mirrorNameOf(found.name), subject.devices);
       const { saved } = memory;
       const plan = planStart(start === 'sync' || saved?.stamp !== undefined ? null : saved, subject, isWhole);

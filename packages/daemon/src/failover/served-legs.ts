@@ -67,6 +67,9 @@ export class ServedLegs implements WatchedMirror {
   readonly #events = new EventPoll(this);
   /** The legs when the failover last had a failure on record. */
   #noted: RecordedLegs | null = null;
+  /** Answers that all is in sync, less those to `dmsetup status`: its next request is STATUS_INFO. */
+  #fullCounts: number;
+  #wasCountFull = false;
   /** How a core log began. Null: before this process. */
   #start: SyncMode | null = null;
   #hasLearnt = false;
@@ -94,6 +97,7 @@ export class ServedLegs implements WatchedMirror {
     // A core log has to ask for its letters after each restart, and its status would be one short meanwhile.
     const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
     this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.hasDirectReads);
+    this.#fullCounts = isFoundAgain && this.isInSync ? 1 : 0;
   }
 
   get hasDirectReads(): boolean {
@@ -119,6 +123,15 @@ export class ServedLegs implements WatchedMirror {
   get isInSync(): boolean {
     const { inSyncCount, regionCount } = this.#core ?? this.#init.log.summary();
     return inSyncCount === regionCount;
+  }
+
+  get beginsInSync(): boolean {
+    return this.#init.log.parameters.syncMode === 'nosync';
+  }
+
+  /** The kernel's worker may have heard that all is in sync. It raises an event then. */
+  get mayKnowSync(): boolean {
+    return this.#fullCounts > 0 && this.isInSync;
   }
 
   get recorded(): RecordedLegs | null {
@@ -262,6 +275,10 @@ export class ServedLegs implements WatchedMirror {
     if (!this.#isWatched) return;
     this.facts.guard(view.type, effects);
     if (view.type === RequestType.GET_SYNC_COUNT) return this.#counts(view.seq, port, effects);
+    if (view.type === RequestType.STATUS_INFO && this.#wasCountFull) {
+      this.#wasCountFull = false;
+      this.#fullCounts--;
+    }
     if (this.failover === null || effects.reply !== ReplyKind.ACK) return;
     if (view.type === RequestType.SET_REGION_SYNC) {
       if (view.inSync()) this.copied();
@@ -283,17 +300,25 @@ export class ServedLegs implements WatchedMirror {
   #counts(seq: number, port: number, effects: Effects): void {
     const { log, reply, replyCount, isServed, whenServed } = this.#init;
     const { regionCount } = log.parameters;
+    this.#wasCountFull = false;
     if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount) return;
     if (this.recorded?.inTable === 1) return effects.value(regionCount - 1);
     const watching = this.#areLettersDue ? this.#watching : null;
-    if (watching === null && !this.#events.isPolling) return;
+    if (watching === null && !this.#events.isPolling) return void this.#told(regionCount);
     effects.later();
     void (watching === null ? this.#events.lookNow() : withTimeout(watching, LOOK_MS_MAX)).then(() => {
       const most =
         regionCount - (this.#events.hasFailed || this.#areLettersDue || this.#hasDeadLetter ? 1 : 0);
-      if (isServed()) replyCount(seq, port, Math.min(most, log.summary().inSyncCount));
+      if (isServed()) replyCount(seq, port, this.#told(Math.min(most, log.summary().inSyncCount)));
       else whenServed(() => reply(seq, port, Errno.EAGAIN));
     });
+  }
+
+  /** Notes an answer to GET_SYNC_COUNT, and returns it. */
+  #told(count: number): number {
+    this.#wasCountFull = count === this.#init.log.parameters.regionCount;
+    if (this.#wasCountFull) this.#fullCounts++;
+    return count;
   }
 
   /** Whether a failure could change the record. The last complete leg is never recorded as stale. */

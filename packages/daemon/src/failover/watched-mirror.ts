@@ -14,6 +14,8 @@ export interface WatchedMirror {
   readonly hasDirectReads?: boolean;
   readonly isLive: boolean;
   readonly isInSync: boolean;
+  /** The table says `nosync`. */
+  readonly beginsInSync?: boolean;
   /** What the log says of the legs; null: nothing. */
   readonly recorded: RecordedLegs | null;
   /** During the first RESUME: the legs of the table that this one replaces. */

@@ -19,6 +19,23 @@ export const LEG_BUGS: readonly Mutation[] = [
     replace: 'this.inSync.clear(region);',
   },
   {
+    name: 'legs: let the kernel copy under a write',
+    seed: 1_000_016,
+    file: 'packages/daemon/src/resync/write-drain.ts',
+    on: 'dead legs',
+    needs: ({ hasStackedLegs }) => hasStackedLegs,
+    find: 'if (legs === null) return;',
+    replace: 'if (legs !== undefined) return;',
+  },
+  {
+    name: 'legs: take a failed fsync for the end of the resync',
+    seed: 5_812_325,
+    file: 'packages/daemon/src/failover/served-legs.ts',
+    on: 'hot extents and dead legs',
+    find: 'return this.#fullCounts > 0 && this.isInSync;',
+    replace: 'return this.isInSync;',
+  },
+  {
     name: 'copier: call a region in sync before it is copied',
     seed: 1_000_021,
     file: 'packages/daemon/src/resync/copier.ts',

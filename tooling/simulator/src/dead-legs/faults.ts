@@ -170,12 +170,10 @@ export class LegFaults {
   /** The daemons are known not to survive this fault now: README.md. */
   #isUnmended(name: LegFault, { mapper, kernel }: Host): boolean {
     const { parameters, ledger } = this.#site;
-    if (name === 'repair') return !parameters.handlesErrors && kernel.live?.letters.startsWith('A') === false;
-    if (name === 'reload')
-      return mapper.table?.paths[parameters.handlesErrors ? 'every' : 'some']((path) => !path.works) === true;
-    return (
-      !parameters.handlesErrors && ledger.faultCount > 0 && ['cutPath', 'unplug', 'destroy'].includes(name)
-    );
+    if (parameters.handlesErrors) return false;
+    if (name === 'repair') return kernel.live?.letters.startsWith('A') === false;
+    if (name === 'reload') return mapper.table?.paths.some((path) => !path.works) === true;
+    return ledger.faultCount > 0 && ['cutPath', 'unplug', 'destroy'].includes(name);
   }
 
   #count(what: string): void {
