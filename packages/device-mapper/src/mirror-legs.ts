@@ -1,3 +1,4 @@
+import { mapperUuidOf } from './device.js';
 import { formatMirrorLine, parseMirrorLine } from './mirror-line.js';
 import type { Dmsetup } from './run.js';
 
@@ -52,8 +53,13 @@ export async function makeStandIn(run: Dmsetup, mirror: string, sectors: number)
   try {
     await run(standInCommand(mirror, sectors));
   } catch (error) {
-    const lines = await run(['table', standInOf(mirror)]).catch(() => '');
-    if (!/^0 \d+ error/.test(lines)) throw error;
+    const name = standInOf(mirror);
+    const lines = await run(['table', name]).catch(() => null);
+    // A process has died while it made the device.
+    if (lines?.trim() === '' && (await mapperUuidOf(run, name)).startsWith(STAND_IN_UUID)) {
+      await run(['load', name], `0 ${sectors} error\n`);
+      await run(['resume', name]);
+    } else if (!/^0 \d+ error/.test(lines ?? '')) throw error;
   }
   return (
     await run(['info', '-c', '--noheadings', '--separator', ':', '-o', 'major,minor', standInOf(mirror)])

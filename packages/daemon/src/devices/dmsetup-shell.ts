@@ -117,10 +117,9 @@ export class DmsetupShell {
         },
       };
       this.#answer = answer;
-      const command = ['dmsetup', ...withoutUdevWait(args)].map(quoted).join(' ');
-      // No here-document: some shells put those into files. A pipe costs a process.
-      const fed = input === '' ? `${command} </dev/null` : `printf %s ${quoted(input)} | ${command}`;
-      shell.stdin.write(`${fed}\nprintf '%s %s\\n' ${this.#mark} $?; echo ${this.#mark} >&2\n`);
+      shell.stdin.write(
+        `${commandLine(args, input)}\nprintf '%s %s\\n' ${this.#mark} $?; echo ${this.#mark} >&2\n`,
+      );
     });
   }
 
@@ -147,6 +146,15 @@ function openLock(path: string | null): number | null {
   } catch {
     return null;
   }
+}
+
+/** No here-document: some shells put those into files. A pipe costs a process, so one line goes without. */
+function commandLine(args: readonly string[], input: string): string {
+  const table = args[0] === 'load' && /^.+\n$/.test(input) ? ['--table', input.trim()] : [];
+  const command = ['dmsetup', ...withoutUdevWait(args), ...table].map(quoted).join(' ');
+  return input === '' || table.length > 0
+    ? `${command} </dev/null`
+    : `printf %s ${quoted(input)} | ${command}`;
 }
 
 const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;

@@ -1,8 +1,8 @@
 /**
- * Asks device-mapper about a device, without starting a process: a fork in the I/O path may wait for memory
+ * Speaks to device-mapper without starting a process: a fork in the I/O path may wait for memory
  * that only this mirror can free.
  *
- * The daemon asks only what the kernel can answer alone. That excludes the status of a mirror
+ * The daemon asks only what the kernel can do alone. That excludes the status of a mirror
  * (`dmsetup status`), for which the kernel asks the daemon. If the daemon died during that call, its thread
  * would stay in the kernel until a new daemon answers. But no new daemon can start before the old process has
  * ended.
@@ -16,7 +16,7 @@
  * |          16 |    4 | data_start   | out: where the targets begin                                  |
  * |          20 |    4 | target_count | out                                                           |
  * |          28 |    4 | flags        | in and out                                                    |
- * |          32 |    4 | event_nr     | out                                                           |
+ * |          32 |    4 | event_nr     | out. In: the cookie for udev                                  |
  * |          40 |    8 | dev          | in and out. One of these three says which device is meant     |
  * |          48 |  128 | name         | in and out                                                    |
  * |         176 |  129 | uuid         | in and out                                                    |
@@ -56,7 +56,11 @@ const NAME_BYTES = 128;
 const UUID_BYTES = 129;
 
 /** `_IOWR(0xfd, …, struct dm_ioctl)`. */
+const DEV_CREATE = 0xc138_fd03;
+const DEV_REMOVE = 0xc138_fd04;
+const DEV_SUSPEND = 0xc138_fd06;
 const DEV_STATUS = 0xc138_fd07;
+const TABLE_LOAD = 0xc138_fd09;
 const TABLE_STATUS = 0xc138_fd0c;
 const FLAGS = {
   readOnly: 1 << 0,
@@ -67,7 +71,11 @@ const FLAGS = {
   bufferFull: 1 << 8,
   /** Nothing is written to disk for the sake of the answer. */
   noFlush: 1 << 11,
+  deferredRemove: 1 << 17,
 } as const;
+
+/** As a cookie: udev's rules act on the event (DM_UDEV_PRIMARY_SOURCE_FLAG), and nobody waits. */
+const UDEV_COOKIE = 0x40 << 16;
 
 /** A mirror of nine legs fits into 1 KiB; a device may have many segments. */
 const TABLE_BYTES = 16_384;
@@ -110,9 +118,9 @@ export class MapperControl {
     this.#fd = fs.openSync(`${roots.devRoot}/mapper/control`, fs.constants.O_RDWR);
   }
 
-  /** Rejects with an Error whose `code` is an errno name: ENXIO where there is no device of this number. */
-  async device(deviceNumber: string): Promise<MapperDevice> {
-    const question = encodeQuestion(deviceNumber, HEAD_BYTES, 0);
+  /** Rejects with an Error whose `code` is an errno name: ENXIO where there is no such device. */
+  async device(key: DeviceKey): Promise<MapperDevice> {
+    const question = encodeQuestion(key, HEAD_BYTES, 0);
     await this.#ask(DEV_STATUS, question);
     return decodeDevice(question);
   }
@@ -152,6 +160,51 @@ export class MapperControl {
     }
   }
 
+  /** As `dmsetup create`, for such a table as {@link load} takes. Only udev makes a node for the device. */
+  async create(name: string, uuid: string, line: string): Promise<void> {
+    const question = encodeQuestion({ name }, HEAD_BYTES, 0);
+    question.set(Buffer.from(uuid, 'latin1'), AT.uuid);
+    await this.#ask(DEV_CREATE, question, `create ${name}`);
+    await this.load({ name }, line, false);
+    await this.resume({ name });
+  }
+
+  /** As `dmsetup remove --deferred`. Only for a device that completes its I/O by itself. */
+  removeDeferred(key: DeviceKey): Promise<void> {
+    return this.#ask(
+      DEV_REMOVE,
+      withCookie(encodeQuestion(key, HEAD_BYTES, FLAGS.deferredRemove)),
+      'remove a device',
+    );
+  }
+
+  /** As `dmsetup load`. Only for a table of one line, without a userspace log. */
+  load(key: DeviceKey, line: string, readOnly: boolean): Promise<void> {
+    const [start = '', sectors = '', type = '', ...words] = line.trim().split(' ');
+    const text = Buffer.from(`${words.join(' ')}\0`, 'latin1');
+    const question = encodeQuestion(
+      key,
+      HEAD_BYTES + TARGET_BYTES + text.length,
+      readOnly ? FLAGS.readOnly : 0,
+    );
+    const data = viewOf(question);
+    data.setUint32(AT.targetCount, 1, true);
+    data.setBigUint64(HEAD_BYTES + TARGET_AT.start, BigInt(start), true);
+    data.setBigUint64(HEAD_BYTES + TARGET_AT.sectors, BigInt(sectors), true);
+    question.set(Buffer.from(type, 'latin1'), HEAD_BYTES + TARGET_AT.type);
+    question.set(text, HEAD_BYTES + TARGET_BYTES);
+    return this.#ask(TABLE_LOAD, question, 'load a table');
+  }
+
+  /** As `dmsetup resume`. Only for a suspended device without a userspace log: any other waits for its I/O. */
+  resume(key: DeviceKey): Promise<void> {
+    return this.#ask(
+      DEV_SUSPEND,
+      withCookie(encodeQuestion(key, HEAD_BYTES, FLAGS.noFlush)),
+      'resume a device',
+    );
+  }
+
   close(): void {
     fs.closeSync(this.#fd);
   }
@@ -170,12 +223,12 @@ export class MapperControl {
     throw new Error(`the table of ${device} has more than ${TABLE_BYTES_MAX} bytes`);
   }
 
-  #ask(request: number, question: Uint8Array): Promise<void> {
+  #ask(request: number, question: Uint8Array, what = 'tell of a device'): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#binding.ioctl(this.#fd, request, question, (errno) => {
         if (errno === 0) return resolve();
         const code = getSystemErrorName(-errno);
-        reject(Object.assign(new Error(`device-mapper does not tell of a device: ${code}`), { code }));
+        reject(Object.assign(new Error(`device-mapper does not ${what}: ${code}`), { code }));
       });
     });
   }
@@ -193,6 +246,11 @@ function encodeQuestion(key: DeviceKey, bytes: number, flags: number): Uint8Arra
   data.setUint32(AT.dataStart, HEAD_BYTES, true);
   data.setUint32(AT.flags, flags, true);
   data.setUint32(AT.dev, ((minor & 0xff) | (major << 8) | ((minor & ~0xff) << 12)) >>> 0, true);
+  return question;
+}
+
+function withCookie(question: Uint8Array): Uint8Array {
+  viewOf(question).setUint32(AT.events, UDEV_COOKIE, true);
   return question;
 }
 

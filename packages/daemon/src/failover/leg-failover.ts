@@ -16,6 +16,7 @@ import { type ImageDoubt, isCopying, wholeLegs } from '@dmlog/log/internal';
 import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import { DmsetupShell, dmsetupOnThread } from '../devices/dmsetup-shell.js';
+import { findLiveMirror, withQuickCommands } from '../devices/quick-commands.js';
 import { DAEMON_TABLE_LOCK, withDaemonLock } from '../devices/table-lock.js';
 import { permitted } from '../devices/table-permits.js';
 import { AbandonedTable } from './abandoned-table.js';
@@ -48,6 +49,8 @@ interface FailoverParts {
   /** Ended with the failover. */
   readonly shells?: readonly DmsetupShell[];
   readonly lock?: TableLock | undefined;
+  /** Finds the mirror's device sooner than a list of all tables does. */
+  readonly findLive?: typeof findLiveMirror;
 }
 
 interface Watch {
@@ -76,6 +79,7 @@ export class LegFailover {
   readonly #run: Dmsetup;
   readonly #beside: DmsetupPair;
   readonly #lock: TableLock;
+  readonly #findLive: FailoverParts['findLive'];
   readonly #logger: Logger;
   readonly #search: LegSearch;
   readonly #watches = new Map<string, Watch>();
@@ -85,10 +89,11 @@ export class LegFailover {
     run: Dmsetup,
     logger: Logger,
     search: LegSearch = SEARCH,
-    { beside = { ask: run, act: run }, shells = [], lock = NO_TABLE_LOCK }: FailoverParts = {},
+    { beside = { ask: run, act: run }, shells = [], lock = NO_TABLE_LOCK, findLive }: FailoverParts = {},
   ) {
     this.#shells = shells;
     this.#lock = lock;
+    this.#findLive = findLive;
     this.#run = run;
     this.#beside = beside;
     this.#logger = logger;
@@ -322,7 +327,9 @@ export class LegFailover {
     const { mirror } = watch;
     const { recorded, uuid } = mirror;
     if (!mirror.isLive || recorded === null) return null;
-    const found = await watch.left.deviceOf(this.#run, uuid, true);
+    const below = mirror.logDevice ?? recorded.devices[0]?.deviceNumber ?? '';
+    const found =
+      (await this.#findLive?.(this.#run, uuid, below)) ?? (await watch.left.deviceOf(this.#run, uuid, true));
     if (found === null) return null;
     const seen = withFailed(await lookAtLegs(this.#run, found, uuid), mirror.failedLegs ?? []);
     let plan = planLoss(seen, recorded, mirror.isInSync, seconds());
@@ -432,8 +439,9 @@ export function openLegFailover(
   if (dmsetup !== undefined) return new LegFailover(permitted(dmsetup), logger, search, { lock: tableLock });
   const [shell, questions] = [new DmsetupShell(), new DmsetupShell()];
   const beside = { ask: questions.run, act: permitted(dmsetupOnThread) };
-  return new LegFailover(permitted(shell.run), logger, search, {
+  return new LegFailover(withQuickCommands(permitted(shell.run)), logger, search, {
     beside,
+    findLive: findLiveMirror,
     shells: [shell, questions],
     lock: DAEMON_TABLE_LOCK,
   });

@@ -34,6 +34,7 @@ export interface HotPathInit {
   readonly site: {
     inspect(key: DeviceKey): Promise<InspectedDevice | null>;
     status(key: DeviceKey): Promise<readonly string[]>;
+    watch?(key: DeviceKey, onEvent: () => void): () => void;
     writeCount(deviceNumber: string): Promise<number>;
     queueTraits(deviceNumber: string): Promise<string>;
     openShell(uuid: string, role: 'routes'): Shell;
@@ -43,8 +44,8 @@ export interface HotPathInit {
   /** So many regions of this size may be hot. */
   readonly hotRegionsMax: (regionBytes: number) => number;
   readonly onTickNeeded: () => void;
-  /** A table for routes was exchanged. */
-  readonly onRouted: () => void;
+  /** A table for routes was exchanged, or a hot write may have failed. */
+  readonly onLookDue: () => void;
   readonly logger: Logger;
 }
 
@@ -85,6 +86,8 @@ export class HotPath {
   #hasOtherTraits = false;
   /** The log that was told of the failure that the device for reads shows. */
   #told: { readonly served: Served; readonly needsLetters: boolean } | null = null;
+  /** Ends the watch of the device for reads. Undefined: nothing is hot. */
+  #unwatch: (() => void) | undefined;
   #isExchanging = false;
   #isSettled = false;
   #isClosed = false;
@@ -195,6 +198,7 @@ export class HotPath {
       ]),
     );
     this.#state.saw(look.isAtRest ? this.#routed : null, reads);
+    this.#watch(this.isRouted && !this.#isClosed);
   }
 
   /**
@@ -215,7 +219,8 @@ export class HotPath {
     if (this.#obstacle !== null) this.#busy = null;
     else if (this.#busy?.regionsMax !== regionsMax || this.#busy.regionCount !== parameters.regionCount)
       this.#busy = new BusyExtents(parameters.regionCount, regionsMax);
-    const isReady = look.isAtRest && performance.now() >= (this.#failure?.untilMs ?? 0);
+    // While a leg is being dropped no write moves, and commands for routes would only delay that.
+    const isReady = look.isAtRest && !this.needsLetters && performance.now() >= (this.#failure?.untilMs ?? 0);
     if (isReady) this.#failure = null;
     this.#isSettled = isReady && routes !== null && !this.#hasOtherTraits && !isOutdated(routes, parameters);
     const { keep, route } = this.#state.step({
@@ -238,11 +243,19 @@ export class HotPath {
 
   close(): void {
     this.#isClosed = true;
+    this.#watch(false);
     this.#shell?.close();
   }
 
   get #live(): Served | undefined {
     return this.#init.tables().find(({ log }) => log.state === 'live');
+  }
+
+  #watch(isWanted: boolean): void {
+    if (!isWanted) this.#unwatch?.();
+    this.#unwatch = isWanted
+      ? (this.#unwatch ?? this.#init.site.watch?.(this.#keys.reads, this.#init.onLookDue))
+      : undefined;
   }
 
   #choose(writeCount: number): RegionRuns | null {
@@ -264,7 +277,7 @@ export class HotPath {
 
   /** The resume waits for the writes under way, and exchanges the table in one step. */
   async #exchange(routes: InspectedDevice, lines: readonly string[]): Promise<void> {
-    const { uuid, logger, onRouted } = this.#init;
+    const { uuid, logger, onLookDue } = this.#init;
     const { run } = this.#shell as Shell;
     this.#isExchanging = true;
     this.#hasOtherTraits = false;
@@ -280,7 +293,7 @@ export class HotPath {
       logger[this.#live === undefined ? 'debug' : 'warn']({ uuid, err: error }, `${text}; it is tried again`);
     }
     this.#isExchanging = false;
-    onRouted();
+    onLookDue();
   }
 }
 

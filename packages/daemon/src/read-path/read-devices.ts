@@ -4,9 +4,12 @@ import type { Dmsetup } from '@dmlog/device-mapper';
 import { type InnerRole, innerUuid } from '@dmlog/device-mapper/internal';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import { DmsetupShell, dmsetupOnThread } from '../devices/dmsetup-shell.js';
-import type { DeviceKey, InspectedDevice } from '../devices/mapper-control.js';
+import type { DeviceKey, InspectedDevice, MapperControl } from '../devices/mapper-control.js';
 import { mapperControl, mayWriteLegs } from '../devices/store.js';
 import { DAEMON_TABLE_LOCK } from '../devices/table-lock.js';
+
+/** A failed hot write waits up to so long until it is noticed. */
+const WATCH_MS = 60;
 
 /** The devices of one machine, as read paths use them. */
 export interface ReadDevices {
@@ -14,6 +17,8 @@ export interface ReadDevices {
   inspect(key: DeviceKey): Promise<InspectedDevice | null>;
   /** The status lines of a device without a userspace log, in the same way. Empty: there is no such device. */
   status(key: DeviceKey): Promise<readonly string[]>;
+  /** Calls `onEvent` soon after each event of the device, until the result is called. */
+  watch?(key: DeviceKey, onEvent: () => void): () => void;
   /** Writes that the device has ended. */
   writeCount(deviceNumber: string): Promise<number>;
   /**
@@ -38,15 +43,56 @@ export function openReadDevices(runtimeDir: string): ReadDevices | null {
   return {
     inspect: (key) => control.inspect(key),
     status: (key) => control.status(key),
+    watch: (key, onEvent) => watchEvents(control, key, onEvent),
     writeCount: writeCountOf,
     openShell: (uuid, role) => {
       const shell = new DmsetupShell(join(runtimeDir, `${innerUuid(uuid, role)}.lock`));
       shell.prepare();
-      return shell;
+      return role === 'reads' ? readsShell(shell, control) : shell;
     },
     actAlone: dmsetupOnThread,
     lock: DAEMON_TABLE_LOCK,
     queueTraits: queueTraitsOf,
     mayUse: mayWriteLegs,
+  };
+}
+
+function watchEvents(control: MapperControl, key: DeviceKey, onEvent: () => void): () => void {
+  let seen: number | undefined;
+  const timer = setInterval(async () => {
+    const events = (await control.device(key).catch(() => null))?.events;
+    if (events !== seen) onEvent();
+    seen = events;
+  }, WATCH_MS).unref();
+  return () => clearInterval(timer);
+}
+
+/**
+ * Loads the device for reads, and ends its suspend, without a process. All I/O may wait for these two steps, and
+ * neither waits for any. The shell's lock lasts until they have ended.
+ */
+function readsShell(shell: DmsetupShell, control: MapperControl): ReturnType<ReadDevices['openShell']> {
+  let last: Promise<unknown> = Promise.resolve();
+  const runAtOnce = async (args: readonly string[], input: string): Promise<boolean> => {
+    const key = { name: args.at(-1) ?? '' };
+    if (!shell.isAlone()) return false;
+    if (args[0] === 'load') await control.load(key, input, args.includes('--readonly'));
+    else if (args[0] === 'resume' && (await control.inspect(key))?.isSuspended) await control.resume(key);
+    else return false;
+    return true;
+  };
+  let isClosed = false;
+  return {
+    isAlone: () => shell.isAlone(),
+    run: async (args, input = '') => {
+      if (isClosed) throw new Error('the daemon has given the mirror up');
+      const atOnce = runAtOnce(args, input);
+      last = atOnce.catch(() => {});
+      return (await atOnce) ? '' : shell.run(args, input);
+    },
+    close: () => {
+      isClosed = true;
+      void last.then(() => shell.close());
+    },
   };
 }

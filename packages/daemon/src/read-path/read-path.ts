@@ -71,7 +71,7 @@ export class ReadPath {
   constructor(init: ReadPathInit) {
     this.#init = init;
     this.#shell = init.site.openShell(init.uuid, 'reads');
-    this.#hot = new HotPath({ ...init, onRouted: () => this.#hurry() });
+    this.#hot = new HotPath({ ...init, onLookDue: () => this.#hurry() });
     this.#keys = (['reads', 'writes'] as const).map((role) => ({ uuid: innerUuid(init.uuid, role) }));
     this.#repairs = new Repairs({
       ...init,
