@@ -13,6 +13,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: 'if (this.#needsEpoch(session)) queueMicrotask(() => void this.beginEpoch({}).catch(() => {}));',
   },
   {
+    name: 'the record calls a leg complete before the nodes hear of that',
+    seed: 8_000_032,
+    on: 'shared labels',
+    file: 'packages/daemon/src/cluster/legs/leader.ts',
+    find: 'image?.keeper == null) return null;',
+    replace: 'image !== undefined) return null;',
+  },
+  {
     name: 'a lone leg starts without a witness',
     seed: 7_000_002,
     on: 'labels',

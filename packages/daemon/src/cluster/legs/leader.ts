@@ -4,6 +4,7 @@ import { doubtLacking, Presence } from '@dmlog/cluster/internal';
 import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
 import {
   copyOf,
+  isCopying,
   keyOf,
   type Order,
   planChange,
@@ -83,7 +84,7 @@ export class LegLeader {
 
   /** It has to be asked after each step of the replica. */
   get isBusy(): boolean {
-    return this.#change !== null || this.#legs === undefined;
+    return this.#change !== null || this.#legs === undefined || this.#completedInImage !== null;
   }
 
   /** The order that holds now. Null: there is none yet. */
@@ -94,6 +95,7 @@ export class LegLeader {
     else if (now.agreed !== null) this.#legs ??= now.agreed;
     // An order without legs lets any table join, so none is given where legs may be recorded.
     else if (image?.deviceStatus === 'D' && !image.outage.isOutdated && !now.hadLegs) this.#legs ??= null;
+    this.#legs = this.#completedInImage ?? this.#legs;
     const legs = this.#legs;
     if (legs === undefined) return null;
     const off = legs === null ? 'the log device does not name each leg by an identity' : offOf(legs, now);
@@ -109,6 +111,18 @@ export class LegLeader {
     const legs = this.#legs;
     if (legs != null && keyOf(legs) === key && this.#change === null && this.#isRecorded)
       this.#record(withAllCopied(legs));
+  }
+
+  /**
+   * The legs, if the next record calls them complete and the order does not yet. The device may have it at any
+   * moment, also after a failed write. So the nodes hear it first, and write no leg alone.
+   */
+  get #completedInImage(): SharedLegs | null {
+    const legs = this.#legs;
+    const { image } = this.#replica;
+    if (legs == null || !isCopying(legs) || this.#change !== null || image?.keeper == null) return null;
+    const next = sharedOf(image.record.nextLegs);
+    return next !== null && keyOf(next) === keyOf(legs) && !isCopying(next) ? next : null;
   }
 
   get #isRecorded(): boolean {
