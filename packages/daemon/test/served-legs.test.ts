@@ -18,3 +18,26 @@ it.each([
   legs.served({ type: RequestType.GET_SYNC_COUNT, seq: 1 } as FrameView, 0, effects);
   expect(effects.first).toBe(count);
 });
+
+it('knows whether the kernel itself has heard that all is in sync, or only dmsetup status', () => {
+  const legsWith = (failover: object | null) =>
+    new ServedLegs({
+      log: new CoreLog(parseConstructor('16384 core 1024 nosync')),
+      memory: null,
+      failover,
+    } as unknown as ServedLegsInit);
+  const legs = legsWith({});
+  const after = (...types: number[]): boolean => {
+    for (const type of types) {
+      const effects = new Effects();
+      if (type === RequestType.GET_SYNC_COUNT) effects.value(16);
+      legs.served({ type, seq: 1 } as FrameView, 0, effects);
+    }
+    return legs.mayKnowSync;
+  };
+  expect(after(RequestType.GET_SYNC_COUNT, RequestType.STATUS_INFO)).toBe(false);
+  expect(after(RequestType.GET_SYNC_COUNT)).toBe(true);
+  expect(after(RequestType.GET_SYNC_COUNT, RequestType.STATUS_INFO)).toBe(true);
+  // Without failover no answer is counted.
+  expect(legsWith(null).mayKnowSync).toBe(true);
+});

@@ -131,7 +131,7 @@ export class ServedLegs implements WatchedMirror {
 
   /** The kernel's worker may have heard that all is in sync. It raises an event then. */
   get mayKnowSync(): boolean {
-    return this.#fullCounts > 0 && this.isInSync;
+    return (this.#fullCounts > 0 || !this.#isWatched) && this.isInSync;
   }
 
   get recorded(): RecordedLegs | null {

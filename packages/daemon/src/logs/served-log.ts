@@ -26,6 +26,7 @@ import { Unanswered } from '../requests/owed-requests.js';
 import { type LateReply, newServedCounters, type Served } from '../requests/served.js';
 import type { Copier, CopierParts } from '../resync/copier.js';
 import { LocalResync } from '../resync/local-resync.js';
+import { WriteDrain } from '../resync/write-drain.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { EventWatch } from './event-watch.js';
 import { NameLookup } from './name-lookup.js';
@@ -92,6 +93,7 @@ export class ServedLog implements Served, IoTable {
   readonly #standby: LogStandby | null;
   readonly #events: EventWatch | null;
   readonly #resync: LocalResync | null;
+  readonly #drain: WriteDrain | null;
   readonly #otherTables: () => readonly Served[];
   #closed = false;
 
@@ -146,6 +148,9 @@ export class ServedLog implements Served, IoTable {
             logger: init.logger,
           });
     this.copier = this.#resync?.copier;
+    const { traffic, replyWork } = init.copies ?? {};
+    this.#drain =
+      traffic && replyWork ? new WriteDrain({ ...serving, log: init.log, traffic, replyWork }) : null;
     this.reads =
       this.parameters.directReads && new LocalReads(init.log, this.#mirrorLegs, this.counters, this.copier);
     this.hot =
@@ -252,7 +257,7 @@ export class ServedLog implements Served, IoTable {
 
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
-    this.#resync?.drain.hears(view);
+    this.#drain?.hears(view);
     if (this.copier?.isActive === true && this.copier.takes(view, port, effects)) return;
     if (view.type === RequestType.RESUME) {
       if (this.#resync?.resumes(view.seq, port, effects) === 'later') return;
@@ -262,7 +267,7 @@ export class ServedLog implements Served, IoTable {
     if (effects.reply === ReplyKind.SILENT && this.log.state === 'resuming')
       this.#unanswered.add(view.seq, port);
     this.#mirrorLegs.served(view, port, effects);
-    if (view.type === RequestType.GET_RESYNC_WORK) this.#resync?.drain.offers(view.seq, port, effects);
+    if (view.type === RequestType.GET_RESYNC_WORK) this.#drain?.offers(view.seq, port, effects);
     this.#perform(effects);
   }
 

@@ -24,7 +24,6 @@ import { wakeMirror } from '../devices/wake-mirror.js';
 import type { ServedLegs } from '../failover/served-legs.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
-import { WriteDrain } from './write-drain.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
 const LEARN_MS_MAX = 5000;
@@ -42,8 +41,6 @@ export interface LocalResyncInit
 /** Gives the log of one machine's mirror a {@link Copier}, and plans its work when the table begins. */
 export class LocalResync {
   readonly copier: Copier;
-  /** For what the kernel copies. */
-  readonly drain: WriteDrain;
   readonly #log: CoreLog;
   readonly #init: LocalResyncInit;
 
@@ -57,7 +54,6 @@ export class LocalResync {
     const { mirror } = init;
     this.#log = log;
     this.#init = init;
-    this.drain = new WriteDrain({ ...init, log, traffic: init.traffic ?? (() => null) });
     this.copier = new Copier({
       ...init,
       log,

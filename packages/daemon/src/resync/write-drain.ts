@@ -1,5 +1,5 @@
 import { sleep } from '@dmlog/base';
-import { type CoreLog, type Effects, ReplyKind } from '@dmlog/log';
+import { CoreLog, type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { LegTraffic } from '../devices/leg-traffic.js';
 import type { LateValues } from '../requests/late-values.js';
@@ -15,7 +15,7 @@ const SHARED_MS = 250;
 export interface WriteDrainInit {
   readonly uuid: string;
   /** New, or restored. */
-  readonly log: CoreLog;
+  readonly log: DirtyLog;
   /** Null: the legs cannot be watched. */
   readonly traffic: () => LegTraffic | null;
   readonly replyWork: LateValues;
@@ -35,13 +35,16 @@ export class WriteDrain {
   readonly #init: WriteDrainInit;
   /** Regions that the kernel may write without a request. Null: all. */
   #written: Set<number> | null;
+  /** Null for a log of another type. It does not tell which regions are in sync. */
+  readonly #core: CoreLog | null;
   #legs: readonly string[] = [];
   /** A leg has kept its writes for too long. It is not waited for again until it was idle. */
   #isStuck = false;
 
   constructor(init: WriteDrainInit) {
     this.#init = init;
-    const isNew = init.log.state === 'constructed' && init.log.needsTable === null;
+    this.#core = init.log instanceof CoreLog ? init.log : null;
+    const isNew = init.log.state === 'constructed' && init.log.summary().needsTable == null;
     this.#written = isNew ? new Set() : null;
   }
 
@@ -49,9 +52,9 @@ export class WriteDrain {
   hears(view: FrameView): void {
     const { type } = view;
     if (type === RequestType.IN_SYNC) {
-      const { log } = this.#init;
+      const core = this.#core;
       const region = view.region(0);
-      if (region < log.regionCount && !log.isInSync(region)) this.#note(region);
+      if (core === null || (region < core.regionCount && !core.isInSync(region))) this.#note(region);
     } else if (type === RequestType.SET_REGION_SYNC) {
       if (view.inSync()) this.#written?.delete(view.region(0));
       else this.#note(view.region(0));

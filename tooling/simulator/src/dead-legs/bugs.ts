@@ -32,7 +32,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     seed: 5_812_325,
     file: 'packages/daemon/src/failover/served-legs.ts',
     on: 'hot extents and dead legs',
-    find: 'return this.#fullCounts > 0 && this.isInSync;',
+    find: 'return (this.#fullCounts > 0 || !this.#isWatched) && this.isInSync;',
     replace: 'return this.isInSync;',
   },
   {
