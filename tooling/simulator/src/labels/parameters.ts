@@ -41,6 +41,9 @@ const REGION_BYTES = REGION_SECTORS * 512;
 /** 2 MiB, the least that the format allows. */
 const DATA_OFFSET_SECTORS = 4096;
 
+/** The length of a run that is not cut short. */
+export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
+
 export function labelParametersOf(seed: number, steps: number | null): LabelParameters {
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed) !== 'labels';
@@ -72,7 +75,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     logWriteMsMax: random.pick([1, 10, 60]),
     legWriteMsMax: clustered ? 0 : random.pick([0, 30, 300]),
     resyncRateMax: random.pick([0, 0, REGION_BYTES]),
-    steps: steps ?? (clustered ? 9000 : 5000),
+    steps: steps ?? fullStepsOf(clustered),
     load: waitsForHeat ? 0.2 : random.pick([0.02, 0.05, 0.15]),
     waitsForHeat,
     shares: random.pick([

@@ -17,7 +17,7 @@ import { Harm } from './harm.js';
 import { LabelHost } from './host.js';
 import { LabelLedger } from './ledger.js';
 import { LabelOperator } from './operator.js';
-import { describeLabelWorld, type LabelParameters, labelParametersOf } from './parameters.js';
+import { describeLabelWorld, fullStepsOf, type LabelParameters, labelParametersOf } from './parameters.js';
 import type { Machine } from './site.js';
 
 /** Steps for each node within which a goal must be reached after the faults (I3). */
@@ -176,7 +176,9 @@ export class LabelWorld implements FaultSite {
     const { random, parameters, ledger } = this;
     if (!host.mapper.isOpen || host.bios.size >= BIOS_MAX) return;
     // Regions come into use one by one, so first writes meet faults, too.
-    const used = Math.ceil((parameters.hotRegions.length * (this.stepNumber + 1)) / parameters.steps);
+    const used = Math.ceil(
+      (parameters.hotRegions.length * (this.stepNumber + 1)) / fullStepsOf(parameters.clustered),
+    );
     const region = random.pick(parameters.hotRegions.slice(0, used));
     if (random.chance(parameters.shares.reads)) host.submit(random.below(parameters.regionCount), false);
     else if (parameters.haveCaches && random.chance(parameters.shares.fsyncs)) host.submit(FLUSH, true);
