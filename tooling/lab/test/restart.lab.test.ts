@@ -285,11 +285,16 @@ describe(`singled is killed ${KILLS} times (DMLOG_RESTART_SEED=${SEED})`, () => 
           singled.stop('SIGKILL').then(() => startSingled(machine)),
         );
         expect(madeAnew(singled), `kill ${kill}`).toEqual([]);
-        found.push({ before, after: await progress() });
+        // Not the kernel's status: a full count is one short until the new daemon has read the legs' letters.
+        const restored = singled.lines().filter(({ msg }) => msg === 'log found again as it was');
+        const after = KINDS.map((kind) =>
+          Number(restored.find(({ uuid }) => uuid === `LVM-${kind}`)?.['inSync']),
+        );
+        found.push({ before, after });
       }
-      for (const { before, after } of found) {
-        expect(after.every((count, index) => count >= (before[index] as number))).toBe(true);
-      }
+      for (const { before, after } of found)
+        for (const [index, count] of after.entries())
+          expect(count).toBeGreaterThanOrEqual(before[index] as number);
       // The first goal is far from the end: one kill at least came in the middle.
       expect(Math.min(...(found[0]?.before ?? []))).toBeLessThan(REGIONS);
       for (const kind of KINDS) await machine.waitInSync(kind);

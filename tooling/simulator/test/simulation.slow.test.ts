@@ -20,6 +20,7 @@ const HOT_SEEDS = [5_000_001, 5_000_002, 5_000_006, 5_000_011, 5_000_031, 5_000_
 /** Worlds with a labelled mirror. */
 const LABEL_SEEDS = [
   ...Array.from({ length: 8 }, (_, i) => 7_000_001 + i),
+  7_000_015,
   7_000_084,
   7_000_191,
   7_000_195,
@@ -28,6 +29,7 @@ const LABEL_SEEDS = [
   7_000_527,
   7_002_022,
   8_000_026,
+  8_000_032,
 ];
 const STORY_SEEDS = [
   // The daemon dies while it stops a mirror that begins with a stale leg.
@@ -44,6 +46,8 @@ const STORY_SEEDS = [
   3_600_050,
   // A read meets a bad sector while hot extents cool, and reads go through the mirror.
   5_600_411,
+  // A leg fails fsyncs during its rebuild, and works again.
+  5_812_325,
 ];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
