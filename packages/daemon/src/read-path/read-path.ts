@@ -62,6 +62,7 @@ export class ReadPath {
   /** The direct table that could not be loaded. Reads take the indirect path meanwhile. */
   #refused: { readonly line: string; readonly untilMs: number } | null = null;
   #outer: 'due' | 'following' | 'current' = 'due';
+  #isMirrorSuspended = true;
   #eagerLooks = 0;
   #lastProblem = '';
   #timer: NodeJS.Timeout | null = null;
@@ -75,7 +76,8 @@ export class ReadPath {
     this.#keys = (['reads', 'writes'] as const).map((role) => ({ uuid: innerUuid(init.uuid, role) }));
     this.#repairs = new Repairs({
       ...init,
-      live: () => this.#live[0] ?? null,
+      // A log is live before its RESUME is answered (rule: copy only under a table in use).
+      live: () => (this.#isMirrorSuspended ? null : (this.#live[0] ?? null)),
       withoutRequests: (work) => this.#withoutRequests(work),
     });
     // Not at once: a clustered log that is found again knows its legs only when it has joined its group.
@@ -137,6 +139,7 @@ export class ReadPath {
     }
     this.#changing.delete(served);
     if (isChange) this.#hot.tableChanges();
+    this.#isMirrorSuspended ||= isChange;
     if (type === RequestType.RESUME) {
       // The repetition of a suspend may have been lost.
       if (isChange) this.#changing.clear();
@@ -207,6 +210,7 @@ export class ReadPath {
     const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => site.inspect(key)));
     const seen = await this.#hot.look({ reads, writes });
     if (this.#isClosed || isPaused()) return EAGER_LOOK_MS;
+    this.#isMirrorSuspended = writes?.isSuspended !== false;
     const path = pathOf(reads, writes);
     // An earlier daemon's command may yet resume a suspended device. An indirect path it can only suspend.
     this.#path = isAlone || path === 'indirect' ? path : 'unknown';
