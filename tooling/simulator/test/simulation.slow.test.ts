@@ -48,6 +48,10 @@ const STORY_SEEDS = [
   5_600_411,
   // A leg fails fsyncs during its rebuild, and works again.
   5_812_325,
+  // A repair is due while a RESUME waits for the log device.
+  5_823_423,
+  // A table is loaded with a disk that the daemon is trying.
+  1_980_305,
 ];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 

@@ -43,6 +43,7 @@ export class DiskPath implements BlockDevice {
   readonly attributes: Readonly<Record<string, string>>;
   /** Null: an `error` target, or the disk was unplugged. A disk that comes back is another device. */
   disk: Disk | null;
+  claimedBy: { readonly dead?: boolean } | null = null;
   readonly #nodeId: number;
 
   constructor(nodeId: number, number: string, attributes: Record<string, string>, disk: Disk | null) {

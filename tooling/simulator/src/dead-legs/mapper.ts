@@ -20,6 +20,8 @@ import { ROUTES_NAME, RoutesDevice } from './routes-device.js';
 import type { Site } from './site.js';
 import { Table, type Transfer } from './table.js';
 
+const EBUSY = 16;
+
 /** Options of dmsetup that take a value. */
 const VALUED = ['-o', '--separator', '--uuid', '--table', '--major', '--minor'];
 
@@ -265,6 +267,7 @@ export class Mapper {
     const open = (device: string) => this.table?.paths.find(({ number }) => number === device);
     const paths = legsIn(line).map(({ device }) => this.devices.get(device) ?? open(device));
     if (!paths.every((path) => path !== undefined)) return -Errno.EINVAL;
+    if (paths.some(({ claimedBy }) => claimedBy?.dead === false)) return -EBUSY;
     this.#loading = new Table(line, paths, this);
     const error = yield* this.kernel.load({
       uuid: mirror.log.uuid as string,

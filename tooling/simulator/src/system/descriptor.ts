@@ -19,13 +19,15 @@ interface Descriptor {
 }
 
 export function openDescriptor(path: string, flags: number): Promise<Descriptor> {
-  const { system } = caller();
-  return caller().later(() => {
+  const process = caller();
+  const { system } = process;
+  return process.later(() => {
     const device = basename(path) === LOG_NUMBER ? logDeviceOf(system) : system.devices.get(basename(path));
     if (device === undefined) throw NO_ENTRY;
     const isExclusive = (flags & O.O_EXCL) !== 0;
     if (isExclusive && [...system.held, ...(system.readDevice?.held ?? [])].includes(device.number))
       throw BUSY;
+    if (isExclusive) device.claimedBy = process;
     return { device, isExclusive, isSynchronous: (flags & O.O_DSYNC) !== 0 };
   });
 }
@@ -50,7 +52,9 @@ function logDeviceOf({ logDisk, nodeId }: System): BlockDevice {
   };
 }
 
-export async function closeDescriptor(): Promise<void> {}
+export async function closeDescriptor({ device, isExclusive }: Descriptor): Promise<void> {
+  if (isExclusive) device.claimedBy = null;
+}
 
 export async function statDescriptor({
   device: { number },

@@ -18,6 +18,8 @@ export interface BlockDevice {
   readonly attributes: Readonly<Record<string, string>>;
   /** False: all I/O fails. */
   readonly works: boolean;
+  /** The process that has it open with O_EXCL. No table can be loaded with it meanwhile. */
+  claimedBy?: { readonly dead?: boolean } | null;
   /** False, too, where the region has a bad sector. */
   canRead(region: number): boolean;
   /** The numbers of the writes that a region holds. */
