@@ -79,6 +79,7 @@ export interface System {
 
 /** A process that may run on a {@link System}. */
 export interface SystemUser extends TimeOwner {
+  readonly dead?: boolean;
   readonly system: System | null;
   readonly io: StoreIo;
   /** Resolves with what `make` makes, in a step of its own. */
