@@ -86,11 +86,6 @@ export class MirrorRecord {
     return this.#legs;
   }
 
-  /** The same once the image has the last {@link change}. */
-  get nextLegs(): RecordedLegs | null {
-    return this.#wanted ?? this.#legs;
-  }
-
   /** {@link change} was called, and the image does not have the change yet. */
   get isToChange(): boolean {
     return this.#wanted !== null;

@@ -69,6 +69,8 @@ export class LegLeader {
   readonly #flaps: Map<string, FlapState>;
   /** Undefined: the image was not read yet. */
   #legs: SharedLegs | null | undefined;
+  /** What this leader has last asked the image to record. */
+  #toRecord: SharedLegs | null = null;
   #change: Change | null = null;
   #obstacle: Order['obstacle'] = null;
   #notBeforeMs = 0;
@@ -121,7 +123,7 @@ export class LegLeader {
     const legs = this.#legs;
     const { image } = this.#replica;
     if (legs == null || !isCopying(legs) || this.#change !== null || image?.keeper == null) return null;
-    const next = sharedOf(image.record.nextLegs);
+    const next = image.record.isToChange ? this.#toRecord : sharedOf(image.record.legs);
     return next !== null && keyOf(next) === keyOf(legs) && !isCopying(next) ? next : null;
   }
 
@@ -222,6 +224,7 @@ export class LegLeader {
   }
 
   #record(legs: SharedLegs): void {
+    this.#toRecord = legs;
     this.#replica.image?.record.change(recordedOf(legs));
     this.wantsStep = true;
   }
