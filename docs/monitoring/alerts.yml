@@ -48,12 +48,19 @@ groups:
           summary: "{{ $labels.name }} ({{ $labels.uuid }}) goes on without its log device"
           description: "The log is in memory: after a power cut or a reboot all regions are copied. On the node: dmlogctl mirror log {{ $labels.name }} DEVICE"
           runbook: docs/operating/monitoring.md#dmloglogdevicemissing
+      - alert: DmlogLogCopyMissing
+        expr: dmlog_log_copies_missing > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.name }} ({{ $labels.uuid }}) goes on without one of its log devices"
+          description: "If the device is dead, on the node: dmlogctl mirror log {{ $labels.name }} DEVICE"
+          runbook: docs/operating/monitoring.md#dmloglogcopymissing
       - alert: DmlogLegFailed
         expr: dmlog_log_leg_failures_total > 0
         labels: { severity: critical }
         annotations:
           summary: "A leg of {{ $labels.name }} ({{ $labels.uuid }}) failed: with handle_errors, writes that met the failure are held"
-          description: "dmlogctl status on the node names the leg. Repair the device, its path or its cable, then: dmlogctl recover {{ $labels.name }}. If the disk is dead and the mirror is not clustered: dmlogctl leg replace {{ $labels.name }} OLD NEW"
+          description: "dmlogctl status on the node names the leg. Repair the device, its path or its cable, then: dmlogctl recover {{ $labels.name }}. If the disk is dead: dmlogctl leg replace {{ $labels.name }} OLD NEW"
           runbook: docs/operating/monitoring.md#dmloglegfailed
       - alert: DmlogLegMissing
         expr: dmlog_leg_stale_since_seconds{state="missing"}

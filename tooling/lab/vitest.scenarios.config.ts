@@ -4,5 +4,5 @@ import { scenarios } from './scenarios.config.js';
 export default scenarios({
   name: 'scenarios',
   all: 'test/!(cluster-*).lab.test.ts',
-  quick: 'test/promises.lab.test.ts',
+  quick: 'test/{promises,boot-fstab}.lab.test.ts',
 });

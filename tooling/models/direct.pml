@@ -7,23 +7,41 @@
  *                     +- cold extent --> LOGGED: marks each write
  *   fsyncs ----------------------------> LOGGED
  *
+ * DIRECT is open unless it is suspended or leads into LOGGED. A drain waits for a held write, and that write waits
+ * for the drop of its leg. So the drop waits for no cooling: the suspend of DIRECT hands the write back, and LOGGED
+ * takes it.
+ *
  * README.md has the rules and what is left out.
  */
 
 /* The counter-checks. `without` names the one that is played; 0 plays the design. */
+/* Rule 2: LOGGED gets its next table only while DIRECT is not open. */
 #define READ_PATH_LOSES_FIRST 1
+/* Rule 2: DIRECT gains a leg only after its copy has ended. */
 #define READ_PATH_GAINS_AFTER_COPY 2
+/* Rule 5: DIRECT keeps a table with a failed leg until the record has dropped that leg. */
 #define RECORD_BEFORE_TABLE 3
+/* Rule 6: the check sees all legs alive in LOGGED. */
 #define CHECK_SEES_LOGGED 4
+/* Rule 6: the check sees all legs alive in DIRECT. */
 #define CHECK_SEES_DIRECT 5
+/* Rule 6: the daemon notes the failed legs of LOGGED before its next table, which forgets them. */
 #define LETTERS_BEFORE_RELOAD 6
+/* An extent becomes hot only after its mark is durable. */
 #define DURABLE_BEFORE_HOT 7
+/* An extent becomes clean only after its hot writes have drained. */
 #define DRAIN_BEFORE_CLEAN 8
+/* An extent does not become hot during a rebuild. */
 #define COLD_DURING_REBUILD 9
+/* An extent does not become hot while it is unequal or copied. */
 #define COLD_DURING_COPY 10
+/* After a new table of LOGGED, DIRECT opens only when nothing is routed to it. */
 #define COLD_BEFORE_OPEN 11
+/* A new daemon learns from the routes what is hot. */
 #define RESTART_READS_ROUTES 12
+/* A new daemon waits for the commands that its predecessor has started. */
 #define RESTART_WAITS_FOR_COMMANDS 13
+/* An assumption: README.md. */
 #define A_WITNESS_LIVES 14
 #define KEEPS(rule) (without != rule)
 

@@ -4,7 +4,9 @@
  */
 
 /* The counter-checks. `without` names the one that is played; 0 plays the design. */
+/* Rule 8: the legs that stay have passed a write and a flush during the halt. */
 #define PROVE_SURVIVORS 1
+/* Rule 8: a leg that was pulled does not stay, as its cache may be lost. */
 #define AVOID_PULLED_LEGS 2
 #define KEEPS(rule) (without != rule)
 

@@ -5,11 +5,17 @@
  */
 
 /* The counter-checks. `without` names the one that is played; 0 plays the design. */
+/* No write is acknowledged without a leg before an epoch without it is settled. */
 #define EPOCH_BEFORE_ACK 1
+/* A start without a member needs the witness. */
 #define LONE_LEG_NEEDS_WITNESS 2
+/* The witness hears of a leaving leg before the epoch is settled. */
 #define WITNESS_BEFORE_SETTLED 3
+/* Until then a leaving leg counts as a member. */
 #define LEAVING_COUNTS 4
+/* A mark is on all copies before the data is written. */
 #define MARK_ON_ALL_COPIES 5
+/* Where copies of one epoch differ, clean wins. */
 #define CLEAN_WINS 6
 #define KEEPS(rule) (without != rule)
 

@@ -5,17 +5,29 @@
  */
 
 /* The counter-checks. `without` names the one that is played; 0 plays the design. */
+/* Rule 1: every write goes to every leg of the table, also in an unequal region. */
 #define WRITE_ALL_LEGS 1
+/* Rule 2: a region that a leg lacks is copied before it is read. */
 #define COPY_BEFORE_READ 2
+/* Rule 3: a new mark waits for a copy of its region. */
 #define FLUSH_WAITS_FOR_COPY 3
+/* Rule 3: an unequal region is copied only after the check of rule 6. */
 #define CHECK_BEFORE_COPY 4
+/* Rule 4: a leg is dropped in one step with the regions that it lacks. */
 #define LEGS_WITH_REGIONS 5
+/* Rule 5: all nodes are suspended before the legs change, and resume with the new table. */
 #define HALT_ALL_NODES 6
+/* Rule 6: the legs are flushed before a region becomes clean. */
 #define FLUSH_BEFORE_CLEAN 7
+/* Rule 6: every node sees all legs alive before a region becomes clean. */
 #define CHECK_ON_ALL_NODES 8
+/* Rule 7: checks, copies and drops wait until a lost node is fenced. */
 #define WAIT_FOR_FENCE 9
+/* Rule 7: a copy does not count if a node died meanwhile. */
 #define DEATH_VOIDS_COPY 10
+/* An assumption: README.md. */
 #define ERRORS_COME_FIRST 11
+/* An assumption: README.md. */
 #define A_WITNESS_LIVES 12
 #define KEEPS(rule) (without != rule)
 

@@ -32,12 +32,16 @@ export async function dmlogctl(args: readonly string[], environment: Environment
 
 /** What is no command would be taken for an argument of the default one, and refused as such. */
 function refuseUnknownCommand(program: Command, args: readonly string[]): void {
-  const word = program.parseOptions([...args]).operands[0];
-  if (word === undefined || word === 'help' || program.commands.some((command) => command.name() === word))
+  const argument = program.parseOptions([...args]).operands[0];
+  if (
+    argument === undefined ||
+    argument === 'help' ||
+    program.commands.some((command) => command.name() === argument)
+  )
     return;
   throw new CommandFailure(
     ExitCode.USAGE,
-    `there is no command ${JSON.stringify(word)}: see dmlogctl --help`,
+    `there is no command ${JSON.stringify(argument)}: see dmlogctl --help`,
   );
 }
 

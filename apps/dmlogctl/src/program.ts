@@ -95,8 +95,8 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
     });
   const add = (parent: Command, name: string, description: string, action: Action): Command =>
     does(parent.command(name).description(description), action);
-  const optionalLog = async (word: string | undefined): Promise<string | undefined> =>
-    word === undefined ? undefined : logName(word, environment);
+  const optionalLog = async (argument: string | undefined): Promise<string | undefined> =>
+    argument === undefined ? undefined : logName(argument, environment);
 
   does(
     program.command('status', { isDefault: true }),

@@ -2,10 +2,13 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { ClusterStatus, LogStatus } from '@dmlog/control';
 import type { Dmsetup } from '@dmlog/device-mapper';
+import { anchorCommand } from '@dmlog/device-mapper/internal';
+import { labelOpenDisk, newMirrorLabel } from '@dmlog/mirrors/internal';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Finding } from '../src/commands/doctor.js';
 import { LOG_PROBLEMS } from '../src/doctor/logs.js';
 import { MACHINE_PROBLEMS } from '../src/doctor/mirrors.js';
+import type { Environment } from '../src/index.js';
 import { run, scratch } from './helpers/daemon.js';
 import { CLUSTER, logStatus, serveStatus } from './helpers/status.js';
 
@@ -20,7 +23,10 @@ interface State {
   readonly letters?: string;
   readonly kernelLog?: string;
   readonly attributes?: string;
+  /** What it prints from the second question on. */
+  readonly laterAttributes?: string;
   readonly dmsetup?: Dmsetup;
+  readonly environment?: Partial<Environment>;
   /** Files below the roots of /sys and /proc. Declarations lie in `mirrors.d`. */
   readonly files?: Readonly<Record<string, string>>;
 }
@@ -46,14 +52,16 @@ async function ask(command: string[], state: State) {
   const answers: Record<string, string> = {
     table: `m: 0 16384 mirror userspace 4 U disk 8:32 1024 2 ${legs} 1 handle_errors\n`,
     status: `m: 0 16384 mirror 2 ${legs.replace(/ 0\b/g, '')} 16/16 1 ${letters} ${kernelLog}\n`,
-    info: `${attributes} m\n`,
   };
+  let looks = 0;
+  const info = () => `${looks++ === 0 ? attributes : (state.laterAttributes ?? attributes)} m\n`;
   const cluster = state.cluster === undefined ? {} : { cluster: { ...CLUSTER, ...state.cluster } };
   const { logs = [logOfM({ ...cluster, ...state.log })] } = state;
   const socket = logs === null ? `${root}/no.sock` : await serveStatus(() => logs);
-  const dmsetup: Dmsetup = state.dmsetup ?? (async ([verb = '']) => answers[verb] ?? '');
+  const dmsetup: Dmsetup =
+    state.dmsetup ?? (async ([verb = '']) => (verb === 'info' ? info() : (answers[verb] ?? '')));
   const environment = { dmsetup, procRoot: root, sysfsRoot: root, mirrorsDirectory: `${root}/mirrors.d` };
-  return run(['--control-socket', socket, ...command], environment);
+  return run(['--control-socket', socket, ...command], { ...environment, ...state.environment });
 }
 
 async function doctor(state: State): Promise<{ code: number; problems: Finding[] }> {
@@ -83,6 +91,9 @@ const withRepair = (repair: object): State => ({
     },
   },
 });
+const HOT = { reads: READS, hot: { bytes: 0 } };
+const withRoutes = (attributes: string): string =>
+  `${attributes} m-dmlog-routes\nL--w m-dmlog-reads\nL--w m-dmlog-writes\nL--w`;
 const DECLARED = 'legs = ["/dev/a", "/dev/b"]\n';
 /** The files of sysfs for these disks. */
 const disks = (...numbers: string[]): Record<string, string> =>
@@ -132,6 +143,7 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
   suspended: [
     [{ log: { state: 'suspended' }, attributes: 'L-sw' }, /dmsetup resume m/],
     [{ attributes: 'L-sw' }, /m \(U\) is suspended/],
+    [{ log: HOT, attributes: withRoutes('L-sw') }, /dmsetup resume m-dmlog-routes/],
   ],
   'table-loaded': [
     [{ logs: [logOfM(), logOfM({ state: 'constructed' })], attributes: 'LI-w' }, /dmsetup clear m/],
@@ -177,6 +189,14 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
     [{ cluster: { logOutage: { state: 'held', why: 'node 2 is away' } } }, /node 2 is away/],
     [{ cluster: { logOutage: { state: 'noted', why: null } } }, /all regions are still copied/],
   ],
+  'log-copy-missing': [
+    [
+      {
+        log: { logCopies: [{ id: '1', name: 'sdc', deviceNumber: '8:32', state: 'missing', since: SINCE }] },
+      },
+      /lacks the copy of its log on log device sdc since.*mirror log m <new device>/s,
+    ],
+  ],
   'no-group': [[{ cluster: { nodeId: null, quorate: false, phase: 'none' } }, /corosync-cfgtool/]],
   'no-quorum': [[{ cluster: { quorate: false } }, /corosync-quorumtool/]],
   joining: [[{ cluster: { phase: 'joining' } }, /has not caught up/]],
@@ -206,6 +226,9 @@ describe('doctor', () => {
     { log: { dirtyCount: 3, lazyCount: 3, notBelieved: 'it was copied since' } },
     { cluster: { fencing: false, legsOff: 'no WWID', waitingMessages: 2, vanished: [3] } },
     { files: { ...disks('8:0', '8:16', '8:32'), 'mirrors.d/n.toml': `${DECLARED}atBoot = false\n` } },
+    { attributes: 'L--w m-dmlog-logs\nL--w' },
+    // Extents are becoming hot.
+    { log: HOT, attributes: withRoutes('LIsw'), laterAttributes: withRoutes('L--w') },
     // The daemon was away when a loaded table was dropped.
     { logs: [logOfM(), logOfM({ state: 'constructed' })] },
   ])('exits 0 where all is well: %j', async (state) => {
@@ -233,6 +256,21 @@ describe('doctor', () => {
     ],
   ])('notes slow reads and writes, and exits 0: %j', async (state, words) => {
     expect(await ask(['doctor'], state)).toMatchObject({ code: 0, out: expect.stringMatching(words) });
+  });
+
+  it.each([
+    ['error', /no mirror.*"0 16384 error".* dmsetup remove m && dmlogctl up m/],
+    ['linear 8:0 0', /no mirror/],
+    ['mirror core 1 1024 2 8:0 0 8:16 0', /the kernel keeps its log.* mirror attach m/],
+  ])('exits 1 if the device of a declared mirror has the target %s', async (target, words) => {
+    const dmsetup: Dmsetup = async (args) => {
+      const isOfOne = args.at(-1) === 'm';
+      if (args[0] === 'info') return isOfOne ? 'L--w\n' : 'L--w m\n';
+      return args[0] === 'table' ? `${isOfOne ? '' : 'm: '}0 16384 ${target}\n` : '';
+    };
+    const found = await doctor({ logs: [], dmsetup, files: { 'mirrors.d/m.toml': DECLARED } });
+    expect(found).toMatchObject({ code: 1, problems: [{ code: 'not-as-declared' }] });
+    expect(found.problems.map(({ what, advice }) => `${what} ${advice}`).join()).toMatch(words);
   });
 
   it('has a case and a row in the manual for each problem', () => {
@@ -269,6 +307,52 @@ describe('doctor', () => {
         ofClusters,
       ),
     ).toEqual([]);
+  });
+});
+
+describe('doctor and the witness of a labelled mirror', () => {
+  const [DEVICE, FILE, DELETED] = ['d'.repeat(32), 'f'.repeat(32), 'e'.repeat(32)];
+  const SILENT = /^(?!.*witness)/s;
+
+  function withFirstLeg(bytes: Buffer): State {
+    const read = async (length: number, at = 0) => bytes.subarray(at, at + length);
+    const [, name = '', , uuid = ''] = anchorCommand('m', 'c'.repeat(32));
+    return {
+      files: { 'block/dm-1/dm/name': name, 'block/dm-1/dm/uuid': uuid },
+      environment: { detachedReader: async () => ({ sizeBytes: bytes.length, blockBytes: 512, read }) },
+    };
+  }
+
+  it.each([
+    ['a file', null, null, FILE, 0, SILENT],
+    ['a device', 'lab', DEVICE, DEVICE, 0, SILENT],
+    ['a cluster that never had one', 'lab', null, null, 0, SILENT],
+    ['a file in the place of a device', null, DEVICE, FILE, 0, /^note .*witness device of m is away/m],
+    ['a lost device', 'lab', DEVICE, null, 1, /lost its witness.*\n.*bring the witness device back/],
+    ['a file that was deleted', null, null, DELETED, 1, /lost its witness.*\n.*dmlogctl up m/],
+    ['a file that could not be written', null, null, null, 1, /lost its witness.*\n.*writable/],
+  ])('%s', async (_, cluster, witnessDevice, witness, code, words) => {
+    const { existsSync } = fs;
+    const exists = vi.spyOn(fs, 'existsSync');
+    exists.mockImplementation((file) =>
+      /^\/etc\/dmlog\/witness\//.test(`${file}`) ? witness === FILE : existsSync(file),
+    );
+    onTestFinished(() => exists.mockRestore());
+    const bytes = Buffer.alloc(65_536);
+    const write = async (source: Uint8Array, at: number) => bytes.set(source, at);
+    const disk = { name: 'sda', write, read: async () => {}, close: async () => {} };
+    const layout = { dataOffsetSectors: 8192, lengthSectors: 16_384, regionSectors: 1024 };
+    const label = newMirrorLabel('m', layout, ['a'.repeat(32), 'b'.repeat(32)], { witnessDevice, cluster });
+    await labelOpenDisk(disk, 32_768, { ...label, witness }, null);
+    expect(await ask(['doctor'], withFirstLeg(bytes))).toMatchObject({
+      code,
+      out: expect.stringMatching(words),
+    });
+  });
+
+  it('a wiped label', async () => {
+    const { problems } = await doctor(withFirstLeg(Buffer.alloc(65_536)));
+    expect(problems).toMatchObject([{ what: 'the label of m on 8:0 cannot be read: it is gone' }]);
   });
 });
 

@@ -52,6 +52,8 @@ describe('a failure of dmsetup', () => {
     'down m',
     'down --all',
     'adjust m',
+    'import',
+    'import m',
     'leg add m /dev/c',
     'mirror remove m',
     'mirror attach m',

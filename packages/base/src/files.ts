@@ -32,24 +32,35 @@ export function linkOf(path: string): string | null {
   }
 }
 
-/** Writes the file whole, or leaves it as it was. */
-export async function writeWhole(path: string, text: string): Promise<void> {
+let writeCount = 0;
+
+/**
+ * Writes the file whole, or leaves it as it was, also at a power cut. Of several writers at once, one wins.
+ *
+ * With `isPrivate` only the owner may read the file, and a directory that is made for it.
+ */
+export async function writeWhole(path: string, text: string, { isPrivate = false } = {}): Promise<void> {
   const directory = dirname(path);
-  await mkdir(directory, { recursive: true });
-  const beside = `${directory}/.${basename(path)}.new`;
+  const made = await mkdir(directory, { recursive: true, mode: isPrivate ? 0o700 : 0o777 });
+  const temporary = `${directory}/.${basename(path)}.${process.pid}-${writeCount++}.new`;
+  const file = await open(temporary, 'w', isPrivate ? 0o600 : 0o644);
   try {
-    const file = await open(beside, 'w', 0o644);
-    await file.writeFile(text);
-    await file.sync();
-    await file.close();
-    await rename(beside, path);
+    try {
+      await file.writeFile(text);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    await rename(temporary, path);
   } catch (error) {
-    await rm(beside, { force: true });
+    await rm(temporary, { force: true });
     throw error;
   }
   await syncDirectory(directory);
+  if (made !== undefined) await syncDirectory(dirname(made));
 }
 
+/** The file stays removed after a power cut. */
 export async function removeFile(path: string): Promise<void> {
   await rm(path);
   await syncDirectory(dirname(path));

@@ -5,6 +5,7 @@ import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 export const BYTES_MAX_DEFAULT = 4 << 20;
 const CHUNK_BYTES = 64 << 10;
 
+/** Says which files a reader accepts. */
 export interface FileLimit {
   /** What the file should be, for messages: `a configuration file`. */
   readonly kind: string;

@@ -59,6 +59,7 @@ async function* textPieces(path: string): AsyncGenerator<string> {
   yield decoder?.decode() ?? decodeText(head);
 }
 
+/** The text of a file, whose encoding is detected. */
 export function decodeText(bytes: Uint8Array): string {
   const wide = wideEncodingOf(bytes);
   if (wide !== null) return new TextDecoder(wide).decode(bytes);

@@ -29,6 +29,12 @@ export interface DeviceSample {
   readonly below: readonly DeviceSample[];
 }
 
+/** {@link readAttribute} for one path or more. */
+export type ReadAttributes = (paths: readonly string[]) => Promise<(string | null)[]>;
+
+const MAPPER_ATTRIBUTES = ['stat', 'inflight', 'dm/name', 'dm/suspended', 'dm/uuid'];
+/** A partition has the state of its disk. */
+const DISK_ATTRIBUTES = ['stat', 'inflight', 'device/state', '../device/state'];
 /** sysfs has no cycles, but it may change during the walk. */
 const LEVELS_MAX = 16;
 /** Fields of `stat`. */
@@ -45,15 +51,25 @@ export function sampleDevice(
   deviceNumber: string,
   sysfsRoot: string,
   levels = LEVELS_MAX,
+  read: ReadAttributes = (paths) => Promise.all(paths.map(readAttribute)),
 ): Promise<DeviceSample> {
   const directory = `${sysfsRoot}/dev/block/${deviceNumber}`;
-  return orAbsent(readlink(directory)).then((link) => sampleAt(directory, basename(link ?? ''), levels));
+  return orAbsent(readlink(directory)).then((link) =>
+    sampleAt(directory, basename(link ?? ''), levels, read),
+  );
 }
 
-async function sampleAt(directory: string, kernelName: string, levels: number): Promise<DeviceSample> {
-  const stat = await readNumbers(`${directory}/stat`);
-  const [reading = 0, writing = 0] =
-    (stat?.[IN_FLIGHT] ? await readNumbers(`${directory}/inflight`) : null) ?? [];
+async function sampleAt(
+  directory: string,
+  kernelName: string,
+  levels: number,
+  read: ReadAttributes,
+): Promise<DeviceSample> {
+  const isMapped = kernelName.startsWith('dm-');
+  const names = isMapped ? MAPPER_ATTRIBUTES : DISK_ATTRIBUTES;
+  const [statText, inFlightText, ...others] = await read(names.map((name) => `${directory}/${name}`));
+  const stat = numbersOf(statText);
+  const [reading = 0, writing = 0] = (stat?.[IN_FLIGHT] ? numbersOf(inFlightText) : null) ?? [];
   const sum = (fields: readonly number[]): number => fields.reduce((total, i) => total + (stat?.[i] ?? 0), 0);
   const traffic = ({ requests, busyMs }: typeof READS, inFlight: number): Traffic => ({
     inFlight,
@@ -63,25 +79,26 @@ async function sampleAt(directory: string, kernelName: string, levels: number): 
   const counts = { reads: traffic(READS, reading), writes: traffic(WRITES, writing) };
   const disk = { ...counts, name: kernelName, isMultipath: false, below: [] };
   if (stat === undefined) return { ...disk, state: 'removed' };
-  if (!kernelName.startsWith('dm-')) {
-    // A partition has the state of its disk.
-    const own = await readAttribute(`${directory}/device/state`);
-    return { ...disk, state: own ?? (await readAttribute(`${directory}/../device/state`)) ?? '' };
-  }
+  if (!isMapped) return { ...disk, state: others[0] ?? others[1] ?? '' };
+  const [name, suspended, uuid] = others;
   return {
     ...counts,
-    name: (await readAttribute(`${directory}/dm/name`)) ?? kernelName,
-    state: (await readAttribute(`${directory}/dm/suspended`)) === '1' ? 'suspended' : '',
-    isMultipath: (await readAttribute(`${directory}/dm/uuid`))?.startsWith('mpath-') === true,
-    below: levels > 0 ? await sampleSlaves(`${directory}/slaves`, levels - 1) : [],
+    name: name ?? kernelName,
+    state: suspended === '1' ? 'suspended' : '',
+    isMultipath: uuid?.startsWith('mpath-') === true,
+    below: levels > 0 ? await sampleSlaves(`${directory}/slaves`, levels - 1, read) : [],
   };
 }
 
 /** The link of a pulled disk stays while a table holds it. A link that went meanwhile means another table. */
-async function sampleSlaves(directory: string, levels: number): Promise<DeviceSample[]> {
+async function sampleSlaves(
+  directory: string,
+  levels: number,
+  read: ReadAttributes,
+): Promise<DeviceSample[]> {
   const samples: DeviceSample[] = [];
   for (const slave of await listDirectory(directory)) {
-    const sample = await sampleAt(`${directory}/${slave}`, slave, levels);
+    const sample = await sampleAt(`${directory}/${slave}`, slave, levels, read);
     if (sample.state !== 'removed' || (await listDirectory(directory)).includes(slave)) samples.push(sample);
   }
   return samples;
@@ -91,8 +108,7 @@ async function sampleSlaves(directory: string, levels: number): Promise<DeviceSa
 export const readAttribute = async (path: string): Promise<string | null> =>
   (await orAbsent(readShortFile(path)))?.trim() ?? null;
 
-const readNumbers = async (path: string): Promise<number[] | undefined> =>
-  (await readAttribute(path))?.split(/\s+/).map(Number);
+const numbersOf = (text: string | null | undefined): number[] | undefined => text?.split(/\s+/).map(Number);
 
 /** Empty if the directory is not there. */
 export const listDirectory = async (path: string): Promise<string[]> => (await orAbsent(readdir(path))) ?? [];

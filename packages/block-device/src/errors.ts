@@ -39,6 +39,7 @@ export const DEVICE_ERRNO = {
    */
   ERR_LEG_LOST_WRITES: 5,
 } as const;
+/** Says why a device cannot be used. */
 export type DeviceErrorCode = keyof typeof DEVICE_ERRNO;
 
 /** Says what was wrong, where, and what to do about it. */

@@ -15,6 +15,7 @@ export {
   type DeviceSample,
   listDirectory,
   mapperDirectories,
+  type ReadAttributes,
   readAttribute,
   sampleDevice,
   type Traffic,

@@ -12,8 +12,12 @@ const FOLDERS = ['disk/by-id', 'disk/by-partuuid', 'mapper'];
  * A name of the device that survives a reboot: the typed name if it does, else one of udev's. Null if there
  * is none.
  */
-export async function lastingName(word: string, number: string, devRoot = '/dev'): Promise<string | null> {
-  const path = word.startsWith(`${devRoot}/`) ? word : '';
+export async function lastingName(
+  devicePath: string,
+  number: string,
+  devRoot = '/dev',
+): Promise<string | null> {
+  const path = devicePath.startsWith(`${devRoot}/`) ? devicePath : '';
   const isLasting = FOLDERS.some((folder) => path.startsWith(`${devRoot}/${folder}/`));
   if (isLasting && !isByContent(basename(path))) return path;
   // A volume's name, as LVM makes it.

@@ -22,10 +22,10 @@ const DIRECT = O.O_DIRECT | O.O_NONBLOCK;
  * Opens all legs, or none. The first is opened for writing only while it is written: udev probes a device
  * anew when a writer closes it.
  */
-export async function openLegs(places: readonly LegPlace[]): Promise<LegIo[]> {
+export async function openLegs(places: readonly LegPlace[], { isReadOnly = false } = {}): Promise<LegIo[]> {
   const legs: LegIo[] = [];
   try {
-    for (const place of places) legs.push(await openLeg(place, legs.length > 0));
+    for (const place of places) legs.push(await openLeg(place, !isReadOnly && legs.length > 0));
     return legs;
   } catch (error) {
     await Promise.all(legs.map((leg) => leg.close()));

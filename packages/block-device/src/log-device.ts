@@ -15,6 +15,7 @@ import {
 } from './sysfs.js';
 import { type Runs, type WriteCallback, WriteJob } from './write-job.js';
 
+/** Says how a `LogDevice` is opened. */
 export interface LogDeviceOptions {
   /** False opens for reading only, and tolerates a write-protected device. */
   readonly writable: boolean;

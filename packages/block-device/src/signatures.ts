@@ -1,4 +1,5 @@
 import { IMAGE_MAGIC, type ImageRecord, readHeader, readImageRecord, recordFault } from '@dmlog/log';
+import { isCopyImage } from '@dmlog/log/internal';
 
 /**
  * How far from the start of its device a file system, volume or partition table reaches, by its own header.
@@ -57,6 +58,7 @@ export const HEAD_BYTES = 72 * 1024;
 /** The oldest md superblock begins up to 128 KiB before the end. */
 export const TAIL_BYTES = 128 * 1024;
 
+/** Something that a device holds, such as a file system or a partition table. */
 export interface Signature {
   /** With its article: `an ext file system`. */
   readonly what: string;
@@ -137,6 +139,8 @@ export interface Content {
    * its header, and are ignored.
    */
   readonly isLog: boolean;
+  /** That log is one of several copies. */
+  readonly isCopy?: boolean;
   /** What the log says of its mirror; absent: nothing. */
   readonly record?: ImageRecord;
   /** Why the log's record cannot be read. Absent: it can, or there is none. */
@@ -149,9 +153,10 @@ export interface Content {
 export function contentOf({ sizeBytes, sectorBytes = 512, head, tail }: DeviceEnds): Content {
   if (head.length >= 1024 && readHeader(head).magic === IMAGE_MAGIC) {
     const fault = recordFault(head);
-    if (fault !== null) return { isLog: true, signatures: [], recordFault: fault };
+    const log = { isLog: true, signatures: [], ...(isCopyImage(head) ? { isCopy: true } : {}) };
+    if (fault !== null) return { ...log, recordFault: fault };
     const record = readImageRecord(head);
-    return { isLog: true, signatures: [], ...(record === null ? {} : { record }) };
+    return { ...log, ...(record === null ? {} : { record }) };
   }
   const tailAt = sizeBytes - tail.length;
   const found = [

@@ -36,6 +36,7 @@ export function deviceNumberOf(rdev: number): string {
   return `${major}:${minor}`;
 }
 
+/** Size, block sizes and write protection of a device, from sysfs. */
 export interface BlockFacts {
   readonly sizeBytes: number;
   readonly logicalBlockBytes: number;

@@ -6,7 +6,7 @@
 
 #include <poll.h>
 
-/* nlmsghdr, cn_msg and dm_ulog_request, as in docs/wire-protocol.md. */
+/* nlmsghdr, cn_msg and dm_ulog_request, as in docs/reference/wire-protocol.md. */
 enum { AT_CN_ID = 16, AT_CN_SEQ = 24, AT_CN_LEN = 32, AT_SEQ = 184, AT_TYPE = 188, AT_REGION = 196 };
 
 /* The handler sees one request in so many: it keeps the last sequence number for the next daemon. */

@@ -45,6 +45,7 @@ const FAULT_SEND = 1;
 /** Memory that was short is short again soon: priorities are not changed all the time. */
 const SCARCITY_HOLD_NS = 5e9;
 
+/** Options of the transport that uses the addon. */
 export interface BatchTransportOptions extends TransportOptions {
   /** The native part. Default: the addon that {@link loadBinding} finds. */
   readonly binding?: ConnectorBinding;

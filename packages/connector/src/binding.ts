@@ -72,6 +72,8 @@ export interface ConnectorBinding extends ProcessBinding {
 }
 
 const ADDON = 'dmlog_connector.node';
+/** It is searched for once. A search blocks on the file system, and fails while the package is upgraded. */
+let own: ConnectorBinding | undefined;
 
 /**
  * Loads the addon: the shipped binary of this architecture, which serves glibc and musl, else a build of
@@ -81,7 +83,11 @@ const ADDON = 'dmlog_connector.node';
  * @param root Directory that holds `prebuilds` and `build`. Default: this package's own (src/ and dist/ stand
  *   directly below it). An application that bundles this package gives its own.
  */
-export function loadBinding(root = dirname(dirname(fileURLToPath(import.meta.url)))): ConnectorBinding {
+export function loadBinding(root?: string): ConnectorBinding {
+  if (root === undefined) {
+    own ??= loadBinding(dirname(dirname(fileURLToPath(import.meta.url))));
+    return own;
+  }
   if (process.platform !== 'linux') {
     throw new ConnectorError(
       'ERR_CONNECTOR_BINDING',

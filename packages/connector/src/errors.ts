@@ -20,6 +20,7 @@ export type ConnectorErrorCode =
   /** The handler threw, or returned a length that is no reply length. `cause` is what it threw. */
   | 'ERR_CONNECTOR_HANDLER';
 
+/** A failure of a transport. Programs should test `code`, not the message. */
 export class ConnectorError extends Error {
   override readonly name = 'ConnectorError';
   readonly code: ConnectorErrorCode;

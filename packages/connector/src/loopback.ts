@@ -15,6 +15,7 @@ import {
 /** A port that netlink would not give to a socket of this process: high half set, low half zero. */
 const LOOPBACK_PORT = 0x7fff0000;
 
+/** Options of the transport in memory, which needs no kernel. */
 export interface LoopbackTransportOptions extends TransportOptions {
   /** Called for each reply, in order. The bytes are a copy and belong to the observer. */
   readonly onReply?: (bytes: Uint8Array, port: number) => void;

@@ -69,6 +69,7 @@ export interface TransportFault {
   readonly error: Error;
 }
 
+/** The options that all transports take. */
 export interface TransportOptions {
   /**
    * Receive buffer to force, in bytes (SO_RCVBUFFORCE, needs CAP_NET_ADMIN). Default
@@ -114,6 +115,7 @@ export const RECEIVE_BUFFER_BYTES = 8 << 20;
  */
 export const CONNECTOR_GROUP = 7;
 
+/** Receives the kernel's requests, and sends the replies. */
 export interface Transport {
   /** For logs and metrics: which implementation this is. */
   readonly name: 'batch' | 'netlink' | 'loopback';

@@ -21,11 +21,13 @@ export {
   isResyncing,
   keyOf,
   knowsRegions,
+  missingCopiesOf,
   missingOf,
   type Progress,
   progressOf,
   sinceWhen,
 } from './status/log-facts.js';
+export type { LogCopyStatus } from './status/schema.js';
 export {
   HotStatus,
   ReadsStatus,

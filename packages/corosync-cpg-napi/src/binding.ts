@@ -82,6 +82,8 @@ export interface CpgBinding {
 }
 
 const ADDON = 'corosync_cpg.node';
+/** It is searched for once. A search blocks on the file system, and fails while the package is upgraded. */
+let own: CpgBinding | undefined;
 
 /**
  * Loads the addon: the shipped binary of this architecture, which serves glibc and musl, else a build of
@@ -90,7 +92,11 @@ const ADDON = 'corosync_cpg.node';
  * @param root Directory that holds `prebuilds` and `build`. Default: this package's own (src/ and dist/ stand
  *   directly below it). An application that bundles this package gives its own.
  */
-export function loadBinding(root = dirname(dirname(fileURLToPath(import.meta.url)))): CpgBinding {
+export function loadBinding(root?: string): CpgBinding {
+  if (root === undefined) {
+    own ??= loadBinding(dirname(dirname(fileURLToPath(import.meta.url))));
+    return own;
+  }
   if (process.platform !== 'linux') {
     throw new CpgError('ERR_CPG_BINDING', `corosync is Linux only here, not ${process.platform}`);
   }

@@ -25,6 +25,7 @@ export type CpgErrorCode =
   /** Any other answer of corosync; `csError` has it. */
   | 'ERR_CPG_COROSYNC';
 
+/** A failure of corosync or of the binding. Programs should test `code`, not the message. */
 export class CpgError extends Error {
   override readonly name = 'CpgError';
   readonly code: CpgErrorCode;

@@ -3,6 +3,7 @@ import type { CpgBinding } from './binding.js';
 import { CpgError } from './errors.js';
 import type { CpgHandlers } from './types.js';
 
+/** Says which group to join, and who gets its events. */
 export interface CpgOptions {
   /** 1 to 127 printable ASCII characters (corosync compares names as C strings). */
   readonly group: string;

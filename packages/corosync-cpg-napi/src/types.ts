@@ -28,6 +28,7 @@ export type CpgReason = (typeof CpgReason)[keyof typeof CpgReason];
 export const CpgGuarantee = { UNORDERED: 0, FIFO: 1, AGREED: 2, SAFE: 3 } as const;
 export type CpgGuarantee = (typeof CpgGuarantee)[keyof typeof CpgGuarantee];
 
+/** A member that has joined or left, and why. */
 export interface CpgChange extends CpgMember {
   readonly reason: CpgReason;
 }
@@ -93,6 +94,7 @@ export interface CpgHandlers {
   died(error: Error): void;
 }
 
+/** The counters of one member's traffic. */
 export interface CpgStats {
   /** Messages taken by `send` and not yet delivered to ourselves, queued ones included. */
   readonly inFlightMessages: number;

@@ -109,7 +109,8 @@ NAPI_MODULE_INIT() {
   static const struct {
     const char *name;
     napi_callback callback;
-  } functions[] = {{"map", mapping_map}, {"unmap", mapping_unmap}, {"ioctl", mapping_ioctl}};
+  } functions[] = {{"map", mapping_map}, {"unmap", mapping_unmap}, {"ioctl", mapping_ioctl},
+                   {"readFiles", mapping_read_files}, {"whenReadable", mapping_when_readable}};
   for (size_t i = 0; i < sizeof functions / sizeof functions[0]; i++) {
     napi_value function;
     if (napi_create_function(env, functions[i].name, NAPI_AUTO_LENGTH, functions[i].callback, NULL, &function) != napi_ok ||

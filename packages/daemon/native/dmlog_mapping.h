@@ -10,5 +10,7 @@
 #include <node_api.h>
 
 napi_value mapping_ioctl(napi_env env, napi_callback_info info);
+napi_value mapping_read_files(napi_env env, napi_callback_info info);
+napi_value mapping_when_readable(napi_env env, napi_callback_info info);
 
 #endif

@@ -16,6 +16,7 @@ import { type Logger, nameMirrors } from './base/logging.js';
 import { Ticker } from './base/ticker.js';
 import type { DaemonConfig } from './config/schema.js';
 import { dmsetupOnThread } from './devices/dmsetup-shell.js';
+import type { LegTraffic } from './devices/leg-traffic.js';
 import { legTraffic } from './devices/leg-traffic.js';
 import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, openStore } from './devices/store.js';
@@ -101,7 +102,7 @@ class Daemon implements RunningDaemon {
   readonly #reloads: LocalReloads;
   readonly #failover: LegFailover | null;
   readonly #readPaths: ReadPaths;
-  readonly #notes: LegsDirectory | null;
+  readonly #stateFiles: LegsDirectory | null;
   readonly #health: HealthWatch | null;
   readonly #startedAt = performance.now();
   readonly #ticker = new Ticker((nowMs) => this.#tick(nowMs));
@@ -157,7 +158,7 @@ class Daemon implements RunningDaemon {
     const bytesPerSecond = (): number => settings.read().resyncRateMax ?? 0;
     this.#readPaths = new ReadPaths({
       logs: this.#dispatcher.logs,
-      openSite: () => parts.readSite ?? openReadDevices(config.runtimeDir),
+      openReadAccess: () => parts.readSite ?? openReadDevices(config.runtimeDir),
       isPaused: () => this.#ticker.isPaused,
       bytesPerSecond,
       hotRegionsMax: (regionBytes) => {
@@ -198,7 +199,7 @@ class Daemon implements RunningDaemon {
     const run = reloads ? permitted(parts.dmsetup ?? dmsetupOnThread) : null;
     this.#reloads = new LocalReloads(run, logger, parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK);
     this.#failover = run === null || config.deadLegs === 'hold' ? null : openLegFailover(parts, logger);
-    this.#notes = openLegsDirectory(config, this.#failover !== null, logger);
+    this.#stateFiles = openLegsDirectory(config, this.#failover !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;
     const served = () => [...logs.entries()].map(([, log]) => log);
     const hasOwnDevices = !config.unsafeAcceptUserRequests && parts.legDevices === undefined;
@@ -217,13 +218,15 @@ class Daemon implements RunningDaemon {
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
           openLegs: parts.legDevices?.open,
-          traffic: hasOwnDevices && parts.openStore === undefined ? legTraffic : undefined,
+          traffic:
+            parts.legTraffic ?? (hasOwnDevices && parts.openStore === undefined ? legTraffic : undefined),
           areReadsDirect: this.#readPaths.isDirect,
         },
         again,
         onTableNeeded: this.#reloads.want,
         failover: this.#failover,
-        legsDirectory: this.#notes,
+        legsDirectory: this.#stateFiles,
+        state: this.#state,
         tablesOf: (uuid) => logs.withUuid(uuid),
         checkHotWrites: (uuid) => this.#readPaths.checkHotWrites(uuid),
         logger,
@@ -232,10 +235,10 @@ class Daemon implements RunningDaemon {
       logTypes,
       openStore:
         parts.openStore ??
-        ((device, isAnchor = false) => openStore(device, { allowRegularFile, onBlind, isAnchor, logger })),
+        ((device, anchorOf) => openStore(device, { allowRegularFile, onBlind, anchorOf, logger })),
       allocateImage,
       findName: parts.findName ?? mirrorName,
-      requireReadPaths: () => this.#readPaths.requireSite(),
+      requireReadPaths: () => this.#readPaths.requireReadAccess(),
       logger,
     });
     const around = { factory: this.#factory, logs, state: this.#state, cluster: this.#cluster, logger };
@@ -280,7 +283,7 @@ class Daemon implements RunningDaemon {
       setImmediate(() => this.#cluster?.joining());
       this.joined = withTimeout(this.#cluster?.logs.joined(), JOINED_MS_MAX);
     } else {
-      this.#lookAtCluster();
+      this.#checkCluster();
     }
     // Both would need the processor.
     void this.joined.then(() => {
@@ -316,7 +319,7 @@ class Daemon implements RunningDaemon {
       await this.#restorer.prepare();
       this.#start.haste?.begin();
       const { owed, pausedAtMs } = await takeOver();
-      this.#notes?.readAgain();
+      this.#stateFiles?.readAgain();
       return { owedAround: owed ? (this.#state?.lastSeq[0] ?? null) : null, pausedAtMs };
     } catch (error) {
       this.#cluster?.close();
@@ -329,7 +332,7 @@ class Daemon implements RunningDaemon {
    * Local logs are served without a cluster. But clusterd was started for one, so its absence is logged
    * loudly.
    */
-  #lookAtCluster(): void {
+  #checkCluster(): void {
     this.#cluster?.check().catch((error: unknown) => {
       this.#logger.error(
         { err: error },
@@ -358,8 +361,9 @@ class Daemon implements RunningDaemon {
       logs,
       ...(this.#cluster?.tendsLegs === true ? { tendsSharedLegs: true } : {}),
       labelVersion: LABEL_VERSION,
+      copiesLogs: true,
       refusals: [...this.#constructs.refusals.list],
-      ...(this.#notes?.all.length ? { legNotes: this.#notes.all } : {}),
+      ...(this.#stateFiles?.all.length ? { legNotes: this.#stateFiles.all } : {}),
       ...this.#health?.status,
     };
   }
@@ -457,6 +461,8 @@ export interface DaemonParts {
   readonly tableLock?: TableLock;
   /** Finds, tries and opens legs. Default: this machine's devices, which are then also watched. */
   readonly legDevices?: LegSearch & { readonly open: typeof openLegs };
+  /** The counters of writes on legs. Default: those in sysfs, unless the devices are not the system's. */
+  readonly legTraffic?: (() => LegTraffic) | undefined;
   /** The devices of mirrors with direct reads. Default: this machine's. */
   readonly readSite?: ReadDevices;
   /**

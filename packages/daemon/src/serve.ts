@@ -4,6 +4,7 @@ import type { DaemonConfig } from './config/schema.js';
 import { type DaemonParts, startDaemon } from './daemon.js';
 import type { RunningDaemon, ServeStart } from './upgrade/running-daemon.js';
 
+/** The parts of a daemon that a caller of `serve` may replace. */
 export interface ServeParts extends Omit<DaemonParts, 'openCluster'> {
   /** How the groups of clustered logs are reached. Absent: clustered logs are refused. */
   readonly cluster?: ClusterAccess;

@@ -1,6 +1,6 @@
 import {
+  type Directive,
   type LegChangeRequest,
-  type Order,
   planChange,
   type Report,
   type SharedLeg,
@@ -29,7 +29,7 @@ it.each([
   ['needs nothing of a', 'a', false, null, 'bc'],
 ])('replacing leg a of a cluster %s', async (_, dead, loseWrites, refusal, names) => {
   const legs = { used: [legOf('a'), legOf('b')], missing: [] };
-  const order: Order = { ring: 1, legs, off: null, halt: null, obstacle: null, missed: 0 };
+  const order: Directive = { ring: 1, legs, off: null, halt: null, obstacle: null, missed: 0 };
   const coordinator: ChangeCoordinator = {
     order,
     reports: new Map(),

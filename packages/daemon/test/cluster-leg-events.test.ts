@@ -2,7 +2,7 @@ import { RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import type { Legs } from '../src/devices/opened-store.js';
 import { clusterOf, replyTo } from './cluster-nodes.js';
-import { becomes, expectOk, KINDS, Machines, REGIONS, value, write } from './clustered-machines.js';
+import { ask, becomes, expectOk, KINDS, Machines, REGIONS, value, write } from './clustered-machines.js';
 import type { Kernel, TestLog } from './kernel.js';
 
 /**
@@ -17,8 +17,7 @@ const LOST = /MAY HAVE LOST WRITES/;
 const losses = ({ lines }: Kernel) => lines.filter(({ msg }) => LOST.test(String(msg))).length;
 
 /** One node, whose mirror has come in sync: of that there is an event, too. */
-async function inSync(): Promise<Machines> {
-  const machines = new Machines([1]);
+async function inSync(machines = new Machines([1])): Promise<Machines> {
   machines.device.mirror = { name: 'm', events: 7 };
   await machines.sync(OF, TEXT);
   expect(await value(machines.kernel(1), OF, RequestType.GET_SYNC_COUNT)).toBe(REGIONS);
@@ -45,7 +44,56 @@ async function expectLost(machines: Machines, of: TestLog, region: number): Prom
   expect(machines.device.isClean(region)).toBe(false);
 }
 
+/** With `isNext` set, the next look at the mirror's events waits for `end`. */
+function slowLooks({ device }: Machines): { isNext: boolean; end: () => void } {
+  const slow = { isNext: false, end: (): void => expect.fail('no look waits') };
+  const open = device.open.bind(device);
+  device.open = () => {
+    const made = open();
+    const mirror: Legs['mirror'] = (done) => {
+      if (slow.isNext) slow.end = () => made.legs.mirror?.(done);
+      else made.legs.mirror?.(done);
+      slow.isNext = false;
+    };
+    return { ...made, legs: { ...made.legs, mirror } };
+  };
+  return slow;
+}
+
+it('takes the event of the sync for no failure if the first look at a table is overtaken', async () => {
+  const machines = new Machines([1]);
+  const { device } = machines;
+  const slow = slowLooks(machines);
+  device.mirror = { name: 'm', events: 7 };
+  await machines.sync(OF, TEXT);
+  const kernel = machines.kernel(1);
+  await replyTo(kernel, kernel.send(NEXT, RequestType.CTR, new TextEncoder().encode(TEXT)));
+  for (const type of [RequestType.PRESUSPEND, RequestType.POSTSUSPEND]) await expectOk(kernel, OF, type);
+  slow.isNext = true;
+  await expectOk(kernel, NEXT, RequestType.RESUME);
+  expect(await value(kernel, NEXT, RequestType.GET_SYNC_COUNT)).toBe(REGIONS);
+  device.mirror = { name: 'm', events: 8 };
+  expect(await value(kernel, NEXT, RequestType.GET_SYNC_COUNT)).toBe(REGIONS);
+  expect(losses(kernel)).toBe(0);
+});
+
 describe('a failed fsync of a clustered mirror', () => {
+  it('under a table whose suspend was lost is noticed, though the first look at the next is overtaken', async () => {
+    const machines = new Machines([1]);
+    const slow = slowLooks(machines);
+    await inSync(machines);
+    const kernel = machines.kernel(1);
+    await replyTo(kernel, kernel.send(NEXT, RequestType.CTR, new TextEncoder().encode(TEXT)));
+    machines.device.mirror = { name: 'm', events: 9 };
+    // This request shows that the table is in use. The kernel then reconnects, and resumes it.
+    await ask(kernel, NEXT, RequestType.IN_SYNC, 0);
+    slow.isNext = true;
+    await expectOk(kernel, NEXT, RequestType.RESUME);
+    await value(kernel, NEXT, RequestType.GET_SYNC_COUNT);
+    slow.end();
+    await becomes(async () => losses(kernel), 1);
+  });
+
   it('keeps what was written dirty, though the next flush of the legs is good', async () => {
     const machines = await inSync();
     expect(losses(machines.kernel(1))).toBe(0);

@@ -5,6 +5,7 @@ import pino from 'pino';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
+import { readAttributes } from '../src/devices/read-attributes.js';
 import { DeviceWatch, RESYNC_STALL_MS, type WatchedLog } from '../src/health/device-watch.js';
 import { HANG_MS } from '../src/health/judge.js';
 
@@ -56,7 +57,7 @@ describe('a mirror on a partition and on a volume of two disks', () => {
       asked.push(device);
       return device === '254:0' ? ['0 16384 mirror userspace 4 U disk 8:48 1024 2 8:1 0 254:1 0'] : [];
     };
-    watch = new DeviceWatch(readTable, tree.sysfsRoot, pino({ level: 'silent' }));
+    watch = new DeviceWatch(readTable, tree.sysfsRoot, pino({ level: 'silent' }), readAttributes);
   });
 
   async function after(ms: number): Promise<string[] | undefined> {

@@ -1,6 +1,5 @@
 import { rmSync } from 'node:fs';
 import { subjectOf, surveyLegs } from '@dmlog/block-device/internal';
-import type { Dmsetup } from '@dmlog/device-mapper';
 import { planStart } from '@dmlog/legs/internal';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
@@ -51,10 +50,8 @@ describe('after a daemon has ended in the middle of an exchange', () => {
   ])('%s', async (_, waiting, isUrgent, did) => {
     vi.useFakeTimers({ toFake: ['performance'] });
     const machine = new Machine();
-    const run: Dmsetup = async (args) => {
-      if (args.includes('--inactive')) return waiting;
-      return args.includes('attr') ? 'LI-w' : machine.run(args);
-    };
+    machine.waiting = waiting;
+    const { run } = machine;
     const left = new AbandonedTable();
     await left.deviceOf(run, 'LVM-m', isUrgent);
     expect(machine.did).toEqual([]);

@@ -19,6 +19,7 @@ class FakeMirror implements WatchedMirror {
   readonly facts = new TableFacts(null);
   isLive = true;
   isInSync = true;
+  hasWaitingTable = false;
   recorded: RecordedLegs;
   constructor(devices: RecordedLeg[], inTable = devices.length) {
     this.recorded = { devices, inTable, boot: null };
@@ -27,7 +28,7 @@ class FakeMirror implements WatchedMirror {
     this.recorded = legs;
     return true;
   }
-  failuresNoted(): void {}
+  failuresRecorded(): void {}
 }
 
 function setUp(find: () => string | null = () => null, unflushable = '', lock?: TableLock) {
@@ -40,7 +41,7 @@ function setUp(find: () => string | null = () => null, unflushable = '', lock?: 
     logger,
     {
       find: async () => find(),
-      look: async (number) => ({ ...leg(number === '4008:0' ? 0 : 1), isStandIn: false }),
+      look: async (number) => ({ ...leg(Number(number.split(':')[1]) / 16), isStandIn: false }),
       fails: async ({ name }) => failing.has(name),
       flush: async (legs) => {
         if (legs.some(({ name }) => name === unflushable)) throw new Error('EIO');
@@ -97,6 +98,20 @@ describe('a mirror whose leg dies', () => {
     failing.clear();
     await vi.advanceTimersByTimeAsync(10_000);
     expect(machine.did).toContain(`load m ${mirror('2 4008:16 64 254:9 0', '')}`);
+  });
+
+  it.each([
+    ['the missing leg is cleared', '4008:0', ['clear m']],
+    ['a new disk stays', '4008:80', []],
+  ])('a table that comes late, is not resumed and has %s', async (_, number, did) => {
+    const { machine, failover } = setUp();
+    const alone = new FakeMirror([leg(1), leg(0, { staleSince: 1 })], 1);
+    failover.resumed(alone);
+    await vi.advanceTimersByTimeAsync(3 * LOOK_MS);
+    machine.waiting = mirror(`2 4008:16 64 ${number} 0`);
+    alone.hasWaitingTable = true;
+    await vi.advanceTimersByTimeAsync(10 * LOOK_MS);
+    expect(machine.did).toEqual(did);
   });
 
   it('takes no leg back while those in its table are dead', async () => {

@@ -110,7 +110,7 @@ describe('a mirror that begins', () => {
         return memory.legs;
       },
       record: (next) => memory.record(next),
-      failuresNoted: () => {},
+      failuresRecorded: () => {},
       withhold: () => void did.push('withhold'),
     };
     await failover.learn(mirror, start);

@@ -5,7 +5,7 @@ import { batchTransport } from '@dmlog/connector';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
-import { otherListeners, rivalOf, watchForRivals } from '../src/process/other-daemons.js';
+import { otherListeners, rivalOf, watchForOtherDaemons } from '../src/process/other-daemons.js';
 import { preflight } from '../src/process/preflight.js';
 import { describeAsRoot } from './helpers/root.js';
 
@@ -39,7 +39,7 @@ describe('a daemon that serves', () => {
     const logger = pino({ level: 'info' }, { write: (line: string) => void lines.push(JSON.parse(line)) });
     const listener = (pid: number, program: string, uid = 0) => ({ pid, program, uid, inode: String(pid) });
     let listeners = [listener(1, 'node'), listener(2, 'cmirrord', 1000)];
-    const end = watchForRivals(logger, () => listeners);
+    const end = watchForOtherDaemons(logger, () => listeners);
     onTestFinished(end);
     const looks = () => vi.advanceTimersByTime(15_000);
     looks();

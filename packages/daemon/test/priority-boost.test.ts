@@ -14,20 +14,20 @@ function system(isAllowed = true) {
 
 it('has the highest priority while it lasts, and then the one before', () => {
   const { given, ...os } = system();
-  const haste = new PriorityBoost(os);
-  haste.end();
-  haste.begin();
-  haste.begin();
-  haste.end();
-  haste.end();
+  const boost = new PriorityBoost(os);
+  boost.end();
+  boost.begin();
+  boost.begin();
+  boost.end();
+  boost.end();
   expect(given).toEqual([-20, 5]);
   expect(os.getPriority).toHaveBeenCalledOnce();
 });
 
 it('changes nothing where the process may not have it', () => {
   const { given, ...os } = system(false);
-  const haste = new PriorityBoost(os);
-  haste.begin();
-  haste.end();
+  const boost = new PriorityBoost(os);
+  boost.begin();
+  boost.end();
   expect(given).toEqual([-20]);
 });

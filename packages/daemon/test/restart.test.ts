@@ -490,13 +490,25 @@ describe('a leg that failed an fsync of the mirror', () => {
     await kernel.ask(A, R.FLUSH);
   };
 
+  it('is not taken for the end of a resync of which the kernel has not heard', async () => {
+    const device = new MemoryDevice(REGIONS);
+    device.mirror = { name: 'm', events: 0 };
+    const kernel = await new Host().start(onDevice(device));
+    await kernel.resume(A, `${DISK} nosync`);
+    device.mirror = { name: 'm', events: 1 };
+    await touch(kernel, 3);
+    await vi.waitFor(() => expect(only(kernel)?.needsTable).toBe('lost-writes'));
+    expect(device.isClean(3)).toBe(false);
+  });
+
   it.each(['while the daemon ran', 'while none ran'])('%s, is noticed by its event', async (when) => {
     const host = new Host();
     const device = new MemoryDevice(REGIONS);
     device.mirror = { name: 'm', events: 0 };
     const first = await host.start(onDevice(device));
     await first.resume(A, `${DISK} nosync`);
-    // All is in sync.
+    // The kernel hears that all is in sync.
+    await first.ask(A, R.GET_SYNC_COUNT);
     device.mirror = { name: 'm', events: 1 };
     await touch(first, 3);
     await vi.waitFor(() => expect(device.isClean(3)).toBe(true));

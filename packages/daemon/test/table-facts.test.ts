@@ -19,7 +19,7 @@ it.each([
   [false, 0],
 ])('the next daemon guards a wrong first leg too; others complete: %s', (areOthersComplete, inSync) => {
   const log = newLog();
-  new TableFacts(log).noteWrongFirst({ reason: '', copies: false, rightFirst: 2, areOthersComplete });
+  new TableFacts(log).recordWrongFirst({ reason: '', copies: false, rightFirst: 2, areOthersComplete });
   const next = new TableFacts(log);
   expect([next.rightFirst, next.wasWhole]).toEqual([2, false]);
   expect(guarded(next, R.IN_SYNC, 1 - inSync).first).toBe(inSync);
@@ -29,7 +29,7 @@ it.each([
 
 it('a table that was whole is known as such, and its answers stay', () => {
   const log = newLog();
-  new TableFacts(log).noteWhole();
+  new TableFacts(log).recordWhole();
   const next = new TableFacts(log);
   expect([next.wasWhole, guarded(next, R.GET_RESYNC_WORK, 1).first]).toEqual([true, 1]);
 });

@@ -14,7 +14,7 @@ import { formatMirrorLine, parseMirrorLine, type TableLog } from './mirror-line.
 
 /** The log's argument. A daemon that does not know it refuses the log: it would not keep the reads right. */
 const ARGUMENT = 'direct_reads';
-const INNER = /-dmlog-(reads|writes|routes|anchor)$/;
+const INNER = /-dmlog-(reads|writes|routes|anchor|logs)$/;
 /** 1 GiB. The kernel splits requests at the borders of regions. */
 const READ_REGION_SECTORS_MAX = 2 ** 21;
 
@@ -43,7 +43,7 @@ export const withDirectReads = (line: string, isOn: boolean): string => withArgu
 export function withArgument(line: string, argument: string, isOn: boolean): string {
   const mirror = parseMirrorLine(line);
   if (mirror === null) return line;
-  const args = mirror.log.args.filter((word) => word !== argument);
+  const args = mirror.log.args.filter((token) => token !== argument);
   return formatMirrorLine({ ...mirror, log: { ...mirror.log, args: isOn ? [...args, argument] : args } });
 }
 

@@ -31,11 +31,20 @@ export {
   withPermits,
 } from './labelled.js';
 export { isNumber, mangledName, parseDevices } from './lines.js';
+export {
+  anchoredDevices,
+  anchoredLog,
+  hasLogCopies,
+  logAnchorLines,
+  logAnchorName,
+  logAnchorUuid,
+} from './log-anchor.js';
 export { dropStandIn, makeStandIn, STAND_IN_UUID, standInCommand, standInPath } from './mirror-legs.js';
 export {
   acknowledgesWithout,
   isClustered,
   LOG_ARGUMENT_BYTES_MAX,
+  LOG_COPIES,
   logArguments,
   logDeviceOf,
   withLegFirst,

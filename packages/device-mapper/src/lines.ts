@@ -36,7 +36,7 @@ export function parseLines(text: string): string[] {
 const DEVICE_NUMBER = /^\d+:\d+$/;
 
 /** `major:minor`, as the kernel names devices in tables. */
-export const isNumber = (word: string): boolean => DEVICE_NUMBER.test(word);
+export const isNumber = (argument: string): boolean => DEVICE_NUMBER.test(argument);
 
 /** The devices that a table holds open, from `dmsetup deps <name>`: `2 dependencies	: (254, 3) (8, 0)`. */
 export function parseDependencies(text: string): string[] {

@@ -11,10 +11,10 @@ export interface TableLeg {
 
 /** The legs of a mirror's line, in its order; empty for another target's. */
 export function legsIn(line: string): TableLeg[] {
-  const [count = '0', ...words] = parseMirrorLine(line)?.rest ?? [];
+  const [count = '0', ...args] = parseMirrorLine(line)?.rest ?? [];
   return Array.from({ length: Number(count) }, (_, i) => ({
-    device: words[2 * i] as string,
-    offsetSectors: Number(words[2 * i + 1]),
+    device: args[2 * i] as string,
+    offsetSectors: Number(args[2 * i + 1]),
   }));
 }
 
@@ -26,9 +26,9 @@ export function legsIn(line: string): TableLeg[] {
 export function withLegs(line: string, legs: readonly TableLeg[], holdsWrites: boolean): string {
   const mirror = parseMirrorLine(line);
   if (mirror === null) return line;
-  const words = legs.flatMap(({ device, offsetSectors }) => [device, String(offsetSectors)]);
+  const args = legs.flatMap(({ device, offsetSectors }) => [device, String(offsetSectors)]);
   const features = holdsWrites ? ['1', 'handle_errors'] : [];
-  return formatMirrorLine({ ...mirror, rest: [String(legs.length), ...words, ...features] });
+  return formatMirrorLine({ ...mirror, rest: [String(legs.length), ...args, ...features] });
 }
 
 /** The uuid of a device that stands in for a missing leg begins with this. */

@@ -1,5 +1,8 @@
 import { isNumber } from './lines.js';
 
+/** The argument of a log that has several devices (log-anchor.ts). A daemon that does not know it refuses the log. */
+export const LOG_COPIES = 'log_copies';
+
 /**
  * Where a mirror keeps its dirty log: `userspace` is a daemon's, the others are the kernel's own (dm-log.c).
  */
@@ -34,12 +37,12 @@ export const PERMIT = 'permit=';
 
 /** The mirror that a line of a table describes, or null where its target is another one. */
 export function parseMirrorLine(line: string): MirrorLine | null {
-  const [start, lengthSectors, target, kind, count, ...words] = line.trim().split(/\s+/);
+  const [start, lengthSectors, target, kind, count, ...args] = line.trim().split(/\s+/);
   const n = Number(count);
   if (target !== 'mirror' || start === undefined || lengthSectors === undefined || kind === undefined)
     return null;
   if (!Number.isInteger(n) || n < 1) return null;
-  return { start, lengthSectors, log: parseLog(kind, words.slice(0, n)), rest: words.slice(n) };
+  return { start, lengthSectors, log: parseLog(kind, args.slice(0, n)), rest: args.slice(n) };
 }
 
 function parseLog(kind: string, args: readonly string[]): TableLog {
@@ -47,17 +50,18 @@ function parseLog(kind: string, args: readonly string[]): TableLog {
   const [uuid, ...more] = args;
   const integratedFlush = more[0] === 'integrated_flush';
   const [type, ...typeArgs] = integratedFlush ? more.slice(1) : more;
-  const permit = typeArgs.find((word) => word.startsWith(PERMIT));
+  const permit = typeArgs.find((argument) => argument.startsWith(PERMIT));
   return {
     kind,
     integratedFlush,
-    args: typeArgs.filter((word) => word !== permit),
+    args: typeArgs.filter((argument) => argument !== permit),
     ...(permit === undefined ? {} : { permit }),
     ...(uuid === undefined ? {} : { uuid }),
     ...(type === undefined ? {} : { type }),
   };
 }
 
+/** The line as `dmsetup load` takes it. The reverse of `parseMirrorLine`. */
 export function formatMirrorLine({ start, lengthSectors, log, rest }: MirrorLine): string {
   const args = argumentsOf(log);
   return [start, lengthSectors, 'mirror', log.kind, args.length, ...args, ...rest].join(' ');
@@ -66,7 +70,7 @@ export function formatMirrorLine({ start, lengthSectors, log, rest }: MirrorLine
 function argumentsOf({ kind, uuid, integratedFlush, type, args }: TableLog): readonly string[] {
   if (kind !== 'userspace') return args;
   const named = [uuid, integratedFlush === true ? 'integrated_flush' : undefined, type];
-  return [...named.filter((word) => word !== undefined), ...args];
+  return [...named.filter((argument) => argument !== undefined), ...args];
 }
 
 /**
@@ -74,7 +78,7 @@ function argumentsOf({ kind, uuid, integratedFlush, type, args }: TableLog): rea
  * loaded again, is not new.
  */
 export function withoutSyncMode(args: readonly string[]): string[] {
-  return args.filter((word) => word !== 'sync' && word !== 'nosync');
+  return args.filter((argument) => argument !== 'sync' && argument !== 'nosync');
 }
 
 /**
@@ -101,7 +105,8 @@ export function logDeviceOf({ kind, type, args }: TableLog): string | null {
 export function withLogOn(line: string, device: string | null, options: readonly string[] = []): string {
   const mirror = parseMirrorLine(line);
   if (mirror === null) return line;
-  const rest = [...mirror.log.args.slice(logDeviceOf(mirror.log) === null ? 0 : 1), ...options];
+  const args = mirror.log.args.slice(logDeviceOf(mirror.log) === null ? 0 : 1);
+  const rest = [...args.filter((argument) => argument !== LOG_COPIES), ...options];
   const log = device === null ? { type: 'core', args: rest } : { type: 'disk', args: [device, ...rest] };
   return formatMirrorLine({ ...mirror, log: { ...mirror.log, ...log } });
 }
@@ -131,11 +136,11 @@ export function acknowledgesWithout(mirror: MirrorLine): boolean {
 export function withLegFirst(line: string, leg: number): string {
   const mirror = parseMirrorLine(line);
   if (mirror === null) return line;
-  const [count = '0', ...words] = mirror.rest;
+  const [count = '0', ...args] = mirror.rest;
   const end = featuresFrom(mirror) - 1;
-  const chosen = words.slice(2 * leg, 2 * leg + 2);
-  const others = words.slice(0, end).filter((_, i) => i >> 1 !== leg);
-  return formatMirrorLine({ ...mirror, rest: [count, ...chosen, ...others, ...words.slice(end)] });
+  const chosen = args.slice(2 * leg, 2 * leg + 2);
+  const others = args.slice(0, end).filter((_, i) => i >> 1 !== leg);
+  return formatMirrorLine({ ...mirror, rest: [count, ...chosen, ...others, ...args.slice(end)] });
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 export type LegHealth = 'A' | 'D' | 'F' | 'S' | 'R' | 'U';
 
+/** A leg as `dmsetup status` reports it. */
 export interface MirrorLeg {
   /** `major:minor` */
   readonly device: string;
@@ -35,17 +36,17 @@ export interface LogHealth {
  * no mirror's.
  */
 export function parseMirrorStatus(line: string): MirrorStatus | null {
-  const [start, lengthSectors, target, count, ...words] = line.trim().split(/\s+/);
+  const [start, lengthSectors, target, count, ...args] = line.trim().split(/\s+/);
   const n = Number(count);
   if (target !== 'mirror' || start === undefined || lengthSectors === undefined || !(n >= 1)) return null;
-  const devices = words.slice(0, n);
-  const [, inSync, regions] = /^(\d+)\/(\d+)$/.exec(words[n] ?? '') ?? [];
-  const letters = words[n + 2] ?? '';
+  const devices = args.slice(0, n);
+  const [, inSync, regions] = /^(\d+)\/(\d+)$/.exec(args[n] ?? '') ?? [];
+  const letters = args[n + 2] ?? '';
   if (inSync === undefined || regions === undefined || letters.length !== n) return null;
   const legs = devices.map((device, i) => ({ device, health: letters[i] as LegHealth }));
   // "<number of words> <type> [<device> <health>]"; without an answer of the daemon: "userspace
   // 1 COM_FAILURE".
-  const [, type = '', device = null, health = null] = words.slice(n + 3);
+  const [, type = '', device = null, health = null] = args.slice(n + 3);
   const log = type === '1' ? { type: device ?? '', device: null, health: null } : { type, device, health };
   return { start, lengthSectors, inSync: Number(inSync), regions: Number(regions), legs, log };
 }

@@ -37,8 +37,8 @@ export const dmsetup: Dmsetup = (args, input = '') =>
       killSignal: 'SIGKILL',
       env: systemProgramEnvironment(),
     } as const;
-    const words = args[0] === 'resume' ? withoutUdevWait(args) : [...args];
-    const child = execFile('dmsetup', words, options, (error, stdout, stderr) => {
+    const tokens = args[0] === 'resume' ? withoutUdevWait(args) : [...args];
+    const child = execFile('dmsetup', tokens, options, (error, stdout, stderr) => {
       if (error === null) return resolve(stdout);
       const said = saidOf(stderr) || whySilent(error);
       const isForbidden = /failed: (Permission denied|Operation not permitted)/.test(said);

@@ -2,6 +2,7 @@
 import type { FoundLeg, ImageRecord, RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { LEG_NAME_BYTES, type LegIdentity, matchLegs, orderLegs } from '@dmlog/log/internal';
 
+/** The devices that `chooseLegs` accepts as legs, and those that it does not. */
 export interface ChosenLegs<Leg extends FoundLeg> {
   /** In the declared order; null: the leg is missing. */
   readonly legs: readonly (Leg | null)[];
@@ -58,6 +59,7 @@ const keyOf = ({ identity, deviceNumber, sequence }: FoundLeg): string | null =>
  */
 export type LegMatch = 'certain' | 'by-name' | 'none';
 
+/** Compares a device with the legs of a record. */
 export function matchOf(
   { devices, boot: recordedBoot }: RecordedLegs,
   device: FoundLeg & { readonly name: string },

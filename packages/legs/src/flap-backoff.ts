@@ -15,6 +15,7 @@ export const RETURNS_MAX = 4;
 /** Failures before that are forgotten. */
 export const REMEMBERED_MS = 86_400_000;
 
+/** The recent failures of a leg, which delay its return. */
 export interface FlapState {
   /** When it failed, oldest first; milliseconds of a monotonic clock. */
   readonly failedAt: readonly number[];
@@ -22,8 +23,10 @@ export interface FlapState {
   readonly thereSince: number | null;
 }
 
+/** The state of a leg that has never failed. */
 export const NO_FLAPS: FlapState = { failedAt: [], thereSince: null };
 
+/** Adds a failure, and forgets those that are too old to count. */
 export function legFailed({ failedAt }: FlapState, nowMs: number): FlapState {
   const recent = failedAt.filter((at) => nowMs - at < REMEMBERED_MS);
   return { failedAt: [...recent, nowMs].slice(-RETURNS_MAX), thereSince: null };

@@ -1,5 +1,6 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
+export { CheckNote, type CheckPeer, isConfirmed, requestsDue } from './cluster/clear-check.js';
 export {
   type AheadFacts,
   blamed,
@@ -28,13 +29,13 @@ export {
 } from './cluster/outage-agreement.js';
 export { outdatedRefusal } from './cluster/outdated-start.js';
 export {
+  type Directive,
+  directiveKey,
   Identity,
   keyOf,
   type LegChangeRequest,
   LegsNote,
   namesOf,
-  type Order,
-  orderedKey,
   type Report,
   recordedOf,
   type SharedLeg,
@@ -42,10 +43,10 @@ export {
   sharedOf,
 } from './cluster/shared-legs.js';
 export { LOOK_MS } from './flap-backoff.js';
+export { type Cluster, type ClusterClaim, claimOf, whyOtherCluster } from './labels/cluster.js';
 export { CopyContent, firstContent } from './labels/copy-content.js';
 export { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './labels/epochs.js';
 export {
-  clusterInLabel,
   ID_BYTES,
   isWitness,
   LABEL_SLOTS,
@@ -68,9 +69,20 @@ export {
   regionCountOf,
   writtenAtOf,
 } from './labels/layout.js';
-export { type CopiesSite, LogCopies, type ReadLog } from './labels/log-copies.js';
+export { type CopiesAccess, type EpochKeeper, LogCopies, type ReadLog } from './labels/log-copies.js';
 export { type LabelledStart, planLabelledStart, type StartFacts } from './labels/start.js';
 export { describes, type LossPlan, missingLegs, planLoss, type SeenLeg, withFailed } from './leg-loss.js';
+export {
+  blankLabel,
+  CopyDisk,
+  LOG_DEVICE_BYTES_MIN,
+  LOG_DEVICES_MAX,
+  labelNameOf,
+  type Roster,
+  roomOn,
+} from './log-devices/copy-format.js';
+export { CopyRoll, newestRoster, type SeenCopy } from './log-devices/copy-roll.js';
+export { ImageContent } from './log-devices/image-content.js';
 export { disbelief, legName, OUTDATED_LOG, UNREADABLE_LOG } from './messages.js';
 export {
   BY_KERNEL,

@@ -108,13 +108,13 @@ const ANSWERED_EARLY = 4 << RECORD_LEGS_MAX;
 
 /** As `CoreLog.resyncNote` keeps it: the mode in two bits, a bit for each leg, then `hasAnsweredEarly`. */
 export const encodeResync = ({ mode, legs, hasAnsweredEarly }: ResyncState): number =>
-  legs.reduce((note, leg) => note | (4 << leg), mode | (hasAnsweredEarly ? ANSWERED_EARLY : 0));
+  legs.reduce((saved, leg) => saved | (4 << leg), mode | (hasAnsweredEarly ? ANSWERED_EARLY : 0));
 
-export function decodeResync(note: number): ResyncState {
+export function decodeResync(saved: number): ResyncState {
   const legs = Array.from({ length: RECORD_LEGS_MAX }, (_, leg) => leg);
   return {
-    mode: (note & 3) as ResyncMode,
-    legs: legs.filter((leg) => (note & (4 << leg)) !== 0),
-    ...((note & ANSWERED_EARLY) === 0 ? {} : { hasAnsweredEarly: true }),
+    mode: (saved & 3) as ResyncMode,
+    legs: legs.filter((leg) => (saved & (4 << leg)) !== 0),
+    ...((saved & ANSWERED_EARLY) === 0 ? {} : { hasAnsweredEarly: true }),
   };
 }

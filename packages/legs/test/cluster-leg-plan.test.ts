@@ -12,8 +12,8 @@ import {
   withFirstAhead,
 } from '../src/cluster/leg-changes.js';
 import {
+  type Directive,
   keyOf,
-  type Order,
   type Report,
   recordedOf,
   type SharedLeg,
@@ -160,7 +160,7 @@ it.each([
 });
 
 describe('the first leg', () => {
-  const orderOf = (text: string): Order => ({
+  const orderOf = (text: string): Directive => ({
     ring: 1,
     legs: legsOf(text),
     off: null,

@@ -1,20 +1,34 @@
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
-import { expect, it } from 'vitest';
-import { firstContent } from '../src/labels/copy-content.js';
+import { describe, expect, it } from 'vitest';
+import { type CopyContent, firstContent } from '../src/labels/copy-content.js';
+import { COPY_BLOCK_BYTES, IMAGE_AT, layoutFor, regionCountOf, writtenAtOf } from '../src/labels/layout.js';
 
-const LAYOUT = { dataOffsetSectors: 8192, lengthSectors: 4096, regionSectors: 1024 };
+const LAYOUT = layoutFor(64 * 2 ** 30);
+const LEGS = ['a', 'b'].map((name) => ({ name, identity: name.repeat(32) }));
+const empty = (): CopyContent =>
+  firstContent(LAYOUT, LEGS, { state: 'empty', now: 1 }, (bytes) => new Uint8Array(bytes));
 
-it.for([
-  { marked: [0, 1, 2, 3], why: 'marks' },
-  { marked: [2], why: 'one mark, and doubt' },
-  { marked: [], why: 'doubt' },
-])('a log that is all dirty by $why has all regions written, and the marked ones zeroed', ({ marked }) => {
-  const legs = ['a', 'b'].map((name) => ({ name, identity: name.repeat(32) }));
-  const content = firstContent(LAYOUT, legs, { state: 'empty', now: 1 }, (bytes) => new Uint8Array(bytes));
-  const image = content.image.slice().fill(0, BITMAP_OFFSET);
-  const apply = () =>
-    content.apply(image, [0, image.byteLength], 1, (region) => marked.includes(region)).fresh;
-  expect(apply()).toEqual(marked);
-  expect(content.written.count).toBe(4);
-  expect(apply()).toEqual([]);
-});
+describe.for([0, 24_576, 57_343, regionCountOf(LAYOUT) - 1])(
+  'a mark of region %d that a power cut has torn',
+  (region) => {
+    const at = BITMAP_OFFSET + (region >>> 3);
+    const block = at - (at % COPY_BLOCK_BYTES);
+    const marked = (): CopyContent => {
+      const content = empty();
+      (content.image[at] as number) ^= 1 << (region & 7);
+      return content;
+    };
+
+    it('counts as written if all images have it', () => {
+      const content = marked();
+      expect(content.merge([marked()])).toMatchObject([{ position: writtenAtOf(LAYOUT) + block }]);
+      expect([content.written.count, content.written.get(region)]).toEqual([1, true]);
+    });
+
+    it('is taken back if one image lacks it', () => {
+      const content = marked();
+      expect(content.merge([empty()])).toMatchObject([{ position: IMAGE_AT + block }]);
+      expect(content.merge([empty()])).toEqual([]);
+    });
+  },
+);

@@ -1,5 +1,6 @@
 import { crc32 } from '@dmlog/bitmap';
 import { describe, expect, it } from 'vitest';
+import { claimOf, whyOtherCluster } from '../src/labels/cluster.js';
 import { doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from '../src/labels/epochs.js';
 import { encodeLabel, LABEL_BYTES, type Label, readLabel, TAGS_MAX } from '../src/labels/label.js';
 import { isLayout, layoutFor, legBytesOf } from '../src/labels/layout.js';
@@ -73,6 +74,25 @@ describe('a label', () => {
       expect(readLabel([slotOf(label)])).toEqual(reading);
     }
     expect(Math.min(...Object.values(kinds))).toBeGreaterThan(10);
+  });
+});
+
+describe.for(['debian', ''])('the label of a cluster with the name "%s"', (name) => {
+  const admits = (then: string, now: string): boolean => {
+    const slot = slotOf({ ...FIRST, ...claimOf({ name, nodes: [...then] }) });
+    return whyOtherCluster((readLabel([slot]) as { label: Label }).label, { name, nodes: [...now] }) === null;
+  };
+
+  it('admits it after nodes have come and gone, and no other of that name', () => {
+    expect(['cba', 'stuvwxabc', 'bcx'].filter((now) => !admits('abc', now))).toEqual([]);
+    expect(['xyz', 'ayz', ''].filter((now) => admits('abc', now))).toEqual([]);
+  });
+
+  it.for(['a', 'ab', 'abc', 'abcd', 'abcdefg'])('admits exactly one part of any split of %s', (nodes) => {
+    for (let split = 0; split < 2 ** nodes.length; split++) {
+      const parts = [0, 1].map((side) => [...nodes].filter((_, i) => ((split >> i) & 1) === side).join(''));
+      expect(parts.filter((part) => admits(nodes, part))).toHaveLength(1);
+    }
   });
 });
 

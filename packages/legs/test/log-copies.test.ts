@@ -4,7 +4,7 @@ import { firstContent } from '../src/labels/copy-content.js';
 import type { Label } from '../src/labels/label.js';
 import { type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
 import { legBytesOf } from '../src/labels/layout.js';
-import { LogCopies } from '../src/labels/log-copies.js';
+import { type CopiesAccess, LogCopies } from '../src/labels/log-copies.js';
 
 const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 64, regionSectors: 8 };
 const LEGS = ['a', 'b'].map((digit) => digit.repeat(32));
@@ -32,12 +32,13 @@ async function newLeg(leg: string): Promise<RawDisk> {
   return disk;
 }
 
-async function newCopies(known?: Label): Promise<LogCopies> {
+async function newCopies(known?: Label, site: Partial<CopiesAccess> = {}): Promise<LogCopies> {
   const disks = await Promise.all(LEGS.map(newLeg));
   return new LogCopies(
     {
       ...{ mirror: LABEL.mirror, machine: 'c'.repeat(32), allocate, newTag: () => '1'.repeat(16) },
       ...{ openLegs: async () => disks, open: async () => null, openFile: async () => null },
+      ...site,
     },
     known,
   );
@@ -51,7 +52,30 @@ it('a log that could not be read leaves all regions dirty, and the first leg of 
   expect([0, 7].map((region) => isCleanIn(image, region))).toEqual([false, false]);
 });
 
+it('such a log never makes the last complete leg stale', async () => {
+  const copies = await newCopies();
+  await copies.doubtAll(LEGS[1] as string, 7);
+  await expect(copies.doubtAll(LEGS[0] as string, 8)).rejects.toThrow('stale');
+});
+
 it('begins no epoch on legs that are behind a label that was seen before', async () => {
   const copies = await newCopies({ ...LABEL, epoch: 2, settled: 2, tags: ['2'.repeat(16), ...LABEL.tags] });
   await expect(copies.beginEpoch({ owner: null })).rejects.toThrow('outdated');
+});
+
+it('believes no legs that are behind the epoch of an earlier process', async () => {
+  const copies = await newCopies();
+  copies.keeper = { reached: { epoch: 2, settled: 2, tags: ['2'.repeat(16)] }, keep: () => {} };
+  await expect(copies.read()).rejects.toThrow('outdated');
+});
+
+it('names a failed file as its witness again only when that can be opened', async () => {
+  let file: RawDisk | null = null;
+  const copies = await newCopies(undefined, { openFile: async () => file, onFailed: () => {} });
+  const { epoch } = await copies.beginEpoch({});
+  expect(await copies.beginEpoch({})).toMatchObject({ epoch: epoch + 1, witness: null });
+  file = await newLeg('c'.repeat(32));
+  const { image } = await copies.read();
+  await copies.write(image, [0, image.byteLength], 1);
+  expect((await copies.read()).label.witness).toBe('c'.repeat(32));
 });

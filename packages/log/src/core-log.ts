@@ -18,7 +18,7 @@ import { ResyncWork } from './resync-work.js';
 import { CORE_SECTIONS, coreSections, StateKeeper } from './state-keeper.js';
 
 /** {@link CoreLog.resyncNote} is kept in the flags from this bit on. Only `core` and `disk` logs get one. */
-const RESYNC_NOTE_SHIFT = 16;
+const RESYNC_STATE_SHIFT = 16;
 
 /** What stands for the bitmaps of a log that was not prepared. */
 const NOTHING = new RegionBitmap(0);
@@ -111,8 +111,8 @@ export class CoreLog implements DirtyLog {
     return this.#resyncNote;
   }
 
-  noteResync(note: number): void {
-    this.#resyncNote = note;
+  noteResync(saved: number): void {
+    this.#resyncNote = saved;
     this.commit();
   }
 
@@ -190,7 +190,7 @@ export class CoreLog implements DirtyLog {
     if (found === null || typeof found === 'string') return found;
     this.#state = found.state;
     this.adoptKept(found.kept, found.flags);
-    this.#resyncNote = (found.flags & ~this.keptFlags) >>> RESYNC_NOTE_SHIFT;
+    this.#resyncNote = (found.flags & ~this.keptFlags) >>> RESYNC_STATE_SHIFT;
     this.#work.restore(found, this.inSync);
     this.commit();
     return null;
@@ -231,7 +231,11 @@ export class CoreLog implements DirtyLog {
 
   /** Keeps the fields for the next process. Call it before a reply rests on them. Bitmaps need no commit. */
   protected commit(): void {
-    this.#keeper.commit(this.keptState, this.keptFlags | (this.#resyncNote << RESYNC_NOTE_SHIFT), this.#work);
+    this.#keeper.commit(
+      this.keptState,
+      this.keptFlags | (this.#resyncNote << RESYNC_STATE_SHIFT),
+      this.#work,
+    );
   }
 
   // What a log type keeps for the next process, besides lease and search.

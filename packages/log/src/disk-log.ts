@@ -20,6 +20,7 @@ import { areSameRuns, type RegionRuns, regionsIn } from './region-runs.js';
 import { ShadowImage } from './shadow-image.js';
 import { CORE_SECTIONS } from './state-keeper.js';
 
+/** What a `DiskLog` is made from. */
 export interface DiskLogInit {
   readonly parameters: LogParameters;
   /** `major:minor` of the log device, for STATUS_INFO. */
@@ -144,6 +145,21 @@ export class DiskLog extends CoreLog {
     return this.#core.doubts.flushFailed;
   }
 
+  /** A flush of the legs was begun, and no process has heard its result. The daemon sets this; the log keeps it. */
+  get isFlushUnconfirmed(): boolean {
+    return this.#core.doubts.flushUnconfirmed;
+  }
+
+  set isFlushUnconfirmed(isSo: boolean) {
+    this.#core.doubts.flushUnconfirmed = isSo;
+    this.commit();
+  }
+
+  /** The log's own bitmaps. They must not be changed. */
+  get bitmaps(): { readonly inSync: RegionBitmap; readonly clean: RegionBitmap } {
+    return { inSync: this.inSync, clean: this.clean };
+  }
+
   /** What the image says of the legs, or will when {@link hasRecordedLegs}; null: nothing. */
   get legs(): RecordedLegs | null {
     return this.#legRecord.legs;
@@ -152,6 +168,11 @@ export class DiskLog extends CoreLog {
   /** What {@link recordLegs} was told last is on stable media. */
   get hasRecordedLegs(): boolean {
     return this.#legRecord.isWritten;
+  }
+
+  /** The write of the record with which this table begins has not ended. */
+  get awaitsRecord(): boolean {
+    return this.#core.awaitsRecord;
   }
 
   /** Has the image say this of the legs. False where it cannot: nothing may be written, or is. */
@@ -165,6 +186,13 @@ export class DiskLog extends CoreLog {
   /** Writes what a failed write has left, though no FLUSH asks for it. */
   writeMarks(effects: Effects): void {
     if (this.state === 'live') this.#writes.beginMarks(effects);
+  }
+
+  /** Has the header written as it is, for a store that changes its devices with a write. */
+  writeHeader(effects: Effects): void {
+    if (this.state !== 'live') return;
+    this.#core.shadow.headerChanged(true);
+    this.#writes.beginMarks(effects);
   }
 
   override get needsTable(): NeedsTable | null {
@@ -343,7 +371,7 @@ export class DiskLog extends CoreLog {
    */
   imageRestored(errno: number, effects: Effects): void {
     this.#writes.restore(errno, effects);
-    if (this.#legRecord.noteLostWrites()) this.#writes.beginMarks(effects);
+    if (this.#legRecord.recordLostWrites()) this.#writes.beginMarks(effects);
   }
 
   /**
@@ -395,7 +423,7 @@ export class DiskLog extends CoreLog {
   legsFlushed(flushed: boolean, effects: Effects): void {
     if (flushed && !this.#core.doubts.writesLost) this.#release.cleanOld();
     else this.#core.loseWrites();
-    if (this.#legRecord.noteLostWrites()) this.#writes.beginMarks(effects);
+    if (this.#legRecord.recordLostWrites()) this.#writes.beginMarks(effects);
     this.#legsEnded(flushed, effects);
   }
 

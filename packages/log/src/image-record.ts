@@ -84,6 +84,7 @@ export interface FoundLeg {
   readonly sequence: number | null;
 }
 
+/** A leg as the record on the log device lists it. */
 export interface RecordedLeg extends FoundLeg {
   /** Where the leg begins on the device. */
   readonly offsetSectors: number;
@@ -105,6 +106,7 @@ export interface RecordedLegs {
   readonly boot: string | null;
 }
 
+/** What a log device records about its mirror: geometry and legs. */
 export interface ImageRecord extends RecordedLegs {
   readonly targetSectors: number;
   readonly regionSizeSectors: number;

@@ -75,6 +75,25 @@ export function outdateHeader(image: Uint8Array): void {
   view(image).setUint32(4, 1, true);
 }
 
+/** The version of an image that is one of several copies, and may be outdated. Only its label tells. */
+const COPY_VERSION = 1000;
+
+export function isCopyImage(image: Uint8Array): boolean {
+  const { magic, version } = readHeader(image);
+  return magic === IMAGE_MAGIC && version === COPY_VERSION;
+}
+
+/** Makes the kernel's log and older daemons refuse the image. */
+export function toCopyImage(image: Uint8Array): void {
+  view(image).setUint32(0, IMAGE_MAGIC, true);
+  view(image).setUint32(4, COPY_VERSION, true);
+}
+
+/** Undoes {@link toCopyImage}. Any other image stays as it is. */
+export function toPlainImage(image: Uint8Array): void {
+  if (isCopyImage(image)) view(image).setUint32(4, IMAGE_VERSION, true);
+}
+
 /** How the image that was read is to be taken. */
 export type ImageVerdict =
   /** A log of ours or of the kernel. */
@@ -92,6 +111,13 @@ export type ImageVerdict =
  */
 export function judgeHeader(header: ImageHeader): ImageVerdict {
   if (header.magic !== IMAGE_MAGIC) return { kind: 'blank' };
+  if (header.version === COPY_VERSION) {
+    return {
+      kind: 'refused',
+      reason:
+        'it has one of several copies of a log, which may be outdated: declare them as logs, and use dmlogctl up',
+    };
+  }
   if (header.version !== 1 && header.version !== IMAGE_VERSION) {
     return {
       kind: 'refused',

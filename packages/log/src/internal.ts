@@ -7,7 +7,10 @@ export {
   HEADER_BYTES,
   IMAGE_MAGIC,
   IMAGE_VERSION,
+  isCopyImage,
   outdateHeader,
+  toCopyImage,
+  toPlainImage,
 } from './image.js';
 export {
   BOOT_BYTES,
@@ -36,7 +39,7 @@ export { LazyClears } from './lazy-clears.js';
 export { type LegOrder, matchLegs, orderLegs } from './leg-order.js';
 export { bodyBytes, CONTROL_BYTES, freshControl, KeptState, readRecord } from './log-memory.js';
 export { MarkAhead } from './mark-ahead.js';
-export { REGION_COUNT_MAX, REGION_SIZE_SECTORS_MIN } from './parameters.js';
+export { REGION_COUNT_MAX, REGION_SIZE_SECTORS_MIN, SECTOR_BYTES } from './parameters.js';
 export { areSameRuns, mergeRuns, type RegionRun, type RegionRuns, regionsIn } from './region-runs.js';
 export { LOGS_MAX } from './registry.js';
 export { asksOfRegions, startsWork } from './request-kinds.js';

@@ -1,6 +1,7 @@
 import type { LazyClearOptions } from './lazy-clear-timer.js';
 import type { LazyClears } from './lazy-clears.js';
 import type { LogParameters } from './parameters.js';
+import { SECTOR_BYTES } from './parameters.js';
 
 /** A run is recognised when it is so long, and has come in more than one flush. */
 const RUN_REGIONS_MIN = 3;
@@ -21,7 +22,6 @@ const RUN_BONUS = 1024;
 const MISSES_MAX = 256;
 /** Regions in a block of 512 bytes. A window ends with its block, so that no write gets longer by it. */
 const BLOCK_REGIONS = 4096;
-const SECTOR_BYTES = 512;
 
 /** Regions that are marked in sequence. Its window is `from..next-1`. */
 interface Run {

@@ -6,6 +6,8 @@ import { Errno } from '@dmlog/protocol';
  */
 export const REGION_COUNT_MAX = 2 ** 32 - 1;
 
+/** Tables count in 512 bytes. Pure packages take it from here, as `@dmlog/base` does I/O. */
+export const SECTOR_BYTES = 512;
 /** The least region size in sectors: `_check_region_size`, drivers/md/dm-log.c. */
 export const REGION_SIZE_SECTORS_MIN = 2;
 
@@ -40,6 +42,8 @@ export interface LogParameters {
   readonly labelled?: true;
   /** `permit=…`, of a labelled log: shows that dmlog has loaded this table. */
   readonly permit?: string;
+  /** `log_copies`: the log has a copy on each of several devices, and {@link device} is their anchor. */
+  readonly logCopies?: true;
   /** Everything after the target length, for STATUS_TABLE and for messages. */
   readonly argumentText: string;
 }
@@ -70,6 +74,7 @@ const KINDS: Readonly<Record<string, { kind: 'core' | 'disk'; clustered: boolean
   clustered_disk: { kind: 'disk', clustered: true },
 };
 
+/** Says which log types `parseConstructor` accepts. */
 export interface ConstructorOptions {
   /**
    * Whether `clustered-…` types can be served. Default false: they are refused with a message that says so.
@@ -82,6 +87,7 @@ export interface ConstructorOptions {
   readonly memoryTypes?: readonly string[];
 }
 
+const OPTIONS = ['direct_reads', 'direct_writes', 'labelled', 'log_copies'];
 const MEMORY_TYPE = { kind: 'core', clustered: false } as const;
 
 const PERMIT = 'permit=';
@@ -98,8 +104,8 @@ const PERMIT = 'permit=';
  * @throws ConstructorError naming the argument that is wrong.
  */
 export function parseConstructor(text: string, options: ConstructorOptions = {}): LogParameters {
-  const words = text.trim().split(/[ \t\n]+/);
-  const [length = '', typeName = '', ...rest] = words;
+  const tokens = text.trim().split(/[ \t\n]+/);
+  const [length = '', typeName = '', ...rest] = tokens;
   const targetSectors = parseTargetLength(length);
   const further = options.memoryTypes?.includes(typeName) ? MEMORY_TYPE : undefined;
   const known = Object.hasOwn(KINDS, typeName) ? KINDS[typeName] : further;
@@ -114,12 +120,15 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
     );
   }
   const labelled = rest.includes('labelled');
-  const permit = labelled ? rest.find((word) => word.startsWith(PERMIT)) : undefined;
-  const args = rest.filter((word) => !['direct_reads', 'direct_writes', 'labelled', permit].includes(word));
+  const permit = labelled ? rest.find((argument) => argument.startsWith(PERMIT)) : undefined;
+  const args = rest.filter((argument) => !OPTIONS.includes(argument) && argument !== permit);
   const [directReads, directWrites] = [rest.includes('direct_reads'), rest.includes('direct_writes')];
   if (directWrites && !directReads) throw new ConstructorError('direct_writes', 'it needs direct_reads, too');
   if (labelled && known.kind !== 'disk')
     throw new ConstructorError('labelled', 'only a disk log can be on the legs');
+  const logCopies = rest.includes('log_copies');
+  if (logCopies && (known.kind !== 'disk' || labelled))
+    throw new ConstructorError('log_copies', 'only the disk log of a bare mirror can be on several devices');
   if (args.at(-1) === 'block_on_error') args.pop();
   const device = known.kind === 'disk' ? args.shift() : null;
   if (device === undefined || args.length < 1 || args.length > 2) {
@@ -147,45 +156,46 @@ export function parseConstructor(text: string, options: ConstructorOptions = {})
     ...(directReads ? { directReads } : {}),
     ...(labelled ? { labelled } : {}),
     ...(permit === undefined ? {} : { permit: permit.slice(PERMIT.length) }),
+    ...(logCopies ? { logCopies } : {}),
     ...(directWrites ? { directWrites } : {}),
     argumentText: [typeName, ...rest].join(' '),
   };
 }
 
-function parseTargetLength(word: string): number {
-  const sectors = decimal(word);
+function parseTargetLength(argument: string): number {
+  const sectors = decimal(argument);
   if (sectors === null || sectors < 1 || !Number.isSafeInteger(sectors)) {
-    throw new ConstructorError(word, 'the target length must be a number of sectors, at least 1');
+    throw new ConstructorError(argument, 'the target length must be a number of sectors, at least 1');
   }
   return sectors;
 }
 
-function parseRegionSize(word: string, targetSectors: number): number {
-  const sectors = decimal(word);
+function parseRegionSize(argument: string, targetSectors: number): number {
+  const sectors = decimal(argument);
   if (sectors === null || sectors > 0xffff_ffff) {
-    throw new ConstructorError(word, 'the region size must be a number of sectors below 2^32');
+    throw new ConstructorError(argument, 'the region size must be a number of sectors below 2^32');
   }
   if (sectors < REGION_SIZE_SECTORS_MIN || sectors > targetSectors) {
     throw new ConstructorError(
-      word,
+      argument,
       `the region size must lie between ${REGION_SIZE_SECTORS_MIN} and the target's length of ${targetSectors} sectors`,
     );
   }
   if (!isPowerOfTwo(sectors)) {
-    throw new ConstructorError(word, 'the region size must be a power of two');
+    throw new ConstructorError(argument, 'the region size must be a power of two');
   }
   return sectors;
 }
 
-function parseSyncMode(word: string | undefined): SyncMode {
-  if (word === undefined) return 'default';
-  if (word === 'sync' || word === 'nosync') return word;
-  throw new ConstructorError(word, 'unrecognised: expected sync, nosync or nothing');
+function parseSyncMode(argument: string | undefined): SyncMode {
+  if (argument === undefined) return 'default';
+  if (argument === 'sync' || argument === 'nosync') return argument;
+  throw new ConstructorError(argument, 'unrecognised: expected sync, nosync or nothing');
 }
 
 /** The value of a word of decimal digits, else null. Signs, spaces, exponents and hexadecimal are refused. */
-function decimal(word: string): number | null {
-  return /^[0-9]{1,20}$/.test(word) ? Number(word) : null;
+function decimal(argument: string): number | null {
+  return /^[0-9]{1,20}$/.test(argument) ? Number(argument) : null;
 }
 
 function isPowerOfTwo(value: number): boolean {

@@ -6,11 +6,11 @@ export { requireEmpty } from './checks/mirror-checks.js';
 export { liveSectorBytes } from './checks/new-legs.js';
 export { exitCodeFor } from './common/failure.js';
 export { RUNS_SHOWN, runsOf, runsText } from './common/runs.js';
-export { shellWord } from './common/shell-line.js';
+export { shellQuote } from './common/shell-line.js';
 export { parseBytes } from './common/sizes.js';
 export { DeclaredMirrors } from './declarations/declared-mirrors.js';
 export { declaredNames, fileOf, MIRRORS_DIRECTORY, readDeclaration } from './declarations/files.js';
-export { lookAtDevice, lookAtLeg, numberOf } from './devices/block-device.js';
+export { lookAtDevice, numberOf, probeLeg } from './devices/block-device.js';
 export { type ImageSource, openSource, readWhatCan } from './devices/image-source.js';
 export { readFindings } from './devices/log-findings.js';
 export { type BootHost, THIS_HOST } from './environment/boot-host.js';
@@ -22,13 +22,21 @@ export {
   type TableLock,
   withTableLock,
 } from './environment/table-lock.js';
-export { copiesSite, labelOfOpenDisk, newId, newTag } from './labels/disks.js';
+export { copiesAccess, labelOfOpenDisk, newId, newTag, witnessFileOf } from './labels/disks.js';
 export { firstLog, labelOpenDisk, newMirrorLabel } from './labels/format.js';
 export { LegFinder } from './labels/leg-finder.js';
 export type { TableOf } from './labels/scan.js';
+export {
+  type CopyDevice,
+  copyFinder,
+  logDevicesAccess,
+  readCopies,
+  withCopyDisk,
+} from './log-copies/copy-devices.js';
 export { adjust } from './operations/adjust.js';
 export { attachMirror, handOverMirror } from './operations/attach.js';
 export type { LegChange } from './operations/change-legs.js';
+export { changeLog } from './operations/change-logs.js';
 export { convertMirror } from './operations/convert.js';
 export { REGION_SIZE_DEFAULT, removeMirror, takeDown } from './operations/create.js';
 export { createLabelled, type LabelledFlags, labelNewDisks } from './operations/create-labelled.js';
@@ -37,10 +45,9 @@ export { examineDisk } from './operations/examine.js';
 export { type ImportFlags, importLabelled, listImports } from './operations/import.js';
 export { changeLabelledLegs } from './operations/labelled-legs.js';
 export { monitor } from './operations/monitor.js';
-export { mirrorWord, missingTroubles, recover, replaceAdvice } from './operations/recover.js';
+export { mirrorArgument, missingTroubles, recover, replaceAdvice } from './operations/recover.js';
 export { refresh } from './operations/refresh.js';
 export { changeLegsInSteps } from './operations/replace-leg.js';
-export { replaceLog } from './operations/replace-log.js';
 export { createAndSave, type SaveFlags } from './operations/save.js';
 export { down, finishBrokenOff, start, up } from './operations/up.js';
 export { waitInSync } from './operations/wait.js';
@@ -51,11 +58,11 @@ export {
   failedLegs,
   inTime,
   legTrouble,
-  lookAtDeclared,
-  lookAtMirrors,
   type MirrorView,
   mirrorsToShow,
   nodeOfNumber,
+  readDeclaredMirrors,
+  readMirrorViews,
 } from './tables/live-mirrors.js';
 export { readMirror } from './tables/live-table.js';
 export { groupNameOf } from './tables/log-group.js';
@@ -73,7 +80,7 @@ export {
 } from './udev/block-devices.js';
 export { type DeclaredMirror, declaredMirrors, startsAtBoot } from './udev/declared.js';
 export { formatDeviceList } from './udev/device-list.js';
-export { type Hiding, hideDevices, lookAtHiding, SAVED_LIST } from './udev/hide.js';
+export { type Hiding, hideDevices, inspectHiding, SAVED_LIST } from './udev/hide.js';
 export { devicesToHide } from './udev/hiding-plan.js';
 export {
   enabledDaemon,

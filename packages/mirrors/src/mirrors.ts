@@ -19,6 +19,7 @@ import { thisMachine } from './this-machine.js';
 
 const WAIT_SECONDS = 7 * 86_400;
 
+/** Says which daemon `Mirrors` asks, and where its messages go. */
 export interface MirrorsOptions extends ConnectionFlags {
   /** Ends every wait. What was begun goes on in the daemon. */
   readonly signal?: AbortSignal;

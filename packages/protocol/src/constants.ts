@@ -74,6 +74,7 @@ export const REQUEST_TYPE_MASK = 0xff;
 
 /** Oldest and newest DM_ULOG_REQUEST_VERSION understood. */
 export const VERSION_MIN = 1;
+/** The newest version of requests that is understood. */
 export const VERSION_MAX = 3;
 /** From this version on a CTR reply may name a log device. Older kernels offer no room for one. */
 export const VERSION_DEVICE_NAME = 2;

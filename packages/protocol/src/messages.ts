@@ -42,6 +42,7 @@ export interface FullReply extends Request {
   readonly error: number;
 }
 
+/** What a daemon sends back for a request. */
 export type Reply = AckReply | FullReply;
 
 /** Copies a request out of `frame`. Throws {@link DecodeError}, never returns half a request. */

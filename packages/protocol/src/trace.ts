@@ -5,6 +5,7 @@
 
 export const TRACE_FORMAT = 'dm-ulog-trace/1';
 
+/** Says where a trace was recorded, and of what. */
 export interface TraceHeader {
   readonly format: string;
   /** Release of the recorded kernel. */
@@ -15,6 +16,7 @@ export interface TraceHeader {
   readonly note: string;
 }
 
+/** One datagram of a trace. */
 export interface TraceRecord {
   /** Microseconds since the recording began. */
   readonly us: number;
@@ -23,6 +25,7 @@ export interface TraceRecord {
   readonly frame: Uint8Array;
 }
 
+/** The recorded datagrams between a kernel and a daemon. */
 export interface Trace {
   readonly header: TraceHeader;
   readonly records: TraceRecord[];

@@ -6,6 +6,7 @@ import { type Logger, type LogTypes, loadConfig, type RunningDaemon, startDaemon
 import { pino } from 'pino';
 import { type KernelLog, ModelledKernel, RequestError } from './modelled-kernel.js';
 
+/** The options of `TestDaemon.start`. */
 export interface TestDaemonOptions {
   /** Your types by name, or a function that makes them with the daemon's logger. It is called at each start. */
   readonly logTypes?: LogTypes | ((logger: Logger) => LogTypes);

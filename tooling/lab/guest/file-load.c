@@ -1,10 +1,10 @@
 /*
- * What programs do to a file system, for a given time. Prints `<units> <seconds> <read requests>`: the work
- * that was done, the time that it took, and the reads that the disks of the STAT files completed in that time.
- * A workload that is over early begins again.
+ * What programs do to a file system, for a given time in each directory. Prints a line for each, with
+ * `<units> <seconds> <read requests>`: the work that was done, the time that it took, and the reads that the
+ * disks of the STAT files completed in that time. A workload that is over early begins again.
  *
- *   file-load DIRECTORY fill
- *   file-load DIRECTORY WORKLOAD MILLISECONDS [STAT...]
+ *   file-load fill DIRECTORY
+ *   file-load WORKLOAD MILLISECONDS STAT STAT DIRECTORY...
  */
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -28,6 +28,7 @@
 /* dmlogctl's default. */
 #define REGION_BYTES (512 << 10)
 #define DEPTH 16
+#define DISKS 2
 
 static char buffer[MIB] __attribute__((aligned(BLOCK_BYTES)));
 /* When the pass that is under way has to end. */
@@ -188,7 +189,7 @@ static const struct workload {
 /* The first field of /sys/block/<disk>/stat. */
 static long reads_of(char **paths) {
   long sum = 0;
-  for (; *paths != NULL; paths++) {
+  for (int i = 0; i < DISKS; i++, paths++) {
     char text[32] = {0};
     int fd = must(open(*paths, O_RDONLY), *paths);
     must(read(fd, text, sizeof text - 1), *paths);
@@ -202,7 +203,6 @@ static void measure(const struct workload *workload, double wanted_seconds, char
   double units = 0, seconds = 0;
   long reads = 0;
   int directory = must(open(".", O_RDONLY), ".");
-  must(syscall(SYS_io_setup, DEPTH, &context), "io_setup");
   while (seconds < wanted_seconds) {
     if (workload->prepare != NULL) workload->prepare();
     reads -= reads_of(stats);
@@ -215,21 +215,26 @@ static void measure(const struct workload *workload, double wanted_seconds, char
     /* Leaves no work to the next measurement. */
     must(syncfs(directory), "syncfs");
   }
+  close(directory);
   printf("%f %f %ld\n", units, seconds, reads);
 }
 
 int main(int argc, char **argv) {
   if (argc < 3) return 64;
-  must(chdir(argv[1]), argv[1]);
   memset(buffer, 'x', sizeof buffer);
   srandom(getpid());
-  if (strcmp(argv[2], "fill") == 0) {
+  if (strcmp(argv[1], "fill") == 0) {
+    must(chdir(argv[2]), argv[2]);
     fill();
     return 0;
   }
-  for (size_t i = 0; argc > 3 && i < sizeof WORKLOADS / sizeof *WORKLOADS; i++) {
-    if (strcmp(argv[2], WORKLOADS[i].name) != 0) continue;
-    measure(&WORKLOADS[i], atol(argv[3]) / 1e3, argv + 4);
+  must(syscall(SYS_io_setup, DEPTH, &context), "io_setup");
+  for (size_t i = 0; argc > 3 + DISKS && i < sizeof WORKLOADS / sizeof *WORKLOADS; i++) {
+    if (strcmp(argv[1], WORKLOADS[i].name) != 0) continue;
+    for (char **directory = argv + 3 + DISKS; *directory != NULL; directory++) {
+      must(chdir(*directory), *directory);
+      measure(&WORKLOADS[i], atol(argv[2]) / 1e3, argv + 3);
+    }
     return 0;
   }
   return 64;

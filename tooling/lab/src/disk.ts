@@ -1,9 +1,9 @@
 import { closeSync, existsSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
+import { SECTOR_BYTES } from './constants.js';
 import { LabError } from './errors.js';
 import { runDirectory } from './run-directory.js';
 
 const UNITS: Readonly<Record<string, number>> = { '': 1, K: 1 << 10, M: 1 << 20, G: 1 << 30 };
-const SECTOR_BYTES = 512;
 let diskCount = 0;
 
 /**

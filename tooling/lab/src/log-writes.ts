@@ -1,3 +1,4 @@
+import { SECTOR_BYTES } from './constants.js';
 import { LabError } from './errors.js';
 
 /**
@@ -41,7 +42,6 @@ const FUA = 2;
 const DISCARD = 4;
 const MARK = 8;
 const ENTRY_BYTES = 32;
-const SECTOR_BYTES = 512;
 
 /**
  * Reads a recording disk whole. @throws LabError ERR_LAB_USAGE for anything but a complete recording of

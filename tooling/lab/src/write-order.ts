@@ -17,6 +17,7 @@
  * caches, not samples of them. The header of the log is taken as present throughout, which is stricter than a
  * reader of the log.
  */
+import { SECTOR_BYTES } from './constants.js';
 import type { TracedDisk, TracedRequest, TraceEvent } from './order-trace.js';
 
 export interface WriteOrderShape {
@@ -51,7 +52,6 @@ export interface WriteOrderReport {
   readonly flushes: Readonly<Record<TracedDisk, number>>;
 }
 
-const SECTOR_BYTES = 512;
 const TAG_DIGITS = 16;
 /** Where the bitmap begins (drivers/md/dm-log.c, LOG_OFFSET). */
 const BITMAP_SECTOR = 2;

@@ -78,7 +78,7 @@ describe('a mirror under systemd and udev', { sequential: true }, () => {
   it('makes no ordering cycle with clusterd and a mount without _netdev', async () => {
     const verified = await server.run(`echo '/dev/mapper/m /data ext4 defaults 0 2' >/etc/fstab
       systemctl is-active clusterd; systemctl daemon-reload
-      systemd-analyze verify --man=no multi-user.target dev-mapper-m.device lvm2-monitor.service 2>&1 || true`);
+      systemd-analyze verify --man=no --generators=yes multi-user.target data.mount lvm2-monitor.service 2>&1`);
     expect(verified.stdout).not.toMatch(/cycle/);
   });
 

@@ -34,6 +34,7 @@ describe('a mirror on two machines, one leg of which fails one flush', () => {
   beforeAll(async () => {
     cluster = await bootCluster(lab(), {
       machines: 2,
+      votes: [2, 1],
       disks,
       modules: ['dm-flakey'],
       tokenMs: PATIENT_TOKEN_MS,
@@ -80,5 +81,50 @@ describe('a mirror on two machines, one leg of which fails one flush', () => {
     expect(legsEqual(disks.leg0, disks.leg1)).toBe(true);
     expect(rig.lostWrites(mirror)).toEqual([]);
     await expect.poll(() => mirror.dirtyOnImage(), WAIT).toEqual([]);
+  });
+
+  /** Node 1 writes the region. The leg loses it, and tells an fsync of node 2, whose daemon is dead. */
+  async function loseUnheard(region: number): Promise<void> {
+    await rig.daemon(1).set({ lazyClearMs: 3_600_000 });
+    // A kernel that has heard that all is in sync flushes without its daemon.
+    await rig.machine(2).run('sync /dev/mapper/m; sync /dev/mapper/m');
+    await writeRegion(1, region);
+    await rig.daemon(2).stop('SIGKILL');
+    await putBelow(2, (below) => `0 ${LEG_SECTORS} flakey ${below} 0 0 3600 1 error_writes`);
+    const events = async () => (await rig.machine(2).run('dmsetup info -c --noheadings -o events m')).stdout;
+    const before = await events();
+    await rig.machine(2).start('sync /dev/mapper/m');
+    await expect.poll(events, WAIT).not.toBe(before);
+    await putBelow(2, (below) => `0 ${LEG_SECTORS} linear ${below} 0`);
+    disks.leg1.write(region * mirror.regionBytes, Buffer.alloc(BLOCK_BYTES));
+    expect(differing()).toEqual([region]);
+    const flushes = async () => (await rig.daemon(1).status()).logs[0]?.legFlushes ?? 0;
+    const flushed = await flushes();
+    await rig.daemon(1).set(FLUSH_SOON);
+    await expect.poll(flushes, WAIT).toBeGreaterThan(flushed);
+  }
+
+  /** The node finds out, and its next table has the region copied. */
+  async function expectCopied(id: number, ids: readonly number[]): Promise<void> {
+    await expect
+      .poll(async () => (await rig.daemon(id).status()).logs[0]?.needsTable, WAIT)
+      .toBe('lost-writes');
+    await mirror.reload(rig.machine(id));
+    await rig.settled(ids, mirror);
+    expect(differing()).toEqual([]);
+    expect(rig.lostWrites(mirror)).toEqual([]);
+    await expect.poll(() => mirror.dirtyOnImage(), WAIT).toEqual([]);
+  }
+
+  it('keeps a region dirty until the daemon of each node is back, and has checked its legs', async () => {
+    await loseUnheard(300);
+    await rig.startDaemon(2);
+    await expectCopied(2, [1, 2]);
+  });
+
+  it('compares the legs if the only node that knew of the failure dies', async () => {
+    await loseUnheard(400);
+    await cluster.node(2).kill();
+    await expectCopied(1, [1]);
   });
 });

@@ -19,11 +19,11 @@ const PROGRAMS = ['singled', 'clusterd', 'dmlogctl'];
 const REGION_SECTORS = 128;
 const REGION_COUNT = 64;
 
-/** Makes, compares and removes a mirror with the installed libraries, and no dmlogctl. */
+/** Makes, repairs and removes a mirror with the installed libraries, and no dmlogctl. */
 const OWN_PROGRAM = `
 const { Connection, conditionOf } = require('@dmlog/control');
 const { CommandFailure, Mirrors } = require('@dmlog/mirrors');
-const [first, second, log] = process.argv.slice(2);
+const [first, second, log, spare] = process.argv.slice(2);
 const [mirrors, daemon, watching] = [new Mirrors(), new Connection(), new AbortController()];
 (async () => {
   let onPresent, onRemoved;
@@ -32,6 +32,10 @@ const [mirrors, daemon, watching] = [new Mirrors(), new Connection(), new AbortC
   await mirrors.createBare('own', { legs: [first, second], log, force: true });
   await mirrors.wait('own');
   await mirrors.scrub('own', { rate: 'max' });
+  require('node:fs').writeFileSync(second, 'damage', { flag: 'rs+' });
+  await require('node:assert').rejects(mirrors.scrub('own', { rate: 'max' }), /differ/);
+  await mirrors.scrub('own', { rate: 'max', repair: first });
+  await mirrors.changeLegs('own', { old: second, new: spare });
   const logs = (await daemon.status()).status.logs.map((one) => [one.dmName, conditionOf(one).text]);
   void daemon.watch(({ event }) => (event === 'removed' ? onRemoved(event) : onPresent()), watching.signal);
   await present;
@@ -88,7 +92,7 @@ describe('the Debian package', () => {
   );
 
   it('is installed in a machine, serves a mirror there, and is removed', async () => {
-    const disks = { leg0: disk('4M'), leg1: disk('4M'), log: disk('64K') };
+    const disks = { leg0: disk('4M'), leg1: disk('4M'), log: disk('64K'), spare: disk('4M') };
     disks.leg0.randomize(1);
     // An emulator would search the host's files for minutes.
     const machine = await lab().boot({ disks, processors: 1 });
@@ -148,7 +152,7 @@ describe('the Debian package', () => {
       { uuid: 'LVM-deb', regionCount: REGION_COUNT, inSyncCount: REGION_COUNT },
     ]);
     await machine.dmRemove('m');
-    const devices = ['leg0', 'leg1', 'log'].map((name) => machine.device(name)).join(' ');
+    const devices = ['leg0', 'leg1', 'log', 'spare'].map((name) => machine.device(name)).join(' ');
     const own = await machine.run(`NODE_PATH=/usr/lib/dmlog/node_modules node - ${devices}`, {
       input: OWN_PROGRAM,
     });
@@ -161,6 +165,7 @@ describe('the Debian package', () => {
     await machine.run('dpkg --purge dmlog && ! command -v singled');
     expect(await traces(machine)).toEqual(before);
     await machine.halt();
-    expect(regionsThatDiffer(disks.leg0, disks.leg1, REGION_SECTORS * 512, REGION_COUNT)).toEqual([]);
+    for (const leg of [disks.leg1, disks.spare])
+      expect(regionsThatDiffer(disks.leg0, leg, REGION_SECTORS * 512, REGION_COUNT)).toEqual([]);
   });
 });

@@ -5,6 +5,7 @@ import { disk, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { lostWrites, type Writer } from './block-writer.js';
 import { ALL_THREE, breakOff, devicesOfM, get, output, POLL, put, readsFrom, readsOf } from './direct-rig.js';
+import { HTTP_SOCKET, httpGet } from './health-rig.js';
 import { type Disks, DMLOGCTL, type Leg, Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -54,7 +55,7 @@ async function agent(action: string): Promise<string> {
 beforeAll(async () => {
   disks = { a: disk('32M'), b: disk('32M'), c: disk('32M'), log: disk('1M') };
   disks.a.randomize(1);
-  rig = await Rig.boot(lab(), disks, ['a', 'b', 'c', 'log'], NEEDS);
+  rig = await Rig.boot(lab(), disks, ['a', 'b', 'c', 'log'], NEEDS, ['--http', HTTP_SOCKET]);
   await rig.singled.set({ lazyClearMs: 300 });
   await rig.ctl(
     'mirror create m --leg /dev/mapper/a /dev/mapper/b --log /dev/mapper/log --uuid m --size 24M --direct-reads --save',
@@ -62,7 +63,7 @@ beforeAll(async () => {
 });
 
 describe('a mirror with direct reads', () => {
-  it('is one mirror in every command, and blkid sees no inner device', async () => {
+  it('is one mirror in every command and on the page, and blkid sees no inner device', async () => {
     tell();
     await readsFrom(rig, 'a', 'b');
     expect(await devicesOfM(rig)).toEqual(ALL_THREE);
@@ -72,6 +73,9 @@ describe('a mirror with direct reads', () => {
       do ${DMLOGCTL} $c; done`);
     expect(said).toMatch(/^m .*\bAA\b.*m: all legs are equal.*m \(m\): table reloaded.*m is as declared/ms);
     expect(said).not.toContain('dmlog-');
+    const page = await sh(httpGet('/api/status'));
+    expect(JSON.parse(page).logs).toMatchObject([{ dmName: 'm' }]);
+    expect(page + (await sh(httpGet('/metrics')))).not.toContain('m-dmlog-');
     await expect.poll(problems, POLL).toEqual([]);
     const label = (name: string) => sh(`blkid -p -o value -s LABEL /dev/mapper/${name} || true`);
     expect(await Promise.all(ALL_THREE.map(label))).toEqual(['data', '', '']);

@@ -193,6 +193,22 @@ describe('a mirror with direct writes', () => {
     expect(lost()).toEqual([]);
   });
 
+  it('goes on without a leg that fails only a flush, of which no request tells', async () => {
+    tell();
+    const writer = await heat();
+    // The daemon waits for device-mapper's events. Its slow poll would pass the rest of this test too.
+    const polled = `cd /proc/${rig.singled.process.pid}
+      for fd in $(cat fdinfo/* 2>/dev/null | awk '$1 == "tfd:" { print $2 }'); do readlink fd/$fd || :; done`;
+    await expect.poll(() => sh(polled), POLL).toContain('/dev/mapper/control');
+    await writer.end();
+    await rig.failWrites('b');
+    const ms = await sh('t=$(date +%s%3N); sync /dev/mapper/m; echo $(($(date +%s%3N) - t))');
+    console.log(`a flush, with a dead leg: ${ms} ms`);
+    await rig.becomes('a m-missing');
+    await rig.heal('b');
+    await readsFrom(rig, 'a', 'b');
+  });
+
   it.for([
     [
       'a hot write',

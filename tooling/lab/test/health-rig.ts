@@ -4,7 +4,9 @@ import { DMLOGCTL, type Rig, SLOW } from './legs-rig.js';
 
 /** Where the daemon is to serve its metrics. */
 export const HTTP_SOCKET = '/run/dmlog/http.sock';
-const SCRAPE = `node -e 'require("http").get({ socketPath: "${HTTP_SOCKET}", path: "/metrics" }, (r) => r.pipe(process.stdout))'`;
+/** A command that prints the daemon's answer. */
+export const httpGet = (path: string): string =>
+  `node -e 'require("http").get({ socketPath: "${HTTP_SOCKET}", path: "${path}" }, (r) => r.pipe(process.stdout))'`;
 
 /** Looks at one machine in all the ways that an operator has. */
 export class Observer {
@@ -47,6 +49,6 @@ export class Observer {
   async sees(code: string, status: RegExp, metric: RegExp): Promise<void> {
     expect(await this.doctor()).toBe(`1 ${code}`);
     expect((await this.#rig.ctl('status --no-rate')).stdout).toMatch(status);
-    expect((await this.#rig.machine.run(SCRAPE)).stdout).toMatch(metric);
+    expect((await this.#rig.machine.run(httpGet('/metrics'))).stdout).toMatch(metric);
   }
 }

@@ -129,18 +129,31 @@ describe('a labelled mirror', () => {
     await refusesTablesByHand(two.machine);
     await two.ctl('down m');
 
-    const { id, name, address } = cluster.node(2);
+    const { id, address } = cluster.node(2);
     await two.singled.stop('SIGTERM');
     await cluster.node(2).killCorosync('SIGTERM');
-    const conf = corosyncConf({ nodes: [{ id, name, address }], tokenMs: 8000, twoNode: false });
-    await startCorosync(two.machine, conf.replace('cluster_name: lab', 'cluster_name: other'), '/');
-    two.singled = await startClusterd(two.machine, { args: ['--log-level', 'info'] });
-    expect(await refusal(two.machine, 'up m')).toContain(
+    const conf = corosyncConf({ nodes: [{ id, name: 'stranger', address }], tokenMs: 8000, twoNode: false });
+    const renamed = await startCorosync(
+      two.machine,
+      conf.replace('cluster_name: lab', 'cluster_name: other'),
+      '/',
+    );
+    expect(await refusal(two.machine, 'up m --dry-run')).toContain(
       'belongs to the cluster lab, and this node is in other',
     );
+    renamed.kill('SIGTERM');
+    await renamed.exited;
+
+    // The two clusters have the same name.
+    await startCorosync(two.machine, conf, '/');
+    two.singled = await startClusterd(two.machine, { args: ['--log-level', 'info'] });
+    for (const command of ['up m', 'destroy m --yes'])
+      expect(await refusal(two.machine, command)).toContain('belongs to a cluster with other nodes');
     await one.ctl('down m');
     await two.ctl('up m --take-over');
-    expect(await refusal(one.machine, 'up m')).toContain('belongs to the cluster other');
+    await two.ctl('down m');
+    await two.ctl('up m');
+    expect(await refusal(one.machine, 'up m')).toContain('belongs to a cluster with other nodes');
     await cluster.powerCut();
   });
 });

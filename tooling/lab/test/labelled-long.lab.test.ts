@@ -1,5 +1,6 @@
+import { describeUnless } from '@dmlog/config/describe-unless';
 import type { DaemonStatus } from '@dmlog/control';
-import { describe, expect, it, onTestFailed } from 'vitest';
+import { expect, it, onTestFailed } from 'vitest';
 import { type Disk, disk } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
 import { areEqual, LabelledRig } from './labelled-rig.js';
@@ -13,7 +14,9 @@ const ROUNDS = Number(process.env['DMLOG_LABELLED_ROUNDS'] ?? 0);
 const STREAM_MIB = 64;
 const WRITTEN = 8 << 20;
 
-describe.runIf(ROUNDS > 0)('a labelled mirror, with DMLOG_LABELLED_ROUNDS', () => {
+const UNASKED = ROUNDS > 0 ? null : 'takes minutes, and an idle machine: set DMLOG_LABELLED_ROUNDS';
+
+describeUnless(UNASKED, { optional: true })('a labelled mirror', () => {
   it('of 12 TiB is made in 5 s, and gives a new leg only its data', async () => {
     const [a, b, c] = [disk('12288G'), disk('12288G'), disk('12288G')] as const;
     const rig = await LabelledRig.boot(lab(), { a, b, c });

@@ -1,3 +1,4 @@
+import type { DaemonStatus } from '@dmlog/control';
 import { expect } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { guestProgram } from '../src/guest-program.js';
@@ -11,7 +12,7 @@ export const SLOW = { timeout: 120_000, interval: 700 };
 
 export type Leg = 'a' | 'b' | 'c';
 /** `system` holds /etc/dmlog and /var/lib/dmlog, so that they outlive a boot. */
-export type Disks = Record<Leg | 'log', Disk> & Partial<Record<'log2' | 'system' | 'copy', Disk>>;
+export type Disks = Record<Leg | 'log', Disk> & Partial<Record<'log2' | 'log3' | 'system' | 'copy', Disk>>;
 export type DiskName = keyof Disks;
 
 const mountSystem = (device: string): string => `set -e
@@ -125,8 +126,13 @@ export class Rig {
   /** Unlike {@link kill}, this fails flushes too. Needs the module dm-flakey. */
   failWrites = (leg: DiskName) =>
     this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 0 3600 1 error_writes`);
+  /** Unlike {@link kill}, this keeps the disk below from a search for labels. Needs dm-flakey. */
+  fail = (leg: DiskName) => this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 0 3600`);
   /** The leg fails all I/O after some seconds, while no command holds it or takes the processor. Needs dm-flakey. */
   killLater = (leg: DiskName) => this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 3 3600`);
+  /** The leg acknowledges writes and keeps none, as a cache that will be lost. Needs dm-flakey. */
+  dropWrites = (leg: DiskName) =>
+    this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 0 3600 1 drop_writes`);
   /** Each I/O of the leg takes so long. Needs dm-delay. */
   delay = (leg: DiskName, ms: number) =>
     this.#exchange(leg, `${this.#good(leg).replace('linear', 'delay')} ${ms}`);
@@ -165,6 +171,15 @@ export class Rig {
   async logBecomes(type: 'core' | 'disk'): Promise<void> {
     const logs = async () => (await this.singled.status()).logs.map((log) => `${log.type} ${log.state}`);
     await expect.poll(logs, SLOW).toEqual([`${type} live`]);
+  }
+
+  /** Waits until the mirror has one table, with these log devices: `log:missing log2:current`. */
+  async logsBecome(states: string): Promise<void> {
+    const look = async () =>
+      ((await this.singled.status()) as DaemonStatus).logs.map(({ logCopies = [] }) =>
+        logCopies.map(({ name, state }) => `${name}:${state}`).join(' '),
+      );
+    await expect.poll(look, SLOW).toEqual([states]);
   }
 
   /** Whether the log device knows of no leg that lacks data. */

@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { GUEST_DIRECTORY } from '../src/constants.js';
+import { GUEST_DIRECTORY, SECTOR_BYTES } from '../src/constants.js';
 import { disk, type Lab, type Machine, type MirrorLog, mirrorTable } from '../src/index.js';
 import { entriesBeforeMark, type LogWritesEntry, parseLogWrites, replay } from '../src/log-writes.js';
 import { parseTrace, type TracedDisk, type TraceEvent } from '../src/order-trace.js';
@@ -9,7 +9,6 @@ import { decodeDiskLog } from './support.js';
 
 export const REGION_SECTORS = 32;
 export const REGION_COUNT = 64;
-const SECTOR_BYTES = 512;
 const LENGTH_SECTORS = REGION_SECTORS * REGION_COUNT;
 const DISK_BYTES = LENGTH_SECTORS * SECTOR_BYTES;
 /** In the order of recorder.pl. */

@@ -59,18 +59,15 @@ export function pnpm(args: readonly string[]): { program: string; args: string[]
 
 /**
  * Packs all public packages into `directory`, as they are published; `facts` say what is otherwise. One that
- * was not built is left out, loudly; under CI it is an error.
+ * was not built is an error.
  */
 export async function packAll(
   directory: string,
   facts: Partial<PackageFacts> = {},
 ): Promise<PublicPackage[]> {
-  const packages = publicPackages().filter(({ name, directory: cwd }) => {
-    if (existsSync(join(cwd, 'dist', 'index.d.ts'))) return true;
-    if (process.env['CI'] !== undefined) throw new Error(`${name} was not built: pnpm build`);
-    console.error(`NOT TESTED: ${name} was not built: pnpm build`);
-    return false;
-  });
+  const packages = publicPackages();
+  for (const { name, directory: own } of packages)
+    if (!existsSync(join(own, 'dist', 'index.d.ts'))) throw new Error(`${name} was not built: pnpm build`);
   const filters = packages.flatMap(({ name }) => ['--filter', name]);
   const pack = pnpm(['--recursive', ...filters, 'pack', '--pack-destination', directory]);
   await must(pack.program, pack.args, { cwd: REPOSITORY });

@@ -57,9 +57,22 @@ it('the transport that needs the optional package says how to get it', async () 
 });
 
 it('only clusterd has the code of a cluster', () => {
-  const hasFencing = (app: string): boolean =>
-    readFileSync(join(project, 'node_modules/@dmlog', app, 'dist/cli.cjs'), 'utf8').includes('stonith_admin');
-  expect([hasFencing('singled'), hasFencing('clusterd')]).toEqual([false, true]);
+  const installed = (path: string): string => join(project, 'node_modules', path);
+  const [singled = '', clusterd = ''] = ['singled', 'clusterd'].map((app) =>
+    readFileSync(installed(`@dmlog/${app}/dist/cli.cjs`), 'utf8'),
+  );
+  expect([singled, clusterd].map((code) => code.includes('stonith_admin'))).toEqual([false, true]);
+  for (const folder of ['@dmlog/cluster/src', 'corosync-cpg-napi/src', '@dmlog/daemon/src/cluster']) {
+    const classes = readdirSync(installed(folder), { recursive: true, encoding: 'utf8' })
+      .filter((file) => file.endsWith('.ts'))
+      .flatMap(
+        (file) => readFileSync(join(installed(folder), file), 'utf8').match(/(?<=^export class )\w+/gm) ?? [],
+      );
+    const classesIn = (code: string): string[] =>
+      classes.filter((name) => new RegExp(`\\b${name}\\d*=class\\b`).test(code));
+    expect(classesIn(singled), folder).toEqual([]);
+    expect(classesIn(clusterd).length, folder).toBeGreaterThan(classes.length / 2);
+  }
 });
 
 it('a program that only asks a daemon installs neither a daemon nor native code', () => {

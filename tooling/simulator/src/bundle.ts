@@ -38,7 +38,7 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
       standIns(),
       planted(MANY_BOOTS),
       ...MANY_PROCESSES.map(planted),
-      ...(mutation === null ? [] : [planted(mutation)]),
+      ...[mutation ?? [], mutation?.given ?? []].flat().map(planted),
     ],
   });
   return outfile;
@@ -58,6 +58,7 @@ const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
     /daemon\/src\/.*\/(state-dir|outdated-logs)\.ts/,
     'system/files.ts',
   ],
+  [/^node:fs\/promises$/, /^base\/src\/files\.ts/, 'system/files.ts'],
   [/^node:fs\/promises$/, /mirrors\/src\/(labels\/scan|devices\/block-device)\.ts/, 'system/sysfs.ts'],
   [/^node:crypto$/, /mirrors\/src\/labels\/|daemon\/src\/devices\/table-permits\.ts/, 'drawn-crypto.ts'],
   [

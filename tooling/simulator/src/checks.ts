@@ -167,11 +167,7 @@ export class Checks {
 
   /** The region may be clean on the log device though its legs differ. */
   mayBeUnknown(region: number): boolean {
-    return (
-      this.newLeg.isUnseen ||
-      this.#lostWrites.mayBeUntold(region) ||
-      this.outcasts?.mayBeUnknown(region) === true
-    );
+    return this.newLeg.isUnseen || this.outcasts?.mayBeUnknown(region) === true;
   }
 
   /** … dirty for a survivor: a core log has nothing else. */

@@ -65,6 +65,7 @@ export const SITUATIONS = [
   'more marks than one request holds',
   'more clears than one request holds',
   'leg lost writes by a failed flush',
+  'witness of a lost cache died',
   'leg exchanged for an empty one',
   'leg unplugged',
   'leg died for good',

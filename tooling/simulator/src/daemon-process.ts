@@ -44,7 +44,7 @@ export class DaemonProcess implements SystemUser {
   /** Writes that are on their way to the log devices. */
   readonly #writes: StoreWrite[] = [];
   /** Flushes of legs that it waits for: each ends when it is called. */
-  readonly #flushes = new Set<() => void>();
+  readonly #flushes = new Set<(isHeard: boolean) => void>();
   #handler: FrameHandler | null = null;
   running: RunningDaemon | null = null;
   /** It reads nothing: another one is to take its place. */
@@ -191,7 +191,7 @@ export class DaemonProcess implements SystemUser {
         if (paused === null) inNameOf(this, () => handOver.resume());
         else {
           // The disks go on with what they were asked, whoever hears of it.
-          for (const end of [...this.#flushes]) inNameOf(this, end);
+          for (const end of [...this.#flushes]) inNameOf(this, () => end(true));
           await inNameOf(this, () => handOver.letGo());
         }
         done(paused);
@@ -218,6 +218,7 @@ export class DaemonProcess implements SystemUser {
         : { openStore: (path) => this.later(() => storage.openStore(path, this.io)) }),
       openState: () =>
         new RuntimeState({ runtimeDir: ground.runtimeDir, logger, binding: mapping, bootId: ground.bootId }),
+      legTraffic: ground.trafficOf?.(this),
       findName: async () => null,
       dmsetup: (args, input = '') => this.dmsetup(args, input),
       tableLock: () => (ground.lockTables === undefined ? () => {} : ground.lockTables(this)),
@@ -298,6 +299,8 @@ export class DaemonProcess implements SystemUser {
       if (!withMachine) putAll(write);
       else if (tear(write, random)) coverage.saw('log device write torn');
     }
+    // The disks go on with what they were asked, whoever hears of it.
+    for (const end of [...this.#flushes]) end(false);
     this.#jobs.length = 0;
     this.#asyncJobs.length = 0;
     this.#timers.clear();

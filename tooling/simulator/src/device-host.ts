@@ -39,5 +39,6 @@ export interface DeviceHost<Device> {
   readonly knowledgeLost: boolean;
   readonly failsAtHandOver: boolean;
   isToHandOver: boolean;
+  isWitness: boolean;
   readonly stir: () => void;
 }

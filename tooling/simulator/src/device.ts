@@ -34,6 +34,8 @@ export class Device implements MirrorIo, LegIo {
   kernel: Kernel;
   /** The region that was read to be copied, and has not been written: −1 for none. */
   copying = -1;
+  /** Writes and flushes that have ended on a leg. */
+  writesEnded = 0;
   #landings: Landing[] = [];
   /** Bios that have not ended. */
   readonly #bios = new Set<Bio>();
@@ -69,6 +71,10 @@ export class Device implements MirrorIo, LegIo {
   /** Nothing is under way here, and nothing of it in the daemon. */
   get isQuiet(): boolean {
     return this.isAtRest && this.machine.isDaemonQuiet;
+  }
+
+  get writesInFlight(): number {
+    return this.#landings.filter(({ isRead }) => !isRead).length;
   }
 
   get isAtRest(): boolean {
@@ -116,24 +122,16 @@ export class Device implements MirrorIo, LegIo {
     const { disks } = this.machine.around.parameters;
     this.#landings.push({
       // The kernel hears of a failure when both legs have answered.
-      run: () =>
-        done(
-          legs.flushLeg(
-            leg,
-            disks?.failsUnheard === true || (bio.left === 1 && this.#tellsOfFailedFlush(leg)),
-          ),
-        ),
+      run: () => {
+        const isHeard =
+          disks?.failsUnheard === true || (bio.left === 1 && this.volume.parameters.handlesErrors);
+        const losesCache = legs.failsFlush[leg] === true && isHeard && !this.volume.isOut(this);
+        this.machine.isWitness ||= losesCache;
+        done(legs.flushLeg(leg, losesCache));
+      },
       torn: NOTHING,
       isRead: false,
     });
-  }
-
-  /** The daemon can tell the event of the failure from the one that all is in sync. */
-  #tellsOfFailedFlush(leg: number): boolean {
-    const { live } = this.kernel;
-    if (live?.tellsOfFailedFlush(leg) !== true) return false;
-    const log = this.daemon?.logOf(live.log.identity.luid)?.summary();
-    return live.inSync || (log !== undefined && log.inSyncCount < log.regionCount);
   }
 
   read(leg: number, bio: Bio, done: (ok: boolean) => void): void {
@@ -289,6 +287,7 @@ export class Device implements MirrorIo, LegIo {
     const landing = landings[index] as Landing;
     const last = landings.pop() as Landing;
     if (last !== landing) landings[index] = last;
+    if (!landing.isRead) this.writesEnded++;
     landing.run();
     return landing.isRead;
   }

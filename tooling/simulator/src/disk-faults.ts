@@ -40,11 +40,10 @@ export class DiskFaults {
 
   /** To be called once a step. */
   step(step: number): void {
-    const { flushRate, lossRate, exchangeRate, failsUnheard } = this.#parameters;
+    const { flushRate, lossRate, exchangeRate } = this.#parameters;
     const random = this.#random;
-    const flushed = failsUnheard ? this.#volumes : this.#localVolumes;
     random.begin(step);
-    if (random.chance(flushRate) && flushed.length > 0) this.#flush(random.pick(flushed));
+    if (random.chance(flushRate)) this.#flush(random.pick(this.#volumes));
     if (random.chance(lossRate)) this.#failFlush(random.pick(this.#volumes));
     if (random.chance(exchangeRate) && this.#localVolumes.length > 0)
       this.#exchange(random.pick(this.#localVolumes));

@@ -4,7 +4,7 @@ import { Random } from './random.js';
  * How often something happens per step to the disks of mirrors whose log is on a device: see `DiskFaults`.
  */
 export interface DiskFaultParameters {
-  /** An fsync of a file system; in clusters only with {@link failsUnheard}. */
+  /** An fsync of a file system. */
   readonly flushRate: number;
   /** A leg is to fail its next flush. */
   readonly lossRate: number;

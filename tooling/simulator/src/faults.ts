@@ -26,6 +26,8 @@ const MOMENTS = [
   RequestType.POSTSUSPEND,
 ] as const;
 
+const WITNESS_FAULTS = ['killDaemon', 'crash', null, null] as const;
+
 /**
  * What may go wrong: anything, at any moment between two steps, except for what no system survives.
  *
@@ -106,6 +108,17 @@ export class Faults {
     if (lurking === null) return;
     this.#world.coverage.saw('fault in the middle of a request');
     return this.#do(lurking.name, machine, true);
+  }
+
+  /** The only machine that hears of a lost cache dies before it can tell, or its daemon does. */
+  async strikeWitness(machine: Machine): Promise<void> {
+    const { random, parameters, coverage } = this.#world;
+    const { daemon } = machine;
+    machine.isWitness = false;
+    const name = random.pick(WITNESS_FAULTS);
+    if (name === null || parameters.weights[name] === 0) return;
+    await this.#do(name, machine, false);
+    if (machine.daemon !== daemon) coverage.saw('witness of a lost cache died');
   }
 
   /** Who sends a snapshot dies in the middle of it more often than chance has it. */

@@ -85,6 +85,8 @@ export async function hunt(
 ): Promise<Found> {
   const path = await bundle(mutation);
   const simulator = new Simulator(path);
+  const givenPath = mutation.given && (await bundle({ ...mutation.given, name: `without ${mutation.name}` }));
+  const control = givenPath === undefined ? unbroken : new Simulator(givenPath);
   let runs = 0;
   try {
     for (const seed of seedsFor(mutation)) {
@@ -93,13 +95,14 @@ export async function hunt(
       const report = await simulator.run({ seed, steps: null, only: null, trace: false });
       if (report.failure === null) continue;
       // What is wrong without the bug, too, is another one.
-      const without = await unbroken.run({ seed, steps: null, only: null, trace: false });
+      const without = await control.run({ seed, steps: null, only: null, trace: false });
       if (without.failure === null) return { bug: mutation.name, report, seeds: runs };
     }
     return { bug: mutation.name, report: null, seeds: runs };
   } finally {
     await simulator.close();
     await rm(path);
+    if (givenPath !== undefined) await control.close().then(() => rm(givenPath));
   }
 }
 

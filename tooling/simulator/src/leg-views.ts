@@ -1,8 +1,10 @@
+import type { ServeParts } from '@dmlog/daemon';
 import type { OpenedStore } from '@dmlog/daemon/internal';
 import type { Device } from './device.js';
 import { BLOCKS, EMPTY, LEG_COUNT } from './legs.js';
 import { REGION_SECTORS } from './parameters.js';
-import type { StoreIo } from './store-io.js';
+import { FAILURE, type StoreIo } from './store-io.js';
+import type { SystemUser } from './system/system.js';
 
 type Legs = OpenedStore['legs'];
 
@@ -13,7 +15,7 @@ type Legs = OpenedStore['legs'];
 export function legViews(
   device: Device,
   { later, unsettled }: StoreIo,
-): Pick<Legs, 'mirror' | 'survey' | 'compare'> {
+): Pick<Legs, 'mirror' | 'survey' | 'compare' | 'open'> {
   const { volume } = device;
   const { legs } = volume;
   const soon = <T>(look: () => T): Promise<T> =>
@@ -32,6 +34,15 @@ export function legViews(
     survey: () =>
       soon(() =>
         legs.identities.map((identity, leg) => ({ deviceNumber: `8:${leg}`, offsetSectors: 0, identity })),
+      ),
+    open: () =>
+      soon(() =>
+        legs.identities.map((_, leg) => ({
+          read: async (target, position) => {
+            if (!(await soon(() => readRegion(volume, leg, target, position)))) throw FAILURE;
+          },
+          close: async () => {},
+        })),
       ),
     // As compareLegs() judges pages of real disks; one lies in a region here.
     compare: (_, { sectors, isHeadDirty }) =>
@@ -54,4 +65,23 @@ export function legViews(
         return withData.has(0) ? 'differ' : 'first-empty';
       }),
   };
+}
+
+/** The legs of a mirror count their writes together, under the uuid of its log. */
+export function legTraffic(devices: readonly Device[], user: SystemUser): ServeParts['legTraffic'] {
+  const count = (key: 'writesInFlight' | 'writesEnded') => (uuid: string) =>
+    user.later(() => devices.find(({ volume }) => volume.parameters.uuid === uuid)?.[key] ?? 0);
+  return () => ({
+    legsOf: (uuid) => user.later(() => [uuid]),
+    writesInFlight: count('writesInFlight'),
+    writesEnded: count('writesEnded'),
+  });
+}
+
+/** Each block of the region stands in a sector of its own. False: the leg fails. */
+function readRegion({ legs }: Device['volume'], leg: number, target: Uint8Array, position: number): boolean {
+  const view = new DataView(target.fill(0).buffer, target.byteOffset);
+  const first = (position / 512 / REGION_SECTORS) * BLOCKS;
+  for (let i = 0; i < BLOCKS; i++) view.setFloat64(i * 512, legs.read(leg, first + i));
+  return legs.failed[leg] !== true;
 }

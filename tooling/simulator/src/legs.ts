@@ -117,10 +117,10 @@ export class Legs {
   }
 
   /** A flush of both legs that began with this {@link snapshot} ends. False: a leg has failed it. */
-  flushBoth(begun: readonly number[]): boolean {
+  flushBoth(begun: readonly number[], mayFail = true): boolean {
     if (this.failed[0] || this.failed[1]) return false;
     // Both are asked.
-    const refused = [0, 1].filter((leg) => this.#refusesFlush(leg));
+    const refused = [0, 1].filter((leg) => mayFail && this.#refusesFlush(leg));
     if (refused.length > 0) return false;
     this.flushed(begun);
     return true;

@@ -47,10 +47,13 @@ export function openStore(devices: readonly Device[], path: string, io: StoreIo)
         }
         later(() => {
           const begun = legs.snapshot();
-          const end = (): void => {
-            if (io.flushes.delete(end)) done(legs.flushBoth(begun) ? null : FAILURE);
+          const end = (isHeard = true): void => {
+            if (!io.flushes.delete(end)) return;
+            const isFlushed = legs.flushBoth(begun, !device.volume.isOut(device));
+            if (isHeard) done(isFlushed ? null : FAILURE);
           };
           io.flushes.add(end);
+          if (lastsMs === 0 && legs.failsFlush[1] === true) device.machine.isWitness = true;
           if (lastsMs === 0) later(end);
           else io.after(lastsMs, end);
         });

@@ -5,6 +5,7 @@ import type { Ground } from './ground.js';
 import type { Kernel } from './kernel/kernel.js';
 import { bootKernel, type KernelShared } from './kernel/shared.js';
 import type { Thread } from './kernel/thread.js';
+import { legTraffic } from './leg-views.js';
 import { openStore } from './log-store.js';
 import { memoryFiles } from './memory-fs.js';
 import { describeRequest } from './text.js';
@@ -195,6 +196,8 @@ export class Machine {
   isToHandOver = false;
   /** That may happen. */
   failsAtHandOver = false;
+  /** A leg reports its lost cache to this machine alone: the moment for a death. */
+  isWitness = false;
 
   #killBoth(withMachine: boolean): void {
     this.daemon?.kill(withMachine);
@@ -295,6 +298,7 @@ export class Machine {
       nodeId,
       clusterNetwork: around.network,
       storage: { openStore: (path, io) => openStore(this.devices, path, io) },
+      ...(parameters.disks?.flushRate ? { trafficOf: (user) => legTraffic(this.devices, user) } : {}),
       random: around.random,
       coverage: around.coverage,
       bootId: this.#bootId,

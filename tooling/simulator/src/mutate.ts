@@ -14,6 +14,8 @@ export interface Mutation {
   readonly replace: string;
   /** A seed that found it: played first. */
   readonly seed?: number;
+  /** A change that is no bug, and that is made with the bug and without. It is in another file. */
+  readonly given?: Mutation;
   /** Of the worlds in which legs die, those that are worth a try. Default: all. */
   readonly needs?: (world: LegParameters) => boolean;
   /** Worlds that run this code, or in which the plot of this name is played. Default: all. */

@@ -6,6 +6,14 @@ import { FENCE_BUGS } from './fence-bugs.js';
 import { LABEL_BUGS } from './labels/bugs.js';
 import type { Mutation } from './mutate.js';
 
+/** Older daemons clear regions while another daemon is away, and compare no legs after a node's death. */
+const OLDER_DAEMONS: Mutation = {
+  name: 'older daemons',
+  file: 'packages/daemon/src/cluster/replicas/replica-io.ts',
+  find: 'image &&\n      new ClearChecks(',
+  replace: 'null &&\n      new ClearChecks(',
+};
+
 const REGIONS = 'packages/cluster/src/agreed/region-state.ts';
 const STATE = 'packages/cluster/src/agreed/state.ts';
 
@@ -32,7 +40,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'answer FLUSH before media (cluster)',
-    seed: 3,
+    seed: 8,
     file: 'packages/cluster/src/membership/commit-tracker.ts',
     on: 'cluster',
     find: 'return hasImage ? Math.min(elsewhere, this.disk.marks) : elsewhere;',
@@ -64,7 +72,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'drop a lease at a death',
-    seed: 3,
+    seed: 36,
     file: STATE,
     on: 'cluster',
     find: '    this.release(node);\n    this.orphan(node);\n    this.nodes.delete(nodeId);',
@@ -104,7 +112,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'union of clean after a partition',
-    seed: 153,
+    seed: 711,
     file: STATE,
     on: 'late writer',
     find: '    if (node.returning) this.distrust(region);',
@@ -112,7 +120,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'go on with an old state as if nobody had gone on without it',
-    seed: 80,
+    seed: 3532,
     file: 'packages/cluster/src/membership/agreement.ts',
     on: 'memory lost',
     find: '    if (doubtful) state.doubtAll();',
@@ -145,7 +153,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'treat NODEDOWN as PROCDOWN',
-    seed: 14,
+    seed: 80,
     file: 'packages/cluster/src/membership/decide.ts',
     on: 'cluster',
     find: 'if (reason === LeaveReason.NODEDOWN) state.nodeDown(nodeId);',
@@ -186,7 +194,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a suspended table is served by whoever is in the group',
-    seed: 20,
+    seed: 126,
     file: 'packages/cluster/src/node/clustered-log.ts',
     on: 'another length',
     find: "if (regions.length === 0 && (this.#table.state === 'suspended' || this.#isShutOut))",
@@ -219,6 +227,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'take the marks of the kernel before a crash for those of the next',
     seed: 60153,
+    given: OLDER_DAEMONS,
     file: 'packages/cluster/src/node/mirror-life.ts',
     on: 'cluster',
     find: 'return here?.bootId === this.#core.bootId ? here.marks : undefined;',
@@ -227,6 +236,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'a joiner that has to keep the image at once knows of no clear that it lacks',
     seed: 4670,
+    given: OLDER_DAEMONS,
     file: 'packages/cluster/src/image/unwritten-clears.ts',
     find: 'this.#younger.copyFrom(pendingClears);',
     replace: 'this.#younger.fill(false);',
@@ -242,7 +252,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget that a leg failed a flush when the daemon dies',
-    seed: 272,
+    seed: 331,
     file: 'packages/log/src/disk/doubts.ts',
     on: 'failed flushes',
     find: 'this.writesLost = (flags & KEPT_WRITES_LOST) !== 0;',
@@ -266,19 +276,35 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: "do not look whether a flush of the kernel's failed",
-    seed: 497,
+    seed: 578,
     file: 'packages/daemon/src/logs/device-io.ts',
     on: 'failed fsyncs',
     find: 'error ?? (mirror === null ? null : (table?.failureOf(mirror) ?? null));',
     replace: 'error;',
   },
   {
-    name: 'hand over while the legs are being flushed',
-    seed: 1059,
+    name: 'forget a flush of the legs that a dead daemon had begun',
+    seed: 120,
     file: 'packages/daemon/src/logs/device-io.ts',
     on: 'failed flushes',
-    find: 'return this.#flushes > 0;',
-    replace: 'return false;',
+    find: 'this.#init.interrupted?.keep(true);',
+    replace: '',
+  },
+  {
+    name: 'clear without a check by the other nodes',
+    seed: 303,
+    file: 'packages/legs/src/cluster/clear-check.ts',
+    on: 'failed flushes in a cluster',
+    find: '!isAbsent && (note === null || note.confirms.includes(request))',
+    replace: 'true',
+  },
+  {
+    name: 'believe that a lost node had seen no flush fail',
+    seed: 27515,
+    file: 'packages/daemon/src/cluster/replicas/clear-checks.ts',
+    on: 'failed flushes in a cluster',
+    find: 'this.#init.onNodeLost();',
+    replace: '',
   },
   {
     name: 'believe a log that is of another leg',

@@ -18,7 +18,7 @@ export interface StoreIo {
   /** Does it so many milliseconds later. */
   readonly after: (ms: number, job: () => void) => void;
   /** Flushes of legs that are under way: each ends when it is called. */
-  readonly flushes: Set<() => void>;
+  readonly flushes: Set<(isHeard: boolean) => void>;
   /** Promises may go on. */
   readonly unsettled: () => void;
 }

@@ -61,6 +61,9 @@ export class Watched implements Volume<Device> {
     return !begins;
   };
 
+  readonly isOut = (device: Device): boolean =>
+    this.checks.outcasts?.isOut(device) === true || this.checks.outcasts?.isBehind(device) === true;
+
   readonly partingsOf = (device: Device): number => this.checks.outcasts?.partingsOf(device) ?? 0;
 
   readonly onWritten = (device: Device, region: number, partings: number): void => {

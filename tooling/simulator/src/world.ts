@@ -184,6 +184,12 @@ export class World implements Stage {
           await null;
           this.#happened = true;
         }
+        const witness = this.machines.find((one) => one.isWitness);
+        if (witness !== undefined) {
+          await this.#faults.strikeWitness(witness);
+          await null;
+          this.#happened = true;
+        }
         const { prey } = this.#faults;
         if (prey !== null) {
           await this.#faults.strike(prey);

@@ -11,7 +11,7 @@ const DISK_SEEDS = [112, 145, 161, 166, 175, 187, 9892];
 /** The other families. A longer run has its share of each. */
 const FAMILY_SEEDS = [
   1_000_001, 1_000_002, 1_000_020, 1_000_084, 1_000_264, 1_003_605, 1_004_640, 1_011_721, 2_000_004,
-  3_000_114, 4_003_461, 4_004_573,
+  2_000_020, 2_000_028, 3_000_114, 4_003_461, 4_004_573,
 ];
 /** Worlds with direct reads. */
 const READ_SEEDS = [1_000_017, 1_000_068, 1_000_100, 1_001_297, 1_002_373, 1_002_967, 1_004_321, 3_000_003];
@@ -26,10 +26,27 @@ const LABEL_SEEDS = [
   7_000_195,
   7_000_212,
   7_000_225,
+  7_000_270,
   7_000_527,
   7_002_022,
+  7_100_016,
+  7_100_224,
+  7_200_312,
+  7_400_171,
+  7_600_244,
+  7_600_261,
+  7_700_019,
+  7_700_311,
+  7_800_319,
+  7_801_426,
+  7_802_331,
+  7_802_429,
+  7_806_365,
+  7_990_079,
   8_000_026,
   8_000_032,
+  8_100_147,
+  8_710_003,
 ];
 const STORY_SEEDS = [
   // The daemon dies while it stops a mirror that begins with a stale leg.
@@ -52,6 +69,11 @@ const STORY_SEEDS = [
   5_823_423,
   // A table is loaded with a disk that the daemon is trying.
   1_980_305,
+  // A daemon ends between loading a table and resuming it: to take a leg back, and to drop one.
+  1_980_293, 5_822_705,
+  // A node's fsync meets a lost cache: before an idle suspend, twice under one table, and while no daemon runs.
+  504_808,
+  509_124, 500_050,
 ];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 
@@ -98,6 +120,7 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, async () => {
     'machine crash',
     'daemon death',
     'leg lost writes by a failed flush',
+    'witness of a lost cache died',
     'leg exchanged for an empty one',
     'leg came back stale',
     'leg replaced',

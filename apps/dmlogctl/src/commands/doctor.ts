@@ -10,6 +10,7 @@ import { nextBootFindings } from '../doctor/next-boot.js';
 import { isInItsUnit, type ProcessFinding, processFindings } from '../doctor/process.js';
 import { spareFindings } from '../doctor/spares.js';
 import { unitOrderFindings } from '../doctor/unit.js';
+import { witnessFindings } from '../doctor/witness.js';
 import type { Environment } from '../shell/environment.js';
 
 export interface Finding {
@@ -30,6 +31,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   "daemon's process": (environment, { program, status }) => daemonFindings(environment, program, status),
   declarations: declarationFindings,
   'log devices': sharedBareLegFindings,
+  witnesses: witnessFindings,
   spares: (environment) => spareFindings(environment),
   'write caches': (environment, { kernel }) => cacheFindings(environment, kernel?.mirrors ?? []),
   'next boot': nextBootFindings,

@@ -50,7 +50,7 @@ export async function repair(path: string, flags: RepairFlags, environment: Envi
   const source = await openSource(path, { writable: flags.write === true });
   try {
     if (flags.write === true) await refuseInUse(path, source, environment);
-    const { before, plan } = await lookAt(path, source, request);
+    const { before, plan } = await probe(path, source, request);
     environment.out(
       flags.json === true
         ? `${JSON.stringify(asJson(path, plan), null, 2)}\n`
@@ -109,7 +109,7 @@ function content(file: string): string | null {
   }
 }
 
-async function lookAt(
+async function probe(
   path: string,
   source: ImageSource,
   request: RepairRequest,

@@ -12,7 +12,7 @@ import {
   wrap,
 } from '@dmlog/control/internal';
 import { ExitCode } from '@dmlog/mirrors';
-import { lookAtDeclared, type MirrorView, mirrorsToShow, nodeOfNumber } from '@dmlog/mirrors/internal';
+import { type MirrorView, mirrorsToShow, nodeOfNumber, readDeclaredMirrors } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
 import {
   formatChosen,
@@ -50,7 +50,7 @@ export async function status(
   // The daemon's status is shown even if dmsetup fails. Null, or a missing column, then means "not known".
   const looked = mirrorsToShow(environment, now);
   const mirrors = await looked.catch(() => null);
-  const declaredMirrors = await lookAtDeclared(environment).catch(() => now.declaredMirrors ?? []);
+  const declaredMirrors = await readDeclaredMirrors(environment).catch(() => now.declaredMirrors ?? []);
   out(
     flags.json === true
       ? toJson({ ...(raw as object), declaredMirrors }, progress, mirrors)

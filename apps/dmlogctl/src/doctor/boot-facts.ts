@@ -8,8 +8,8 @@ import {
   devicesInUse,
   type Hiding,
   hasProgram,
+  inspectHiding,
   installedPath,
-  lookAtHiding,
   runsSystemd,
   runsUdev,
   SAVED_LIST,
@@ -57,7 +57,7 @@ export const DRACUT_FILE = '/etc/dracut.conf.d/dmlog.conf';
 
 /** Null: no mirror is declared. */
 export async function gatherBootFacts(host: BootHost, directory: string): Promise<BootFacts | null> {
-  const hiding = await lookAtHiding(host, directory);
+  const hiding = await inspectHiding(host, directory);
   if (hiding.mirrors.length === 0) return null;
   const isMissing = (unit: string): boolean =>
     installedPath(host, `systemd/${unit === GENERATOR ? '' : 'system/'}${unit}`) === null;

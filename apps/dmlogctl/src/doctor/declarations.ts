@@ -10,6 +10,7 @@ import {
   isClustered,
   logDeviceOf,
   standInPath,
+  uuidsOf,
 } from '@dmlog/device-mapper/internal';
 import type { Declaration } from '@dmlog/mirrors';
 import {
@@ -19,11 +20,11 @@ import {
   declaredNames,
   fileOf,
   liveSectorBytes,
-  lookAtLeg,
   MIRRORS_DIRECTORY,
   nodeOfNumber,
   numberOf,
   parseBytes,
+  probeLeg,
   readDeclaration,
   readMirror,
   requireFit,
@@ -47,8 +48,31 @@ export async function declarationFindings(environment: Environment, facts: Facts
     const log = facts.status?.logs.find((one) => one.uuid === uuid && one.state === 'live');
     if (log !== undefined)
       found.push(...(await liveFindings(declaration, log, fileOf(directory, name), environment)));
+    else if (uuid === undefined && facts.kernel?.devices.some((device) => device.name === name))
+      found.push(...(await foreignTableFindings(name, fileOf(directory, name), environment)));
   }
   return found;
+}
+
+/** A device has the mirror's name, and no log of the daemon. `dmsetup remove --force` leaves one that fails all I/O. */
+async function foreignTableFindings(
+  name: string,
+  file: string,
+  environment: Environment,
+): Promise<ProcessFinding[]> {
+  const { name: holder, lines } = await readMirror(name, environment);
+  const [line] = lines;
+  // It is half made, or down, or has just come up.
+  if (holder !== name || line === undefined || uuidsOf(lines).length > 0) return [];
+  const [what, cure] =
+    parseMirrorLine(line) === null
+      ? [
+          `it is no mirror, and has the table "${line.split(' ', 3).join(' ')}"`,
+          `stop using it, then: dmsetup remove ${name} && dmlogctl up ${name}`,
+        ]
+      : ['the kernel keeps its log, so dmlog does not watch its legs', `dmlogctl mirror attach ${name}`];
+  const advice = `if the device is right, remove ${file}; otherwise ${cure}`;
+  return [['problem', `${name} is not as declared: ${what}`, advice, 'not-as-declared']];
 }
 
 async function liveFindings(
@@ -84,14 +108,14 @@ async function liveFindings(
 
 /** No device is opened: a leg may hang. */
 async function deviceDifferences(
-  { name, legs, log: logWord }: Declaration,
+  { name, legs, log: only, logs = only === undefined ? [] : [only] }: Declaration,
   line: string,
   status: LogStatus,
   { sysfsRoot }: Environment,
 ): Promise<string[]> {
   // The declared name of a pulled disk leads nowhere. That is no fault of the file.
   if (status.deviceFaults?.some(({ kind }) => kind === 'gone') === true) return [];
-  const numberOrNull = (word: string): Promise<string | null> => numberOf(word).catch(() => null);
+  const numberOrNull = (path: string): Promise<string | null> => numberOf(path).catch(() => null);
   const declared = await Promise.all(legs.map(numberOrNull));
   const live = [...new Set(legsIn(line).map(({ device }) => device))];
   const differences = live
@@ -102,16 +126,24 @@ async function deviceDifferences(
     .map((node) => `its leg ${node} is not declared`);
   const absent = legs.filter((_, i) => !live.includes(declared[i] ?? ''));
   if (absent.length > missingOf(status).length)
-    differences.push(...absent.map((word) => `the declared leg ${word} is not in its table`));
+    differences.push(...absent.map((path) => `the declared leg ${path} is not in its table`));
   const { log } = parseMirrorLine(line) as MirrorLine;
   const device = logDeviceOf(log);
+  const logNumbers = await Promise.all(logs.map(numberOrNull));
+  const copies = status.logCopies ?? [{ deviceNumber: device, state: 'current' }];
+  const declaredLogs = `${logs.join(' and ') || 'none'} is declared`;
   if (device === null) {
-    if (logWord !== undefined && status.failedLog === undefined)
-      differences.push(`its log is in memory, and ${logWord} is declared`);
-  } else if (logWord === undefined || (await numberOrNull(logWord)) !== device)
-    differences.push(
-      `its log is on ${nodeOfNumber(sysfsRoot, device) ?? device}, and ${logWord ?? 'none'} is declared`,
-    );
+    if (logs.length > 0 && status.failedLog === undefined)
+      differences.push(`its log is in memory, and ${declaredLogs}`);
+    return differences;
+  }
+  for (const { deviceNumber, state } of copies)
+    if (deviceNumber !== null && state !== 'missing' && !logNumbers.includes(deviceNumber))
+      differences.push(
+        `its log is on ${nodeOfNumber(sysfsRoot, deviceNumber) ?? deviceNumber}, and ${declaredLogs}`,
+      );
+  const unused = logs.filter((_, i) => !copies.some(({ deviceNumber }) => deviceNumber === logNumbers[i]));
+  if (logs.length > copies.length) differences.push(`its log has no copy on ${unused.join(' and ')}`);
   return differences;
 }
 
@@ -147,12 +179,12 @@ async function unfitSpares(
   environment: Environment,
 ): Promise<ProcessFinding[]> {
   const found: ProcessFinding[] = [];
-  for (const word of [...spares, ...spareLogs]) {
-    const spare = await lookAtLeg(word, environment).catch(() => null);
+  for (const path of [...spares, ...spareLogs]) {
+    const spare = await probeLeg(path, environment).catch(() => null);
     if (spare === null) continue;
     const sectorBytes = await liveSectorBytes(legsIn(line), environment);
     try {
-      if (spareLogs.includes(word)) requireWritable(spare);
+      if (spareLogs.includes(path)) requireWritable(spare);
       else
         requireFit(spare, { name, lengthSectors: Number(parseMirrorLine(line)?.lengthSectors), sectorBytes });
     } catch (error) {

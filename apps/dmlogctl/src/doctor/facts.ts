@@ -1,11 +1,15 @@
 import { existsSync } from 'node:fs';
-import { errorText } from '@dmlog/base';
+import { errorText, sleep } from '@dmlog/base';
 import type { Connection, DaemonStatus, DeclaredMirror } from '@dmlog/control';
 import { goneDevices } from '@dmlog/daemon/internal';
 import { allTables, type Dmsetup } from '@dmlog/device-mapper';
-import { mirrorNameOf, parseDevices, uuidsOf } from '@dmlog/device-mapper/internal';
-import { inTime, lookAtDeclared, lookAtMirrors, type MirrorView } from '@dmlog/mirrors/internal';
+import { innerName, mirrorNameOf, parseDevices, uuidsOf } from '@dmlog/device-mapper/internal';
+import { inTime, type MirrorView, readDeclaredMirrors, readMirrorViews } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
+
+/** How often, and how far apart, a suspended routing device is looked at again. */
+const FURTHER_LOOKS = 5;
+const LOOK_MS = 300;
 
 /** A device-mapper device of any kind. */
 export interface DeviceState {
@@ -45,7 +49,7 @@ export async function gatherFacts(connection: Connection, environment: Environme
     (answer) => ({ kernel: answer }),
     (error: unknown) => ({ kernel: null, kernelError: errorText(error) }),
   );
-  const declared = await lookAtDeclared(environment).then(
+  const declared = await readDeclaredMirrors(environment).then(
     (answer) => ({ declared: answer }),
     (error: unknown) => ({ declared: null, declaredError: errorText(error) }),
   );
@@ -78,19 +82,34 @@ async function withGoneDevices(
 async function askKernel(environment: Environment, status: DaemonStatus | null): Promise<KernelFacts> {
   const { dmsetup } = environment;
   const mirrors =
-    status === null ? await listMirrors(dmsetup) : await lookAtMirrors(environment, status.logs);
+    status === null ? await listMirrors(dmsetup) : await readMirrorViews(environment, status.logs);
+  const devices = await listDevices(dmsetup);
+  // The daemon reloads a routing device whenever extents become hot. Only a suspend that lasts is trouble.
+  const isRouting = ({ name }: DeviceState): boolean => name === innerName(mirrorNameOf(name), 'routes');
+  let stuck = devices.filter((device) => isRouting(device) && device.isSuspended).map(({ name }) => name);
+  for (let look = 0; look < FURTHER_LOOKS && stuck.length > 0; look++) {
+    await sleep(LOOK_MS);
+    const now = await listDevices(dmsetup);
+    stuck = stuck.filter((name) => now.some((device) => device.name === name && device.isSuspended));
+  }
+  const settled = ({ name }: DeviceState) => ({
+    name,
+    isSuspended: stuck.includes(name),
+    hasLoadedTable: false,
+  });
+  return { mirrors, devices: devices.map((device) => (isRouting(device) ? settled(device) : device)) };
+}
+
+async function listDevices(dmsetup: Dmsetup): Promise<DeviceState[]> {
   const listing = await inTime(
     dmsetup(['info', '-c', '--noheadings', '--separator', ' ', '-o', 'attr,name']),
   );
   // "LIsw m": a live table, an inactive table, suspended, writable.
-  const devices = [...listing.matchAll(/^[L-]([I-])([s-])[rw] (.+)$/gm)].map(
-    ([, loaded, suspended, name = '']) => ({
-      name,
-      isSuspended: suspended === 's',
-      hasLoadedTable: loaded === 'I',
-    }),
-  );
-  return { mirrors, devices };
+  return [...listing.matchAll(/^[L-]([I-])([s-])[rw] (.+)$/gm)].map(([, loaded, suspended, name = '']) => ({
+    name,
+    isSuspended: suspended === 's',
+    hasLoadedTable: loaded === 'I',
+  }));
 }
 
 /** Reads tables only. The kernel needs no daemon for that. */

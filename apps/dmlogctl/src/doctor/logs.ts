@@ -1,7 +1,7 @@
 /** Every way in which a mirror that the daemon knows can be degraded, in doubt or waiting. Pure. */
 import { deviceTroubles, type LogStatus } from '@dmlog/control';
 import { fencingTroubles, formatInSync, knowsRegions, missingOf } from '@dmlog/control/internal';
-import { failedLegs, legTrouble, type MirrorView, replaceAdvice, shellWord } from '@dmlog/mirrors/internal';
+import { failedLegs, legTrouble, type MirrorView, replaceAdvice, shellQuote } from '@dmlog/mirrors/internal';
 import type { DeviceState } from './facts.js';
 
 export type Problem = readonly [what: string, advice: string];
@@ -32,9 +32,9 @@ const shared =
 const hasFailedLetter = ({ mirrors }: LogFacts): boolean =>
   mirrors.some((mirror) => failedLegs(mirror).length > 0);
 
-/** With direct reads a mirror has two devices that an operator may have to resume. */
-const deviceWord = (log: LogStatus, device: DeviceState | undefined): string =>
-  shellWord(device?.name ?? log.dmName ?? 'NAME');
+/** With direct reads a mirror has several devices that an operator may have to resume. */
+const deviceArgument = (log: LogStatus, device: DeviceState | undefined): string =>
+  shellQuote(device?.name ?? log.dmName ?? 'NAME');
 
 const FIRST_LEG =
   'The first leg is copied to the others: if that one failed, load a table with a healthy leg first';
@@ -47,14 +47,14 @@ export const LOG_PROBLEMS = {
     return when(
       (log.state === 'suspended' && !isReplaced) || devices.some(({ isSuspended }) => isSuspended),
       `${title} is suspended: all I/O to it waits`,
-      `if no command and no daemon is changing its table: dmsetup resume ${deviceWord(
+      `if no command and no daemon is changing its table: dmsetup resume ${deviceArgument(
         log,
         devices.find(({ isSuspended }) => isSuspended),
       )}`,
     );
   },
   'table-loaded': ({ log, devices, title }) => {
-    const name = deviceWord(
+    const name = deviceArgument(
       log,
       devices.find(({ hasLoadedTable }) => hasLoadedTable),
     );
@@ -176,6 +176,7 @@ export const LOG_PROBLEMS = {
       `repair it, then dmlogctl refresh ${word}`,
     ),
   'log-missing': shared('log-missing'),
+  'log-copy-missing': shared('log-copy-missing'),
   'log-gone': shared('log-gone'),
   'log-hangs': shared('log-hangs'),
 

@@ -3,16 +3,16 @@
 import { errorText } from '@dmlog/base';
 import { conditionOf, type LogStatus } from '@dmlog/control';
 import { downTroubles, fencingTroubles } from '@dmlog/control/internal';
-import { innerName, mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { innerName, logAnchorName, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
   anchoredAs,
   choice,
   declaredNames,
   MIRRORS_DIRECTORY,
-  mirrorWord,
+  mirrorArgument,
   readFindings,
   SLOW_READS,
-  shellWord,
+  shellQuote,
 } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
 import type { Facts } from './facts.js';
@@ -46,7 +46,7 @@ export const MACHINE_PROBLEMS = {
   'half-made': (facts) =>
     halfMade(facts).map((name) => [
       `a command has left the devices of ${name} half made, so its I/O may wait`,
-      `if no command is at work on it: dmlogctl adjust ${shellWord(name)}; if it is not declared: dmlogctl mirror remove ${shellWord(name)}`,
+      `if no command is at work on it: dmlogctl adjust ${shellQuote(name)}; if it is not declared: dmlogctl mirror remove ${shellQuote(name)}`,
     ]),
   down: ({ declared }) => downTroubles(declared ?? []).map(({ what, advice }) => [what, advice]),
   'no-declarations': ({ declared, declaredError }) =>
@@ -66,6 +66,9 @@ function halfMade({ kernel, status }: Facts): string[] {
   const stacks = new Set(names.filter((name) => mirrorNameOf(name) !== name).map(mirrorNameOf));
   return [...stacks].filter((name) => {
     const uuid = kernel?.mirrors.find((mirror) => mirror.name === name)?.uuid;
+    // A mirror without direct reads can have the anchor of its log devices.
+    const inner = names.filter((other) => other !== name && mirrorNameOf(other) === name);
+    if (uuid !== undefined && inner.join() === logAnchorName(name)) return false;
     const isPlain = status?.logs.some((log) => log.uuid === uuid && log.reads === undefined) === true;
     const parts = [name, innerName(name, 'reads'), innerName(name, 'writes')];
     const hasRoutes = names.includes(innerName(name, 'routes'));
@@ -94,7 +97,7 @@ export function mirrorFindings(facts: Facts): ProcessFinding[] {
     ...found,
     ...problems,
     ...distinct(notes(logs, leftOver)),
-    ...readNotes(logs.map(({ log }) => log)),
+    ...readPathAdvice(logs.map(({ log }) => log)),
   ];
 }
 
@@ -117,7 +120,7 @@ function logProblems(facts: LogFacts): ProcessFinding[] {
 function logFacts(log: LogStatus, { status, kernel }: Facts): LogFacts {
   const mirrors = kernel?.mirrors.filter(({ uuid }) => uuid === log.uuid) ?? [];
   // The daemon suspends the device for reads by itself.
-  const names = mirrors.flatMap(({ name }) => [name, innerName(name, 'writes')]);
+  const names = mirrors.flatMap(({ name }) => [name, innerName(name, 'writes'), innerName(name, 'routes')]);
   const dmName = log.dmName ?? mirrors[0]?.name ?? null;
   return {
     log: { ...log, dmName },
@@ -125,7 +128,7 @@ function logFacts(log: LogStatus, { status, kernel }: Facts): LogFacts {
     mirrors,
     devices: kernel?.devices.filter(({ name }) => names.includes(name)) ?? [],
     title: dmName === null ? log.uuid : `${dmName} (${log.uuid})`,
-    word: dmName === null ? shellWord(log.uuid) : mirrorWord(dmName),
+    word: dmName === null ? shellQuote(log.uuid) : mirrorArgument(dmName),
   };
 }
 
@@ -160,7 +163,7 @@ const distinct = (found: readonly ProcessFinding[]): ProcessFinding[] => [
 ];
 
 /** Says which mirrors are read slowly, and which have direct writes in vain. */
-export function readNotes(logs: readonly LogStatus[]): ProcessFinding[] {
+export function readPathAdvice(logs: readonly LogStatus[]): ProcessFinding[] {
   const live = logs.filter(({ state }) => state === 'live');
   const nameOf = ({ dmName, uuid }: LogStatus): string => dmName ?? uuid;
   const plain = [...new Set(live.filter(({ reads }) => reads === undefined).map(nameOf))];
@@ -205,8 +208,9 @@ export async function sharedBareLegFindings(
     // Other checks report a log device that fails, hangs or is gone.
     if (served.failedLog !== undefined || served.deviceFaults?.some(({ role }) => role === 'log')) return [];
     const advice = choice({ name, isClustered: true, isDeclared: declared.includes(name) });
+    const copy = served.logCopies?.find(({ state }) => state === 'current');
     try {
-      return (await readFindings(await detachedReader(log.device)))
+      return (await readFindings(await detachedReader(copy?.deviceNumber ?? log.device)))
         .flatMap(({ findings }) => findings)
         .map((finding) => ['problem', `the legs of ${name} may differ: ${finding}`, advice, 'bare-leg']);
     } catch (error) {

@@ -17,9 +17,9 @@ export async function spareFindings(environment: Environment): Promise<ProcessFi
   for (const name of await declaredNames(mirrorsDirectory).catch(() => [])) {
     try {
       const { spares = [], spareLogs = [] } = await readDeclaration(mirrorsDirectory, name);
-      for (const word of [...spares, ...spareLogs]) {
+      for (const path of [...spares, ...spareLogs]) {
         hasSpares = true;
-        requireEmpty(await look(word), name);
+        requireEmpty(await look(path), name);
       }
     } catch (error) {
       const what = `the declaration of ${name}, or a spare in it, is of no use: ${(error as Error).message}`;

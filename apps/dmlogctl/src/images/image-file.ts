@@ -1,7 +1,7 @@
 import { SECTOR_BYTES } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageHeader, imageBytes, judgeHeader, readHeader } from '@dmlog/log';
-import { BITMAP_OFFSET, IMAGE_MAGIC, recordFault } from '@dmlog/log/internal';
+import { BITMAP_OFFSET, IMAGE_MAGIC, recordFault, toPlainImage } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '@dmlog/mirrors';
 import { openSource } from '@dmlog/mirrors/internal';
 
@@ -29,6 +29,7 @@ export async function readImage(path: string): Promise<Image> {
   const source = await openSource(path, { writable: false });
   try {
     const head = await source.read(BITMAP_OFFSET);
+    toPlainImage(head);
     const header = readHeader(head);
     const verdict = judgeHeader(header);
     if (verdict.kind === 'blank') throw noLog(path, header);

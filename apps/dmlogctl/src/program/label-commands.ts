@@ -18,8 +18,8 @@ export function addLabelCommands(add: (name: string, description: string, action
   add(
     'create <name> <disks...>',
     'make a mirror of empty disks, declare it and start it',
-    async ([word, disks], flags, to, environment) => {
-      const name = await newMirrorName(word, true, environment);
+    async ([argument, disks], flags, to, environment) => {
+      const name = await newMirrorName(argument, true, environment);
       const exitCode = await createLabelled(name, disks ?? [], flags, to, environment);
       await adviseOnBoot(name, environment);
       return exitCode;
@@ -44,8 +44,8 @@ export function addLabelCommands(add: (name: string, description: string, action
   add(
     'import [mirror]',
     'list the mirrors on disks that were labelled elsewhere, or declare and start one',
-    ([word], flags, to, environment) =>
-      word === undefined ? listImports(environment) : importLabelled(word, flags, to, environment),
+    ([argument], flags, to, environment) =>
+      argument === undefined ? listImports(environment) : importLabelled(argument, flags, to, environment),
   )
     .option('--as <name>', 'its name on this machine')
     .option('--force', 'the machine that has it up is off for certain');

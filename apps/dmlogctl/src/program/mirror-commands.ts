@@ -4,6 +4,7 @@ import {
   adjust,
   attachMirror,
   changeLegsInSteps,
+  changeLog,
   down,
   handOverMirror,
   type LegChange,
@@ -13,7 +14,6 @@ import {
   newMirrorName,
   REGION_SIZE_DEFAULT,
   removeMirror,
-  replaceLog,
   type SaveFlags,
   up,
 } from '@dmlog/mirrors/internal';
@@ -76,13 +76,13 @@ export function addDeclaredCommands(program: Command, add: Add, environment: Env
   const change = (
     name: string,
     description: string,
-    changeOf: (words: readonly string[]) => LegChange,
+    changeOf: (args: readonly string[]) => LegChange,
   ): void => {
     add(leg, name, description, async (args, flags, to) => {
-      const [mirror = '', ...words] = args as readonly string[];
+      const [mirror = '', ...tokens] = args as readonly string[];
       return changeLegsInSteps(
         await mirrorName(mirror, environment),
-        changeOf(words),
+        changeOf(tokens),
         flags,
         to,
         environment,
@@ -169,10 +169,12 @@ export function addMirrorCommands(program: Command, add: Add): void {
   add(
     mirror,
     'log <name> <device>',
-    'give a log device to a live mirror whose own has failed',
-    async ([name, device], flags, _to, environment) =>
-      replaceLog(await mirrorName(name, environment), device ?? '', flags, environment),
+    'give a live mirror a log device in the place of one that has failed, or a further one',
+    async ([name, device], flags, to, environment) =>
+      changeLog(await mirrorName(name, environment), device ?? '', flags, to, environment),
   )
+    .option('--add', 'keep a further copy of the log on the device')
+    .option('--remove', 'stop keeping a copy on the device; "missing": on one that is gone')
     .option('--force', 'overwrite what stands on the device')
     .option(...dryRun);
   add(

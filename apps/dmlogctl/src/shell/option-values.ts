@@ -4,11 +4,11 @@ import { RequestType } from '@dmlog/protocol';
 import { InvalidArgumentError } from 'commander';
 
 export function columnNames(text: string): ColumnName[] {
-  return text.split(',').map((word) => {
+  return text.split(',').map((argument) => {
     // As it is typed, or as the title has it.
-    const name = word.trim().toLowerCase().replaceAll(' ', '-');
+    const name = argument.trim().toLowerCase().replaceAll(' ', '-');
     if (Object.hasOwn(COLUMNS, name)) return name as ColumnName;
-    throw new InvalidArgumentError(`There is no column ${JSON.stringify(word)}.`);
+    throw new InvalidArgumentError(`There is no column ${JSON.stringify(argument)}.`);
   });
 }
 

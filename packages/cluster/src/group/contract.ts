@@ -34,10 +34,12 @@ export const JoinReason = {
 } as const;
 export type JoinReason = (typeof JoinReason)[keyof typeof JoinReason];
 
+/** A member that has left the group, and why. */
 export interface LeftMember extends GroupMember {
   readonly reason: LeaveReason;
 }
 
+/** A member that has joined the group, and why. */
 export interface JoinedMember extends GroupMember {
   readonly reason: JoinReason;
 }

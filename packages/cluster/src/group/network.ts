@@ -7,6 +7,7 @@ import { FIRST_PID, SimulatedNode } from './node.js';
 import { EntryKind, type Process, type Ring, sameProcess } from './ring.js';
 import { formRing, wholeRing } from './ring-change.js';
 
+/** What a `SimulatedNetwork` is made from. */
 export interface SimulatedNetworkInit {
   /** Node ids, 1 to 2^32-1. */
   readonly nodes: readonly number[];

@@ -83,7 +83,7 @@ export class ImageWriter {
   #adopting = 0;
   #retryAtMs = 0;
   /** When the image is looked at once more; 0: it is not. */
-  #lookAtMs = 0;
+  #nextCheckMs = 0;
   /** The time between the last look and the next one. */
   #lookAfterMs = 0;
   #nowMs = 0;
@@ -103,7 +103,7 @@ export class ImageWriter {
   }
 
   get needsTick(): boolean {
-    return this.#retryAtMs > 0 || this.#lookAtMs > 0 || (this.keeper !== null && !this.keeper.idle);
+    return this.#retryAtMs > 0 || this.#nextCheckMs > 0 || (this.keeper !== null && !this.keeper.idle);
   }
 
   /** The image is in order, and this member does nothing to it. */
@@ -140,7 +140,7 @@ export class ImageWriter {
   /** A lost node, which may have written the image, has stopped for certain: the next tick reads it. */
   lookAgain(): void {
     this.#lookAfterMs ||= LATE_WRITE_MS_MAX;
-    this.#lookAtMs = 1;
+    this.#nextCheckMs = 1;
   }
 
   dirtied(region: number): void {
@@ -223,7 +223,7 @@ export class ImageWriter {
       this.keeper = null;
       this.#image = null;
       this.#knowsAll = false;
-      this.#lookAtMs = 0;
+      this.#nextCheckMs = 0;
       this.record.leave();
       this.#deviceWorks();
       return;
@@ -329,7 +329,12 @@ export class ImageWriter {
 
   tick(nowMs: number, member: Member, effects: ClusterEffects): void {
     this.#nowMs = nowMs;
-    if (this.#lookAtMs > 0 && nowMs >= this.#lookAtMs && this.#reading === 'no' && !this.#writeUnderWay) {
+    if (
+      this.#nextCheckMs > 0 &&
+      nowMs >= this.#nextCheckMs &&
+      this.#reading === 'no' &&
+      !this.#writeUnderWay
+    ) {
       this.#lookAfter(2 * this.#lookAfterMs);
       this.mistrust();
     }
@@ -350,7 +355,7 @@ export class ImageWriter {
 
   #lookAfter(milliseconds: number): void {
     this.#lookAfterMs = milliseconds;
-    this.#lookAtMs = milliseconds > LATE_WRITE_MS_MAX ? 0 : this.#nowMs + milliseconds;
+    this.#nextCheckMs = milliseconds > LATE_WRITE_MS_MAX ? 0 : this.#nowMs + milliseconds;
   }
 
   /** Everything is on the image, up to now. */

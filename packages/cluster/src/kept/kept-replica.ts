@@ -21,7 +21,14 @@ export interface RecoveryToKeep {
 const SECTION = { held: 0, young: 1, old: 2, recovered: 3, clearsYoung: 4, clearsOld: 5 } as const;
 
 /** Values of the record. What an older daemon did not know of is 0 there. */
-const AT = { mirror: 0, handedOut: 1, flushFailed: 2, stopped: 3, legsFailed: 4 } as const;
+const AT = {
+  mirror: 0,
+  handedOut: 1,
+  flushFailed: 2,
+  stopped: 3,
+  legsFailed: 4,
+  flushUnconfirmed: 5,
+} as const;
 const Mirror = { SUSPENDED: 0, LIVE: 1, SUSPENDING: 2 } as const;
 /**
  * How the mirror stands for the next process. An unanswered RESUME is repeated, so that "resuming" need not
@@ -119,10 +126,20 @@ export class KeptReplica {
     const copy = copyIn(memory, regionCount);
     const history = copy.load();
     // A table that was loaded and never resumed has no state yet. A table that was suspended to make room for
-    // another length has no state any more. Both count as found (`ReplicaHost.noteSuccessor`).
+    // another length has no state any more. Both count as found (`ReplicaHost.setHasSuccessor`).
     const isNew = copy.isEmpty && kept.values[AT.mirror] === Mirror.SUSPENDED;
     if (history === null && !isNew) return 'there is no whole copy of the common state';
     return new KeptReplica(kept, copy, history);
+  }
+
+  /** A flush of the legs was begun, and no process has heard its result. The daemon sets this. */
+  get isFlushUnconfirmed(): boolean {
+    return this.#kept.values[AT.flushUnconfirmed] === 1;
+  }
+
+  set isFlushUnconfirmed(isSo: boolean) {
+    this.#kept.values[AT.flushUnconfirmed] = Number(isSo);
+    this.#kept.commit();
   }
 
   /** Regions that the kernel had recovered, and the group perhaps was not told. */

@@ -79,12 +79,12 @@ export class Agreement {
       return;
     }
     core.introductions.hear(sender, message.nonce, hello);
-    if (nodeId !== core.self.nodeId) this.#noteWaiting(nodeId, message.nonce, hello);
+    if (nodeId !== core.self.nodeId) this.#recordWaiting(nodeId, message.nonce, hello);
     this.decide();
   }
 
   /** Another member needs a state. Joiners note that, too: one of them may be the next donor. */
-  #noteWaiting(nodeId: number, nonce: number, hello: Hello): void {
+  #recordWaiting(nodeId: number, nonce: number, hello: Hello): void {
     const core = this.#core;
     if (core.phase !== 'active' && core.phase !== 'joining') return;
     const problem = geometryProblem(hello.geometry, core.init.geometry);

@@ -25,7 +25,7 @@ export class CatchUp {
 
   snapshotBegins(nodeId: number, message: Message): void {
     const core = this.#core;
-    this.#noteJoiner(message.payload);
+    this.#recordJoiner(message.payload);
     if (nodeId === core.self.nodeId) {
       if (core.phase !== 'active') return;
       const snapshot = {
@@ -80,7 +80,7 @@ export class CatchUp {
    * From this place in the order on, the joiner may have the state. All members note that before the first
    * piece of the snapshot is sent.
    */
-  #noteJoiner(payload: Uint8Array): void {
+  #recordJoiner(payload: Uint8Array): void {
     const core = this.#core;
     const target = decodeTarget(payload)?.target;
     if (target === undefined || target.nodeId === core.self.nodeId || !core.ring.hasNode(target.nodeId))

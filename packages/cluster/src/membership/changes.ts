@@ -60,13 +60,13 @@ export class Changes {
     } else {
       applyEntries(state, sender, entries, message.payload);
       if (core.phase === 'active') core.listener.entered(state, nodeId, entries, message.payload);
-      this.#noteEntries(nodeId, entries, own);
+      this.#recordEntries(nodeId, entries, own);
     }
     const settled = own && core.outgoing.settle(message.number);
     if (core.phase === 'active') core.listener.applied(settled ? message.number : 0);
   }
 
-  #noteEntries(nodeId: number, entries: readonly Entry[], own: boolean): void {
+  #recordEntries(nodeId: number, entries: readonly Entry[], own: boolean): void {
     const core = this.#core;
     for (const { type } of entries) {
       if (type === EntryType.READY) {

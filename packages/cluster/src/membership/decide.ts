@@ -71,7 +71,7 @@ export function decide(hellos: Introductions, ring: RingId, ringNodes: readonly 
   for (const [nodeId, { hello }] of hellos) {
     if (hello.state !== null && compare(hello.state, best) === 0) chosen.add(nodeId);
   }
-  const overtaken = !isLastWord(hellos, chosen, best, ring, ringNodes);
+  const overtaken = !isNewestState(hellos, chosen, best, ring, ringNodes);
   const verdict = overtaken ? verdictOf(hellos, chosen, best.agreedRing) : 'good';
   return verdict === 'wait'
     ? null
@@ -83,7 +83,7 @@ export function decide(hellos: Introductions, ring: RingId, ringNodes: readonly 
  * ring would have a node in common with the current ring. If that node was in no other ring, the ring numbers
  * tell. If all nodes here are in `chosen`, each knows the rings that it was in.
  */
-function isLastWord(
+function isNewestState(
   hellos: Introductions,
   chosen: ReadonlySet<number>,
   { agreedRing }: StateIdentity,

@@ -45,7 +45,7 @@ export class Introductions {
   }
 
   /** A daemon that died leaves a kernel at work: a process there that leaves later says nothing of that. */
-  noteGone(nodeId: number, reason: LeaveReason): void {
+  recordGone(nodeId: number, reason: LeaveReason): void {
     const known = this.gone.get(nodeId) ?? LeaveReason.LEAVE;
     if (known === LeaveReason.LEAVE || reason === LeaveReason.NODEDOWN) this.gone.set(nodeId, reason);
   }

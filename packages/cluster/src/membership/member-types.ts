@@ -80,6 +80,7 @@ export interface Activation {
   readonly pendingClears: RegionBitmap | null;
 }
 
+/** What a `Member` is made from. */
 export interface MemberInit {
   readonly self: GroupMember;
   readonly nonce: number;

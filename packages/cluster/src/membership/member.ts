@@ -208,7 +208,7 @@ export class Member {
       // instead.
       if (reason !== LeaveReason.NODEDOWN && core.takesChanges) this.#changes.applyLeave(one);
       else if (reason !== LeaveReason.NODEDOWN && joins) core.transfers.keepLeave(one);
-      else core.introductions.noteGone(nodeId, reason);
+      else core.introductions.recordGone(nodeId, reason);
     }
     if (core.phase === 'active') {
       if (left.length > 0) core.offerSnapshots();

@@ -22,6 +22,7 @@ import { crc32 } from '@dmlog/bitmap';
 import { getU16, getU32, getU64, hexText, setU16, setU32, setU64 } from '../agreed/bytes.js';
 import type { GroupMember, RingId } from '../group/contract.js';
 
+/** The version of the messages between nodes. */
 export const MESSAGE_VERSION = 4;
 export const HEADER_BYTES = 40;
 const MAGIC = 0x31434d44;

@@ -187,8 +187,18 @@ export class MirrorLife {
     beliefs.suspends(writesOneLeg);
     this.#suspendUntilMs = -1;
     this.#suspendNumber = 0;
-    if (marks.regions.count === 0) this.#sayGoodbye(true);
+    if (marks.regions.count === 0 && !this.#mayOthersHaveWritten) this.#sayGoodbye(true);
     else marks.flushForGood(effects);
+  }
+
+  /** A leg may have lost their writes, and told this kernel. Once it is suspended, they ask it for no check. */
+  get #mayOthersHaveWritten(): boolean {
+    const { image, member, nodeId } = this.#core;
+    const nodes = [...(member?.state?.nodes.values() ?? [])];
+    return (
+      image !== null &&
+      nodes.some((node) => node.nodeId !== nodeId && node.marks.count + node.leases.length > 0)
+    );
   }
 
   /** A leg may have lost what was written since the last good flush. */
@@ -357,6 +367,8 @@ export class MirrorLife {
    */
   #sayGoodbye(flushed: boolean): void {
     const core = this.#core;
+    // The leg may have failed again, for which the kernel counts no event.
+    if (core.legDoubt.hasArisen) core.legDoubt.arises();
     core.adoptDoubt();
     const state = core.member?.state ?? null;
     const copied =

@@ -13,6 +13,7 @@ import { Recovery } from './recovery.js';
 import { RecoveryTimeouts } from './recovery-timeouts.js';
 import { Steering } from './steering.js';
 
+/** What a `Replica` is made from. */
 export interface ReplicaInit {
   readonly parameters: LogParameters;
   /** 32 hexadecimal digits. */

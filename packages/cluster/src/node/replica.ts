@@ -89,6 +89,11 @@ export class Replica {
     return this.#core.operational;
   }
 
+  /** This node keeps some region dirty. */
+  get hasMarks(): boolean {
+    return this.#core.marks.regions.count > 0;
+  }
+
   get lazyCount(): number {
     return this.#core.marks.lazyCount;
   }

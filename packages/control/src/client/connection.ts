@@ -6,6 +6,7 @@ import { DaemonStatus } from '../status/schema.js';
 import { controlRequest, controlStream } from './client.js';
 import { ControlError } from './protocol.js';
 
+/** Says where the daemon listens, as `--runtime-dir` and `--control-socket` do. */
 export interface ConnectionFlags {
   readonly runtimeDir?: string;
   readonly controlSocket?: string;

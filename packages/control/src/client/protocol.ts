@@ -39,6 +39,7 @@ export type ControlErrorCode =
   /** Answer: the method failed without a code of its own. The daemon's log has the details. */
   | 'ERR_CONTROL_INTERNAL';
 
+/** The daemon cannot be reached, or has refused a request. */
 export class ControlError extends Error {
   override readonly name = 'ControlError';
   /** Stable. An answered error keeps the daemon's code, which may be any. */

@@ -2,11 +2,12 @@ import { missingOf, sinceWhen } from '../status/log-facts.js';
 import type { ClusterStatus, DaemonStatus, DeclaredMirror, LogStatus } from '../status/schema.js';
 import { logAdvice, outageText } from '../wording/advice.js';
 import { withoutLog } from '../wording/leg-troubles.js';
-import { declaredChanges, faultChanges, HEALTH_EVENTS, repairChanges } from './health-events.js';
+import { copyChanges, declaredChanges, faultChanges, HEALTH_EVENTS, repairChanges } from './health-events.js';
 
 /** How often the status is compared with the previous status, while a client watches. */
 export const WATCH_MS = 250;
 
+/** The names of all events. A release may add some. */
 export const LOG_EVENTS = [
   'present',
   'created',
@@ -35,6 +36,7 @@ export const LOG_EVENTS = [
   'log-device-missing',
   ...HEALTH_EVENTS,
 ] as const;
+/** One of `LOG_EVENTS`. */
 export type LogEventName = (typeof LOG_EVENTS)[number];
 
 /** Something that happened to a log. */
@@ -184,6 +186,7 @@ function* foundChanges(before: LogStatus | null, now: LogStatus): Iterable<Chang
   }
   yield* legChanges(before, now);
   yield* faultChanges(before, now);
+  yield* copyChanges(before, now);
   yield* repairChanges(before, now);
   if (now.notBelieved == null || before?.notBelieved === now.notBelieved) return;
   yield {

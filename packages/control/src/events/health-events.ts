@@ -1,5 +1,6 @@
 import type { DeclaredMirror, DeviceFault, LogStatus } from '../status/schema.js';
 import { downTroubles, faultPlace, faultTroubles, isDown } from '../wording/faults.js';
+import { copyName, copyTrouble } from '../wording/leg-troubles.js';
 
 export const HEALTH_EVENTS = [
   'device-gone',
@@ -10,6 +11,8 @@ export const HEALTH_EVENTS = [
   'read-failed',
   'sectors-repaired',
   'sectors-lost',
+  'log-copy-missing',
+  'log-copy-current',
 ] as const;
 
 interface Change {
@@ -32,6 +35,18 @@ export function* faultChanges(before: LogStatus | null, now: LogStatus): Iterabl
     faults.some((other) => role === 'mirror' || other.device === device);
   for (const fault of old.filter((known) => !lasts(known)))
     yield { event: 'device-answers', message: `${faultPlace(fault)} works again` };
+}
+
+/** What happened to the devices of a log that has several. */
+export function* copyChanges(before: LogStatus | null, now: LogStatus): Iterable<Change> {
+  for (const copy of now.logCopies ?? []) {
+    const old = before?.logCopies?.find(({ id }) => id === copy.id);
+    if (copy.state === old?.state) continue;
+    const { what, advice } = copyTrouble(copy, 'the mirror', now.dmName ?? '<mirror>');
+    if (copy.state === 'missing') yield { event: 'log-copy-missing', message: `${what}; ${advice}` };
+    else if (copy.state === 'current' && before !== null)
+      yield { event: 'log-copy-current', message: `${copyName(copy)} has a current copy of the log` };
+  }
 }
 
 /** What the daemon has found and done since a leg failed a read. The repairs go on from table to table. */

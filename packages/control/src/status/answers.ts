@@ -24,6 +24,7 @@ export interface LogRegions extends RegionMap {
   readonly recovering: number | null;
 }
 
+/** The settings that can be changed while the daemon runs. */
 export interface Settings {
   readonly lazyClearMs: number;
   readonly lazyClearRegionsMax: number;

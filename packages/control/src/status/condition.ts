@@ -1,4 +1,4 @@
-import { knowsRegions, missingOf } from './log-facts.js';
+import { knowsRegions, missingCopiesOf, missingOf } from './log-facts.js';
 import type { LogStatus } from './schema.js';
 
 /** How a mirror is, in a word or two for a person. */
@@ -40,6 +40,7 @@ function failureOf(log: LogStatus, legs: string): Condition | null {
   if ((needsTable ?? 'reconnected') !== 'reconnected') return bad('in doubt');
   if (log.reads?.failure !== undefined) return bad('I/O waits');
   if (log.reads?.repairs.some(({ lostSectors }) => lostSectors > 0)) return bad('sectors lost');
+  if (missingCopiesOf(log).length > 0) return bad('log copy missing');
   const [fault] = log.deviceFaults ?? [];
   return fault === undefined ? null : bad(`${fault.role} ${fault.kind}`);
 }

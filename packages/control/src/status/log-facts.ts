@@ -2,7 +2,7 @@
 
 import { SECTOR_BYTES } from '@dmlog/base';
 import type { LegStatus } from './legs.js';
-import type { DaemonStatus, LogStatus } from './schema.js';
+import type { DaemonStatus, LogCopyStatus, LogStatus } from './schema.js';
 
 /**
  * Whether a log's region counts are valid. A node that does not take part in a clustered log (no quorum, not
@@ -31,6 +31,10 @@ export function regionsLacked(log: LogStatus, { state }: Pick<LegStatus, 'state'
   // A log in memory does not remember what was written.
   return log.logDevice === null ? log.regionCount : log.dirtyCount;
 }
+
+/** The log devices that a mirror with several goes on without. */
+export const missingCopiesOf = ({ logCopies = [] }: LogStatus): LogCopyStatus[] =>
+  logCopies.filter(({ state }) => state === 'missing');
 
 /** How fast a log's regions come to be in sync. */
 export interface Progress {

@@ -159,6 +159,20 @@ export const HotStatus = z.object({
 });
 export type HotStatus = z.infer<typeof HotStatus>;
 
+/** One of the log devices of a bare mirror that has several. */
+export const LogCopyStatus = z.object({
+  /** From its label. */
+  id: z.string(),
+  /** `sdb`, and `major:minor`, as last seen. Empty and null: this daemon has never seen it. */
+  name: z.string(),
+  deviceNumber: z.string().nullable(),
+  /** `current`; `joining`: it is about to get the log; `missing`: it is away, or fails. */
+  state: z.string(),
+  /** When this daemon first found it not current, ISO 8601. */
+  since: z.string().nullable(),
+});
+export type LogCopyStatus = z.infer<typeof LogCopyStatus>;
+
 /** A `LogSummary` of @dmlog/log and what the daemon knows besides. */
 export const LogStatus = z.object({
   uuid: z.string(),
@@ -182,6 +196,8 @@ export const LogStatus = z.object({
   recovering: Count.nullable(),
   /** Path of the log device; null for `core`. */
   logDevice: z.string().nullable(),
+  /** Of a log that has several devices. `logDevice` is their anchor then. */
+  logCopies: z.array(LogCopyStatus).optional(),
   /** As in STATUS_INFO: A alive, D log device failed, F its flush failed; null without a log device. */
   deviceStatus: z.enum(['A', 'D', 'F']).nullable(),
   /**
@@ -254,6 +270,7 @@ export const Refusal = z.object({
 });
 export type Refusal = z.infer<typeof Refusal>;
 
+/** The status of a daemon and of all its logs. */
 export const DaemonStatus = z.object({
   version: z.string(),
   pid: z.number().int().min(1),
@@ -266,6 +283,8 @@ export const DaemonStatus = z.object({
   tendsSharedLegs: z.boolean().optional(),
   /** The newest version of labels that the daemon knows. Absent: it serves no labelled mirrors. */
   labelVersion: z.number().optional(),
+  /** True: the daemon can keep a log on several devices. */
+  copiesLogs: z.boolean().optional(),
   /** The last logs that were refused, oldest first. Absent: an older daemon. */
   refusals: z.array(Refusal).optional(),
   /** What `stateDir` says of mirrors, whether they are up or not. Absent: nothing. */

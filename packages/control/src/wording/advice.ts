@@ -45,6 +45,7 @@ export const deadDiskAdvice = (mirror: string): string =>
 export const missingAdvice = (mirror: string): string =>
   `the daemon takes the leg back when it works again and still holds the mirror's data, and copies what it missed; ${deadDiskAdvice(mirror)}`;
 
+/** A problem with a leg or a log device, and what to do about it. */
 export interface DeviceTrouble {
   /** Its kind: `leg-missing`, `log-missing`, `rebuild`, … */
   readonly code: string;

@@ -77,7 +77,12 @@ export const COLUMNS = {
     title: 'LEFT',
     cell: ({ progress }) => (progress === null ? NONE : formatDuration(progress.secondsLeft)),
   },
-  'log-device': ofLog('LOG DEVICE', (log) => log.logDevice),
+  'log-device': ofLog(
+    'LOG DEVICE',
+    (log) =>
+      log.logCopies?.map(({ name, state }) => (state === 'missing' ? `(${name || '?'})` : name)).join(',') ??
+      log.logDevice,
+  ),
   'log-health': ofLog('LOG HEALTH', (log) => log.deviceStatus),
   uuid: ofLog('UUID', (log) => log.uuid),
   luid: ofLog('LUID', (log) => log.luid),

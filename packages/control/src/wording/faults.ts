@@ -12,28 +12,28 @@ export function faultSentence(fault: DeviceFault, mirror: string): string {
   return `${mirror}: ${faultPlace(fault)} ${follows}: ${fault.why}`;
 }
 
-/** @param word the mirror as the operator types it. */
-export function faultAdvice({ role, kind }: DeviceFault, word: string, isClustered: boolean): string {
+/** @param argument the mirror as the operator types it. */
+export function faultAdvice({ role, kind }: DeviceFault, argument: string, isClustered: boolean): string {
   if (role === 'mirror')
     return "mend the other problems that dmlogctl doctor finds; if it finds none, look at the devices below the mirror, and at the kernel's log";
   if (kind !== 'gone')
     return 'repair the device or its path, or resume it if it is suspended. If it stays so, disconnect it: its requests then fail, as those of a dead disk do';
   const back = 'plug the disk in again, or repair its path';
   if (role !== 'log')
-    return `${back}: the daemon finds it after the next write to the mirror; ${deadDiskAdvice(word)}`;
+    return `${back}: the daemon finds it after the next write to the mirror; ${deadDiskAdvice(argument)}`;
   return isClustered
     ? `${back}; if it comes back as another device, take the mirror down and up on this node`
-    : `${back}. If it is dead, or comes back as another device, the log moves to memory at the next write; then: dmlogctl mirror log ${word} <device>`;
+    : `${back}. If it is dead, or comes back as another device, the log moves to memory at the next write; then: dmlogctl mirror log ${argument} <device>`;
 }
 
 /** The codes are `leg-gone`, `leg-hangs`, `log-gone`, `log-hangs` and `mirror-hangs`. */
-export function faultTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): DeviceTrouble[] {
+export function faultTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>'): DeviceTrouble[] {
   const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
   return (log.deviceFaults ?? []).map((fault) => ({
     code: `${fault.role}-${fault.kind}`,
     isBad: true,
     what: faultSentence(fault, name),
-    advice: faultAdvice(fault, word, log.cluster !== undefined),
+    advice: faultAdvice(fault, argument, log.cluster !== undefined),
   }));
 }
 

@@ -1,12 +1,12 @@
 /** What a mirror lacks, in the words that status, top, the page and doctor share. */
 
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
-import { missingOf, regionsLacked, sinceWhen } from '../status/log-facts.js';
-import type { LogStatus } from '../status/schema.js';
+import { missingCopiesOf, missingOf, regionsLacked, sinceWhen } from '../status/log-facts.js';
+import type { LogCopyStatus, LogStatus } from '../status/schema.js';
 import { type DeviceTrouble, LOG_IN_MEMORY, logAdvice, missingAdvice } from './advice.js';
 
-/** @param word the mirror as the operator types it. */
-export function legTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): DeviceTrouble[] {
+/** @param argument the mirror as the operator types it. */
+export function legTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>'): DeviceTrouble[] {
   const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
   const waits = log.cluster?.legTrouble ?? null;
   const advice = 'repair the leg, or the path to it: I/O then goes on by itself';
@@ -19,28 +19,29 @@ export function legTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): De
   if (missing !== '') {
     const lacks = sizeOf(regionsLacked(log, { state: 'missing' }));
     const what = `${name} goes on without ${missing}, which lacks up to ${lacks}`;
-    found.push({ code: 'leg-missing', isBad: true, what, advice: missingAdvice(word) });
+    found.push({ code: 'leg-missing', isBad: true, what, advice: missingAdvice(argument) });
   }
   if (log.failedLog !== undefined)
     found.push({
       code: 'log-missing',
       isBad: true,
       what: `${name} ${withoutLog(log.failedLog)}`,
-      advice: logAdvice(word),
+      advice: logAdvice(argument),
     });
+  for (const copy of missingCopiesOf(log)) found.push(copyTrouble(copy, name, argument));
   if (log.copyFailure !== undefined && log.inSyncCount < log.regionCount)
     found.push({
       code: 'copy-failed',
       isBad: true,
       what: `the resync of ${name} has stopped: ${log.copyFailure}`,
-      advice: `repair the leg, or write the unreadable sectors anew through the mirror; then: dmlogctl recover ${word}`,
+      advice: `repair the leg, or write the unreadable sectors anew through the mirror; then: dmlogctl recover ${argument}`,
     });
   if (copying.length > 0 && log.inSyncCount < log.regionCount && log.legFailures === 0)
     found.push({
       code: 'rebuild',
       isBad: false,
       what: `${name} copies ${sizeOf(regionsLacked(log, { state: 'copying' }))} more to what is stale: ${copying.map(sinceWhen).join(' and ')}`,
-      advice: `keep the first leg in place until then: dmlogctl wait ${word}`,
+      advice: `keep the first leg in place until then: dmlogctl wait ${argument}`,
     });
   return found;
 }
@@ -49,3 +50,12 @@ export function withoutLog({ device, since }: NonNullable<LogStatus['failedLog']
   const name = `its log device ${device}`.trim();
   return `goes on without ${sinceWhen({ name, deviceNumber: null, state: 'missing', staleSince: since })}: ${LOG_IN_MEMORY}`;
 }
+
+export const copyName = ({ name, id }: LogCopyStatus): string => `log device ${name || id}`;
+
+export const copyTrouble = (copy: LogCopyStatus, mirror: string, argument: string): DeviceTrouble => ({
+  code: 'log-copy-missing',
+  isBad: true,
+  what: `${mirror} lacks the copy of its log on ${sinceWhen({ ...copy, name: copyName(copy), state: 'missing', staleSince: copy.since })}`,
+  advice: `the daemon takes the device back when it works again; if it is dead: dmlogctl mirror log ${argument} <new device>`,
+});

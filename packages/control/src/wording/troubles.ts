@@ -6,27 +6,27 @@ import { legTroubles as localTroubles } from './leg-troubles.js';
 /**
  * What a mirror lacks, local or clustered.
  *
- * @param word the mirror as the operator types it.
+ * @param argument the mirror as the operator types it.
  */
-export function deviceTroubles(log: LogStatus, word?: string): DeviceTrouble[] {
-  return [...missingDevices(log, word), ...faultTroubles(log, word), ...readTroubles(log, word)];
+export function deviceTroubles(log: LogStatus, argument?: string): DeviceTrouble[] {
+  return [...missingDevices(log, argument), ...faultTroubles(log, argument), ...readTroubles(log, argument)];
 }
 
-function missingDevices(log: LogStatus, word?: string): DeviceTrouble[] {
+function missingDevices(log: LogStatus, argument?: string): DeviceTrouble[] {
   const outage = log.cluster?.logOutage;
-  if (outage == null) return localTroubles(log, word);
+  if (outage == null) return localTroubles(log, argument);
   const { what, advice } = outageText(outage);
   const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
   return [
-    ...localTroubles({ ...log, failedLog: undefined }, word),
+    ...localTroubles({ ...log, failedLog: undefined }, argument),
     { code: 'log-missing', isBad: outage.state !== 'noted', what: `${name} ${what}`, advice },
   ];
 }
 
 /* What is wrong with the reads of a mirror, in the words that status, events and doctor share. */
 
-/** @param word the mirror as the operator types it. */
-export function readTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): DeviceTrouble[] {
+/** @param argument the mirror as the operator types it. */
+export function readTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>'): DeviceTrouble[] {
   const { reads } = log;
   if (reads === undefined || log.state !== 'live') return [];
   const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
@@ -37,7 +37,7 @@ export function readTroubles(log: LogStatus, word = log.dmName ?? '<mirror>'): D
       return [{ code: 'sectors-lost', isBad: true, what, advice }];
     }
     const what = `leg ${leg} of ${name} has failed a read, and the daemon looks for its bad sectors`;
-    const advice = `look at that disk's health; if it is failing: dmlogctl leg replace ${word} <old> <new>`;
+    const advice = `look at that disk's health; if it is failing: dmlogctl leg replace ${argument} <old> <new>`;
     return isRunning ? [{ code: 'leg-repair', isBad: false, what, advice }] : [];
   });
   if (reads.failure === undefined) return found;

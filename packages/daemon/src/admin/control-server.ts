@@ -62,7 +62,7 @@ export class ControlServer {
    */
   async check(): Promise<void> {
     this.checkPath();
-    await removeStale(this.#options.path);
+    await removeDeadSocket(this.#options.path);
   }
 
   /** Checks only the path, because another daemon may still listen there. */
@@ -84,7 +84,7 @@ export class ControlServer {
    */
   async listen(): Promise<void> {
     const { path } = this.#options;
-    await removeStale(path);
+    await removeDeadSocket(path);
     const server = net.createServer((socket) => this.#accept(socket));
     await bindPrivately(server, path);
     server.on('error', (error) =>
@@ -289,7 +289,7 @@ export function bindPrivately(server: net.Server, path: string): Promise<void> {
  *
  * @throws ControlError if a live daemon listens there, or the file is no socket.
  */
-export async function removeStale(path: string): Promise<void> {
+export async function removeDeadSocket(path: string): Promise<void> {
   const found = fs.lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined) return;
   refuseOther(path, found);

@@ -10,7 +10,7 @@ export function statusOf(
   health: HealthWatch | null,
   paths: Pick<LogStatus, 'reads' | 'hot'> = {},
 ): LogStatus {
-  const { log, name, counters, failedLog, copier, shared } = served;
+  const { log, name, counters, failedLog, logCopies, copier, shared } = served;
   const summary = log.summary();
   const hex = (word: number) => word.toString(16).padStart(8, '0');
   return {
@@ -27,6 +27,7 @@ export function statusOf(
     lazyCount: lazyCountOf(log),
     recovering: copier?.nextRegion ?? summary.recovering,
     logDevice: served.device,
+    ...(logCopies === undefined ? {} : { logCopies }),
     deviceStatus: summary.deviceStatus,
     needsTable: summary.needsTable ?? (served.hasLostWrites === true ? 'lost-writes' : null),
     notBelieved: summary.notBelieved ?? null,

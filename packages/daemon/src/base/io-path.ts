@@ -43,14 +43,14 @@ export function becomeIoFlusher(
   const errno = before < 0 ? -before : binding.becomeIoFlusher();
   if (errno !== 0) return `PR_SET_IO_FLUSHER fails with errno ${errno}`;
   if (environment['NOTIFY_SOCKET'] === undefined) return null;
-  const words = Object.entries(environment).map(([name, value]) => `${name}=${value}`);
+  const args = Object.entries(environment).map(([name, value]) => `${name}=${value}`);
   const passed = Number(environment['LISTEN_FDS'] ?? 0);
   const options = [...process.execArgv];
   if (!collectsAlone() && knows(COLLECT_ALONE)) options.unshift(COLLECT_ALONE);
   const failed = binding.execute(
     process.execPath,
     [process.argv0, ...options, ...process.argv.slice(1)],
-    words,
+    args,
     FIRST_PASSED_DESCRIPTOR + (Number.isInteger(passed) ? passed : 0),
   );
   return `this process cannot be executed once more (errno ${failed}): threads of V8 are no flushers`;

@@ -7,6 +7,7 @@ import {
 } from 'pino';
 import { sentenceOf } from './log-sentence.js';
 
+/** The daemon's logger, which is pino's. */
 export type Logger = PinoLogger;
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
@@ -36,6 +37,7 @@ function withMirror(logger: Logger, fields: Record<string, unknown>): Record<str
   return mirror === null ? fields : { mirror, ...fields };
 }
 
+/** The options of `createLogger`. */
 export interface LoggerOptions {
   /** Default `info`. */
   readonly level?: LogLevel;

@@ -13,7 +13,7 @@ import { Reloader } from '../logs/reloader.js';
 import { lateCounts, latePairs } from '../requests/late-values.js';
 import { type ConfirmFenced, confirmationOf, Fencing } from './fencing/fencing.js';
 import { LegCoordinator } from './legs/leg-coordinator.js';
-import { type LegSite, labelledSite } from './legs/node-devices.js';
+import { type LegSite, withLabelledLegs } from './legs/node-devices.js';
 import { OutdatedLogs } from './log-device-failover/outdated-logs.js';
 import { SharedStandby } from './log-device-failover/standby.js';
 import { ClusteredLogs } from './replicas/clustered-logs.js';
@@ -84,7 +84,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
       new LegCoordinator({
         host,
         logDevice,
-        site: labelled === undefined ? site : labelledSite(site, labelled),
+        site: labelled === undefined ? site : withLabelledLegs(site, labelled),
         kept: state?.note?.(host.uuid, 'legs') ?? null,
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],

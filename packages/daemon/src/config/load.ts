@@ -23,6 +23,7 @@ import {
 
 const COMMAND_LINE = 'the command line';
 
+/** Says where `loadConfig` finds settings. */
 export interface ConfigSources {
   /** TOML file. */
   readonly file?: string;

@@ -157,7 +157,7 @@ function commandLine(args: readonly string[], input: string): string {
     : `printf %s ${quoted(input)} | ${command}`;
 }
 
-const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
+const quoted = (argument: string): string => `'${argument.replaceAll("'", "'\\''")}'`;
 
 /** Runs `dmsetup` as `dmsetup` of @dmlog/device-mapper does, for the daemon that the mirrors wait for. */
 export const dmsetupOnThread: Dmsetup = (args, input = '') =>

@@ -2,13 +2,25 @@
 
 import { errorText } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
-import { mapperHoldersOf, type NamedLeg, type SurveyedLeg, surveyLine } from '@dmlog/block-device/internal';
+import {
+  mapperHoldersOf,
+  type NamedLeg,
+  type SurveyedLeg,
+  siblingsOf,
+  surveyLine,
+} from '@dmlog/block-device/internal';
 import { legsIn } from '@dmlog/device-mapper';
 import { logUuidOf } from '@dmlog/device-mapper/internal';
-import { COPY_BLOCK_BYTES, type Label, LogCopies, whyNotBehind } from '@dmlog/legs/internal';
+import {
+  COPY_BLOCK_BYTES,
+  type EpochKeeper,
+  type Label,
+  LogCopies,
+  whyNotBehind,
+} from '@dmlog/legs/internal';
 import { readImageRecord } from '@dmlog/log';
 import { outdateHeader } from '@dmlog/log/internal';
-import { copiesSite, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
+import { copiesAccess, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import type { LabelledLegs, Legs, OpenedStore } from './opened-store.js';
 
@@ -21,7 +33,7 @@ const RETRY_MS = 1000;
 /** The disks among which a mirror's legs are. */
 export interface LabelledDisks {
   readonly finder: Pick<LegFinder, 'look' | 'find' | 'read' | 'labelOf'>;
-  readonly site: typeof copiesSite;
+  readonly site: typeof copiesAccess;
 }
 
 export interface LabelledStoreInit {
@@ -66,7 +78,7 @@ class LabelledMirror implements LabelledLegs {
           `DISKS ${names.join(' and ')} ARE LEFT ALONE: they have the same label, as clones or two paths to one disk have. Unplug all but one`,
         ),
       );
-    const site = (disks?.site ?? copiesSite)(mirror, {
+    const site = (disks?.site ?? copiesAccess)(mirror, {
       legs: () => this.#readTable(),
       find: (id) => this.#finder.find(id),
       isWritable: true,
@@ -97,6 +109,14 @@ class LabelledMirror implements LabelledLegs {
     );
     return whyNotBehind(own as Label, other as Label);
   };
+
+  readonly findSources: LabelledLegs['findSources'] = () => this.copies.findSources();
+
+  readonly hasBetterFirst: LabelledLegs['hasBetterFirst'] = (legs) => this.copies.hasBetterFirst(legs);
+
+  keepEpochs(keeper: EpochKeeper): void {
+    this.copies.keeper ??= keeper;
+  }
 
   offsetOf(identity: string): number {
     return this.#finder.labelOf(identity)?.dataOffsetSectors ?? 0;
@@ -174,7 +194,10 @@ class LabelledMirror implements LabelledLegs {
   }
 
   async #numbers(): Promise<string[]> {
-    return [...new Set(legsIn((await this.#findLine()) ?? this.#lastLine).map(({ device }) => device))];
+    const line = (await this.#findLine()) ?? this.#lastLine;
+    // A node may become the writer during the removal, and has never seen the table then. sysfs still has the legs.
+    if (line === '') return siblingsOf(this.#init.anchor).catch(() => []);
+    return [...new Set(legsIn(line).map(({ device }) => device))];
   }
 
   /** A disk may have got another label since it was last in a table. */

@@ -62,6 +62,7 @@ const DEV_SUSPEND = 0xc138_fd06;
 const DEV_STATUS = 0xc138_fd07;
 const TABLE_LOAD = 0xc138_fd09;
 const TABLE_STATUS = 0xc138_fd0c;
+const DEV_ARM_POLL = 0xc138_fd10;
 const FLAGS = {
   readOnly: 1 << 0,
   suspended: 1 << 1,
@@ -203,6 +204,12 @@ export class MapperControl {
       withCookie(encodeQuestion(key, HEAD_BYTES, FLAGS.noFlush)),
       'resume a device',
     );
+  }
+
+  /** Resolves with a descriptor that becomes readable at the next event of any device. */
+  async armPoll(): Promise<number> {
+    await this.#ask(DEV_ARM_POLL, encodeQuestion({ name: '' }, HEAD_BYTES, 0), 'announce events');
+    return this.#fd;
   }
 
   close(): void {

@@ -1,9 +1,12 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { LegComparison, LegReturn, NamedLeg, Places, SurveyedLeg } from '@dmlog/block-device/internal';
-import type { FoundLeg } from '@dmlog/log';
+import type { LogCopyStatus } from '@dmlog/control/internal';
+import type { CopyRoll, EpochKeeper } from '@dmlog/legs/internal';
+import type { FoundLeg, RecordedLeg } from '@dmlog/log';
 import { imageBytes, judgeHeader, type LogParameters, readHeader } from '@dmlog/log';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
+import type { ReadableLeg } from './leg-differences.js';
 import type { MapperDevice } from './mapper-control.js';
 
 /** A device that was opened for a log, and what it is like. */
@@ -23,6 +26,9 @@ export interface OpenedStore {
   /** Best unit of writes, at least the logical block. */
   readonly blockBytes: number;
 }
+
+/** The argument of a log whose table names an anchor in the place of a log device. */
+export type AnchorKind = 'labelled' | 'log_copies';
 
 /** A refusal with the errno the kernel gets. */
 export class RefusedError extends Error {
@@ -73,6 +79,8 @@ export interface ImageStore {
   readonly deviceNumber: string;
   /** Present if the image has its copies on the legs. */
   readonly labelled?: LabelledLegs;
+  /** Present if the image has its copies on several log devices. */
+  readonly devices?: LogDevices;
   /** Reads the first `image.byteLength` bytes of the device. */
   readImage(image: Uint8Array, done: (error: Error | null) => void): void;
   /** The same while the log is in use, to check that the device has what was written. Absent: no check. */
@@ -93,6 +101,18 @@ export interface ImageStore {
   close(): void;
 }
 
+/** The log devices of a bare mirror that has several. All its tables share this. */
+export interface LogDevices {
+  readonly roll: Pick<CopyRoll, 'isDue' | 'settled' | 'hear'>;
+  readonly statuses: LogCopyStatus[];
+  /** `major:minor` of each. */
+  readonly numbers: readonly string[];
+  /** Asked until a second device has joined: whether all nodes' tables name their anchor. */
+  mayHaveSecond: () => boolean;
+  /** Called after each look at the devices. The table in use sets it, and writes the header if that is due. */
+  onLook: () => void;
+}
+
 /** The legs of a labelled mirror. Their identities are the ids in their labels. All its tables share this. */
 export interface LabelledLegs {
   /** Rejects if the device is gone, or not known to be a leg. */
@@ -101,6 +121,14 @@ export interface LabelledLegs {
   readonly find: (leg: FoundLeg) => Promise<string | null>;
   /** Why a missing leg must not be taken back, or null. Rejects if a label cannot be read. */
   readonly whyNotLeg: (subject: LegReturn) => Promise<string | null>;
+  /** Only the first call counts. */
+  keepEpochs(keeper: EpochKeeper): void;
+  /** The legs of the live table. Null: there is none. */
+  survey(): Promise<SurveyedLeg[] | null>;
+  /** See `LogCopies.findSources`. Rejects if no current copy can be read. */
+  findSources(): Promise<RecordedLeg[]>;
+  /** See `LogCopies.hasBetterFirst`. */
+  hasBetterFirst(legs: readonly (string | null)[]): boolean;
   /** Of a leg that was looked at. */
   offsetOf(identity: string): number;
   /**
@@ -126,6 +154,8 @@ export interface Legs {
   survey?(uuid: string): Promise<readonly SurveyedLeg[] | null>;
   /** Compares the legs in some places. Takes a tenth of a second, or a second if a leg does not answer. */
   compare?(legs: readonly SurveyedLeg[], places: Places): Promise<LegComparison>;
+  /** Opens each disk of the live table with this log for reads. Null: they are not known. Absent: no disks. */
+  open?(uuid: string): Promise<readonly ReadableLeg[] | null>;
   /** Whether the daemon may write to these legs. Absent: it leaves all copies to the kernel. Never rejects. */
   mayWrite?(legs: readonly SurveyedLeg[]): Promise<boolean>;
   /** The table may have changed: look the legs up again. */

@@ -3,19 +3,22 @@ import { alignedBuffer, LogDevice } from '@dmlog/block-device';
 import {
   compareLegs,
   mapperHoldersOf,
+  openLegs,
   readAttribute,
   SYSTEM_ROOTS,
   stackedDevicesOf,
+  subjectOf,
 } from '@dmlog/block-device/internal';
-import { anchoredMirror, isNumber, logUuidOf, uuidsOf } from '@dmlog/device-mapper/internal';
+import { anchoredLog, anchoredMirror, isNumber, logUuidOf, uuidsOf } from '@dmlog/device-mapper/internal';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import { loadMappingBinding } from '../state/binding.js';
+import { openCopiesStore } from './copies-store.js';
 import { DmsetupShell } from './dmsetup-shell.js';
 import { openLabelledStore } from './labelled-store.js';
 import { LegFlusher } from './leg-flusher.js';
 import { MapperControl, type MapperDevice } from './mapper-control.js';
-import type { ImageStore, Legs, OpenedStore } from './opened-store.js';
+import type { AnchorKind, ImageStore, Legs, OpenedStore } from './opened-store.js';
 import { RefusedError } from './opened-store.js';
 
 /** `LogDevice` says so of regular files, which have no device number. */
@@ -29,9 +32,9 @@ export interface OpenStoreOptions {
   readonly allowRegularFile: boolean;
   /** Device-mapper cannot be asked about mirrors, for this reason. Called once per process. */
   readonly onBlind?: (error: unknown) => void;
-  /** The table says `labelled`. */
-  readonly isAnchor?: boolean;
-  /** For what happens to the legs of a labelled mirror. */
+  /** The table says `labelled` or `log_copies`. */
+  readonly anchorOf?: AnchorKind | undefined;
+  /** For what happens to the copies of the log. */
   readonly logger?: Logger;
 }
 
@@ -43,6 +46,8 @@ let control: MapperControl | null | undefined;
 
 /** Asks for the letters of legs. Its shell starts with the first question, and ends with this process. */
 const letters = new DmsetupShell();
+/** Reloads the anchors of log devices. That may wait for a device, and the letters must not. */
+const anchors = new DmsetupShell();
 
 export function mapperControl(onBlind?: (error: unknown) => void): MapperControl | null {
   if (control !== undefined) return control;
@@ -57,7 +62,7 @@ export function mapperControl(onBlind?: (error: unknown) => void): MapperControl
 
 /** Opens a log device and finds what a log has to know of it. Rejects with `DeviceError`. */
 export async function openStore(path: string, options: OpenStoreOptions): Promise<OpenedStore> {
-  if (options.isAnchor === true) return openAnchor(path, options);
+  if (options.anchorOf !== undefined) return openAnchor(path, options);
   const device = await LogDevice.open(path, { writable: true, allowRegularFile: options.allowRegularFile });
   const isFile = device.deviceNumber === NO_DEVICE_NUMBER;
   const physical = device.physicalBlockBytes;
@@ -75,27 +80,33 @@ export async function openStore(path: string, options: OpenStoreOptions): Promis
   };
 }
 
-async function openAnchor(anchor: string, { onBlind, logger }: OpenStoreOptions): Promise<OpenedStore> {
-  const uuid = isNumber(anchor)
-    ? await readAttribute(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${anchor}/dm/uuid`)
-    : null;
-  const mirror = anchoredMirror(uuid ?? '');
-  if (mirror === null)
-    throw new RefusedError(
-      `${anchor} is no anchor of a labelled mirror: dmlogctl up makes those`,
-      Errno.EINVAL,
-    );
-  const mapper = mapperControl(onBlind);
-  if (mapper === null)
-    throw new RefusedError(
-      'a labelled mirror needs /dev/mapper/control and the addon of this package',
-      Errno.EINVAL,
+async function openAnchor(
+  anchor: string,
+  { anchorOf: kind, onBlind, logger }: OpenStoreOptions,
+): Promise<OpenedStore> {
+  const attribute = async (name: string): Promise<string> =>
+    (isNumber(anchor)
+      ? await readAttribute(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${anchor}/dm/${name}`)
+      : null) ?? '';
+  const uuid = await attribute('uuid');
+  const [mirror, id] = [anchoredMirror(uuid), anchoredLog(uuid)];
+  const refusal = (why: string): RefusedError => new RefusedError(why, Errno.EINVAL);
+  const around = () => {
+    const mapper = mapperControl(onBlind);
+    if (mapper === null)
+      throw refusal('a log with copies needs /dev/mapper/control and the addon of this package');
+    const flusher = new LegFlusher(anchor, SYSTEM_ROOTS, mapper, letters.run);
+    return { anchor, logger, legs: legs(flusher), tableOf: (number: string) => mapper.table(number) };
+  };
+  if (id !== null && kind === 'log_copies')
+    return openCopiesStore({ ...around(), id, anchorName: await attribute('name'), dmsetup: anchors.run });
+  if (mirror === null || kind !== 'labelled')
+    throw refusal(
+      `${anchor} is no anchor of ${kind === 'labelled' ? 'a labelled mirror' : 'log devices'}: dmlogctl up makes those`,
     );
   return openLabelledStore({
-    ...{ anchor, mirror, logger },
-    legs: legs(new LegFlusher(anchor, SYSTEM_ROOTS, mapper, letters.run)),
+    ...{ ...around(), mirror },
     findLine: async () => (await findMirror(logUuidOf(mirror), anchor))?.lines[0] ?? null,
-    tableOf: (deviceNumber) => mapper.table(deviceNumber),
   });
 }
 
@@ -180,6 +191,15 @@ function legs(flusher: LegFlusher): Legs {
     },
     survey: (uuid) => flusher.survey(uuid),
     compare: (surveyed, places) => compareLegs(surveyed, places),
+    open: async (uuid) => {
+      const found = await flusher.survey(uuid).catch(() => null);
+      if (found === null) return null;
+      const { devices } = subjectOf(found, null);
+      return openLegs(
+        devices.map((leg) => ({ ...leg, deviceNumber: leg.deviceNumber ?? '' })),
+        { isReadOnly: true },
+      );
+    },
     mayWrite: mayWriteLegs,
     invalidate: () => flusher.invalidate(),
     close: () => void flusher.close().catch(() => undefined),

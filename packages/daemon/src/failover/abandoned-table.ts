@@ -16,6 +16,11 @@ export class AbandonedTable {
   isRuledOut = false;
   #seen: { readonly text: string; readonly atMs: number } | null = null;
 
+  /** A table was seen that goes if it stays as it is. */
+  get isPending(): boolean {
+    return this.#seen !== null;
+  }
+
   /**
    * Reads the mirror's device. `isUrgent`: writes wait, so any table goes. Otherwise a table stays that
    * changes more than legs: it is an operator's.

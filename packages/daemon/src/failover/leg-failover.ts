@@ -5,13 +5,14 @@ import { isLvmUuid, mapperUuidOf, mirrorNameOf } from '@dmlog/device-mapper/inte
 import {
   describes,
   LOOK_MS,
+  type LossPlan,
   legName,
   missingLegs,
   planLoss,
   planStart,
   withFailed,
 } from '@dmlog/legs/internal';
-import type { RecordedLeg, SyncMode } from '@dmlog/log';
+import type { RecordedLeg, RecordedLegs, SyncMode } from '@dmlog/log';
 import { type ImageDoubt, isCopying, wholeLegs } from '@dmlog/log/internal';
 import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
@@ -30,6 +31,7 @@ import {
   leaveLogDevice,
   lookAtLegs,
   surveyTable,
+  waitsWithMissingLeg,
   withLogInMemory,
 } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
@@ -102,6 +104,7 @@ export class LegFailover {
 
   /** A leg of the mirror may have failed. Cheap. Calls `otherwise` if the kernel shows no failed leg. */
   suspect(mirror: WatchedMirror, otherwise: (() => void) | null = null): void {
+    if (mirror.facts.isHeld) return;
     // A mirror cannot go on without its last leg.
     const isFutile = (mirror.recorded?.inTable ?? 0) < 2 && mirror.hasLeftLog !== true;
     if (this.#isClosed || isFutile) return otherwise?.();
@@ -115,7 +118,8 @@ export class LegFailover {
   /** The mirror has another table, or this process has found it again. */
   resumed(mirror: WatchedMirror): void {
     if (this.#isClosed) return;
-    if (mirror.facts.hasWrongFirst) return this.#later(this.#watchOf(mirror), BUSY_MS);
+    const { hasWrongFirst, former } = mirror.facts;
+    if (hasWrongFirst) return this.#later(this.#watchOf(mirror), former.isRetry ? RETRY_MS : BUSY_MS);
     if (mirror.recorded === null) return;
     for (const shell of this.#shells) shell.prepare();
     const known = this.#watches.get(mirror.uuid);
@@ -189,17 +193,25 @@ export class LegFailover {
     }
   }
 
+  /** Flushes these legs, and returns the numbers of those that the kernel calls alive then. Works during a suspend. */
+  async soundLegs(uuid: string, legs: readonly RecordedLeg[]): Promise<string[]> {
+    const [device] = await Promise.all([deviceOf(this.#beside.ask, uuid), this.#search.flush(legs)]);
+    const seen = device === null ? [] : await lookAtLegs(this.#beside.ask, device, uuid);
+    const alive = seen.flatMap(({ deviceNumber, health }) => (health === 'A' ? deviceNumber : []));
+    return alive.filter((number) => legs.some(({ deviceNumber }) => deviceNumber === number));
+  }
+
   /** All is in sync in a mirror whose log is in memory. */
   synced(mirror: WatchedMirror): void {
     const legs = mirror.recorded;
     if (this.#isClosed || legs === null || !mirror.isLive) return;
-    if (!isCopying(legs)) return mirror.facts.noteWhole();
+    if (!isCopying(legs)) return mirror.facts.recordWhole();
     // What was copied may be in a cache.
     this.#search.flush(legs.devices.slice(0, legs.inTable)).then(
       async () => {
         const isUnchanged = mirror.recorded === legs && mirror.memory?.isWriting !== true;
         if (!mirror.isLive || !mirror.isInSync || !isUnchanged) return;
-        mirror.facts.noteWhole();
+        mirror.facts.recordWhole();
         await mirror.record(wholeLegs(legs));
       },
       (error: unknown) => this.#logger.debug({ uuid: mirror.uuid, err: error }, 'legs cannot be flushed'),
@@ -212,7 +224,7 @@ export class LegFailover {
    */
   async refuse(mirror: WatchedMirror, doubt: ImageDoubt): Promise<void> {
     const { reason: why, rightFirst = null } = doubt;
-    mirror.facts.noteWrongFirst(doubt, await mayHoldWrites(this.#beside.ask, this.#search, mirror, doubt));
+    mirror.facts.recordWrongFirst(doubt, await mayHoldWrites(this.#beside.ask, this.#search, mirror, doubt));
     const isRemoved = await stopStart(
       this.#beside,
       this.#logger,
@@ -228,7 +240,7 @@ export class LegFailover {
       { uuid: mirror.uuid },
       `${doubt.reason}: the mirror gets a table with another leg first`,
     );
-    mirror.facts.noteWrongFirst(doubt);
+    mirror.facts.recordWrongFirst(doubt);
     this.resumed(mirror);
   }
 
@@ -305,7 +317,11 @@ export class LegFailover {
         if (nextMs !== null) this.#later(watch, nextMs);
         else if (watch.isSuspect) this.#work(watch);
         else if (watch.mirror.facts.hasWrongFirst && watch.mirror.isLive) this.#later(watch, RETRY_MS);
-        else if (legs !== null && missingLegs(legs).length > 0) this.#later(watch, LOOK_MS);
+        else if (
+          legs !== null &&
+          (missingLegs(legs).length > 0 || (watch.left.isPending && watch.mirror.isLive))
+        )
+          this.#later(watch, LOOK_MS);
       });
   }
 
@@ -332,6 +348,8 @@ export class LegFailover {
       (await this.#findLive?.(this.#run, uuid, below)) ?? (await watch.left.deviceOf(this.#run, uuid, true));
     if (found === null) return null;
     const seen = withFailed(await lookAtLegs(this.#run, found, uuid), mirror.failedLegs ?? []);
+    const planWithout = (failed: readonly string[]): LossPlan =>
+      planLoss(withFailed(seen, failed), mirror.recorded ?? recorded, mirror.isInSync, seconds());
     let plan = planLoss(seen, recorded, mirror.isInSync, seconds());
     if (plan.kind === 'none' && describes(recorded, seen))
       plan = planLoss(
@@ -340,17 +358,20 @@ export class LegFailover {
         mirror.isInSync,
         seconds(),
       );
+    if (plan.kind === 'none') {
+      // Such a leg works again, but may have lost its cache. It must serve no read, and be no source.
+      const without = planWithout(mirror.unflushedLegs ?? []);
+      if (without.kind === 'leave') plan = without;
+    }
     const wouldLeave = plan.kind === 'leave';
-    plan = await withProvenSurvivor(plan, this.#search, (failed) =>
-      planLoss(withFailed(seen, failed), mirror.recorded ?? recorded, mirror.isInSync, seconds()),
-    );
+    plan = await withProvenSurvivor(plan, this.#search, planWithout);
     // Another table has come meanwhile.
     if (watch.mirror !== mirror) return null;
     const name = mirrorNameOf(found.name);
     const about = { uuid, mirror: name };
     const { otherwise } = watch;
     watch.otherwise = null;
-    if (plan.kind !== 'leave') mirror.failuresNoted();
+    if (plan.kind !== 'leave') mirror.failuresRecorded();
     if (plan.kind !== 'leave' && !watch.isSuspect)
       mirror.lettersRead?.(seen.some(({ health }) => health === 'D'));
     if (plan.kind === 'none') {
@@ -376,7 +397,7 @@ export class LegFailover {
     }
     // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
     if (!(await mirror.record(plan.record))) return RETRY_MS;
-    mirror.failuresNoted();
+    mirror.failuresRecorded();
     const device = mirror.hasLeftLog === true ? withLogInMemory(found, uuid) : found;
     const { legs } = plan;
     if (!(await this.#inTurn(mirror, () => exchangeLegs(this.#run, device, uuid, legs)))) return BUSY_MS;
@@ -388,13 +409,23 @@ export class LegFailover {
     return null;
   }
 
+  /** The load of an earlier daemon can end after this one has looked. Its table would hide the leg that it holds. */
+  async #mayHaveAbandoned({ left, mirror }: Watch, recorded: RecordedLegs): Promise<boolean> {
+    if (missingLegs(recorded).length === 0) return left.isPending;
+    if (!left.isRuledOut) return true;
+    return (
+      mirror.hasWaitingTable === true &&
+      waitsWithMissingLeg(this.#run, mirror.uuid, recorded, this.#search.look)
+    );
+  }
+
   /** Looks for legs that the mirror goes on without. */
   async #takeBack(watch: Watch): Promise<number | null> {
     const { mirror } = watch;
     const { recorded, uuid } = mirror;
     if (!mirror.isLive || recorded === null) return null;
+    if (await this.#mayHaveAbandoned(watch, recorded)) await watch.left.deviceOf(this.#run, uuid, false);
     if (missingLegs(recorded).length === 0) return null;
-    if (!watch.left.isRuledOut) await watch.left.deviceOf(this.#run, uuid, false);
     const back = await watch.returns.due(mirror, recorded);
     if (back.length === 0) return LOOK_MS;
     // The next table copies from its first leg, and calls all others stale. That leg may have died unseen.

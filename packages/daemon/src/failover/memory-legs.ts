@@ -12,10 +12,10 @@ import { StateDirFiles, stateFileNameOf } from './state-dir.js';
 /** A daemon that exchanges no tables reads the state files too: it must not believe an outdated log either. */
 export function openLegsDirectory(
   config: DaemonConfig,
-  hasKeeper: boolean,
+  hasFailover: boolean,
   logger: Logger,
 ): LegsDirectory | null {
-  const path = config.stateDir ?? (hasKeeper ? STATE_DIR : null);
+  const path = config.stateDir ?? (hasFailover ? STATE_DIR : null);
   return path === null || config.unsafeAcceptUserRequests ? null : new LegsDirectory(path, logger);
 }
 

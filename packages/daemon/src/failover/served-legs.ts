@@ -1,6 +1,7 @@
 import { withTimeout } from '@dmlog/base';
+import { LostWritesError } from '@dmlog/block-device/internal';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
-import { missingLegs } from '@dmlog/legs/internal';
+import { missingLegs, planLoss, withFailed } from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
@@ -8,6 +9,7 @@ import {
   type Effects,
   type RecordedLegs,
   ReplyKind,
+  readImageRecord,
   type SyncMode,
 } from '@dmlog/log';
 import { type ImageSubject, isCopying } from '@dmlog/log/internal';
@@ -19,10 +21,12 @@ import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
 import { EventPoll, LOOK_MS_MAX } from './event-poll.js';
 import { HeldFailures } from './held-failures.js';
+import { survivorsOfDrop } from './held-table.js';
 import type { LegFailover } from './leg-failover.js';
 import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
 import { doubtDeadFirst } from './probe-legs.js';
+import { SurvivorCheck } from './survivor-check.js';
 import { TableFacts } from './table-facts.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
@@ -38,8 +42,12 @@ export interface ServedLegsInit {
   readonly standby: LogStandby | null;
   /** The log of the table that this one replaces, during RESUME. */
   readonly previous: () => Served | null;
+  /** The kernel has loaded another table with this log, and has not resumed it. */
+  readonly hasWaitingTable: () => boolean;
   /** The places in the table of legs that have failed a copy of the daemon. */
   readonly failedCopies: () => readonly number[];
+  /** See `DeviceIoInit`. */
+  readonly checkHotWrites?: () => Promise<void> | undefined;
   readonly failover: LegFailover | null;
   readonly reply: LateReply;
   readonly replyCount: LateValues;
@@ -56,8 +64,12 @@ export class ServedLegs implements WatchedMirror {
   readonly uuid: string;
   readonly memory: MemoryLegs | null;
   readonly facts: TableFacts;
+  readonly survivors: SurvivorCheck;
   /** Null: the legs are left to the operator, or to LVM. */
   failover: LegFailover | null;
+  /** The kernel has had a full sync count, perhaps only for `dmsetup status`. Before that each event is a failure. */
+  hasToldAll: boolean;
+  unflushedLegs: readonly string[] = [];
   readonly #init: ServedLegsInit;
   readonly #core: CoreLog | null;
   readonly #disk: DiskLog | null;
@@ -94,10 +106,18 @@ export class ServedLegs implements WatchedMirror {
     this.#disk = init.log instanceof DiskLog ? init.log : null;
     this.memory = this.#disk === null ? init.memory : null;
     this.#held = new HeldFailures(init.reply);
+    this.survivors = new SurvivorCheck({
+      findSound: async (legs) => {
+        await init.checkHotWrites?.();
+        return this.failover?.soundLegs(this.uuid, legs) ?? [];
+      },
+      again: (seq, port) => init.whenServed(() => init.reply(seq, port, Errno.EAGAIN)),
+    });
     // A core log has to ask for its letters after each restart, and its status would be one short meanwhile.
     const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
     this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.hasDirectReads);
-    this.#fullCounts = isFoundAgain && this.isInSync ? 1 : 0;
+    this.hasToldAll = isFoundAgain && this.isInSync;
+    this.#fullCounts = Number(this.hasToldAll);
   }
 
   get hasDirectReads(): boolean {
@@ -148,7 +168,39 @@ export class ServedLegs implements WatchedMirror {
   get failedLegs(): string[] {
     const devices = this.recorded?.devices ?? [];
     const failedCopies = this.#init.failedCopies().flatMap((place) => devices[place]?.deviceNumber ?? []);
-    return [...failedCopies, ...this.#beyondRepair];
+    return [...failedCopies, ...this.#beyondRepair, ...this.#droppedLegs];
+  }
+
+  /** See `Served.soundLegs`. */
+  get soundLegs(): readonly string[] {
+    if (this.facts.hasWrongFirst) return this.facts.former.sound;
+    // At a second full count the kernel resets its letters. After a failed FLUSH it may write one leg alone.
+    if (this.#fullCounts > 1 || this.#disk?.hasFailedFlush !== false) return [];
+    return this.survivors.sound.filter((number) => !this.#unsoundLegs.includes(number));
+  }
+
+  get #unsoundLegs(): string[] {
+    return [...this.failedLegs, ...this.unflushedLegs];
+  }
+
+  /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
+  defersSuspend(seq: number, port: number, effects: Effects): boolean {
+    const recorded = this.labelled !== undefined && this.isLive && !this.facts.isHeld ? this.recorded : null;
+    return recorded !== null && this.survivors.defers(recorded, seq, port, effects);
+  }
+
+  /** Legs whose drop is on record and was not carried out, as when a daemon ended between the two. */
+  get #droppedLegs(): string[] {
+    const { recorded } = this;
+    if (recorded === null || this.#disk?.needsTable !== 'lost-writes' || !this.isInSync) return [];
+    const inTable = recorded.devices.slice(0, recorded.inTable);
+    return inTable.flatMap(({ staleSince, deviceNumber }) =>
+      staleSince === null ? [] : (deviceNumber ?? []),
+    );
+  }
+
+  get hasWaitingTable(): boolean {
+    return this.#init.hasWaitingTable();
   }
 
   /** The kernel's events or the daemon's own I/O say so. */
@@ -170,7 +222,7 @@ export class ServedLegs implements WatchedMirror {
    * Leaves the legs of a disk log's mirror alone if it belongs to LVM (rule: LVM's legs are LVM's). A leg that
    * an older daemon has dropped from a live table is still taken back.
    */
-  noteOwner({ uuid }: MapperDevice): void {
+  recordOwner({ uuid }: MapperDevice): void {
     const { recorded } = this;
     const lacksLeg = this.isLive && recorded !== null && missingLegs(recorded).length > 0;
     if (isLvmUuid(uuid) && !lacksLeg) this.failover = null;
@@ -197,9 +249,13 @@ export class ServedLegs implements WatchedMirror {
     const { failover } = this;
     const { standby } = this.#init;
     const subject = (standby === null ? null : await standby.judge(isRead)) ?? (await check());
-    if (failover === null || subject === null) return subject;
+    if (subject === null) return null;
+    // The record decides whether a lone labelled leg starts, whoever looks after the legs.
+    if (failover === null) return this.labelled === undefined ? subject : { ...subject, recordsResync: true };
     const { doubt } = subject;
+    const { legs, sound } = this.facts.former;
     if (doubt?.rightFirst !== undefined) await failover.refuse(this, doubt);
+    else if (survivorsOfDrop(subject.devices ?? [], legs, sound) !== null) this.facts.recordHeld(false);
     else if (doubt === null && isRead && !subject.renewal && this.#disk?.parameters.syncMode === 'default') {
       const dead = await doubtDeadFirst(this.#disk.legs, subject);
       if (dead !== null) failover.demote(this, dead);
@@ -222,7 +278,7 @@ export class ServedLegs implements WatchedMirror {
     tell?.(isRecorded);
   }
 
-  failuresNoted(): void {
+  failuresRecorded(): void {
     this.#noted = this.recorded;
     this.#held.answer();
   }
@@ -231,7 +287,8 @@ export class ServedLegs implements WatchedMirror {
     this.#areLettersDue = false;
     this.#hasDeadLetter ||= hasDead && this.hasDirectReads;
     // After a failed fsync the kernel writes on, to the first leg alone. A disk log finds that out by itself.
-    if (this.#events.hasFailed && this.acknowledgesFailed && this.#disk === null) this.facts.noteLostWrites();
+    if (this.#events.hasFailed && this.acknowledgesFailed && this.#disk === null)
+      this.facts.recordLostWrites();
     this.#events.hasFailed = false;
   }
 
@@ -250,7 +307,48 @@ export class ServedLegs implements WatchedMirror {
   /** The leg has bad sectors that cannot be repaired, or has lost its copy of the log. */
   failLeg(deviceNumber: string): void {
     this.#beyondRepair.push(deviceNumber);
-    this.failed();
+    // Otherwise the next flush of a log that is in sync would record the leg as complete again.
+    if (this.labelled !== undefined) this.#disk?.distrust(0, 0);
+    if (!this.failed() && this.labelled !== undefined) this.#recordFailed();
+  }
+
+  /**
+   * A table may begin with a leg whose label cannot be read. The record then takes it for any absent leg, and the
+   * daemon before this one may have ended before it dropped that leg.
+   */
+  async failMisnamedLegs(): Promise<void> {
+    const { labelled, recorded } = this;
+    if (labelled === undefined || recorded === null) return;
+    for (const { deviceNumber, identity } of recorded.devices.slice(0, recorded.inTable)) {
+      const found = await labelled.look(deviceNumber ?? '').catch(() => null);
+      if (found?.identity !== identity && this.isLive) this.failLeg(deviceNumber ?? '');
+    }
+  }
+
+  /** A leg reports lost writes once. If the daemon's own flush has met them, no letter names that leg. */
+  flushFailed(failure: Error): void {
+    if (!(failure instanceof LostWritesError)) return;
+    if (failure.legs.length === 0) this.survivors.giveUp();
+    this.unflushedLegs = [...new Set([...this.unflushedLegs, ...failure.legs])];
+    if (this.failover === null && this.labelled !== undefined) this.#recordFailed();
+  }
+
+  /** The failed legs stay in the table. The record keeps `refresh` and `up` from copying from them. */
+  #recordFailed(): void {
+    const { recorded } = this;
+    if (recorded === null || !this.isLive) return;
+    const table = recorded.devices
+      .slice(0, recorded.inTable)
+      .map(({ deviceNumber }) => ({ deviceNumber: deviceNumber ?? '', health: 'A' as const }));
+    const plan = planLoss(
+      withFailed(table, this.#unsoundLegs),
+      recorded,
+      this.isInSync,
+      Math.floor(Date.now() / 1000),
+    );
+    if (plan.kind !== 'leave') return;
+    this.#disk?.distrust(0, 0);
+    void this.record(plan.record);
   }
 
   /** A core log whose legs are left to the operator, or to LVM, has no other way to its mirror's events. */
@@ -265,15 +363,18 @@ export class ServedLegs implements WatchedMirror {
     if (this.memory !== null && this.isInSync) this.failover?.synced(this);
   }
 
-  /** Direct reads need a kernel that forgets no failure, too: it would write one leg alone after that. */
+  /** Direct reads and labels need a kernel that forgets no failure, too: it would write one leg alone after that. */
   get #isWatched(): boolean {
-    return this.failover !== null || (this.#disk !== null && this.#disk.parameters.directReads === true);
+    return (
+      this.failover !== null ||
+      this.labelled !== undefined ||
+      (this.#disk !== null && this.#disk.parameters.directReads === true)
+    );
   }
 
   /** The log has served a request; its answer may have to wait. */
   served(view: FrameView, port: number, effects: Effects): void {
-    if (!this.#isWatched) return;
-    this.facts.guard(view.type, effects);
+    if (this.#isWatched) this.facts.guard(view.type, effects);
     if (view.type === RequestType.GET_SYNC_COUNT) return this.#counts(view.seq, port, effects);
     if (view.type === RequestType.STATUS_INFO && this.#wasCountFull) {
       this.#wasCountFull = false;
@@ -302,7 +403,10 @@ export class ServedLegs implements WatchedMirror {
     const { regionCount } = log.parameters;
     this.#wasCountFull = false;
     if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount) return;
+    if (!this.#isWatched) return void this.#told(regionCount);
     if (this.recorded?.inTable === 1) return effects.value(regionCount - 1);
+    // After a restart, a lone leg that has failed has taken the record with it.
+    if (this.labelled !== undefined && this.recorded === null) return effects.value(regionCount - 1);
     const watching = this.#areLettersDue ? this.#watching : null;
     if (watching === null && !this.#events.isPolling) return void this.#told(regionCount);
     effects.later();
@@ -318,6 +422,7 @@ export class ServedLegs implements WatchedMirror {
   #told(count: number): number {
     this.#wasCountFull = count === this.#init.log.parameters.regionCount;
     if (this.#wasCountFull) this.#fullCounts++;
+    this.hasToldAll ||= this.#wasCountFull;
     return count;
   }
 
@@ -349,6 +454,9 @@ export class ServedLegs implements WatchedMirror {
   /** The kernel has a table with this log, or this process has found it again. */
   resumed(findAcknowledges: () => Promise<boolean> | undefined): void {
     if (!this.#isWatched || !this.isLive) return;
+    const disk = this.#disk;
+    if (disk?.needsTable !== null || readImageRecord(disk.image)?.tracksLegs !== true)
+      this.survivors.giveUp();
     this.failover?.resumed(this);
     this.#watching = this.#watch().finally(() => {
       this.#watching = null;
@@ -376,6 +484,7 @@ export class ServedLegs implements WatchedMirror {
     const isSuspect = this.memory !== null || isLeftOver || this.#events.hasFailed;
     // Without failover nobody reads the letters.
     this.#areLettersDue &&= this.failover === null ? this.#disk?.needsTable === 'lost-writes' : isSuspect;
+    if (isSuspect) this.survivors.giveUp();
     if (isSuspect) this.failed();
   }
 

@@ -5,9 +5,9 @@
 
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
-import { mkdir, open, rename, rm, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { readLimitedFile, systemCode } from '@dmlog/base';
+import { readLimitedFile, removeFile, systemCode, writeWhole } from '@dmlog/base';
 import { SavedLegsSchema } from '@dmlog/control/internal';
 import type { SavedLegs } from '@dmlog/log/internal';
 import * as z from 'zod';
@@ -57,26 +57,14 @@ export class StateDirFiles {
 
   /** The whole state file is on stable media when this resolves. Before that the old file is there. */
   async write(name: string, saved: SavedLegs): Promise<void> {
-    const directory = await this.#directory();
-    const made = await mkdir(directory, { recursive: true, mode: 0o700 });
-    const path = join(directory, name);
-    const file = await open(`${path}.next`, 'w', 0o600);
-    try {
-      await file.writeFile(JSON.stringify({ version: VERSION, ...saved }));
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await rename(`${path}.next`, path);
-    await syncDirectory(directory);
-    if (made !== undefined) await syncDirectory(dirname(made));
+    const text = JSON.stringify({ version: VERSION, ...saved });
+    await writeWhole(join(await this.#directory(), name), text, { isPrivate: true });
   }
 
   async remove(name: string): Promise<void> {
     for (const directory of [this.#path, this.#early]) {
       if (!(await exists(join(directory, name)))) continue;
-      await rm(join(directory, name));
-      await syncDirectory(directory);
+      await removeFile(join(directory, name));
     }
   }
 
@@ -102,9 +90,4 @@ const exists = async (path: string): Promise<boolean> => (await stat(path).catch
 /** The file system in which the absolute `path` lies, or would be made. */
 async function fileSystemOf(path: string): Promise<number> {
   return path === '/' || (await exists(path)) ? (await stat(path)).dev : fileSystemOf(dirname(path));
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r');
-  await directory.sync().finally(() => directory.close());
 }

@@ -5,12 +5,23 @@
 import { type CoreLog, type Effects, type RecordedLegs, ReplyKind } from '@dmlog/log';
 import type { ImageDoubt } from '@dmlog/log/internal';
 import { Errno, RequestType } from '@dmlog/protocol';
+import { WriteGate } from './write-gate.js';
 
 const RIGHT_FIRST = 0xff;
 const HOLDS_WRITES = 0x100;
 const WAS_WHOLE = 0x200;
 const LOST_WRITES = 0x400;
 const STALE_FIRST = 0x800;
+const HELD = 0x1000;
+
+/** What a labelled table knows of the last one that took writes. */
+export interface FormerTable {
+  readonly legs: RecordedLegs | null;
+  /** See `Served.soundLegs`. */
+  readonly sound: readonly string[];
+  /** Another table was held since. */
+  readonly isRetry?: boolean;
+}
 
 export class TableFacts {
   /** The complete legs that a table with a stale first leg lacks. Not kept for the next daemon. */
@@ -19,6 +30,9 @@ export class TableFacts {
   inherited: RecordedLegs | null = null;
   /** Device numbers of legs that have failed a read, until the read path takes them. Not kept either. */
   readonly unread: string[] = [];
+  /** Not kept either. */
+  former: FormerTable = { legs: null, sound: [] };
+  readonly #gate: WriteGate | null;
   readonly #log: CoreLog | null;
   /** A copy: {@link guard} reads it for every request. */
   #word: number;
@@ -26,10 +40,11 @@ export class TableFacts {
   /** `log` is new or restored. Null: a log type that keeps no notes. */
   constructor(log: CoreLog | null) {
     this.#log = log;
+    this.#gate = log?.parameters.labelled === true ? new WriteGate() : null;
     this.#word = log?.notes[1] === 0 ? log.notes[0] : 0;
   }
 
-  #note(word: number): void {
+  #record(word: number): void {
     this.#word = word;
     this.#log?.note([word, 0]);
   }
@@ -44,9 +59,14 @@ export class TableFacts {
     return (this.#word & STALE_FIRST) !== 0;
   }
 
-  /** The table has to be replaced by one with another first leg. */
+  /** A labelled table has not begun, though its first leg is not known to be stale. */
+  get isHeld(): boolean {
+    return (this.#word & HELD) !== 0;
+  }
+
+  /** The table must take no write, and has to be replaced by one that begins with a complete leg. */
   get hasWrongFirst(): boolean {
-    return (this.#word & (RIGHT_FIRST | STALE_FIRST)) !== 0;
+    return (this.#word & (RIGHT_FIRST | STALE_FIRST | HELD)) !== 0;
   }
 
   /** All legs of this core log's table have had all data. What is out of sync since is due to a failure. */
@@ -59,24 +79,29 @@ export class TableFacts {
     return (this.#word & LOST_WRITES) !== 0;
   }
 
-  noteLostWrites(): void {
-    this.#note(this.#word | LOST_WRITES);
+  recordLostWrites(): void {
+    this.#record(this.#word | LOST_WRITES);
   }
 
   /** `holdsWrites`: see {@link guard}. */
-  noteWrongFirst(
+  recordWrongFirst(
     { rightFirst, areOthersComplete, absent }: ImageDoubt,
     holdsWrites = areOthersComplete,
   ): void {
     if (rightFirst == null && absent === undefined) return;
     this.absent = absent;
-    this.#note(
+    this.#record(
       (rightFirst ?? 0) | (absent === undefined ? 0 : STALE_FIRST) | (holdsWrites ? HOLDS_WRITES : 0),
     );
   }
 
-  noteWhole(): void {
-    this.#note(WAS_WHOLE | (this.#word & LOST_WRITES));
+  /** `areLegsEqual`: the kernel may read any leg. */
+  recordHeld(areLegsEqual: boolean): void {
+    this.#record(HELD | (areLegsEqual ? HOLDS_WRITES : 0));
+  }
+
+  recordWhole(): void {
+    this.#record(WAS_WHOLE | (this.#word & LOST_WRITES));
   }
 
   /**
@@ -84,11 +109,13 @@ export class TableFacts {
    * that leg alone, so every region is called in sync. Every FLUSH fails: under `handle_errors` the kernel
    * then holds the writes, and otherwise gives them to all legs. But once the first leg has failed a read,
    * the kernel reads such a region from any leg. So a first leg that is dead is left to fail all I/O if
-   * reads could reach another stale leg.
+   * reads could reach another stale leg. With labels, writes wait at the {@link WriteGate} then.
    */
   guard(type: number, effects: Effects): void {
     if (!this.hasWrongFirst) return;
     if (effects.reply === ReplyKind.SILENT || effects.reply === ReplyKind.UNKNOWN) return;
+    if ((this.#word & HOLDS_WRITES) === 0 && this.#gate?.holds(type, effects) === false)
+      this.#record(this.#word | HOLDS_WRITES);
     if (type === RequestType.IN_SYNC) effects.value((this.#word & HOLDS_WRITES) === 0 ? 0 : 1);
     else if (type === RequestType.GET_RESYNC_WORK) effects.pair(0, 0);
     else if (type === RequestType.FLUSH) effects.fail(Errno.EIO);

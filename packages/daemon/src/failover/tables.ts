@@ -1,6 +1,6 @@
 /** What dmsetup is asked and told about the legs of a mirror. */
 
-import { type NamedLeg, type SurveyedLeg, surveyLine } from '@dmlog/block-device/internal';
+import { type NamedLeg, type SurveyedLeg, subjectOf, surveyLine } from '@dmlog/block-device/internal';
 import {
   allTables,
   type Dmsetup,
@@ -15,9 +15,9 @@ import {
   withLegs,
 } from '@dmlog/device-mapper';
 import { devicesOf, dropStandIn, makeStandIn, mirrorNameOf, withLogOn } from '@dmlog/device-mapper/internal';
-import type { SeenLeg } from '@dmlog/legs/internal';
-import type { RecordedLeg } from '@dmlog/log';
-import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { missingLegs, type SeenLeg } from '@dmlog/legs/internal';
+import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import { matchLegs, RECORD_LEGS_MAX } from '@dmlog/log/internal';
 
 /** The device whose table has the log of this uuid. */
 export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice | null> {
@@ -35,6 +35,21 @@ export async function surveyTable(
   if (found === undefined) return null;
   const line = found.lines[lineOf(found.lines, uuid)] ?? '';
   return { name: found.name, legs: await surveyLine(line, look) };
+}
+
+/** Whether a table waits in the mirror's device that has a leg which the live table lacks. */
+export async function waitsWithMissingLeg(
+  run: Dmsetup,
+  uuid: string,
+  recorded: RecordedLegs,
+  look: (deviceNumber: string) => Promise<NamedLeg>,
+): Promise<boolean> {
+  const device = await deviceOf(run, uuid);
+  if (device?.state !== 'waiting') return false;
+  const lines = parseLines(await run(['table', '--inactive', device.name]));
+  const { devices, boot } = subjectOf(await surveyLine(lines[lineOf(lines, uuid)] ?? '', look), recorded);
+  const matched = matchLegs(recorded, devices, boot);
+  return missingLegs(recorded).some((leg) => matched.includes(leg));
 }
 
 /** The legs of the live table, in its order. */

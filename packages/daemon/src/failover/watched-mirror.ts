@@ -20,6 +20,8 @@ export interface WatchedMirror {
   readonly recorded: RecordedLegs | null;
   /** During the first RESUME: the legs of the table that this one replaces. */
   readonly previousLegs?: RecordedLegs | null;
+  /** The kernel has loaded another table with this log, and has not resumed it. */
+  readonly hasWaitingTable?: boolean;
   /** The record of the legs, if the log is a core log. */
   readonly memory?: MemoryLegs | null;
   /** The log device has failed, and the table still names it. */
@@ -28,15 +30,17 @@ export interface WatchedMirror {
   readonly hasEqualLegs?: boolean;
   /** The table lacks `handle_errors`. The failover sets this for a core log. */
   acknowledgesFailed?: boolean;
-  /** `major:minor` of legs that have failed a write of the daemon. The kernel knows nothing of that. */
+  /** `major:minor` of legs that have to leave the table, whatever the kernel's letters say. */
   readonly failedLegs?: readonly string[];
+  /** Those that have failed a flush by the daemon. They leave if the mirror can do without them. */
+  readonly unflushedLegs?: readonly string[];
   readonly facts: TableFacts;
   /** A core log must hand out no resync work. */
   withhold?(): void;
   /** Resolves when that is on stable media; false where it cannot be. */
   record(legs: RecordedLegs): Promise<boolean>;
   /** The record of the failed legs is on stable media, or cannot be written. The kernel may go on. */
-  failuresNoted(): void;
+  failuresRecorded(): void;
   /** The legs' letters were read, and call for no other table. `hasDead`: one of them is `D`. */
   lettersRead?(hasDead: boolean): void;
 }

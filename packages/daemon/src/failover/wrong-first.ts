@@ -4,9 +4,10 @@ import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import { planLoss, type SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import type { ImageDoubt } from '@dmlog/log/internal';
+import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import { byLabels, type LegSearch } from './leg-search.js';
 import { isReadable } from './probe-legs.js';
-import { putBack, putFirst, surveyTable } from './tables.js';
+import { exchangeLegs, putBack, putFirst, surveyTable } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 /** Whether writes can be held without sending reads to a second stale leg (`TableFacts.guard`). Never rejects. */
@@ -29,7 +30,15 @@ export async function planRightFirst(
   search: LegSearch,
   { uuid, facts, labelled }: WatchedMirror,
 ): Promise<((device: LiveDevice) => Promise<boolean>) | null> {
-  const { rightFirst, absent } = facts;
+  const { rightFirst, absent, former } = facts;
+  if (labelled !== undefined && (facts.isHeld || former.sound.length > 0)) {
+    const table = (await labelled.survey()) ?? [];
+    const legs =
+      survivorsOfDrop(table, former.legs, former.sound) ??
+      (facts.isHeld ? await withSourceFirst(table, labelled) : null);
+    if (legs !== null) return (device) => exchangeLegs(run, device, uuid, legs);
+    if (facts.isHeld) return null;
+  }
   // A restart has lost the absent legs. The RESUME of the same table names them again.
   if (rightFirst !== null || absent === undefined)
     return (device) => putFirst(run, device, uuid, rightFirst ?? 0, search.look);

@@ -1,4 +1,4 @@
-import { type DeviceSample, sampleDevice } from '@dmlog/block-device/internal';
+import { type DeviceSample, type ReadAttributes, sampleDevice } from '@dmlog/block-device/internal';
 import type { DeviceFault, LogStatus } from '@dmlog/control';
 import { faultSentence } from '@dmlog/control/internal';
 import type { Logger } from '../base/logging.js';
@@ -51,16 +51,18 @@ export class DeviceWatch {
   readonly #tables: MirrorTables;
   readonly #sysfsRoot: string;
   readonly #logger: Logger;
+  readonly #read: ReadAttributes | undefined;
   #stalls: Stalls = new Map();
   /** By place. A removed disk keeps the name that it had. */
   #names = new Map<string, string>();
   #health = new Map<WatchedLog, LogHealth>();
   readonly #resyncs = new WeakMap<WatchedLog, { readonly inSyncCount: number; readonly sinceMs: number }>();
 
-  constructor(readTable: ReadTable, sysfsRoot: string, logger: Logger) {
+  constructor(readTable: ReadTable, sysfsRoot: string, logger: Logger, read?: ReadAttributes) {
     this.#tables = new MirrorTables(readTable, sysfsRoot);
     this.#sysfsRoot = sysfsRoot;
     this.#logger = logger;
+    this.#read = read;
   }
 
   /** As of the last look. */
@@ -101,8 +103,8 @@ export class DeviceWatch {
   async #sample(place: Place): Promise<DeviceSample> {
     // Of the mirror itself only requests count. The log's state tells whether it is suspended.
     if (place.role === 'mirror')
-      return { ...(await sampleDevice(place.device, this.#sysfsRoot, 0)), state: '' };
-    const sample = await sampleDevice(place.device, this.#sysfsRoot);
+      return { ...(await sampleDevice(place.device, this.#sysfsRoot, 0, this.#read)), state: '' };
+    const sample = await sampleDevice(place.device, this.#sysfsRoot, undefined, this.#read);
     return { ...sample, name: sample.name || (this.#names.get(keyOf(place)) ?? '') };
   }
 

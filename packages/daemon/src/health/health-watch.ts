@@ -3,6 +3,7 @@ import type { DaemonStatus } from '@dmlog/control';
 import { CONFIG_DIR } from '@dmlog/control/internal';
 import { DeclaredMirrors } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
+import { readAttributes } from '../devices/read-attributes.js';
 import { mapperControl } from '../devices/store.js';
 import { DeviceWatch, type LogHealth, type WatchedLog } from './device-watch.js';
 
@@ -28,7 +29,8 @@ export class HealthWatch {
     this.#logger = logger;
     const readTable = async (device: string): Promise<string[]> =>
       (await mapperControl()?.table(device)) ?? [];
-    this.#devices = new DeviceWatch(readTable, SYSTEM_ROOTS.sysfsRoot, logger);
+    // Without the addon no table is found, and so nothing is read.
+    this.#devices = new DeviceWatch(readTable, SYSTEM_ROOTS.sysfsRoot, logger, readAttributes);
   }
 
   /** Declarations have a loop of their own, because the disk that holds them may hang. */

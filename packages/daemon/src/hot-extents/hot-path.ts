@@ -31,7 +31,7 @@ interface Shell {
 
 export interface HotPathInit {
   readonly uuid: string;
-  readonly site: {
+  readonly mapper: {
     inspect(key: DeviceKey): Promise<InspectedDevice | null>;
     status(key: DeviceKey): Promise<readonly string[]>;
     watch?(key: DeviceKey, onEvent: () => void): () => void;
@@ -145,13 +145,13 @@ export class HotPath {
 
   /** Call it after the device for reads was inspected: the letters of a suspended table are final. */
   async look({ reads, writes }: InnerPair): Promise<HotLook> {
-    const { site, tables, uuid } = this.#init;
+    const { mapper, tables, uuid } = this.#init;
     const isWanted = tables().some(({ hot }) => hot !== undefined);
-    if (isWanted && !this.#isClosed) this.#shell ??= site.openShell(uuid, 'routes');
+    if (isWanted && !this.#isClosed) this.#shell ??= mapper.openShell(uuid, 'routes');
     const isAtRest = !this.#isExchanging && !this.#isClosed && this.#shell?.isAlone() === true;
-    const routes = isWanted || this.#hasRoutes ? await site.inspect(this.#keys.routes) : null;
+    const routes = isWanted || this.#hasRoutes ? await mapper.inspect(this.#keys.routes) : null;
     this.#hasRoutes = routes !== null;
-    if (routes !== null && !this.#isClosed) this.#shell ??= site.openShell(uuid, 'routes');
+    if (routes !== null && !this.#isClosed) this.#shell ??= mapper.openShell(uuid, 'routes');
     const failed = isWanted || routes !== null ? await this.failedLegs() : [];
     if (routes === null || reads === null || writes === null)
       return {
@@ -162,17 +162,19 @@ export class HotPath {
       };
     const compared = this.#areTraitsDue && isAtRest && !writes.isSuspended ? [routes, writes] : [];
     if (compared.length > 0) this.#areTraitsDue = false;
-    const [own, mirrors] = await Promise.all(compared.map((device) => site.queueTraits(device.deviceNumber)));
+    const [own, mirrors] = await Promise.all(
+      compared.map((device) => mapper.queueTraits(device.deviceNumber)),
+    );
     this.#hasOtherTraits ||= own !== mirrors;
     const writeCount = this.#state.isCold
       ? this.#window.writeCount
-      : await site.writeCount(reads.deviceNumber);
+      : await mapper.writeCount(reads.deviceNumber);
     return { routes, isAtRest, failed, writeCount };
   }
 
   /** The legs that have failed a hot write under the live table of the device for reads. Null: it is gone. */
   async failedLegs(): Promise<string[] | null> {
-    const [line] = await this.#init.site.status(this.#keys.reads);
+    const [line] = await this.#init.mapper.status(this.#keys.reads);
     if (line === undefined) return null;
     return (parseMirrorStatus(line)?.legs ?? []).filter(hasLostWrites).map(({ device }) => device);
   }
@@ -254,7 +256,7 @@ export class HotPath {
   #watch(isWanted: boolean): void {
     if (!isWanted) this.#unwatch?.();
     this.#unwatch = isWanted
-      ? (this.#unwatch ?? this.#init.site.watch?.(this.#keys.reads, this.#init.onLookDue))
+      ? (this.#unwatch ?? this.#init.mapper.watch?.(this.#keys.reads, this.#init.onLookDue))
       : undefined;
   }
 

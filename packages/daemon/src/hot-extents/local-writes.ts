@@ -41,6 +41,7 @@ export class LocalWrites implements DirectWrites {
   }
 
   outcomeUnknown(): void {
+    this.#init.mirror.survivors.giveUp();
     this.#disk?.distrust(0, 0);
   }
 
@@ -51,10 +52,10 @@ export class LocalWrites implements DirectWrites {
     const failed = deviceNumbers.filter((number) => legs?.includes(number) !== false);
     // The table has lost these legs already.
     if (failed.length === 0) return false;
+    // Such a leg may have lost its cache, too (rule: a failed flush is not forgotten).
+    this.#disk?.distrust(0, 0);
     for (const number of failed.filter((one) => !mirror.failedLegs.includes(one))) {
       counters.legFailures++;
-      // Such a leg may have lost its cache, too (rule: a failed flush is not forgotten).
-      this.#disk?.distrust(0, 0);
       mirror.failLeg(number);
       step((effects) => this.#disk?.checkLegs(effects));
     }

@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { errorText, systemCode } from '@dmlog/base';
 import { conditionOf, type DaemonStatus, deviceTroubles } from '@dmlog/control';
 import { downTroubles, EventWatch, MAP_CELLS_MAX } from '@dmlog/control/internal';
-import { bindPrivately, removeStale, STREAM_BACKLOG_BYTES_MAX } from '../admin/control-server.js';
+import { bindPrivately, removeDeadSocket, STREAM_BACKLOG_BYTES_MAX } from '../admin/control-server.js';
 import { regionsOf } from '../admin/methods.js';
 import type { Operable } from '../admin/operable.js';
 import type { Logger } from '../base/logging.js';
@@ -127,7 +127,7 @@ export class HttpServer {
     const { address, logger } = this.#options;
     try {
       if (address.kind === 'unix') {
-        await removeStale(address.path);
+        await removeDeadSocket(address.path);
         await bindPrivately(this.#server, address.path);
       } else {
         await listenTcp(this.#server, address);

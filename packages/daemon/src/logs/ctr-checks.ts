@@ -74,6 +74,8 @@ export async function refuseMoved(
   const live = logs
     .withUuid(uuid)
     .find((served) => served.device !== null && /^(live|suspended)$/.test(served.log.state));
+  // The log gets a second device.
+  if (opened.store.devices?.numbers.includes(live?.device ?? '') === true) return;
   if (live === undefined || live.device === deviceNumber || !(await isHeld(live.device as string, openStore)))
     return;
   throw new RefusedError(

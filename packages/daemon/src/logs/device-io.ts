@@ -10,12 +10,15 @@ import type { ImageStore, Legs } from '../devices/opened-store.js';
 import type { LogStandby } from '../failover/log-standby.js';
 import { type ServedCounters, WRITTEN_AGAIN } from '../requests/served.js';
 import { checkImage } from './image-check.js';
+import type { InterruptedFlush } from './interrupted-flush.js';
 
 /**
  * `missed`: the legs could not be asked, and nothing is lost by that. `lost`: a leg may have lost what was
  * written to it.
  */
 export type LegsOutcome = 'flushed' | 'missed' | 'lost';
+
+type LookEnd = (error: Error | null, mirror: MapperDevice | null) => void;
 
 /** A table of a log, with the devices that were opened for it. */
 export interface IoTable {
@@ -72,6 +75,8 @@ export interface DeviceIoInit {
   readonly onFailedFlush?: (failure: Error) => void;
   /** Resolves when the log knows of each leg that has failed a hot write. Absent or null: there are none. */
   readonly checkHotWrites?: (() => Promise<void> | null) | undefined;
+  /** Absent or null: the log has no device, and so no legs to flush. */
+  readonly interrupted?: InterruptedFlush | null;
   /** Takes over when the log device fails. Absent or null: the log gets the error. */
   readonly standby?: LogStandby | null;
   readonly logger: Logger;
@@ -89,6 +94,7 @@ export class DeviceIo {
   #writes = 0;
   #reads = 0;
   #flushes = 0;
+  readonly #afterFlush: (() => void)[] = [];
   #closed = false;
   #writeFails = false;
   #legsFail = false;
@@ -111,6 +117,10 @@ export class DeviceIo {
     return this.#flushes > 0;
   }
 
+  get interrupted(): InterruptedFlush | null {
+    return this.#init.interrupted ?? null;
+  }
+
   get isPaused(): boolean {
     return this.#due !== null;
   }
@@ -128,6 +138,7 @@ export class DeviceIo {
   /** The log is not this process's any more: ends of I/O are not heard. */
   close(): void {
     this.#closed = true;
+    this.#init.interrupted?.close();
   }
 
   /**
@@ -142,7 +153,7 @@ export class DeviceIo {
           return void standby?.settle(error).then((left) => end(left, true));
         this.#writes--;
         if (this.#closed) return;
-        this.#noteWrite(error);
+        this.#recordWriteEnd(error);
         done(error === null ? 0 : Errno.EIO);
       };
       if (standby?.isLeft) return void setImmediate(end, null);
@@ -204,28 +215,64 @@ export class DeviceIo {
   flushLegs(done: (outcome: LegsOutcome) => void): void {
     this.whenServing(() => {
       this.#flushes++;
+      this.#init.interrupted?.keep(true);
       const table = this.#init.table();
-      const end = (error: Error | null, mirror: MapperDevice | null = null): void => {
+      const end: LookEnd = (error, mirror) => {
         this.#flushes--;
-        this.whenServing(() => {
-          if (!this.#closed) done(this.#judge(table, error, mirror));
-        });
+        this.#report(table, error, mirror, done);
+        for (const check of this.#afterFlush.splice(0)) check();
       };
       if (table !== null) table.counters.legFlushes++;
       const legs = table?.legs ?? null;
       // A core log has no device from which to find the legs. It promises nothing after a crash of all nodes.
-      if (legs === null) return void setImmediate(() => end(null));
-      legs.flush((error) => {
-        // A failure is reported at once. After a good flush the mirror's event count is compared. A leg
-        // reports a failure only once, and an fsync through the mirror may have met it first.
-        if (error !== null) end(error);
-        else if (legs.mirror === undefined) this.#afterHotWrites(end);
-        else
-          legs.mirror(
-            (failure, mirror) => this.#afterHotWrites((missed) => end(failure ?? missed, mirror)),
-            true,
-          );
+      if (legs === null) return void setImmediate(() => end(null, null));
+      // A failure is reported at once.
+      legs.flush((error) => (error === null ? this.#findFailure(legs, end) : end(error, null)));
+    });
+  }
+
+  /**
+   * As {@link flushLegs}, after a flush by another node. A flush that is under way here may be the one that a leg
+   * fails, and ends first.
+   *
+   * @param isForOthers only other nodes' regions depend on the result.
+   */
+  checkLegs(done: (outcome: LegsOutcome) => void, isForOthers: boolean): void {
+    const check = (): void =>
+      this.whenServing(() => {
+        const table = this.#init.table();
+        // The events of the next table would look like failures of this one.
+        const end: LookEnd = (error, mirror) =>
+          this.#report(table, error, this.#init.table() === table ? mirror : null, done);
+        if (table?.legs == null) setImmediate(() => end(null, null));
+        else this.#findFailure(table.legs, end, isForOthers);
       });
+    if (this.isFlushing) this.#afterFlush.push(check);
+    else setImmediate(check);
+  }
+
+  /** A leg reports a failure only once. An earlier daemon, an fsync or a hot write may have met it first. */
+  #findFailure(legs: Legs, end: LookEnd, isForOthers = false): void {
+    const { interrupted } = this.#init;
+    const seen: LookEnd = (error, mirror) => this.#afterHotWrites((missed) => end(error ?? missed, mirror));
+    const look = (): void => (legs.mirror === undefined ? seen(null, null) : legs.mirror(seen, true));
+    if (interrupted?.isDue !== true || legs.open === undefined) return look();
+    if (isForOthers && !interrupted.wasOwn) return look();
+    void interrupted.compare(legs).then((error) => (error === null ? look() : end(error, null)));
+  }
+
+  #report(
+    table: IoTable | null,
+    error: Error | null,
+    mirror: MapperDevice | null,
+    done: (outcome: LegsOutcome) => void,
+  ): void {
+    this.whenServing(() => {
+      if (this.#closed) return;
+      const outcome = this.#judge(table, error, mirror);
+      if (outcome === 'lost') this.#init.interrupted?.forget();
+      done(outcome);
+      this.#init.interrupted?.keep(this.isFlushing);
     });
   }
 
@@ -293,7 +340,7 @@ export class DeviceIo {
     else this.#due.push(run);
   }
 
-  #noteWrite(error: Error | null): void {
+  #recordWriteEnd(error: Error | null): void {
     const { logger, cannotWrite } = this.#init;
     if (error !== null && !this.#writeFails) logger.error({ ...this.#about, err: error }, cannotWrite);
     else if (error === null && this.#writeFails) logger.warn(this.#about, WRITTEN_AGAIN);

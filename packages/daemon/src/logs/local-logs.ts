@@ -14,14 +14,17 @@ import type { LegsDirectory } from '../failover/memory-legs.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
+import type { RuntimeState } from '../state/runtime-state.js';
+import { keptEpoch } from './kept-epoch.js';
 import type { FoundLogInit, LogInit, LogKind } from './log-factory.js';
-import { ServedLog } from './served-log.js';
+import { type KeptLog, ServedLog } from './served-log.js';
 
 /**
  * Makes a log of an added type, which lives in memory and takes the arguments of `core`. `reconnected` and
  * `home` are as for `CoreLog`. A log that ignores `home` is lost when the daemon restarts.
  */
 export type MakeLog = (parameters: LogParameters, reconnected: boolean, home: MemoryHome | null) => DirtyLog;
+/** Log types of your own, by the name that a table gives. */
 export type LogTypes = ReadonlyMap<string, MakeLog>;
 
 /** Rehearsals per log: enough to have the code compiled. */
@@ -44,6 +47,8 @@ export interface LocalLogsInit {
   readonly failover: LegFailover | null;
   /** Where it is noted which legs lack data, of logs in memory; null: nowhere. */
   readonly legsDirectory: LegsDirectory | null;
+  /** What outlives this process. Null: nothing does. */
+  readonly state: RuntimeState | null;
   /** The logs of all tables with a uuid. */
   readonly tablesOf: (uuid: string) => readonly Served[];
   /** Resolves when the log with this uuid knows of each leg that has failed a hot write. */
@@ -62,14 +67,14 @@ export class LocalLogs implements LogKind {
   make(init: LogInit): ServedLog {
     const log = this.#log(init, init.file?.allocate ?? null);
     log.prepare?.();
-    return this.#serve(init, log);
+    return this.#serve(init, log, this.#keep(init, log, init.reconnected));
   }
 
   restore(init: FoundLogInit): ServedLog | string {
     const log = this.#log(init, init.file.allocate);
     const memory = init.file.load();
     const refusal = typeof memory === 'string' ? memory : log.restore(memory);
-    return refusal ?? this.#serve(init, log);
+    return refusal ?? this.#serve(init, log, this.#keep(init, log, true));
   }
 
   rehearse(init: FoundLogInit, bytesMax: number): void {
@@ -102,13 +107,27 @@ export class LocalLogs implements LogKind {
       : make(parameters, reconnected, home);
   }
 
-  #serve({ name, opened, file, findName }: LogInit, log: DirtyLog): ServedLog {
+  /** The epoch of a labelled mirror is kept until its last table goes. */
+  #keep({ name: { uuid }, opened, file }: LogInit, log: DirtyLog, isRestored: boolean): KeptLog | null {
+    const labelled = opened?.store.labelled;
+    const record = labelled && this.#init.state?.note?.(uuid, 'epoch');
+    if (labelled === undefined || record === undefined) return file;
+    labelled.keepEpochs(keptEpoch(record, isRestored));
+    return {
+      discard: () => {
+        if (this.#init.tablesOf(uuid).every((table) => table.log === log)) record.write(null);
+        file?.discard();
+      },
+    };
+  }
+
+  #serve({ name, opened, findName }: LogInit, log: DirtyLog, kept: KeptLog | null): ServedLog {
     const { reply, replyCount, copies, again, logger, onTableNeeded, failover, legsDirectory } = this.#init;
     return new ServedLog({
       name,
       log,
       ...(opened === null ? {} : { store: opened.store, legs: opened.legs }),
-      kept: file,
+      kept,
       reply,
       replyCount,
       copies,

@@ -1,7 +1,13 @@
 import { requireSize } from '@dmlog/block-device/internal';
 import { imageBytes, type LogName, type LogParameters, type LogRegistry, parseConstructor } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
-import { blockBytesFor, closeStore, type OpenedStore, refuseForeignImage } from '../devices/opened-store.js';
+import {
+  type AnchorKind,
+  blockBytesFor,
+  closeStore,
+  type OpenedStore,
+  refuseForeignImage,
+} from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
 import type { StateFile } from '../state/state-file.js';
 import { refuseMoved, refuseSharing } from './ctr-checks.js';
@@ -18,7 +24,7 @@ export interface LogFactoryInit {
    * Opens a log device by path or `major:minor`; rejects with an error that has a positive `errno` and says
    * what to do.
    */
-  readonly openStore: (device: string, isAnchor?: boolean) => Promise<OpenedStore>;
+  readonly openStore: (device: string, anchorOf?: AnchorKind) => Promise<OpenedStore>;
   readonly allocateImage: (bytes: number) => Uint8Array;
   /** The mirror's device-mapper name by its log's uuid and log device, or null. */
   readonly findName: (uuid: string, logDeviceNumber: string | null) => Promise<string | null>;
@@ -92,12 +98,14 @@ export class LogFactory {
   /** The same, without a look at the logs that are served: for a daemon that serves none yet. */
   async openUnshared(parameters: LogParameters, reconnected: boolean): Promise<OpenedStore> {
     const device = parameters.device as string;
-    const opened = await this.#init.openStore(device, parameters.labelled);
+    const anchorOf = parameters.labelled ? 'labelled' : parameters.logCopies && 'log_copies';
+    const opened = await this.#init.openStore(device, anchorOf);
     try {
       if (opened.store.labelled !== undefined) return opened;
       const needed = imageBytes(parameters.regionCount, opened.logicalBlockBytes);
       requireSize(device, opened.sizeBytes, needed, `${parameters.regionCount} regions need`);
-      if (parameters.syncMode === 'default' || reconnected)
+      // The labels of log devices have vouched for their format.
+      if (anchorOf === undefined && (parameters.syncMode === 'default' || reconnected))
         await refuseForeignImage(parameters, opened, this.#init);
       return opened;
     } catch (error) {

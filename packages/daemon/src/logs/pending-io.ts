@@ -5,7 +5,7 @@ import type { Served } from '../requests/served.js';
 
 /**
  * How long a hand-over or a stop waits for a leg flush before giving up. A leg reports lost writes only once,
- * to the process that asked. The next daemon would take them for written.
+ * to the process that asked. The next daemon would have to compare the legs.
  */
 const LEGS_MS_MAX = 3000;
 

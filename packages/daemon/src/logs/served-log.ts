@@ -29,6 +29,8 @@ import { LocalResync } from '../resync/local-resync.js';
 import { WriteDrain } from '../resync/write-drain.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { EventWatch } from './event-watch.js';
+import { InterruptedFlush } from './interrupted-flush.js';
+import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
 
 /** Keeps a log's state for the next daemon. */
@@ -77,6 +79,7 @@ export class ServedLog implements Served, IoTable {
   readonly copier: Copier | undefined;
   readonly reads: LocalReads | undefined;
   readonly hot: LocalWrites | undefined;
+  readonly #start: LabelledStart | null;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
   readonly #kept: KeptLog | null;
@@ -95,6 +98,8 @@ export class ServedLog implements Served, IoTable {
   readonly #resync: LocalResync | null;
   readonly #drain: WriteDrain | null;
   readonly #otherTables: () => readonly Served[];
+  /** After a reconnect no RESUME waits for the record of legs. IN_SYNC does: a "no" sends a write to one leg. */
+  #isRecordDue = false;
   #closed = false;
 
   constructor(init: ServedLogInit) {
@@ -127,7 +132,9 @@ export class ServedLog implements Served, IoTable {
       memory: this.#memory,
       standby: this.#standby,
       previous: () => this.#previous(),
+      hasWaitingTable: () => this.#otherTables().some(({ log }) => log.state === 'constructed'),
       failedCopies: () => this.copier?.failedLegs ?? [],
+      checkHotWrites: () => this.hot && init.checkHotWrites?.(),
       failover: init.failover ?? null,
       replyCount: init.replyCount,
     });
@@ -148,6 +155,7 @@ export class ServedLog implements Served, IoTable {
             logger: init.logger,
           });
     this.copier = this.#resync?.copier;
+    this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
     const { traffic, replyWork } = init.copies ?? {};
     this.#drain =
       traffic && replyWork ? new WriteDrain({ ...serving, log: init.log, traffic, replyWork }) : null;
@@ -165,8 +173,10 @@ export class ServedLog implements Served, IoTable {
         'log device cannot be written: the kernel is told so at every FLUSH and holds or fails writes to this mirror; repair the device, then exchange the table: dmlogctl refresh',
       afterLoss: () =>
         `Regions written since stay dirty until another table has copied them, whatever the next flush says. Repair the leg, then exchange the table: dmlogctl refresh ${this.dmName ?? this.uuid}`,
+      onFailedFlush: (failure) => this.#mirrorLegs.flushFailed(failure),
       onLoss: (say) => (this.#failover === null ? say() : this.#failover.suspect(this.#mirrorLegs, say)),
       checkHotWrites: this.hot && init.checkHotWrites,
+      interrupted: this.#disk && interruptedFlushOf(this.#disk, init.name.uuid),
       standby: this.#standby,
       logger: init.logger,
     });
@@ -187,6 +197,10 @@ export class ServedLog implements Served, IoTable {
 
   get device(): string | null {
     return this.store?.deviceNumber ?? null;
+  }
+
+  get logCopies(): Served['logCopies'] {
+    return this.store?.devices?.statuses;
   }
 
   /** A read counts, because a write may follow it. */
@@ -235,6 +249,10 @@ export class ServedLog implements Served, IoTable {
     return facts.hasWrongFirst ? facts.inherited : null;
   }
 
+  get soundLegs(): readonly string[] {
+    return this.#mirrorLegs.soundLegs;
+  }
+
   get hasLostWrites(): boolean {
     return this.#mirrorLegs.facts.hasLostWrites;
   }
@@ -257,12 +275,18 @@ export class ServedLog implements Served, IoTable {
 
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
+    if (this.#isRecordDue && view.type === RequestType.IN_SYNC) {
+      this.#unanswered.add(view.seq, port);
+      return effects.later();
+    }
     this.#drain?.hears(view);
     if (this.copier?.isActive === true && this.copier.takes(view, port, effects)) return;
     if (view.type === RequestType.RESUME) {
       if (this.#resync?.resumes(view.seq, port, effects) === 'later') return;
       this.#resumes();
     } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.lookSoon();
+    else if (view.type === RequestType.POSTSUSPEND && this.#mirrorLegs.defersSuspend(view.seq, port, effects))
+      return;
     this.log.request(view, port, effects);
     if (effects.reply === ReplyKind.SILENT && this.log.state === 'resuming')
       this.#unanswered.add(view.seq, port);
@@ -277,6 +301,7 @@ export class ServedLog implements Served, IoTable {
 
   /** See {@link DiskLog.distrust}. False: there is no image, and the next table copies everything. */
   distrust(from: number, to: number): boolean {
+    this.#mirrorLegs.survivors.giveUp();
     this.#disk?.distrust(from, to);
     return this.#disk !== null;
   }
@@ -311,7 +336,7 @@ export class ServedLog implements Served, IoTable {
     this.#lookup.look();
     this.#resync?.restored();
     if (!disk?.needsImage) {
-      this.#lookAtTable();
+      this.#inspectTable();
       return Promise.resolve();
     }
     this.#standby?.restored();
@@ -322,8 +347,9 @@ export class ServedLog implements Served, IoTable {
     return new Promise((resolve) => {
       this.#io.read(disk.image, read, (errno) => {
         this.#step((effects) => disk.imageRestored(errno, effects));
-        if (mirror !== undefined) this.#mirrorLegs.noteOwner(mirror);
-        this.#lookAtTable();
+        if (mirror !== undefined) this.#mirrorLegs.recordOwner(mirror);
+        this.#inspectTable();
+        void this.#mirrorLegs.failMisnamedLegs();
         // A leg may have died just before the process that served this log.
         if (!this.#mirrorLegs.isInSync) this.legFailed();
         resolve();
@@ -382,8 +408,9 @@ export class ServedLog implements Served, IoTable {
   }
 
   #resumes(): void {
+    this.#mirrorLegs.survivors.resumes();
     this.#lookup.look();
-    setImmediate(() => this.#lookAtTable());
+    setImmediate(() => this.#inspectTable());
   }
 
   #watch(disk: DiskLog): EventWatch {
@@ -398,8 +425,13 @@ export class ServedLog implements Served, IoTable {
     });
   }
 
-  #lookAtTable(): void {
-    const labelled = this.log.state === 'live' ? this.store?.labelled : undefined;
+  #inspectTable(): void {
+    const { labelled, devices } = (this.log.state === 'live' ? this.store : null) ?? {};
+    if (devices !== undefined)
+      devices.onLook = () => {
+        if (devices.roll.isDue && !this.#closed && !this.#io.isPaused)
+          this.#step((effects) => this.#disk?.writeHeader(effects));
+      };
     if (labelled !== undefined) {
       labelled.onFailed = (deviceNumber) => this.#mirrorLegs.failLeg(deviceNumber);
       labelled.onWriteDue = () => this.#writeRecordAgain();
@@ -421,7 +453,10 @@ export class ServedLog implements Served, IoTable {
   /** An error if a leg has failed in the kernel's hands since the last look, or null. */
   failureOf(mirror: MapperDevice): Error | null {
     const disk = this.#disk as DiskLog;
-    const { words, hasFailed } = judgeEvents(disk.notes, mirror, disk.inSyncCount === disk.regionCount);
+    const { hasToldAll, isInSync, facts } = this.#mirrorLegs;
+    // Its notes hold the facts.
+    if (facts.isHeld) return null;
+    const { words, hasFailed } = judgeEvents(disk.notes, mirror, hasToldAll && isInSync);
     disk.note(words);
     // A log device that fails makes an event, too.
     return hasFailed && !disk.hasFailedFlush ? legFailure(mirror) : null;
@@ -434,9 +469,12 @@ export class ServedLog implements Served, IoTable {
       (errno) => {
         // A FLUSH waits for this: no closure, as `#step` would need.
         this.#effects.reset();
-        disk.written(errno, this.#effects);
+        (this.#start ?? disk).written(errno, this.#effects);
         this.#perform(this.#effects);
         this.#mirrorLegs.written();
+        if (!this.#isRecordDue || disk.awaitsRecord) return;
+        this.#isRecordDue = false;
+        this.#unanswered.askAgain();
       },
     );
   }
@@ -456,29 +494,42 @@ export class ServedLog implements Served, IoTable {
     const disk = this.#disk as DiskLog;
     const read: ImageRead = {
       cannotRead:
-        'log device cannot be read: no region is taken to be in sync, so the kernel copies everything; repair the device before it fails for good',
+        this.#start !== null
+          ? 'no copy of the log can be read'
+          : 'log device cannot be read: no region is taken to be in sync, so the kernel copies everything; repair the device before it fails for good',
       onMirror: (mirror) => {
         disk.note(firstEvents(mirror));
-        this.#mirrorLegs.noteOwner(mirror);
+        this.#mirrorLegs.recordOwner(mirror);
       },
       // A kernel that reconnects has been using these legs.
       subjectOf: () => (disk.needsTable === 'reconnected' ? null : disk.parameters),
       judge:
-        this.#memory === null && this.#failover === null
+        this.#memory === null && this.#failover === null && this.store?.labelled === undefined
           ? null
           : async (isRead, check) => {
+              const previous = this.#previous();
+              await this.#start?.prepare(isRead, previous instanceof ServedLog ? previous.#start : null);
               const subject = await this.#mirrorLegs.judge(isRead, check);
               return this.#resync === null ? subject : this.#resync.plan(disk, isRead, subject);
             },
     };
-    this.#io.read(disk.image, read, (errno, subject) => this.#imageRead(disk, errno, subject));
+    this.#io.read(disk.image, read, (errno, subject) =>
+      this.#imageRead(disk, errno, subject ?? this.#reconnectedSubject(disk)),
+    );
+  }
+
+  /** The kernel is about to write dirty regions to one leg. No other labelled leg may start alone after that. */
+  #reconnectedSubject(disk: DiskLog): ImageSubject | null {
+    if (disk.needsTable !== 'reconnected' || this.store?.labelled === undefined) return null;
+    return { legs: [], doubt: null, recordsResync: true, now: Math.floor(Date.now() / 1000) };
   }
 
   #imageRead(disk: DiskLog, errno: number, subject: ImageSubject | null): void {
     const about = { uuid: this.uuid, device: this.device };
-    const refused = this.#step((effects) => disk.imageRead(errno, effects, subject));
+    const refused = this.#step((effects) => (this.#start ?? disk).imageRead(errno, effects, subject));
+    this.#isRecordDue = disk.awaitsRecord && disk.needsTable === 'reconnected';
     if (refused !== null) this.#logger.error(about, refused);
-    else if (errno === 0) {
+    else if (errno === 0 && !this.#mirrorLegs.facts.isHeld) {
       const { notBelieved: reason, needsTable } = disk.summary();
       // The failover reports a wrong first leg.
       if (reason != null && (this.#failover === null || subject?.doubt?.rightFirst === undefined))
@@ -489,8 +540,13 @@ export class ServedLog implements Served, IoTable {
       );
     }
     this.#unanswered.askAgain();
-    this.#lookAtTable();
+    this.#inspectTable();
   }
+}
+
+function interruptedFlushOf(disk: DiskLog, uuid: string): InterruptedFlush {
+  const regions = () => ({ ...disk.bitmaps, leased: [disk.summary().recovering ?? []].flat() });
+  return new InterruptedFlush({ uuid, parameters: disk.parameters, kept: disk, regions });
 }
 
 /** Whether the kernel acknowledges a write that one leg failed, as far as is known. Never rejects. */

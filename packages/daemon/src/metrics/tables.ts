@@ -1,6 +1,6 @@
 import { SECTOR_BYTES } from '@dmlog/base';
 import type { ClusterStatus, LogStatus } from '@dmlog/control';
-import { missingOf } from '@dmlog/control/internal';
+import { missingCopiesOf, missingOf } from '@dmlog/control/internal';
 
 /**
  * What {@link daemonMetrics} reads of a daemon's status, by name. docs/reference/metrics.md has the same
@@ -84,6 +84,11 @@ export const REGION_GAUGES: readonly LogMetric[] = [
     'dmlog_log_device_missing',
     '1 where the log device has failed, and the mirror goes on with its log in memory.',
     (log) => (log.failedLog === undefined ? 0 : 1),
+  ],
+  [
+    'dmlog_log_copies_missing',
+    'Log devices that are away or fail, of a mirror that has several.',
+    (log) => missingCopiesOf(log).length,
   ],
 ];
 

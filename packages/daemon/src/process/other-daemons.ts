@@ -81,17 +81,20 @@ export function describeListener({ program, pid }: Listener): string {
  * Logs loudly when a second daemon starts. No lock stops the reference daemon, or a daemon in a container.
  * Returns a function that stops the watch.
  */
-export function watchForRivals(logger: Logger, look: () => readonly Listener[] = otherListeners): () => void {
+export function watchForOtherDaemons(
+  logger: Logger,
+  look: () => readonly Listener[] = otherListeners,
+): () => void {
   let known: number | null = null;
   const timer = setInterval(() => {
-    const rival = rivalOf(look());
-    if (rival !== null && rival.pid !== known) {
+    const otherDaemon = rivalOf(look());
+    if (otherDaemon !== null && otherDaemon.pid !== known) {
       logger.error(
-        { rival: rival.pid },
-        `${describeListener(rival)} answers the kernel beside this daemon, and the two do not know of each other: MIRRORS MAY BE CORRUPTED; stop it at once`,
+        { rival: otherDaemon.pid },
+        `${describeListener(otherDaemon)} answers the kernel beside this daemon, and the two do not know of each other: MIRRORS MAY BE CORRUPTED; stop it at once`,
       );
     }
-    known = rival?.pid ?? null;
+    known = otherDaemon?.pid ?? null;
   }, RIVAL_LOOK_MS);
   timer.unref();
   return () => clearInterval(timer);

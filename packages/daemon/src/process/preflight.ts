@@ -32,11 +32,11 @@ export function preflight(roots: PreflightRoots = SYSTEM): string[] {
     );
   }
   const listeners = otherListeners(roots.procRoot);
-  const rival = rivalOf(listeners);
-  if (rival !== null) {
+  const otherDaemon = rivalOf(listeners);
+  if (otherDaemon !== null) {
     throw new LifecycleError(
       'ERR_ALREADY_RUNNING',
-      `${describeListener(rival)} serves dirty logs on this host already: two daemons must not answer the kernel; stop it (systemctl stop ${rival.program}), then start this one`,
+      `${describeListener(otherDaemon)} serves dirty logs on this host already: two daemons must not answer the kernel; stop it (systemctl stop ${otherDaemon.program}), then start this one`,
     );
   }
   const warnings: string[] = [];

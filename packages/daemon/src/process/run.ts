@@ -14,7 +14,7 @@ import type { RunningDaemon, Serve, ServeStart } from '../upgrade/running-daemon
 import { type BugSource, watchForBugs } from './bugs.js';
 import { InstanceClaim } from './instance-claim.js';
 import type { InstanceLockOptions } from './instance-lock.js';
-import { watchForRivals } from './other-daemons.js';
+import { watchForOtherDaemons } from './other-daemons.js';
 import { preflight } from './preflight.js';
 import { ensureRuntimeDir } from './runtime-dir.js';
 import { serveHttp } from './serve-http.js';
@@ -30,6 +30,7 @@ const PLACE_MS_MAX = 10_000;
 /** It looks again so soon at first, and more and more seldom: a look costs some milliseconds. */
 const PLACE_POLL_MS = { first: 50, most: 1000 } as const;
 
+/** What `runDaemon` needs to run a daemon until it is stopped. */
 export interface RunOptions {
   readonly config: DaemonConfig;
   readonly logger: Logger;
@@ -116,7 +117,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     cleanUps.push(closeHttp);
     const { transport } = running.status();
     logger.info({ controlSocket: config.controlSocket, transport }, 'serving dirty logs');
-    cleanUps.push(watchForRivals(logger));
+    cleanUps.push(watchForOtherDaemons(logger));
     stopping.arm(running, manager);
     handingOver.arm({ daemon: running, manager, place, runtimeDir: config.runtimeDir });
     const exitCode = bugs.exitCode(await running.closed);
@@ -176,17 +177,17 @@ async function useRuntimeDir({ config, logger }: RunOptions): Promise<void> {
 
 /** Where the socket comes from, and when the logs are this process's. */
 function startOf(predecessor: Predecessor | null, manager: ServiceManager, logger: Logger): ServeStart {
-  const haste = new PriorityBoost();
+  const boost = new PriorityBoost();
   if (predecessor !== null) {
     return {
-      haste,
+      haste: boost,
       descriptor: predecessor.descriptor,
       takeOver: () => predecessor.takeOver(),
       onServing: () => predecessor.serving(),
     };
   }
   return {
-    haste,
+    haste: boost,
     descriptor: manager.storedDescriptor,
     onUnusable: (error) => {
       logger.error(

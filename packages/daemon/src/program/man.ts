@@ -40,11 +40,11 @@ function section(command: Command, path: string): string[] {
       ...command.commands.flatMap((child) => section(child, `${name} `)),
     ];
   }
-  const words = command.registeredArguments.map((argument) => {
+  const args = command.registeredArguments.map((argument) => {
     const text = argument.variadic ? `${argument.name()}...` : argument.name();
     return argument.required ? `<${text}>` : `[${text}]`;
   });
-  return [`.SS "${[name, ...words].join(' ')}"`, roff(command.description()), ...options(command)];
+  return [`.SS "${[name, ...args].join(' ')}"`, roff(command.description()), ...options(command)];
 }
 
 function options(command: Command): string[] {

@@ -18,7 +18,7 @@ const RETRY_MS_MAX = 600_000;
 export interface LegRepairInit {
   readonly uuid: string;
   readonly deviceNumber: string;
-  readonly site: Pick<ReadDevices, 'mayUse'>;
+  readonly mapper: Pick<ReadDevices, 'mayUse'>;
   /** The log of the mirror's live table. */
   readonly live: () => Served | null;
   readonly withoutRequests: Rewrite['withoutRequests'];
@@ -119,12 +119,12 @@ export class LegRepair {
 
   /** Returns how long to wait before the next step. */
   async #step(buffer: Uint8Array): Promise<number> {
-    const { isPaused, site, bytesPerSecond } = this.#init;
+    const { isPaused, mapper, bytesPerSecond } = this.#init;
     const mirror = isPaused() ? null : this.#mirror();
     if (mirror === null) return RETRY_MS;
     if (this.#bytesLeft === Number.POSITIVE_INFINITY) {
       this.#bytesLeft = mirror.bytes;
-      if (!(await site.mayUse([mirror.leg, ...mirror.sources]))) {
+      if (!(await mapper.mayUse([mirror.leg, ...mirror.sources]))) {
         this.#say('warn', 'is not searched: a leg was pulled, or lies on a mirror of this daemon');
         return this.#end();
       }

@@ -26,7 +26,7 @@ interface InnerDevices {
  * The reload waits for writes that the mirror holds. False: somebody has suspended the device.
  */
 export async function followMirror(
-  site: ReadDevices,
+  mapper: ReadDevices,
   { reads, writes, routes }: InnerDevices,
   uuid: string,
   logger: Logger,
@@ -38,19 +38,19 @@ export async function followMirror(
       : routedOuterLine(sectors, inner, routes.deviceNumber);
   const line = lineFor(sectorsOf(writes));
   const outdated = async (): Promise<InspectedDevice | null> => {
-    const outer = await site.inspect({ name: mirrorNameOf(writes.name) });
+    const outer = await mapper.inspect({ name: mirrorNameOf(writes.name) });
     if (outer === null || outer.lines[0] !== lineFor(sectorsOf(outer))) return null;
     const traits = await Promise.all(
-      [outer, writes].map(({ deviceNumber }) => site.queueTraits(deviceNumber)),
+      [outer, writes].map(({ deviceNumber }) => mapper.queueTraits(deviceNumber)),
     );
     return outer.lines[0] === line && traits[0] === traits[1] ? null : outer;
   };
   if ((await outdated()) === null) return true;
-  return withDaemonLock(site.lock, logger, uuid, async () => {
+  return withDaemonLock(mapper.lock, logger, uuid, async () => {
     const outer = await outdated();
     if (outer === null || outer.isSuspended) return outer === null;
-    await site.actAlone(loadCommand(outer), `${line}\n`);
-    await site.actAlone(resumeCommand(outer.name));
+    await mapper.actAlone(loadCommand(outer), `${line}\n`);
+    await mapper.actAlone(resumeCommand(outer.name));
     return true;
   });
 }

@@ -5,11 +5,10 @@ import { type InnerRole, innerUuid } from '@dmlog/device-mapper/internal';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import { DmsetupShell, dmsetupOnThread } from '../devices/dmsetup-shell.js';
 import type { DeviceKey, InspectedDevice, MapperControl } from '../devices/mapper-control.js';
+import { MapperEvents } from '../devices/mapper-events.js';
 import { mapperControl, mayWriteLegs } from '../devices/store.js';
 import { DAEMON_TABLE_LOCK } from '../devices/table-lock.js';
-
-/** A failed hot write waits up to so long until it is noticed. */
-const WATCH_MS = 60;
+import { loadMappingBinding } from '../state/binding.js';
 
 /** The devices of one machine, as read paths use them. */
 export interface ReadDevices {
@@ -40,10 +39,11 @@ export interface ReadDevices {
 export function openReadDevices(runtimeDir: string): ReadDevices | null {
   const control = mapperControl();
   if (control === null) return null;
+  const events = new MapperEvents(control, loadMappingBinding().whenReadable);
   return {
     inspect: (key) => control.inspect(key),
     status: (key) => control.status(key),
-    watch: (key, onEvent) => watchEvents(control, key, onEvent),
+    watch: (key, onEvent) => events.watch(key, onEvent),
     writeCount: writeCountOf,
     openShell: (uuid, role) => {
       const shell = new DmsetupShell(join(runtimeDir, `${innerUuid(uuid, role)}.lock`));
@@ -55,16 +55,6 @@ export function openReadDevices(runtimeDir: string): ReadDevices | null {
     queueTraits: queueTraitsOf,
     mayUse: mayWriteLegs,
   };
-}
-
-function watchEvents(control: MapperControl, key: DeviceKey, onEvent: () => void): () => void {
-  let seen: number | undefined;
-  const timer = setInterval(async () => {
-    const events = (await control.device(key).catch(() => null))?.events;
-    if (events !== seen) onEvent();
-    seen = events;
-  }, WATCH_MS).unref();
-  return () => clearInterval(timer);
 }
 
 /**

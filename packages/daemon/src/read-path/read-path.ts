@@ -22,7 +22,7 @@ const REFUSED_MS = 30_000;
 
 export interface ReadPathInit extends Pick<HotPathInit, 'hotRegionsMax' | 'onTickNeeded'> {
   readonly uuid: string;
-  readonly site: ReadDevices;
+  readonly mapper: ReadDevices;
   /** The logs of the mirror's tables with direct reads. */
   readonly tables: () => readonly Served[];
   /** Another process may be about to take over, so nothing begins. */
@@ -71,7 +71,7 @@ export class ReadPath {
 
   constructor(init: ReadPathInit) {
     this.#init = init;
-    this.#shell = init.site.openShell(init.uuid, 'reads');
+    this.#shell = init.mapper.openShell(init.uuid, 'reads');
     this.#hot = new HotPath({ ...init, onLookDue: () => this.#hurry() });
     this.#keys = (['reads', 'writes'] as const).map((role) => ({ uuid: innerUuid(init.uuid, role) }));
     this.#repairs = new Repairs({
@@ -205,9 +205,9 @@ export class ReadPath {
 
   /** Takes one step, if one is needed. Returns when to look again. */
   async #look(): Promise<number> {
-    const { site, tables, isPaused, onEnded } = this.#init;
+    const { mapper, tables, isPaused, onEnded } = this.#init;
     const isAlone = this.#shell.isAlone();
-    const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => site.inspect(key)));
+    const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => mapper.inspect(key)));
     const seen = await this.#hot.look({ reads, writes });
     if (this.#isClosed || isPaused()) return EAGER_LOOK_MS;
     this.#isMirrorSuspended = writes?.isSuspended !== false;
@@ -307,9 +307,9 @@ export class ReadPath {
   /** Runs beside the looks: it may wait for writes, which wait for this class. */
   #tendOuter(reads: InspectedDevice, writes: InspectedDevice, routes: InspectedDevice | null): void {
     if (this.#outer !== 'due') return;
-    const { site, uuid, logger } = this.#init;
+    const { mapper, uuid, logger } = this.#init;
     this.#outer = 'following';
-    void followMirror(site, { reads, writes, routes }, uuid, logger)
+    void followMirror(mapper, { reads, writes, routes }, uuid, logger)
       .catch((error: unknown) => void this.#failed(error))
       .then((isDone) => {
         if (this.#outer === 'following') this.#outer = isDone === true ? 'current' : 'due';
@@ -320,12 +320,12 @@ export class ReadPath {
     const { uuid, logger } = this.#init;
     const problem = errorText(error);
     // A mirror that is removed takes its inner devices along.
-    const isNews = problem !== this.#lastProblem && this.#live.length > 0;
-    logger[isNews ? 'warn' : 'debug'](
+    const isNew = problem !== this.#lastProblem && this.#live.length > 0;
+    logger[isNew ? 'warn' : 'debug'](
       { uuid, err: error },
       `the read path of a mirror cannot be changed: ${problem}; it is tried again`,
     );
     this.#lastProblem = problem;
-    return isNews || this.#whenNotDirect.length > 0 ? EAGER_LOOK_MS * 5 : LOOK_MS;
+    return isNew || this.#whenNotDirect.length > 0 ? EAGER_LOOK_MS * 5 : LOOK_MS;
   }
 }

@@ -13,14 +13,14 @@ export interface ReadPathsInit
   > {
   readonly logs: LogRegistry<Served>;
   /** Called when the first mirror needs it. */
-  readonly openSite: () => ReadDevices | null;
+  readonly openReadAccess: () => ReadDevices | null;
 }
 
 /** The read paths of a daemon's mirrors, by the uuids of their logs. */
 export class ReadPaths {
   readonly #init: ReadPathsInit;
   readonly #paths = new Map<string, ReadPath>();
-  #site: ReadDevices | null = null;
+  #mapper: ReadDevices | null = null;
   #isClosed = false;
 
   constructor(init: ReadPathsInit) {
@@ -32,9 +32,9 @@ export class ReadPaths {
   }
 
   /** Call it before a log with direct reads is made or found again. @throws RefusedError */
-  requireSite(): ReadDevices {
-    this.#site ??= this.#init.openSite();
-    if (this.#site !== null) return this.#site;
+  requireReadAccess(): ReadDevices {
+    this.#mapper ??= this.#init.openReadAccess();
+    if (this.#mapper !== null) return this.#mapper;
     throw new RefusedError(
       'direct reads need /dev/mapper/control and the addon of this package: load dm_mod, or install dmlog anew',
       Errno.EINVAL,
@@ -86,7 +86,7 @@ export class ReadPaths {
     const path: ReadPath = new ReadPath({
       ...this.#init,
       uuid,
-      site: this.requireSite(),
+      mapper: this.requireReadAccess(),
       tables: () => logs.withUuid(uuid).filter(({ reads }) => reads !== undefined),
       onEnded: () => {
         path.close();

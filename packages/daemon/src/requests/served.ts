@@ -1,5 +1,5 @@
 import type { LegPlace, Range } from '@dmlog/block-device/internal';
-import type { ClusterStatus } from '@dmlog/control';
+import type { ClusterStatus, LogStatus } from '@dmlog/control';
 import type { DirtyLog, Effects, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import type { RegionRuns, SavedLegs } from '@dmlog/log/internal';
 import type { FrameView } from '@dmlog/protocol';
@@ -136,6 +136,8 @@ export interface SharedLog {
 export interface Served {
   readonly name: LogName;
   readonly log: DirtyLog;
+  /** Of a log that has several devices. */
+  readonly logCopies?: LogStatus['logCopies'];
   /** What its table says. */
   readonly parameters: LogParameters;
   readonly counters: ServedCounters;
@@ -174,6 +176,8 @@ export interface Served {
   readonly recordedLegs?: RecordedLegs | null;
   /** Of a table that was not let begin: the legs of the table before it. */
   readonly inheritedLegs?: RecordedLegs | null;
+  /** Of a table that has ended with the drop of a leg: `major:minor` of those that were seen to have all writes. */
+  readonly soundLegs?: readonly string[];
   /** The legs may differ until the next table, and the log does not know it. */
   readonly hasLostWrites?: boolean;
   /** Its table lacks `handle_errors`, so only events of the device `mirror` (`major:minor`) tell of lost writes. */

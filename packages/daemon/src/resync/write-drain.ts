@@ -54,10 +54,10 @@ export class WriteDrain {
     if (type === RequestType.IN_SYNC) {
       const core = this.#core;
       const region = view.region(0);
-      if (core === null || (region < core.regionCount && !core.isInSync(region))) this.#note(region);
+      if (core === null || (region < core.regionCount && !core.isInSync(region))) this.#record(region);
     } else if (type === RequestType.SET_REGION_SYNC) {
       if (view.inSync()) this.#written?.delete(view.region(0));
-      else this.#note(view.region(0));
+      else this.#record(view.region(0));
     }
   }
 
@@ -79,7 +79,7 @@ export class WriteDrain {
       });
   }
 
-  #note(region: number): void {
+  #record(region: number): void {
     if (this.#written !== null && this.#written.add(region).size > WRITTEN_MAX) this.#written = null;
   }
 

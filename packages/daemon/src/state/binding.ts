@@ -14,7 +14,11 @@ export interface MappingBinding {
   unmap(memory: ArrayBuffer): void;
 }
 
+type Addon = MappingBinding & IoctlBinding & WatchBinding;
+
 const ADDON = 'dmlog_mapping.node';
+/** It is searched for once. A search blocks on the file system, and fails while the package is upgraded. */
+let own: Addon | undefined;
 
 /**
  * Loads the addon: the shipped binary of this architecture, which serves glibc and musl, else a local build
@@ -24,10 +28,17 @@ const ADDON = 'dmlog_mapping.node';
  *   directly below it, this file two below).
  * @throws Error that says what was tried.
  */
-export function loadMappingBinding(root?: string): MappingBinding & IoctlBinding {
+export function loadMappingBinding(root?: string): Addon {
+  if (root !== undefined) return findAddon([root]);
+  if (own === undefined) {
+    const here = dirname(fileURLToPath(import.meta.url));
+    own = findAddon([dirname(here), dirname(dirname(here))]);
+  }
+  return own;
+}
+
+function findAddon(roots: readonly string[]): Addon {
   const require = createRequire(import.meta.url);
-  const here = dirname(fileURLToPath(import.meta.url));
-  const roots = root === undefined ? [dirname(here), dirname(dirname(here))] : [root];
   const target = `linux-${process.arch}`;
   const failures: string[] = [];
   for (const candidate of roots.flatMap((base) => [
@@ -35,7 +46,7 @@ export function loadMappingBinding(root?: string): MappingBinding & IoctlBinding
     join(base, 'build', 'Release', ADDON),
   ])) {
     try {
-      return require(candidate) as MappingBinding & IoctlBinding;
+      return require(candidate) as Addon;
     } catch (cause) {
       failures.push(errorText(cause).split('\n')[0] as string);
     }
@@ -46,4 +57,10 @@ export function loadMappingBinding(root?: string): MappingBinding & IoctlBinding
 /** What is needed of the addon: one ioctl on the thread pool, `done` called with 0 or a positive errno. */
 export interface IoctlBinding {
   ioctl(fd: number, request: number, bytes: Uint8Array, done: (errno: number) => void): void;
+}
+
+/** The calls that watch devices cheaply: see native/pool.c and native/readable.c. */
+export interface WatchBinding {
+  readFiles(slots: Uint8Array, done: (errno: number) => void): void;
+  whenReadable(fd: number, done: () => void): void;
 }

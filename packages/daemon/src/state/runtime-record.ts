@@ -25,15 +25,12 @@ export class RuntimeRecord {
     }
   }
 
-  /** Replaces the note with `value` as JSON, in one step. Null removes it. A failure is logged. */
+  /** Replaces the record with `value` as JSON, in one step. Null removes it. A failure is logged. */
   write(value: object | null): void {
     const path = this.#path;
     try {
       if (value === null) return unlinkSync(path);
-      writeFileSync(`${path}.new`, new TextEncoder().encode(this.#head + JSON.stringify(value)), {
-        mode: 0o600,
-      });
-      renameSync(`${path}.new`, path);
+      replaceRuntimeFile(path, new TextEncoder().encode(this.#head + JSON.stringify(value)));
     } catch (error) {
       this.#complain(error);
     }
@@ -46,4 +43,10 @@ export class RuntimeRecord {
       `a file of the runtime state cannot be used: ${errorText(error)}; a restarted daemon knows only what other nodes tell it`,
     );
   }
+}
+
+/** No process finds half of the file. It is not synced, as it ends with the boot. */
+export function replaceRuntimeFile(path: string, bytes: Uint8Array): void {
+  writeFileSync(`${path}.new`, bytes, { mode: 0o600 });
+  renameSync(`${path}.new`, path);
 }

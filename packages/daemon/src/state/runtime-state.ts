@@ -7,9 +7,7 @@ import {
   readdirSync,
   readFileSync,
   readSync,
-  renameSync,
   unlinkSync,
-  writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { errorText, systemCode } from '@dmlog/base';
@@ -25,7 +23,7 @@ import {
   STATE_VERSION,
 } from './format.js';
 import { OwedAnswers } from './owed-answers.js';
-import { RuntimeRecord } from './runtime-record.js';
+import { RuntimeRecord, replaceRuntimeFile } from './runtime-record.js';
 import { StateFile } from './state-file.js';
 
 const DIRECTORY = 'state';
@@ -161,17 +159,15 @@ export class RuntimeState {
     }
   }
 
-  /** What a clustered log keeps about `topic`, for all its tables. A program's own state may lack this. */
-  note?(uuid: string, topic: 'fencing' | 'legs'): RuntimeRecord {
+  /** What a log keeps about `topic`, for all its tables. A program's own state may lack this. */
+  note?(uuid: string, topic: 'epoch' | 'fencing' | 'legs'): RuntimeRecord {
     return new RuntimeRecord(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
   }
 
   #create(path: string, identity: Omit<LogIdentity, 'bootId'>): StateFile {
     const complete = { ...identity, bootId: this.#bootId };
     const bytes = Buffer.concat([encodeIdentity(complete), freshControl()]);
-    // In one step: no process finds half of it.
-    writeFileSync(`${path}.new`, bytes, { mode: 0o600 });
-    renameSync(`${path}.new`, path);
+    replaceRuntimeFile(path, bytes);
     return new StateFile(path, complete, this.#binding, this.#logger);
   }
 

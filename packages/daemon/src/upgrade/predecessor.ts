@@ -1,5 +1,5 @@
 import { LifecycleError } from '../base/errors.js';
-import { type HandOverChannel, HandOverTalk, PLACE_VARIABLE, SUCCESSOR_VARIABLE } from './protocol.js';
+import { type HandOverChannel, HandOverSession, PLACE_VARIABLE, SUCCESSOR_VARIABLE } from './protocol.js';
 import type { PreviousDaemon } from './running-daemon.js';
 
 /** The old daemon, which started this process as its successor. */
@@ -31,7 +31,7 @@ export function inheritedPredecessor(
   delete environment[SUCCESSOR_VARIABLE];
   delete environment[PLACE_VARIABLE];
   if (given === undefined || !/^[0-9]{1,4}$/.test(given) || channel.connected !== true) return null;
-  const talk = new HandOverTalk(channel);
+  const talk = new HandOverSession(channel);
   return {
     descriptor: Number(given),
     runtimeDir,
@@ -51,7 +51,7 @@ export function inheritedPredecessor(
  * If the old daemon dies meanwhile, it leaves what a kill -9 leaves: its lock is free, and some requests may
  * be unanswered.
  */
-async function takeOver(talk: HandOverTalk): Promise<PreviousDaemon> {
+async function takeOver(talk: HandOverSession): Promise<PreviousDaemon> {
   await talk.say({ dmlog: 'ready' });
   let owed = true;
   let pausedAtMs: number | null = null;

@@ -60,7 +60,7 @@ export interface HandOverChannel {
 }
 
 /** The conversation as a sequence of steps. Steps that arrive early are queued. */
-export class HandOverTalk {
+export class HandOverSession {
   readonly #channel: HandOverChannel;
   readonly #heard: (HandOverMessage | null)[] = [];
   readonly #onMessage = (message: unknown): void => {

@@ -26,7 +26,7 @@ export interface RunningDaemon {
   readonly handOver: DaemonHandOver | null;
 }
 
-/** A daemon's side of a hand-over: see hand-over.ts. */
+/** A daemon's side of a hand-over: see protocol.ts. */
 export interface DaemonHandOver {
   /** The connector socket. */
   readonly descriptor: number;

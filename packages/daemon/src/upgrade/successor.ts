@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { monotonicMs, sleep } from '@dmlog/base';
+import { monotonicMs, sleep, withTimeout } from '@dmlog/base';
 import type { Logger } from '../base/logging.js';
-import { HandOverTalk, PLACE_VARIABLE, SUCCESSOR_DESCRIPTOR, SUCCESSOR_VARIABLE } from './protocol.js';
+import { HandOverSession, PLACE_VARIABLE, SUCCESSOR_DESCRIPTOR, SUCCESSOR_VARIABLE } from './protocol.js';
 import type { DaemonHandOver } from './running-daemon.js';
 
 /** How long the next daemon may take to get ready. The old daemon serves meanwhile. */
@@ -57,7 +57,7 @@ export async function giveWayToSuccessor(options: SuccessorOptions): Promise<boo
     child.once('exit', () => resolve());
     child.once('error', () => resolve());
   });
-  const talk = new HandOverTalk(child);
+  const talk = new HandOverSession(child);
   let released = false;
   const abort = (): void => {
     if (!released) child.kill('SIGKILL');
@@ -87,7 +87,7 @@ export async function giveWayToSuccessor(options: SuccessorOptions): Promise<boo
 /** Null when the place is released, or what went wrong; this daemon may be paused then. */
 async function negotiate(
   { handOver, logger, release, startMsMax, signal }: SuccessorOptions,
-  { child, talk, ended }: { child: ChildProcess; talk: HandOverTalk; ended: Promise<void> },
+  { child, talk, ended }: { child: ChildProcess; talk: HandOverSession; ended: Promise<void> },
   commit: () => void,
 ): Promise<string | null> {
   const ready = await talk.next(startMsMax ?? SUCCESSOR_START_MS_MAX);
@@ -106,10 +106,10 @@ async function negotiate(
   const pausedMs = Math.round(monotonicMs() - pausedAt);
   // It ends the channel when it answers; so does its death.
   await talk.next(SUCCESSOR_SERVES_MS_MAX);
-  const isDead = await Promise.race([
+  const isDead = await withTimeout(
     ended.then(() => true),
-    new Promise<false>((resolve) => setTimeout(() => resolve(false), DEATH_MS_MAX)),
-  ]);
+    DEATH_MS_MAX,
+  );
   await release(isDead ? null : (child.pid as number)).catch(failed);
   if (isDead) return null;
   logger.info(
@@ -125,7 +125,7 @@ async function negotiate(
  */
 async function offerUntilTaken(
   handOver: DaemonHandOver,
-  talk: HandOverTalk,
+  talk: HandOverSession,
   signal: AbortSignal | undefined,
 ): Promise<number | string> {
   let late = 0;
@@ -148,7 +148,7 @@ async function offerUntilTaken(
 }
 
 /** Answers to earlier offers, which came too late, are passed over. */
-async function isTaken(talk: HandOverTalk, offer: number): Promise<boolean> {
+async function isTaken(talk: HandOverSession, offer: number): Promise<boolean> {
   const until = performance.now() + SUCCESSOR_TAKES_MS_MAX;
   for (;;) {
     const heard = await talk.next(Math.max(0, until - performance.now()));

@@ -7,6 +7,8 @@ export const mirror = (legs: string, features = ' 1 handle_errors') =>
 export class Machine {
   line = mirror('2 4008:0 0 4008:16 64');
   letters = 'AA';
+  /** A table that was loaded by another process, and not resumed. */
+  waiting: string | null = null;
   /** The mirror's device is open: it cannot be removed. */
   isOpen = false;
   isThere = true;
@@ -16,6 +18,7 @@ export class Machine {
 
   readonly run = async (args: readonly string[], input = ''): Promise<string> => {
     const [command, name] = args;
+    if (args.includes('--inactive')) return `${this.waiting ?? ''}\n`;
     if (command === 'table') return args.length === 1 ? `m: ${this.line}\n` : `${this.line}\n`;
     if (command === 'status') {
       const legs = [...this.line.matchAll(/(?<= )(4008:\d+)(?= )/g)].map(([number]) => number);
@@ -24,13 +27,15 @@ export class Machine {
     if (command === 'info') {
       if (!this.isThere) throw new Error('Device does not exist.');
       if (args.includes('major,minor')) return '254:9\n';
-      return args.includes('uuid') ? '\n' : 'L--w\n';
+      if (args.includes('uuid')) return '\n';
+      return this.waiting === null ? 'L--w\n' : 'LI-w\n';
     }
     this.did.push([...args, input.trim()].join(' ').trim());
     if (command === 'load') {
       this.onLoad();
       this.line = input.trim();
     }
+    if (command === 'clear') this.waiting = null;
     if (command === 'resume') this.onResume();
     if (command === 'remove' && name === 'm') {
       if (this.isOpen) throw new Error('Device or resource busy');

@@ -2,10 +2,10 @@
 
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import {
+  type Directive,
   keyOf,
   type LegChangeRequest,
   namesOf,
-  type Order,
   type Report,
   type SharedLeg,
   type SharedLegs,
@@ -164,9 +164,9 @@ export function dueToDrop(legs: SharedLegs, reports: readonly Report[]): SharedL
 }
 
 /** The first leg is about to be dropped. It may have lost its cache, so nothing is to be copied from it. */
-export function losesFirst(order: Order | null, reports: readonly Report[]): boolean {
-  if (order?.legs == null || order.off !== null) return false;
-  return dueToDrop(order.legs, reports)[0] === order.legs.used[0];
+export function losesFirst(directive: Directive | null, reports: readonly Report[]): boolean {
+  if (directive?.legs == null || directive.off !== null) return false;
+  return dueToDrop(directive.legs, reports)[0] === directive.legs.used[0];
 }
 
 /* Whether the first leg may get writes that the others lack. It cannot be dropped then. Pure. */
@@ -175,7 +175,7 @@ export interface AheadFacts {
   /** Counts of regions in the shared state. */
   readonly givenUp: number;
   readonly work: number;
-  readonly order: Order | null;
+  readonly order: Directive | null;
   readonly reports: readonly Report[];
   /** The record may be outdated, or this node's kernel was answered by a daemon that followed no orders. */
   readonly isUnsure: boolean;

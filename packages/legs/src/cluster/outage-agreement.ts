@@ -59,8 +59,8 @@ export interface OutageStep {
   readonly obstacle: string | null;
 }
 
-export const isLogFailing = (word: OutageVote | undefined): boolean =>
-  word?.image != null && word.image !== 'current';
+export const isLogFailing = (vote: OutageVote | undefined): boolean =>
+  vote?.image != null && vote.image !== 'current';
 
 /**
  * One node's part. Invariant: while any node is sealed, every node has its file. A node is sealed only by the
@@ -85,7 +85,7 @@ export class OutageAgreement {
   step(view: OutageView): OutageStep {
     const { nodes, words, key, file } = view;
     const heard = [...words.values()];
-    const all = (test: (word: OutageVote) => boolean): boolean =>
+    const all = (test: (vote: OutageVote) => boolean): boolean =>
       nodes?.every((nodeId) => words.has(nodeId) && test(words.get(nodeId) as OutageVote)) === true;
     const ofWriter = words.get(view.writer);
     const isCurrent = ofWriter?.image === 'current';
@@ -93,19 +93,19 @@ export class OutageAgreement {
 
     const offers = this.#isNeeded ? key : null;
     const promises = offers !== null && file === 'written';
-    const isSealed = this.#sealed === offers || all((word) => word.promises && word.offers === offers);
+    const isSealed = this.#sealed === offers || all((vote) => vote.promises && vote.offers === offers);
     this.#sealed = promises && isSealed ? offers : null;
 
     this.#request = isCurrent && file !== 'none' ? (this.#request ?? this.#newName()) : null;
     const asks = this.#request;
-    const grants = this.#isNeeded ? [] : heard.flatMap((word) => word.asks ?? []);
+    const grants = this.#isNeeded ? [] : heard.flatMap((vote) => vote.asks ?? []);
     const step = { word: { offers, promises, asks, grants }, obstacle: this.#obstacle(view) };
     // The writer speaks of its own log device, and a table may name another one.
     const isOneDevice = new Set(heard.flatMap(({ device }) => device || [])).size <= 1;
-    if (asks !== null && isOneDevice && all((word) => word.grants.includes(asks)))
+    if (asks !== null && isOneDevice && all((vote) => vote.grants.includes(asks)))
       return { ...step, task: 'remove' };
     // Where a node never takes part, a file could never be removed.
-    const isOfUse = heard.some((word) => word.promises) || all((word) => word.offers === offers);
+    const isOfUse = heard.some((vote) => vote.promises) || all((vote) => vote.offers === offers);
     return { ...step, task: offers !== null && !promises && isOfUse ? 'write' : null };
   }
 

@@ -65,7 +65,7 @@ const Report = z.object({
 export type Report = z.infer<typeof Report>;
 
 /** What the writer of the image says. */
-const Order = z.object({
+const Directive = z.object({
   /** It counts in the ring of this number only. */
   ring: Count,
   /** As the log device has them. Null: unknown, or a leg has no identity. */
@@ -79,16 +79,16 @@ const Order = z.object({
   /** Regions that missing legs lack. */
   missed: Count,
 });
-export type Order = z.infer<typeof Order>;
+export type Directive = z.infer<typeof Directive>;
 
-export const LegsNote = z.object({ report: Report, order: Order.nullable() });
+export const LegsNote = z.object({ report: Report, order: Directive.nullable() });
 
 /** Equal for legs that make the same table. */
 export const keyOf = ({ used }: SharedLegs): string => used.map(({ identity }) => identity).join();
 
 /** The key of the legs that each table must have. Null: none are ordered. */
-export const orderedKey = (order: Order | null): string | null =>
-  order?.legs == null || order.off !== null ? null : keyOf(order.legs);
+export const directiveKey = (directive: Directive | null): string | null =>
+  directive?.legs == null || directive.off !== null ? null : keyOf(directive.legs);
 
 export const namesOf = (legs: readonly SharedLeg[]): string =>
   legs.map(({ name, identity }) => name || identity).join(' and ');

@@ -12,6 +12,8 @@ import {
   writtenAtOf,
 } from './layout.js';
 
+const CLEAN_BLOCK = new Uint8Array(COPY_BLOCK_BYTES).fill(0xff);
+
 /** Bytes and where they belong on a leg. */
 export interface Piece {
   readonly bytes: Uint8Array;
@@ -29,6 +31,13 @@ export interface CopyChange {
   readonly pieces: readonly Piece[];
   /** Regions that are about to get their first write. */
   readonly fresh: readonly number[];
+}
+
+/** What `LogCopies` keeps equal on all its disks. {@link CopyContent} says what the members mean. */
+export interface LogContent extends Pick<CopyContent, 'image' | 'record' | 'pieces' | 'apply'> {
+  readonly written: RegionBitmap | null;
+  /** The others are of the same class. */
+  merge(others: readonly LogContent[]): Piece[];
 }
 
 /**
@@ -74,8 +83,8 @@ export class CopyContent {
   }
 
   /** The image calls all regions dirty. They are all written from now on. */
-  noteAllWritten(): void {
-    this.#noteDirty(0, this.image.byteLength, null);
+  recordAllWritten(): void {
+    this.#recordDirty(0, this.image.byteLength, null);
   }
 
   /**
@@ -90,18 +99,26 @@ export class CopyContent {
       const to = from + COPY_BLOCK_BYTES;
       let [hasImage, hasWritten] = [true, true];
       for (const other of others) {
-        if (from === 0 && !isSame(this.image, other.image, 0, BITMAP_OFFSET)) {
-          hasImage = false;
-          if (claimsOf(other.record) > claimsOf(this.record))
-            this.image.set(other.image.subarray(0, BITMAP_OFFSET));
-        }
-        hasImage = !orInto(this.image, other.image, Math.max(from, BITMAP_OFFSET), to) && hasImage;
+        hasImage = !mergeImageBlock(this, other, from) && hasImage;
         hasWritten = !orInto(this.#written, other.#written, Math.max(from, BITMAP_OFFSET), to) && hasWritten;
       }
-      if (this.#noteDirty(from, to, null) || !hasWritten) pieces.push(this.#writtenPiece(from, to));
+      const isClean = Buffer.compare(this.image.subarray(from, to), CLEAN_BLOCK) === 0;
+      if ((!isClean && this.#recordDirty(from, to, null)) || !hasWritten)
+        pieces.push(this.#writtenPiece(from, to));
       if (!hasImage) pieces.push(this.#imagePiece(from, to));
     }
     return pieces;
+  }
+
+  /** Makes all regions dirty that were ever written, and returns what has changed. */
+  doubtWritten(): Piece[] {
+    const [clean, written] = [wordsOf(this.image), wordsOf(this.#written)];
+    let isNews = false;
+    for (let word = BITMAP_OFFSET / 4; word < clean.length; word++) {
+      isNews ||= ((clean[word] as number) & (written[word] as number)) !== 0;
+      (clean[word] as number) &= ~(written[word] as number);
+    }
+    return isNews ? [this.#imagePiece(0, this.image.byteLength)] : [];
   }
 
   /** Takes in `count` pairs of offset and length of the log's image. */
@@ -116,13 +133,13 @@ export class CopyContent {
       const to = from + (runs[2 * run + 1] as number);
       this.image.set(image.subarray(from, to), from);
       pieces.push(this.#imagePiece(from, to));
-      if (this.#noteDirty(from, to, onNew)) pieces.push(this.#writtenPiece(from, to));
+      if (this.#recordDirty(from, to, onNew)) pieces.push(this.#writtenPiece(from, to));
     }
     return { pieces, fresh };
   }
 
   /** True if a region in these bytes of the image is dirty for the first time. */
-  #noteDirty(from: number, to: number, onNew: ((region: number) => void) | null): boolean {
+  #recordDirty(from: number, to: number, onNew: ((region: number) => void) | null): boolean {
     const [clean, written] = [wordsOf(this.image), wordsOf(this.#written)];
     const first = BITMAP_OFFSET / 4;
     const end = Math.min(to / 4, first + Math.ceil(this.#regionCount / 32));
@@ -160,10 +177,11 @@ export function firstContent(
 ): CopyContent {
   const content = new CopyContent(layout, allocate);
   const regionCount = regionCountOf(layout);
-  if (state !== 'empty') content.noteAllWritten();
-  const clean = new RegionBitmap(regionCount);
-  clean.fill(state !== 'unequal');
-  content.image.set(clean.bytes, BITMAP_OFFSET);
+  if (state !== 'empty') content.recordAllWritten();
+  if (state !== 'unequal') {
+    const end = BITMAP_OFFSET + (regionCount >>> 3);
+    content.image.fill(0xff, BITMAP_OFFSET, end).fill(2 ** (regionCount & 7) - 1, end, end + 1);
+  }
   writeHeader(content.image, regionCount);
   const devices = legs.map((leg, i) => {
     const isNew = i > 0 && state === 'unequal';
@@ -177,21 +195,28 @@ export function firstContent(
   return content;
 }
 
+/** Takes in one block of another copy's image, as {@link CopyContent.merge} says. True if the two differed. */
+export function mergeImageBlock(own: LogContent, other: LogContent, from: number): boolean {
+  const headDiffers = from === 0 && !isSame(own.image, other.image, 0, BITMAP_OFFSET);
+  if (headDiffers && claimsOf(other.record) > claimsOf(own.record))
+    own.image.set(other.image.subarray(0, BITMAP_OFFSET));
+  return (
+    orInto(own.image, other.image, Math.max(from, BITMAP_OFFSET), from + COPY_BLOCK_BYTES) || headDiffers
+  );
+}
+
 const wordsOf = (bytes: Uint8Array): Int32Array =>
   new Int32Array(bytes.buffer, bytes.byteOffset, bytes.byteLength / 4);
 
 const isSame = (a: Uint8Array, b: Uint8Array, from: number, to: number): boolean =>
-  a.subarray(from, to).every((byte, i) => byte === b[from + i]);
+  Buffer.compare(a.subarray(from, to), b.subarray(from, to)) === 0;
 
 /** True if the two differed. */
 function orInto(target: Uint8Array, source: Uint8Array, from: number, to: number): boolean {
+  if (isSame(target, source, from, to)) return false;
   const [own, other] = [wordsOf(target), wordsOf(source)];
-  let differs = false;
-  for (let word = from / 4; word < to / 4; word++) {
-    differs ||= own[word] !== other[word];
-    (own[word] as number) |= other[word] as number;
-  }
-  return differs;
+  for (let word = from / 4; word < to / 4; word++) (own[word] as number) |= other[word] as number;
+  return true;
 }
 
 const claimsOf = ({ devices, tracksLegs }: ImageRecord): number =>

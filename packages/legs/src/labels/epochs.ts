@@ -2,17 +2,20 @@
 
 import { KEPT_TAGS_MAX, type Label, LISTED_LEGS_MAX, type ListedLeg, TAGS_MAX } from './label.js';
 
-const tagOf = ({ epoch, tags }: Label, wanted: number): string | undefined => tags[epoch - wanted];
+/** The part of a label that {@link covers} needs. */
+export type Epoch = Pick<Label, 'epoch' | 'settled' | 'tags'>;
+
+const tagOf = ({ epoch, tags }: Epoch, wanted: number): string | undefined => tags[epoch - wanted];
 
 /** The tags do not reach back to `other`'s last settled epoch. */
-const isOutOfReach = (label: Label, other: Label): boolean => label.epoch - other.settled >= TAGS_MAX;
+const isOutOfReach = (label: Label, other: Epoch): boolean => label.epoch - other.settled >= TAGS_MAX;
 
 /** A kept tag shows that `other` has acknowledged nothing since it left. */
 const isKept = ({ keptTags = [] }: Label, other: Label): boolean =>
   keptTags.some(({ epoch, tag }) => epoch >= other.settled && tagOf(other, epoch) === tag);
 
 /** Whether all that was acknowledged under `other` belongs to the history of `label`. */
-export function covers(label: Label, other: Label): boolean {
+export function covers(label: Label, other: Epoch): boolean {
   if (other.settled === 0 || isOutOfReach(label, other)) return true;
   const tag = tagOf(label, other.settled);
   return tag !== undefined && tag === tagOf(other, other.settled);

@@ -28,6 +28,7 @@ import { isLayout, type Layout } from './layout.js';
  * |    200 |   128 | name           | text  | of the mirror; ASCII, zeros behind                         |
  * |    328 |    64 | cluster        | text  | ASCII, zeros behind                                        |
  * |    392 |  12·8 | kept tag       |       | u32 epoch, 8 bytes tag; zeros behind the last              |
+ * |    488 |   4·6 | cluster node   | u32   | a digest; zeros behind the last                            |
  * |    512 |  24·n | listed leg     |       | 16 bytes id, u32 epoch, u32 state: 0 out, 1 member, 2 leaving |
  * |   2048 |   8·n | tag            | bytes | of this epoch, then of those before it                     |
  */
@@ -41,6 +42,7 @@ export const TAGS_MAX = 256;
 /** A mirror of nine legs can miss so many. */
 export const KEPT_TAGS_MAX = 8;
 export const LISTED_LEGS_MAX = 64;
+export const CLUSTER_NODES_MAX = 6;
 
 const MAGIC = 'DMLOGLEG';
 const AT = {
@@ -65,6 +67,7 @@ const AT = {
   name: 200,
   cluster: 328,
   keptTags: 392,
+  clusterNodes: 488,
   legs: 512,
   tags: 2048,
 } as const;
@@ -116,6 +119,8 @@ export interface Label extends Layout {
   readonly owner: { readonly id: string; readonly name: string } | null;
   /** The cluster that may start a clustered mirror: {@link clusterInLabel}. Absent or empty: any. */
   readonly cluster?: string;
+  /** Digests of that cluster's first nodes. Absent or empty: its name alone counts. */
+  readonly clusterNodes?: readonly number[];
 }
 
 export type LabelReading =
@@ -169,7 +174,11 @@ function decodeFields(bytes: Uint8Array): Label | null {
   const keptTags = Array.from({ length: KEPT_TAGS_MAX }, (_, i) => AT.keptTags + i * KEPT_BYTES)
     .map((at) => ({ epoch: u32(at), tag: hexAt(bytes, at + 4, TAG_BYTES) }))
     .filter(({ epoch }) => epoch > 0);
+  const clusterNodes = Array.from({ length: CLUSTER_NODES_MAX }, (_, i) =>
+    u32(AT.clusterNodes + 4 * i),
+  ).filter((node) => node !== 0);
   const label: Label = {
+    ...(clusterNodes.length === 0 ? {} : { clusterNodes }),
     ...(cluster === '' ? {} : { cluster }),
     ...(keptTags.length === 0 ? {} : { keptTags }),
     mirror,
@@ -214,6 +223,8 @@ export function encodeLabel(target: Uint8Array, label: Label): void {
   putText(target, AT.ownerName, OWNER_NAME_BYTES, printable(label.owner?.name ?? ''));
   putText(target, AT.name, NAME_BYTES, label.name);
   putText(target, AT.cluster, CLUSTER_BYTES, label.cluster ?? '');
+  for (const [i, node] of (label.clusterNodes ?? []).entries())
+    data.setUint32(AT.clusterNodes + 4 * i, node, true);
   for (const [i, { epoch, tag }] of (label.keptTags ?? []).entries()) {
     data.setUint32(AT.keptTags + i * KEPT_BYTES, epoch, true);
     putHex(target, AT.keptTags + i * KEPT_BYTES + 4, tag);

@@ -1,4 +1,5 @@
 import { imageBytes } from '@dmlog/log';
+import { SECTOR_BYTES } from '@dmlog/log/internal';
 
 /**
  * Where things are on a labelled leg.
@@ -16,7 +17,6 @@ export interface Layout {
   readonly regionSectors: number;
 }
 
-const SECTOR_BYTES = 512;
 const MIB = 1 << 20;
 /** The unit of all writes to a copy: every disk takes it. */
 export const COPY_BLOCK_BYTES = 4096;

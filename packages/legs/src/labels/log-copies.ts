@@ -1,8 +1,18 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
-import { type ImageRecord, writeImageRecord } from '@dmlog/log';
-import { BITMAP_OFFSET } from '@dmlog/log/internal';
-import { CopyContent, type IsMarked, type Piece } from './copy-content.js';
-import { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './epochs.js';
+import { type ImageRecord, type RecordedLeg, writeImageRecord } from '@dmlog/log';
+import { BITMAP_OFFSET, SECTOR_BYTES } from '@dmlog/log/internal';
+import type { ClusterClaim } from './cluster.js';
+import { CopyContent, type IsMarked, type LogContent, type Piece } from './copy-content.js';
+import {
+  absentOf,
+  covers,
+  doubtOf,
+  type Epoch,
+  nextEpoch,
+  settle,
+  sortLabels,
+  whyNotBehind,
+} from './epochs.js';
 import { type Label, LISTED_LEGS_MAX } from './label.js';
 import {
   type Allocate,
@@ -13,12 +23,11 @@ import {
   writeFirstLabel,
 } from './labelled-disk.js';
 
-const SECTOR_BYTES = 512;
 /** Regions that are zeroed at once on one leg. */
 const ZEROED_AT_ONCE = 8;
 
 /** The machine on which the copies are used. What it opens, {@link LogCopies} closes. */
-export interface CopiesSite {
+export interface CopiesAccess {
   readonly mirror: string;
   /** The id under which this machine is the witness of a mirror that is not clustered. */
   readonly machine: string;
@@ -31,13 +40,24 @@ export interface CopiesSite {
   readonly allocate: Allocate;
   /** Random, and hexadecimal. */
   newTag(): string;
+  /** Reads a copy. Default: as a leg has it. */
+  contentOn?(disk: RawDisk, label: Label): Promise<LogContent>;
+  /** The disks that are to have a copy. Default: the legs that the record has in the table. */
+  wanted?(label: Label): readonly string[];
   /** The record wants this leg, and its copy is out. */
   onFailed?(leg: string, error: unknown): void;
 }
 
+/** Carries the newest epoch from one process to the next. */
+export interface EpochKeeper {
+  /** By an earlier process. Legs that are behind it are not believed. */
+  readonly reached: Epoch | null;
+  keep(epoch: Epoch): void;
+}
+
 export interface EpochChange {
   readonly owner?: Label['owner'];
-  readonly cluster?: string;
+  readonly claim?: ClusterClaim;
   /** Legs leave even if the witness cannot be told. */
   readonly isForced?: boolean;
 }
@@ -55,7 +75,7 @@ export interface ReadLog {
 interface Session {
   /** The newest. */
   label: Label;
-  readonly content: CopyContent;
+  readonly content: LogContent;
   /** The disks that hold {@link content}, once they have the repairs. */
   copies: LabelledDisk[];
   repairs: readonly Piece[];
@@ -72,7 +92,8 @@ interface Session {
  * (rule: a copy leaves by an epoch). Calls take turns.
  */
 export class LogCopies {
-  readonly #site: CopiesSite;
+  keeper: EpochKeeper | null = null;
+  readonly #site: CopiesAccess;
   #session: Session | null = null;
   /** Outlives a session: no later one may go back behind it. */
   #known: Label | null;
@@ -84,7 +105,7 @@ export class LogCopies {
   #zeros: Uint8Array | null = null;
 
   /** `known`: a label that was seen before. Legs that are behind it are not believed. */
-  constructor(site: CopiesSite, known: Label | null = null) {
+  constructor(site: CopiesAccess, known: Label | null = null) {
     this.#site = site;
     this.#known = known;
   }
@@ -94,13 +115,32 @@ export class LogCopies {
     return this.#session?.content.written ?? null;
   }
 
+  /** As of the last read or write: the first of these legs has no current copy, and a complete one has. */
+  hasBetterFirst([first, ...others]: readonly (string | null)[]): boolean {
+    const session = this.#session;
+    if (session === null || session.copies.some((copy) => idOf(copy) === first)) return false;
+    return sourcesOf(session).some(({ identity }) => others.includes(identity));
+  }
+
   /** Reads the disks anew, and writes nothing. */
   read(): Promise<ReadLog> {
     return this.#inTurn(true, async (session) => {
       const { label, content, repairs } = session;
+      this.#isWitnessNews ||= await this.#hasFileAgain(label);
       const isSteady = repairs.length === 0 && !this.#needsEpoch(session);
       return { label, image: content.image, record: content.record, isSteady };
     });
+  }
+
+  /** The complete legs whose copies are current, also those that the table lacks. Writes nothing. */
+  findSources(): Promise<RecordedLeg[]> {
+    const found = this.#last.then(async () => {
+      const session = await this.#load(true);
+      await closeAll(session.copies);
+      return sourcesOf(session);
+    });
+    this.#last = found.catch(() => {});
+    return found;
   }
 
   /** Writes `count` pairs of offset and length of the image, in whole blocks. */
@@ -135,6 +175,8 @@ export class LogCopies {
     const devices = record.devices.map((leg) =>
       leg.identity === first ? leg : { ...leg, staleSince: leg.staleSince ?? now },
     );
+    if (record.devices.some(isComplete) && !devices.some(isComplete))
+      throw new CopiesError('the first leg of the table is stale');
     writeImageRecord(next, { ...record, devices });
     if (next.some((byte, i) => byte !== image[i]))
       await this.write(next, [0, next.byteLength], 1, () => false);
@@ -197,27 +239,35 @@ export class LogCopies {
     await closeAll(copies);
   }
 
-  async #load(): Promise<Session> {
-    const disks = await this.#openLegs();
+  async #load(seeksMembers = false): Promise<Session> {
+    const disks = await this.#openLegs(seeksMembers);
     try {
       const { newest, usable } = sortLabels(disks);
       if (newest === null)
         throw new CopiesError(
-          usable.length === 0 ? 'no leg has a label that can be read' : 'the legs have gone on apart',
+          usable.every(({ label }) => label.epoch === 0)
+            ? 'no leg has a label that can be read'
+            : 'the legs have gone on apart',
         );
       const { label } = newest;
       await this.#requireCurrent(label, usable.map(idOf));
       const current = usable.filter((disk) => disk.label.tags[0] === label.tags[0]);
       const reads = await Promise.allSettled(
-        current.map(({ disk }) => CopyContent.on(disk, label, this.#site.allocate)),
+        current.map(
+          ({ disk }) =>
+            this.#site.contentOn?.(disk, label) ?? CopyContent.on(disk, label, this.#site.allocate),
+        ),
       );
       const [content, ...others] = reads.flatMap((read) => (read.status === 'fulfilled' ? read.value : []));
       if (content === undefined) throw (reads[0] as PromiseRejectedResult).reason;
       const copies = current.filter((_, i) => reads[i]?.status === 'fulfilled');
       await closeAll(disks.filter((disk) => !copies.includes(disk)));
       const repairs = content.merge(others);
-      this.#known = label;
-      return { label, content, copies, repairs, wanted: wantedOf(content.record), failed: new Map() };
+      if (content instanceof CopyContent && hasEmptyLeg(label, content.record))
+        repairs.push(...content.doubtWritten());
+      this.#reach(label);
+      const wanted = this.#site.wanted?.(label) ?? wantedOf(content.record);
+      return { label, content, copies, repairs, wanted, failed: new Map() };
     } catch (error) {
       await closeAll(disks);
       throw error;
@@ -225,13 +275,14 @@ export class LogCopies {
   }
 
   /** Another node may have made a leg a member that this node's table lacks. */
-  async #openLegs(): Promise<LabelledDisk[]> {
+  async #openLegs(seeksMembers: boolean): Promise<LabelledDisk[]> {
     const opened = await Promise.all((await this.#site.openLegs()).map((disk) => this.#labelled(disk)));
     const disks = opened.filter((disk) => disk !== null);
     const tried = disks.map(idOf);
     while (tried.length < LISTED_LEGS_MAX) {
       const label = sortLabels(disks).newest?.label;
-      const [id] = label?.isClustered === true ? absentOf(label, tried) : [];
+      const lists = seeksMembers ? [label, this.#known] : label?.isClustered === true ? [label] : [];
+      const [id] = lists.flatMap((one) => (one == null ? [] : absentOf(one, tried)));
       if (id === undefined) break;
       tried.push(id);
       const found = await this.#labelled(await this.#site.open(id));
@@ -244,8 +295,14 @@ export class LogCopies {
     return disk && LabelledDisk.of(disk, this.#site.mirror, this.#site.allocate);
   }
 
+  #reach(label: Label): void {
+    this.#known = label;
+    this.keeper?.keep(label);
+  }
+
   async #requireCurrent(label: Label, present: readonly string[]): Promise<void> {
-    const isBehind = this.#known !== null && !covers(label, this.#known);
+    const reached = this.#known ?? this.keeper?.reached ?? null;
+    const isBehind = reached !== null && !covers(label, reached);
     const asks = !isBehind && this.#isInUse && absentOf(label, present).length > 0;
     if (isBehind || (asks && doubtOf(label, present, await this.witnessOf(label)) === 'overtaken'))
       throw new CopiesError('the legs that can be read have an outdated copy of the log');
@@ -279,7 +336,7 @@ export class LogCopies {
 
   /** The record may have changed. A leg that it does not want is not written any more. */
   async #follow(session: Session): Promise<void> {
-    const wanted = wantedOf(session.content.record);
+    const wanted = this.#site.wanted?.(session.label) ?? wantedOf(session.content.record);
     session.wanted = wanted;
     for (const id of session.failed.keys()) if (!wanted.includes(id)) session.failed.delete(id);
     await this.#letGo(session, (copy) => !wanted.includes(idOf(copy)));
@@ -335,7 +392,8 @@ export class LogCopies {
     for (let isSettled = false; !isSettled; ) {
       // Joiners alone would go on without a member that has never heard of them, and may start by itself.
       if (session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);
-      if (this.#isInUse && hasOnlyStale(session)) throw noCopy(session);
+      const areLegs = this.#site.wanted === undefined;
+      if (areLegs && this.#isInUse && hasOnlyStale(session)) throw noCopy(session);
       isSettled = await this.#beginAndSettle(session, joiners, change);
     }
     this.#hasBegunEpoch = true;
@@ -366,11 +424,11 @@ export class LogCopies {
     joiners: readonly LabelledDisk[],
     change: EpochChange,
   ): Promise<boolean> {
-    const { owner = session.label.owner, cluster = session.label.cluster ?? '', isForced = false } = change;
+    const { owner = session.label.owner, claim, isForced = false } = change;
     const members = session.copies.map(idOf);
     const leaves = absentOf(session.label, members).length > 0;
     const begin = async (witness: string | null): Promise<boolean> => {
-      const label = { ...nextEpoch(session.label, members, witness, this.#site.newTag()), owner, cluster };
+      const label = { ...nextEpoch(session.label, members, witness, this.#site.newTag()), owner, ...claim };
       session.label = label;
       // A joiner must not know of an epoch that the others could go on without.
       for (const isJoiner of [false, true]) {
@@ -384,6 +442,9 @@ export class LogCopies {
     const witnesses = leaves ? [known] : this.#witnessesFor(session.label);
     const earlier = leaves && witnessSince > settled ? this.#witnessesFor(session.label) : [];
     for (const witness of [...witnesses, null]) {
+      // An epoch that is broken off would make every later one wait for this witness.
+      const hasFailedBefore = witness !== null && known === null && witnessSince > 1;
+      if (hasFailedBefore && !(await this.#canOpen(session.label, witness))) continue;
       if (!(await begin(witness))) return false;
       if (witness === null || (await this.#tell(witness, session.label))) break;
       if (leaves && !isForced) throw untold(session.label);
@@ -394,8 +455,20 @@ export class LogCopies {
     const label = settle(session.label);
     session.label = label;
     if (!(await this.#onEach(session, session.copies, (copy) => copy.write(label)))) return false;
-    this.#known = label;
+    this.#reach(label);
     return true;
+  }
+
+  /** The mirror has given up the file of this machine, which may work again. */
+  async #hasFileAgain(label: Label): Promise<boolean> {
+    const lacksFile = label.witness === null && !label.isClustered && this.#site.wanted === undefined;
+    return lacksFile && this.#isInUse && this.#canOpen(label, this.#site.machine);
+  }
+
+  async #canOpen(label: Label, witness: string): Promise<boolean> {
+    const disk = await this.#openWitness(label, witness);
+    await disk?.close();
+    return disk !== null;
   }
 
   /** The best first. */
@@ -444,13 +517,23 @@ function hasItsMembers({ label, copies, wanted, failed }: Session): boolean {
   );
 }
 
-/** Such copies have no data to go on with, and an epoch of theirs would part the labels. */
-function hasOnlyStale({ content, copies }: Session): boolean {
-  const complete = content.record.devices.filter(({ staleSince }) => staleSince === null);
-  return (
-    complete.length > 0 && !complete.some(({ identity }) => copies.some((copy) => idOf(copy) === identity))
+const isComplete = ({ staleSince }: RecordedLeg): boolean => staleSince === null;
+
+/**
+ * The write that adds a leg was broken off, so its record may have met the clean bits of before. A cluster dirties
+ * the regions in an earlier write.
+ */
+const hasEmptyLeg = ({ legs, isClustered }: Label, { devices }: ImageRecord): boolean =>
+  !isClustered && devices.some((leg) => !isComplete(leg) && !legs.some(({ id }) => id === leg.identity));
+
+const sourcesOf = ({ content, copies }: Session): RecordedLeg[] =>
+  content.record.devices.filter(
+    (leg) => isComplete(leg) && copies.some((copy) => idOf(copy) === leg.identity),
   );
-}
+
+/** Such copies have no data to go on with, and an epoch of theirs would part the labels. */
+const hasOnlyStale = (session: Session): boolean =>
+  session.content.record.devices.some(isComplete) && sourcesOf(session).length === 0;
 
 function noCopy({ failed }: Session): CopiesError {
   const [cause] = failed.values();

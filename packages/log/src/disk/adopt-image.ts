@@ -1,6 +1,12 @@
 import { adoptBits } from '../image.js';
 import { readImageRecord } from '../image-record.js';
-import { believeOwn, describeImage, type ImageSubject, stopTrackingLegs } from '../image-subject.js';
+import {
+  believeOwn,
+  changeLegs,
+  describeImage,
+  type ImageSubject,
+  stopTrackingLegs,
+} from '../image-subject.js';
 import type { DiskCore } from './disk-core.js';
 
 /** Null when the image in memory was taken over, else why it must be left alone. */
@@ -29,7 +35,7 @@ export function adoptImage(
   const isWhole = core.isAllInSync;
   // A kernel that has reconnected writes dirty regions to its first leg alone.
   const isNewRecord = reconnected
-    ? stopTrackingLegs(image)
+    ? [stopTrackingLegs(image), recordResync(core, subject)].includes(true)
     : describeImage(image, parameters, subject, { isOld, isBelieved, isWhole });
   core.awaitsRecord = isNewRecord && (subject?.recordsResync === true || subject?.tracksLegs === true);
   const record = readImageRecord(image);
@@ -37,6 +43,17 @@ export function adoptImage(
   core.doubts.oneLeg = record?.inTable === 1;
   core.shadow.adopt(core.clean, isNewRecord);
   return null;
+}
+
+/** Records all legs but the first as stale, as {@link ImageSubject.recordsResync} asks. True if it has. */
+function recordResync({ shadow, log, isAllInSync }: DiskCore, subject: ImageSubject | null): boolean {
+  const record = readImageRecord(shadow.image);
+  if (subject?.recordsResync !== true || isAllInSync || record?.devices[0]?.staleSince !== null) return false;
+  const devices = record.devices.map((leg, i) =>
+    i === 0 ? leg : { ...leg, staleSince: leg.staleSince ?? subject.now ?? 1 },
+  );
+  changeLegs(shadow.image, log.parameters, { ...record, devices });
+  return true;
 }
 
 /** What is on the device is unknown: everything is out of sync, and every block has to be written. */

@@ -6,6 +6,7 @@ const KEPT_WRITES_LOST = 8;
 const KEPT_WITHHELD = 16;
 const KEPT_LEG_MISSING = 32;
 const KEPT_ONE_LEG = 64;
+const KEPT_FLUSH_UNCONFIRMED = 128;
 
 /** The reasons for which a disk log distrusts its marks, its log device or its legs. */
 export class Doubts {
@@ -40,6 +41,8 @@ export class Doubts {
   legMissing = false;
   /** There is no leg to copy to. */
   oneLeg = false;
+  /** See `DiskLog.isFlushUnconfirmed`. */
+  flushUnconfirmed = false;
 
   /** The flags as the kept record has them. */
   get keptFlags(): number {
@@ -50,7 +53,8 @@ export class Doubts {
       (this.writesLost ? KEPT_WRITES_LOST : 0) |
       (this.withheld ? KEPT_WITHHELD : 0) |
       (this.legMissing ? KEPT_LEG_MISSING : 0) |
-      (this.oneLeg ? KEPT_ONE_LEG : 0)
+      (this.oneLeg ? KEPT_ONE_LEG : 0) |
+      (this.flushUnconfirmed ? KEPT_FLUSH_UNCONFIRMED : 0)
     );
   }
 
@@ -66,6 +70,7 @@ export class Doubts {
     this.withheld = (flags & KEPT_WITHHELD) !== 0;
     this.legMissing = (flags & KEPT_LEG_MISSING) !== 0;
     this.oneLeg = (flags & KEPT_ONE_LEG) !== 0;
+    this.flushUnconfirmed = (flags & KEPT_FLUSH_UNCONFIRMED) !== 0;
     if (this.refused) this.deviceStatus = 'D';
   }
 

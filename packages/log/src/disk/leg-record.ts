@@ -2,6 +2,9 @@ import { type RecordedLegs, readImageRecord } from '../image-record.js';
 import { changeLegs, isCopying, stopTrackingLegs, wholeLegs } from '../image-subject.js';
 import type { DiskCore } from './disk-core.js';
 
+/** The record lies in the first sector. */
+const HEAD_BYTES = 512;
+
 /**
  * The record of legs in block 0 of the image, and its way to the log device (rule: a stale leg is on record
  * first).
@@ -10,6 +13,8 @@ export class LegRecord {
   /** What the image is to say of the legs, from its next write on; null: what it says. */
   #newLegs: RecordedLegs | null = null;
   #writingLegs = false;
+  /** The daemon asks for the record many times a second. */
+  #parsed: { readonly head: Uint8Array; readonly legs: RecordedLegs | null } | null = null;
   readonly #core: DiskCore;
 
   constructor(core: DiskCore) {
@@ -18,10 +23,11 @@ export class LegRecord {
 
   /** What the image says of the legs, or is about to say; null: nothing. */
   get legs(): RecordedLegs | null {
-    return (
-      this.#newLegs ??
-      (this.#core.log.state === 'constructed' ? null : readImageRecord(this.#core.shadow.image))
-    );
+    if (this.#newLegs !== null || this.#core.log.state === 'constructed') return this.#newLegs;
+    const head = this.#core.shadow.image.subarray(0, HEAD_BYTES);
+    if (this.#parsed === null || this.#parsed.head.some((byte, i) => byte !== head[i]))
+      this.#parsed = { head: Uint8Array.from(head), legs: readImageRecord(head) };
+    return this.#parsed.legs;
   }
 
   /** The last change is on stable media. */
@@ -45,7 +51,7 @@ export class LegRecord {
   }
 
   /** If a leg may have lost writes, the record must say that it does not know which. True: a write is due. */
-  noteLostWrites(): boolean {
+  recordLostWrites(): boolean {
     const record = this.#core.doubts.writesLost ? readImageRecord(this.#core.shadow.image) : null;
     if (record?.tracksLegs !== true) return false;
     this.change(this.#newLegs ?? record);

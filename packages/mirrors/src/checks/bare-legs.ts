@@ -10,7 +10,7 @@ import { currentBoot } from '@dmlog/block-device/internal';
 import { matchOf, recordAfterBareUse } from '@dmlog/legs';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { MIRRORS_DIRECTORY } from '../declarations/files.js';
-import { lookAtLeg, type TypedDevice } from '../devices/block-device.js';
+import { probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { ImageSource } from '../devices/image-source.js';
 import { addFindings, clearFindings, type FindingsBlock, readFindings } from '../devices/log-findings.js';
 import { distrustLog } from '../devices/log-head.js';
@@ -88,7 +88,7 @@ async function isBare(leg: TypedDevice, environment: MirrorEnvironment): Promise
   }
   if (leg.holders.length > 0 || leg.isClaimed !== true) return false;
   await delay(SECOND_LOOK_MS);
-  return (await lookAtLeg(leg.number, environment)).isClaimed === true;
+  return (await probeLeg(leg.number, environment)).isClaimed === true;
 }
 
 /** Returns what the operator has to do. */
@@ -250,7 +250,7 @@ export async function distrustUnservedLog(
 ): Promise<void> {
   if ((await environment.isLogServed?.(uuid)) !== false) return;
   // Another node may have changed the record before it took the mirror down.
-  const record = recordOn(await lookAtLeg(log.number, environment));
+  const record = recordOn(await probeLeg(log.number, environment));
   if (record === null) return;
   const next = recordAfterBareUse(record, [], Math.floor(Date.now() / 1000));
   await (environment.distrustLog ?? distrustLog)(log.number, next);

@@ -3,21 +3,20 @@ import { currentBoot, findLeg, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/block-
 import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { isClustered, logDeviceOf } from '@dmlog/device-mapper/internal';
 import { chooseLegs, matchOf } from '@dmlog/legs';
-import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
-import { lookAtDevice, lookAtLeg, type TypedDevice } from '../devices/block-device.js';
+import { orMissing, probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { liveAnchor } from '../log-copies/anchor.js';
 import { readMirror } from '../tables/live-table.js';
+import { type DeclaredLog, findLog } from './declared-logs.js';
 import { type Knowledge, type KnownLegs, knowledgeOf } from './known-legs.js';
 
 /** What the names of a declaration lead to now. */
-export interface DeclaredDevices extends Knowledge {
+export interface DeclaredDevices extends Knowledge, DeclaredLog {
   /** The legs that the mirror has, wherever they are; null: that leg is missing. */
   readonly legs: readonly (TypedDevice | null)[];
   /** What the names themselves lead to. */
   readonly named: readonly (TypedDevice | null)[];
-  /** Null where none is declared, or it is missing or cannot be read. */
-  readonly log: TypedDevice | null;
   /** Names that lead nowhere, but for a log device that is known to have failed. */
   readonly missing: readonly string[];
   /** Names that lead to a disk which the log does not know. */
@@ -30,20 +29,20 @@ export interface DeclaredDevices extends Knowledge {
  * @throws CommandFailure if the log device is in use by something else.
  */
 export async function findDeclared(
-  { name, uuid, legs: words, log: logWord, clustered }: Declaration,
+  declaration: Declaration,
   environment: MirrorEnvironment,
 ): Promise<DeclaredDevices> {
-  const orNull = (looked: Promise<TypedDevice>): Promise<TypedDevice | null> =>
-    looked.catch((error: unknown) => {
-      if (error instanceof CommandFailure && error.exitCode === ExitCode.NO_INPUT) return null;
-      throw error;
-    });
-  const namedLog =
-    logWord === undefined ? null : await orNull((environment.lookAtDevice ?? lookAtDevice)(logWord));
-  const log = namedLog?.content === 'unreadable' ? null : namedLog;
+  const { name, uuid, legs: paths, clustered } = declaration;
   const named: (TypedDevice | null)[] = [];
-  for (const word of words) named.push(await orNull(lookAtLeg(word, environment)));
-  const knowledge = await knowledgeOf({ name, uuid }, named, log, environment);
+  for (const path of paths) named.push(await orMissing(probeLeg(path, environment)));
+  const know = (log: TypedDevice | null): Promise<Knowledge> =>
+    knowledgeOf({ name, uuid }, named, log, environment);
+  const isValid = async (log: TypedDevice): Promise<boolean> => {
+    const { saved, hasLogMoved } = await know(log);
+    return saved === null && !hasLogMoved;
+  };
+  const found = await findLog(declaration, isValid, environment);
+  const knowledge = await know(found.log);
   const { known: record, saved } = knowledge;
   const declared = named.map((device) => device?.leg ?? null);
   const mayBeElsewhere = record !== null && named.some((device) => !isKnown(device, record));
@@ -54,19 +53,19 @@ export async function findDeclared(
   for (const [i, leg] of chosen.legs.entries()) {
     const own = named[i] ?? null;
     if (own !== null && (own.leg === undefined || leg === own.leg)) legs.push(own);
-    else legs.push(leg === null ? null : await orNull(lookAtLeg(leg.deviceNumber ?? '', environment)));
+    else legs.push(leg === null ? null : await orMissing(probeLeg(leg.deviceNumber ?? '', environment)));
   }
   const isStranger = (_: string, i: number): boolean => chosen.strangers.some((leg) => leg === named[i]?.leg);
   return {
     legs,
     named,
-    log,
+    ...found,
     ...knowledge,
     missing: [
-      ...words.filter((_, i) => legs[i] === null),
-      ...(logWord !== undefined && log === null && saved?.failedLog === undefined ? [logWord] : []),
+      ...paths.filter((_, i) => legs[i] === null),
+      ...(saved?.failedLog === undefined ? found.missingLogs : []),
     ],
-    strangers: words.filter(isStranger),
+    strangers: paths.filter(isStranger),
   };
 }
 
@@ -86,10 +85,11 @@ export async function liveDeclaration(name: string, environment: MirrorEnvironme
   const { lines } = await readMirror(name, environment);
   const mirror = parseMirrorLine(lines[0] ?? '');
   const log = mirror === null ? null : logDeviceOf(mirror.log);
+  const logs = (await liveAnchor(name, environment))?.numbers;
   return {
     name,
     legs: legsIn(lines[0] ?? '').map(({ device }) => device),
-    ...(log === null ? {} : { log }),
+    ...(log === null ? {} : logs === undefined ? { log } : { logs }),
     ...(mirror !== null && isClustered(mirror.log) ? { clustered: true } : {}),
   };
 }

@@ -1,12 +1,9 @@
 /** Whether a device can serve a mirror without harm to its data. `--force` overrules none of it. Pure. */
 
 import { SECTOR_BYTES } from '@dmlog/base';
-import { CommandFailure, ExitCode } from '../common/failure.js';
+import { type CommandFailure, refusal } from '../common/failure.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import { haveSameSignature, signaturesOf } from './leg-likeness.js';
-
-const refusal = (message: string): CommandFailure =>
-  new CommandFailure(ExitCode.USAGE, `${message}; nothing was changed`);
 
 /** The logical sector size of a mirror is the largest of its legs. */
 export const sectorBytesOf = (legs: readonly (TypedDevice | null)[]): number =>

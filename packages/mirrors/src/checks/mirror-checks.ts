@@ -17,15 +17,15 @@ const refusal = (message: string): CommandFailure =>
  *
  * @throws CommandFailure
  */
-export function requireWord(word: string, what: string): void {
-  if (word === '') throw refusal(`${what} is empty: is a variable of your script not set?`);
-  if (/[\s\\\0]/.test(word))
-    throw refusal(`${what} ${JSON.stringify(word)}: spaces and backslashes cannot stand in a table`);
+export function requireTableArgument(argument: string, what: string): void {
+  if (argument === '') throw refusal(`${what} is empty: is a variable of your script not set?`);
+  if (/[\s\\\0]/.test(argument))
+    throw refusal(`${what} ${JSON.stringify(argument)}: spaces and backslashes cannot stand in a table`);
 }
 
 /** @throws CommandFailure */
 export function requireUuid(uuid: string): void {
-  requireWord(uuid, '--uuid');
+  requireTableArgument(uuid, '--uuid');
   const bytes = Buffer.byteLength(uuid);
   if (bytes > UUID_BYTES_MAX) throw refusal(`--uuid has ${bytes} bytes, the kernel takes ${UUID_BYTES_MAX}`);
 }

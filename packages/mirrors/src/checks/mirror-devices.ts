@@ -5,14 +5,15 @@ import { LOG_IN_MEMORY } from '@dmlog/control/internal';
 import { matchOf } from '@dmlog/legs';
 import { UNREADABLE_LOG } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { inUse, lookAtDevice, lookAtLeg, type TypedDevice } from '../devices/block-device.js';
+import { inUse, lookAtDevice, probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { FindingsBlock } from '../devices/log-findings.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import type { Anchored } from '../log-copies/anchor.js';
 import { refuseBareLegs, requireChoice, sharedFindingsOf } from './bare-legs.js';
 import { completeLegFirst, unsafeStart } from './complete-leg.js';
 import { areTwins, requireWritable, twinsRefusal } from './device-fit.js';
 import { type KnownLegs, knowledgeOf } from './known-legs.js';
-import { type Likeness, likenessOf } from './leg-likeness.js';
+import { contentOn, type Likeness, likenessOf } from './leg-likeness.js';
 import {
   legThatLogMistakes,
   type MirrorDevices,
@@ -38,6 +39,8 @@ export interface DeviceFlags {
   readonly force?: boolean;
   /** `up` makes the mirror, whose `--force` overwrites no foreign data. */
   readonly isDeclared?: boolean;
+  /** `log` has one of these copies. */
+  readonly logCopies?: Anchored;
   readonly dryRun?: boolean;
 }
 
@@ -64,10 +67,15 @@ export async function checkedDevices(
   const mirror = { name, uuid: flags.uuid };
   const isClustered = flags.clustered === true;
   const legs: TypedDevice[] = [];
-  for (const word of flags.leg) legs.push(await lookAtLeg(word, environment));
+  for (const path of flags.leg) legs.push(await probeLeg(path, environment));
   const { saved } = await knowledgeOf(mirror, legs, null, environment);
   const hasLogFailed = saved?.failedLog !== undefined && !isClustered;
-  const log = await lookAtLog(flags, hasLogFailed, environment.lookAtDevice ?? lookAtDevice);
+  const log = await probeLogDevice(flags, hasLogFailed, environment.lookAtDevice ?? lookAtDevice);
+  if (contentOn(log).isCopy === true && flags.logCopies === undefined)
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${flags.log} has one of several copies of a log, which may be outdated: declare them as logs, and use dmlogctl up. To begin a new log, first zero the first block of each of them; nothing was made`,
+    );
   const knowledge = await knowledgeOf(mirror, legs, log, environment);
   const typed = { legs, log };
   requireApart(typed);
@@ -176,14 +184,14 @@ function tellUnread(
 }
 
 /** The log device. Null: the mirror has none, or begins without it. */
-async function lookAtLog(
-  { log: word, sync, clustered }: DeviceFlags,
+async function probeLogDevice(
+  { log: path, sync, clustered }: DeviceFlags,
   hasFailed: boolean,
-  look: (word: string) => Promise<TypedDevice>,
+  look: (path: string) => Promise<TypedDevice>,
 ): Promise<TypedDevice | null> {
-  if (word === undefined) return null;
-  if (clustered === true) return look(word);
-  const log = word === MISSING ? null : await (hasFailed ? look(word).catch(() => null) : look(word));
+  if (path === undefined) return null;
+  if (clustered === true) return look(path);
+  const log = path === MISSING ? null : await (hasFailed ? look(path).catch(() => null) : look(path));
   if (log !== null && log.content !== 'unreadable' && !(hasFailed && log.isReadOnly === true)) return log;
   if (hasFailed) return null;
   if (sync === undefined) throw unsafeStart(UNREADABLE_LOG);

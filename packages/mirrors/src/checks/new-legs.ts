@@ -2,8 +2,8 @@
 
 import type { TableLeg } from '@dmlog/device-mapper';
 import { COPY_BLOCK_BYTES } from '@dmlog/legs/internal';
-import { CommandFailure, ExitCode } from '../common/failure.js';
-import { inUse, lookAtLeg, type TypedDevice } from '../devices/block-device.js';
+import { refusal } from '../common/failure.js';
+import { inUse, probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { isLeftToMultipath, liesOnMirror, tablesBy, tryLabelOf } from '../labels/scan.js';
 import { areTwins, requireWritable, sectorBytesOf, twinsRefusal } from './device-fit.js';
@@ -16,7 +16,7 @@ export async function liveSectorBytes(
 ): Promise<number> {
   // A disk that was pulled is in the table until the daemon drops it.
   return sectorBytesOf(
-    await Promise.all(legs.map(({ device }) => lookAtLeg(device, environment).catch(() => null))),
+    await Promise.all(legs.map(({ device }) => probeLeg(device, environment).catch(() => null))),
   );
 }
 
@@ -33,9 +33,6 @@ export function requireNewLegsApart(added: readonly TypedDevice[], staying: read
     }
   }
 }
-
-const refusal = (message: string): CommandFailure =>
-  new CommandFailure(ExitCode.USAGE, `${message}; nothing was changed`);
 
 /** @throws CommandFailure if the device must not get a label of the mirror `name`. `force` overwrites content. */
 export async function requireLabelFit(

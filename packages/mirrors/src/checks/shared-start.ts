@@ -113,7 +113,7 @@ async function comesUp(name: string, environment: MirrorEnvironment): Promise<bo
 }
 
 /** Null: the log does not take part in time. clusterd may be making the mirror again, with the group's legs. */
-async function otherMembers(
+export async function otherMembers(
   uuid: string,
   connection: Connection,
   { signal }: MirrorEnvironment,

@@ -4,7 +4,7 @@ import { currentBoot } from '@dmlog/block-device/internal';
 import { type LegMatch, matchOf } from '@dmlog/legs';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
-import { lookAtLeg, type TypedDevice } from '../devices/block-device.js';
+import { probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { allDevicesOf, type DeclaredDevices } from './declared-legs.js';
 import { writeProtection } from './device-fit.js';
@@ -12,7 +12,7 @@ import { contentOn, haveSameSignature, isFalseReturn, likenessOf, signaturesOf }
 
 /** Takes devices for missing that have a leg's id, and cannot be that leg. Says so on standard error. */
 export async function withoutUnfitLegs(
-  { name, legs: words }: Declaration,
+  { name, legs: paths }: Declaration,
   found: DeclaredDevices,
   environment: MirrorEnvironment,
 ): Promise<DeclaredDevices> {
@@ -22,7 +22,7 @@ export async function withoutUnfitLegs(
   return {
     ...found,
     legs,
-    missing: [...found.missing, ...words.filter((_, i) => legs[i] !== found.legs[i])],
+    missing: [...found.missing, ...paths.filter((_, i) => legs[i] !== found.legs[i])],
   };
 }
 
@@ -36,12 +36,12 @@ async function unfitLegs(
   if (known === null) return unfit;
   const isNamed = (leg: TypedDevice): boolean => named.includes(leg);
   const disown = (device: TypedDevice): void => {
-    const word = isNamed(device) ? device.word : `${device.leg?.name} (${device.number})`;
+    const path = isNamed(device) ? device.word : `${device.leg?.name} (${device.number})`;
     // Only its name says that a disk without an id is a leg. It is copied whole, or refused.
     if (device.leg?.identity == null) return;
     unfit.set(
       device,
-      `${word} has the id of a leg of ${name}, but not its data, and is left alone; if it is to be a leg: dmlogctl leg replace ${name} <old> <new>`,
+      `${path} has the id of a leg of ${name}, but not its data, and is left alone; if it is to be a leg: dmlogctl leg replace ${name} <old> <new>`,
     );
   };
   const complete = known.devices
@@ -109,7 +109,7 @@ export async function whyNoLegIsKnown(
   if (there.length < legs.length) return why;
   for (const device of await allDevicesOf(environment)) {
     if (matchOf(known, device, currentBoot()) === 'none') continue;
-    const namesake = await lookAtLeg(device.deviceNumber ?? '', environment).catch(() => null);
+    const namesake = await probeLeg(device.deviceNumber ?? '', environment).catch(() => null);
     if (namesake !== null && (signaturesOf(first).length === 0 || haveSameSignature(first, namesake)))
       return why;
   }
@@ -118,25 +118,28 @@ export async function whyNoLegIsKnown(
 
 /** The leg that `--from` names. @throws CommandFailure if the mirror cannot begin with it. */
 export async function chosenSource(
-  { name, log, clustered }: Declaration,
+  { name, log, logs, clustered }: Declaration,
   found: DeclaredDevices,
-  word: string,
+  path: string,
   environment: MirrorEnvironment,
 ): Promise<TypedDevice> {
   const refusal = (why: string): CommandFailure =>
     new CommandFailure(ExitCode.USAGE, `${name} was not started: ${why}`);
-  const { number, content } = await lookAtLeg(word, environment);
+  const { number, content } = await probeLeg(path, environment);
   const source = found.legs.find((leg) => leg?.number === number);
   if (source == null) {
     const legs = found.legs.flatMap((leg) => leg?.word ?? []);
-    throw refusal(`${word} is none of its legs that are there (${legs.join(', ') || 'none'})`);
+    throw refusal(`${path} is none of its legs that are there (${legs.join(', ') || 'none'})`);
   }
-  if (content === 'unreadable') throw refusal(`${word} cannot be read`);
+  if (content === 'unreadable') throw refusal(`${path} cannot be read`);
   if (clustered !== true) return source;
   if (found.missing.length > 0)
     throw refusal(`it is clustered, and ${found.missing.join(' and ')} is missing`);
   // Otherwise the other nodes take the order of the legs from the log device.
-  if (source !== found.legs[0] && (log === undefined || found.legs.some((leg) => leg?.leg?.identity == null)))
-    throw refusal(`all nodes must have ${word} first: put it first in the declaration on each of them`);
+  if (
+    source !== found.legs[0] &&
+    ((log ?? logs) === undefined || found.legs.some((leg) => leg?.leg?.identity == null))
+  )
+    throw refusal(`all nodes must have ${path} first: put it first in the declaration on each of them`);
   return source;
 }

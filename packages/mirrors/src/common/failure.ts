@@ -68,3 +68,7 @@ export function exitCodeFor(error: unknown): number {
   }
   return ExitCode.INTERNAL;
 }
+
+/** A request that is turned down before its first change. */
+export const refusal = (message: string): CommandFailure =>
+  new CommandFailure(ExitCode.USAGE, `${message}; nothing was changed`);

@@ -2,11 +2,11 @@ import type { LiveDevice } from '@dmlog/device-mapper';
 import { loadCommand } from '@dmlog/device-mapper/internal';
 
 /** A word as a shell takes it. */
-export const shellWord = (word: string): string =>
-  /^[\w/.:=+-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
+export const shellQuote = (argument: string): string =>
+  /^[\w/.:=+-]+$/.test(argument) ? argument : `'${argument.replace(/'/g, "'\\''")}'`;
 
 /** A call of dmsetup, to be typed. */
-export const commandLine = (args: readonly string[]): string => `dmsetup ${args.map(shellWord).join(' ')}\n`;
+export const commandLine = (args: readonly string[]): string => `dmsetup ${args.map(shellQuote).join(' ')}\n`;
 
 /** The load of a table, to be typed. */
 export const loadLine = (device: Pick<LiveDevice, 'name' | 'readOnly'>, lines: readonly string[]): string =>
@@ -15,5 +15,5 @@ export const loadLine = (device: Pick<LiveDevice, 'name' | 'readOnly'>, lines: r
 /** A call that takes a table, to be typed: `--table` takes one line, more come from standard input. */
 export function tableLine(command: readonly string[], lines: readonly string[]): string {
   if (lines.length === 1) return commandLine([...command, '--table', ...lines]);
-  return `printf '%s\\n' ${lines.map(shellWord).join(' ')} | ${commandLine(command)}`;
+  return `printf '%s\\n' ${lines.map(shellQuote).join(' ')} | ${commandLine(command)}`;
 }

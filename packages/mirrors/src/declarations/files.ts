@@ -38,22 +38,26 @@ export async function declaredNames(directory: string): Promise<string[]> {
     .map((file) => file.slice(0, -DECLARATION_SUFFIX.length));
 }
 
-/** Gives a declared mirror other legs or another log device. `taken` is no spare any more. */
+/** Gives a declared mirror other legs or other log devices. `taken` is no spare any more. */
 export async function redeclare(
   directory: string,
   name: string,
-  change: { readonly legs: readonly string[] } | { readonly log: string },
+  change:
+    | { readonly legs: readonly string[] }
+    | { readonly log: string }
+    | { readonly logs: readonly string[] },
   taken?: string,
 ): Promise<void> {
   const path = fileOf(directory, name);
   const before = await textOf(directory, name);
   const declaration = parseDeclaration(before, path);
-  const [key, value] = 'log' in change ? (['log', change.log] as const) : (['legs', change.legs] as const);
+  const [key, value] = Object.entries(change)[0] as ['legs' | 'log' | 'logs', string | readonly string[]];
   if (String(declaration[key]) === String(value)) return;
-  let text = withDeclared(before, path, key, value);
+  const renamed = key === 'logs' ? before.replace(/^([ \t]*["']?log)(["']?[ \t]*=)/m, '$1s$2') : before;
+  let text = withDeclared(renamed, path, key, value);
   for (const list of ['spares', 'spareLogs'] as const) {
     const spares = declaration[list] ?? [];
-    const left = spares.filter((word) => word !== taken);
+    const left = spares.filter((path) => path !== taken);
     if (left.length < spares.length) text = withDeclared(text, path, list, left);
   }
   await writeDeclaration(directory, name, text);
@@ -70,7 +74,7 @@ export async function writeDeclaration(directory: string, name: string, text: st
 export async function dropSpare(directory: string, name: string, taken: string): Promise<void> {
   const [path, text] = [fileOf(directory, name), await textOf(directory, name)];
   const { spares = [] } = parseDeclaration(text, path);
-  const left = spares.filter((word) => word !== taken);
+  const left = spares.filter((path) => path !== taken);
   if (left.length < spares.length)
     await writeDeclaration(directory, name, withDeclared(text, path, 'spares', left));
 }

@@ -21,11 +21,12 @@ const device = z
   );
 
 /** A name that the kernel gives anew at each boot. */
-export const isKernelName = (word: string): boolean => /^\/dev\/(sd|hd|vd|xvd|nvme|mmcblk)[^/]*$/.test(word);
+export const isKernelName = (argument: string): boolean =>
+  /^\/dev\/(sd|hd|vd|xvd|nvme|mmcblk)[^/]*$/.test(argument);
 
 const spares = z.array(
   device.refine(
-    (word) => !isKernelName(word),
+    (argument) => !isKernelName(argument),
     'a spare is overwritten unasked, and this name may be another disk\'s after a boot: write "/dev/disk/by-id/…"',
   ),
 );
@@ -39,6 +40,11 @@ const Keys = z.strictObject({
     .max(LEGS_MAX, `a mirror has at most ${LEGS_MAX} legs`)
     .refine((legs) => new Set(legs).size === legs.length, 'a leg stands here twice'),
   log: device.optional(),
+  logs: z
+    .array(device)
+    .min(1, 'write logs = ["/dev/disk/by-id/…", "/dev/disk/by-id/…"]')
+    .refine((logs) => new Set(logs).size === logs.length, 'a device stands here twice')
+    .optional(),
   labelled: z.boolean().optional(),
   uuid: z
     .string()
@@ -64,7 +70,14 @@ const byLabels = z
 /** Those of a labelled mirror, whose disks say all that the uuid does not. */
 const LabelledKeys = Keys.extend({
   uuid: z.string().regex(/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/, 'write what dmlogctl examine shows'),
-  ...{ legs: byLabels, log: byLabels, size: byLabels, regionSize: byLabels, spareLogs: byLabels },
+  ...{
+    legs: byLabels,
+    log: byLabels,
+    logs: byLabels,
+    size: byLabels,
+    regionSize: byLabels,
+    spareLogs: byLabels,
+  },
 }).transform((keys) => ({ ...keys, legs: [] }));
 
 /** Why the keys contradict `directWrites`, or null. */
@@ -72,11 +85,12 @@ function writesProblem({
   directWrites,
   directReads,
   log,
+  logs,
   labelled,
 }: Omit<Declaration, 'name'>): string | null {
   if (directWrites !== true) return null;
   if (directReads === false) return 'it needs direct reads: remove the line with directReads, or this one';
-  return log === undefined && labelled !== true
+  return (log ?? logs) === undefined && labelled !== true
     ? 'it needs a log device: declare a log, or remove this line'
     : null;
 }
@@ -84,6 +98,7 @@ function writesProblem({
 const EXAMPLES = {
   legs: '["/dev/disk/by-id/…", "/dev/disk/by-id/…"]',
   log: '"/dev/disk/by-id/…"',
+  logs: '["/dev/disk/by-id/…", "/dev/disk/by-id/…"]',
   labelled: 'true',
   uuid: '"…"',
   size: '"64G"',
@@ -105,6 +120,10 @@ export interface Declaration extends z.infer<typeof Keys> {
   readonly name: string;
 }
 
+/** The declared log devices. */
+export const logsOf = ({ log, logs }: Declaration): readonly string[] =>
+  logs ?? (log === undefined ? [] : [log]);
+
 /**
  * The mirror that the TOML `text` of the file `source` declares.
  *
@@ -125,6 +144,12 @@ export function parseDeclaration(text: string, source: string): Declaration {
   const problem = parsed.success ? writesProblem(parsed.data) : null;
   if (problem !== null)
     throw new DeclarationError(source, lineOf(text, 'directWrites'), `\`directWrites\`: ${problem}`);
+  if (parsed.data?.log !== undefined && parsed.data.logs !== undefined)
+    throw new DeclarationError(
+      source,
+      lineOf(text, 'log'),
+      '`log`: put this device into `logs`, and remove this line',
+    );
   if (parsed.success) return { name, ...parsed.data };
   const [issue] = parsed.error.issues;
   const unknown = issue?.code === 'unrecognized_keys' ? issue.keys[0] : undefined;
@@ -192,7 +217,7 @@ export function withDeclaredLegs(text: string, source: string, legs: readonly st
 export function withDeclared(
   text: string,
   source: string,
-  key: 'legs' | 'spares' | 'spareLogs' | 'log',
+  key: 'legs' | 'spares' | 'spareLogs' | 'log' | 'logs',
   value: string | readonly string[],
 ): string {
   const start = new RegExp(`^([ \\t]*["']?${key}["']?[ \\t]*=[ \\t]*)(\\[|"[^"]+"|'[^']+')`, 'm').exec(text);

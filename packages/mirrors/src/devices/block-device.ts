@@ -39,21 +39,28 @@ const LAYERS_MAX = 16;
  *
  * @throws CommandFailure if it does not exist, or has a user other than device-mapper.
  */
-export async function lookAtDevice(word: string): Promise<TypedDevice> {
-  const device = await describe(word);
+export async function lookAtDevice(path: string): Promise<TypedDevice> {
+  const device = await describe(path);
   if (device.isClaimed === true) throw inUse(device);
   return device;
 }
 
 /** As {@link lookAtDevice}, but a device that is in use is described, too. */
-export function lookAtLeg(
-  word: string,
+export function probeLeg(
+  path: string,
   { lookAtDevice: look = lookAtDevice }: { readonly lookAtDevice?: typeof lookAtDevice },
 ): Promise<TypedDevice> {
-  return look(word).catch(
+  return look(path).catch(
     (error: { readonly claimed?: TypedDevice }) => error.claimed ?? Promise.reject(error),
   );
 }
+
+/** Null where the device does not exist. */
+export const orMissing = (looked: Promise<TypedDevice>): Promise<TypedDevice | null> =>
+  looked.catch((error: unknown) => {
+    if (error instanceof CommandFailure && error.exitCode === ExitCode.NO_INPUT) return null;
+    throw error;
+  });
 
 /** The refusal of a device that something other than device-mapper has. */
 export function inUse(device: TypedDevice): CommandFailure {
@@ -62,10 +69,10 @@ export function inUse(device: TypedDevice): CommandFailure {
   return Object.assign(new CommandFailure(ExitCode.SYSTEM, message), { claimed: device });
 }
 
-async function describe(word: string): Promise<TypedDevice> {
-  const number = await numberOf(word);
+async function describe(path: string): Promise<TypedDevice> {
+  const number = await numberOf(path);
   const directory = await realpath(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${number}`).catch((cause) => {
-    throw new CommandFailure(ExitCode.NO_INPUT, `there is no block device ${word}`, { cause });
+    throw new CommandFailure(ExitCode.NO_INPUT, `there is no block device ${path}`, { cause });
   });
   const { sizeBytes, logicalBlockBytes, readOnly } = await blockFacts(number);
   const holders = await Promise.all(
@@ -75,7 +82,7 @@ async function describe(word: string): Promise<TypedDevice> {
   );
   const content = await readContent(number);
   return {
-    word,
+    word: path,
     number,
     sizeBytes,
     sectorBytes: logicalBlockBytes,
@@ -89,16 +96,16 @@ async function describe(word: string): Promise<TypedDevice> {
 }
 
 /** `major:minor` of a device, which is not opened. @throws CommandFailure if there is none. */
-export async function numberOf(word: string): Promise<string> {
-  if (isNumber(word)) return word;
-  const found = await stat(word).catch((cause) => {
-    const message = `${JSON.stringify(word)}: there is no such device; nothing was made: see lsblk`;
+export async function numberOf(path: string): Promise<string> {
+  if (isNumber(path)) return path;
+  const found = await stat(path).catch((cause) => {
+    const message = `${JSON.stringify(path)}: there is no such device; nothing was made: see lsblk`;
     throw new CommandFailure(ExitCode.NO_INPUT, message, { cause });
   });
   if (found.isBlockDevice()) return deviceNumberOf(found.rdev);
   throw new CommandFailure(
     ExitCode.SYSTEM,
-    `${word} is not a block device: nothing was made; name one, or attach the file to a loop device (losetup)`,
+    `${path} is not a block device: nothing was made; name one, or attach the file to a loop device (losetup)`,
   );
 }
 

@@ -3,7 +3,7 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { type LegReader, openLeg } from '@dmlog/block-device/internal';
 import { type ImageRecord, imageBytes } from '@dmlog/log';
-import { adoptBits } from '@dmlog/log/internal';
+import { adoptBits, toPlainImage } from '@dmlog/log/internal';
 import { openDevice } from './image-source.js';
 
 /** Bytes that two legs hold in one place which the log calls clean. */
@@ -63,7 +63,9 @@ async function cleanRegions(log: string, { regionCount }: ImageRecord): Promise<
   try {
     const image = await source.read(imageBytes(regionCount, source.blockBytes)).catch(() => null);
     const clean = new RegionBitmap(regionCount);
-    if (image !== null) adoptBits(image, regionCount, 'default', clean);
+    if (image === null) return clean;
+    toPlainImage(image);
+    adoptBits(image, regionCount, 'default', clean);
     return clean;
   } finally {
     await source.close();

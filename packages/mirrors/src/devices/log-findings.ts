@@ -15,6 +15,7 @@
 
 import { crc32 } from '@dmlog/bitmap';
 import { imageBytes, judgeHeader, readHeader, readImageRecord } from '@dmlog/log';
+import { toPlainImage } from '@dmlog/log/internal';
 import type { ImageSource } from './image-source.js';
 
 /** A page: one write, with logical sectors of 512 or 4,096 bytes. */
@@ -66,6 +67,7 @@ const withoutTime = (finding: string): string => finding.replace(/ at \S+$/, '')
 async function positionsOn(device: ReadableDevice): Promise<number[]> {
   if (device.sizeBytes < 2 * BLOCK_BYTES || device.blockBytes > BLOCK_BYTES) return [];
   const head = await device.read(BLOCK_BYTES, 0);
+  toPlainImage(head);
   const verdict = judgeHeader(readHeader(head));
   // The header's count is written after the bits, so the record may have a higher one.
   const counts =

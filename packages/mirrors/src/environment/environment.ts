@@ -31,7 +31,7 @@ export interface MirrorEnvironment {
    * Looks at a device that a new mirror is to have. Without it `mirror create` cannot tell what it would
    * overwrite, and does not ask.
    */
-  readonly lookAtDevice?: (word: string) => Promise<TypedDevice>;
+  readonly lookAtDevice?: (path: string) => Promise<TypedDevice>;
   /** The daemons' own check of a disk that has the id of a missing leg. Absent: it is not made. */
   readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
   /** Whether some node serves the clustered log of this uuid. Null or absent: unknown. */

@@ -9,7 +9,7 @@ import { textIn } from '@dmlog/base';
 import { alignedBuffer } from '@dmlog/block-device';
 import { openDirectDisk } from '@dmlog/block-device/internal';
 import {
-  type CopiesSite,
+  type CopiesAccess,
   ID_BYTES,
   type Label,
   type LabelReading,
@@ -86,7 +86,7 @@ export interface SiteDevices {
   readonly isWritable: boolean;
 }
 
-export function copiesSite(mirror: string, { legs, find, isWritable }: SiteDevices): CopiesSite {
+export function copiesAccess(mirror: string, { legs, find, isWritable }: SiteDevices): CopiesAccess {
   const openOrNull = async (deviceNumber: string | null): Promise<RawDisk | null> =>
     deviceNumber === null ? null : openDirectDisk(deviceNumber, isWritable).catch(() => null);
   return {

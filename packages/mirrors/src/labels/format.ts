@@ -44,7 +44,12 @@ export function wipeDisk({ number, sizeBytes }: Disk, label: Label): Promise<boo
   const end = start + label.lengthSectors * SECTOR_BYTES;
   const spans: Span[] = [[Math.max(0, wholeBlocks(sizeBytes) - MIB), sizeBytes]];
   if (isWitness(label)) spans.push([0, Math.min(PROBED_BYTES, sizeBytes)]);
-  else spans.push([0, Math.min(start + PROBED_BYTES, end)], [Math.max(start, end - MIB), end]);
+  else
+    spans.push(
+      [0, Math.min(PROBED_BYTES, start)],
+      [start, Math.min(start + PROBED_BYTES, end)],
+      [Math.max(start, end - MIB), end],
+    );
   return withDisk(number, async (disk) => {
     const [buffer, zeros] = [alignedBuffer(MIB), alignedBuffer(MIB)];
     const isZeros = (from: number, length: number): Promise<boolean> =>

@@ -5,7 +5,7 @@ import { nodePathsOf } from '@dmlog/block-device';
 import { isWitness, type Label, LogCopies, sortLabels } from '@dmlog/legs/internal';
 import type { ImageRecord } from '@dmlog/log';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { copiesSite } from './disks.js';
+import { copiesAccess } from './disks.js';
 import { type BlockDevice, liesOnMirror, tablesBy, topDevices, tryLabelOf } from './scan.js';
 
 export interface FoundDisk extends BlockDevice {
@@ -76,7 +76,7 @@ export class MirrorDisks {
   ): Promise<Result> {
     const reachable = this.witness === null ? legs : [...legs, this.witness];
     const copies = new LogCopies(
-      copiesSite(this.#mirror, {
+      copiesAccess(this.#mirror, {
         legs: async () => legs.map(({ deviceNumber }) => deviceNumber),
         find: async (id) => reachable.find(({ label }) => label.leg === id)?.deviceNumber ?? null,
         isWritable,

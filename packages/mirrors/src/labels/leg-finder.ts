@@ -22,13 +22,20 @@ export class LegFinder {
   readonly #mirror: string;
   readonly #tableOf: TableOf;
   readonly #onTwins: (names: readonly string[]) => void;
+  readonly #tryLabel: typeof tryLabelOf;
   /** By device number. */
   readonly #seen = new Map<string, Sighting>();
   /** By the id that is sought: devices that are not it, and until when that holds. */
   readonly #ruledOut = new Map<string, Map<string, number>>();
   #twins = '';
 
-  constructor(mirror: string, tableOf: TableOf, onTwins: (names: readonly string[]) => void) {
+  constructor(
+    mirror: string,
+    tableOf: TableOf,
+    onTwins: (names: readonly string[]) => void,
+    tryLabel = tryLabelOf,
+  ) {
+    this.#tryLabel = tryLabel;
     this.#mirror = mirror;
     this.#tableOf = tableOf;
     this.#onTwins = onTwins;
@@ -54,7 +61,7 @@ export class LegFinder {
   /** The label as the disk has it now. Null: it cannot be read. `other`: it is no disk of this mirror. */
   async read(deviceNumber: string): Promise<Label | 'other' | null> {
     const device = await findLeg(deviceNumber).catch(() => null);
-    const reading = device === null || device.isStandIn ? null : await tryLabelOf(deviceNumber);
+    const reading = device === null || device.isStandIn ? null : await this.#tryLabel(deviceNumber);
     if (device === null || reading === null) return null;
     const before = this.#seen.get(deviceNumber);
     this.#seen.delete(deviceNumber);

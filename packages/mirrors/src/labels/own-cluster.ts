@@ -1,18 +1,51 @@
-/** Two clusters do not see each other's marks. So the labels of a clustered mirror name the one that may start it. */
+/** The cluster that this node is in, as corosync tells it. */
 
-import { clusterInLabel, type Label } from '@dmlog/legs/internal';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { errorText } from '@dmlog/base';
+import { systemProgramEnvironment } from '@dmlog/device-mapper/internal';
+import { type Cluster, type ClusterClaim, claimOf, whyOtherCluster } from '@dmlog/legs/internal';
+import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 
-export const ownCluster = async ({ clusterName }: MirrorEnvironment): Promise<string> =>
-  clusterInLabel((await clusterName?.()) ?? '');
+const COROSYNC_MS_MAX = 10_000;
+
+/** The name and the first address of each node in the output of corosync-cmapctl. */
+function nodesIn(keys: string): string[] {
+  const nodes = new Map<string, string[]>();
+  for (const [, index = '', key, value] of keys.matchAll(
+    /^nodelist\.node\.(\d+)\.(name|ring0_addr) \(str\) = (.*)$/gm,
+  ))
+    nodes.set(index, [...(nodes.get(index) ?? []), `${key}=${value}`]);
+  return [...nodes.values()].map((fields) => fields.sort().join(' '));
+}
+
+/** @throws CommandFailure if corosync does not answer. */
+async function ownCluster({ clusterName }: MirrorEnvironment): Promise<Cluster> {
+  if (clusterName === undefined) return { name: '', nodes: [] };
+  const options = { timeout: COROSYNC_MS_MAX, env: systemProgramEnvironment() };
+  const { stdout } = await promisify(execFile)('corosync-cmapctl', ['nodelist.node.'], options).catch(
+    (cause: unknown) => {
+      throw new CommandFailure(
+        ExitCode.NOT_DONE,
+        `corosync does not tell which cluster this node is in: ${errorText(cause).trim()}`,
+        { cause },
+      );
+    },
+  );
+  return { name: await clusterName(), nodes: nodesIn(stdout) };
+}
+
+export const ownClaim = async (environment: MirrorEnvironment): Promise<ClusterClaim> =>
+  claimOf(await ownCluster(environment));
 
 /** Why this node must leave the mirror to another cluster, or null. */
 export async function whyForeign(
-  { cluster = '' }: Label,
+  label: ClusterClaim,
   environment: MirrorEnvironment,
 ): Promise<string | null> {
-  const own = cluster === '' ? '' : await ownCluster(environment);
-  if (own === cluster) return null;
-  const here = own === '' ? 'corosync names no cluster here' : `this node is in ${own}`;
-  return `it belongs to the cluster ${cluster}, and ${here}`;
+  const { cluster = '', clusterNodes = [] } = label;
+  return cluster === '' && clusterNodes.length === 0
+    ? null
+    : whyOtherCluster(label, await ownCluster(environment));
 }

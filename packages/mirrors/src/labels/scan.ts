@@ -15,7 +15,7 @@ const MULTIPATH_WWIDS = '/etc/multipath/wwids';
 /** 1 MiB, the least that a witness has. */
 const SECTORS_MIN = 2048;
 /** A disk that has to spin up answers within this time. */
-const READ_MS_MAX = 15_000;
+export const READ_MS_MAX = 15_000;
 /** Loop devices on files on loop devices, and so on. */
 const LAYERS_MAX = 4;
 

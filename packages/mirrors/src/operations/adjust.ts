@@ -16,7 +16,13 @@ import {
   type TableLog,
   withLegs,
 } from '@dmlog/device-mapper';
-import { hasDirectReads, logDeviceOf, resumeCommand, standInPath } from '@dmlog/device-mapper/internal';
+import {
+  hasDirectReads,
+  hasLogCopies,
+  logDeviceOf,
+  resumeCommand,
+  standInPath,
+} from '@dmlog/device-mapper/internal';
 import type { FoundLeg } from '@dmlog/log';
 import { orderLegs } from '@dmlog/log/internal';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
@@ -26,7 +32,7 @@ import { isFalseReturn, likenessOf } from '../checks/leg-likeness.js';
 import { requireEmpty } from '../checks/mirror-checks.js';
 import { liveSectorBytes, requireNewLegsApart } from '../checks/new-legs.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { commandLine, loadLine, shellWord } from '../common/shell-line.js';
+import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import { readDeclaration } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
@@ -41,6 +47,7 @@ import { isUp, mirrorLinesOf, readMirror } from '../tables/live-table.js';
 import { withLockedTables } from '../tables/locked-tables.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { atWork } from './attach.js';
+import { adjustLogs } from './change-logs.js';
 import { adjustLog } from './replace-log.js';
 import { type DeclaredFlags, eachDeclared, finishBrokenOff, leaveDown, start } from './up.js';
 
@@ -63,6 +70,7 @@ export function adjust(
     if (isBare) requireBare(name, 'its declaration lacks labelled = true', environment);
     const changes = [
       ...(isBare ? await adjustLog(declaration, flags, environment) : []),
+      ...(await adjustLogs(declaration, flags, connect, environment)),
       ...(declaration.directWrites === true ? [] : await adjustWrites(declaration, flags, environment)),
       ...(isBare ? await adjustLive(declaration, flags, environment) : []),
       ...(await adjustReads(declaration, flags, environment)),
@@ -216,7 +224,7 @@ async function exchangeUnchanged(
   if (await exchangeTable(dmsetup, now, next)) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(name)}): somebody is at work on it; nothing was changed`,
+    `${name} is suspended, or another table waits in it (dmsetup info ${shellQuote(name)}): somebody is at work on it; nothing was changed`,
   );
 }
 
@@ -225,14 +233,15 @@ async function exchangeUnchanged(
  *   of everything.
  */
 function requireSameLog(
-  { name, log, uuid, regionSize }: Declaration,
+  { name, log, logs, uuid, regionSize }: Declaration,
   found: DeclaredDevices,
   live: TableLog,
 ): void {
   const device = logDeviceOf(live);
   const liveRegion = Number(live.args[device === null ? 0 : 1]) * SECTOR_BYTES;
   const isOther =
-    (log === undefined) !== (device === null) || (found.log !== null && found.log.number !== device);
+    ((log ?? logs) === undefined) !== (device === null) ||
+    (found.log !== null && !hasLogCopies(live) && found.log.number !== device);
   const changed = [
     ...(isOther && found.saved?.failedLog === undefined ? ['log'] : []),
     ...(uuid === undefined || uuid === live.uuid ? [] : ['uuid']),
@@ -267,15 +276,15 @@ interface LegsPlan {
 }
 
 async function planLegs(
-  { name, legs: words }: Declaration,
+  { name, legs: paths }: Declaration,
   found: DeclaredDevices,
   { live, typed }: { readonly live: readonly TableLeg[]; readonly typed: readonly string[] },
   environment: MirrorEnvironment,
 ): Promise<LegsPlan> {
-  const wanted = words.flatMap((word, i) => {
+  const wanted = paths.flatMap((path, i) => {
     const [named, known] = [found.named[i], found.legs[i]];
     // For a name that changes at each boot, the disk that the log knows by its id counts, wherever it is.
-    const isByRecord = isKernelName(word) && !typed.includes(word) && known?.leg?.identity != null;
+    const isByRecord = isKernelName(path) && !typed.includes(path) && known?.leg?.identity != null;
     return (isByRecord ? known : (named ?? known)) ?? [];
   });
   const isLive = ({ number }: TypedDevice): boolean => live.some(({ device }) => device === number);
@@ -304,9 +313,9 @@ async function planLegs(
     );
   }
   // A leg that is away keeps its place until another one is declared: the daemon takes it back.
-  const isWaiting = others.length === 0 && declared.length < words.length;
+  const isWaiting = others.length === 0 && declared.length < paths.length;
   const removed = isWaiting ? [] : live.filter(({ device }) => !kept.some((leg) => leg.device === device));
-  const isComplete = kept.filter(({ found }) => found.leg?.isStandIn !== true).length === words.length;
+  const isComplete = kept.filter(({ found }) => found.leg?.isStandIn !== true).length === paths.length;
   const missing = isComplete ? (found.known?.devices.slice(found.known.inTable) ?? []) : [];
   return { kept, added, returned, removed, forgotten: missing.map((leg) => leg.name) };
 }
@@ -350,7 +359,7 @@ function inOrder(
   if (first === undefined) {
     throw new CommandFailure(
       ExitCode.NOT_DONE,
-      `no leg that ${name} would keep has all data: wait until it is in sync (dmlogctl wait ${shellWord(name)}), then try again; nothing was changed`,
+      `no leg that ${name} would keep has all data: wait until it is in sync (dmlogctl wait ${shellQuote(name)}), then try again; nothing was changed`,
     );
   }
   const rest = [...kept.filter((leg) => leg !== first), ...[...returned, ...added].map(placeOf)];

@@ -12,10 +12,10 @@ import {
   readDevice,
   type TableLog,
 } from '@dmlog/device-mapper';
-import { hasDirectReads, loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
+import { hasDirectReads, hasLogCopies, loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
 import { requireUuid } from '../checks/mirror-checks.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { commandLine, loadLine, shellWord } from '../common/shell-line.js';
+import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
@@ -96,10 +96,15 @@ async function moveLogs(
   const typed = await mirrorLinesOf(name, environment);
   requireBare(name, 'only the daemon keeps a log on the legs', environment);
   const log = parseMirrorLine(typed[0] ?? '')?.log;
+  if (log !== undefined && hasLogCopies(log))
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `the log of ${name} has copies, which only the daemon keeps; nothing was changed`,
+    );
   if (log !== undefined && hasDirectReads(log))
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${name} has direct reads, which need a log of the daemon. To switch them off: remove directReads and directWrites from its declaration, then dmlogctl adjust ${shellWord(name)}; nothing was changed`,
+      `${name} has direct reads, which need a log of the daemon. To switch them off: remove directReads and directWrites from its declaration, then dmlogctl adjust ${shellQuote(name)}; nothing was changed`,
     );
   const device = await readDevice(dmsetup, name, typed);
   const moved = device.lines.map((line) => {
@@ -196,7 +201,7 @@ function withWhatIsInSync(
 export function atWork(name: string): CommandFailure {
   return new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(name)}): somebody is at work on it, or a command broke off. Nothing was changed; \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops what waits`,
+    `${name} is suspended, or another table waits in it (dmsetup info ${shellQuote(name)}): somebody is at work on it, or a command broke off. Nothing was changed; \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops what waits`,
   );
 }
 

@@ -105,7 +105,7 @@ async function legsAfter(
   environment: MirrorEnvironment,
 ): Promise<string[]> {
   const look = environment.lookAtDevice ?? lookAtDevice;
-  const orNull = (word: string): Promise<TypedDevice | null> => look(word).catch(() => null);
+  const orNull = (path: string): Promise<TypedDevice | null> => look(path).catch(() => null);
   const devices = await Promise.all(legs.map(orNull));
   const numbers = devices.map((device) => device?.number ?? null);
   let added: string | null = null;

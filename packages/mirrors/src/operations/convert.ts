@@ -16,12 +16,12 @@ import { type Label, type Layout, LogCopies } from '@dmlog/legs/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireFit } from '../checks/device-fit.js';
 import { liveSectorBytes } from '../checks/new-legs.js';
-import { CommandFailure, ExitCode } from '../common/failure.js';
+import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, textOf, writeDeclaration } from '../declarations/files.js';
 import { formatDeclaration, parseDeclaration } from '../declarations/schema.js';
 import { numberOf } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { copiesSite, thisOwner } from '../labels/disks.js';
+import { copiesAccess, thisOwner } from '../labels/disks.js';
 import { unlabelDisk } from '../labels/format.js';
 import { labelledLine, makeAnchor, removeAnchor, requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf, readMirror } from '../tables/live-table.js';
@@ -35,7 +35,7 @@ import {
   type LabelledFlags,
   labelNewDisks,
   layoutOf,
-  lookAtNewDisks,
+  probeNewDisks,
   requireDaemon,
   type WipedDisks,
   wipeNewDisks,
@@ -47,23 +47,20 @@ export interface ConvertFlags extends Pick<LabelledFlags, 'witness' | 'force'> {
   readonly timeout: number;
 }
 
-const refusal = (message: string): CommandFailure =>
-  new CommandFailure(ExitCode.USAGE, `${message}; nothing was changed`);
-
 /**
  * `convert`: moves a bare mirror to labelled disks while it is in use. The disks are further legs of the bare
  * mirror until they have all data. Only then do they get their labels.
  */
 export async function convertMirror(
   name: string,
-  words: readonly string[],
+  paths: readonly string[],
   flags: ConvertFlags,
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<number> {
-  const line = await convertible(name, words, environment);
+  const line = await convertible(name, paths, environment);
   await requireDaemon(connect(), false);
-  const disks = await lookAtNewDisks(name, words, flags, environment);
+  const disks = await probeNewDisks(name, paths, flags, environment);
   const lengthSectors = Number(line.lengthSectors);
   const layout = layoutOf(disks.legs, `${lengthSectors}s`);
   const sectorBytes = await liveSectorBytes(legsIn(formatMirrorLine(line)), environment);
@@ -72,7 +69,7 @@ export async function convertMirror(
   const wiped = await wipeNewDisks(name, disks, layout, null);
   const numbers = disks.legs.map(({ number }) => number);
   await withLockedTables(environment, () => addLegs(name, numbers, layout, environment));
-  environment.out(`${name} is copied to ${words.join(' and ')}\n`);
+  environment.out(`${name} is copied to ${paths.join(' and ')}\n`);
   try {
     await waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
     // The log gets another uuid, and those of inner devices come from it.
@@ -94,7 +91,7 @@ export async function convertMirror(
 
 async function convertible(
   name: string,
-  words: readonly string[],
+  paths: readonly string[],
   environment: MirrorEnvironment,
 ): Promise<MirrorLine> {
   const [text = '', ...more] = await mirrorLinesOf(name, environment);
@@ -108,12 +105,12 @@ async function convertible(
     throw refusal(`${name} is clustered, and only a mirror of one machine is converted`);
   if (acknowledgesWithout(line)) throw refusal(`${name} lacks a leg, or handle_errors`);
   const legs = legsIn(text).map(({ device }) => device);
-  if (legs.length + words.length > RECORD_LEGS_MAX)
+  if (legs.length + paths.length > RECORD_LEGS_MAX)
     throw refusal(`old and new legs together are more than ${RECORD_LEGS_MAX}`);
-  for (const word of words)
-    if (legs.includes(await numberOf(word)))
+  for (const path of paths)
+    if (legs.includes(await numberOf(path)))
       throw refusal(
-        `${word} is in the table of ${name}: name other disks, or take it out with dmlogctl adjust ${name}`,
+        `${path} is in the table of ${name}: name other disks, or take it out with dmlogctl adjust ${name}`,
       );
   return line;
 }
@@ -192,6 +189,6 @@ async function beginFirstEpoch(
   witness: string | null,
 ): Promise<void> {
   const find = async (id: string) => (id === witnessDevice ? witness : null);
-  const copies = new LogCopies(copiesSite(mirror, { legs: async () => numbers, find, isWritable: true }));
+  const copies = new LogCopies(copiesAccess(mirror, { legs: async () => numbers, find, isWritable: true }));
   await copies.beginEpoch({ owner: thisOwner() }).finally(() => copies.close());
 }

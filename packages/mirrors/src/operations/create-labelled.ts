@@ -2,7 +2,7 @@ import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
 import type { Connection } from '@dmlog/control';
 import { answering } from '@dmlog/control/internal';
 import { logUuidOf } from '@dmlog/device-mapper/internal';
-import { isLayout, type Label, type Layout, layoutFor } from '@dmlog/legs/internal';
+import { type ClusterClaim, isLayout, type Label, type Layout, layoutFor } from '@dmlog/legs/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireApart } from '../checks/mirror-checks.js';
 import { requireLabelFit } from '../checks/new-legs.js';
@@ -21,11 +21,12 @@ import {
   WITNESS_BYTES_MIN,
   wipeDisk,
 } from '../labels/format.js';
-import { ownCluster } from '../labels/own-cluster.js';
+import { ownClaim } from '../labels/own-cluster.js';
 import { linesOf } from '../tables/live-table.js';
 import { followDeclarations } from '../udev/hide.js';
 import { startLabelled } from './start-labelled.js';
 
+/** The options of `dmlogctl create`. */
 export interface LabelledFlags {
   readonly clustered?: boolean;
   readonly size?: string;
@@ -41,7 +42,7 @@ const refusal = (message: string): CommandFailure =>
 /** `create`: labels the disks, declares their mirror, and starts it. */
 export async function createLabelled(
   name: string,
-  words: readonly string[],
+  paths: readonly string[],
   flags: LabelledFlags,
   connect: () => Connection,
   environment: MirrorEnvironment,
@@ -51,14 +52,14 @@ export async function createLabelled(
     throw refusal(`${name} is declared already, in ${fileOf(directory, name)}: choose another name`);
   if ((await linesOf(name, environment)) !== null)
     throw refusal(`there is a device ${name} already (dmsetup ls)`);
-  const disks = await lookAtNewDisks(name, words, flags, environment);
+  const disks = await probeNewDisks(name, paths, flags, environment);
   const layout = layoutOf(disks.legs, flags.size);
   await requireDaemon(await answering(connect, 0, environment.signal), flags.clustered === true);
   const wiped = await wipeNewDisks(
     name,
     disks,
     layout,
-    flags.clustered === true ? await ownCluster(environment) : null,
+    flags.clustered === true ? await ownClaim(environment) : null,
   );
   const { label } = wiped;
   // The daemon zeroes a region of such a disk before its first write, but not in a cluster.
@@ -72,7 +73,7 @@ export async function createLabelled(
   });
   await followDeclarations(environment);
   const size = formatBytes(layout.lengthSectors * SECTOR_BYTES);
-  environment.out(`/dev/mapper/${name} is ready: ${size} on ${words.join(' and ')}\n`);
+  environment.out(`/dev/mapper/${name} is ready: ${size} on ${paths.join(' and ')}\n`);
   if (copiesAll)
     environment.out('the disks held other data, so the first is copied to the others meanwhile\n');
   if (label.isClustered) environment.out(`on each other node: dmlogctl import ${name}\n`);
@@ -104,16 +105,16 @@ export interface NewDisks {
 }
 
 /** @throws CommandFailure if they cannot be the disks of a new mirror. */
-export async function lookAtNewDisks(
+export async function probeNewDisks(
   name: string,
-  words: readonly string[],
+  paths: readonly string[],
   flags: LabelledFlags,
   environment: MirrorEnvironment,
 ): Promise<NewDisks> {
-  if (words.length < 2 || words.length > RECORD_LEGS_MAX) throw refusal(`name 2 to ${RECORD_LEGS_MAX} disks`);
+  if (paths.length < 2 || paths.length > RECORD_LEGS_MAX) throw refusal(`name 2 to ${RECORD_LEGS_MAX} disks`);
   const look = environment.lookAtDevice ?? lookAtDevice;
   const legs: TypedDevice[] = [];
-  for (const word of words) legs.push(await look(word));
+  for (const path of paths) legs.push(await look(path));
   const witness = flags.witness === undefined ? null : await look(flags.witness);
   const all = witness === null ? legs : [...legs, witness];
   requireApart({ legs: all, log: null }, [...legs.map((_, i) => `disk ${i + 1}`), 'the witness']);
@@ -153,16 +154,19 @@ export interface WipedDisks {
   readonly witness: WipedDisk | null;
 }
 
-/** Takes all signatures off the disks, and plans their labels. `cluster`: null unless the mirror is clustered. */
+/** Takes all signatures off the disks, and plans their labels. `claim`: null unless the mirror is clustered. */
 export async function wipeNewDisks(
   name: string,
   { legs, witness }: NewDisks,
   layout: Layout,
-  cluster: string | null,
+  claim: ClusterClaim | null,
 ): Promise<WipedDisks> {
   const ids = legs.map(newId);
   const witnessDevice = witness && newId();
-  const label = newMirrorLabel(name, layout, ids, { witnessDevice, cluster });
+  const label = {
+    ...newMirrorLabel(name, layout, ids, { witnessDevice, cluster: claim === null ? null : '' }),
+    ...claim,
+  };
   const wipe = async (device: TypedDevice, leg: string): Promise<WipedDisk> => {
     const own = { ...label, leg };
     return { device, own: { ...own, hasOldData: await wipeDisk(device, own) } };

@@ -4,12 +4,15 @@ import type { Connection } from '@dmlog/control';
 import { formatMirrorLine, parseMirrorLine, type TableLog } from '@dmlog/device-mapper';
 import {
   dropStandIn,
+  LOG_COPIES,
+  logAnchorName,
   makeStandIn,
   mangledName,
   standInCommand,
   standInPath,
   withDirectReads,
   withDirectWrites,
+  withLogDevice,
 } from '@dmlog/device-mapper/internal';
 import { absentOf } from '@dmlog/legs/internal';
 import {
@@ -20,7 +23,7 @@ import {
 } from '../checks/bare-legs.js';
 import { requireDataKept } from '../checks/device-fit.js';
 import { recordFaultOf } from '../checks/known-legs.js';
-import { requireShortArguments, requireUuid, requireWord } from '../checks/mirror-checks.js';
+import { requireShortArguments, requireTableArgument, requireUuid } from '../checks/mirror-checks.js';
 import { type CheckedDevices, checkedDevices, type DeviceFlags, MISSING } from '../checks/mirror-devices.js';
 import { requireAdmitted, requireFounder, requireGuard, requireUnserved } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
@@ -30,6 +33,7 @@ import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { thisOwner } from '../labels/disks.js';
 import { MirrorDisks, scanDisks } from '../labels/found-disks.js';
+import { anchorLine, dropLogAnchor, makeLogAnchor } from '../log-copies/anchor.js';
 import {
   buildOuter,
   createInner,
@@ -80,7 +84,7 @@ export async function createMirror(
     throw new CommandFailure(ExitCode.USAGE, `for direct writes ${name} needs a log device: give --log`);
   if (flags.uuid !== undefined) requireUuid(flags.uuid);
   const regionSectors = regionSectorsOf(flags.regionSize);
-  const devices = await lookAt(name, flags, environment);
+  const devices = await probe(name, flags, environment);
   const isAlone = devices.legs.length === 1;
   const lengthSectors = await lengthOf(flags, devices.legs, environment);
   if (lengthSectors < regionSectors) {
@@ -117,12 +121,17 @@ export async function createMirror(
   if (isDirect) requireDirectable(name, line, isAlone);
   if (isDirect && (await deviceLinesOf(name, environment)) !== null)
     throw new CommandFailure(ExitCode.SYSTEM, `there is a device ${name} already (dmsetup ls)`);
-  const command = [...(isDirect ? createInner(name, 'writes', line) : ['create', name]), '--table', table];
+  const command = (anchor: string | null): string[] => [
+    ...(isDirect ? createInner(name, 'writes', line) : ['create', name]),
+    ...['--table', anchor === null ? table : withLogDevice(table, anchor)],
+  ];
+  const copies = made.log.args.includes(LOG_COPIES) ? flags.logCopies : undefined;
   const lacksLog = devices.log?.word === logStandIn(name);
   const standIns = [...(isAlone ? [name] : []), ...(lacksLog ? [logName(name)] : [])];
   if (flags.dryRun === true) {
     for (const absent of standIns) environment.out(commandLine(standInCommand(absent, lengthSectors)));
-    environment.out(commandLine(command));
+    if (copies !== undefined) environment.out(anchorLine(name, copies));
+    environment.out(commandLine(command(copies === undefined ? null : `<number of ${logAnchorName(name)}>`)));
     if (isDirect) await buildOuter(name, made, environment, true);
     return ExitCode.OK;
   }
@@ -141,7 +150,11 @@ export async function createMirror(
   if (mustFound && settlesFindings) await distrustUnservedLog(logDevice, log.uuid ?? '', environment);
   for (const absent of standIns) await makeStandIn(environment.dmsetup, absent, lengthSectors);
   try {
-    await change(environment, command, { connection, uuids: [log.uuid ?? ''] });
+    const anchor = copies === undefined ? null : await makeLogAnchor(name, copies, environment);
+    await change(environment, command(anchor), { connection, uuids: [log.uuid ?? ''] });
+  } catch (error) {
+    await dropLogAnchor(name, environment).catch(() => {});
+    throw error;
   } finally {
     for (const absent of standIns) await dropStandIn(environment.dmsetup, absent);
   }
@@ -176,13 +189,13 @@ interface Places {
   readonly checked?: CheckedDevices;
 }
 
-async function lookAt(name: string, flags: CreateFlags, environment: MirrorEnvironment): Promise<Places> {
+async function probe(name: string, flags: CreateFlags, environment: MirrorEnvironment): Promise<Places> {
   const isBlind = environment.lookAtDevice === undefined;
-  for (const word of flags.leg) if (word === '' || isBlind) requireWord(word, '--leg');
-  if (flags.log !== undefined && (flags.log === '' || isBlind)) requireWord(flags.log, '--log');
+  for (const path of flags.leg) if (path === '' || isBlind) requireTableArgument(path, '--leg');
+  if (flags.log !== undefined && (flags.log === '' || isBlind)) requireTableArgument(flags.log, '--log');
   if (isBlind)
     return {
-      legs: flags.leg.map((word) => ({ word })),
+      legs: flags.leg.map((path) => ({ word: path })),
       log: flags.log === undefined ? null : { word: flags.log },
     };
   const checked = await checkedDevices(name, flags, environment);
@@ -237,6 +250,7 @@ function logOf(name: string, flags: CreateFlags, regionSectors: number, device: 
       ...(device === null ? [] : [device.word]),
       String(regionSectors),
       ...(flags.sync === undefined ? [] : [flags.sync]),
+      ...(device === null || flags.logCopies === undefined ? [] : [LOG_COPIES]),
     ],
   };
 }
@@ -264,7 +278,7 @@ export async function removeMirror(
       () => partitions.length > 0 && remapPartitions(name, environment),
     );
   await removeInner(name, inner, environment);
-  await releaseLabels(name, environment);
+  await releaseDisks(name, environment);
   return ExitCode.OK;
 }
 
@@ -276,12 +290,13 @@ export async function takeDown(
 ): Promise<boolean> {
   const isThere = innerDirectories(name, environment).length > 0 || (await isUp(name, environment));
   if (isThere) await removeMirror(name, flags, environment);
-  else if (flags.dryRun !== true) await releaseLabels(name, environment);
+  else if (flags.dryRun !== true) await releaseDisks(name, environment);
   return isThere;
 }
 
-/** Once a labelled mirror is removed, its labels say that no machine has it. */
-async function releaseLabels(name: string, environment: MirrorEnvironment): Promise<void> {
+/** Once a mirror is removed, its anchor goes, and its labels say that no machine has it. */
+async function releaseDisks(name: string, environment: MirrorEnvironment): Promise<void> {
+  await dropLogAnchor(name, environment);
   const mirror = anchoredAs(name, environment);
   if (mirror === null) return;
   await removeAnchor(name, environment);

@@ -13,21 +13,21 @@ import { DAMAGED_LABEL, newerLabel } from '../labels/found-disks.js';
 
 /** `examine`: shows the label of one disk, and what its copy of the log says. */
 export async function examineDisk(
-  word: string,
+  path: string,
   { json }: { readonly json?: boolean },
   { out }: MirrorEnvironment,
 ): Promise<number> {
-  const number = await numberOf(word);
+  const number = await numberOf(path);
   const reading = await readLabelOf(number);
   if (reading.kind !== 'label') {
     const what = reading.kind === 'newer' ? newerLabel(reading.version) : DAMAGED_LABEL;
     throw new CommandFailure(
       ExitCode.DATA,
-      `${word} ${reading.kind === 'none' ? 'has no label of dmlog' : what}`,
+      `${path} ${reading.kind === 'none' ? 'has no label of dmlog' : what}`,
     );
   }
   const report = reportOf(reading.label, await contentOn(number, reading.label));
-  out(json === true ? `${JSON.stringify(report, null, 2)}\n` : textOf(word, report));
+  out(json === true ? `${JSON.stringify(report, null, 2)}\n` : textOf(path, report));
   return ExitCode.OK;
 }
 
@@ -66,7 +66,7 @@ function reportOf(label: Label, content: CopyContent | null) {
   };
 }
 
-function textOf(word: string, report: ReturnType<typeof reportOf>): string {
+function textOf(path: string, report: ReturnType<typeof reportOf>): string {
   const { lengthSectors, regionSectors, dataOffsetSectors, writtenRegions, dirtyRegions } = report;
   const size = (sectors: number): string => formatBytes(sectors * SECTOR_BYTES);
   const isLeg = report.role === 'leg';
@@ -92,7 +92,7 @@ function textOf(word: string, report: ReturnType<typeof reportOf>): string {
           ]),
           [
             'its data',
-            `dmsetup create --readonly leg --table '0 ${lengthSectors} linear ${word} ${dataOffsetSectors}'`,
+            `dmsetup create --readonly leg --table '0 ${lengthSectors} linear ${path} ${dataOffsetSectors}'`,
           ],
         ]
       : []),

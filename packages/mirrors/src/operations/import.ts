@@ -1,5 +1,6 @@
-import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
+import { errorText, formatBytes, SECTOR_BYTES } from '@dmlog/base';
 import type { Connection } from '@dmlog/control';
+import { allTables } from '@dmlog/device-mapper';
 import { logUuidOf } from '@dmlog/device-mapper/internal';
 import type { Label } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
@@ -9,13 +10,14 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { thisOwner } from '../labels/disks.js';
 import { type FoundDisk, MirrorDisks, scanDisks } from '../labels/found-disks.js';
 import { whyForeign } from '../labels/own-cluster.js';
-import { linesOf } from '../tables/live-table.js';
+import { dmsetupExitCode, linesOf } from '../tables/live-table.js';
 import { newMirrorName } from '../tables/mirror-name.js';
 import { declaredMirrors } from '../udev/declared.js';
 import { followDeclarations } from '../udev/hide.js';
 import { declarationOf } from './create-labelled.js';
 import { startLabelled } from './start-labelled.js';
 
+/** The options of `dmlogctl import`. */
 export interface ImportFlags {
   /** The name on this machine. Default: the label's. */
   readonly as?: string;
@@ -31,6 +33,12 @@ interface Offer {
 }
 
 async function look(environment: MirrorEnvironment) {
+  // The scan skips what it cannot read. Without rights or dmsetup that would pass for "no labels".
+  await allTables(environment.dmsetup).catch((cause: unknown) => {
+    throw new CommandFailure(dmsetupExitCode(cause), `cannot look for labels: ${errorText(cause)}`, {
+      cause,
+    });
+  });
   const { disks, unusable } = await scanDisks(environment);
   const declared = await declaredMirrors(environment.mirrorsDirectory ?? MIRRORS_DIRECTORY);
   const offers = [...new Set(disks.map(({ label }) => label.mirror))].map((mirror): Offer => {
@@ -73,7 +81,7 @@ export async function listImports(environment: MirrorEnvironment): Promise<numbe
 
 /** `import`: declares the mirror with this name or uuid in its labels, and starts it. */
 export async function importLabelled(
-  word: string,
+  path: string,
   flags: ImportFlags,
   connect: () => Connection,
   environment: MirrorEnvironment,
@@ -82,33 +90,33 @@ export async function importLabelled(
     new CommandFailure(exitCode, `${why}; nothing was changed`);
   const { offers, declared, declaredAs } = await look(environment);
   const [offer, ...more] = offers.filter(
-    ({ label }) => label.name === word || logUuidOf(label.mirror) === word,
+    ({ label }) => label.name === path || logUuidOf(label.mirror) === path,
   );
   if (offer === undefined)
     throw refusal(
       ExitCode.NO_INPUT,
-      `no disk that is not in use has a label of ${word}: dmlogctl import lists them`,
+      `no disk that is not in use has a label of ${path}: dmlogctl import lists them`,
     );
   if (more.length > 0)
     throw refusal(
       ExitCode.USAGE,
-      `several mirrors are called ${word}: give the uuid that dmlogctl import lists`,
+      `several mirrors are called ${path}: give the uuid that dmlogctl import lists`,
     );
   const name = await newMirrorName(flags.as ?? offer.label.name, true, environment);
   const known = declaredAs(offer);
-  if (known !== undefined) throw refusal(ExitCode.USAGE, `${word} is declared already: dmlogctl up ${known}`);
+  if (known !== undefined) throw refusal(ExitCode.USAGE, `${path} is declared already: dmlogctl up ${known}`);
   if (declared.some((other) => other.name === name) || (await linesOf(name, environment)) !== null)
     throw refusal(ExitCode.USAGE, `this machine has another ${name}: give --as <name>`);
   if (offer.owner !== null && flags.force !== true)
     throw refusal(
       ExitCode.NOT_DONE,
-      `the machine ${offer.owner} has ${word} up. Take it down there. If that machine is off for certain, give --force`,
+      `the machine ${offer.owner} has ${path} up. Take it down there. If that machine is off for certain, give --force`,
     );
   const foreign = flags.force === true ? null : await whyForeign(offer.label, environment);
-  if (foreign !== null)
+  if (foreign !== null && (await environment.isLogServed?.(logUuidOf(offer.label.mirror))) !== true)
     throw refusal(
       ExitCode.NOT_DONE,
-      `${word} was not imported: ${foreign}. If no node there has it up, give --force`,
+      `${path} was not imported: ${foreign}. If no node there has it up, give --force`,
     );
   const declaration = declarationOf(name, offer.label);
   await writeDeclaration(

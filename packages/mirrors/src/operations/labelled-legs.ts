@@ -1,5 +1,5 @@
 import { formatBytes } from '@dmlog/base';
-import type { Connection, LegStatus } from '@dmlog/control';
+import type { Connection, LegStatus, LogStatus } from '@dmlog/control';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import {
   exchangeTable,
@@ -82,9 +82,21 @@ export async function changeLabelledLegs(
   return waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
 }
 
-async function legsOf({ name, line, connect }: Subject): Promise<readonly LegStatus[]> {
+async function liveLogOf({ line, connect }: Subject): Promise<LogStatus | undefined> {
   const { logs } = (await connect().status()).status;
-  const legs = logs.find(({ uuid, state }) => uuid === line.log.uuid && state === 'live')?.legs ?? [];
+  return logs.find(({ uuid, state }) => uuid === line.log.uuid && state === 'live');
+}
+
+async function legsOf(subject: Subject): Promise<readonly LegStatus[]> {
+  const { name, line } = subject;
+  const log = await liveLogOf(subject);
+  // The disks may not have this record: a leg that it has dropped may still be needed, or start alone.
+  if (log?.deviceStatus === 'D' && !isClustered(line.log))
+    throw refusal(
+      `the log of ${name} has failed: dmlogctl refresh ${name}, then try again`,
+      ExitCode.NOT_DONE,
+    );
+  const legs = log?.legs ?? [];
   if (legs.length > 0) return legs;
   throw refusal(`the daemon does not know the legs of ${name} now: see dmlogctl status`, ExitCode.NOT_DONE);
 }
@@ -95,23 +107,23 @@ async function legsOf({ name, line, connect }: Subject): Promise<readonly LegSta
  */
 async function oldLeg(
   name: string,
-  word: string,
+  path: string,
   legs: readonly LegStatus[],
   hasNew: boolean,
 ): Promise<LegStatus | null> {
-  const number = await numberOf(word).catch(() => null);
+  const number = await numberOf(path).catch(() => null);
   const reading = number === null ? null : await tryLabelOf(number);
-  const id = reading?.kind === 'label' ? reading.label.leg : word;
+  const id = reading?.kind === 'label' ? reading.label.leg : path;
   const missing = legs.filter(({ state }) => state === 'missing');
   const found =
     legs.find(
       ({ deviceNumber, state }) => number !== null && deviceNumber === number && state !== 'missing',
     ) ??
     legs.find(({ identity }) => identity === id) ??
-    [...missing, ...legs].find((leg) => leg.name === word) ??
+    [...missing, ...legs].find((leg) => leg.name === path) ??
     (missing.length === 1 ? missing[0] : undefined);
   if (found !== undefined || hasNew) return found ?? null;
-  throw refusal(`${word} is no leg of ${name}: its legs are ${legs.map((leg) => leg.name).join(', ')}`);
+  throw refusal(`${path} is no leg of ${name}: its legs are ${legs.map((leg) => leg.name).join(', ')}`);
 }
 
 /** The label that the new leg is to get. @throws CommandFailure if the disk cannot be one. */
@@ -183,4 +195,14 @@ async function exchangeOwn(
   const args = isNew ? [...line.log.args, 'sync'] : line.log.args;
   const next = withLegs(formatMirrorLine({ ...line, log: { ...line.log, args } }), places, true);
   if (!(await exchangeTable(environment.dmsetup, device, () => [next]))) throw atWork(device.name);
+  await requireBegun(subject);
+}
+
+/** The operator must not take the old leg away while it may be the only one with the data. */
+async function requireBegun(subject: Subject): Promise<void> {
+  if ((await liveLogOf(subject))?.deviceStatus === 'A') return;
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `the change of legs of ${subject.name} is not on record: keep all disks, and see dmlogctl status`,
+  );
 }

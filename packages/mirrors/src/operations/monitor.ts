@@ -1,16 +1,16 @@
 import { sleep } from '@dmlog/base';
 import type { Connection, LogStatus } from '@dmlog/control';
-import { missingOf } from '@dmlog/control/internal';
+import { missingCopiesOf, missingOf } from '@dmlog/control/internal';
 import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
 import { findDeclared, liveDeclaration } from '../checks/declared-legs.js';
 import { ExitCode } from '../common/failure.js';
 import { declaredNames, MIRRORS_DIRECTORY, readDeclaration } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
-import { SPARE_AFTER_SECONDS_DEFAULT } from '../declarations/schema.js';
+import { logsOf, SPARE_AFTER_SECONDS_DEFAULT } from '../declarations/schema.js';
 import { lookAtDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { changeLegs } from './change-legs.js';
-import { replaceLog } from './replace-log.js';
+import { adjustLogs, changeLog } from './change-logs.js';
 
 const LOOK_MS = 2000;
 
@@ -69,9 +69,16 @@ class Monitor {
     const { name, spares = [], spareAfterSeconds = SPARE_AFTER_SECONDS_DEFAULT } = declaration;
     // The log comes first: a copy goes on after a power cut only with a log device.
     if (log.failedLog !== undefined && log.logDevice === null) await this.#findLog(declaration);
-    const due = missingOf(log).find(
-      ({ staleSince }) => Date.now() - Date.parse(staleSince ?? '') >= spareAfterSeconds * 1000,
-    );
+    const isOld = (since: string | null): boolean =>
+      Date.now() - Date.parse(since ?? '') >= spareAfterSeconds * 1000;
+    if (missingCopiesOf(log).some(({ since }) => isOld(since))) await this.#takeSpareLog(declaration);
+    // After all its log devices have failed, a mirror first gets one back.
+    if (log.logDevice !== null && log.logCopies === undefined && log.cluster === undefined)
+      await this.#attempt(`${name} cannot have a second copy of its log`, async () => {
+        for (const text of await adjustLogs(declaration, {}, this.#connect, this.#environment))
+          this.#environment.out(`${name}: ${text}\n`);
+      });
+    const due = missingOf(log).find(({ staleSince }) => isOld(staleSince));
     if (declaration.labelled === true) {
       const old = due?.identity;
       for (const spare of spares) if (old == null || (await this.#replace(name, old, spare))) return;
@@ -83,19 +90,27 @@ class Monitor {
     this.#compared.add(name);
   }
 
-  async #findLog({ name, log, spareLogs = [] }: Declaration): Promise<void> {
-    const give = (word: string) =>
-      this.#attempt(`${name} cannot have its log on ${word}`, () =>
-        replaceLog(name, word, {}, this.#environment),
-      );
-    const own = log === undefined ? null : await this.#lookAt(log);
+  async #findLog(declaration: Declaration): Promise<void> {
+    const { name } = declaration;
+    const declared = await Promise.all(logsOf(declaration).map((path) => this.#probe(path)));
+    const own = declared.find((device) => typeof device?.content === 'object') ?? null;
     const before = this.#flaps.get(name) ?? legFailed(NO_FLAPS, performance.now());
-    const { next, verdict } = legSeen(before, typeof own?.content === 'object', performance.now());
-    const isBack = own !== null && verdict === 'take' && (await give(own.word));
+    const { next, verdict } = legSeen(before, own !== null, performance.now());
+    const isBack = own !== null && verdict === 'take' && (await this.#giveLog(name, own.word));
     // If the mirror is found without its log device again, that device has failed once more.
     this.#flaps.set(name, isBack ? legFailed(next, performance.now()) : next);
-    if (isBack) return;
-    for (const spare of spareLogs) if (await give(spare)) return void this.#flaps.delete(name);
+    if (!isBack && (await this.#takeSpareLog(declaration))) this.#flaps.delete(name);
+  }
+
+  async #takeSpareLog({ name, spareLogs = [] }: Declaration): Promise<boolean> {
+    for (const spare of spareLogs) if (await this.#giveLog(name, spare)) return true;
+    return false;
+  }
+
+  #giveLog(name: string, path: string): Promise<boolean> {
+    return this.#attempt(`${name} cannot have its log on ${path}`, () =>
+      changeLog(name, path, {}, this.#connect, this.#environment),
+    );
   }
 
   /** Also completes a change of legs that a power cut kept from the declaration. */
@@ -103,7 +118,7 @@ class Monitor {
     const { name, legs, spares = [] } = declaration;
     const live = (await liveDeclaration(name, this.#environment)).legs;
     const found = await findDeclared(declaration, this.#environment);
-    const numbers = await Promise.all(spares.map(async (word) => (await this.#lookAt(word))?.number));
+    const numbers = await Promise.all(spares.map(async (path) => (await this.#probe(path))?.number));
     for (const [i, old] of legs.entries()) {
       const number = found.legs[i]?.number ?? '';
       const taken = number === found.named[i]?.number ? undefined : spares[numbers.indexOf(number)];
@@ -120,8 +135,8 @@ class Monitor {
     );
   }
 
-  #lookAt(word: string) {
-    return (this.#environment.lookAtDevice ?? lookAtDevice)(word).catch(() => null);
+  #probe(path: string) {
+    return (this.#environment.lookAtDevice ?? lookAtDevice)(path).catch(() => null);
   }
 
   async #attempt(what: string, act: () => Promise<unknown>): Promise<boolean> {

@@ -9,14 +9,14 @@ import {
   sinceWhen,
 } from '@dmlog/control/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { shellWord } from '../common/shell-line.js';
+import { shellQuote } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import {
   failedLegs,
   legsUnknown,
   legTrouble,
-  lookAtMirrors,
   type MirrorView,
+  readMirrorViews,
 } from '../tables/live-mirrors.js';
 import { namedLogs, nameOf, requireQuorum, requireResyncs } from '../tables/named-logs.js';
 import type { DryRun } from './create.js';
@@ -91,7 +91,7 @@ async function failingMirrors(
   logs: readonly LogStatus[],
 ): Promise<MirrorView[]> {
   try {
-    const mirrors = await lookAtMirrors(environment, logs);
+    const mirrors = await readMirrorViews(environment, logs);
     return mirrors.filter((mirror) => failedLegs(mirror).length > 0);
   } catch (cause) {
     throw legsUnknown(cause as Error);
@@ -107,7 +107,7 @@ function requireLegs(logs: readonly LogStatus[]): void {
   );
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${what.join('; ')}; ${missingAdvice(mirrorWord(logs.length === 1 ? first.dmName : null))}`,
+    `${what.join('; ')}; ${missingAdvice(mirrorArgument(logs.length === 1 ? first.dmName : null))}`,
   );
 }
 
@@ -147,16 +147,17 @@ export function replaceAdvice({ name, uuid }: MirrorView, logs: readonly LogStat
   );
   return isByHand
     ? 'if the disk is dead: take the mirror down on all nodes, and bring it up with a new disk as its last leg'
-    : deadDiskAdvice(shellWord(name));
+    : deadDiskAdvice(shellQuote(name));
 }
 
 /** A mirror as the operator types it. Null: its name is unknown. */
-export const mirrorWord = (name: string | null): string => (name === null ? '<mirror>' : shellWord(name));
+export const mirrorArgument = (name: string | null): string =>
+  name === null ? '<mirror>' : shellQuote(name);
 
 /** The devices that live mirrors lack, or copy to. The kernel's letters do not show those. */
 export function missingTroubles(logs: readonly LogStatus[], mirrors: readonly MirrorView[]): DeviceTrouble[] {
   return logs.flatMap((log) => {
     const dmName = log.dmName ?? mirrors.find(({ uuid }) => uuid === log.uuid)?.name ?? null;
-    return deviceTroubles({ ...log, dmName }, mirrorWord(dmName));
+    return deviceTroubles({ ...log, dmName }, mirrorArgument(dmName));
   });
 }

@@ -3,14 +3,25 @@ import {
   allTables,
   type ChangeLines,
   completeLegsFirst,
+  hasLostWrites,
+  legsIn,
   parseMirrorLine,
+  parseMirrorStatus,
   type Reload,
   readDevice,
   reloadMirrors,
 } from '@dmlog/device-mapper';
-import { devicesOf, mirrorNameOf, resumeCommand } from '@dmlog/device-mapper/internal';
+import {
+  acknowledgesWithout,
+  devicesOf,
+  isClustered,
+  isLabelled,
+  mirrorNameOf,
+  resumeCommand,
+  withLegFirst,
+} from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { commandLine, loadLine, shellWord } from '../common/shell-line.js';
+import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../tables/locked-tables.js';
 import { namedLogs, requireQuorum } from '../tables/named-logs.js';
@@ -41,7 +52,12 @@ export async function refresh(
   const uuids = [...new Set(chosen.map(({ uuid }) => uuid))];
   const plugged = new Set<string>();
   const change: ChangeLines = async (lines, name) => {
-    const ordered = await completeLegsFirst(dmsetup, name, lines);
+    const ordered = await soundLegFirst(
+      name,
+      await completeLegsFirst(dmsetup, name, lines),
+      connection,
+      environment,
+    );
     const next = await Promise.all(ordered.map((line) => withPluggedLegs(line, legsOf(line, chosen))));
     if (next.some((line, i) => line !== ordered[i])) plugged.add(name);
     return next;
@@ -63,6 +79,29 @@ export async function refresh(
   return ExitCode.OK;
 }
 
+/**
+ * The next table copies from its first leg, and a leg that has failed may have lost its cache. Nobody can reorder
+ * the legs of a labelled mirror by hand. The letters tell what the kernel has met, and the record what the daemon has.
+ */
+async function soundLegFirst(
+  name: string,
+  lines: readonly string[],
+  connection: Connection,
+  { dmsetup }: MirrorEnvironment,
+): Promise<readonly string[]> {
+  const [line = ''] = lines;
+  const mirror = parseMirrorLine(line);
+  if (mirror === null || !isLabelled(mirror.log) || isClustered(mirror.log) || acknowledgesWithout(mirror))
+    return lines;
+  const letters = parseMirrorStatus(await dmsetup(['status', '--noflush', name]))?.legs ?? [];
+  const known = legsOf(line, (await connection.status()).status.logs);
+  const complete = legsIn(line).flatMap(({ device }, i) =>
+    known.some(({ deviceNumber, state }) => deviceNumber === device && state === 'complete') ? i : [],
+  );
+  const first = complete.find((i) => letters[i] !== undefined && !hasLostWrites(letters[i])) ?? complete[0];
+  return [withLegFirst(line, first ?? 0)];
+}
+
 function legsOf(line: string, logs: readonly LogStatus[]): NonNullable<LogStatus['legs']> {
   const uuid = parseMirrorLine(line)?.log.uuid;
   return logs.find((log) => log.uuid === uuid && log.state === 'live')?.legs ?? [];
@@ -76,7 +115,7 @@ function requireAll(uuids: readonly string[], devices: readonly Reload[], refusa
     if (outcome === 'failed') return [`${what} was not reloaded: ${error?.message}`];
     if (outcome === 'reloaded') return [];
     return [
-      `${what} is suspended, or a different table waits in it (dmsetup info ${shellWord(name)}), so it was left as it is: somebody is at work on it, or a command broke off. Then \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops what waits; try again after that`,
+      `${what} is suspended, or a different table waits in it (dmsetup info ${shellQuote(name)}), so it was left as it is: somebody is at work on it, or a command broke off. Then \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops what waits; try again after that`,
     ];
   });
   if (refusal !== null) problems.push(refusal);

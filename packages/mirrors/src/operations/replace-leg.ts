@@ -1,7 +1,7 @@
 import type { Connection } from '@dmlog/control';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { liveDeclaration } from '../checks/declared-legs.js';
-import { shellWord } from '../common/shell-line.js';
+import { shellQuote } from '../common/shell-line.js';
 import { declaredNames, MIRRORS_DIRECTORY } from '../declarations/files.js';
 import { lookAtDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
@@ -30,13 +30,13 @@ export async function changeLegsInSteps(
     return changeLegs(name, change, flags, connect, environment);
   await requireNotLvm(name, 'replace', environment);
   const added = await changeLegs(name, { new: next }, { ...flags, wait: false }, connect, environment);
-  const removal = `dmlogctl leg remove ${shellWord(name)} ${shellWord(old)}`;
+  const removal = `dmlogctl leg remove ${shellQuote(name)} ${shellQuote(old)}`;
   if (flags.dryRun === true) {
     environment.out(`# then, when ${next} has all data: ${removal}\n`);
     return added;
   }
   environment.out(
-    `${name}: ${old} stays until ${next} has all data. If this command ends earlier: dmlogctl wait ${shellWord(name)}, then ${removal}\n`,
+    `${name}: ${old} stays until ${next} has all data. If this command ends earlier: dmlogctl wait ${shellQuote(name)}, then ${removal}\n`,
   );
   await waitInSync(connect(), [staying.uuid], { ...flags, leaving: staying.number }, environment);
   // Only a declaration names a leg that was dropped meanwhile. Without one the whole change forgets that leg.

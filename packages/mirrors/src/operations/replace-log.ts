@@ -8,53 +8,59 @@ import { findSavedLegs, type SavedLegs } from '@dmlog/log/internal';
 import { findDeclared, liveDeclaration } from '../checks/declared-legs.js';
 import { areTwins, requireWritable, twinsRefusal } from '../checks/device-fit.js';
 import { recordOn } from '../checks/known-legs.js';
+import { contentOn } from '../checks/leg-likeness.js';
 import { requireApart, requireEmpty } from '../checks/mirror-checks.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, loadLine } from '../common/shell-line.js';
 import {
   declaredNames,
   MIRRORS_DIRECTORY,
+  readDeclaration,
   redeclare,
   textOf,
   writeDeclaration,
 } from '../declarations/files.js';
-import type { Declaration } from '../declarations/schema.js';
-import { lookAtDevice, type TypedDevice } from '../devices/block-device.js';
+import { type Declaration, logsOf } from '../declarations/schema.js';
+import { lookAtDevice, orMissing, type TypedDevice } from '../devices/block-device.js';
+import { blankLog } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { requireBare } from '../tables/labelled-tables.js';
-import { mirrorLinesOf, readMirror } from '../tables/live-table.js';
+import { dropLogAnchor } from '../log-copies/anchor.js';
+import { readMirror } from '../tables/live-table.js';
 import { withLockedTables } from '../tables/locked-tables.js';
-import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { followDeclarations } from '../udev/hide.js';
 import { atWork } from './attach.js';
 import type { DryRun } from './create.js';
+import { hadCopy } from './log-devices.js';
 
 /** The largest logical block of a log device. */
 const BLOCK_BYTES_MAX = 4096;
 
-interface LogFlags extends DryRun {
+export interface LogFlags extends DryRun {
   /** Overwrite what is on the device. */
   readonly force?: boolean;
 }
 
-/** `mirror log`. */
+/** `mirror log`, of a bare mirror without copies of its log. */
 export async function replaceLog(
   name: string,
-  word: string,
+  path: string,
   flags: LogFlags,
   environment: MirrorEnvironment,
 ): Promise<number> {
-  await mirrorLinesOf(name, environment);
-  await requireNotLvm(name, 'log', environment);
-  requireBare(name, 'its log is on its legs, and needs no device', environment);
-  const log = await (environment.lookAtDevice ?? lookAtDevice)(word);
+  if (flags.dryRun !== true) await dropLogAnchor(name, environment);
+  const log = await (environment.lookAtDevice ?? lookAtDevice)(path);
   const move = await planMove(name, log, flags, environment);
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
   const isRedeclared = flags.dryRun !== true && (await declaredNames(directory)).includes(name);
   const before = isRedeclared ? await textOf(directory, name) : null;
   // The file comes first: once the log is on the new device, a boot with the old one is refused.
-  if (isRedeclared)
-    await redeclare(directory, name, { log: (await lastingName(word, log.number)) ?? word }, word);
+  if (isRedeclared) {
+    const lasting = (await lastingName(path, log.number)) ?? path;
+    const { logs } = await readDeclaration(directory, name);
+    const change =
+      logs === undefined ? { log: lasting } : { logs: await logsWith(logs, log, lasting, environment) };
+    await redeclare(directory, name, change, path);
+  }
   try {
     for (const text of await move()) environment.out(`${name}: ${text}\n`);
   } catch (error) {
@@ -65,16 +71,36 @@ export async function replaceLog(
   return ExitCode.OK;
 }
 
-/** Takes the declared log device, if the mirror goes on without one. Returns what changed. */
+/** A new device takes the place of the first that does not work. */
+async function logsWith(
+  logs: readonly string[],
+  { number }: TypedDevice,
+  lasting: string,
+  { lookAtDevice: look = lookAtDevice }: MirrorEnvironment,
+): Promise<readonly string[]> {
+  const found = await Promise.all(logs.map((path) => look(path).catch(() => null)));
+  if (found.some((device) => device?.number === number)) return logs;
+  const dead = found.findIndex((device) => typeof device?.content !== 'object');
+  return [lasting, ...logs.filter((_, i) => i !== dead)];
+}
+
+/** Takes a declared log device, if the mirror goes on without one. Returns what changed. */
 export async function adjustLog(
   declaration: Declaration,
   flags: LogFlags,
   environment: MirrorEnvironment,
 ): Promise<string[]> {
-  const { log, saved } = await findDeclared(declaration, environment);
-  if (saved?.failedLog === undefined || declaration.log === undefined) return [];
-  if (log === null) return [`its log stays in memory, as ${declaration.log} is missing or cannot be read`];
-  return (await planMove(declaration.name, log, flags, environment))();
+  const { name } = declaration;
+  const paths = logsOf(declaration);
+  const { saved } = await findDeclared(declaration, environment);
+  if (saved?.failedLog === undefined || paths.length === 0) return [];
+  if (flags.dryRun !== true) await dropLogAnchor(name, environment);
+  for (const path of paths) {
+    const log = await orMissing((environment.lookAtDevice ?? lookAtDevice)(path));
+    if (log !== null && log.content !== 'unreadable')
+      return (await planMove(name, log, flags, environment))();
+  }
+  return [`its log stays in memory, as ${paths.join(' and ')} is missing or cannot be read`];
 }
 
 /** Checks everything, and returns the step that exchanges the table. @throws CommandFailure */
@@ -98,7 +124,8 @@ async function planMove(
   requireApart({ legs, log });
   requireWritable(log);
   for (const leg of legs) if (areTwins(leg, log)) throw twinsRefusal(leg, log);
-  if (flags.force !== true && !isOwnLog(log, saved)) requireEmpty(log, name);
+  const isOldCopy = log.holders.length === 0 && (await hadCopy(name, log));
+  if (flags.force !== true && !isOldCopy && !isOwnLog(log, saved)) requireEmpty(log, name);
   const needed = imageBytes(
     Math.ceil(Number(mirror.lengthSectors) / Number(mirror.log.args[0])),
     BLOCK_BYTES_MAX,
@@ -113,6 +140,8 @@ async function planMove(
       out(loadLine(device, [withLogOn(line, log.number)]) + commandLine(resumeCommand(device.name)));
       return [];
     }
+    // The daemon would refuse the header of a copy. The state file has made all copies outdated.
+    if (contentOn(log).isCopy === true) await blankLog(log.number);
     // The daemon may have changed the legs meanwhile.
     const exchange = async (): Promise<boolean> =>
       exchangeTable(dmsetup, await readDevice(dmsetup, device.name), (lines) =>

@@ -52,19 +52,19 @@ async function declarationOf(
   { leg, log, regionSize, clustered, integratedFlush, directReads, directWrites }: CreateFlags,
   environment: MirrorEnvironment,
 ): Promise<Declaration> {
-  const lasting = async (word: string): Promise<string> => {
-    const { number } = await (environment.lookAtDevice ?? lookAtDevice)(word);
-    const found = await lastingName(word, number);
+  const lasting = async (path: string): Promise<string> => {
+    const { number } = await (environment.lookAtDevice ?? lookAtDevice)(path);
+    const found = await lastingName(path, number);
     if (found === null)
       environment.error(
-        `dmlogctl: nothing names ${word} for good: after the next boot another disk may be called so. A partition has a name that stays (/dev/disk/by-partuuid), and so has a logical volume\n`,
+        `dmlogctl: nothing names ${path} for good: after the next boot another disk may be called so. A partition has a name that stays (/dev/disk/by-partuuid), and so has a logical volume\n`,
       );
-    return found ?? (word.startsWith('/dev/') ? word : `/dev/block/${number}`);
+    return found ?? (path.startsWith('/dev/') ? path : `/dev/block/${number}`);
   };
   const [line = ''] = await mirrorLinesOf(name, environment);
   const made = parseMirrorLine(line);
   const legs: string[] = [];
-  for (const word of leg) legs.push(await lasting(word));
+  for (const path of leg) legs.push(await lasting(path));
   return {
     name,
     legs,

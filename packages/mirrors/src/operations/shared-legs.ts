@@ -11,7 +11,7 @@ import { requireNewLegsApart } from '../checks/new-legs.js';
 import { namesEachLeg } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
-import { lookAtDevice, lookAtLeg, type TypedDevice } from '../devices/block-device.js';
+import { lookAtDevice, probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
 
@@ -61,8 +61,8 @@ export async function changeSharedLegs(
   if (change.dryRun === true)
     environment.out(`# clusterd would exchange the tables of ${name} on all nodes\n`);
   else await connect().request('legs', params, ANSWER_MS_MAX);
-  const stays = declaration.legs.filter((word, i) => {
-    const isOld = word === change.old || (remove !== null && found[i]?.leg?.identity === remove);
+  const stays = declaration.legs.filter((path, i) => {
+    const isOld = path === change.old || (remove !== null && found[i]?.leg?.identity === remove);
     return !isOld && (added === null || found[i]?.number !== added.number);
   });
   return added === null ? stays : [...stays, (await lastingName(added.word, added.number)) ?? added.word];
@@ -89,7 +89,7 @@ async function checkNewLeg(
   // The same command again.
   if (table.some(({ device }) => device === added.number)) return 'known';
   const looked = await Promise.all(
-    table.map(({ device }) => lookAtLeg(device, environment).catch(() => null)),
+    table.map(({ device }) => probeLeg(device, environment).catch(() => null)),
   );
   const live = looked.filter((leg) => leg !== null);
   const shape = { name, lengthSectors: record.targetSectors, sectorBytes: sectorBytesOf(live) };

@@ -6,6 +6,7 @@ import { hasDirectReads, labelledMirrorOf } from '@dmlog/device-mapper/internal'
 import { recordWithout } from '@dmlog/legs';
 import {
   absentOf,
+  type ClusterClaim,
   COPY_BLOCK_BYTES,
   type LabelledStart,
   planLabelledStart,
@@ -21,7 +22,7 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { newId, thisOwner } from '../labels/disks.js';
 import { newLegLabel, relabelDisk } from '../labels/format.js';
 import { type FoundDisk, MirrorDisks, pathsOf, scanDisks } from '../labels/found-disks.js';
-import { ownCluster, whyForeign } from '../labels/own-cluster.js';
+import { ownClaim, whyForeign } from '../labels/own-cluster.js';
 import { buildOuter } from '../tables/direct-reads.js';
 import { makeLabelledMirror } from '../tables/labelled-tables.js';
 import { explained } from './create.js';
@@ -72,7 +73,12 @@ export async function startLabelled(
     );
   const isForced = flags.force === true || flags.from !== undefined;
   const takesOver = isForced || flags.takeOver === true;
-  const foreign = facts.isServed ? null : await whyForeign(facts.label, environment);
+  const mismatch = await whyForeign(facts.label, environment);
+  if (mismatch !== null && facts.isServed)
+    environment.error(
+      `dmlogctl: this cluster no longer fits the labels of ${name}. Once it is down on all nodes, it needs: dmlogctl up ${name} --take-over\n`,
+    );
+  const foreign = facts.isServed ? null : mismatch;
   if (foreign !== null && !takesOver)
     throw notStarted(name, `${foreign}. If no node there has it up: dmlogctl up ${name} --take-over`);
   const plan = planLabelledStart(facts, { isForced, machine: takesOver ? null : thisOwner().id });
@@ -90,7 +96,7 @@ export async function startLabelled(
   if (isClustered && copiesAll) await requireUnserved(name, uuid, environment);
   if (isClustered && away.length > 0) await requireGuard(name, connect());
   // Other nodes may be writing the labels. clusterd begins the epoch of an ordinary start.
-  const moves = foreign === null ? {} : { cluster: await ownCluster(environment) };
+  const moves = foreign === null ? {} : { claim: await ownClaim(environment) };
   if (!isClustered || plan.isOverruled || copiesAll || foreign !== null)
     await beginEpoch(found, legs, { isForced, ...moves });
   for (const { deviceNumber, label } of others)
@@ -158,14 +164,14 @@ async function survey(
   });
 }
 
-async function chosen(name: string, disks: MirrorDisks, word: string): Promise<FoundDisk> {
-  const number = await numberOf(word);
+async function chosen(name: string, disks: MirrorDisks, path: string): Promise<FoundDisk> {
+  const number = await numberOf(path);
   const sources = disks.all.filter((disk) => disk !== disks.witness && disk.label.epoch > 0);
   const source = sources.find(({ deviceNumber }) => deviceNumber === number);
   if (source !== undefined) return source;
   throw new CommandFailure(
     ExitCode.USAGE,
-    `${name} was not started: ${word} is none of its legs that are there (${pathsOf(sources) || 'none'})`,
+    `${name} was not started: ${path} is none of its legs that are there (${pathsOf(sources) || 'none'})`,
   );
 }
 
@@ -182,18 +188,39 @@ function othersOf({ disks, legs: [source] }: Survey, { label, record }: StartFac
 function beginEpoch(
   { disks, legs: known }: Survey,
   legs: readonly FoundDisk[],
-  change: { readonly isForced: boolean; readonly cluster?: string },
+  change: { readonly isForced: boolean; readonly claim?: ClusterClaim },
 ): Promise<unknown> {
   return disks.withCopies({ legs: known, isWritable: true }, async (copies) => {
     const { label, image, record } = await copies.read();
     await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), ...change });
     const present = legs.map((disk) => ({ ...disk, identity: disk.label.leg }));
-    const next = recordWithout(record, present, currentBoot(), Math.floor(Date.now() / 1000));
+    const without = recordWithout(record, present, currentBoot(), Math.floor(Date.now() / 1000));
+    const next = withReturning(without ?? record, legs) ?? without;
     if (next === null || label.isClustered) return;
     const changed = image.slice();
     writeImageRecord(changed, next);
     await copies.write(changed, [0, COPY_BLOCK_BYTES], 1);
   });
+}
+
+/**
+ * The record with the legs that come back in the table, so that their own copies of the log call them stale. A daemon
+ * may be able to read only such a leg, and not the witness that it names. Null: none comes back.
+ */
+function withReturning(
+  record: Parameters<typeof writeImageRecord>[1],
+  legs: readonly FoundDisk[],
+): typeof record | null {
+  const { devices, inTable } = record;
+  const missing = devices.slice(inTable);
+  const back = missing.filter(({ identity }) => legs.some(({ label }) => label.leg === identity));
+  if (back.length === 0) return null;
+  const away = missing.filter((leg) => !back.includes(leg));
+  return {
+    ...record,
+    devices: [...devices.slice(0, inTable), ...back, ...away],
+    inTable: inTable + back.length,
+  };
 }
 
 function noFacts(name: string, disks: MirrorDisks, seconds: number): string {

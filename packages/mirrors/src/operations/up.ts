@@ -1,4 +1,4 @@
-import { sleep } from '@dmlog/base';
+import { errorText, sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { answering } from '@dmlog/control/internal';
@@ -14,14 +14,16 @@ import { chosenSource, knownLegsFirst, whyNoLegIsKnown, withoutUnfitLegs } from 
 import { CommandFailure, ExitCode, exitCodeFor } from '../common/failure.js';
 import { declaredNames, MIRRORS_DIRECTORY, readDeclaration } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
-import { WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
+import { logsOf, WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import { writeRecord } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { dropLogAnchor } from '../log-copies/anchor.js';
 import { finishSwitch, innerDirectories } from '../tables/direct-reads.js';
 import { isUp } from '../tables/live-table.js';
 import { withLockedTables } from '../tables/locked-tables.js';
 import { followDeclarations } from '../udev/hide.js';
+import { adjustLogs } from './change-logs.js';
 import { type CreateFlags, createMirror, type DryRun, REGION_SIZE_DEFAULT, takeDown } from './create.js';
 import { startLabelled } from './start-labelled.js';
 
@@ -132,17 +134,47 @@ export async function start(
 ): Promise<void> {
   if (declaration.labelled === true) return startLabelled(declaration, flags, connect, environment);
   const { name } = declaration;
-  const { error, signal } = environment;
   const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
-  // The daemon may know more of the legs than the log device does.
-  if (flags.dryRun !== true) await answering(connect, seconds, signal);
+  if (flags.dryRun !== true) {
+    // The daemon may know more of the legs than the log device does.
+    await answering(connect, seconds, environment.signal);
+    await dropLogAnchor(name, environment);
+  }
   const seen = await whenThere(declaration, seconds, environment);
-  for (const word of seen.strangers)
+  await startWith(
+    declaration,
+    seen,
+    { ...flags, wait: seconds },
+    connect,
+    seen.copies?.around(environment) ?? environment,
+  );
+  if (flags.dryRun === true) return;
+  if (seen.copies?.lacksMember === true)
+    environment.error(
+      `dmlogctl: ${name} begins without one of its log devices, and takes it back when it is there\n`,
+    );
+  // Once there are copies their roster counts: another node may have changed it since this file was written.
+  if (seen.copies === null)
+    await adjustLogs(declaration, {}, connect, environment).catch((cause: unknown) =>
+      environment.error(`dmlogctl: ${name} is up with one copy of its log: ${errorText(cause)}\n`),
+    );
+}
+
+async function startWith(
+  declaration: Declaration,
+  seen: DeclaredDevices,
+  flags: DeclaredFlags & { readonly wait: number },
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const { name } = declaration;
+  const { error } = environment;
+  for (const path of seen.strangers)
     error(
-      `dmlogctl: ${word} is another disk than ${name} had, and is left alone; if it is to be a leg: dmlogctl adjust ${name}\n`,
+      `dmlogctl: ${path} is another disk than ${name} had, and is left alone; if it is to be a leg: dmlogctl adjust ${name}\n`,
     );
   const begun = {
-    ...{ ...seen, name, hasLog: declaration.log !== undefined, isClustered: declaration.clustered === true },
+    ...{ ...seen, name, hasLog: logsOf(declaration).length > 0, isClustered: declaration.clustered === true },
     ...{ uuid: declaration.uuid, isDeclared: true, isDryRun: flags.dryRun === true },
   };
   await refuseBareLegs(begun, environment);
@@ -151,7 +183,7 @@ export async function start(
     flags.from === undefined ? null : await chosenSource(declaration, found, flags.from, environment);
   if (source === null) {
     await requireChoice(begun, environment);
-    requireStart(declaration, found, flags, seconds);
+    requireStart(declaration, found, flags, flags.wait);
     const why = flags.force === true || begun.isClustered ? null : await whyNoLegIsKnown(found, environment);
     if (why !== null)
       throw new CommandFailure(
@@ -168,6 +200,7 @@ export async function start(
     await createMirror(name, wanted, connect, environment);
     return;
   }
+  if (!begun.isClustered && found.log?.holders.length === 0) await found.copies?.beginEpoch();
   // Other nodes may be using the log device. clusterd records the missing legs.
   if (away.length > 0 && declaration.clustered !== true && source === null)
     await recordMissing(found, legs, environment);
@@ -181,8 +214,8 @@ export async function start(
 }
 
 function wantedMirror(
-  { log, uuid, clustered, integratedFlush, directReads, directWrites, regionSize, size }: Declaration,
-  { legs, log: logDevice, known: record }: DeclaredDevices,
+  { log, logs, uuid, clustered, integratedFlush, directReads, directWrites, regionSize, size }: Declaration,
+  { legs, log: logDevice, copies, known: record }: DeclaredDevices,
   ordered: readonly TypedDevice[],
   { dryRun, force, from }: DeclaredFlags,
 ): CreateFlags {
@@ -200,7 +233,8 @@ function wantedMirror(
     isDeclared: true,
     ...(from === undefined ? {} : { sync: 'sync', isSourceChosen: true }),
     lacksLeg: there.length < legs.length,
-    ...(log === undefined ? {} : { log: logDevice?.word ?? MISSING }),
+    ...((log ?? logs) === undefined ? {} : { log: logDevice?.word ?? MISSING }),
+    ...(copies === null ? {} : { logCopies: copies }),
     ...(uuid === undefined ? {} : { uuid }),
     ...(length === undefined ? {} : { size: length }),
     ...(clustered === undefined ? {} : { clustered }),
@@ -235,7 +269,7 @@ async function whenThere(
 
 /** @throws CommandFailure where the mirror must not begin with what is there. */
 function requireStart(
-  { name, log, legs, clustered }: Declaration,
+  { name, legs, clustered }: Declaration,
   found: DeclaredDevices,
   { force }: DeclaredFlags,
   seconds: number,
@@ -253,10 +287,18 @@ function requireStart(
       ExitCode.NOT_DONE,
       `${name} was not started: ${OUTDATED_LOG}. Declare that device. ${forced}`,
     );
-  if (log !== undefined && missing.includes(log) && !isForced)
-    refuse(
-      `, and only the log device tells which leg has all data. Bring it back. ${clustered === true ? `With a new log instead, once the mirror is down on all nodes: dmlogctl mirror create ${name} --clustered --log <device> --sync sync --leg <the leg with the data> <others>` : forced}`,
+  const otherwise =
+    clustered === true
+      ? `With a new log instead, once the mirror is down on all nodes: dmlogctl mirror create ${name} --clustered --log <device> --sync sync --leg <the leg with the data> <others>`
+      : forced;
+  const needsLog = found.log === null && found.saved?.failedLog === undefined && !isForced;
+  if (needsLog && found.logDoubt !== null)
+    throw new CommandFailure(
+      ExitCode.NOT_DONE,
+      `${name} was not started: ${found.logDoubt}. Bring back ${found.missingLogs.join(' and ') || 'the device that has its log'}. ${otherwise}`,
     );
+  if (needsLog && found.missingLogs.length > 0)
+    refuse(`, and only the log device tells which leg has all data. Bring it back. ${otherwise}`);
   if (found.legs.every((leg) => leg === null)) refuse('');
   const isWhole = found.legs.every((leg) => leg !== null);
   if (hasNoCompleteLeg(found.known) && force !== true)

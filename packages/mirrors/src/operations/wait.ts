@@ -2,14 +2,14 @@ import { sleep } from '@dmlog/base';
 import { type Connection, conditionOf, type Display, type LogStatus } from '@dmlog/control';
 import { formatInSync, knowsRegions, missingOf } from '@dmlog/control/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { shellWord } from '../common/shell-line.js';
+import { shellQuote } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import {
   blocksStatus,
   legsUnknown,
   legTrouble,
-  lookAtMirrors,
   type MirrorView,
+  readMirrorViews,
 } from '../tables/live-mirrors.js';
 import { namedLogs, requireResyncs } from '../tables/named-logs.js';
 
@@ -93,7 +93,7 @@ function stateOf(log: LogStatus): string {
  */
 function idleAdvice(waiting: readonly LogStatus[]): string {
   const idle = waiting.find((log) => log.state === 'live' && log.recovering === null);
-  return idle === undefined ? '' : `; where nothing is copied: dmlogctl recover ${shellWord(nameOf(idle))}`;
+  return idle === undefined ? '' : `; where nothing is copied: dmlogctl recover ${shellQuote(nameOf(idle))}`;
 }
 
 /** While regions are copied, the log's own words will do. `isLast`: the kernel has to confirm the result. */
@@ -104,7 +104,7 @@ async function mirrorsOf(
   isLast: boolean,
 ): Promise<MirrorView[]> {
   if (uuids.size === 0) return [];
-  const mirrors = await lookAtMirrors(environment, logs).catch((cause: Error) => {
+  const mirrors = await readMirrorViews(environment, logs).catch((cause: Error) => {
     if (!isLast || logs.some(blocksStatus)) return [];
     throw legsUnknown(cause, 'the log is in sync, but ');
   });
@@ -121,7 +121,7 @@ function requireLegs(mirrors: readonly MirrorView[]): void {
 function requireAll(uuids: ReadonlySet<string>, logs: readonly LogStatus[]): void {
   const gone = [...uuids].filter((uuid) => !logs.some((log) => log.uuid === uuid));
   if (gone.length > 0)
-    throw new CommandFailure(ExitCode.NO_INPUT, `removed meanwhile: ${gone.map(shellWord).join(', ')}`);
+    throw new CommandFailure(ExitCode.NO_INPUT, `removed meanwhile: ${gone.map(shellQuote).join(', ')}`);
 }
 
 /** One line on a terminal that says how far it is; nothing in a pipe. */

@@ -23,6 +23,7 @@ const BAD_BLOCKS_MAX = 1024;
  */
 export type RegionState = 'quiet' | 'written' | 'out-of-sync';
 
+/** Says what `scrub` compares, and how fast. */
 export interface ScrubInit {
   readonly lengthSectors: number;
   readonly regionSectors: number;
@@ -54,6 +55,7 @@ export interface ScrubIo {
   onProgress(comparedSectors: number, equalUntil: number): void;
 }
 
+/** What `scrub` has found. */
 export interface ScrubReport {
   /** Regions whose legs differ though the log calls them equal, or where a leg cannot be read. */
   readonly different: RegionBitmap;

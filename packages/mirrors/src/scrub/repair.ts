@@ -7,7 +7,7 @@ import type { MirrorLine } from '@dmlog/device-mapper';
 import { exchangeTable, legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { withLegFirst } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { shellWord } from '../common/shell-line.js';
+import { shellQuote } from '../common/shell-line.js';
 import { lookAtDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { readMirror } from '../tables/live-table.js';
@@ -29,16 +29,16 @@ const SHARED_MS_MAX = LEG_CHANGE_MS_MAX + 5000;
  * of each mirror, or the mirror is clustered without a log device.
  */
 export async function legNamed(
-  word: string,
+  argument: string,
   mirrors: readonly ScrubbedMirror[],
   environment: MirrorEnvironment,
 ): Promise<string> {
-  const { number } = await (environment.lookAtDevice ?? lookAtDevice)(word);
+  const { number } = await (environment.lookAtDevice ?? lookAtDevice)(argument);
   for (const { name, legs, logType } of mirrors) {
     if (!legs.some((leg) => leg.number === number)) {
       throw new CommandFailure(
         ExitCode.USAGE,
-        `${word} (${number}) is no leg of ${name}: its legs are ${legs.map((leg) => leg.number).join(', ')}; nothing was changed`,
+        `${argument} (${number}) is no leg of ${name}: its legs are ${legs.map((leg) => leg.number).join(', ')}; nothing was changed`,
       );
     }
     // LVM's next table has its own first leg again, also in the middle of the copy.
@@ -46,7 +46,7 @@ export async function legNamed(
     if (logType.startsWith('clustered') && !logType.endsWith('disk')) {
       throw new CommandFailure(
         ExitCode.USAGE,
-        `${name} is clustered, and no log device keeps its legs in one order on all nodes: remove it everywhere, and make it again with ${word} first and --sync sync; nothing was changed`,
+        `${name} is clustered, and no log device keeps its legs in one order on all nodes: remove it everywhere, and make it again with ${argument} first and --sync sync; nothing was changed`,
       );
     }
   }
@@ -70,7 +70,7 @@ export async function copyFrom(
   if (live === undefined || live.inSyncCount < live.regionCount) {
     throw new CommandFailure(
       ExitCode.NOT_DONE,
-      `${name} is not in sync: wait until it is (dmlogctl wait ${shellWord(name)}), then repair it; nothing was copied`,
+      `${name} is not in sync: wait until it is (dmlogctl wait ${shellQuote(name)}), then repair it; nothing was copied`,
     );
   }
   if (live.cluster !== undefined) {
@@ -168,8 +168,8 @@ async function putFirst(
     lines.map((line) => {
       const mirror = parseMirrorLine(line);
       if (mirror?.log.uuid !== uuid) return line;
-      const words = mirror.rest.slice(1, 1 + 2 * Number(mirror.rest[0]));
-      const at = words.findIndex((word, i) => i % 2 === 0 && word === leg);
+      const legArguments = mirror.rest.slice(1, 1 + 2 * Number(mirror.rest[0]));
+      const at = legArguments.findIndex((argument, i) => i % 2 === 0 && argument === leg);
       if (at >= 0) return withLegFirst(line, at / 2);
       throw new CommandFailure(ExitCode.NOT_DONE, `${leg} is no leg of ${name} any more`);
     }),
@@ -177,7 +177,7 @@ async function putFirst(
   if (isDone) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name} is suspended, or another table waits in it (dmsetup info ${shellWord(device.name)}): somebody is at work on it; nothing was copied`,
+    `${name} is suspended, or another table waits in it (dmsetup info ${shellQuote(device.name)}): somebody is at work on it; nothing was copied`,
   );
 }
 

@@ -6,7 +6,7 @@ import { type LiveMirror, readMirrors } from '@dmlog/device-mapper';
 import { hasDirectReads, isLabelled, mangledName, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { RUNS_SHOWN, runsOf, runsText } from '../common/runs.js';
-import { shellWord } from '../common/shell-line.js';
+import { shellQuote } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { readLiveLog } from '../labels/live-labels.js';
@@ -84,17 +84,17 @@ function rateOf(text: string): number | null {
   throw new CommandFailure(ExitCode.USAGE, '--rate 0 would never end: leave it out, or give --rate max');
 }
 
-async function mirrorsNamed(word: string, { dmsetup }: MirrorEnvironment): Promise<ScrubbedMirror[]> {
+async function mirrorsNamed(path: string, { dmsetup }: MirrorEnvironment): Promise<ScrubbedMirror[]> {
   const all = (await readMirrors(dmsetup)).map((mirror) =>
     hasDirectReads(mirror.line.log) ? { ...mirror, name: mirrorNameOf(mirror.name) } : mirror,
   );
   const found = all.filter(
-    ({ name, line }) => mangledName(name) === mangledName(word) || line.log.uuid === word,
+    ({ name, line }) => mangledName(name) === mangledName(path) || line.log.uuid === path,
   );
   if (found.length === 0) {
     throw new CommandFailure(
       ExitCode.NO_INPUT,
-      `there is no mirror ${JSON.stringify(word)}: dmsetup ls --target mirror lists them`,
+      `there is no mirror ${JSON.stringify(path)}: dmsetup ls --target mirror lists them`,
     );
   }
   return found.map(scrubbedMirror);
@@ -102,11 +102,11 @@ async function mirrorsNamed(word: string, { dmsetup }: MirrorEnvironment): Promi
 
 function scrubbedMirror({ name, line, status }: LiveMirror): ScrubbedMirror {
   const { uuid, type = '', args } = line.log;
-  const word = shellWord(name);
+  const path = shellQuote(name);
   if (uuid === undefined) {
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${name} has a log of the kernel's own, which tells nobody what is being written: dmlogctl mirror attach ${word} moves it to the daemon's`,
+      `${name} has a log of the kernel's own, which tells nobody what is being written: dmlogctl mirror attach ${path} moves it to the daemon's`,
     );
   }
   const failed = (status?.legs ?? []).filter(({ health }) => health !== 'A');
@@ -117,15 +117,15 @@ function scrubbedMirror({ name, line, status }: LiveMirror): ScrubbedMirror {
       `${name} has a failed leg (${what}), which differs for sure: dmlogctl status says what to do; scrub it when all legs are alive`,
     );
   }
-  const [count = '0', ...words] = line.rest;
+  const [count = '0', ...paths] = line.rest;
   return {
     name,
     uuid,
     lengthSectors: Number(line.lengthSectors),
     regionSectors: Number(args[type.endsWith('disk') ? 1 : 0]),
     legs: Array.from({ length: Number(count) }, (_, i) => ({
-      number: words[2 * i] as string,
-      offsetSectors: Number(words[2 * i + 1]),
+      number: paths[2 * i] as string,
+      offsetSectors: Number(paths[2 * i + 1]),
     })),
     logType: type,
     ...(isLabelled(line.log) ? { labelled: line } : {}),
@@ -187,7 +187,7 @@ const worse = (one: number, other: number): number =>
 
 function textOf(mirror: ScrubbedMirror, report: ScrubReport, repaired: RegionBitmap | null = null): string {
   const { different, outOfSync, undecided, unreadable, isComplete } = report;
-  const name = shellWord(mirror.name);
+  const name = shellQuote(mirror.name);
   const regions = (bits: RegionBitmap): string =>
     `${bits.count} ${bits.count === 1 ? 'region' : 'regions'} of ${formatBytes(mirror.regionSectors * SECTOR_BYTES)}`;
   const lines: string[] = [];

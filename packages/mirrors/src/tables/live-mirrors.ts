@@ -18,7 +18,7 @@ import {
   standInPath,
 } from '@dmlog/device-mapper/internal';
 import { CommandFailure } from '../common/failure.js';
-import { shellWord } from '../common/shell-line.js';
+import { shellQuote } from '../common/shell-line.js';
 import { DeclaredMirrors } from '../declarations/declared-mirrors.js';
 import { MIRRORS_DIRECTORY } from '../declarations/files.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
@@ -66,7 +66,7 @@ export const blocksStatus = (log: LogStatus): boolean =>
  *
  * @param logs all logs of the daemon.
  */
-export async function lookAtMirrors(
+export async function readMirrorViews(
   { dmsetup, sysfsRoot }: Pick<MirrorEnvironment, 'dmsetup' | 'sysfsRoot'>,
   logs: readonly LogStatus[],
 ): Promise<MirrorView[]> {
@@ -85,7 +85,7 @@ export async function mirrorsToShow(
 ): Promise<MirrorView[] | null> {
   if (logs.length === 0) return [];
   try {
-    return await lookAtMirrors(environment, logs);
+    return await readMirrorViews(environment, logs);
   } catch (cause) {
     const hasMapper = existsSync(`${environment.sysfsRoot}/class/misc/device-mapper`);
     const hasFailed = /^ERR_DMSETUP/.test(String((cause as NodeJS.ErrnoException).code));
@@ -101,7 +101,7 @@ export function legsUnknown(cause: Error, prefix = ''): CommandFailure {
 }
 
 /** Which declared mirrors are up now. The daemon's status may be some seconds old, and older daemons have none. */
-export function lookAtDeclared({
+export function readDeclaredMirrors({
   mirrorsDirectory = MIRRORS_DIRECTORY,
   sysfsRoot,
 }: MirrorEnvironment): Promise<DeclaredMirror[]> {
@@ -150,6 +150,6 @@ export function legTrouble(mirror: MirrorView): { readonly what: string; readonl
       : '; writes go on without it';
   return {
     what: `${mirror.name}: ${legs.join(', ')}${then}`,
-    advice: `repair the leg, then: dmlogctl recover ${shellWord(mirror.name)}`,
+    advice: `repair the leg, then: dmlogctl recover ${shellQuote(mirror.name)}`,
   };
 }

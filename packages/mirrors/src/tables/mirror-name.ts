@@ -22,14 +22,14 @@ const refusal = (name: string, why: string): CommandFailure =>
   );
 
 /**
- * The name of a mirror as dmsetup prints it. `word` is that name, the mangled name (`my\x20data`), either of
+ * The name of a mirror as dmsetup prints it. `argument` is that name, the mangled name (`my\x20data`), either of
  * them below /dev/mapper, or any other path to the device. The mirror need not exist, except for such a path.
  *
  * @throws CommandFailure
  */
-export async function mirrorName(word: string, roots: Roots): Promise<string> {
-  if (word.trim() === '') throw refusal(word, 'it is empty. Is a variable of your script not set?');
-  const name = unmangled(word.includes('/') ? await nameAt(word, roots) : word);
+export async function mirrorName(argument: string, roots: Roots): Promise<string> {
+  if (argument.trim() === '') throw refusal(argument, 'it is empty. Is a variable of your script not set?');
+  const name = unmangled(argument.includes('/') ? await nameAt(argument, roots) : argument);
   if (name.startsWith('-')) throw refusal(name, 'dmsetup would take it for an option');
   if (['.', '..', 'control'].includes(name)) throw refusal(name, `/dev/mapper/${name} is taken`);
   if (mirrorNameOf(name) !== name)
@@ -41,8 +41,8 @@ export async function mirrorName(word: string, roots: Roots): Promise<string> {
   return name;
 }
 
-export const mirrorNames = (words: readonly string[], roots: Roots): Promise<string[]> =>
-  Promise.all(words.map((word) => mirrorName(word, roots)));
+export const mirrorNames = (args: readonly string[], roots: Roots): Promise<string[]> =>
+  Promise.all(args.map((argument) => mirrorName(argument, roots)));
 
 /**
  * The name for a mirror that is to be made.
@@ -50,8 +50,8 @@ export const mirrorNames = (words: readonly string[], roots: Roots): Promise<str
  * @param isDeclared a file and a systemd unit will have the name, too.
  * @throws CommandFailure
  */
-export async function newMirrorName(word: string, isDeclared: boolean, roots: Roots): Promise<string> {
-  const name = await mirrorName(word, roots);
+export async function newMirrorName(argument: string, isDeclared: boolean, roots: Roots): Promise<string> {
+  const name = await mirrorName(argument, roots);
   requireShort(name, NEW_NAME_BYTES_MAX);
   if (isDeclared && (!/^[\w#+\-.:=@]+$/.test(name) || name.startsWith('.')))
     throw refusal(name, 'a declared one has only letters, digits and #+-.:=@_, and no dot comes first');
@@ -62,12 +62,12 @@ export async function newMirrorName(word: string, isDeclared: boolean, roots: Ro
  * For commands that also take the uuid or luid of a log. A uuid may have a slash, so only a word that begins
  * like a path is resolved.
  */
-export async function logName(word: string, roots: Roots): Promise<string> {
-  return /^\.{0,2}\//.test(word) ? mirrorName(word, roots) : word;
+export async function logName(argument: string, roots: Roots): Promise<string> {
+  return /^\.{0,2}\//.test(argument) ? mirrorName(argument, roots) : argument;
 }
 
-export const logNames = (words: readonly string[], roots: Roots): Promise<string[]> =>
-  Promise.all(words.map((word) => logName(word, roots)));
+export const logNames = (args: readonly string[], roots: Roots): Promise<string[]> =>
+  Promise.all(args.map((argument) => logName(argument, roots)));
 
 function requireShort(name: string, bytesMax: number): void {
   const bytes = mangledName(name).length;

@@ -11,14 +11,14 @@ import { CommandFailure, ExitCode } from '../common/failure.js';
  */
 export async function namedLogs(
   logs: readonly LogStatus[],
-  words: readonly string[],
+  args: readonly string[],
   dmsetup: Dmsetup,
 ): Promise<LogStatus[]> {
   const found = new Set<LogStatus>();
-  for (const word of words) {
-    const name = mangledName(word);
+  for (const argument of args) {
+    const name = mangledName(argument);
     const isIt = ({ uuid, luid, dmName }: LogStatus): boolean =>
-      uuid === word || luid === word || dmName === word || dmName === name;
+      uuid === argument || luid === argument || dmName === argument || dmName === name;
     let its = logs.filter(isIt);
     if (its.length === 0) {
       const all = logs.map(({ uuid }) => uuid);
@@ -31,7 +31,7 @@ export async function namedLogs(
     if (its.length === 0) {
       throw new CommandFailure(
         ExitCode.NO_INPUT,
-        `no log has the uuid or name ${JSON.stringify(word)}: see dmlogctl status`,
+        `no log has the uuid or name ${JSON.stringify(argument)}: see dmlogctl status`,
       );
     }
     for (const log of its) found.add(log);

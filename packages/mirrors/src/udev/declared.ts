@@ -7,7 +7,7 @@ export interface DeclaredMirror {
   /** Null: the file is broken, and `up` says why. */
   readonly declaration: Declaration | null;
   /**
-   * Legs, log device and spares: a power cut may come between the copy to a spare and its declaration as a
+   * Legs, log devices and spares: a power cut may come between the copy to a spare and its declaration as a
    * leg. Of a broken file: each device outside of comments.
    */
   readonly devices: readonly string[];
@@ -23,7 +23,9 @@ export async function declaredMirrors(directory: string): Promise<DeclaredMirror
     const devices =
       declaration === null
         ? devicesIn(await textOf(directory, name).catch(() => ''))
-        : [declaration.legs, declaration.log, declaration.spares].flatMap((paths) => paths ?? []);
+        : [declaration.legs, declaration.log, declaration.logs, declaration.spares].flatMap(
+            (paths) => paths ?? [],
+          );
     mirrors.push({ name, declaration, devices });
   }
   return mirrors;

@@ -1,8 +1,7 @@
 /** Keeps udev's list of hidden devices in step with the declarations. */
 
-import { mkdir, open, rename, rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
-import { errorText, readLimitedFile } from '@dmlog/base';
+import { rm } from 'node:fs/promises';
+import { errorText, readLimitedFile, writeWhole } from '@dmlog/base';
 import { MIRRORS_DIRECTORY } from '../declarations/files.js';
 import type { BootHost } from '../environment/boot-host.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
@@ -30,7 +29,7 @@ export interface Hiding {
 }
 
 /** Changes nothing. */
-export async function lookAtHiding(host: BootHost, directory: string): Promise<Hiding> {
+export async function inspectHiding(host: BootHost, directory: string): Promise<Hiding> {
   const read = async (path: string) => readLimitedFile(`${host.root}${path}`, { kind: 'a list of devices' });
   const textOf = (path: string): Promise<string> => read(path).then(String, () => '');
   const saved = await textOf(SAVED_LIST);
@@ -43,7 +42,7 @@ export async function lookAtHiding(host: BootHost, directory: string): Promise<H
 /** Writes the list, and has udev look again at each device whose state differs from it. */
 export async function hideDevices(host: BootHost, directory: string): Promise<Hiding> {
   for (let round = 1; ; round++) {
-    const hiding = await lookAtHiding(host, directory);
+    const hiding = await inspectHiding(host, directory);
     const list = formatDeviceList(hiding.plan);
     if (list !== hiding.inForce || list !== hiding.saved) await store(host, list);
     const outdated = outdatedDevices(host, hiding).map(({ name }) => `/sys/class/block/${name}`);
@@ -90,27 +89,10 @@ function outdatedDevices(host: BootHost, { plan, devices }: Hiding): BlockDevice
 async function store({ root }: BootHost, list: string): Promise<void> {
   try {
     if (list === '') await rm(`${root}${SAVED_LIST}`, { force: true });
-    else await replaceFile(`${root}${SAVED_LIST}`, list);
+    else await writeWhole(`${root}${SAVED_LIST}`, list);
     await rm(`${root}${PENDING_LIST}`, { force: true });
   } catch (error) {
     if (!['EROFS', 'ENOSPC'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-    await replaceFile(`${root}${PENDING_LIST}`, list || emptyDeviceList());
+    await writeWhole(`${root}${PENDING_LIST}`, list || emptyDeviceList());
   }
-}
-
-/** The file is whole, or as it was, also after a power cut. */
-async function replaceFile(path: string, text: string): Promise<void> {
-  await mkdir(dirname(path), { recursive: true });
-  const beside = `${path}.${process.pid}`;
-  const file = await open(beside, 'w', 0o644);
-  try {
-    await file.writeFile(text);
-    await file.sync();
-    await rename(beside, path);
-  } finally {
-    await file.close();
-    await rm(beside, { force: true });
-  }
-  const directory = await open(dirname(path), 'r');
-  await directory.sync().finally(() => directory.close());
 }

@@ -13,7 +13,7 @@ import { type Lab, openLab } from '../lab.js';
 import type { Machine } from '../machine.js';
 import { appPath } from '../programs.js';
 import { startSingled } from '../singled.js';
-import { ext4Files, ext4Writes, gfs2Files } from './files.js';
+import { ext4Files, ext4Reads, ext4Writes, gfs2Files } from './files.js';
 import { median } from './median.js';
 import { REBUILD_COLUMNS, rebuildRates } from './rebuild.js';
 import { JOBS, LEG_BYTES, type LogChoice, rateOf, resyncRate, slowLog, tableOf } from './workloads.js';
@@ -178,7 +178,8 @@ async function rebuilds(lab: Lab, rounds: number): Promise<void> {
 
 const BENCHMARKS = [
   { name: 'files', run: ext4Files, rounds: 5 },
-  { name: 'writes', run: ext4Writes, rounds: 5 },
+  { name: 'reads', run: ext4Reads, rounds: 5, isPart: true },
+  { name: 'writes', run: ext4Writes, rounds: 5, isPart: true },
   { name: 'gfs2', run: gfs2Files, rounds: 5 },
   { name: 'machine', run: oneMachine, rounds: 3 },
   { name: 'cluster', run: threeMachines, rounds: 3 },
@@ -190,7 +191,7 @@ function usage(): never {
   process.exit(64);
 }
 
-/** The benchmarks that the command line names, or all. */
+/** The benchmarks that the command line names, or all that are no part of another. */
 function chosen(): typeof BENCHMARKS {
   try {
     const { positionals, values } = parseArgs({
@@ -199,7 +200,7 @@ function chosen(): typeof BENCHMARKS {
     });
     if (!/^[1-9]\d?$/.test(values.rounds ?? '1')) usage();
     const named = positionals.map((word) => BENCHMARKS.find(({ name }) => name === word) ?? usage());
-    return (named.length > 0 ? named : BENCHMARKS).map((one) => ({
+    return (named.length > 0 ? named : BENCHMARKS.filter(({ isPart }) => !isPart)).map((one) => ({
       ...one,
       rounds: Number(values.rounds ?? one.rounds),
     }));

@@ -40,6 +40,13 @@ export interface FileSubject {
 
 export const mountPoint = ({ name }: FileSubject): string => `/mnt/${name}`;
 
+export interface Schedule {
+  readonly rounds: number;
+  /** Of each subject at each workload, in a round. More than one needs a single machine. */
+  readonly turns: number;
+  readonly turnMs: number;
+}
+
 interface Sample {
   readonly workload: Workload;
   readonly subject: FileSubject;
@@ -70,56 +77,74 @@ export class FileLoads {
     for (const subject of subjects)
       for (const machine of machines) {
         const directory = directoryOf(subject, machine);
-        await machine.run(`mkdir ${directory} && ${loads.#program} ${directory} fill`);
+        await machine.run(`mkdir ${directory} && ${loads.#program} fill ${directory}`);
       }
-    for (const name of WARM_WORKLOADS) await loads.#measure(warmed, name, WARM_MS);
+    for (const workload of WORKLOADS)
+      if (WARM_WORKLOADS.includes(workload.name)) await loads.#measure([warmed], workload, WARM_MS);
     return loads;
   }
 
   /**
-   * A Markdown table. The subjects take turns at each workload, so that they meet the same load of the host,
-   * and each round begins with another one.
+   * A Markdown table. The subjects take turns at each workload, so that they meet the same load of the host.
+   * Their order is random, as a subject that keeps the daemon busy slows the next one down.
    */
-  async table(rounds: number, measureMs: number, only: RegExp = /./): Promise<string> {
+  async table({ rounds, turns, turnMs }: Schedule, only: RegExp = /./): Promise<string> {
     const samples: Sample[] = [];
     const workloads = WORKLOADS.filter(({ name }) => only.test(name));
     for (let round = 0; round < rounds; round++)
       for (const workload of workloads) {
         const able = this.#subjects.filter(({ onlyReads }) => !(onlyReads && workload.writes));
-        const first = round % able.length;
-        for (const subject of [...able.slice(first), ...able.slice(0, first)]) {
-          if (workload.writes && subject.warmMs) await this.#measure(subject, workload.name, subject.warmMs);
-          samples.push({ workload, subject, ...(await this.#measure(subject, workload.name, measureMs)) });
+        const order = Array.from({ length: turns }, () => shuffled(able)).flat();
+        // Several machines must begin each turn together, and a long turn of others would let extents cool.
+        for (const batch of turns === 1 ? order.map((subject) => [subject]) : [order]) {
+          for (const subject of new Set(batch))
+            if (workload.writes && subject.warmMs) await this.#measure([subject], workload, subject.warmMs);
+          samples.push(...(await this.#measure(batch, workload, turnMs)));
         }
       }
     return tableOf(this.#subjects, workloads, samples);
   }
 
-  async #measure(
-    subject: FileSubject,
-    workload: string,
-    ms: number,
-  ): Promise<Pick<Sample, 'rate' | 'readsPerUnit'>> {
-    const results = await Promise.all(
+  /** One process on each machine works on these subjects, one after the other. */
+  async #measure(subjects: readonly FileSubject[], workload: Workload, ms: number): Promise<Sample[]> {
+    const printed = await Promise.all(
       this.#machines.map(async (machine) => {
         const stats = ['a', 'b'].map((key) => `${machine.device(key).replace('/dev', '/sys/block')}/stat`);
-        const words = [this.#program, directoryOf(subject, machine), workload, ms, ...stats];
-        const { stdout } = await machine.run(words.join(' '));
-        const [units, seconds, reads] = stdout.split(' ').map(Number) as [number, number, number];
-        return { units, reads, rate: units / seconds };
+        const directories = subjects.map((subject) => directoryOf(subject, machine));
+        const { stdout } = await machine.run(
+          [this.#program, workload.name, ms, ...stats, ...directories].join(' '),
+        );
+        return stdout.split('\n');
       }),
     );
-    const sum = (key: 'units' | 'reads' | 'rate'): number => results.reduce((all, one) => all + one[key], 0);
-    return { rate: sum('rate'), readsPerUnit: sum('reads') / sum('units') };
+    return subjects.map((subject, turn) => {
+      const results = printed.map((lines) => {
+        const [units, seconds, reads] = (lines[turn] ?? '').split(' ').map(Number) as [
+          number,
+          number,
+          number,
+        ];
+        return { units, reads, rate: units / seconds };
+      });
+      const sum = (key: 'units' | 'reads' | 'rate'): number =>
+        results.reduce((all, one) => all + one[key], 0);
+      return { workload, subject, rate: sum('rate'), readsPerUnit: sum('reads') / sum('units') };
+    });
   }
 }
+
+const shuffled = <T>(all: readonly T[]): T[] =>
+  all
+    .map((one) => ({ one, key: Math.random() }))
+    .sort((a, b) => a.key - b.key)
+    .map(({ one }) => one);
 
 const directoryOf = (subject: FileSubject, machine: Machine): string =>
   `${mountPoint(subject)}/${machine.name}`;
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en-US');
 
-/** A multiple is the median of the rounds' multiples: the host's load changes between rounds. */
+/** A multiple is the median of the turns' multiples: the host's load changes between turns. */
 function tableOf(
   subjects: readonly FileSubject[],
   workloads: readonly Workload[],
@@ -132,7 +157,7 @@ function tableOf(
     if (rates.length === 0) return '';
     if (subject.peer === undefined) return `${whole(median(rates))} ${workload.unit}`;
     const peers = of(workload, subject.peer);
-    const multiple = median(rates.map((rate, round) => rate / (peers[round] as Sample).rate));
+    const multiple = median(rates.map((rate, turn) => rate / (peers[turn] as Sample).rate));
     return multiple.toFixed(multiple < 0.1 ? 3 : 2);
   };
   const requests = (subject: FileSubject): string =>

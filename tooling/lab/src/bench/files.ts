@@ -5,7 +5,7 @@ import { GFS2_MACHINES, makeGfs2, mountGfs2, startDlm } from '../gfs2.js';
 import type { Lab } from '../lab.js';
 import { startSingled } from '../singled.js';
 import { ensureMdadm } from '../tools.js';
-import { FileLoads, mountPoint } from './file-loads.js';
+import { FileLoads, mountPoint, type Schedule } from './file-loads.js';
 import {
   createMirror,
   createSlices,
@@ -16,8 +16,10 @@ import {
   slicedDisks,
 } from './file-mirrors.js';
 
-const EXT4_MEASURE_MS = 600;
-const GFS2_MEASURE_MS = 1500;
+/** The host's speed decides with disks in memory, and changes within a second. */
+const IN_MEMORY = { turns: 6, turnMs: 100 };
+const DELAYED = { turns: 1, turnMs: 600 };
+const GFS2 = { turns: 1, turnMs: 1500 };
 const DELAY_MS = 4;
 const QUIET = { args: ['--log-level', 'info'] };
 /** A hundredth of the file that is written. */
@@ -47,15 +49,20 @@ const DIRECT_DEGRADED: FileMirror = {
 };
 const ALL = [MD, DMLOG, DIRECT, HOT, MD_DEGRADED, DIRECT_DEGRADED];
 
-function print(what: string, rounds: number, table: string): void {
-  console.log(`\n${what}: multiples of the md to their left, medians of ${rounds} rounds\n\n${table}`);
+async function print(what: string, loads: FileLoads, schedule: Schedule, workloads: RegExp): Promise<void> {
+  const table = await loads.table(schedule, workloads);
+  const turns = schedule.rounds * schedule.turns;
+  console.log(`\n${what}: multiples of the md to their left, medians of ${turns} turns\n\n${table}`);
 }
 
 export const ext4Files = (lab: Lab, rounds: number): Promise<void> => ext4(lab, rounds, ALL, /./);
 
+/** The part of it that direct reads change. */
+export const ext4Reads = (lab: Lab, rounds: number): Promise<void> => ext4(lab, rounds, ALL, /^read/);
+
 /** The part of it that direct writes change. */
 export const ext4Writes = (lab: Lab, rounds: number): Promise<void> =>
-  ext4(lab, rounds, [MD, DIRECT, HOT], /^write/);
+  ext4(lab, rounds, [MD, DMLOG, DIRECT, HOT], /^write/);
 
 async function ext4(
   lab: Lab,
@@ -80,17 +87,16 @@ async function ext4(
       mkfs.ext4 -q -b 4096 -N 2048 -E nodiscard,lazy_itable_init=0,lazy_journal_init=1 ${deviceOf(mirror)}
       mkdir ${mountPoint(mirror)}; mount -t ext4 -o noatime ${deviceOf(mirror)} ${mountPoint(mirror)}`);
   const loads = await FileLoads.prepare([machine], mirrors, mirrors[1] as FileMirror);
-  print('ext4, disks in memory', rounds, await loads.table(rounds, EXT4_MEASURE_MS, workloads));
+  await print('ext4, disks in memory', loads, { rounds, ...IN_MEMORY }, workloads);
   await delaySlices(machine, mirrors, DELAY_MS);
   await readsAreDirect(daemon, mirrors);
-  print(`ext4, disks of ${DELAY_MS} ms`, rounds, await loads.table(rounds, EXT4_MEASURE_MS, workloads));
-  await delaySlices(machine, mirrors, 0);
-  await daemon.set({ hotBytesMax: SCATTERED_HOT_BYTES });
-  print(
-    'ext4, disks in memory, 100 times as much as may be hot',
-    rounds,
-    await loads.table(rounds, EXT4_MEASURE_MS, /write-deep/),
-  );
+  await print(`ext4, disks of ${DELAY_MS} ms`, loads, { rounds, ...DELAYED }, workloads);
+  if (workloads.test('write-deep')) {
+    await delaySlices(machine, mirrors, 0);
+    await daemon.set({ hotBytesMax: SCATTERED_HOT_BYTES });
+    const scattered = 'ext4, disks in memory, 100 times as much as may be hot';
+    await print(scattered, loads, { rounds, ...IN_MEMORY }, /write-deep/);
+  }
   await machine.powerCut();
 }
 
@@ -117,8 +123,8 @@ export async function gfs2Files(lab: Lab, rounds: number): Promise<void> {
   }
   const loads = await FileLoads.prepare(machines, mirrors, DMLOG);
   const title = 'gfs2, two nodes at once, disks in memory';
-  print(title, rounds, await loads.table(rounds, GFS2_MEASURE_MS, /^(?!write-new)/));
+  await print(title, loads, { rounds, ...GFS2 }, /^(?!write-new)/);
   // Last and once: a machine can freeze when both write a file on md for the second time.
-  print(title, 1, await loads.table(1, GFS2_MEASURE_MS, /write-new/));
+  await print(title, loads, { rounds: 1, ...GFS2 }, /write-new/);
   await cluster.powerCut();
 }

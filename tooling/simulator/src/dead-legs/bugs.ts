@@ -8,7 +8,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/failover/leg-failover.ts',
     on: 'dead legs',
     find: '    if (!(await mirror.record(plan.record)))',
-    replace: '    mirror.failuresNoted();\n    if (!(await mirror.record(plan.record)))',
+    replace: '    mirror.failuresRecorded();\n    if (!(await mirror.record(plan.record)))',
   },
   {
     name: 'legs: go on with the resync after a failure',
@@ -26,14 +26,6 @@ export const LEG_BUGS: readonly Mutation[] = [
     needs: ({ hasStackedLegs }) => hasStackedLegs,
     find: 'if (legs === null) return;',
     replace: 'if (legs !== undefined) return;',
-  },
-  {
-    name: 'legs: take a failed fsync for the end of the resync',
-    seed: 5_812_325,
-    file: 'packages/daemon/src/failover/served-legs.ts',
-    on: 'hot extents and dead legs',
-    find: 'return (this.#fullCounts > 0 || !this.#isWatched) && this.isInSync;',
-    replace: 'return this.isInSync;',
   },
   {
     name: 'copier: call a region in sync before it is copied',
@@ -109,7 +101,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: "legs: take a new leg for a dead leg's return (cluster)",
-    seed: 3_000_001,
+    seed: 3_000_008,
     file: 'packages/daemon/src/cluster/legs/leader.ts',
     on: 'shared dead legs',
     find: "copy === 'all',",

@@ -4,6 +4,7 @@ import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';
 import type { LegFault } from './parameters.js';
 import type { Site } from './site.js';
+import type { Table } from './table.js';
 
 /** The world as its faults see it. */
 export interface FaultSite extends Site {
@@ -38,6 +39,8 @@ const WAIT_MS = 300_000;
  */
 export class LegFaults {
   readonly #site: FaultSite;
+  /** The disks whose path has failed under each table. */
+  readonly #failedUnder = new WeakMap<Table, Set<Disk>>();
 
   constructor(site: FaultSite) {
     this.#site = site;
@@ -188,19 +191,32 @@ export class LegFaults {
     this.#site.coverage.saw(
       hosts.length < this.#site.hosts.length ? 'leg failed for one node of several' : 'leg failed',
     );
-    for (const { nodeId } of hosts) disk.cutFor.add(nodeId);
+    for (const { nodeId, mapper } of hosts) {
+      disk.cutFor.add(nodeId);
+      const { table } = mapper;
+      if (table !== null) this.#failedUnder.set(table, (this.#failedUnder.get(table) ?? new Set()).add(disk));
+    }
   }
 
   #lose(disk: Disk, forGood: boolean): void {
-    const { random, hosts, coverage, parameters } = this.#site;
+    const { random, hosts, disks, coverage, parameters } = this.#site;
     const isHarmless = parameters.clustered && !parameters.haveCaches && !forGood;
     if (disk.state !== 'plugged' || !(this.#isDispensable(disk) || (isHarmless && random.chance(0.3))))
       return;
+    if (forGood && disks.every((other) => other === disk || this.#isBeingDropped(other))) return;
     this.#count(`${disk.name} ${forGood ? 'dies' : 'is unplugged'}`);
     coverage.saw(forGood ? 'leg died for good' : 'leg unplugged');
     disk.state = forGood ? 'dead' : 'unplugged';
     disk.losePower(random);
     if (!forGood) for (const { mapper } of hosts) mapper.unplug(disk);
+  }
+
+  /** A cluster has halted after the disk failed. The record that drops it may be on its way to the log device. */
+  #isBeingDropped(disk: Disk): boolean {
+    const { hosts, parameters } = this.#site;
+    const hasFailed = ({ mapper: { table } }: Host) =>
+      table !== null && this.#failedUnder.get(table)?.has(disk);
+    return parameters.clustered && hosts.every(({ kernel }) => kernel.suspended) && hosts.some(hasFailed);
   }
 
   /** The mirror has a leg to go on with. */

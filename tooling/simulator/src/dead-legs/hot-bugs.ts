@@ -25,7 +25,7 @@ const hasSlowMarks = ({
 export const HOT_BUGS: readonly Mutation[] = [
   {
     name: 'hot extents: hot before the mark is durable',
-    seed: 5_000_023,
+    seed: 5_000_155,
     file: HOT_STATE,
     on: ALONE,
     needs: hasSlowMarks,

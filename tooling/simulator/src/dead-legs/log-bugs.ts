@@ -6,7 +6,7 @@ const on = 'dead log and shared dead legs';
 export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
-    seed: 4_000_015,
+    seed: 4_000_007,
     file: 'packages/legs/src/cluster/outage-agreement.ts',
     on,
     find: 'nodes?.every((nodeId) => words.has',
@@ -14,7 +14,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'dead log: found the log on the outdated image',
-    seed: 4_000_149,
+    seed: 4_000_550,
     file: 'packages/cluster/src/image/mirror-record.ts',
     on,
     find: 'if (isDefault && this.#outage.isOutdated) clean.fill(false);',

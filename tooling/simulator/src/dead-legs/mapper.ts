@@ -195,7 +195,7 @@ export class Mapper {
     const { kernel } = this;
     const queue = (body: Body<number>): void => void this.#commands.push({ body, done });
     if (this.exists === (verb === 'create'))
-      return done(new DmsetupError(this.exists ? 'it exists' : 'no such device'));
+      return done(new DmsetupError(this.exists ? 'it exists' : 'Device does not exist.'));
     if (input !== '') this.nextSource = this.devices.get(legsIn(input)[0]?.device ?? '');
     switch (verb) {
       case 'table':

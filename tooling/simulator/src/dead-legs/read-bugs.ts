@@ -20,7 +20,7 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: lose a leg after the acknowledgement (cluster)',
-    seed: 3_000_126,
+    seed: 3_000_304,
     file: READ_PATH,
     on: 'shared dead legs',
     needs: (world) => isWritten(world) && world.commandMsMax >= 200,
@@ -49,7 +49,7 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: exchange an indirect path in one step',
-    seed: 1_000_555,
+    seed: 1_001_965,
     file: 'packages/daemon/src/read-path/plan.ts',
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.commandMsMax >= 200 && world.faultRate >= 0.005,

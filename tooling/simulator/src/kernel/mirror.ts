@@ -92,14 +92,6 @@ export class Mirror {
     return this.#holds.length;
   }
 
-  /**
-   * Whether a flush that the leg fails now raises an event at once. Else the log may take the region for
-   * clean before one comes.
-   */
-  tellsOfFailedFlush(leg: number): boolean {
-    return this.#handlesErrors && ((this.#errorTypes[leg] as number) & LegError.WRITE) === 0;
-  }
-
   /** Whether a read of the region would be served by any leg; null if the log would be asked. */
   opinion(region: number): boolean | null {
     const known = this.hash.lookup(region);

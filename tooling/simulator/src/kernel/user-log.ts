@@ -35,6 +35,8 @@ export class UserLog {
   deviceName: string | null = null;
   /** A daemon has answered its RESUME, which a reconnect is not: the kernel goes on without an answer. */
   isResumed = false;
+  /** The table went live though no daemon had answered its RESUME. */
+  beganUnheard = false;
   lateFlushScheduled = false;
   /** The worker of the late flush sleeps until then. */
   lateFlushAtMs = -1;
@@ -116,6 +118,7 @@ export class UserLog {
     this.inSyncHint = 0;
     const { error } = yield this.consult(RequestType.RESUME);
     if (error === 0) this.isResumed = true;
+    this.beganUnheard ||= !this.isResumed;
   }
 
   *inSync(region: number): Body<boolean> {

@@ -6,7 +6,7 @@ const LABELS = 'packages/legs/src/labels';
 export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'an epoch is written after the acknowledgement',
-    seed: 7_000_002,
+    seed: 7_000_004,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'if (this.#needsEpoch(session)) await this.#change(session, {});',
@@ -14,7 +14,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'the record calls a leg complete before the nodes hear of that',
-    seed: 8_000_032,
+    seed: 8_000_073,
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/legs/leader.ts',
     find: 'image?.keeper == null) return null;',
@@ -37,10 +37,58 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'stale legs may be the only members',
-    seed: 7_000_191,
+    seed: 7_700_084,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#isInUse && hasOnlyStale(session)',
+    replace: 'false',
+  },
+  {
+    name: 'a reconnected kernel writes one leg before that is on record',
+    seed: 7_100_224,
+    on: 'labels',
+    file: 'packages/daemon/src/logs/served-log.ts',
+    find: 'this.#isRecordDue && view',
+    replace: 'false && view',
+  },
+  {
+    name: 'a labelled table begins without its log',
+    seed: 7_700_168,
+    on: 'labels',
+    file: 'packages/daemon/src/logs/labelled-start.ts',
+    find: 'this.#mayHold = legs?.[0]?.holdsWrites !== false;',
+    replace: '',
+  },
+  {
+    name: 'a restart forgets the epoch',
+    seed: 7_700_298,
+    on: 'labels',
+    file: 'packages/daemon/src/logs/kept-epoch.ts',
+    find: 'reached: isRestored ?',
+    replace: 'reached: false ?',
+  },
+  {
+    name: 'a reload calls a leg complete that has lost its copy',
+    seed: 7_800_205,
+    on: 'labels',
+    file: 'packages/daemon/src/failover/served-legs.ts',
+    find: 'if (this.labelled !== undefined) this.#disk?.distrust(0, 0);',
+    replace: '',
+  },
+  {
+    name: 'a new leg meets the clean bits of before',
+    seed: 7_804_115,
+    on: 'labels',
+    file: `${LABELS}/log-copies.ts`,
+    find: 'repairs.push(...content.doubtWritten());',
+    replace: ';',
+  },
+  {
+    name: 'a lone leg without its record gets a full count',
+    seed: 7_804_164,
+    on: 'labels',
+    file: 'packages/daemon/src/failover/served-legs.ts',
+    find: 'this.labelled !== undefined && this.recorded === null',
     replace: 'false',
   },
 ];
@@ -58,8 +106,8 @@ export const COPY_BUGS: readonly Mutation[] = [
     seed: 272,
     file: `${LABELS}/log-copies.ts`,
     // Most joiners are stale, so the next line would stop them.
-    find: 'session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);\n      if (',
-    replace: 'session.copies.length === 0) throw noCopy(session);\n      if (false && ',
+    find: 'session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);\n      const areLegs = ',
+    replace: 'session.copies.length === 0) throw noCopy(session);\n      const areLegs = false && ',
   },
   {
     name: 'a label is written over its newest slot',

@@ -2,8 +2,8 @@
 
 import type { RawDisk } from '@dmlog/legs/internal';
 import type { Random } from '../random.js';
+import { SECTOR_BYTES } from '../system/pages.js';
 
-const SECTOR_BYTES = 512;
 const PAGE_BYTES = 4096;
 /** A transfer ends after so many turns at most, so those under way end in any order. */
 const TURNS_MAX = 6;

@@ -35,6 +35,9 @@ export class LabelFaults {
     const { random, parameters, hosts, harm, ledger, exposure } = this.#site;
     if (random.chance(REPAIR_CHANCE)) return 'repair';
     if (ledger.isStateLost || exposure.isUncovered) return null;
+    const isReloading = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.suspended);
+    if (isReloading && parameters.reloadFaultRate > 0 && random.chance(parameters.reloadFaultRate))
+      return random.pick(['cutPath', 'cutPath', 'repair']);
     const isCold = hosts.every(({ mapper }) => mapper.routes?.isHot !== true);
     if (parameters.waitsForHeat && isCold && harm.sound.length > 1 && !random.chance(COLD_CHANCE))
       return null;

@@ -81,16 +81,12 @@ export class LabelLedger extends Ledger {
   /** I6, I1 and I7, for every disk that a start could rely on. */
   checkDisks(): void {
     const { members, acknowledged } = this;
-    for (const { name, durable, state } of this.isStateLost ? [] : this.#loneStarters)
+    for (const { name, durable, state } of this.#loneStarters)
       if (state !== 'dead' && !this.hasAllData({ visible: acknowledged, durable }))
         throw new SimulationFailure('I6', `${name} lacks a write, and would start the mirror alone`);
     for (const disk of members) {
       const isComplete = members.every((one) => callsComplete(one, disk));
-      if (
-        isComplete &&
-        !this.isStateLost &&
-        !this.hasAllData({ visible: acknowledged, durable: disk.durable })
-      )
+      if (isComplete && !this.hasAllData({ visible: acknowledged, durable: disk.durable }))
         throw new SimulationFailure('I6', `${disk.name} lacks a write, and all copies call it complete`);
       const complete = members.filter((one) => callsComplete(disk, one));
       for (let region = 0; region < this.#subject.parameters.regionCount && !this.isAllWritten; region++)

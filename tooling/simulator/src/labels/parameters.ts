@@ -32,6 +32,8 @@ export interface LabelParameters extends LegParameters {
   readonly labelFaults: readonly LabelFault[];
   /** Chance per step of a fault while a label or a copy of the log is being written. */
   readonly aimedFaultRate: number;
+  /** Chance per step that a disk fails or returns, while a table ends or begins. */
+  readonly reloadFaultRate: number;
   /** Programs write much, and most faults wait until an extent is hot. */
   readonly waitsForHeat: boolean;
 }
@@ -40,6 +42,9 @@ const STREAM = -1;
 const REGION_BYTES = REGION_SECTORS * 512;
 /** 2 MiB, the least that the format allows. */
 const DATA_OFFSET_SECTORS = 4096;
+
+/** These seeds change tables often, and aim their faults at that. */
+const meetsReloads = (seed: number): boolean => seed > 7_700_000 && seed <= 7_800_000;
 
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
@@ -84,7 +89,9 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     ]),
     faultRate: random.pick([0.001, 0.002, 0.005]) / (clustered ? 3 : 1),
     aimedFaultRate: random.pick([0, 0.005, 0.02]),
+    reloadFaultRate: meetsReloads(seed) ? 0.03 : 0,
     labelFaults: [
+      ...(meetsReloads(seed) ? (['replace', 'replace', 'reload', 'reload'] as const) : []),
       ...(['cutPath', 'repair', 'powerCut'] as const),
       ...[...FAULTS, clustered ? ('crash' as const) : ('move' as const)].flatMap(weighted),
     ],

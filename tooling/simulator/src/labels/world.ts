@@ -22,6 +22,8 @@ import type { Machine } from './site.js';
 
 /** Steps for each node within which a goal must be reached after the faults (I3). */
 const GOAL_STEPS_MAX = 12_000;
+/** A daemon looks each 10 s, and tries a device that it could not read again after 10 s. */
+const WITNESS_BACK_MS_MAX = 21_000;
 /** So often, in steps, the operator looks at a mirror that is not whole after the faults. */
 const OPERATOR_STEPS = 200;
 /** After a day a daemon takes back a leg that failed too often. */
@@ -53,6 +55,7 @@ export class LabelWorld implements FaultSite {
   readonly hosts: LabelHost[] = [];
   readonly operator: LabelOperator = new LabelOperator(this);
   readonly story: RunOptions['story'];
+  #calm = { serial: 0, sinceMs: 0 };
   readonly #faults = new LabelFaults(this);
   /** One for each node, and one to which the disks can move. */
   readonly #machines: Machine[];
@@ -231,12 +234,25 @@ export class LabelWorld implements FaultSite {
     // The daemon may drop a leg that has failed under this table, even after its repair.
     const hasSeenFault = hosts.some(({ mapper }) => mapper.table?.hasSeenFault);
     if (!(hasSeenFault && ledger.isStateLost)) ledger.checkEqual(legs);
-    if (ledger.faultCount === 0 || hasSeenFault) return;
+    if (ledger.faultCount === 0 || hasSeenFault || this.#isWitnessReturning()) return;
     this.story?.('the mirror is whole');
     this.coverage.saw('labelled mirror seen whole');
     ledger.faultCount = 0;
     ledger.isStateLost = false;
     this.harm.sawWhole(legs);
+  }
+
+  /** The witness device works again, and the daemon may not have looked at it since the last fault. */
+  #isWitnessReturning(): boolean {
+    const { harm, ledger, otherDisks, nowMs } = this;
+    if (this.#calm.serial !== harm.serial) this.#calm = { serial: harm.serial, sinceMs: nowMs };
+    const isUnused = ledger.members.some(({ label }) => label?.witness !== label?.witnessDevice);
+    return (
+      otherDisks.length > 0 &&
+      harm.isWitnessHarmed &&
+      isUnused &&
+      nowMs < this.#calm.sinceMs + WITNESS_BACK_MS_MAX
+    );
   }
 
   /** A machine starts its daemon and its mirror. Then it opens the mirror, and reads all of it. */
@@ -285,7 +301,17 @@ export class LabelWorld implements FaultSite {
       this.random.begin(++this.stepNumber);
       if (withOperator && round % (OPERATOR_STEPS * length) === 0)
         await this.#help(this.random.pick(this.hosts));
+      if (withOperator && round === (GOAL_STEPS_MAX * length) >> 1) this.#wakeKernels();
       await this.#step();
+    }
+  }
+
+  /** An idle kernel hears only with its next I/O that another node has ended the resync. */
+  #wakeKernels(): void {
+    const free = this.parameters.hotRegions.filter((region) => !this.ledger.busy.has(region));
+    for (const host of this.hosts.length > 1 ? this.hosts : []) {
+      const region = host.mapper.isOpen && host.kernel.live?.inSync === false ? free.pop() : undefined;
+      if (region !== undefined) host.submit(region, true);
     }
   }
 

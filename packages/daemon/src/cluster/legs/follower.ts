@@ -4,11 +4,11 @@ import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
   blamed,
   canSpare,
+  type Directive,
   dueToDrop,
   keyOf,
   LOOK_MS,
   namesOf,
-  type Order,
   type Report,
   type SharedLeg,
   type SharedLegs,
@@ -144,7 +144,7 @@ export class LegFollower {
   }
 
   /** Reports the legs of these identities until they are dropped. */
-  noteFailed(identities: readonly string[], pulled: readonly string[] = []): void {
+  recordFailed(identities: readonly string[], pulled: readonly string[] = []): void {
     this.#pulled = [...new Set([...this.#pulled, ...pulled.filter((one) => identities.includes(one))])];
     if (identities.length > 0) this.#setFailed([...new Set([...this.report.failed, ...identities])]);
   }
@@ -176,11 +176,11 @@ export class LegFollower {
    *
    * @param reports those of all nodes.
    */
-  next(order: Order, legs: SharedLegs, reports: readonly Report[]): TableTask | null {
-    const { halt, off } = order;
+  next(directive: Directive, legs: SharedLegs, reports: readonly Report[]): TableTask | null {
+    const { halt, off } = directive;
     const { mirror } = this.#init.host.replica;
     if (this.isTurnedAway) return null;
-    if (mirror === 'resuming') return this.#nextInResume(order, legs, dueToDrop(legs, reports));
+    if (mirror === 'resuming') return this.#nextInResume(directive, legs, dueToDrop(legs, reports));
     const key = keyOf(legs);
     const isAwaited = halt !== null && this.report.halted !== halt.id;
     if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id, legs, reports) : null;
@@ -190,13 +190,13 @@ export class LegFollower {
     if (mirror !== 'live') return null;
     if (!this.#isSeen) return (table) => this.#check(table, legs);
     // After a failure the halt is on its way, and looks at the legs again.
-    if (off !== null || (this.report.failed.length > 0 && order.obstacle === null)) return null;
+    if (off !== null || (this.report.failed.length > 0 && directive.obstacle === null)) return null;
     if (this.isSuspect) return (table) => this.#diagnose(table, legs);
     const needsPulled = this.#hasPulled && !canSpare(legs, this.report.failed);
     return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;
   }
 
-  #nextInResume({ halt, off, obstacle }: Order, legs: SharedLegs, doomed: SharedLeg[]): TableTask | null {
+  #nextInResume({ halt, off, obstacle }: Directive, legs: SharedLegs, doomed: SharedLeg[]): TableTask | null {
     const { isReturning, member } = this.#init.host.replica;
     if (isReturning || off !== null || this.admitted === keyOf(legs)) return null;
     // The legs do not change before each node that the writer waits for has halted.
@@ -314,7 +314,7 @@ export class LegFollower {
     // The next table will not show this. The letters of a table that stood still are old news.
     const failed = wasLive ? await own.failed(table) : [];
     onChange();
-    this.noteFailed(failed, pulledOf(table));
+    this.recordFailed(failed, pulledOf(table));
   }
 
   async #follow(table: SeenTable, legs: SharedLegs, reports: readonly Report[]): Promise<void> {
@@ -326,7 +326,7 @@ export class LegFollower {
     }
     // The suspend may have been another daemon's. Once: a table that stays outlives the leg's return.
     const pulled = pulledOf(table);
-    if (!this.#hasPulled) this.noteFailed(pulled, pulled);
+    if (!this.#hasPulled) this.recordFailed(pulled, pulled);
     this.#hasPulled ||= pulled.length > 0;
     // Such disks have lost their cache, so no table may name them before their drop.
     const doomed = dueToDrop(legs, [...reports, this.report]).filter(({ identity }) =>
@@ -387,7 +387,7 @@ export class LegFollower {
     const failed = named.length > 0 ? named : await own.broken(legs.used);
     onChange();
     this.#hasPulled = table.legs.some(({ isPulled }) => isPulled);
-    this.noteFailed(failed, pulledOf(table));
+    this.recordFailed(failed, pulledOf(table));
     // A leg that dies takes its cache along.
     if (failed.length > 0) this.#init.host.losesWrites();
   }

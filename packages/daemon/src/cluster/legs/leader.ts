@@ -4,9 +4,9 @@ import { doubtLacking, Presence } from '@dmlog/cluster/internal';
 import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
 import {
   copyOf,
+  type Directive,
   isCopying,
   keyOf,
-  type Order,
   planChange,
   planDrop,
   type Report,
@@ -72,7 +72,7 @@ export class LegLeader {
   /** What this leader has last asked the image to record. */
   #toRecord: SharedLegs | null = null;
   #change: Change | null = null;
-  #obstacle: Order['obstacle'] = null;
+  #obstacle: Directive['obstacle'] = null;
   #notBeforeMs = 0;
   #halts = 0;
 
@@ -90,7 +90,7 @@ export class LegLeader {
   }
 
   /** The order that holds now. Null: there is none yet. */
-  decide(now: Situation): Order | null {
+  decide(now: Situation): Directive | null {
     const { image, parameters } = this.#replica;
     const isRecorded = this.#isRecorded;
     if (isRecorded) this.#read(now.nowMs);
@@ -170,7 +170,7 @@ export class LegLeader {
     return requested(legs, reports) ?? this.#planReturn(legs, reports, now.nowMs);
   }
 
-  #hindrance(now: Situation): Order['obstacle'] {
+  #hindrance(now: Situation): Directive['obstacle'] {
     const lasting = this.#replica.image?.deviceStatus === 'D' ? 'the log device has failed' : foreignOf(now);
     if (lasting !== null) return { why: lasting, isLasting: true };
     const passing = (why: string) => ({ why, isLasting: false });

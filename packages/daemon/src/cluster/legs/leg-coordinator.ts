@@ -4,6 +4,8 @@ import type { Replica, ReplicatedState } from '@dmlog/cluster';
 import { Topic } from '@dmlog/cluster/internal';
 import type { FlapState } from '@dmlog/legs';
 import {
+  type Directive,
+  directiveKey,
   isCopying,
   keyOf,
   type LegChangeRequest,
@@ -11,8 +13,6 @@ import {
   LOOK_MS,
   losesFirst,
   namesOf,
-  type Order,
-  orderedKey,
   type Report,
   recordedOf,
   type SharedLeg,
@@ -57,7 +57,7 @@ export interface LegCoordinatorInit {
  */
 export class LegCoordinator {
   /** Null while this node has no order that counts. */
-  order: Order | null = null;
+  order: Directive | null = null;
   /** By node. */
   readonly reports = new Map<number, Report>();
   readonly site: LegSite;
@@ -65,7 +65,7 @@ export class LegCoordinator {
   readonly #table: OwnTable;
   readonly #follower: LegFollower;
   readonly #flaps = new Map<string, FlapState>();
-  readonly #orders = new Map<number, Order | null>();
+  readonly #directives = new Map<number, Directive | null>();
   readonly #tasks = new TaskRunner<Task>({
     wake: () => this.#wake(),
     complain: (error, isNews) =>
@@ -75,8 +75,8 @@ export class LegCoordinator {
       ),
   });
   #leader: LegLeader | null = null;
-  #lastOrder: Order | null = null;
-  #lastWithLegs: Order | null = null;
+  #lastDirective: Directive | null = null;
+  #lastWithLegs: Directive | null = null;
   #log: { readonly fails: boolean; readonly agreed: SharedLegs | null } = { fails: false, agreed: null };
   /** The device was removed before its RESUME was answered. Nobody can tell which legs it has. */
   #isRemoved = false;
@@ -97,13 +97,14 @@ export class LegCoordinator {
     };
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
     if (image !== null) image.record.keepsMissing = true;
-    steering.objection = (nodeId) => objectionTo(nodeId, host.replica, this.#lastOrder, this.#log.fails);
+    steering.objection = (nodeId) =>
+      joinRefusalOf(nodeId, host.replica, this.#lastDirective, this.#log.fails);
     this.#update();
   }
 
   /** The legs as the group had them last. */
   get recorded(): RecordedLegs | null {
-    const legs = this.#lastOrder?.legs;
+    const legs = this.#lastDirective?.legs;
     return legs == null ? null : recordedOf(legs, this.#table.numbers);
   }
 
@@ -118,8 +119,8 @@ export class LegCoordinator {
   }
 
   /** This node's table was found to have the ordered legs. */
-  get followsOrder(): boolean {
-    return this.#follower.followed !== null && this.#follower.followed === orderedKey(this.order);
+  get followsDirective(): boolean {
+    return this.#follower.followed !== null && this.#follower.followed === directiveKey(this.order);
   }
 
   /** On any node. */
@@ -172,13 +173,13 @@ export class LegCoordinator {
   /** A flush of the legs has failed. If it names none, a disk may have been pulled. */
   flushFailed(failure: Error): void {
     const numbers = failure instanceof LostWritesError && this.order?.off == null ? failure.legs : [];
-    this.#follower.noteFailed(numbers.flatMap((number) => this.#table.identities.get(number) ?? []));
+    this.#follower.recordFailed(numbers.flatMap((number) => this.#table.identities.get(number) ?? []));
     this.suspect();
   }
 
   /** The leg has bad sectors that cannot be repaired. */
   failLeg(deviceNumber: string): void {
-    this.#follower.noteFailed([this.#table.identities.get(deviceNumber) ?? []].flat());
+    this.#follower.recordFailed([this.#table.identities.get(deviceNumber) ?? []].flat());
     this.#wake();
   }
 
@@ -204,10 +205,11 @@ export class LegCoordinator {
    * node takes those of its file, or those that are `offered` by another node if its own table has them.
    */
   steadyLegs(noted: SharedLegs | null, offered: readonly SharedLegs[]): SharedLegs | null {
-    const order = this.#lastWithLegs;
+    const directive = this.#lastWithLegs;
     const { isHalted, followed } = this.#follower;
-    if (order === null) return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? noted);
-    return order.halt === null && order.off === null ? order.legs : null;
+    if (directive === null)
+      return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? noted);
+    return directive.halt === null && directive.off === null ? directive.legs : null;
   }
 
   /** The writer's record does not say yet that the first leg may be ahead of the others. */
@@ -274,21 +276,25 @@ export class LegCoordinator {
     const { steering } = this.#init.host.replica;
     const follower = this.#follower;
     follower.look();
-    const order = this.#hear();
+    const directive = this.#hear();
     const isAgreed = this.#log.agreed !== null;
-    steerWrites(this.#init.host.replica, follower, { order, reports: [...this.reports.values()], isAgreed });
+    steerWrites(this.#init.host.replica, follower, {
+      order: directive,
+      reports: [...this.reports.values()],
+      isAgreed,
+    });
     const own = this.#lead();
-    if (order?.legs != null) this.#act(order, order.legs);
+    if (directive?.legs != null) this.#act(directive, directive.legs);
     steering.notes.say(Topic.LEGS, { report: follower.report, order: own });
 
-    const key = orderedKey(order);
+    const key = directiveKey(directive);
     const held = steering.holdsResume;
-    const mayBegin = order !== null && (key === null ? this.#isScreened() : follower.admitted === key);
+    const mayBegin = directive !== null && (key === null ? this.#isScreened() : follower.admitted === key);
     steering.holdsResume = !mayBegin && !follower.isTurnedAway;
     // A table with other legs would copy in another direction, or leave a leg out.
-    steering.defersWork = order === null && follower.followed !== null;
+    steering.defersWork = directive === null && follower.followed !== null;
     const isOther = key !== null && (follower.followed ?? key) !== key;
-    if (follower.isTurnedAway || this.#isRemoved || isOther || losesFirst(order, this.#allReports))
+    if (follower.isTurnedAway || this.#isRemoved || isOther || losesFirst(directive, this.#allReports))
       steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
     this.#keepTicking();
@@ -306,38 +312,38 @@ export class LegCoordinator {
     return follower.isScreened;
   }
 
-  #hear(): Order | null {
+  #hear(): Directive | null {
     const { host, logger } = this.#init;
     const { steering, member, operational } = host.replica;
     if (this.#seen.revision !== steering.notes.revision) {
       this.#seen.revision = steering.notes.revision;
       this.reports.clear();
-      this.#orders.clear();
+      this.#directives.clear();
       for (const [nodeId, text] of steering.notes.heard(Topic.LEGS)) {
         const note = parseJson(LegsNote, text);
         if (note === null) continue;
         this.reports.set(nodeId, note.report);
-        this.#orders.set(nodeId, note.order);
+        this.#directives.set(nodeId, note.order);
       }
     }
-    this.order = member !== null && operational ? this.#orderOf(member.writer, member.ring.seq) : null;
+    this.order = member !== null && operational ? this.#directiveOf(member.writer, member.ring.seq) : null;
     if (this.order === null) return null;
-    logChanges(this.#lastOrder, this.order, host.uuid, logger);
-    this.#lastOrder = this.order;
+    logChanges(this.#lastDirective, this.order, host.uuid, logger);
+    this.#lastDirective = this.order;
     if (this.order.legs !== null) this.#lastWithLegs = this.order;
     return this.order;
   }
 
   /** A node's first note comes before it takes part. So a writer without a note will never have one. */
-  #orderOf(writer: number, ring: number): Order | null {
-    const order = this.#orders.get(writer);
-    if (order !== undefined) return order?.ring === ring ? order : null;
+  #directiveOf(writer: number, ring: number): Directive | null {
+    const directive = this.#directives.get(writer);
+    if (directive !== undefined) return directive?.ring === ring ? directive : null;
     const off = `clusterd of node ${writer} is older, or is configured not to exchange tables`;
     return { ring, legs: null, off, halt: null, obstacle: null, missed: 0 };
   }
 
   /** This node's own order, if it is the writer. */
-  #lead(): Order | null {
+  #lead(): Directive | null {
     const { host, graceMs, unfenced } = this.#init;
     const { member, state, operational } = host.replica;
     if (member === null || state === null || !operational || state.writer !== member.self.nodeId) {
@@ -347,7 +353,7 @@ export class LegCoordinator {
     if (this.#leader?.ring !== member.ring.seq)
       this.#leader = new LegLeader(host.replica, graceMs, this.#flaps);
     const leader = this.#leader;
-    const order = leader.decide({
+    const directive = leader.decide({
       state,
       reports: this.reports,
       unfenced: unfenced(),
@@ -358,8 +364,8 @@ export class LegCoordinator {
       nowMs: performance.now(),
       seconds: Math.floor(Date.now() / 1000),
     });
-    if (order?.legs != null && order.halt === null) this.#completeCopy(leader, order.legs, state);
-    return order;
+    if (directive?.legs != null && directive.halt === null) this.#completeCopy(leader, directive.legs, state);
+    return directive;
   }
 
   /** Under load some region is always dirty. What was copied is safe once all is in sync, and flushed. */
@@ -371,7 +377,7 @@ export class LegCoordinator {
       if (this.#isClosed) return;
       // A leg tells of lost writes once. One that this node has never seen has lost none.
       const lost = failed.filter((identity) => this.#table.numbers.has(identity));
-      this.#follower.noteFailed(lost);
+      this.#follower.recordFailed(lost);
       if (lost.length > 0) this.#init.host.losesWrites();
       if (failed.length === 0 && leader === this.#leader && isCopied() && !this.#seen.hasLost)
         leader.copied(keyOf(legs));
@@ -379,14 +385,14 @@ export class LegCoordinator {
     });
   }
 
-  #act(order: Order, legs: SharedLegs): void {
+  #act(directive: Directive, legs: SharedLegs): void {
     const follower = this.#follower;
     if (follower.hear(legs)) {
       this.#probeAtMs = performance.now() + LOOK_MS;
       this.#init.host.hurryReload();
     }
     const task = this.#tableTask;
-    if (follower.next(order, legs, this.#allReports) !== null)
+    if (follower.next(directive, legs, this.#allReports) !== null)
       this.#tasks.run(task, () => this.#tendTable(task));
     const requested = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
     const { reaches } = follower.report;
@@ -437,8 +443,8 @@ const without = (legs: readonly SharedLeg[], others: readonly SharedLeg[] = []):
 
 /** Logs what an order changes, on every node. */
 export function logChanges(
-  before: Order | null,
-  { legs, obstacle }: Order,
+  before: Directive | null,
+  { legs, obstacle }: Directive,
   uuid: string,
   logger: Logger,
 ): void {
@@ -458,17 +464,18 @@ export function logChanges(
     );
 }
 
-/** Why a joining node gets no state; null: it does. `order`: the last one. */
-export function objectionTo(
+/** Why a joining node gets no state; null: it does. `directive`: the last one. */
+export function joinRefusalOf(
   nodeId: number,
   { image, steering: { notes } }: Replica,
-  order: Order | null,
+  directive: Directive | null,
   logFails: boolean,
 ): string | null {
   if (logFails && image?.outage.isOutdated === true && !notes.heard(Topic.LOG).has(nodeId))
     return 'the mirror goes on without its log device: upgrade this clusterd';
   // A daemon that follows no orders would use a missing leg, and as the writer clean what the leg lacks.
-  const isDelicate = order !== null && (order.halt !== null || (order.legs?.missing.length ?? 0) > 0);
+  const isDelicate =
+    directive !== null && (directive.halt !== null || (directive.legs?.missing.length ?? 0) > 0);
   if (!isDelicate || notes.heard(Topic.LEGS).has(nodeId)) return null;
   return 'the mirror goes on without a leg: upgrade this clusterd, and leave deadLegs and cluster.reload at their defaults';
 }

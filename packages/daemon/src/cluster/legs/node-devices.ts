@@ -47,7 +47,7 @@ export function openLegSite(): LegSite {
 }
 
 /** The same node, for one labelled mirror. */
-export function labelledSite(site: LegSite, labelled: LabelledLegs): LegSite {
+export function withLabelledLegs(site: LegSite, labelled: LabelledLegs): LegSite {
   const { look, find, whyNotLeg } = labelled;
   return {
     ...site,

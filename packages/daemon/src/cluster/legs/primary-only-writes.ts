@@ -1,5 +1,5 @@
 import type { Replica } from '@dmlog/cluster';
-import { type AheadFacts, isFirstAhead, mayWriteAll, orderedKey, trustsOthers } from '@dmlog/legs/internal';
+import { type AheadFacts, directiveKey, isFirstAhead, mayWriteAll, trustsOthers } from '@dmlog/legs/internal';
 import type { LegFollower } from './follower.js';
 
 /** `isAgreed`: all nodes go on without the log device, and have noted that only the first leg counts. */
@@ -26,7 +26,7 @@ export function steerWrites(
   const writesAll = !report.isAhead && mayWriteAll(facts);
   const isUnrecorded = order === null || (order.off === null && trustsOthers(order.legs));
   steering.holdsOneLeg = isUnrecorded && !(report.isAhead && isAgreed) && !writesAll;
-  steering.failsFlush = follower.missesLeg(orderedKey(order));
+  steering.failsFlush = follower.missesLeg(directiveKey(order));
   // A write to one leg would need no FLUSH.
   steering.writesAllLegs = writesAll || steering.failsFlush;
 }

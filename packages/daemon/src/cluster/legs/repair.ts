@@ -21,10 +21,10 @@ export async function copySharedRegions(
 ): Promise<string | null> {
   const { coordinator, replica } = host;
   const leg = await coordinator?.site.search.look(source);
-  const order = coordinator?.order ?? null;
-  if (order === null || order.off !== null || order.halt !== null)
-    return order?.off ?? 'its legs are changing, or clusterd does not look after them';
-  if (order.legs?.used[0]?.identity !== leg?.identity) return `${source} is not its first leg`;
+  const directive = coordinator?.order ?? null;
+  if (directive === null || directive.off !== null || directive.halt !== null)
+    return directive?.off ?? 'its legs are changing, or clusterd does not look after them';
+  if (directive.legs?.used[0]?.identity !== leg?.identity) return `${source} is not its first leg`;
   const isKnown = doubtRegions(replica, runs);
   host.hurryReload();
   host.wake();

@@ -38,7 +38,7 @@ export class SharedReads implements DirectReads {
     const { order, recorded } = coordinator;
     if (order === null) return unsure('this node has no quorum, or has not caught up');
     if (order.off !== null) return unsure(order.off);
-    if (recorded === null || !coordinator.followsOrder) return unsure('its table is changing');
+    if (recorded === null || !coordinator.followsDirective) return unsure('its table is changing');
     if (coordinator.mayHaveFailedLeg) return verdictOf(recorded, 'a leg has failed');
     return verdictOf(
       recorded,

@@ -6,7 +6,7 @@ const TICK_MS = 1000;
 /** `later`: it rests until the next tick. */
 export type Task = () => Promise<'later' | undefined> | Promise<void>;
 
-interface ChoresInit {
+interface TaskRunnerInit {
   /** Called after each task and each tick. */
   readonly wake: () => void;
   /** `isNews`: the last failure had another reason. */
@@ -15,13 +15,13 @@ interface ChoresInit {
 
 /** The slow work of a state machine's shell. One task of each name runs at a time. */
 export class TaskRunner<Name> {
-  readonly #init: ChoresInit;
+  readonly #init: TaskRunnerInit;
   readonly #standings = new Map<Name, 'running' | 'later'>();
   #timer: NodeJS.Timeout | null = null;
   #lastProblem = '';
   #isClosed = false;
 
-  constructor(init: ChoresInit) {
+  constructor(init: TaskRunnerInit) {
     this.#init = init;
   }
 

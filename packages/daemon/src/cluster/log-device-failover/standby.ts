@@ -46,7 +46,7 @@ export class SharedStandby {
   readonly #init: SharedStandbyInit;
   readonly #image: ImageWriter;
   readonly #agreement: OutageAgreement;
-  readonly #words = new Map<number, OutageVote>();
+  readonly #votes = new Map<number, OutageVote>();
   /** The mirror's legs as far as they are known. They find a file from a start with another uuid. */
   #devices: MirrorKey['devices'] = [];
   #device: string | null = null;
@@ -96,7 +96,7 @@ export class SharedStandby {
     const { replica } = this.#init.host;
     if (!replica.hasFailedFlush || replica.mayHaveLostWrites || this.#init.coordinator?.isOn !== true)
       return false;
-    const image = this.#words.get(this.#seen.writer)?.image;
+    const image = this.#votes.get(this.#seen.writer)?.image;
     return replica.member?.disk.failed === 0 && (image === 'memory' || image === 'current');
   }
 
@@ -160,7 +160,7 @@ export class SharedStandby {
     const before = outage.policy;
     this.#hear();
     this.#devices = coordinator?.recorded?.devices ?? this.#devices;
-    outage.isOutdated = this.#saved !== null || [...this.#words.values()].some(({ promises }) => promises);
+    outage.isOutdated = this.#saved !== null || [...this.#votes.values()].some(({ promises }) => promises);
     if (member === null) this.#agreement.leave();
     if (member?.operational === true) return this.#takePart(member) || outage.policy !== before;
     outage.policy = coordinator === null ? 'fail' : 'wait';
@@ -174,35 +174,35 @@ export class SharedStandby {
     this.#seen.status = this.#image.deviceStatus;
     if (this.#seen.revision === steering.notes.revision) return;
     this.#seen.revision = steering.notes.revision;
-    this.#words.clear();
+    this.#votes.clear();
     for (const [nodeId, text] of steering.notes.heard(Topic.LOG)) {
-      const word = parseJson(OutageVote, text);
-      if (word !== null) this.#words.set(nodeId, word);
+      const vote = parseJson(OutageVote, text);
+      if (vote !== null) this.#votes.set(nodeId, vote);
     }
   }
 
   /** True if the `LegCoordinator` has news. */
   #takePart(member: Member): boolean {
     const { host, coordinator } = this.#init;
-    const [saved, words, { writer }] = [this.#saved, this.#words, member];
+    const [saved, votes, { writer }] = [this.#saved, this.#votes, member];
     const legs = this.#legsOf(saved);
     const file = saved === null ? 'none' : this.#isWritten ? 'written' : 'found';
-    const ofWriter = words.get(writer);
+    const ofWriter = votes.get(writer);
     const isActive = saved !== null || isLogFailing(ofWriter);
     // The cluster may have got another node.
     if (!isActive || this.#nodesRing !== member.ring.seq) this.#nodes = null;
     const nodes = this.#nodes && [...new Set([...this.#nodes, ...member.ringNodes])];
-    const step = this.#agreement.step({ nodes, writer, words, key: legs && keyOf(legs), file });
+    const step = this.#agreement.step({ nodes, writer, words: votes, key: legs && keyOf(legs), file });
     const isWriter = writer === member.self.nodeId;
     const own = this.#steer(isWriter, step.obstacle);
-    const word = {
+    const vote = {
       ...step.word,
       image: own,
       legs: step.word.offers === null ? null : legs,
       device: this.#device ?? '',
       why: own === 'held' ? step.obstacle : null,
     };
-    host.replica.steering.notes.say(Topic.LOG, word);
+    host.replica.steering.notes.say(Topic.LOG, vote);
 
     if (isActive && nodes === null) this.#listNodes(member.ring.seq);
     this.#tendFile(step.task, saved, legs);
@@ -213,7 +213,7 @@ export class SharedStandby {
 
   /** The legs with which this node would go on. A writer's image has to name the same. */
   #legsOf(saved: SavedLegs | null): SharedLegs | null {
-    const offered = [...this.#words.values()].flatMap((word) => word.legs ?? []);
+    const offered = [...this.#votes.values()].flatMap((vote) => vote.legs ?? []);
     const legs = this.#init.coordinator?.steadyLegs(sharedOf(saved), offered) ?? null;
     if (legs === null || this.#image.keeper === null) return legs;
     const recorded = sharedOf(this.#image.record.legs);

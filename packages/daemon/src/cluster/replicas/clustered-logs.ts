@@ -25,7 +25,7 @@ export class ClusteredLogs implements LogKind {
   #waiting: (() => void)[] = [];
 
   constructor(parts: Omit<ClusterParts, 'onJoinEnded'>) {
-    this.#parts = { ...parts, onJoinEnded: () => this.#noteJoins() };
+    this.#parts = { ...parts, onJoinEnded: () => this.#recordJoins() };
   }
 
   make(init: LogInit): ServedClusteredLog {
@@ -82,11 +82,11 @@ export class ClusteredLogs implements LogKind {
   joined(): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
-      this.#noteJoins();
+      this.#recordJoins();
     });
   }
 
-  #noteJoins(): void {
+  #recordJoins(): void {
     if (this.#waiting.length === 0 || this.#all.some((host) => host.times.isJoining)) return;
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
@@ -168,6 +168,7 @@ export class ClusteredLogs implements LogKind {
       blockBytes,
       parts: this.#parts,
       labelled: opened?.store.labelled,
+      devices: opened?.store.devices,
       kept,
       seats: this.#seats,
     });
@@ -175,7 +176,7 @@ export class ClusteredLogs implements LogKind {
     const hosts = this.#hosts.get(uuid) ?? new Set();
     hosts.add(host);
     this.#hosts.set(uuid, hosts);
-    this.#noteSuccessors(hosts);
+    this.#updateSuccessors(hosts);
     return host;
   }
 
@@ -187,16 +188,16 @@ export class ClusteredLogs implements LogKind {
     if (hosts === undefined) return;
     hosts.delete(host);
     if (hosts.size === 0) this.#hosts.delete(host.uuid);
-    this.#noteSuccessors(hosts);
-    this.#noteJoins();
+    this.#updateSuccessors(hosts);
+    this.#recordJoins();
   }
 
   /**
    * Replicas of one log take turns in its group. A suspended one leaves at once, so that the next one is not
    * refused for another geometry.
    */
-  #noteSuccessors(hosts: ReadonlySet<ReplicaHost>): void {
-    for (const host of hosts) host.noteSuccessor(hosts.size > 1);
+  #updateSuccessors(hosts: ReadonlySet<ReplicaHost>): void {
+    for (const host of hosts) host.setHasSuccessor(hosts.size > 1);
   }
 }
 

@@ -30,12 +30,12 @@ export class JoinTimes {
    * Call after every request and message. Returns the milliseconds of a join that has just ended, or null.
    */
   look(member: Member | null): number | null {
-    const joinMs = member?.phase === 'active' ? this.#noteJoined() : null;
-    this.#lookAtSnapshot(member);
+    const joinMs = member?.phase === 'active' ? this.#recordJoined() : null;
+    this.#trackSnapshot(member);
     return joinMs;
   }
 
-  #noteJoined(): number | null {
+  #recordJoined(): number | null {
     if (this.#sinceMs === null) return null;
     this.joinSeconds = (performance.now() - this.#sinceMs) / 1000;
     this.#sinceMs = null;
@@ -43,7 +43,7 @@ export class JoinTimes {
   }
 
   /** The clock is asked only where a snapshot begins or ends. */
-  #lookAtSnapshot(member: Member | null): void {
+  #trackSnapshot(member: Member | null): void {
     const donor = member?.donor ?? 0;
     const taken = member?.counters.snapshotsTaken ?? 0;
     if (donor === (this.#snapshot?.donor ?? 0) && taken === this.#snapshotsTaken) return;

@@ -21,6 +21,8 @@ export class LegEvents {
   readonly #init: LegEventsInit;
   /** For legs that are left to the operator. The others are polled. */
   readonly #watch: EventWatch;
+  /** This process has seen the table's first RESUME, and so each count that its kernel was told. */
+  #hasBegun = false;
   #isClosed = false;
 
   constructor(init: LegEventsInit) {
@@ -37,14 +39,21 @@ export class LegEvents {
   }
 
   /** Begins to count at the first RESUME of the table, before the group hears of it. */
-  begin(): void {
-    const { log, legs } = this.#init;
+  begin(previous: ClusteredLog | undefined): void {
+    const { log, legs, host } = this.#init;
     // An older daemon may have given the table a full count when it was loaded. No event follows then.
     const { toldAll } = log;
     if (isKnown(log)) return;
+    this.#hasBegun = true;
+    // That table was suspended while no daemon ran, so its last events were never judged.
+    const missed = previous?.state === 'live' ? { notes: previous.notes, toldAll: previous.toldAll } : null;
     legs?.mirror?.((error, mirror) => {
-      if (error !== null || mirror === null || this.#isClosed || isKnown(log)) return;
-      log.note(judgeEvents(log.notes, mirror, toldAll).words);
+      if (error !== null || mirror === null || this.#isClosed) return;
+      // A later look may have overtaken this one.
+      if (!isKnown(log)) log.note(judgeEvents(log.notes, mirror, toldAll).words);
+      if (missed === null || !judgeEvents(missed.notes, mirror, missed.toldAll).hasFailed) return;
+      host.io.sayLost(legFailure(mirror));
+      host.losesWrites();
     });
   }
 
@@ -59,7 +68,8 @@ export class LegEvents {
     const { replica, parameters } = log;
     // The log may have been in sync when the kernel was told, and not be so now: a node may have died
     // meanwhile. State of an older daemon says no more than the present count.
-    const isInSync = log.toldAll || (!isKnown(log) && replica.inSyncCount === parameters.regionCount);
+    const isInSync =
+      log.toldAll || (!isKnown(log) && !this.#hasBegun && replica.inSyncCount === parameters.regionCount);
     const { words, hasFailed } = judgeEvents(log.notes, mirror, isInSync);
     // What is taken for the event of the sync may be a failure: `dmsetup status` is told the count, too.
     if (words[0] !== log.notes[0]) host.coordinator?.suspect();
@@ -78,7 +88,7 @@ export class LegEvents {
   takesCount(seq: number, port: number): boolean {
     const { log, host, replies } = this.#init;
     this.lookSoon();
-    if (!this.#isCaredFor || !log.hasFullCount) return false;
+    if (!this.#hasEvents || !log.hasFullCount) return false;
     const answer = (isLate: boolean): void => {
       if (this.#isClosed) return;
       if (isLate || !log.hasFullCount) return replies.reply(seq, port, Errno.EAGAIN);
@@ -97,25 +107,35 @@ export class LegEvents {
     this.#watch.close();
   }
 
-  get #isCaredFor(): boolean {
-    const { log, legs, host } = this.#init;
-    if (this.#isClosed || host.coordinator === null || legs?.mirror === undefined) return false;
-    return log.state === 'live' && host.coordinator.order?.off == null;
+  get #hasEvents(): boolean {
+    const { log, legs } = this.#init;
+    return !this.#isClosed && legs?.mirror !== undefined && log.state === 'live';
+  }
+
+  get #hasFailover(): boolean {
+    const { coordinator } = this.#init.host;
+    return coordinator !== null && coordinator.order?.off == null;
   }
 
   /** The kernel holds an fsync that a leg has failed, and sends no request. */
   #pollLater(): void {
     if (this.#isClosed) return;
-    setTimeout(() => void this.#look().then(() => this.#pollLater()), POLL_MS).unref();
+    const poll = async (): Promise<void> => {
+      if (this.#hasFailover) await this.#look();
+      this.#pollLater();
+    };
+    setTimeout(() => void poll(), POLL_MS).unref();
   }
 
   async #look(): Promise<void> {
     const { log, legs, host } = this.#init;
-    if (!this.#isCaredFor) return;
+    if (!this.#hasEvents) return;
     const mirror = await mirrorOf(legs);
-    if (mirror === null || !this.#isCaredFor || host.io.isPaused) return;
+    if (mirror === null || !this.#hasEvents || host.io.isPaused) return;
     const [seen] = log.notes;
-    if (this.failureOf(mirror) !== null) host.losesWrites();
+    const failure = this.failureOf(mirror);
+    if (failure !== null && !this.#hasFailover) host.io.sayLost(failure);
+    if (failure !== null) host.losesWrites();
     else if (seen !== log.notes[0]) host.wake();
   }
 }

@@ -4,20 +4,21 @@ import { type NodeState, Presence } from '@dmlog/cluster/internal';
 import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
-import type { LabelledLegs } from '../../devices/opened-store.js';
+import type { LabelledLegs, LogDevices } from '../../devices/opened-store.js';
 import { mirrorOf } from '../../devices/opened-store.js';
 import { DeviceIo } from '../../logs/device-io.js';
 import { Unanswered } from '../../requests/owed-requests.js';
 import type { FenceGate } from '../fencing/gate.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
+import { SharedCopies } from '../log-device-failover/shared-copies.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
 import { GroupConnection } from './group-connection.js';
 import { JoinTimes } from './join-times.js';
 import { judgeFounder } from './judge-founder.js';
+import { OtherWriterCheck } from './other-writer-check.js';
 import type { ClusterParts, HostedLog } from './parts.js';
-import { ReplicaIo } from './replica-io.js';
+import { interruptedFlushOf, ReplicaIo } from './replica-io.js';
 import { ReplicaWarnings } from './replica-warnings.js';
-import { RivalCheck } from './rival-check.js';
 
 /** Nonces are u32; 0 is left out. */
 const NONCE_END = 2 ** 32;
@@ -44,7 +45,7 @@ export class ReplicaHost {
   readonly times = new JoinTimes();
   readonly #logs = new Set<HostedLog>();
   readonly #effects = new ClusterEffects();
-  readonly #rivals: RivalCheck | null;
+  readonly #otherWriter: OtherWriterCheck | null;
   #current: HostedLog | null = null;
   #sendingSoon = false;
   readonly #unanswered: Unanswered;
@@ -53,6 +54,7 @@ export class ReplicaHost {
   readonly #replicaIo: ReplicaIo;
   #hasSuccessor = false;
   #marksUnknown = false;
+  readonly #copies: SharedCopies | null;
   #closed = false;
   #lastTickMs = -1;
   readonly #warnings: ReplicaWarnings;
@@ -65,6 +67,7 @@ export class ReplicaHost {
     parts: ClusterParts;
     /** Absent: the legs have no labels. */
     labelled?: LabelledLegs | undefined;
+    devices?: LogDevices | undefined;
     /** What outlives this process; null: nothing does. */
     kept?: KeptReplica | null;
     /** By the name of a group: when this process is out of it. */
@@ -93,6 +96,7 @@ export class ReplicaHost {
       knowsOfLoss: () => this.replica.mayHaveLostWrites,
       isTended: () => this.coordinator?.isOn === true,
       onFailedFlush: (failure) => this.coordinator?.flushFailed(failure),
+      interrupted: image && interruptedFlushOf(this.replica, kept, init.uuid),
       checkHotWrites: () => (this.#current?.hot === undefined ? null : parts.checkHotWrites(init.uuid)),
       cannotWrite:
         'log device cannot be written: unless all nodes agree to go on without it, their kernels are told so at every FLUSH that needs it; repair the device, then reload the tables',
@@ -102,18 +106,21 @@ export class ReplicaHost {
     });
     this.#replicaIo = new ReplicaIo({
       replica: this.replica,
+      kept,
       io: this.io,
       allocateImage: parts.allocateImage,
       table: () => this.#current,
       step: (run) => this.#step(run),
+      wake: () => this.wake(),
       judge: (read) => judgeFounder(this, read, parts.logger),
       cannotRead:
         'log device cannot be read: what only it knows of is taken to be out of sync, and is copied; repair the device, then reload the tables',
     });
-    this.#rivals = image === null ? null : new RivalCheck(parts.allocateImage, image.imageBytes);
+    this.#otherWriter = image === null ? null : new OtherWriterCheck(parts.allocateImage, image.imageBytes);
     this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
     this.fence = parts.fencing?.gateOf(this) ?? null;
     this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
+    this.#copies = init.devices === undefined ? null : new SharedCopies(this, init.devices);
     // The copies on the legs need no log in memory to stand in for them.
     this.standby =
       deviceNumber === null || init.labelled !== undefined
@@ -123,6 +130,11 @@ export class ReplicaHost {
 
   get logCount(): number {
     return this.#logs.size;
+  }
+
+  /** The table whose devices are in use. */
+  get table(): HostedLog | null {
+    return this.#current;
   }
 
   get hasDirectReads(): boolean {
@@ -138,7 +150,7 @@ export class ReplicaHost {
    * Tells whether another replica of this log exists, with another geometry or device. The other replica may
    * take the seat when the mirror is suspended.
    */
-  noteSuccessor(there: boolean): void {
+  setHasSuccessor(there: boolean): void {
     this.#hasSuccessor = there;
     this.#look();
   }
@@ -156,6 +168,7 @@ export class ReplicaHost {
     this.coordinator?.resumes(this.#current !== log);
     this.#current = log;
     log.legs?.invalidate();
+    this.#copies?.use();
     const labelled = log.store?.labelled;
     if (labelled !== undefined) {
       labelled.onFailed = (deviceNumber) => this.coordinator?.failLeg(deviceNumber);
@@ -182,8 +195,8 @@ export class ReplicaHost {
   get wantsReload(): boolean {
     const { member, state, mirror, operational, steering } = this.replica;
     if (member === null || state === null || !operational || mirror !== 'live') return false;
-    // The suspend would wait for the writes that are held.
-    if (steering.holdsMarks) return false;
+    // The suspend would wait for the writes that are held, or for the comparison of the legs.
+    if (steering.holdsMarks || this.io.interrupted?.isComparing === true) return false;
     const isIdle = steering.wasDeniedWork && steering.recoveryHolds.size === 0 && state.hasWork();
     const isWanted = isIdle || this.#marksUnknown || state.needReload.has(member.self.nodeId);
     const isStuck = this.coordinator?.wantsRetry === true || this.standby?.wantsReload === true;
@@ -275,7 +288,7 @@ export class ReplicaHost {
       const keeper = this.replica.image?.keeper ?? null;
       return keeper?.hasHeader === true ? keeper.image : null;
     };
-    this.#rivals?.tick(nowMs, store, written, () => this.#warnings.foundRival(this.deviceNumber));
+    this.#otherWriter?.tick(nowMs, store, written, () => this.#warnings.foundOtherWriter(this.deviceNumber));
   }
 
   wake(): void {
@@ -361,6 +374,8 @@ export class ReplicaHost {
       this.fence?.look();
       this.coordinator?.look();
       this.standby?.look();
+      this.#copies?.look();
+      this.#replicaIo.checks?.look();
     }
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
     const joinMs = this.times.look(replica.member);

@@ -1,16 +1,21 @@
-import type { ClusterEffects, Replica } from '@dmlog/cluster';
+import type { ClusterEffects, KeptReplica, Replica } from '@dmlog/cluster';
 import { readImageRecord } from '@dmlog/log';
 import type { DeviceIo, ImageRead } from '../../logs/device-io.js';
+import { InterruptedFlush } from '../../logs/interrupted-flush.js';
+import { ClearChecks } from './clear-checks.js';
 import type { HostedLog } from './parts.js';
 
 interface ReplicaIoInit {
   readonly replica: Replica;
+  readonly kept: KeptReplica | null;
   readonly io: DeviceIo;
   readonly allocateImage: (bytes: number) => Uint8Array;
   /** The table whose devices are in use. */
   readonly table: () => HostedLog | null;
   /** Runs a step of the replica, and performs its effects. */
   readonly step: (run: (effects: ClusterEffects) => void) => void;
+  /** Runs a step in which only time passes. */
+  readonly wake: () => void;
   /** Null: the subject of an image is taken as it is found. */
   readonly judge: (image: Uint8Array) => NonNullable<ImageRead['judge']> | null;
   /** The log line for an image that cannot be read. */
@@ -22,11 +27,23 @@ export class ReplicaIo {
   readonly #init: ReplicaIoInit;
   /** Memory for the image. It is allocated early: nothing large may be allocated while mirrors wait. */
   readonly #image: Uint8Array | null;
+  /** Null for a core log, which flushes no legs. */
+  readonly checks: ClearChecks | null;
 
   constructor(init: ReplicaIoInit) {
-    const { image } = init.replica;
+    const { replica, io, wake } = init;
+    const { image } = replica;
     this.#init = init;
     this.#image = image === null ? null : init.allocateImage(image.imageBytes);
+    this.checks =
+      image &&
+      new ClearChecks({
+        replica,
+        former: init.kept?.history?.state ?? null,
+        onNodeLost: () => io.whenServing(() => io.interrupted?.suspect()),
+        check: (done, isForOthers) => this.#check(done, isForOthers),
+        wake: () => io.whenServing(wake),
+      });
   }
 
   write(): void {
@@ -55,14 +72,29 @@ export class ReplicaIo {
 
   flushLegs(): void {
     const { replica, io, step } = this.#init;
-    io.flushLegs((outcome) =>
-      step((effects) => replica.legsFlushed(outcome === 'flushed', effects, outcome === 'lost')),
-    );
+    const end = (isFlushed: boolean, mayHaveLost = false): void =>
+      io.whenServing(() => step((effects) => replica.legsFlushed(isFlushed, effects, mayHaveLost)));
+    io.flushLegs((outcome) => {
+      const givesUpMarks = outcome === 'flushed' && replica.hasMarks && !replica.mayHaveLostWrites;
+      if (givesUpMarks && this.checks !== null) this.checks.ask(end);
+      else end(outcome === 'flushed', outcome === 'lost');
+    });
+  }
+
+  #check(done: (isChecked: boolean) => void, isForOthers: boolean): void {
+    const { replica, io, step } = this.#init;
+    const hasNoIo = replica.mirror === 'suspended' || (replica.mirror === 'resuming' && !replica.isReturning);
+    if (hasNoIo) return void setImmediate(() => done(true));
+    io.checkLegs((outcome) => {
+      // The kernel counts one event for a leg, however often that leg fails.
+      const hasFailed = outcome === 'lost' || replica.mayHaveLostWrites;
+      if (hasFailed) step((effects) => replica.legsSeen(true, effects));
+      done(hasFailed || outcome !== 'missed');
+    }, isForOthers);
   }
 
   /**
-   * Looks for a failed fsync of this node's kernel. Other nodes had good flushes and call clean what they
-   * wrote.
+   * Looks for a failed fsync of this node's kernel. An older daemon gives up its marks without asking for that.
    */
   lookAtLegs(): void {
     const { replica, io, step, table } = this.#init;
@@ -73,4 +105,22 @@ export class ReplicaIo {
       step((effects) => replica.legsSeen(failure !== null, effects));
     });
   }
+}
+
+/** The other nodes keep their marks until this one has checked, so the shared state has all suspects. */
+export function interruptedFlushOf(
+  replica: Replica,
+  kept: KeptReplica | null,
+  uuid: string,
+): InterruptedFlush {
+  const regions = (ofAllNodes: boolean) => {
+    const { state, member } = replica;
+    const own = ofAllNodes ? undefined : state?.nodes.get(member?.self.nodeId ?? 0);
+    const leased = own?.leases ?? [...(state?.nodes.values() ?? [])].flatMap(({ leases }) => leases);
+    return (
+      state && { inSync: state.inSync, clean: state.clean, stale: state.stale, marks: own?.marks, leased }
+    );
+  };
+  const { parameters } = replica;
+  return new InterruptedFlush({ uuid, parameters, kept: kept ?? { isFlushUnconfirmed: false }, regions });
 }

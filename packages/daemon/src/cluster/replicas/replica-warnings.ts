@@ -38,7 +38,7 @@ export class ReplicaWarnings {
     this.#refusedMessages = refused;
   }
 
-  foundRival(device: string | null): void {
+  foundOtherWriter(device: string | null): void {
     this.#logger.error(
       { uuid: this.#uuid, device },
       'ANOTHER MIRROR WRITES THIS LOG DEVICE: each overwrites what the other has marked, and after a crash the legs may differ unnoticed. Compare the tables of all nodes (dmsetup table): one mirror needs the same uuid everywhere, and two mirrors need a log device each',

@@ -71,6 +71,10 @@ export class ServedClusteredLog implements Served, HostedLog {
     host.add(this);
   }
 
+  get logCopies(): Served['logCopies'] {
+    return this.store?.devices?.statuses;
+  }
+
   get device(): string | null {
     return this.store?.deviceNumber ?? null;
   }
@@ -121,8 +125,9 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.counters.requests++;
     if (view.type === RequestType.RESUME && !this.log.ignoresResume) {
       this.#lookup.look();
+      const previous = this.host.table?.log;
       this.host.use(this, this.log.marksUnknown);
-      this.#events.begin();
+      this.#events.begin(previous);
     } else if (view.type === RequestType.GET_SYNC_COUNT && this.#events.takesCount(view.seq, port))
       return effects.later();
     else if (view.type === RequestType.SET_REGION_SYNC && !view.inSync()) this.host.coordinator?.suspect();

@@ -14,9 +14,9 @@ const HEADER_BYTES = 512;
  * Detects a second group that writes the same log device. That happens if the tables of two nodes have
  * different uuids. The groups would overwrite each other's marks.
  */
-export class RivalCheck {
+export class OtherWriterCheck {
   readonly #read: Uint8Array;
-  #lookAtMs = 0;
+  #nextCheckMs = 0;
   #isLooking = false;
   #hasFound = false;
 
@@ -30,10 +30,11 @@ export class RivalCheck {
    * that write, or if another node is the writer. `onFound` is called once.
    */
   tick(nowMs: number, store: ImageStore, written: () => Uint8Array | null, onFound: () => void): void {
-    if (store.readAgain === undefined || this.#isLooking || this.#hasFound || nowMs < this.#lookAtMs) return;
+    if (store.readAgain === undefined || this.#isLooking || this.#hasFound || nowMs < this.#nextCheckMs)
+      return;
     const before = written()?.slice(0, HEADER_BYTES);
     if (before === undefined) return;
-    this.#lookAtMs = nowMs + LOOK_MS;
+    this.#nextCheckMs = nowMs + LOOK_MS;
     this.#isLooking = true;
     store.readAgain(this.#read, (error) => {
       this.#isLooking = false;

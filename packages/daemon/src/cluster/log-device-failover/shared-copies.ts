@@ -1,0 +1,62 @@
+import { parseJson } from '@dmlog/base';
+import { Topic } from '@dmlog/cluster/internal';
+import * as z from 'zod';
+import type { LogDevices } from '../../devices/opened-store.js';
+import type { Steered } from '../fencing/gate.js';
+
+const Note = z.object({ epoch: z.number().int(), tag: z.string() });
+
+/**
+ * Connects the log devices of a clustered mirror with its group. The writer changes their members. All nodes tell
+ * each other the last epoch, so that a new writer refuses an outdated copy even if it reaches no other.
+ */
+export class SharedCopies {
+  readonly #host: Steered;
+  readonly #devices: LogDevices;
+  #revision = -1;
+
+  constructor(host: Steered, devices: LogDevices) {
+    this.#host = host;
+    this.#devices = devices;
+    const { steering } = host.replica;
+    const { objection } = steering;
+    steering.notes.say(Topic.LOG_COPIES, devices.roll.settled ?? {});
+    steering.objection = (nodeId) =>
+      this.#hasAnchor(nodeId)
+        ? objection(nodeId)
+        : 'the log has several devices now: take the mirror down and up';
+  }
+
+  /** A table of this replica is in use. */
+  use(): void {
+    const { replica } = this.#host;
+    this.#devices.onLook = () => this.#looked();
+    this.#devices.mayHaveSecond = () =>
+      replica.state !== null && [...replica.state.nodes.keys()].every((nodeId) => this.#hasAnchor(nodeId));
+  }
+
+  /** Call it after each step of the replica. */
+  look(): void {
+    const { notes } = this.#host.replica.steering;
+    if (notes.revision === this.#revision) return;
+    this.#revision = notes.revision;
+    for (const text of notes.heard(Topic.LOG_COPIES).values()) {
+      const settled = parseJson(Note, text);
+      if (settled !== null) this.#devices.roll.hear(settled);
+    }
+  }
+
+  /** A table that was made before the log got its second device would write the first one alone. */
+  #hasAnchor(nodeId: number): boolean {
+    return this.#host.replica.steering.notes.heard(Topic.LOG_COPIES).has(nodeId);
+  }
+
+  #looked(): void {
+    const { image, steering } = this.#host.replica;
+    const { settled, isDue } = this.#devices.roll;
+    if (settled !== null) steering.notes.say(Topic.LOG_COPIES, settled);
+    // The members change with a write. A writer that is busy is asked again at the next look.
+    if (isDue && image?.isQuiet === true) image.keeper?.hasNewHeader();
+    this.#host.wake();
+  }
+}

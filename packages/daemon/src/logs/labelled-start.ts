@@ -1,0 +1,108 @@
+import { BY_KERNEL } from '@dmlog/legs/internal';
+import { DiskLog, type Effects } from '@dmlog/log';
+import type { ImageSubject } from '@dmlog/log/internal';
+import { Errno } from '@dmlog/protocol';
+import type { Logger } from '../base/logging.js';
+import type { ServedLegs } from '../failover/served-legs.js';
+import type { FormerTable } from '../failover/table-facts.js';
+import type { Served } from '../requests/served.js';
+import type { Copier } from '../resync/copier.js';
+
+type Table = Served & { readonly copier: Copier | undefined };
+
+/**
+ * Lets a labelled table begin only when its log was read and its record written (rule: a stale leg is on record
+ * first). The kernel ignores a failed RESUME. It would write the first leg alone, while other legs can still start
+ * the mirror. So such a table is held: it takes no write, and its log writes nothing.
+ *
+ * A table with a stand-in cannot hold writes, and a kernel that reconnects has begun already.
+ */
+export class LabelledStart {
+  readonly #table: Table;
+  readonly #disk: DiskLog;
+  readonly #mirror: ServedLegs;
+  readonly #logger: Logger;
+  /** RESUME is not answered yet, and the table can be held. */
+  #mayHold = false;
+
+  /** Null for a bare mirror. */
+  static of(table: Table, mirror: ServedLegs, logger: Logger): LabelledStart | null {
+    const { log } = table;
+    return mirror.labelled !== undefined && log instanceof DiskLog
+      ? new LabelledStart(table, log, mirror, logger)
+      : null;
+  }
+
+  private constructor(table: Table, disk: DiskLog, mirror: ServedLegs, logger: Logger) {
+    this.#table = table;
+    this.#disk = disk;
+    this.#mirror = mirror;
+    this.#logger = logger;
+  }
+
+  /** Call it before a new table is judged. Never rejects. */
+  async prepare(isRead: boolean, previous: LabelledStart | null): Promise<void> {
+    const { facts, labelled } = this.#mirror;
+    if (previous !== null) facts.former = previous.#asFormer();
+    const legs = isRead ? null : await labelled?.survey().catch(() => null);
+    this.#mayHold = legs?.[0]?.holdsWrites !== false;
+  }
+
+  /** In the place of {@link DiskLog.imageRead}. */
+  imageRead(errno: number, effects: Effects, subject: ImageSubject | null): string | null {
+    const mayHold = this.#mayHold && subject?.hasStandIn !== true;
+    const obstacle = mayHold ? this.#obstacleOf(errno, subject) : null;
+    this.#mayHold = false;
+    if (this.#mirror.facts.isHeld) this.#hold(effects);
+    else if (obstacle !== null) this.#fail(obstacle, effects);
+    else {
+      const refusal = this.#disk.imageRead(errno, effects, subject);
+      this.#mayHold = mayHold && effects.write;
+      return refusal;
+    }
+    return null;
+  }
+
+  /** In the place of {@link DiskLog.written}. */
+  written(errno: number, effects: Effects): void {
+    if (errno !== 0 && this.#mayHold) this.#fail('its log cannot be written', effects);
+    this.#disk.written(errno, effects);
+    this.#mayHold &&= errno === 0 && effects.late.count === 0;
+  }
+
+  #obstacleOf(errno: number, subject: ImageSubject | null): string | null {
+    if (errno !== 0) return 'its log cannot be read';
+    // As during the removal of the device. The record would go on describing the table before.
+    if (subject === null) return 'its legs cannot be looked at';
+    const { doubt, legs } = subject;
+    const { facts, failover, labelled } = this.#mirror;
+    if (doubt?.copies === false) return facts.hasWrongFirst ? null : doubt.reason;
+    // Its record would call the working legs stale.
+    return failover !== null && labelled?.hasBetterFirst(legs) === true ? 'its first leg has failed' : null;
+  }
+
+  #asFormer(): FormerTable {
+    const { facts, recorded: legs, soundLegs: sound } = this.#mirror;
+    if (facts.hasWrongFirst) return { ...facts.former, isRetry: facts.isHeld };
+    return { legs, sound };
+  }
+
+  #fail(why: string, effects: Effects): void {
+    const { uuid, failover } = this.#mirror;
+    const next = failover === null ? `. Then: dmlogctl refresh ${uuid}` : '';
+    this.#logger.error(
+      { uuid, mirror: this.#table.dmName },
+      `A NEW TABLE CANNOT BEGIN: ${why}. Writes wait until a leg with all data and the witness work${next}`,
+    );
+    this.#hold(effects);
+  }
+
+  #hold(effects: Effects): void {
+    const mirror = this.#mirror;
+    mirror.facts.recordHeld(mirror.isInSync);
+    this.#table.copier?.plan(BY_KERNEL);
+    this.#disk.imageRefused(Errno.EIO, effects);
+    this.#disk.distrust(0, 0);
+    mirror.failover?.resumed(mirror);
+  }
+}

@@ -1,0 +1,25 @@
+import { Presence } from '@dmlog/cluster/internal';
+import { expect, it, vi } from 'vitest';
+import { ReplicaIo } from '../src/cluster/replicas/replica-io.js';
+
+it('reports legs that differ after the loss of a node, though the table was reloaded during the comparison', () => {
+  const nodes = new Map([[2, { nodeId: 2, bootId: 1, presence: Presence.ABSENT }]]);
+  const notes = { revision: 0, say: () => {}, heard: () => [] };
+  const legsSeen = vi.fn();
+  let table = 'old';
+  const checkLegs = (done: (outcome: string) => void): void => {
+    table = 'new';
+    done('lost');
+  };
+  const { checks } = new ReplicaIo({
+    replica: { image: { imageBytes: 0 }, mirror: 'live', state: { nodes }, steering: { notes }, legsSeen },
+    io: { checkLegs, whenServing: () => {} },
+    allocateImage: () => new Uint8Array(),
+    table: () => table,
+    step: (run: (effects: string) => void) => run('effects'),
+  } as unknown as ConstructorParameters<typeof ReplicaIo>[0]);
+  checks?.look();
+  nodes.delete(2);
+  checks?.look();
+  expect(legsSeen).toHaveBeenCalledExactlyOnceWith(true, 'effects');
+});
