@@ -69,7 +69,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a reload calls a leg complete that has lost its copy',
-    seed: 7_800_205,
+    seed: 7_700_437,
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
     find: 'if (this.labelled !== undefined) this.#disk?.distrust(0, 0);',
