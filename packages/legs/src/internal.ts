@@ -19,6 +19,7 @@ export {
   withAllCopied,
   withFirstAhead,
   withLegsBack,
+  withoutNeeded,
 } from './cluster/leg-changes.js';
 export {
   isLogFailing,

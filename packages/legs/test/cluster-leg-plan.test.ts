@@ -10,6 +10,7 @@ import {
   planDrop,
   supportOf,
   withFirstAhead,
+  withoutNeeded,
 } from '../src/cluster/leg-changes.js';
 import {
   type Directive,
@@ -93,6 +94,19 @@ describe('failed legs', () => {
   ])('%s, of which %s failed and "%s" were pulled: %s are reported', (text, failed, pulled, reported) => {
     expect(blamed(legsOf(text), [...failed], [...pulled]).join('')).toBe(reported);
   });
+
+  it.each([
+    ['AB', 'a', 'b', ''],
+    ['AB', '', 'b', 'a'],
+    ['AB', 'a', 'ab', 'a'],
+    ['ABC', 'a', 'b', 'a'],
+    ['ABc', 'a', 'b', ''],
+  ])(
+    '%s, of which a failed, "%s" only reads, and %s is away: "%s" stays failed',
+    (text, unread, away, failed) => {
+      expect(withoutNeeded(legsOf(text), ['a'], [...unread], [...away].map(legOf)).join('')).toBe(failed);
+    },
+  );
 
   it('keep a first leg that may be ahead of the others', () => {
     const legs = withFirstAhead(legsOf('AB'), 7);

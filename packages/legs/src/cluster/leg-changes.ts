@@ -157,6 +157,20 @@ export function blamed(
   return !canSpare(legs, failed) && pulled.length > 0 && canSpare(legs, pulled) ? pulled : failed;
 }
 
+/**
+ * A node's failed legs, less those that the mirror needs now that the legs `away` are out of reach. Only a leg that
+ * has failed nothing but reads (`unread`) is trusted again: it has lost no write. The next halt tries it.
+ */
+export function withoutNeeded(
+  legs: SharedLegs,
+  failed: readonly string[],
+  unread: readonly string[],
+  away: readonly SharedLeg[],
+): readonly string[] {
+  if (canSpare(legs, [...failed, ...away.map(({ identity }) => identity)])) return failed;
+  return failed.filter((identity) => !unread.includes(identity) || has(away, identity));
+}
+
 /** The legs that have failed on some node, and can be spared. */
 export function dueToDrop(legs: SharedLegs, reports: readonly Report[]): SharedLeg[] {
   const due = reports.flatMap(({ failed }) => (canSpare(legs, failed) ? failed : []));

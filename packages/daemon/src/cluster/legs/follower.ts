@@ -12,12 +12,13 @@ import {
   type Report,
   type SharedLeg,
   type SharedLegs,
+  withoutNeeded,
 } from '@dmlog/legs/internal';
 import * as z from 'zod';
 import type { Logger } from '../../base/logging.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import type { NamedHost } from './known-device.js';
-import { fitOf, type OwnTable, type SeenTable } from './own-table.js';
+import { fitOf, type OwnTable, type SeenTable, type TableFailure } from './own-table.js';
 
 /** In place of a key: the table has to be exchanged, whatever is ordered. */
 const WRONG = 'wrong';
@@ -36,6 +37,8 @@ const Kept = z.object({
   failed: z.array(z.string()).default([]),
   /** Those of them whose disks were pulled. */
   pulled: z.array(z.string()).default([]),
+  /** Those of them that have failed only reads. */
+  unread: z.array(z.string()).default([]),
 });
 
 /** A replica whose legs are cared for. */
@@ -88,6 +91,7 @@ export class LegFollower {
   /** As ordered last. */
   #legs: SharedLegs | null = null;
   #pulled: readonly string[];
+  #unread: readonly string[];
   #isSeen = false;
   #isSuspending: boolean;
   /** The live table holds a device that is gone. */
@@ -101,6 +105,7 @@ export class LegFollower {
     this.#isSuspending = this.#kept.isSuspending;
     this.report.failed = this.#kept.failed;
     this.#pulled = this.#kept.pulled;
+    this.#unread = this.#kept.unread;
   }
 
   get followed(): string | null {
@@ -145,6 +150,13 @@ export class LegFollower {
 
   /** Reports the legs of these identities until they are dropped. */
   recordFailed(identities: readonly string[], pulled: readonly string[] = []): void {
+    this.#recordFailure({ identities, isOfReads: false }, pulled);
+  }
+
+  #recordFailure({ identities, isOfReads }: TableFailure, pulled: readonly string[]): void {
+    this.#unread = isOfReads
+      ? [...this.#unread, ...identities.filter((one) => !this.report.failed.includes(one))]
+      : this.#unread.filter((one) => !identities.includes(one));
     this.#pulled = [...new Set([...this.#pulled, ...pulled.filter((one) => identities.includes(one))])];
     if (identities.length > 0) this.#setFailed([...new Set([...this.report.failed, ...identities])]);
   }
@@ -154,6 +166,7 @@ export class LegFollower {
     const failed = identities.filter((identity) => report.key === '' || report.key.includes(identity));
     this.#pulled = this.#pulled.filter((identity) => failed.includes(identity));
     report.failed = this.#legs === null ? failed : [...blamed(this.#legs, failed, this.#pulled)];
+    this.#unread = this.#unread.filter((identity) => report.failed.includes(identity));
     this.#store(this.followed, this.isHalted);
   }
 
@@ -312,9 +325,9 @@ export class LegFollower {
     // The suspend has done that, unless it found no daemon.
     await this.#init.stopDirectReads?.();
     // The next table will not show this. The letters of a table that stood still are old news.
-    const failed = wasLive ? await own.failed(table) : [];
+    const failure = wasLive ? await own.failed(table) : null;
     onChange();
-    this.recordFailed(failed, pulledOf(table));
+    if (failure !== null) this.#recordFailure(failure, pulledOf(table));
   }
 
   async #follow(table: SeenTable, legs: SharedLegs, reports: readonly Report[]): Promise<void> {
@@ -333,7 +346,7 @@ export class LegFollower {
       pulled.includes(identity),
     );
     const away = [...new Set([...(await this.probe(legs.used)), ...doomed])];
-    if (away.length > 0) return this.#stepAside(table, away);
+    if (away.length > 0) return this.#stepAside(table, legs, away);
     this.#init.onChange();
     await own.load(table, legs);
     this.#isSuspending = false;
@@ -355,7 +368,12 @@ export class LegFollower {
     await this.#suspend(table);
   }
 
-  #stepAside(table: SeenTable, away: readonly SharedLeg[]): void {
+  #stepAside(table: SeenTable, legs: SharedLegs, away: readonly SharedLeg[]): void {
+    const failed = withoutNeeded(legs, this.report.failed, this.#unread, away);
+    if (failed.length < this.report.failed.length) {
+      this.#init.onChange();
+      this.#setFailed(failed);
+    }
     const name = nameOf(table);
     const why = `this node cannot reach leg ${namesOf(away)}, which the mirror uses`;
     if (this.aside !== why) this.#say(`I/O OF ${name} WAITS: ${why}. It goes on when the path is repaired`);
@@ -384,12 +402,13 @@ export class LegFollower {
       this.isSuspect = true;
       throw error;
     });
-    const failed = named.length > 0 ? named : await own.broken(legs.used);
+    const failure =
+      named.identities.length > 0 ? named : { identities: await own.broken(legs.used), isOfReads: false };
     onChange();
     this.#hasPulled = table.legs.some(({ isPulled }) => isPulled);
-    this.recordFailed(failed, pulledOf(table));
+    this.#recordFailure(failure, pulledOf(table));
     // A leg that dies takes its cache along.
-    if (failed.length > 0) this.#init.host.losesWrites();
+    if (failure.identities.length > 0) this.#init.host.losesWrites();
   }
 
   #keep(followed: string | null, isHalted: boolean): void {
@@ -404,6 +423,7 @@ export class LegFollower {
       isSuspending: this.#isSuspending,
       failed: this.report.failed,
       pulled: [...this.#pulled],
+      unread: [...this.#unread],
     };
     this.#init.kept?.write(this.#kept);
   }

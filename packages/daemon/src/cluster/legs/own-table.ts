@@ -34,6 +34,13 @@ export interface SeenTable {
   readonly oddity: string | null;
 }
 
+/** The legs that a table shows as failed. */
+export interface TableFailure {
+  readonly identities: readonly string[];
+  /** They have failed reads, and nothing else. */
+  readonly isOfReads: boolean;
+}
+
 /**
  * `padded`: the right legs, and something in the place of a missing one that is not needed, or fails writes.
  * `unrelated`: none of the legs is known, as when this node sees the disks through another kind of device.
@@ -119,10 +126,10 @@ export class OwnTable {
   }
 
   /**
-   * The identities of the legs that lost a write, by the kernel's letters, or that were pulled. If there are
+   * The legs that lost a write, by the kernel's letters, or that were pulled. If there are
    * none, those that failed a read: what is in doubt must not be copied from them. It waits for no leg.
    */
-  async failed({ device, legs }: SeenTable): Promise<string[]> {
+  async failed({ device, legs }: SeenTable): Promise<TableFailure> {
     const { ask, search } = this.#site;
     const letters = (await lookAtLegs(ask, device, this.#uuid)).map(({ health }) => health);
     const present = await Promise.all(
@@ -136,7 +143,7 @@ export class OwnTable {
           (works) => works && this.unread.add(deviceNumber),
         );
     const failed = lost.length > 0 ? lost : legs.filter((_, i) => letters[i] === 'R');
-    return failed.flatMap(({ identity }) => identity ?? []);
+    return { identities: failed.flatMap(({ identity }) => identity ?? []), isOfReads: lost.length === 0 };
   }
 
   /** The identities of those legs that do not {@link works | work}. */
