@@ -41,6 +41,27 @@ export async function withTimeout<T>(
   }
 }
 
+/**
+ * {@link withTimeout} for calls that keep a thread while they hang. While a call is overdue, no other with its key
+ * begins: the result is undefined at once.
+ */
+export function timeoutsByKey(
+  milliseconds: number,
+): <T>(key: string, call: () => Promise<T>) => Promise<T | undefined> {
+  const overdue = new Map<string, Promise<unknown>>();
+  return async (key, call) => {
+    if (overdue.has(key)) return undefined;
+    const running = call().then((value) => ({ value }));
+    const ended = await withTimeout(running, milliseconds);
+    if (ended !== undefined) return ended.value;
+    const all: Promise<unknown> = Promise.allSettled([running, overdue.get(key)]).then(
+      () => overdue.get(key) === all && overdue.delete(key),
+    );
+    overdue.set(key, all);
+    return undefined;
+  };
+}
+
 const POLL_MS = 1;
 
 /** Waits for a condition, `milliseconds` at most. Whether it holds. */

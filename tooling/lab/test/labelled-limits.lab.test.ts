@@ -24,6 +24,35 @@ async function refusal(machine: Machine, command: string): Promise<string> {
 }
 
 describe('a labelled mirror', () => {
+  it('gives up a witness that hangs, sends it no more reads, and takes it back', async () => {
+    const rig = await LabelledRig.boot(lab(), { a: disk('16M'), b: disk('16M'), w: disk('1M') });
+    const { machine } = rig;
+    onTestFailed(() => console.log(rig.daemon.process.output().slice(-6000)));
+    const witness = async () => (await examined(machine, '/dev/mapper/b')).witness;
+    /** Each holds a thread of the daemon. */
+    const heldReads = async () => Number((await machine.run('dmsetup status w')).stdout.split(' ')[3]);
+    await rig.wrap('a', 'b', 'w');
+    await rig.ctl('create m /dev/mapper/a /dev/mapper/b --witness /dev/mapper/w');
+    await rig.delay('w', 3_600_000);
+    await expect.poll(witness, { ...SLOW, interval: 3000 }).toBe('file');
+    expect((await rig.ctl('doctor', false)).stdout).toContain('the witness device of m is away');
+    const held = await heldReads();
+    expect(held).toBeGreaterThan(0);
+
+    // The search for a missing leg tries every disk.
+    const writer = await rig.write([], 4 * MIB);
+    await rig.kill('a');
+    await rig.becomes('complete', 'missing');
+    await writer.more(20);
+    await writer.end();
+    await rig.heal('a');
+    await rig.becomes('complete', 'complete');
+    expect(await heldReads()).toBe(held);
+
+    await rig.heal('w');
+    await expect.poll(witness, { ...SLOW, interval: 3000 }).toBe('device');
+  });
+
   it('zeroes used disks also when all is dirty, outlives its witness, and leaves a wiped leg alone', async () => {
     const [a, b] = [disk('16M'), disk('16M')];
     a.randomize(1);

@@ -1,6 +1,6 @@
 /** The "log device" of a labelled mirror: the copies of its log on its legs. */
 
-import { errorText } from '@dmlog/base';
+import { errorText, withTimeout } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
 import {
   mapperHoldersOf,
@@ -26,6 +26,8 @@ import type { LabelledLegs, Legs, OpenedStore } from './opened-store.js';
 
 /** A witness device that has died is given up after this time, so that it cannot keep a leg from leaving. */
 const WITNESS_LOOK_MS = 10_000;
+/** Longer than the search for the witness, which may meet another disk that hangs. */
+const WITNESS_READ_MS_MAX = 30_000;
 
 /** The kernel may write without its marks once a write of the log has failed. So that is tried again unasked. */
 const RETRY_MS = 1000;
@@ -175,7 +177,8 @@ class LabelledMirror implements LabelledLegs {
   #lookLater(): void {
     if (this.users === 0) return;
     this.#witnessTimer = setTimeout(async () => {
-      if ((await this.copies.checkWitness()) && this.users > 0) this.onWriteDue();
+      const hasChanged = await this.copies.checkWitness((read) => withTimeout(read, WITNESS_READ_MS_MAX));
+      if (hasChanged && this.users > 0) this.onWriteDue();
       this.#lookLater();
     }, WITNESS_LOOK_MS);
     this.#witnessTimer.unref();

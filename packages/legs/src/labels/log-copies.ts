@@ -192,11 +192,15 @@ export class LogCopies {
   /**
    * Reads the witness device, and holds up no other call. True: it has gone or come back, and the next write
    * changes the witness. A dead one can only be given up while no leg is leaving. Never rejects.
+   *
+   * @param inTime ends the wait for a device that hangs, with undefined.
    */
-  async checkWitness(): Promise<boolean> {
+  async checkWitness(
+    inTime: (read: Promise<Label | null>) => Promise<Label | null | undefined> = (read) => read,
+  ): Promise<boolean> {
     const label = this.#session?.label;
     if (label === undefined || label.witnessDevice === null) return false;
-    const isThere = (await this.witnessOf({ ...label, witness: label.witnessDevice })) !== null;
+    const isThere = (await inTime(this.witnessOf({ ...label, witness: label.witnessDevice }))) != null;
     const isUsed = (this.#session?.label ?? label).witness === label.witnessDevice;
     // One that can be read and not written is tried once.
     this.#isWitnessNews = isUsed

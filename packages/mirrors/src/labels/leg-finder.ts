@@ -2,6 +2,7 @@ import { forEachLimited } from '@dmlog/base';
 import { holdersOf } from '@dmlog/block-device';
 import { findLeg, type NamedLeg } from '@dmlog/block-device/internal';
 import type { Label } from '@dmlog/legs/internal';
+import { readLabelOf } from './disks.js';
 import { liesOnMirror, type TableOf, topDevices, tryLabelOf } from './scan.js';
 
 /** A device that could not be read is tried again after this time. */
@@ -22,7 +23,7 @@ export class LegFinder {
   readonly #mirror: string;
   readonly #tableOf: TableOf;
   readonly #onTwins: (names: readonly string[]) => void;
-  readonly #tryLabel: typeof tryLabelOf;
+  readonly #readLabel: typeof readLabelOf;
   /** By device number. */
   readonly #seen = new Map<string, Sighting>();
   /** By the id that is sought: devices that are not it, and until when that holds. */
@@ -33,9 +34,9 @@ export class LegFinder {
     mirror: string,
     tableOf: TableOf,
     onTwins: (names: readonly string[]) => void,
-    tryLabel = tryLabelOf,
+    readLabel = readLabelOf,
   ) {
-    this.#tryLabel = tryLabel;
+    this.#readLabel = readLabel;
     this.#mirror = mirror;
     this.#tableOf = tableOf;
     this.#onTwins = onTwins;
@@ -61,7 +62,8 @@ export class LegFinder {
   /** The label as the disk has it now. Null: it cannot be read. `other`: it is no disk of this mirror. */
   async read(deviceNumber: string): Promise<Label | 'other' | null> {
     const device = await findLeg(deviceNumber).catch(() => null);
-    const reading = device === null || device.isStandIn ? null : await this.#tryLabel(deviceNumber);
+    const reading =
+      device === null || device.isStandIn ? null : await tryLabelOf(deviceNumber, this.#readLabel);
     if (device === null || reading === null) return null;
     const before = this.#seen.get(deviceNumber);
     this.#seen.delete(deviceNumber);

@@ -1,7 +1,7 @@
 /** Looks for labels on the block devices of this machine. */
 
 import { readdir, stat } from 'node:fs/promises';
-import { withTimeout } from '@dmlog/base';
+import { timeoutsByKey } from '@dmlog/base';
 import { deviceNumberOf, holdersOf } from '@dmlog/block-device';
 import { findLeg, type NamedLeg, readAttribute, stackedDevicesOf } from '@dmlog/block-device/internal';
 import { type Dmsetup, parseLines } from '@dmlog/device-mapper';
@@ -15,7 +15,7 @@ const MULTIPATH_WWIDS = '/etc/multipath/wwids';
 /** 1 MiB, the least that a witness has. */
 const SECTORS_MIN = 2048;
 /** A disk that has to spin up answers within this time. */
-export const READ_MS_MAX = 15_000;
+const READ_MS_MAX = 15_000;
 /** Loop devices on files on loop devices, and so on. */
 const LAYERS_MAX = 4;
 
@@ -81,10 +81,12 @@ export async function liesOnMirror(deviceNumber: string, tableOf: TableOf, layer
   }
 }
 
-/** Null: the device fails, or does not answer in time. */
-export async function tryLabelOf(deviceNumber: string): Promise<LabelReading | null> {
-  const reading = readLabelOf(deviceNumber).catch(() => null);
-  return (await withTimeout(reading, READ_MS_MAX)) ?? null;
+/** A daemon looks for disks again and again. A disk that hangs would get all its threads. */
+const readInTime = timeoutsByKey(READ_MS_MAX);
+
+/** Null: the device fails, does not answer in time, or has not answered an earlier read yet. */
+export async function tryLabelOf(deviceNumber: string, read = readLabelOf): Promise<LabelReading | null> {
+  return (await readInTime(deviceNumber, () => read(deviceNumber).catch(() => null))) ?? null;
 }
 
 export const tablesBy =

@@ -1,12 +1,11 @@
 /** The log devices that have copies of a bare mirror's log, on this machine. */
 
-import { withTimeout } from '@dmlog/base';
 import { alignedBuffer, blockFacts } from '@dmlog/block-device';
 import { openDirectDisk } from '@dmlog/block-device/internal';
 import { type CopiesAccess, CopyDisk, type Label, type Roster, type SeenCopy } from '@dmlog/legs/internal';
 import { copiesAccess } from '../labels/disks.js';
 import { LegFinder } from '../labels/leg-finder.js';
-import { READ_MS_MAX, type TableOf } from '../labels/scan.js';
+import type { TableOf } from '../labels/scan.js';
 
 export interface CopyDevice extends SeenCopy {
   readonly deviceNumber: string;
@@ -60,14 +59,8 @@ export async function withCopyDisk(
 /** Looks for the log devices of one log among all that nothing is built on. */
 export const copyFinder = (id: string, tableOf: TableOf, onTwins: (names: readonly string[]) => void) =>
   new LegFinder(id, tableOf, onTwins, async (deviceNumber) => {
-    const reading = readCopy(deviceNumber).then(
-      (copy) =>
-        copy === null
-          ? ({ kind: 'none' } as const)
-          : ({ kind: 'label', label: copy.label, slot: 0 } as const),
-      () => null,
-    );
-    return (await withTimeout(reading, READ_MS_MAX)) ?? null;
+    const copy = await readCopy(deviceNumber);
+    return copy === null ? { kind: 'none' } : { kind: 'label', label: copy.label, slot: 0 };
   });
 
 export interface LogDevices extends Required<Pick<CopiesAccess, 'contentOn'>> {
