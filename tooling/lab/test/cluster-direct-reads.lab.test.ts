@@ -1,8 +1,19 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
+import { lostWrites, type Writer } from './block-writer.js';
 import { WAIT } from './cluster-rig.js';
-import { ALL_THREE, devicesOfM, get, hotOf, output, put, readsFrom, readsOf } from './direct-rig.js';
+import {
+  ALL_THREE,
+  becomesHot,
+  devicesOfM,
+  get,
+  hotOf,
+  output,
+  put,
+  readsFrom,
+  readsOf,
+} from './direct-rig.js';
 import { Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -118,6 +129,22 @@ describe('a clustered mirror with direct reads', () => {
     expect(await output(first, get(100, 'b'))).toBe('new');
     await second.ctl('up m');
     await onBoth((rig) => readsFrom(rig, 'a', 'b'));
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+
+  it('has a hot extent given back when the other node repairs a region in it', async () => {
+    tell();
+    await first.machine.run(`echo 'directWrites = true' >>/etc/dmlog/mirrors.d/m.toml`);
+    await first.ctl('adjust m');
+    const writers: Writer[] = [];
+    const writer = await first.write(writers, 2 ** 18);
+    await expect.poll(() => hotOf(first), WAIT).toEqual({ bytes: disks.a.sizeBytes });
+    disks.b.write(3 << 20, Buffer.alloc(4096, 'spoilt'));
+    await second.ctl('scrub m --rate max --repair /dev/mapper/a');
+    expect(disks.b.read(3 << 20, 4096).equals(disks.a.read(3 << 20, 4096))).toBe(true);
+    await becomesHot(first);
+    await writer.end();
+    expect(lostWrites(disks.a, writers)).toEqual([]);
     expect(legsEqual(disks.a, disks.b)).toBe(true);
   });
 

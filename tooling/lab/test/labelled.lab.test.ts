@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeEach, describe, expect, it, onTestFailed } from 'vitest';
 import { type Disk, disk } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
@@ -141,6 +142,20 @@ describe('a labelled mirror', () => {
     await rig.becomes('complete', 'complete');
     await hasAll();
     expect(areEqual(a, c, WRITTEN)).toBe(true);
+  });
+
+  it('is read from one leg with dmsetup alone, as the page of the format says', async () => {
+    const page = readFileSync(new URL('../../../docs/reference/label-format.md', import.meta.url), 'utf8');
+    const [, recipe] = /^disk=\/dev\/sdb\n([^`]+)/m.exec(page) ?? [];
+    const content = async (name: string) =>
+      (await rig.machine.run(`set -e; cd /dev/mapper; blockdev --getsz ${name}; head -c 4M ${name} | cksum`))
+        .stdout;
+    const mirrored = await content('m');
+    await rig.ctl('down m');
+    await rig.machine.run(`set -e; disk=/dev/mapper/c; ${recipe}`);
+    expect(await content('leg')).toBe(mirrored);
+    await rig.machine.dmRemove('leg');
+    await rig.ctl('up m');
   });
 
   it('is examined, and destroyed', async () => {
