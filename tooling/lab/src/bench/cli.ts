@@ -1,5 +1,5 @@
 /**
- * `bench.js [files|writes|gfs2|machine|cluster|rebuild] [--rounds N]`: what mirrors cost on real kernels, beside md
+ * `bench.js [name…] [--rounds N]`: what mirrors cost on real kernels, beside md
  * and by who keeps their log. `DMLOG_CMIRRORD` adds the reference daemon.
  */
 
@@ -13,7 +13,7 @@ import { type Lab, openLab } from '../lab.js';
 import type { Machine } from '../machine.js';
 import { appPath } from '../programs.js';
 import { startSingled } from '../singled.js';
-import { ext4Files, ext4Reads, ext4Writes, gfs2Files } from './files.js';
+import { ext4Files, ext4Reads, ext4Writes, gfs2Files, writeCost } from './files.js';
 import { median } from './median.js';
 import { REBUILD_COLUMNS, rebuildRates } from './rebuild.js';
 import { JOBS, LEG_BYTES, type LogChoice, rateOf, resyncRate, slowLog, tableOf } from './workloads.js';
@@ -180,6 +180,7 @@ const BENCHMARKS = [
   { name: 'files', run: ext4Files, rounds: 5 },
   { name: 'reads', run: ext4Reads, rounds: 5, isPart: true },
   { name: 'writes', run: ext4Writes, rounds: 5, isPart: true },
+  { name: 'write-cost', run: writeCost, rounds: 9, isPart: true },
   { name: 'gfs2', run: gfs2Files, rounds: 5 },
   { name: 'machine', run: oneMachine, rounds: 3 },
   { name: 'cluster', run: threeMachines, rounds: 3 },

@@ -48,11 +48,18 @@ const DIRECT_DEGRADED: FileMirror = {
   peer: MD_DEGRADED,
 };
 const ALL = [MD, DMLOG, DIRECT, HOT, MD_DEGRADED, DIRECT_DEGRADED];
+const BASE: FileMirror = { name: 'plain', title: 'dmlog', kind: 'dmlog' };
+/** The twin shows how far two equal mirrors differ. */
+const WITH_AND_WITHOUT = [
+  BASE,
+  { ...BASE, name: 'twin', title: 'its twin', peer: BASE },
+  { ...DIRECT, peer: BASE },
+];
 
 async function print(what: string, loads: FileLoads, schedule: Schedule, workloads: RegExp): Promise<void> {
   const table = await loads.table(schedule, workloads);
   const turns = schedule.rounds * schedule.turns;
-  console.log(`\n${what}: multiples of the md to their left, medians of ${turns} turns\n\n${table}`);
+  console.log(`\n${what}: multiples of the rate to their left, medians of ${turns} turns\n\n${table}`);
 }
 
 export const ext4Files = (lab: Lab, rounds: number): Promise<void> => ext4(lab, rounds, ALL, /./);
@@ -63,6 +70,19 @@ export const ext4Reads = (lab: Lab, rounds: number): Promise<void> => ext4(lab, 
 /** The part of it that direct writes change. */
 export const ext4Writes = (lab: Lab, rounds: number): Promise<void> =>
   ext4(lab, rounds, [MD, DMLOG, DIRECT, HOT], /^write/);
+
+/** What direct reads cost a write. */
+export async function writeCost(lab: Lab, rounds: number): Promise<void> {
+  await ext4(lab, rounds, WITH_AND_WITHOUT, /^write/);
+  await gfs2(lab, WITH_AND_WITHOUT, [[rounds, /^write/]]);
+}
+
+/** A file is written last and once: a machine can freeze when both write one on md for the second time. */
+export const gfs2Files = (lab: Lab, rounds: number): Promise<void> =>
+  gfs2(lab, ALL, [
+    [rounds, /^(?!write-new)/],
+    [1, /write-new/],
+  ]);
 
 async function ext4(
   lab: Lab,
@@ -91,7 +111,7 @@ async function ext4(
   await delaySlices(machine, mirrors, DELAY_MS);
   await readsAreDirect(daemon, mirrors);
   await print(`ext4, disks of ${DELAY_MS} ms`, loads, { rounds, ...DELAYED }, workloads);
-  if (workloads.test('write-deep')) {
+  if (workloads.test('write-deep') && mirrors.includes(HOT)) {
     await delaySlices(machine, mirrors, 0);
     await daemon.set({ hotBytesMax: SCATTERED_HOT_BYTES });
     const scattered = 'ext4, disks in memory, 100 times as much as may be hot';
@@ -100,8 +120,11 @@ async function ext4(
   await machine.powerCut();
 }
 
-export async function gfs2Files(lab: Lab, rounds: number): Promise<void> {
-  const mirrors = ALL;
+async function gfs2(
+  lab: Lab,
+  mirrors: readonly FileMirror[],
+  tables: readonly (readonly [rounds: number, workloads: RegExp])[],
+): Promise<void> {
   const cluster = await bootCluster(lab, {
     ...GFS2_MACHINES,
     disks: slicedDisks(mirrors, true),
@@ -123,8 +146,6 @@ export async function gfs2Files(lab: Lab, rounds: number): Promise<void> {
   }
   const loads = await FileLoads.prepare(machines, mirrors, DMLOG);
   const title = 'gfs2, two nodes at once, disks in memory';
-  await print(title, loads, { rounds, ...GFS2 }, /^(?!write-new)/);
-  // Last and once: a machine can freeze when both write a file on md for the second time.
-  await print(title, loads, { rounds: 1, ...GFS2 }, /write-new/);
+  for (const [rounds, workloads] of tables) await print(title, loads, { rounds, ...GFS2 }, workloads);
   await cluster.powerCut();
 }
