@@ -33,7 +33,7 @@ it('reads the copies of the log while the mirror is being removed', async () => 
       find: async () => null,
       labelOf: (leg) => ({ ...label, leg }),
     },
-    site: (mirror, devices) => ({
+    access: (mirror, devices) => ({
       ...{ mirror, machine: newId(), newTag, allocate: (bytes) => new Uint8Array(bytes) },
       openLegs: async () => (await devices.legs()).map((number) => at(number).disk),
       ...{ open: async () => null, openFile: async () => null },

@@ -44,14 +44,14 @@ export async function labelDisks(
     },
     labelOf: (leg) => ({ ...label, leg }),
   };
-  const site: LabelledDisks['site'] = (mirror, { legs }) => ({
+  const access: LabelledDisks['access'] = (mirror, { legs }) => ({
     ...{ mirror, machine, newTag },
     openLegs: async () => (await legs()).flatMap((number) => at(number)?.head ?? []),
     open: async (id) => working(id)?.head ?? null,
     openFile: async () => witness,
     allocate: (bytes) => new Uint8Array(bytes),
   });
-  return { mirror: label.mirror, disks: { finder, site } };
+  return { mirror: label.mirror, disks: { finder, access } };
 }
 
 export const standIn = (deviceNumber: string): NamedLeg => ({

@@ -284,8 +284,8 @@ export class MirrorLife {
     const isKnown = state.nodes.get(nodeId)?.presence === Presence.LIVE && this.#standing === 'live';
     commits.tellAll();
     const entries = this.presence(state);
-    const news = isKnown ? entries.filter(({ type }) => type === EntryType.MARK) : entries;
-    if (news.length > 0) commits.toldAgain(this.#core.submit(news));
+    const toRepeat = isKnown ? entries.filter(({ type }) => type === EntryType.MARK) : entries;
+    if (toRepeat.length > 0) commits.toldAgain(this.#core.submit(toRepeat));
     else commits.replaced(state.position, true);
   }
 

@@ -91,8 +91,8 @@ export class ReplicaCore {
   submit(entries: readonly Entry[]): number {
     const { member, state } = this;
     if (member === null) return 0;
-    const news = state === null ? [] : this.recovery.announcement(state, this.nodeId, true);
-    return member.submit([...news, ...entries]);
+    const announcement = state === null ? [] : this.recovery.announcement(state, this.nodeId, true);
+    return member.submit([...announcement, ...entries]);
   }
 
   /** Takes this node's marks of the regions back, and sends `more` behind that. */
@@ -135,8 +135,8 @@ export class ReplicaCore {
   announce(now: boolean): void {
     const { state } = this;
     if (state === null || !this.recovery.hasNews) return;
-    const news = this.recovery.announcement(state, this.nodeId, now);
-    if (news.length > 0) this.submit(news);
+    const announcement = this.recovery.announcement(state, this.nodeId, now);
+    if (announcement.length > 0) this.submit(announcement);
   }
 
   checkInvariants(): void {

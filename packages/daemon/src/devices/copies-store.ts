@@ -67,7 +67,7 @@ class CopiedLog implements LogDevices {
         `LOG DEVICES ${names.join(' and ')} ARE LEFT ALONE: they have the same label, as clones or two paths to one disk have. Unplug all but one`,
       ),
     );
-    const site = logDevicesAccess(id, {
+    const access = logDevicesAccess(id, {
       numbers: () => this.numbers,
       find: (copy) => this.#find(copy),
       wanted: (label) =>
@@ -79,7 +79,7 @@ class CopiedLog implements LogDevices {
       },
       isWritable: true,
     });
-    this.copies = new LogCopies({ ...site, onFailed: (copy, error) => this.#failed(copy, error) });
+    this.copies = new LogCopies({ ...access, onFailed: (copy, error) => this.#failed(copy, error) });
     this.ready = tableOf(anchor).then((lines) => {
       this.#anchored = lines;
       return this.#read([]);

@@ -35,7 +35,7 @@ const RETRY_MS = 1000;
 /** The disks among which a mirror's legs are. */
 export interface LabelledDisks {
   readonly finder: Pick<LegFinder, 'look' | 'find' | 'read' | 'labelOf'>;
-  readonly site: typeof copiesAccess;
+  readonly access: typeof copiesAccess;
 }
 
 export interface LabelledStoreInit {
@@ -80,12 +80,12 @@ class LabelledMirror implements LabelledLegs {
           `DISKS ${names.join(' and ')} ARE LEFT ALONE: they have the same label, as clones or two paths to one disk have. Unplug all but one`,
         ),
       );
-    const site = (disks?.site ?? copiesAccess)(mirror, {
+    const access = (disks?.access ?? copiesAccess)(mirror, {
       legs: () => this.#readTable(),
       find: (id) => this.#finder.find(id),
       isWritable: true,
     });
-    this.copies = new LogCopies({ ...site, onFailed: (leg, error) => void this.#failed(leg, error) });
+    this.copies = new LogCopies({ ...access, onFailed: (leg, error) => void this.#failed(leg, error) });
   }
 
   get onFailed(): LabelledLegs['onFailed'] {

@@ -113,12 +113,12 @@ export class CopyContent {
   /** Makes all regions dirty that were ever written, and returns what has changed. */
   doubtWritten(): Piece[] {
     const [clean, written] = [wordsOf(this.image), wordsOf(this.#written)];
-    let isNews = false;
+    let hasChanged = false;
     for (let word = BITMAP_OFFSET / 4; word < clean.length; word++) {
-      isNews ||= ((clean[word] as number) & (written[word] as number)) !== 0;
+      hasChanged ||= ((clean[word] as number) & (written[word] as number)) !== 0;
       (clean[word] as number) &= ~(written[word] as number);
     }
-    return isNews ? [this.#imagePiece(0, this.image.byteLength)] : [];
+    return hasChanged ? [this.#imagePiece(0, this.image.byteLength)] : [];
   }
 
   /** Takes in `count` pairs of offset and length of the log's image. */
@@ -143,17 +143,17 @@ export class CopyContent {
     const [clean, written] = [wordsOf(this.image), wordsOf(this.#written)];
     const first = BITMAP_OFFSET / 4;
     const end = Math.min(to / 4, first + Math.ceil(this.#regionCount / 32));
-    let isNews = false;
+    let hasChanged = false;
     for (let word = Math.max(from / 4, first); word < end; word++) {
       const left = this.#regionCount - (word - first) * 32;
       const bits = ~((clean[word] as number) | (written[word] as number)) & (left < 32 ? 2 ** left - 1 : -1);
       if (bits === 0) continue;
-      isNews = true;
+      hasChanged = true;
       (written[word] as number) |= bits;
       for (let bit = 0; onNew !== null && bit < 32; bit++)
         if ((bits >>> bit) & 1) onNew((word - first) * 32 + bit);
     }
-    return isNews;
+    return hasChanged;
   }
 
   #imagePiece(from: number, to: number): Piece {

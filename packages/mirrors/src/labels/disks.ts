@@ -77,7 +77,7 @@ async function makeOrRead(path: string): Promise<FileHandle> {
   }
 }
 
-export interface SiteDevices {
+export interface AccessedDevices {
   /** `major:minor` of the disks to begin with. */
   readonly legs: () => Promise<readonly string[]>;
   /** `major:minor` of the leg or witness with this id. */
@@ -86,7 +86,7 @@ export interface SiteDevices {
   readonly isWritable: boolean;
 }
 
-export function copiesAccess(mirror: string, { legs, find, isWritable }: SiteDevices): CopiesAccess {
+export function copiesAccess(mirror: string, { legs, find, isWritable }: AccessedDevices): CopiesAccess {
   const openOrNull = async (deviceNumber: string | null): Promise<RawDisk | null> =>
     deviceNumber === null ? null : openDirectDisk(deviceNumber, isWritable).catch(() => null);
   return {

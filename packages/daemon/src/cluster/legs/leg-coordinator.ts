@@ -68,8 +68,8 @@ export class LegCoordinator {
   readonly #directives = new Map<number, Directive | null>();
   readonly #tasks = new TaskRunner<Task>({
     wake: () => this.#wake(),
-    complain: (error, isNews) =>
-      this.#init.logger[isNews ? 'error' : 'debug'](
+    complain: (error, isNew) =>
+      this.#init.logger[isNew ? 'error' : 'debug'](
         { uuid: this.#init.host.uuid, err: error },
         `the legs of a clustered mirror cannot be looked after: ${errorText(error)}; it is tried again every second`,
       ),
@@ -204,11 +204,11 @@ export class LegCoordinator {
    * The legs, unless they may be changing or are not looked after. Until the first order this
    * node takes those of its file, or those that are `offered` by another node if its own table has them.
    */
-  steadyLegs(noted: SharedLegs | null, offered: readonly SharedLegs[]): SharedLegs | null {
+  steadyLegs(saved: SharedLegs | null, offered: readonly SharedLegs[]): SharedLegs | null {
     const directive = this.#lastWithLegs;
     const { isHalted, followed } = this.#follower;
     if (directive === null)
-      return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? noted);
+      return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? saved);
     return directive.halt === null && directive.off === null ? directive.legs : null;
   }
 
@@ -218,12 +218,12 @@ export class LegCoordinator {
     return this.#isFirstAhead && trustsOthers(legs);
   }
 
-  /** Says whether the log device fails, and with which legs all nodes go on. True if that is news. */
+  /** Says whether the log device fails, and with which legs all nodes go on. True if that has changed. */
   logFails(fails: boolean, agreed: SharedLegs | null): boolean {
-    const isNews = fails !== this.#log.fails || (agreed === null) !== (this.#log.agreed === null);
+    const hasChanged = fails !== this.#log.fails || (agreed === null) !== (this.#log.agreed === null);
     this.#log = { fails, agreed };
-    if (isNews) this.#seen.writer = -1;
-    return isNews;
+    if (hasChanged) this.#seen.writer = -1;
+    return hasChanged;
   }
 
   /** Whether this node can read the leg. */

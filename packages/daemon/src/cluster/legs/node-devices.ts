@@ -47,13 +47,13 @@ export function openLegSite(): LegSite {
 }
 
 /** The same node, for one labelled mirror. */
-export function withLabelledLegs(site: LegSite, labelled: LabelledLegs): LegSite {
+export function withLabelledLegs(devices: LegSite, labelled: LabelledLegs): LegSite {
   const { look, find, whyNotLeg } = labelled;
   return {
-    ...site,
+    ...devices,
     labelled,
-    act: permitted(site.act),
-    actAlone: permitted(site.actAlone),
-    search: { ...site.search, look, find, whyNotLeg },
+    act: permitted(devices.act),
+    actAlone: permitted(devices.actAlone),
+    search: { ...devices.search, look, find, whyNotLeg },
   };
 }

@@ -65,7 +65,7 @@ export class OwnTable {
   /** Device numbers of legs that have failed a read of the kernel, and can be read elsewhere. */
   readonly unread = new Set<string>();
   readonly device: KnownDevice;
-  readonly #site: LegSite;
+  readonly #devices: LegSite;
   readonly #uuid: string;
   readonly #logDevice: string;
   readonly #sectors: number;
@@ -74,14 +74,14 @@ export class OwnTable {
   /** A read that hangs keeps its thread, so a leg gets one at a time. */
   readonly #probes = new Map<string, Promise<string | null>>();
 
-  constructor(site: LegSite, host: NamedHost, logDevice: string, logger: Logger) {
+  constructor(devices: LegSite, host: NamedHost, logDevice: string, logger: Logger) {
     this.#logger = logger;
-    this.#site = site;
+    this.#devices = devices;
     this.#uuid = host.uuid;
-    this.device = new KnownDevice(site.ask, host);
+    this.device = new KnownDevice(devices.ask, host);
     this.#logDevice = logDevice;
     this.#sectors = host.replica.parameters.targetSectors;
-    this.#check = new ReturnCheck(site.search, logger, host.uuid);
+    this.#check = new ReturnCheck(devices.search, logger, host.uuid);
   }
 
   /**
@@ -90,8 +90,8 @@ export class OwnTable {
    * @param expected identities, by place in the table, for disks that were pulled before this process saw them.
    */
   async see(expected: readonly string[] = []): Promise<SeenTable | null> {
-    const { search } = this.#site;
-    this.#site.prepare?.();
+    const { search } = this.#devices;
+    this.#devices.prepare?.();
     const device = await this.device.read();
     if (device === null) return null;
     const line = device.lines[lineOf(device.lines, this.#uuid)] ?? '';
@@ -130,7 +130,7 @@ export class OwnTable {
    * none, those that failed a read: what is in doubt must not be copied from them. It waits for no leg.
    */
   async failed({ device, legs }: SeenTable): Promise<TableFailure> {
-    const { ask, search } = this.#site;
+    const { ask, search } = this.#devices;
     const letters = (await lookAtLegs(ask, device, this.#uuid)).map(({ health }) => health);
     const present = await Promise.all(
       legs.map((leg) => search.look(leg.deviceNumber ?? '').catch(() => null)),
@@ -155,7 +155,7 @@ export class OwnTable {
   /** Whether one of these legs is here with nothing built on it. No table can lead to such a leg. */
   async hasUnused(legs: readonly SharedLeg[]): Promise<boolean> {
     for (const leg of legs)
-      if ((await this.reaches(leg)) && (await this.#site.isFree?.(this.numbers.get(leg.identity) ?? '')))
+      if ((await this.reaches(leg)) && (await this.#devices.isFree?.(this.numbers.get(leg.identity) ?? '')))
         return true;
     return false;
   }
@@ -163,7 +163,7 @@ export class OwnTable {
   /** Whether the leg can be read and flushed. Never rejects. */
   async works(leg: SharedLeg): Promise<boolean> {
     if (!(await this.reaches(leg))) return false;
-    return this.#site.search.flush(recordedOf({ used: [leg], missing: [] }, this.numbers).devices).then(
+    return this.#devices.search.flush(recordedOf({ used: [leg], missing: [] }, this.numbers).devices).then(
       () => true,
       () => false,
     );
@@ -204,17 +204,17 @@ export class OwnTable {
     const deviceNumber = this.numbers.get(identity) ?? null;
     const probe =
       this.#probes.get(identity) ??
-      this.#site.search
+      this.#devices.search
         .find({ ...leg, deviceNumber, sequence: null }, null)
         .catch(() => null)
         .finally(() => this.#probes.delete(identity));
     this.#probes.set(identity, probe);
     let isReached = false;
-    const noted = probe.then((number) => {
+    const probed = probe.then((number) => {
       isReached = number !== null;
       if (number !== null) this.#found(identity, number);
     });
-    await withTimeout(noted, PROBE_MS_MAX);
+    await withTimeout(probed, PROBE_MS_MAX);
     return isReached;
   }
 
@@ -223,7 +223,7 @@ export class OwnTable {
    * ends first. `onTurn` is called then, and may throw.
    */
   async suspend({ device }: SeenTable, onTurn: () => void): Promise<void> {
-    const { act, lock = NO_TABLE_LOCK } = this.#site;
+    const { act, lock = NO_TABLE_LOCK } = this.#devices;
     await withDaemonLock(lock, this.#logger, this.#uuid, () => {
       onTurn();
       if (!this.device.stillHasLog(device)) throw new Error(`the log has left the device ${device.name}`);
@@ -234,11 +234,11 @@ export class OwnTable {
 
   /** All legs must have been {@link reaches | reached}. */
   async load({ device }: SeenTable, legs: SharedLegs): Promise<void> {
-    await this.#site.act(loadCommand(device), `${this.#lines(device.lines, legs).join('\n')}\n`);
+    await this.#devices.act(loadCommand(device), `${this.#lines(device.lines, legs).join('\n')}\n`);
   }
 
   async resume({ device }: SeenTable): Promise<void> {
-    await this.#site.act(resumeCommand(device.name));
+    await this.#devices.act(resumeCommand(device.name));
   }
 
   /**
@@ -246,7 +246,11 @@ export class OwnTable {
    * answered. Null: the device is open, and stays.
    */
   async turnAway(): Promise<((legs: SharedLegs) => Promise<void>) | null> {
-    const refused = await refuseStart({ ask: this.#site.ask, act: this.#site.actAlone }, this.#uuid, null);
+    const refused = await refuseStart(
+      { ask: this.#devices.ask, act: this.#devices.actAlone },
+      this.#uuid,
+      null,
+    );
     return refused?.kind === 'removed' ? (legs) => refused.again((lines) => this.#lines(lines, legs)) : null;
   }
 

@@ -1,4 +1,4 @@
-import { sleep } from '@dmlog/base';
+import { waitUntil } from '@dmlog/base';
 import { doubtRegions } from '@dmlog/cluster/internal';
 import type { Steered } from '../fencing/gate.js';
 import type { LegCoordinator } from './leg-coordinator.js';
@@ -28,10 +28,6 @@ export async function copySharedRegions(
   const isKnown = doubtRegions(replica, runs);
   host.hurryReload();
   host.wake();
-  for (const untilMs = performance.now() + ORDER_MS_MAX; !isKnown(); ) {
-    if (performance.now() >= untilMs)
-      return 'the group did not answer in time; the regions may be copied later';
-    await sleep(POLL_MS);
-  }
-  return null;
+  if (await waitUntil(isKnown, ORDER_MS_MAX, POLL_MS)) return null;
+  return 'the group did not answer in time; the regions may be copied later';
 }

@@ -9,8 +9,8 @@ export type Task = () => Promise<'later' | undefined> | Promise<void>;
 interface TaskRunnerInit {
   /** Called after each task and each tick. */
   readonly wake: () => void;
-  /** `isNews`: the last failure had another reason. */
-  readonly complain: (error: unknown, isNews: boolean) => void;
+  /** `isNew`: the last failure had another reason. */
+  readonly complain: (error: unknown, isNew: boolean) => void;
 }
 
 /** The slow work of a state machine's shell. One task of each name runs at a time. */

@@ -55,8 +55,8 @@ export class SharedStandby {
   #isWritten = false;
   readonly #tasks = new TaskRunner<'save'>({
     wake: () => this.#wake(),
-    complain: (error, isNews) =>
-      this.#init.logger[isNews ? 'error' : 'debug'](
+    complain: (error, isNew) =>
+      this.#init.logger[isNew ? 'error' : 'debug'](
         { uuid: this.#init.host.uuid, err: error },
         `this node cannot record whether the log device is outdated: ${errorText(error)}; it is tried again every second`,
       ),

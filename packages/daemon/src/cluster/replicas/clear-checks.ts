@@ -64,9 +64,9 @@ export class ClearChecks {
     const { state } = replica;
     // A failure can be marked only in a state.
     if (state !== null) {
-      const hasNews = replica.steering.notes.revision !== this.#revision;
-      if (hasNews) this.#hear();
-      if (hasNews || this.#waiting !== null || state.nodes.size !== this.#nodes.length)
+      const hasNewNotes = replica.steering.notes.revision !== this.#revision;
+      if (hasNewNotes) this.#hear();
+      if (hasNewNotes || this.#waiting !== null || state.nodes.size !== this.#nodes.length)
         this.#findLost(state.nodes);
       if (this.#due.length > 0 && !this.#checking.has('requests')) this.#answer(this.#due);
       if (this.#losses > 0 && !this.#checking.has('losses')) this.#cover(this.#losses);
