@@ -115,7 +115,16 @@ export class LocalResync {
     const { legs, uuid } = this.#init;
     if (!this.#isWanted || legs?.mayWrite === undefined) return false;
     const found = await legs.survey?.(uuid).catch(() => null);
-    return found?.every(({ holdsWrites }) => holdsWrites !== false) === true && legs.mayWrite(found);
+    if (found?.every(({ holdsWrites }) => holdsWrites !== false) !== true) return false;
+    // A pulled leg is no reason to let the kernel copy, which makes all legs but the first stale. The copier
+    // fails to open it, and it is dropped. Each round has one leg less.
+    let asked = found;
+    while (!(await legs.mayWrite(asked))) {
+      const present = (await legs.survey?.(uuid).catch(() => null))?.filter((leg) => leg.isPulled !== true);
+      if (present === undefined || present.length >= asked.length) return false;
+      asked = present;
+    }
+    return true;
   }
 
   /** The image's record, unless a leg that it calls complete may lack acknowledged data. */
