@@ -85,6 +85,7 @@ export class DiskLog extends CoreLog {
     const { lazyClear = LAZY_CLEAR_DEFAULT } = init;
     const shadow = new ShadowImage(init.image, this.regionCount, init.blockBytes);
     const core = new DiskCore(this, shadow, () => this.commit());
+    core.doubts.cold = init.parameters.directWrites === true && !this.reconnected;
     this.#core = core;
     this.#legRecord = new LegRecord(core);
     this.#writes = new ImageWrites(core, this.#legRecord);
@@ -464,6 +465,11 @@ export class DiskLog extends CoreLog {
    * that an earlier call has named, and this one does not, must have no such write under way.
    */
   keepHot(runs: RegionRuns, effects: Effects): void {
+    const { doubts } = this.#core;
+    if (doubts.cold !== (runs.length === 0)) {
+      doubts.cold = runs.length === 0;
+      this.commit();
+    }
     if (areSameRuns(runs, this.#core.lazy.pinned)) return;
     this.#release.pin(runs);
     this.#writes.writeHotMarks(effects);
@@ -472,6 +478,23 @@ export class DiskLog extends CoreLog {
   /** How many regions that is. */
   get hotCount(): number {
     return regionsIn(this.#core.lazy.pinned);
+  }
+
+  /**
+   * Nothing tells any more whether a leg has failed a hot write. Acts like {@link distrust}. False: no region was
+   * hot, so nothing is in doubt.
+   */
+  distrustHot(): boolean {
+    const { doubts } = this.#core;
+    if (doubts.cold) return false;
+    doubts.hotUnconfirmed ||= !doubts.writesLost;
+    this.#core.loseWrites();
+    return true;
+  }
+
+  /** {@link distrustHot} was the first reason for another table. */
+  get areHotWritesUnconfirmed(): boolean {
+    return this.#core.doubts.hotUnconfirmed;
   }
 
   get isLazyClearOff(): boolean {

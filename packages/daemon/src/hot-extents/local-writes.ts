@@ -9,6 +9,8 @@ export interface LocalWritesInit {
   readonly counters: ServedCounters;
   /** Has the log do something, and performs what it asks for. */
   readonly step: (change: (effects: Effects) => void) => void;
+  /** See {@link LocalWrites.needsTable}. */
+  readonly onTableNeeded: () => void;
 }
 
 /** What the log of one machine's mirror does for its hot extents. */
@@ -41,8 +43,15 @@ export class LocalWrites implements DirectWrites {
   }
 
   outcomeUnknown(): void {
+    if (this.#disk?.distrustHot() !== true) return;
     this.#init.mirror.survivors.giveUp();
-    this.#disk?.distrust(0, 0);
+    this.#init.onTableNeeded();
+  }
+
+  /** Hot regions are in doubt until a reload. If a leg has failed, the failover chooses the next table. */
+  get needsTable(): boolean {
+    const { mayHaveFailedLeg, unflushedLegs } = this.#init.mirror;
+    return this.#disk?.areHotWritesUnconfirmed === true && !mayHaveFailedLeg && unflushedLegs.length === 0;
   }
 
   legsFailed(deviceNumbers: readonly string[]): boolean {

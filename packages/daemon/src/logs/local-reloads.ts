@@ -6,7 +6,7 @@ import type { ServedLog } from './served-log.js';
 
 /**
  * Reloads the tables of local logs whose resync cannot go on otherwise: their state is gone while the kernel
- * uses them, or their copier needs a suspend.
+ * uses them, their copier needs a suspend, or the outcome of their hot writes is unknown.
  */
 export class LocalReloads {
   readonly #logger: Logger;

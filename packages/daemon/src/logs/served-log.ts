@@ -163,7 +163,13 @@ export class ServedLog implements Served, IoTable {
       this.parameters.directReads && new LocalReads(init.log, this.#mirrorLegs, this.counters, this.copier);
     this.hot =
       this.parameters.directWrites &&
-      new LocalWrites({ ...serving, log: init.log, mirror: this.#mirrorLegs, counters: this.counters });
+      new LocalWrites({
+        ...serving,
+        log: init.log,
+        mirror: this.#mirrorLegs,
+        counters: this.counters,
+        onTableNeeded: () => this.#onTableNeeded(this),
+      });
     this.#io = new DeviceIo({
       uuid: init.name.uuid,
       device: this.device,
@@ -236,7 +242,9 @@ export class ServedLog implements Served, IoTable {
   get wantsReload(): boolean {
     return (
       this.log.state === 'live' &&
-      (this.log.summary().needsTable === 'reconnected' || this.copier?.needsTable === true)
+      (this.log.summary().needsTable === 'reconnected' ||
+        this.copier?.needsTable === true ||
+        this.hot?.needsTable === true)
     );
   }
 

@@ -7,6 +7,8 @@ const KEPT_WITHHELD = 16;
 const KEPT_LEG_MISSING = 32;
 const KEPT_ONE_LEG = 64;
 const KEPT_FLUSH_UNCONFIRMED = 128;
+const KEPT_COLD = 256;
+const KEPT_HOT_UNCONFIRMED = 512;
 
 /** The reasons for which a disk log distrusts its marks, its log device or its legs. */
 export class Doubts {
@@ -43,6 +45,10 @@ export class Doubts {
   oneLeg = false;
   /** See `DiskLog.isFlushUnconfirmed`. */
   flushUnconfirmed = false;
+  /** No write can have passed a log with direct writes unchecked. False also if an older daemon has served it. */
+  cold = false;
+  /** {@link writesLost} was set because the outcome of hot writes is unknown, and not for a failure. */
+  hotUnconfirmed = false;
 
   /** The flags as the kept record has them. */
   get keptFlags(): number {
@@ -54,7 +60,9 @@ export class Doubts {
       (this.withheld ? KEPT_WITHHELD : 0) |
       (this.legMissing ? KEPT_LEG_MISSING : 0) |
       (this.oneLeg ? KEPT_ONE_LEG : 0) |
-      (this.flushUnconfirmed ? KEPT_FLUSH_UNCONFIRMED : 0)
+      (this.flushUnconfirmed ? KEPT_FLUSH_UNCONFIRMED : 0) |
+      (this.cold ? KEPT_COLD : 0) |
+      (this.hotUnconfirmed ? KEPT_HOT_UNCONFIRMED : 0)
     );
   }
 
@@ -71,6 +79,8 @@ export class Doubts {
     this.legMissing = (flags & KEPT_LEG_MISSING) !== 0;
     this.oneLeg = (flags & KEPT_ONE_LEG) !== 0;
     this.flushUnconfirmed = (flags & KEPT_FLUSH_UNCONFIRMED) !== 0;
+    this.cold = (flags & KEPT_COLD) !== 0;
+    this.hotUnconfirmed = (flags & KEPT_HOT_UNCONFIRMED) !== 0;
     if (this.refused) this.deviceStatus = 'D';
   }
 
