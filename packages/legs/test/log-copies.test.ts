@@ -79,3 +79,16 @@ it('names a failed file as its witness again only when that can be opened', asyn
   await copies.write(image, [0, image.byteLength], 1);
   expect((await copies.read()).label.witness).toBe('c'.repeat(32));
 });
+
+it.for([
+  [false, 0],
+  [true, 8],
+] as const)(
+  'copies that may be outdated (%s) begin an epoch with %i regions written',
+  async ([mayBeOutdated, count]) => {
+    const copies = await newCopies();
+    await copies.beginEpoch({ isForced: true, mayBeOutdated });
+    const { image } = await copies.read();
+    expect([copies.written?.count, isCleanIn(image, 7)]).toEqual([count, !mayBeOutdated]);
+  },
+);

@@ -60,6 +60,11 @@ export interface EpochChange {
   readonly claim?: ClusterClaim;
   /** Legs leave even if the witness cannot be told. */
   readonly isForced?: boolean;
+  /**
+   * The mirror may have gone on without these copies. A leg whose copy is out takes data until its table ends, so
+   * all regions become dirty first (rule: dirty once is written).
+   */
+  readonly mayBeOutdated?: boolean;
 }
 
 export interface ReadLog {
@@ -214,6 +219,7 @@ export class LogCopies {
   beginEpoch(change: EpochChange): Promise<Label> {
     return this.#inTurn(false, async (session) => {
       await this.#repair(session);
+      if (change.mayBeOutdated === true) await this.#dirtyAll(session);
       await this.#change(session, change);
       return session.label;
     });
@@ -336,6 +342,15 @@ export class LogCopies {
     if (repairs.length === 0) return;
     await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, repairs));
     session.repairs = [];
+  }
+
+  /** One piece after the other: a region that counts as written and is clean would never be made equal. */
+  async #dirtyAll(session: Session): Promise<void> {
+    const { content } = session;
+    const dirty = new Uint8Array(content.image.byteLength);
+    dirty.set(content.image.subarray(0, BITMAP_OFFSET));
+    for (const piece of content.apply(dirty, [0, dirty.byteLength], 1, () => false).pieces)
+      await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, [piece]));
   }
 
   /** The record may have changed. A leg that it does not want is not written any more. */

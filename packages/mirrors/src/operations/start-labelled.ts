@@ -98,7 +98,7 @@ export async function startLabelled(
   // Other nodes may be writing the labels. clusterd begins the epoch of an ordinary start.
   const moves = foreign === null ? {} : { claim: await ownClaim(environment) };
   if (!isClustered || plan.isOverruled || copiesAll || foreign !== null)
-    await beginEpoch(found, legs, { isForced, ...moves });
+    await beginEpoch(found, legs, { isForced, mayBeOutdated: plan.isOverruled, ...moves });
   for (const { deviceNumber, label } of others)
     if (whyNotBehind(facts.label, label) !== null)
       await relabelDisk(deviceNumber, newLegLabel(facts.label, newId(), true));
@@ -188,7 +188,7 @@ function othersOf({ disks, legs: [source] }: Survey, { label, record }: StartFac
 function beginEpoch(
   { disks, legs: known }: Survey,
   legs: readonly FoundDisk[],
-  change: { readonly isForced: boolean; readonly claim?: ClusterClaim },
+  change: { readonly isForced: boolean; readonly mayBeOutdated: boolean; readonly claim?: ClusterClaim },
 ): Promise<unknown> {
   return disks.withCopies({ legs: known, isWritable: true }, async (copies) => {
     const { label, image, record } = await copies.read();
