@@ -1,9 +1,10 @@
 import { isCleanIn } from '@dmlog/log';
+import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { expect, it } from 'vitest';
 import { firstContent } from '../src/labels/copy-content.js';
 import type { Label } from '../src/labels/label.js';
 import { type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
-import { legBytesOf } from '../src/labels/layout.js';
+import { IMAGE_AT, legBytesOf } from '../src/labels/layout.js';
 import { type CopiesAccess, LogCopies } from '../src/labels/log-copies.js';
 
 const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 64, regionSectors: 8 };
@@ -92,3 +93,14 @@ it.for([
     expect([copies.written?.count, isCleanIn(image, 7)]).toEqual([count, !mayBeOutdated]);
   },
 );
+
+it('a first write without a leg never leaves its region written and clean', async () => {
+  const disk = await newLeg(LEGS[0] as string);
+  const write: RawDisk['write'] = (source, at) =>
+    at === IMAGE_AT ? Promise.reject(new Error('the power is cut')) : disk.write(source, at);
+  const copies = await newCopies(undefined, { openLegs: async () => [{ ...disk, write }] });
+  const image = (await copies.read()).image.slice();
+  image[BITMAP_OFFSET] = 0xfe;
+  await expect(copies.write(image, [0, image.byteLength], 1)).rejects.toThrow();
+  expect([isCleanIn((await copies.read()).image, 0), copies.written?.get(0)]).toEqual([true, false]);
+});

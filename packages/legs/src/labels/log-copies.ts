@@ -22,6 +22,7 @@ import {
   type RawDisk,
   writeFirstLabel,
 } from './labelled-disk.js';
+import { writtenAtOf } from './layout.js';
 
 /** Regions that are zeroed at once on one leg. */
 const ZEROED_AT_ONCE = 8;
@@ -161,6 +162,7 @@ export class LogCopies {
       if (runs[0] === 0) await this.#follow(session);
       // First: a region that any copy calls written is never zeroed again, whatever ends this write.
       if (fresh.length > 0) await this.#onEach(session, session.copies, (copy) => this.#zero(copy, fresh));
+      if (fresh.length > 0) await this.#markFirst(session, pieces);
       await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, pieces));
       if (this.#needsEpoch(session)) await this.#change(session, {});
     });
@@ -342,6 +344,17 @@ export class LogCopies {
     if (repairs.length === 0) return;
     await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, repairs));
     session.repairs = [];
+  }
+
+  /**
+   * A leg without a copy has not been zeroed, and gets only dirty regions later. So no power cut may leave a fresh
+   * region written and clean.
+   */
+  async #markFirst(session: Session, pieces: readonly Piece[]): Promise<void> {
+    const { label, copies, content } = session;
+    if (label.isClustered || copies.length >= content.record.devices.length) return;
+    const marks = pieces.filter(({ position }) => position < writtenAtOf(label));
+    await this.#onEach(session, copies, ({ disk }) => writeAll(disk, marks));
   }
 
   /** One piece after the other: a region that counts as written and is clean would never be made equal. */
