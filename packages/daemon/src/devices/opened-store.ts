@@ -115,6 +115,8 @@ export interface LogDevices {
 
 /** The legs of a labelled mirror. Their identities are the ids in their labels. All its tables share this. */
 export interface LabelledLegs {
+  /** Devices of the table whose labels could not be read, since the image was last read. */
+  readonly unnamed?: ReadonlySet<string>;
   /** Rejects if the device is gone, or not known to be a leg. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** The number of the device with the leg's label, or null. Writes nothing. */
