@@ -55,6 +55,11 @@ export interface ImageSubject {
    * the first leg alone, and acknowledges that (dm-raid1.c, do_writes).
    */
   readonly recordsResync?: boolean;
+  /**
+   * Numbers of devices whose identity is a guess. The disk that has it may be outside the table, and get no
+   * write. So such a leg is recorded as stale, unless it is the first.
+   */
+  readonly unproven?: readonly string[];
   /** See {@link ImageRecord.tracksLegs}. The daemon promises it for this table. */
   readonly tracksLegs?: boolean;
   /** The image is outdated, and a new log begins on the device. */
@@ -182,7 +187,15 @@ export function describeImage(
 /** The legs of the table, each as stale as it was, and behind them those that the mirror goes on without. */
 export function legsOfTable(
   before: RecordedLegs | null,
-  { legs, devices, hasStandIn = false, recordsResync = false, boot = null, now = 1 }: ImageSubject,
+  {
+    legs,
+    devices,
+    hasStandIn = false,
+    recordsResync = false,
+    unproven = [],
+    boot = null,
+    now = 1,
+  }: ImageSubject,
   syncMode: SyncMode,
   { isOld, isBelieved, isWhole }: Belief,
 ): RecordedLegs {
@@ -209,7 +222,10 @@ export function legsOfTable(
     .filter(isMissed)
     .map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
   const all = { devices: [...inTable, ...missing], inTable: inTable.length, boot };
-  return isWhole ? wholeLegs(all) : all;
+  const judged = (isWhole ? wholeLegs(all) : all).devices.map((leg, i) =>
+    i > 0 && unproven.includes(leg.deviceNumber ?? '') ? { ...leg, staleSince: leg.staleSince ?? now } : leg,
+  );
+  return { ...all, devices: judged };
 }
 
 /** The record of these legs after those of the table were copied. */

@@ -23,3 +23,14 @@ it.each([
   const after = legsOfTable(before, subject, mode, { isOld: false, isBelieved: false, isWhole: false });
   expect(after.devices.map(({ name }) => name).join('')).toBe(recorded);
 });
+
+it('never calls a leg complete whose identity is a guess', () => {
+  const devices = ['a', 'b', 'c'].map((identity, i) => ({
+    ...{ identity, deviceNumber: `8:${i}`, sequence: null, offsetSectors: 0, name: '' },
+    ...{ staleSince: null, isNew: false },
+  }));
+  const subject = { legs: ['a', 'b', 'c'], devices, doubt: null, unproven: ['8:2'], now: 7 };
+  const belief = { isOld: true, isBelieved: true, isWhole: true };
+  const after = legsOfTable({ devices, inTable: 3, boot: null }, subject, 'default', belief);
+  expect(after.devices.map(({ staleSince }) => staleSince)).toEqual([null, null, 7]);
+});

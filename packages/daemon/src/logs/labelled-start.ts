@@ -56,7 +56,8 @@ export class LabelledStart {
     if (this.#mirror.facts.isHeld) this.#hold(effects);
     else if (obstacle !== null) this.#fail(obstacle, effects);
     else {
-      const refusal = this.#disk.imageRead(errno, effects, subject);
+      const unproven = [...(this.#mirror.labelled?.unnamed ?? [])];
+      const refusal = this.#disk.imageRead(errno, effects, subject && { ...subject, unproven });
       this.#mayHold = mayHold && effects.write;
       return refusal;
     }
