@@ -1,4 +1,4 @@
-import { CoreLog, Effects, parseConstructor } from '@dmlog/log';
+import { CoreLog, DiskLog, Effects, imageBytes, parseConstructor } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
 import { ServedLegs, type ServedLegsInit } from '../src/failover/served-legs.js';
@@ -40,4 +40,19 @@ it('knows whether the kernel itself has heard that all is in sync, or only dmset
   expect(after(RequestType.GET_SYNC_COUNT, RequestType.STATUS_INFO)).toBe(true);
   // Without failover no answer is counted.
   expect(legsWith(null).mayKnowSync).toBe(true);
+});
+
+it('drops the stale leg of a labelled rebuild that had stopped under the previous daemon', () => {
+  const parameters = parseConstructor('64 disk /dev/log 8 labelled');
+  const image = new Uint8Array(imageBytes(8, 512));
+  const log = new DiskLog({ parameters, deviceNumber: '7:0', blockBytes: 512, image });
+  log.distrust(0, 0);
+  const memory = { legs: { devices: [leg(0), { ...leg(1), staleSince: 1 }], inTable: 2, boot: null } };
+  const legs = new ServedLegs({
+    log,
+    memory,
+    labelled: {},
+    failedCopies: () => [],
+  } as unknown as ServedLegsInit);
+  expect([legs.isInSync, legs.failedLegs]).toEqual([false, [leg(1).deviceNumber]]);
 });

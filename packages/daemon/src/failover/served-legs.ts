@@ -85,6 +85,11 @@ export class ServedLegs implements WatchedMirror {
   /** How a core log began. Null: before this process. */
   #start: SyncMode | null = null;
   #hasLearnt = false;
+  /**
+   * A failure has stopped this labelled log's copies, and only an earlier daemon knew the leg. The stale legs are
+   * dropped, and their rebuild begins again when they are taken back.
+   */
+  readonly #wasFoundStopped: boolean;
   /** The kernel's letters may tell of a failure that this process has not seen. */
   #areLettersDue: boolean;
   /** With direct reads: the letters of this table have told of a failed write or flush. */
@@ -116,6 +121,7 @@ export class ServedLegs implements WatchedMirror {
     // A core log has to ask for its letters after each restart, and its status would be one short meanwhile.
     const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
     this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.hasDirectReads);
+    this.#wasFoundStopped = init.labelled !== undefined && this.#disk?.needsTable === 'lost-writes';
     this.hasToldAll = isFoundAgain && this.isInSync;
     this.#fullCounts = Number(this.hasToldAll);
   }
@@ -192,7 +198,8 @@ export class ServedLegs implements WatchedMirror {
   /** Legs whose drop is on record and was not carried out, as when a daemon ended between the two. */
   get #droppedLegs(): string[] {
     const { recorded } = this;
-    if (recorded === null || this.#disk?.needsTable !== 'lost-writes' || !this.isInSync) return [];
+    if (recorded === null || this.#disk?.needsTable !== 'lost-writes') return [];
+    if (!this.isInSync && !this.#wasFoundStopped) return [];
     const inTable = recorded.devices.slice(0, recorded.inTable);
     return inTable.flatMap(({ staleSince, deviceNumber }) =>
       staleSince === null ? [] : (deviceNumber ?? []),
