@@ -78,7 +78,7 @@ export class ServedLegs implements WatchedMirror {
   acknowledgesFailed = true;
   readonly #events = new EventPoll(this);
   /** The legs when the failover last had a failure on record. */
-  #noted: RecordedLegs | null = null;
+  #lastFailure: RecordedLegs | null = null;
   /** Answers that all is in sync, less those to `dmsetup status`: its next request is STATUS_INFO. */
   #fullCounts: number;
   #wasCountFull = false;
@@ -242,7 +242,7 @@ export class ServedLegs implements WatchedMirror {
   record(legs: RecordedLegs): Promise<boolean> {
     const disk = this.#disk;
     if (!this.isLive) return Promise.resolve(false);
-    if (!hasOneComplete(this.recorded)) this.#noted = null;
+    if (!hasOneComplete(this.recorded)) this.#lastFailure = null;
     if (disk === null || this.hasLeftLog) return this.#init.memory?.record(legs) ?? Promise.resolve(false);
     this.#tell(false);
     return new Promise((resolve) => {
@@ -286,7 +286,7 @@ export class ServedLegs implements WatchedMirror {
   }
 
   failuresRecorded(): void {
-    this.#noted = this.recorded;
+    this.#lastFailure = this.recorded;
     this.#held.answer();
   }
 
@@ -366,7 +366,7 @@ export class ServedLegs implements WatchedMirror {
 
   /** A region was copied to all legs. */
   copied(): void {
-    this.#noted = null;
+    this.#lastFailure = null;
     if (this.memory !== null && this.isInSync) this.failover?.synced(this);
   }
 
@@ -437,7 +437,7 @@ export class ServedLegs implements WatchedMirror {
   get #mayLoseLeg(): boolean {
     const { recorded } = this;
     if (recorded === null) return this.memory !== null && !this.#hasLearnt;
-    return recorded.inTable > 1 && !(hasOneComplete(this.#noted) && hasOneComplete(recorded));
+    return recorded.inTable > 1 && !(hasOneComplete(this.#lastFailure) && hasOneComplete(recorded));
   }
 
   #resumes(seq: number, port: number, effects: Effects): void {

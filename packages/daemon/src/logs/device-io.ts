@@ -372,9 +372,9 @@ export class DeviceIo {
     if (table !== null) table.counters.legFlushFailures++;
     this.#init.onFailedFlush?.(failure);
     if (mayHaveLostWrites(failure)) {
-      const isNews = isFirst || !this.#init.knowsOfLoss();
+      const isNew = isFirst || !this.#init.knowsOfLoss();
       const say = (): void => {
-        if (isNews) this.sayLost(failure);
+        if (isNew) this.sayLost(failure);
       };
       (this.#init.onLoss ?? ((now) => now()))(say);
       return 'lost';

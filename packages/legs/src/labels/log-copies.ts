@@ -99,20 +99,20 @@ interface Session {
  */
 export class LogCopies {
   keeper: EpochKeeper | null = null;
-  readonly #site: CopiesAccess;
+  readonly #access: CopiesAccess;
   #session: Session | null = null;
   /** Outlives a session: no later one may go back behind it. */
   #known: Label | null;
   #hasBegunEpoch = false;
   /** Whether the witness device could be read at the last look. Null: there was none. */
   #wasWitnessThere: boolean | null = null;
-  #isWitnessNews = false;
+  #isWitnessToChange = false;
   #last: Promise<unknown> = Promise.resolve();
   #zeros: Uint8Array | null = null;
 
   /** `known`: a label that was seen before. Legs that are behind it are not believed. */
-  constructor(site: CopiesAccess, known: Label | null = null) {
-    this.#site = site;
+  constructor(access: CopiesAccess, known: Label | null = null) {
+    this.#access = access;
     this.#known = known;
   }
 
@@ -132,7 +132,7 @@ export class LogCopies {
   read(): Promise<ReadLog> {
     return this.#inTurn(true, async (session) => {
       const { label, content, repairs } = session;
-      this.#isWitnessNews ||= await this.#hasFileAgain(label);
+      this.#isWitnessToChange ||= await this.#hasFileAgain(label);
       const isSteady = repairs.length === 0 && !this.#needsEpoch(session);
       return { label, image: content.image, record: content.record, isSteady };
     });
@@ -177,7 +177,7 @@ export class LogCopies {
     const { label, content } = await this.#inTurn(false, async (session) => session);
     const { image, record } = content;
     if (label.isClustered) throw new CopiesError('the log began while its copies could not be read');
-    const next = this.#site.allocate(image.byteLength);
+    const next = this.#access.allocate(image.byteLength);
     next.set(image.subarray(0, BITMAP_OFFSET));
     const devices = record.devices.map((leg) =>
       leg.identity === first ? leg : { ...leg, staleSince: leg.staleSince ?? now },
@@ -192,7 +192,9 @@ export class LogCopies {
   /** No command starts a clustered mirror for all nodes, so its writer begins the epoch of a start. */
   #needsEpoch(session: Session): boolean {
     return (
-      this.#isWitnessNews || (session.label.isClustered && !this.#hasBegunEpoch) || !hasItsMembers(session)
+      this.#isWitnessToChange ||
+      (session.label.isClustered && !this.#hasBegunEpoch) ||
+      !hasItsMembers(session)
     );
   }
 
@@ -210,11 +212,11 @@ export class LogCopies {
     const isThere = (await inTime(this.witnessOf({ ...label, witness: label.witnessDevice }))) != null;
     const isUsed = (this.#session?.label ?? label).witness === label.witnessDevice;
     // One that can be read and not written is tried once.
-    this.#isWitnessNews = isUsed
+    this.#isWitnessToChange = isUsed
       ? !isThere
-      : isThere && (this.#isWitnessNews || this.#wasWitnessThere !== true);
+      : isThere && (this.#isWitnessToChange || this.#wasWitnessThere !== true);
     this.#wasWitnessThere = isThere;
-    return this.#isWitnessNews;
+    return this.#isWitnessToChange;
   }
 
   /** Begins an epoch. Clones from before it are old copies afterwards. */
@@ -267,7 +269,7 @@ export class LogCopies {
       const reads = await Promise.allSettled(
         current.map(
           ({ disk }) =>
-            this.#site.contentOn?.(disk, label) ?? CopyContent.on(disk, label, this.#site.allocate),
+            this.#access.contentOn?.(disk, label) ?? CopyContent.on(disk, label, this.#access.allocate),
         ),
       );
       const [content, ...others] = reads.flatMap((read) => (read.status === 'fulfilled' ? read.value : []));
@@ -278,7 +280,7 @@ export class LogCopies {
       if (content instanceof CopyContent && hasEmptyLeg(label, content.record))
         repairs.push(...content.doubtWritten());
       this.#reach(label);
-      const wanted = this.#site.wanted?.(label) ?? wantedOf(content.record);
+      const wanted = this.#access.wanted?.(label) ?? wantedOf(content.record);
       return { label, content, copies, repairs, wanted, failed: new Map() };
     } catch (error) {
       await closeAll(disks);
@@ -288,7 +290,7 @@ export class LogCopies {
 
   /** Another node may have made a leg a member that this node's table lacks. */
   async #openLegs(seeksMembers: boolean): Promise<LabelledDisk[]> {
-    const opened = await Promise.all((await this.#site.openLegs()).map((disk) => this.#labelled(disk)));
+    const opened = await Promise.all((await this.#access.openLegs()).map((disk) => this.#labelled(disk)));
     const disks = opened.filter((disk) => disk !== null);
     const tried = disks.map(idOf);
     while (tried.length < LISTED_LEGS_MAX) {
@@ -297,14 +299,14 @@ export class LogCopies {
       const [id] = lists.flatMap((one) => (one == null ? [] : absentOf(one, tried)));
       if (id === undefined) break;
       tried.push(id);
-      const found = await this.#labelled(await this.#site.open(id));
+      const found = await this.#labelled(await this.#access.open(id));
       if (found !== null) disks.push(found);
     }
     return disks;
   }
 
   async #labelled(disk: RawDisk | null): Promise<LabelledDisk | null> {
-    return disk && LabelledDisk.of(disk, this.#site.mirror, this.#site.allocate);
+    return disk && LabelledDisk.of(disk, this.#access.mirror, this.#access.allocate);
   }
 
   #reach(label: Label): void {
@@ -322,7 +324,7 @@ export class LogCopies {
 
   /** A command that starts a mirror has asked the witness itself, and may overrule it. */
   get #isInUse(): boolean {
-    return this.#site.onFailed !== undefined;
+    return this.#access.onFailed !== undefined;
   }
 
   /** The label that the witness of `label` has. Null: there is none, or it cannot be read. */
@@ -334,8 +336,8 @@ export class LogCopies {
 
   async #openWitness({ witnessDevice }: Label, id: string | null): Promise<RawDisk | null> {
     if (id === null) return null;
-    if (id === witnessDevice) return this.#site.open(id);
-    return id === this.#site.machine ? this.#site.openFile() : null;
+    if (id === witnessDevice) return this.#access.open(id);
+    return id === this.#access.machine ? this.#access.openFile() : null;
   }
 
   /** Before any other write: a clear must not overtake the bit that says that its region was written. */
@@ -368,7 +370,7 @@ export class LogCopies {
 
   /** The record may have changed. A leg that it does not want is not written any more. */
   async #follow(session: Session): Promise<void> {
-    const wanted = this.#site.wanted?.(session.label) ?? wantedOf(session.content.record);
+    const wanted = this.#access.wanted?.(session.label) ?? wantedOf(session.content.record);
     session.wanted = wanted;
     for (const id of session.failed.keys()) if (!wanted.includes(id)) session.failed.delete(id);
     await this.#letGo(session, (copy) => !wanted.includes(idOf(copy)));
@@ -404,7 +406,7 @@ export class LogCopies {
   async #zero({ disk, label }: LabelledDisk, regions: readonly number[]): Promise<void> {
     if (!label.hasOldData || label.isClustered) return;
     const { dataOffsetSectors, lengthSectors, regionSectors } = label;
-    this.#zeros ??= this.#site.allocate(regionSectors * SECTOR_BYTES);
+    this.#zeros ??= this.#access.allocate(regionSectors * SECTOR_BYTES);
     const zeros = this.#zeros;
     const pieces = regions.map((region) => ({
       bytes: zeros.subarray(0, (lengthSectors - region * regionSectors) * SECTOR_BYTES),
@@ -424,13 +426,13 @@ export class LogCopies {
     for (let isSettled = false; !isSettled; ) {
       // Joiners alone would go on without a member that has never heard of them, and may start by itself.
       if (session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);
-      const areLegs = this.#site.wanted === undefined;
+      const areLegs = this.#access.wanted === undefined;
       if (areLegs && this.#isInUse && hasOnlyStale(session)) throw noCopy(session);
       isSettled = await this.#beginAndSettle(session, joiners, change);
     }
     this.#hasBegunEpoch = true;
-    this.#isWitnessNews = false;
-    for (const [leg, error] of session.failed) this.#site.onFailed?.(leg, error);
+    this.#isWitnessToChange = false;
+    for (const [leg, error] of session.failed) this.#access.onFailed?.(leg, error);
   }
 
   /** Gives the whole log to the wanted legs that have no copy. */
@@ -439,7 +441,7 @@ export class LogCopies {
     const joiners: LabelledDisk[] = [];
     for (const id of wanted) {
       if (failed.has(id) || session.copies.some((copy) => idOf(copy) === id)) continue;
-      const found = await this.#labelled(await this.#site.open(id));
+      const found = await this.#labelled(await this.#access.open(id));
       const why = found?.label.leg === id ? whyNotBehind(label, found.label) : 'its label cannot be read';
       if (found !== null && why === null) joiners.push(found);
       else {
@@ -460,7 +462,7 @@ export class LogCopies {
     const members = session.copies.map(idOf);
     const leaves = absentOf(session.label, members).length > 0;
     const begin = async (witness: string | null): Promise<boolean> => {
-      const label = { ...nextEpoch(session.label, members, witness, this.#site.newTag()), owner, ...claim };
+      const label = { ...nextEpoch(session.label, members, witness, this.#access.newTag()), owner, ...claim };
       session.label = label;
       // A joiner must not know of an epoch that the others could go on without.
       for (const isJoiner of [false, true]) {
@@ -493,8 +495,8 @@ export class LogCopies {
 
   /** The mirror has given up the file of this machine, which may work again. */
   async #hasFileAgain(label: Label): Promise<boolean> {
-    const lacksFile = label.witness === null && !label.isClustered && this.#site.wanted === undefined;
-    return lacksFile && this.#isInUse && this.#canOpen(label, this.#site.machine);
+    const lacksFile = label.witness === null && !label.isClustered && this.#access.wanted === undefined;
+    return lacksFile && this.#isInUse && this.#canOpen(label, this.#access.machine);
   }
 
   async #canOpen(label: Label, witness: string): Promise<boolean> {
@@ -505,12 +507,12 @@ export class LogCopies {
 
   /** The best first. */
   #witnessesFor({ witnessDevice, isClustered }: Label): string[] {
-    return [witnessDevice ?? [], isClustered ? [] : this.#site.machine].flat();
+    return [witnessDevice ?? [], isClustered ? [] : this.#access.machine].flat();
   }
 
   /** Whether the witness has the label now. */
   async #tell(id: string, label: Label): Promise<boolean> {
-    const { allocate } = this.#site;
+    const { allocate } = this.#access;
     const witness = await this.#labelled(await this.#openWitness(label, id));
     // A device without the label is not the witness. A file without it is new.
     const disk = witness?.disk ?? (id === label.witnessDevice ? null : await this.#openWitness(label, id));
