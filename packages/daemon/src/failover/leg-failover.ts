@@ -22,7 +22,7 @@ import { DAEMON_TABLE_LOCK, withDaemonLock } from '../devices/table-lock.js';
 import { permitted } from '../devices/table-permits.js';
 import { AbandonedTable } from './abandoned-table.js';
 import { type DmsetupPair, stopStart } from './block-stale-start.js';
-import { LegReturns } from './leg-returns.js';
+import { LegReturns, stayingLegs } from './leg-returns.js';
 import { byLabels, type LegSearch, SEARCH } from './leg-search.js';
 import { doubtDeadFirst, probeLegs, withProvenSurvivor } from './probe-legs.js';
 import {
@@ -434,7 +434,7 @@ export class LegFailover {
     if (probed.some(({ health }) => health !== 'A')) watch.isSuspect = true;
     const found = await watch.left.deviceOf(this.#run, uuid, false);
     if (found === null || watch.isSuspect || watch.mirror !== mirror) return null;
-    const staying = recorded.devices.slice(0, recorded.inTable);
+    const staying = stayingLegs(recorded);
     const exchange = async () =>
       !watch.isSuspect && exchangeLegs(this.#run, found, uuid, [...staying, ...back]);
     if (!(await this.#inTurn(mirror, exchange))) return watch.isSuspect ? null : RETRY_MS;

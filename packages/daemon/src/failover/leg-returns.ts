@@ -63,5 +63,12 @@ export class LegReturns {
   }
 }
 
+/** The legs of the table, with a complete one first. A drop that was broken off leaves a stale one there. */
+export function stayingLegs({ devices, inTable }: RecordedLegs): RecordedLeg[] {
+  const legs = devices.slice(0, inTable);
+  const first = legs.find(({ staleSince }) => staleSince === null);
+  return first === undefined ? legs : [first, ...legs.filter((leg) => leg !== first)];
+}
+
 const keyOf = ({ identity, deviceNumber, sequence }: RecordedLeg): string =>
   identity ?? `${deviceNumber} ${sequence} ${currentBoot()}`;
