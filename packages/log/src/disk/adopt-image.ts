@@ -42,6 +42,8 @@ export function adoptImage(
   core.doubts.legMissing = record !== null && record.devices.length > record.inTable;
   core.doubts.oneLeg = record?.inTable === 1;
   core.shadow.adopt(core.clean, isNewRecord);
+  // A labelled log may have its record already, from a write whose epoch was never settled.
+  core.awaitsRecord ||= parameters.labelled === true && !reconnected && core.shadow.hasMarks;
   return null;
 }
 
