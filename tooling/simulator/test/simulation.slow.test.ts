@@ -61,6 +61,8 @@ const STORY_SEEDS = [
   3_012_385, 4_010_673,
   // A leg fails reads and recovers, and the other dies before the drop.
   3_730_117,
+  // A held table acknowledges an fsync, and the leg that it replaces has writes in its cache.
+  7_903_044, 7_903_302,
   // A disk is pulled and plugged again while a halt is cancelled.
   3_600_050,
   // A read meets a bad sector while hot extents cool, and reads go through the mirror.

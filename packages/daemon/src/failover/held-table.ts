@@ -7,6 +7,15 @@ import type { LabelledLegs } from '../devices/opened-store.js';
 
 type Place = Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>;
 
+/** The complete legs of the table before that `table` lacks. */
+export const leavingLegs = (before: RecordedLegs, table: readonly Place[]): RecordedLeg[] =>
+  before.devices
+    .slice(0, before.inTable)
+    .filter(
+      (leg) =>
+        leg.staleSince === null && !table.some(({ deviceNumber }) => deviceNumber === leg.deviceNumber),
+    );
+
 /**
  * The legs that a drop was about to keep, if a reload of the same legs has overtaken it. That table would record
  * all but its first leg as stale. Null: it is no such table.

@@ -1,12 +1,18 @@
+import { withTimeout } from '@dmlog/base';
+import { flushDevices } from '@dmlog/block-device/internal';
 import { BY_KERNEL } from '@dmlog/legs/internal';
 import { DiskLog, type Effects } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
+import { leavingLegs } from '../failover/held-table.js';
 import type { ServedLegs } from '../failover/served-legs.js';
 import type { FormerTable } from '../failover/table-facts.js';
 import type { Served } from '../requests/served.js';
 import type { Copier } from '../resync/copier.js';
+
+/** RESUME waits for this flush, and the kernel repeats a request after 15 s. */
+const LEAVING_FLUSH_MS_MAX = 5000;
 
 type Table = Served & { readonly copier: Copier | undefined };
 
@@ -48,6 +54,19 @@ export class LabelledStart {
     this.#mayHold = legs?.[0]?.holdsWrites !== false;
   }
 
+  /**
+   * Flushes the complete legs that this table lacks. They can start the mirror until its record is written, and
+   * even a held table acknowledges fsyncs. Never rejects.
+   */
+  async flushLeavingLegs(subject: ImageSubject | null): Promise<void> {
+    const { facts, labelled } = this.#mirror;
+    const { legs: before, isRetry } = facts.former;
+    if (before === null || isRetry === true) return;
+    const table = subject?.devices ?? (await labelled?.survey().catch(() => null)) ?? null;
+    const leaving = table === null ? [] : leavingLegs(before, table);
+    await withTimeout(Promise.allSettled(leaving.map((leg) => flushDevices([leg]))), LEAVING_FLUSH_MS_MAX);
+  }
+
   /** In the place of {@link DiskLog.imageRead}. */
   imageRead(errno: number, effects: Effects, subject: ImageSubject | null): string | null {
     const mayHold = this.#mayHold && subject?.hasStandIn !== true;
@@ -78,6 +97,10 @@ export class LabelledStart {
     const { doubt, legs } = subject;
     const { facts, failover, labelled } = this.#mirror;
     if (doubt?.copies === false) return facts.hasWrongFirst ? null : doubt.reason;
+    // `sync` overrules the record, but a change of legs chose its first leg before the last table ended.
+    const first = facts.former.legs?.devices.find(({ identity }) => identity === legs[0]);
+    if (this.#disk.parameters.syncMode === 'sync' && first?.staleSince != null)
+      return 'its first leg has become stale';
     // Its record would call the working legs stale.
     return failover !== null && labelled?.hasBetterFirst(legs) === true ? 'its first leg has failed' : null;
   }

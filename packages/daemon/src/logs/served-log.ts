@@ -518,6 +518,7 @@ export class ServedLog implements Served, IoTable {
               const previous = this.#previous();
               await this.#start?.prepare(isRead, previous instanceof ServedLog ? previous.#start : null);
               const subject = await this.#mirrorLegs.judge(isRead, check);
+              await this.#start?.flushLeavingLegs(subject);
               return this.#resync === null ? subject : this.#resync.plan(disk, isRead, subject);
             },
     };
