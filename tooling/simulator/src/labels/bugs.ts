@@ -37,7 +37,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'stale legs may be the only members',
-    seed: 7_700_084,
+    seed: 7_700_448,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#isInUse && hasOnlyStale(session)',
