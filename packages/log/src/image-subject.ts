@@ -60,6 +60,8 @@ export interface ImageSubject {
    * write. So such a leg is recorded as stale, unless it is the first.
    */
   readonly unproven?: readonly string[];
+  /** Only its label finds a leg again. A missing leg whose label was never read is forgotten, if two others stay. */
+  readonly isLabelled?: boolean;
   /** See {@link ImageRecord.tracksLegs}. The daemon promises it for this table. */
   readonly tracksLegs?: boolean;
   /** The image is outdated, and a new log begins on the device. */
@@ -193,6 +195,7 @@ export function legsOfTable(
     hasStandIn = false,
     recordsResync = false,
     unproven = [],
+    isLabelled = false,
     boot = null,
     now = 1,
   }: ImageSubject,
@@ -221,7 +224,9 @@ export function legsOfTable(
   const missing = (isSameMirror ? (before?.devices ?? []) : [])
     .filter(isMissed)
     .map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
-  const all = { devices: [...inTable, ...missing], inTable: inTable.length, boot };
+  const findable = missing.filter(({ identity }) => !isLabelled || identity !== null);
+  const awaited = inTable.length + findable.length < 2 ? missing : findable;
+  const all = { devices: [...inTable, ...awaited], inTable: inTable.length, boot };
   const judged = (isWhole ? wholeLegs(all) : all).devices.map((leg, i) =>
     i > 0 && unproven.includes(leg.deviceNumber ?? '') ? { ...leg, staleSince: leg.staleSince ?? now } : leg,
   );

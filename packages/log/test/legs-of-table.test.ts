@@ -34,3 +34,22 @@ it('never calls a leg complete whose identity is a guess', () => {
   const after = legsOfTable({ devices, inTable: 3, boot: null }, subject, 'default', belief);
   expect(after.devices.map(({ staleSince }) => staleSince)).toEqual([null, null, 7]);
 });
+
+it.each([
+  ['ab', true, 'ab'],
+  ['a', true, 'ac'],
+  ['ab', false, 'abc'],
+])(
+  '%s and missing c without an identity (labelled: %s) are recorded as %s',
+  (table, isLabelled, recorded) => {
+    const devices = [...table].map((name) => leg(name));
+    const before = {
+      devices: [...devices, { ...leg('c', 1), identity: null }],
+      inTable: devices.length,
+      boot: null,
+    };
+    const subject = { legs: devices.map(({ identity }) => identity), devices, doubt: null, isLabelled };
+    const after = legsOfTable(before, subject, 'default', { isOld: true, isBelieved: true, isWhole: false });
+    expect(after.devices.map(({ name }) => name).join('')).toBe(recorded);
+  },
+);

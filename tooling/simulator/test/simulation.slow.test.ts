@@ -63,6 +63,8 @@ const STORY_SEEDS = [
   3_730_117,
   // A held table acknowledges an fsync, and the leg that it replaces has writes in its cache.
   7_903_044, 7_903_302,
+  // A new leg fails before the daemon has read its label.
+  7_700_042, 7_700_443,
   // A disk is pulled and plugged again while a halt is cancelled.
   3_600_050,
   // A read meets a bad sector while hot extents cool, and reads go through the mirror.

@@ -76,7 +76,11 @@ export class LabelledStart {
     else if (obstacle !== null) this.#fail(obstacle, effects);
     else {
       const unproven = [...(this.#mirror.labelled?.unnamed ?? [])];
-      const refusal = this.#disk.imageRead(errno, effects, subject && { ...subject, unproven });
+      const refusal = this.#disk.imageRead(
+        errno,
+        effects,
+        subject && { ...subject, unproven, isLabelled: true },
+      );
       this.#mayHold = mayHold && effects.write;
       return refusal;
     }
