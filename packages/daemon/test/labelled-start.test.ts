@@ -1,4 +1,3 @@
-import { flushDevices } from '@dmlog/block-device/internal';
 import { DiskLog, Effects, imageBytes, parseConstructor, type RecordedLeg } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import { pino } from 'pino';
@@ -7,11 +6,6 @@ import type { ServedLegs } from '../src/failover/served-legs.js';
 import { TableFacts } from '../src/failover/table-facts.js';
 import { LabelledStart } from '../src/logs/labelled-start.js';
 import { leg } from './helpers/mirror-machine.js';
-
-vi.mock('@dmlog/block-device/internal', async (original) => ({
-  ...(await original<object>()),
-  flushDevices: vi.fn(async () => {}),
-}));
 
 const stale = (at: number): RecordedLeg => ({ ...leg(at), staleSince: 1 });
 const TABLE = [leg(1), leg(3)];
@@ -49,6 +43,7 @@ it('has the next daemon begin RESUME anew until the first write has ended', asyn
 
 it('flushes only the complete legs that leave', async () => {
   const { start } = await resuming([leg(0), leg(1), stale(2)]);
-  await start.flushLeavingLegs(SUBJECT);
-  expect(vi.mocked(flushDevices).mock.calls).toEqual([[[leg(0)]]]);
+  const flush = vi.fn(async () => {});
+  await start.flushLeavingLegs(SUBJECT, flush);
+  expect(flush.mock.calls).toEqual([[[leg(0)]]]);
 });

@@ -58,13 +58,13 @@ export class LabelledStart {
    * Flushes the complete legs that this table lacks. They can start the mirror until its record is written, and
    * even a held table acknowledges fsyncs. Never rejects.
    */
-  async flushLeavingLegs(subject: ImageSubject | null): Promise<void> {
+  async flushLeavingLegs(subject: ImageSubject | null, flush = flushDevices): Promise<void> {
     const { facts, labelled } = this.#mirror;
     const { legs: before, isRetry } = facts.former;
     if (before === null || isRetry === true) return;
     const table = subject?.devices ?? (await labelled?.survey().catch(() => null)) ?? null;
     const leaving = table === null ? [] : leavingLegs(before, table);
-    await withTimeout(Promise.allSettled(leaving.map((leg) => flushDevices([leg]))), LEAVING_FLUSH_MS_MAX);
+    await withTimeout(Promise.allSettled(leaving.map((leg) => flush([leg]))), LEAVING_FLUSH_MS_MAX);
   }
 
   /** In the place of {@link DiskLog.imageRead}. */
