@@ -74,15 +74,11 @@ export const ext4Writes = (lab: Lab, rounds: number): Promise<void> =>
 /** What direct reads cost a write. */
 export async function writeCost(lab: Lab, rounds: number): Promise<void> {
   await ext4(lab, rounds, WITH_AND_WITHOUT, /^write/);
-  await gfs2(lab, WITH_AND_WITHOUT, [[rounds, /^write/]]);
+  await gfs2(lab, WITH_AND_WITHOUT, rounds, /^write-(?!new)/);
 }
 
-/** A file is written last and once: a machine can freeze when both write one on md for the second time. */
 export const gfs2Files = (lab: Lab, rounds: number): Promise<void> =>
-  gfs2(lab, ALL, [
-    [rounds, /^(?!write-new)/],
-    [1, /write-new/],
-  ]);
+  gfs2(lab, ALL, rounds, /^(?!write-new)/);
 
 async function ext4(
   lab: Lab,
@@ -123,7 +119,8 @@ async function ext4(
 async function gfs2(
   lab: Lab,
   mirrors: readonly FileMirror[],
-  tables: readonly (readonly [rounds: number, workloads: RegExp])[],
+  rounds: number,
+  repeated: RegExp,
 ): Promise<void> {
   const cluster = await bootCluster(lab, {
     ...GFS2_MACHINES,
@@ -146,6 +143,8 @@ async function gfs2(
   }
   const loads = await FileLoads.prepare(machines, mirrors, DMLOG);
   const title = 'gfs2, two nodes at once, disks in memory';
-  for (const [rounds, workloads] of tables) await print(title, loads, { rounds, ...GFS2 }, workloads);
+  await print(title, loads, { rounds, ...GFS2 }, repeated);
+  // Last and once: a repetition can hang, on md and on dmlog.
+  await print(title, loads, { rounds: 1, ...GFS2 }, /write-new/);
   await cluster.powerCut();
 }
