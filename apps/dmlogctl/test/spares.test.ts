@@ -94,6 +94,26 @@ describe('a mirror whose log device has failed, and then its first leg', () => {
     });
   });
 
+  it.each([
+    ['the other leg of the old log', 'b'],
+    ['no leg of the old log', 'd'],
+  ])(
+    'does not start on a replaced leg that is still declared, if the state file has %s',
+    async (_, complete) => {
+      const failedLog = { device: '/dev/log', since: 1000 };
+      machine.notes = [{ ...machine.record([complete, 'c'], ['c']), uuid: 'old', mirror: 'm', failedLog }];
+      machine.record(['a', 'b']);
+      machine.declare(['a', complete], 'waitSeconds = 0\n');
+      machine.away.clear();
+      for (const leg of ['b', 'd']) machine.away.add(leg);
+      expect(await machine.run('up', 'm')).toMatchObject({
+        code: 75,
+        error: expect.stringContaining('was not started'),
+      });
+      expect(machine.tables.has('m')).toBe(false);
+    },
+  );
+
   it('does not start with the old log once the log has moved', async () => {
     machine.away.clear();
     machine.notes = [{ ...machine.record(['a', 'b']), uuid: 'old', stamp: 7 }];

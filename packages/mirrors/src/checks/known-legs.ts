@@ -27,6 +27,19 @@ export const recordOn = (log: TypedDevice | null): ImageRecord | null =>
 export const recordFaultOf = (log: TypedDevice | null, saved: SavedLegs | null): string | null =>
   saved === null && typeof log?.content === 'object' ? (log.content.recordFault ?? null) : null;
 
+/**
+ * The state file of a mirror whose present legs have all been replaced. Its outdated record would call them complete.
+ * Only a missing leg could show that a file with the mirror's name and a failed log is another mirror's.
+ */
+function fileOfMissingLegs(
+  files: readonly SavedLegs[],
+  name: string,
+  { devices }: ImageRecord,
+): SavedLegs | null {
+  const named = files.filter(({ mirror }) => mirror === name);
+  return findSavedLegs(named, { devices }) ?? named.find(({ failedLog }) => failedLog !== undefined) ?? null;
+}
+
 export async function knowledgeOf(
   { name, uuid }: { readonly name: string; readonly uuid?: string | undefined },
   legs: readonly (TypedDevice | null)[],
@@ -35,7 +48,10 @@ export async function knowledgeOf(
 ): Promise<Knowledge> {
   const record = recordOn(log);
   const devices = legs.flatMap((device) => device?.leg ?? []);
-  const saved = findSavedLegs((await legNotes?.()) ?? [], { uuid, mirror: name, devices });
+  const files = (await legNotes?.()) ?? [];
+  const saved =
+    findSavedLegs(files, { uuid, mirror: name, devices }) ??
+    (record !== null && legs.includes(null) ? fileOfMissingLegs(files, name, record) : null);
   if (saved === null || !isOutdated(record, saved))
     return { record, saved: null, known: record, hasLogMoved: false };
   if (saved.stamp !== undefined)
