@@ -27,7 +27,8 @@ export class BadSectors {
     for (let i = random.below(3); i >= 0; i--) disk.bad.add(random.below(parameters.regionCount));
     this.#spoilt.add(disk);
     story?.(`*** ${disk.name} cannot read region ${[...disk.bad].join(', ')}`);
-    ledger.faultCount++;
+    // A leg that failed one flush may have been dropped after the mirror was seen whole again.
+    ledger.faultCount += hosts[0]?.mapper.table?.paths.some((path) => path.disk == null) ? 2 : 1;
   }
 
   /**
