@@ -65,6 +65,8 @@ const STORY_SEEDS = [
   7_903_044, 7_903_302,
   // A new leg fails before the daemon has read its label.
   7_700_042, 7_700_443,
+  // A restarted daemon hears of a failed hot write only after the rebuild of that leg.
+  5_920_001,
   // A disk is pulled and plugged again while a halt is cancelled.
   3_600_050,
   // A read meets a bad sector while hot extents cool, and reads go through the mirror.

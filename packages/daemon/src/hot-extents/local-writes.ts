@@ -61,9 +61,11 @@ export class LocalWrites implements DirectWrites {
     const failed = deviceNumbers.filter((number) => legs?.includes(number) !== false);
     // The table has lost these legs already.
     if (failed.length === 0) return false;
+    // First: once the log distrusts, a stale leg counts as failed, though the failover has not heard of it.
+    const unreported = failed.filter((one) => !mirror.failedLegs.includes(one));
     // Such a leg may have lost its cache, too (rule: a failed flush is not forgotten).
     this.#disk?.distrust(0, 0);
-    for (const number of failed.filter((one) => !mirror.failedLegs.includes(one))) {
+    for (const number of unreported) {
       counters.legFailures++;
       mirror.failLeg(number);
       step((effects) => this.#disk?.checkLegs(effects));
