@@ -29,7 +29,8 @@ describe('the copies of a labelled mirror', { timeout: 600_000 }, () => {
   it.for(COPY_BUGS)('fail if $name', async (bug) => {
     const play = await built(bug);
     let seed = bug.seed ?? 1;
-    while (seed <= BUG_SEEDS_MAX && (await play(seed)).failure === null) seed++;
-    expect(seed).toBeLessThanOrEqual(BUG_SEEDS_MAX);
+    const end = seed + BUG_SEEDS_MAX;
+    while (seed < end && (await play(seed)).failure === null) seed++;
+    expect(seed).toBeLessThan(end);
   });
 });

@@ -103,7 +103,7 @@ export const COPY_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a joiner may be the only member',
-    seed: 272,
+    seed: 2186,
     file: `${LABELS}/log-copies.ts`,
     // Most joiners are stale, so the next line would stop them.
     find: 'session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);\n      const areLegs = ',
