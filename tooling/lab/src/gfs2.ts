@@ -47,9 +47,19 @@ export async function startDlm(cluster: Cluster): Promise<void> {
   await Promise.all(cluster.nodes.map(start));
 }
 
-/** A file system with the smallest journals, one for each node. `name` is unique in the cluster. */
-export async function makeGfs2(cluster: Cluster, device: string, name: string): Promise<void> {
-  const options = `-p lock_dlm -t ${CLUSTER_NAME}:${name} -j ${cluster.nodes.length} -J 8 -r 32`;
+/**
+ * A file system with a journal for each node. `name` is unique in the cluster.
+ *
+ * While a journal is nearly full, `gfs2_logd` loops without yielding. That freezes a machine with one processor
+ * and no preemption. So a test that changes much metadata needs more than the smallest journal.
+ */
+export async function makeGfs2(
+  cluster: Cluster,
+  device: string,
+  name: string,
+  journalMiB = 8,
+): Promise<void> {
+  const options = `-p lock_dlm -t ${CLUSTER_NAME}:${name} -j ${cluster.nodes.length} -J ${journalMiB} -r 32`;
   await cluster.node(1).machine.run(`mkfs.gfs2 -q -O -K ${options} ${device}`);
 }
 

@@ -10,7 +10,7 @@ import type { Machine } from '../machine.js';
 import { programPath } from '../programs.js';
 import type { FileSubject } from './file-loads.js';
 
-const SLICE_SECTORS = { a: 512 * 2048, b: 512 * 2048, log: 2048 } as const;
+const SLICE_SECTORS = { a: 640 * 2048, b: 640 * 2048, log: 2048 } as const;
 const DIRECT_TIMEOUT_MS = 120_000;
 
 export interface FileMirror extends FileSubject {

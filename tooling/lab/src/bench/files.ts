@@ -20,6 +20,8 @@ import {
 const IN_MEMORY = { turns: 6, turnMs: 100 };
 const DELAYED = { turns: 1, turnMs: 600 };
 const GFS2 = { turns: 1, turnMs: 1500 };
+/** What mkfs.gfs2 chooses for a large device. */
+const JOURNAL_MIB = 128;
 const DELAY_MS = 4;
 const QUIET = { args: ['--log-level', 'info'] };
 /** A hundredth of the file that is written. */
@@ -74,11 +76,10 @@ export const ext4Writes = (lab: Lab, rounds: number): Promise<void> =>
 /** What direct reads cost a write. */
 export async function writeCost(lab: Lab, rounds: number): Promise<void> {
   await ext4(lab, rounds, WITH_AND_WITHOUT, /^write/);
-  await gfs2(lab, WITH_AND_WITHOUT, rounds, /^write-(?!new)/);
+  await gfs2(lab, WITH_AND_WITHOUT, rounds, /^write/);
 }
 
-export const gfs2Files = (lab: Lab, rounds: number): Promise<void> =>
-  gfs2(lab, ALL, rounds, /^(?!write-new)/);
+export const gfs2Files = (lab: Lab, rounds: number): Promise<void> => gfs2(lab, ALL, rounds, /./);
 
 async function ext4(
   lab: Lab,
@@ -120,7 +121,7 @@ async function gfs2(
   lab: Lab,
   mirrors: readonly FileMirror[],
   rounds: number,
-  repeated: RegExp,
+  workloads: RegExp,
 ): Promise<void> {
   const cluster = await bootCluster(lab, {
     ...GFS2_MACHINES,
@@ -138,13 +139,10 @@ async function gfs2(
   for (const mirror of mirrors) await createMirror(machines, mirror);
   for (const daemon of daemons) await readsAreDirect(daemon, mirrors);
   for (const mirror of mirrors) {
-    await makeGfs2(cluster, deviceOf(mirror), mirror.name);
+    await makeGfs2(cluster, deviceOf(mirror), mirror.name, JOURNAL_MIB);
     await mountGfs2(cluster, deviceOf(mirror), mountPoint(mirror));
   }
   const loads = await FileLoads.prepare(machines, mirrors, DMLOG);
-  const title = 'gfs2, two nodes at once, disks in memory';
-  await print(title, loads, { rounds, ...GFS2 }, repeated);
-  // Last and once: a repetition can hang, on md and on dmlog.
-  await print(title, loads, { rounds: 1, ...GFS2 }, /write-new/);
+  await print('gfs2, two nodes at once, disks in memory', loads, { rounds, ...GFS2 }, workloads);
   await cluster.powerCut();
 }
