@@ -25,6 +25,10 @@ export const ensureQuorumPackages = (): Promise<string> =>
 export const ensureGfs2Packages = (): Promise<string> =>
   ensureTree('gfs2-system', ['dlm-controld', 'gfs2-utils', 'mdadm']);
 
+/** LVM for shared volume groups. */
+export const ensureSharedLvmPackages = (): Promise<string> =>
+  ensureTree('shared-lvm-system', ['lvm2', 'lvm2-lockd']);
+
 /**
  * A tree with Debian's packages and the libraries that the host lacks, to be copied over a guest's root.
  * Unpacked, not installed: they would act on the host.

@@ -9,15 +9,21 @@ import { programPath } from '../src/programs.js';
 
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url));
 
-/** The `sh` blocks of a page, or of one chapter of it, one after the other. */
-export function commandsOf(page: string, chapter?: string): string {
+/** The blocks of a page, or of one chapter of it, whose language matches the pattern. */
+export function blocksOf(page: string, chapter?: string, language = '(?:sh)?'): string[] {
   const text = readFileSync(`${REPOSITORY}${page}`, 'utf8');
   const from = chapter === undefined ? 0 : text.indexOf(`\n## ${chapter}\n`) + 1;
   if (chapter !== undefined && from === 0) throw new Error(`${page} has no chapter "${chapter}"`);
   const to = chapter === undefined ? -1 : text.indexOf('\n## ', from);
-  const blocks = text.slice(from, to < 0 ? undefined : to).matchAll(/^```(?:sh)?\n(.*?)^```$/gms);
-  return [...blocks].map(([, commands]) => (commands as string).replace(/^npm install.*\n/gm, '')).join('');
+  const block = new RegExp(`^\`{3}${language}\\n(.*?)^\`{3}$`, 'gms');
+  return [...text.slice(from, to < 0 ? undefined : to).matchAll(block)].map(([, lines]) => lines as string);
 }
+
+/** The `sh` blocks, one after the other. */
+export const commandsOf = (page: string, chapter?: string): string =>
+  blocksOf(page, chapter)
+    .join('')
+    .replace(/^npm install.*\n/gm, '');
 
 /** A folder with the TypeScript files of a page, compiled, in which the lab's packages are installed. */
 export function projectOf(page: string): string {

@@ -7,7 +7,7 @@ const lab = useLab();
 const MIGRATION = 'docs/start/migration.md';
 
 it('the commands for a server and for a migration do what their pages say', async () => {
-  const server = new Server(lab(), { a: '8M', b: '32M', c: '32M', d: '8M', e: '16M', f: '16M' });
+  const server = new Server(lab(), { a: '8M', b: '32M', c: '32M', d: '8M', e: '16M', f: '16M', g: '32M' });
   await server.boot({ before: 'modprobe dm-delay; echo 0123456789abcdef0123456789abcdef >/etc/machine-id' });
   await server.run(commandsOf('docs/start/server.md', 'Create the mirror'));
   expect(await server.output('findmnt --noheadings --output SOURCE /srv')).toBe('/dev/mapper/data');
@@ -23,5 +23,11 @@ it('the commands for a server and for a migration do what their pages say', asyn
     ${commandsOf(MIGRATION, 'From a bare mirror to a labelled one')}`);
   expect(await server.output('umount /mnt; mount /dev/mapper/m /mnt; cat /mnt/file')).toBe('kept');
   expect(await server.output('cat /etc/dmlog/mirrors.d/m.toml')).toContain('labelled = true');
+
+  await server.run(`vgcreate vg /dev/sdg
+    lvcreate --size 12M --name leg0 vg; lvcreate --size 12M --name leg1 vg`);
+  expect(await server.output(commandsOf('docs/start/server.md', 'With LVM'))).toContain(
+    '/dev/mapper/logs is ready',
+  );
   await server.powerCut();
 });
