@@ -27,8 +27,8 @@ export async function checkCorosync(needsQuorum = false): Promise<void> {
       await group.close();
     }
   } catch (cause) {
-    const what = cause instanceof Error ? cause.message : String(cause);
-    throw Object.assign(new Error(`clustered logs need corosync: ${what}`, { cause }), {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw Object.assign(new Error(`clustered logs need corosync: ${reason}`, { cause }), {
       errno: ECONNREFUSED,
     });
   }
@@ -36,7 +36,7 @@ export async function checkCorosync(needsQuorum = false): Promise<void> {
 
 function noQuorum(nodes: readonly number[]): string {
   return (
-    `this node has no quorum (it hears ${nodes.length === 1 ? 'itself alone' : `nodes ${nodes.join(', ')}`}), and a mirror made now would wait in the kernel, out of reach of any signal. ` +
+    `this node has no quorum (it reaches ${nodes.length === 1 ? 'no other node' : `nodes ${nodes.join(', ')}`}), and a mirror made now would wait in the kernel, out of reach of any signal. ` +
     'Start the other nodes and try again when corosync-quorumtool says "Quorate: Yes". If they are switched off for certain, and stay so: corosync-quorumtool -e 1'
   );
 }

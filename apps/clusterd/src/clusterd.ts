@@ -2,7 +2,7 @@ import { corosyncGroup } from '@dmlog/cluster';
 import {
   clusterHost,
   listCorosyncNodes,
-  openLegSite,
+  openNodeDevices,
   openRuntimeState,
   type Program,
   startDaemon,
@@ -21,7 +21,7 @@ export const clusterd: Program = {
     const openCluster = clusterHost({
       joinGroup,
       check: checkCorosync,
-      legSite: openLegSite(),
+      legSite: openNodeDevices(),
       listNodes: listCorosyncNodes,
     });
     return startDaemon(config, logger, { openState: openRuntimeState, openCluster }, start);

@@ -16,7 +16,7 @@ export async function dmlogctl(args: readonly string[], environment: Environment
     const program = commandLine(environment, (code) => {
       exitCode = code;
     });
-    quietly(program, environment);
+    redirectOutput(program, environment);
     refuseUnknownCommand(program, args);
     await program.parseAsync(args, { from: 'user' });
     return exitCode;
@@ -30,7 +30,9 @@ export async function dmlogctl(args: readonly string[], environment: Environment
   }
 }
 
-/** What is no command would be taken for an argument of the default one, and refused as such. */
+/**
+ * Commander would take an unknown command for an argument of the default command, with a misleading error.
+ */
 function refuseUnknownCommand(program: Command, args: readonly string[]): void {
   const argument = program.parseOptions([...args]).operands[0];
   if (
@@ -45,9 +47,9 @@ function refuseUnknownCommand(program: Command, args: readonly string[]): void {
   );
 }
 
-function quietly(command: Command, environment: Environment): void {
+function redirectOutput(command: Command, environment: Environment): void {
   command.exitOverride().configureOutput({ writeOut: environment.out, writeErr: environment.error });
-  for (const child of command.commands) quietly(child, environment);
+  for (const child of command.commands) redirectOutput(child, environment);
 }
 
 /** This machine, with the process's output and terminal. */

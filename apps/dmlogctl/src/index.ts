@@ -1,5 +1,5 @@
 /**
- * dmlogctl: looks after device-mapper userspace dirty logs. The program is `dist/cli.cjs`. This entry runs it
+ * dmlogctl: manages device-mapper userspace dirty logs. The program is `dist/cli.cjs`. This entry runs it
  * from other programs.
  *
  * @example

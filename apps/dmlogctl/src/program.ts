@@ -1,5 +1,5 @@
 import { Connection, LOG_EVENTS } from '@dmlog/control';
-import { answering, COLUMNS } from '@dmlog/control/internal';
+import { COLUMNS, waitForDaemon } from '@dmlog/control/internal';
 import { addCompletion, LOG_LEVELS, manPage } from '@dmlog/daemon/internal';
 import {
   askingPermits,
@@ -14,16 +14,15 @@ import {
 } from '@dmlog/mirrors/internal';
 import { RequestType } from '@dmlog/protocol';
 import { Command, Option } from 'commander';
+import manifest from '../package.json' with { type: 'json' };
 import { fenced, flush, settings, trace, watch } from './commands/daemon-commands.js';
 import { doctor } from './commands/doctor.js';
 import { inspect, verify } from './commands/inspect.js';
 import { repair } from './commands/repair.js';
 import { type StatusFlags, status } from './commands/status.js';
-import type { Action } from './program/action.js';
-import { addBootCommands } from './program/boot-commands.js';
 import { addLabelCommands } from './program/label-commands.js';
-import { addDeclaredCommands, addMirrorCommands } from './program/mirror-commands.js';
-import type { Environment } from './shell/environment.js';
+import { addBootCommands, addDeclaredCommands, addMirrorCommands } from './program/mirror-commands.js';
+import type { Action, Environment } from './shell/environment.js';
 import { columnNames, number, upperCase, wholeNumber } from './shell/option-values.js';
 import { CLUSTER_COLUMNS, LEG_COLUMNS, STATUS_COLUMNS } from './views/status-table.js';
 import { top } from './views/top-screen.js';
@@ -33,7 +32,7 @@ export const EXIT_CODE_TEXTS: readonly (readonly [code: number, text: string])[]
   [0, 'done; nothing is wrong'],
   [
     1,
-    'what was looked at is not as it should be (verify, repair without --write, inspect --difference, scrub, doctor, replay)',
+    'a check found a problem (verify, repair without --write, inspect --difference, scrub, doctor, replay)',
   ],
   [64, 'wrong command line'],
   [65, 'the file or device holds no log image, no trace, or no declaration of a mirror'],
@@ -45,8 +44,6 @@ export const EXIT_CODE_TEXTS: readonly (readonly [code: number, text: string])[]
   [77, 'missing rights: run as root'],
 ];
 
-import manifest from '../package.json' with { type: 'json' };
-
 export const EXIT_CODES_HELP = `\nExit codes:\n${EXIT_CODE_TEXTS.map(([code, text]) => `  ${String(code).padEnd(4)} ${text}`).join('\n')}`;
 
 const titles = (columns: typeof STATUS_COLUMNS): string => columns.map(({ title }) => title).join(', ');
@@ -55,16 +52,16 @@ const MANUAL: Parameters<typeof manPage>[1] = {
   sections: [
     [
       'COLUMNS',
-      `Of status in a pipe, in this order; new ones come at the end: ${titles(STATUS_COLUMNS)}. Where a log is clustered, also: ${titles(CLUSTER_COLUMNS)}. Where dmsetup answers, last: ${titles(LEG_COLUMNS)}. On a terminal those that fit: name, health of the mirror, how much is in sync and how fast the rest comes first.`,
+      `Of status in a pipe, in this order; new ones come at the end: ${titles(STATUS_COLUMNS)}. Where a log is clustered, also: ${titles(CLUSTER_COLUMNS)}. Where dmsetup answers, last: ${titles(LEG_COLUMNS)}. A terminal shows the columns that fit, starting with the mirror's name, health, share in sync and resync progress.`,
     ],
   ],
   seeAlso: ['singled', 'clusterd', 'dmsetup'],
 };
 
-/** The command line: help, manual and completion are made from it. `done` is told the exit code. */
-export function commandLine(surroundings: Environment, done: (exitCode: number) => void): Command {
+/** The command line: help, manual and completion are made from it. `done` receives the exit code. */
+export function commandLine(context: Environment, done: (exitCode: number) => void): Command {
   const program = new Command('dmlogctl')
-    .description('Looks after device-mapper userspace dirty logs.')
+    .description('Manages device-mapper userspace dirty logs.')
     .version(manifest.version)
     .option(
       '--runtime-dir <directory>',
@@ -78,10 +75,10 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
   const connection = (): Connection => new Connection(program.opts());
   const environment: Environment = {
     ...daemonRequests(connection),
-    ...surroundings,
-    dmsetup: askingPermits(surroundings.dmsetup, connection),
+    ...context,
+    dmsetup: askingPermits(context.dmsetup, connection),
   };
-  const does = (command: Command, action: Action): Command =>
+  const bind = (command: Command, action: Action): Command =>
     command.allowExcessArguments(false).action(async (...given: unknown[]) => {
       const flags = given[given.length - 2];
       done(
@@ -94,22 +91,22 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
       );
     });
   const add = (parent: Command, name: string, description: string, action: Action): Command =>
-    does(parent.command(name).description(description), action);
+    bind(parent.command(name).description(description), action);
   const optionalLog = async (argument: string | undefined): Promise<string | undefined> =>
     argument === undefined ? undefined : logName(argument, environment);
 
-  does(
+  bind(
     program.command('status', { isDefault: true }),
-    async (_args, flags: StatusFlags & { wait?: number }, to) =>
+    async (_args, flags: StatusFlags & { wait?: number }, connect) =>
       status(
-        flags.wait === undefined ? to() : await answering(to, flags.wait, environment.signal),
+        flags.wait === undefined ? connect() : await waitForDaemon(connect, flags.wait, environment.signal),
         flags,
         environment,
       ),
   )
-    .description('show the logs: how much is in sync, how fast the rest comes, the cluster')
+    .description('show the logs: how much is in sync, the resync rate, and the cluster')
     .option('--json', 'print what the daemon answers, with rates, as JSON')
-    .option('--no-rate', 'answer at once: do not look twice while something is resynced')
+    .option('--no-rate', 'answer at once: do not measure the rate of a resync')
     .addOption(new Option('--wide', 'all columns, however wide that is').conflicts('json'))
     .addOption(
       new Option(
@@ -119,26 +116,29 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
         .argParser(columnNames)
         .conflicts(['json', 'wide']),
     )
-    .option('--wait <seconds>', 'wait so long for a daemon that has just been started', number);
+    .option('--wait <seconds>', 'wait this long for a daemon that has just been started', number);
   add(
     program,
     'wait [mirrors...]',
-    'wait until mirrors are in sync; ends at once where one cannot be, and says why',
-    async ([mirrors], flags: { timeout: number }, to) =>
-      waitInSync(to(), await logNames(mirrors, environment), flags, environment),
-  ).option('--timeout <seconds>', 'wait so long at most', number, 3600);
+    'wait until mirrors are in sync; fails at once, with the reason, if one cannot get there',
+    async ([mirrors], flags: { timeout: number }, connect) =>
+      waitInSync(connect(), await logNames(mirrors, environment), flags, environment),
+  ).option('--timeout <seconds>', 'wait at most this long', number, 3600);
   add(
     program,
     'watch',
     'print events as they happen, one JSON line each, until interrupted',
-    (_args, flags: { event?: string[] }, to) =>
-      watch(to(), flags.event === undefined ? {} : { events: flags.event }, environment),
+    (_args, flags: { event?: string[] }, connect) =>
+      watch(connect(), flags.event === undefined ? {} : { events: flags.event }, environment),
   ).addOption(new Option('--event <name...>', 'only these events').choices([...LOG_EVENTS]));
-  add(program, 'top', 'live view of the logs: region maps, rates, latencies; q ends it', (_args, flags, to) =>
-    top(to(), flags, environment),
-  ).option('--interval <seconds>', 'between two looks', number, 1);
-  add(program, 'trace [log]', 'show requests and replies as they pass', async ([log], flags, to) =>
-    trace(to(), await optionalLog(log), flags, environment),
+  add(
+    program,
+    'top',
+    'live view of the logs: region maps, rates, latencies; q ends it',
+    (_args, flags, connect) => top(connect(), flags, environment),
+  ).option('--interval <seconds>', 'time between updates', number, 1);
+  add(program, 'trace [log]', 'show requests and replies as they pass', async ([log], flags, connect) =>
+    trace(connect(), await optionalLog(log), flags, environment),
   )
     .addOption(
       new Option('--type <name...>', 'only these requests')
@@ -146,7 +146,7 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
         .argParser(upperCase),
     )
     .option('--write <file>', 'write them to a file in the trace format instead')
-    .option('--count <n>', 'end after so many requests', wholeNumber);
+    .option('--count <n>', 'end after this many requests', wholeNumber);
   add(
     program,
     'inspect <image>',
@@ -155,99 +155,109 @@ export function commandLine(surroundings: Environment, done: (exitCode: number) 
   )
     .option('--map', 'draw a map of its regions')
     .option('--png <file>', 'draw it into a PNG file')
-    .option('--difference <other>', 'compare with another image; exit code 1 where they differ')
+    .option('--difference <other>', 'compare with another image; exit code 1 if they differ')
     .option('--json', 'print JSON');
   add(
     program,
     'verify <image>',
-    'check the on-disk image of a log; exit code 1 where something is wrong',
+    'check the on-disk image of a log; exit code 1 if something is wrong',
     ([image], flags) => verify(image, flags, environment),
   )
-    .option('--regions <n>', 'it must have so many regions', wholeNumber)
+    .option('--regions <n>', 'the image must have this many regions', wholeNumber)
     .option('--clean', 'all regions must be clean')
     .option('--json', 'print JSON');
   add(
     program,
     'repair <image>',
-    'show what would make a damaged image one that is accepted, or do it; never makes a region clean',
+    'show or make the changes that a damaged image needs to be accepted; never makes a region clean',
     ([image], flags) => repair(image, flags, environment),
   )
-    .option('--tentative', 'show it and write nothing: so it is without --write, too')
-    .addOption(new Option('--write', 'do it, after it was shown').conflicts('tentative'))
-    .option(
-      '--regions <n>',
-      'the mirror has so many regions; needed where the header is damaged',
-      wholeNumber,
-    )
+    .option('--tentative', 'show the changes and write nothing (the default)')
+    .addOption(new Option('--write', 'show the changes, and write them').conflicts('tentative'))
+    .option('--regions <n>', 'the region count of the mirror; needed if the header is damaged', wholeNumber)
     .option('--dirty <region...>', 'make these dirty, too: 7, 3-9 or 3-5,9')
     .option('--all-dirty', 'make all dirty: everything is copied')
     .option(
       '--backup <file>',
-      'keep the bytes as they were there (default: <image>.<time>.before-repair, in this folder)',
+      'save the old bytes in this file (default: <image>.<time>.before-repair, in the current directory)',
     )
     .addOption(new Option('--json', 'print JSON').conflicts('write'));
   add(
     program,
     'flush [log]',
-    'give up what lazy clear keeps dirty, and wait until the log device says so',
-    async ([log], flags, to) => flush(to(), await optionalLog(log), flags, environment),
+    'clean the regions that lazy clear keeps dirty, and wait until the log device is written',
+    async ([log], flags, connect) => flush(connect(), await optionalLog(log), flags, environment),
   )
-    .option('--timeout <seconds>', 'wait so long at most', number, 10)
+    .option('--timeout <seconds>', 'wait at most this long', number, 10)
     .option('--json', 'print JSON');
-  add(program, 'fenced <node>', 'confirm that a lost node is switched off', ([node], _flags, to) =>
-    fenced(to(), node, environment),
+  add(program, 'fenced <node>', 'confirm that a lost node is switched off', ([node], _flags, connect) =>
+    fenced(connect(), node, environment),
   );
   add(
     program,
     'refresh [logs...]',
-    'load the tables of mirrors again, while they are in use',
-    async ([logs], flags, to) => refresh(to(), await logNames(logs, environment), flags, environment),
+    'reload the tables of mirrors while they are in use',
+    async ([logs], flags, connect) =>
+      refresh(connect(), await logNames(logs, environment), flags, environment),
   )
-    .option('--all', 'of all logs')
+    .option('--all', 'refresh all logs')
     .option('--dry-run', 'print the dmsetup commands and do nothing');
   add(
     program,
     'recover [logs...]',
-    'refresh mirrors with a failed leg, or with regions that nobody resyncs, and wait until all is in sync',
-    async ([logs], flags, to) => recover(to(), await logNames(logs, environment), flags, environment),
+    'refresh mirrors with a failed leg, or with regions that are not being resynced, and wait until all is in sync',
+    async ([logs], flags, connect) =>
+      recover(connect(), await logNames(logs, environment), flags, environment),
   )
-    .option('--timeout <seconds>', 'wait so long at most', number, 3600)
+    .option('--timeout <seconds>', 'wait at most this long', number, 3600)
     .option('--dry-run', 'print the dmsetup commands and do nothing');
   add(
     program,
     'scrub <mirror>',
-    'compare the legs of a mirror while it is in use; exit code 1 where they differ',
-    async ([mirror], flags, to) => scrubMirror(await logName(mirror, environment), flags, to(), environment),
+    'compare the legs of a mirror while it is in use; exit code 1 if they differ',
+    async ([mirror], flags, connect) =>
+      scrubMirror(await logName(mirror, environment), flags, connect(), environment),
   )
-    .option('--rate <size>', 'read so much of each leg a second, or max', SCRUB_RATE_DEFAULT)
+    .option('--rate <size>', 'read this much of each leg per second, or max', SCRUB_RATE_DEFAULT)
     .option('--repair <leg>', 'where they differ, copy what this leg holds to the others')
     .option('--restart', 'start at the beginning, not where the last scrub was stopped')
     .option('--json', 'print JSON');
   addLabelCommands((...command) => add(program, ...command));
   addDeclaredCommands(program, add, environment);
   addBootCommands((...command) => add(program, ...command));
-  add(program, 'settings', 'show settings of the daemon, or change them until its end', (_args, flags, to) =>
-    settings(to(), flags, environment),
+  add(
+    program,
+    'settings',
+    'show settings of the daemon, or change them until it exits',
+    (_args, flags, connect) => settings(connect(), flags, environment),
   )
-    .option('--lazy-clear-ms <n>', 'keep cleared regions dirty so long; 0 is off', wholeNumber)
-    .option('--lazy-clear-regions-max <n>', 'regions of a log that may wait so', wholeNumber)
+    .option('--lazy-clear-ms <n>', 'keep cleared regions dirty this long; 0 is off', wholeNumber)
     .option(
-      '--mark-ahead-bytes <n>',
-      'mark so much of a mirror ahead of sequential writes; 0 is off',
+      '--lazy-clear-regions-max <n>',
+      'the most regions of a log that lazy clear keeps dirty',
       wholeNumber,
     )
-    .option('--hot-bytes-max <n>', 'let no more of each mirror be hot; 0 is none', wholeNumber)
-    .option('--resync-rate-max <n>', 'copy no more of each mirror; 0 is no limit', wholeNumber)
-    .addOption(new Option('--log-level <level>', 'lines that the daemon writes').choices([...LOG_LEVELS]))
+    .option(
+      '--mark-ahead-bytes <n>',
+      'mark this much of a mirror ahead of sequential writes; 0 is off',
+      wholeNumber,
+    )
+    .option('--hot-bytes-max <n>', 'the most bytes of each mirror that may be hot; 0 is none', wholeNumber)
+    .option(
+      '--resync-rate-max <n>',
+      'the most bytes per second that each resync copies; 0 is no limit',
+      wholeNumber,
+    )
+    .addOption(new Option('--log-level <level>', 'how much the daemon logs').choices([...LOG_LEVELS]))
     .option('--json', 'print JSON');
   addMirrorCommands(program, add);
-  add(program, 'doctor', 'look for what is wrong on this machine, and say what to do', (_args, flags, to) =>
-    doctor(to(), flags, environment),
+  add(program, 'doctor', 'check this machine for problems, and say what to do', (_args, flags, connect) =>
+    doctor(connect(), flags, environment),
   ).option('--json', 'print JSON');
   add(
     program,
     'replay <trace>',
-    'ask a fresh log what a recorded kernel asked, without a kernel, and compare the answers',
+    'send the recorded requests to a fresh log, without a kernel, and compare the answers',
     async ([file], flags) => (await import('./with-daemon.js')).replay(file, flags, environment),
   ).option('--verbose', 'show every request');
   add(

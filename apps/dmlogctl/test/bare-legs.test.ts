@@ -156,10 +156,7 @@ describe('a leg of a clustered mirror that is in use', () => {
       ({ directory, declared }) => writeFileSync(join(directory, 'm.toml'), declared.replace(/^log.*/m, '')),
     ],
     ['the log device is missing', (machine) => machine.away.add('log')],
-    [
-      'the log device /dev/log cannot take the finding (it has no room',
-      (_, file) => truncateSync(file, 4096),
-    ],
+    ['the log device /dev/log cannot be updated (it has no room', (_, file) => truncateSync(file, 4096)],
     [
       'the log device /dev/log holds swap space',
       ({ contents }) =>

@@ -106,7 +106,7 @@ describe('a log that was written for other legs', () => {
     expect(calls[0]).toContain(` /dev/log 1024${words}2 /dev/a `);
     expect(out).toBe(
       words === ' sync '
-        ? '/dev/b is no copy of the first leg, whatever the log says: all regions are copied\n'
+        ? '/dev/b is not a copy of the first leg, although the log says so: all regions are copied\n'
         : '',
     );
   });
@@ -116,7 +116,10 @@ it('"nosync" is refused where the legs are seen to differ', async () => {
   const file = { content: holding(EXT) };
   const { calls, usual } = machine({ a: file });
   const refused = await usual('--sync', 'nosync');
-  expect(refused).toMatchObject({ code: 64, error: expect.stringMatching(/\/dev\/b is no copy .*--force/) });
+  expect(refused).toMatchObject({
+    code: 64,
+    error: expect.stringMatching(/\/dev\/b is not a copy .*--force/),
+  });
   expect(calls).toEqual([]);
   for (const parts of [{}, { a: file, b: file }])
     expect(await machine(parts).usual('--sync', 'nosync')).toMatchObject({ code: 0, error: '' });
@@ -259,7 +262,7 @@ describe('a refusal by the daemon', () => {
     const args = ['mirror', 'create', 'm', '--leg', '/dev/a', '/dev/b', '--size', '16M'];
     const dmsetup = () => Promise.reject(new Error('create ioctl on m failed: Device or resource busy'));
     const { error } = await run(['--runtime-dir', scratch(), ...args], { dmsetup });
-    expect(error).toContain('there is a device of this name already');
+    expect(error).toContain('a device with this name already exists');
   });
 
   it('cannot be where there is no daemon, which is said', async () => {

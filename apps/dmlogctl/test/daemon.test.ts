@@ -99,7 +99,7 @@ describe('status', () => {
       error: 'dmlogctl: there is no command "stats": see dmlogctl --help\n',
     });
     const nothing = await run(['replay', '/dev/null']);
-    expect(nothing).toMatchObject({ code: 65, error: expect.stringContaining('/dev/null is no trace') });
+    expect(nothing).toMatchObject({ code: 65, error: expect.stringContaining('/dev/null is not a trace') });
     const gone = await run(['inspect', '/nonexistent/log']);
     expect(gone).toMatchObject({
       code: 66,
@@ -187,7 +187,9 @@ describe('trace and replay', () => {
     expect(printing.out).not.toContain('STATUS_INFO');
     expect(parseTrace(fs.readFileSync(file, 'utf8')).header.scenario).toBe('u-1');
     const replayed = await run(['replay', file]);
-    expect(replayed.out).toMatch(/requests, \d+ answered as recorded, 0 otherwise, 0 not, 0 without/);
+    expect(replayed.out).toMatch(
+      /requests, \d+ answered as recorded, 0 differently, 0 unanswered, 0 without/,
+    );
     expect(replayed.code).toBe(0);
   });
 
@@ -202,15 +204,17 @@ describe('trace and replay', () => {
     }, BOUND);
     fs.writeFileSync(file, `\uFEFF${fs.readFileSync(file, 'utf8').replaceAll('\n', '\r\n')}`, 'utf16le');
     const { out, code } = await run(['replay', file]);
-    expect(out).toMatch(/^in use before the recording began, .*: u-1\. Record a mirror from its creation on/);
+    expect(out).toMatch(
+      /^in use before the recording began, .*: u-1\. Start dmlogctl trace before you create the mirror/,
+    );
     expect({ code, out: out.includes('u-1: 0 requests, ') }).toEqual({ code: 65, out: true });
   });
 
   it('ask a local log what a clustered one was asked, and say so', async () => {
     const file = new URL('fixtures/clustered-logs.jsonl', import.meta.url).pathname;
     const { code, out } = await run(['replay', file]);
-    expect(out).toMatch(/^clustered logs are asked as logs of one node .*\nclustered-logs: \d+ requests, /);
-    expect(out).toMatch(/, 0 otherwise, 0 not, 0 without a recorded answer\n$/);
+    expect(out).toMatch(/^clustered logs are replayed as local logs .*\nclustered-logs: \d+ requests, /);
+    expect(out).toMatch(/, 0 differently, 0 unanswered, 0 without a recorded answer\n$/);
     expect(code).toBe(0);
   });
 
@@ -218,7 +222,7 @@ describe('trace and replay', () => {
     const file = new URL('fixtures/copied-by-daemon.jsonl', import.meta.url).pathname;
     const { code, out } = await run(['replay', file]);
     expect(out).toMatch(/^the daemon did not leave the resync of LVM-m to the kernel/);
-    expect(out).toMatch(/, 0 otherwise, 0 not, [1-9]\d* without a recorded answer\n$/);
+    expect(out).toMatch(/, 0 differently, 0 unanswered, [1-9]\d* without a recorded answer\n$/);
     expect(code).toBe(0);
   });
 

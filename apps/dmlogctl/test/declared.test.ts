@@ -46,7 +46,7 @@ describe('up and down', () => {
     machine.record(['a', 'b']);
     machine.away.add('a');
     const begun = await machine.run('up', 'm');
-    expect(begun).toMatchObject({ code: 0, error: expect.stringContaining('m begins without /dev/a') });
+    expect(begun).toMatchObject({ code: 0, error: expect.stringContaining('m starts without /dev/a') });
     expect(machine.written?.devices).toMatchObject([
       { name: 'a', staleSince: expect.any(Number) },
       { staleSince: null },
@@ -76,14 +76,14 @@ describe('up and down', () => {
     const begun = await machine.run('up', 'm');
     expect(begun).toMatchObject({
       code: 0,
-      error: expect.stringContaining('/dev/c is another disk than m had'),
+      error: expect.stringContaining('/dev/c is not the disk that m had before'),
     });
     expect(machine.legs).toBe('a b');
   });
 
   it.each([
-    ['the log device', 'log', true, /only the log device tells/],
-    ['a leg of a mirror that never was', 'b', false, /nothing tells whether \/dev\/a has all data/],
+    ['the log device', 'log', true, /only the log device records/],
+    ['a leg of a mirror that never was', 'b', false, /it is not known whether \/dev\/a has all data/],
   ])('refuse to begin without %s', async (_, away, isKnown, message) => {
     machine.declare(['a', 'b']);
     if (isKnown) machine.record(['a', 'b']);
@@ -99,7 +99,7 @@ describe('up and down', () => {
     const refused = await machine.run('up', 'm', '--force');
     expect(refused).toMatchObject({
       code: 75,
-      error: expect.stringContaining('does not look after the legs'),
+      error: expect.stringContaining('does not manage the legs'),
     });
     expect({ calls: machine.calls, written: machine.written }).toEqual({ calls: [], written: null });
   });
@@ -154,7 +154,7 @@ describe('the legs of a live mirror', () => {
     machine.onLock = () => void tables.set('m', String(tables.get('m')).replace('8:0 0 8:16', '8:16 0 8:0'));
     expect(await machine.run('leg', 'replace', 'm', '/dev/b', '/dev/c', '--no-wait')).toMatchObject({
       code: 75,
-      error: expect.stringContaining('another table meanwhile'),
+      error: expect.stringContaining('reloaded by something else'),
     });
     expect([machine.legs, machine.declared]).toEqual(['b a', declared]);
   });

@@ -6,7 +6,7 @@ import { blkidSignatures, type Content } from '@dmlog/block-device';
 import { systemProgramEnvironment } from '@dmlog/device-mapper/internal';
 import { openSource } from '@dmlog/mirrors/internal';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { examine } from '../../../packages/mirrors/src/devices/device-content.js';
+import { examine } from '../../../packages/mirrors/src/devices/block-device.js';
 import { Computer } from './helpers/computer.js';
 import { scratch } from './helpers/daemon.js';
 
@@ -77,7 +77,7 @@ describe('with the real blkid', () => {
     const first = one();
     expect(await create(first, other())).toMatchObject({
       code: 64,
-      error: expect.stringContaining('not that of'),
+      error: expect.stringContaining('that the first leg does not have'),
     });
     expect(await create(first, first)).toMatchObject({ code: 0 });
   });

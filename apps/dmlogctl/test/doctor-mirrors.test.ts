@@ -113,11 +113,11 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
     [{ files: { 'mirrors.d/m.toml': DECLARED, 'block/dm-0/size': '0' } }, /m is declared, and is down/],
   ],
   'half-made': [[{ attributes: 'L--w m-dmlog-writes\nL--w' }, /devices of m half made.* dmlogctl adjust m/]],
-  'leg-repair': [[withRepair({ isRunning: true }), /leg sda of m \(U\) has failed a read.* leg replace m/]],
+  'leg-repair': [[withRepair({ isRunning: true }), /leg sda of m \(U\) had a read error.* leg replace m/]],
   'sectors-lost': [
     [
       withRepair({ isRunning: true, lostSectors: 8, firstLostSector: 64 }),
-      /8 sectors, from sector 64.* backup/,
+      /8 sectors .* starting at sector 64.* backup/,
     ],
   ],
   'read-path': [
@@ -175,7 +175,7 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
     [{ log: { inSyncCount: 0, notBelieved: 'sdb is new' }, cluster: {} }, /sdb is new/],
   ],
   rebuild: [
-    [{ log: { legs: withSdb('copying'), inSyncCount: 8 } }, /copies 4 MiB more/],
+    [{ log: { legs: withSdb('copying'), inSyncCount: 8 } }, /4 MiB left to copy/],
     [{ log: { legs: withSdb('copying') } }, /not recorded as complete/],
   ],
   'log-failed': [
@@ -187,14 +187,14 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
     [{ cluster: { logOutage: { state: 'agreeing', why: null } } }, /while the nodes agree/],
     [{ cluster: { logOutage: { state: 'memory', why: null } } }, /log is in memory/],
     [{ cluster: { logOutage: { state: 'held', why: 'node 2 is away' } } }, /node 2 is away/],
-    [{ cluster: { logOutage: { state: 'noted', why: null } } }, /all regions are still copied/],
+    [{ cluster: { logOutage: { state: 'noted', why: null } } }, /would still cause a full resync/],
   ],
   'log-copy-missing': [
     [
       {
         log: { logCopies: [{ id: '1', name: 'sdc', deviceNumber: '8:32', state: 'missing', since: SINCE }] },
       },
-      /lacks the copy of its log on log device sdc since.*mirror log m <new device>/s,
+      /has had no copy of its log on log device sdc since.*mirror log m <new device>/s,
     ],
   ],
   'no-group': [[{ cluster: { nodeId: null, quorate: false, phase: 'none' } }, /corosync-cfgtool/]],
@@ -259,8 +259,8 @@ describe('doctor', () => {
   });
 
   it.each([
-    ['error', /no mirror.*"0 16384 error".* dmsetup remove m && dmlogctl up m/],
-    ['linear 8:0 0', /no mirror/],
+    ['error', /not a mirror.*"0 16384 error".* dmsetup remove m && dmlogctl up m/],
+    ['linear 8:0 0', /not a mirror/],
     ['mirror core 1 1024 2 8:0 0 8:16 0', /the kernel keeps its log.* mirror attach m/],
   ])('exits 1 if the device of a declared mirror has the target %s', async (target, words) => {
     const dmsetup: Dmsetup = async (args) => {
@@ -327,7 +327,7 @@ describe('doctor and the witness of a labelled mirror', () => {
     ['a file', null, null, FILE, 0, SILENT],
     ['a device', 'lab', DEVICE, DEVICE, 0, SILENT],
     ['a cluster that never had one', 'lab', null, null, 0, SILENT],
-    ['a file in the place of a device', null, DEVICE, FILE, 0, /^note .*witness device of m is away/m],
+    ['a file in the place of a device', null, DEVICE, FILE, 0, /^note .*witness device of m is missing/m],
     ['a lost device', 'lab', DEVICE, null, 1, /lost its witness.*\n.*bring the witness device back/],
     ['a file that was deleted', null, null, DELETED, 1, /lost its witness.*\n.*dmlogctl up m/],
     ['a file that could not be written', null, null, null, 1, /lost its witness.*\n.*writable/],
@@ -375,7 +375,7 @@ describe('status', () => {
 });
 
 it.each([
-  ['doctor', 1, /problem +the kernel does not tell.*dmsetup has not answered/],
+  ['doctor', 1, /problem +the kernel does not report.*dmsetup has not answered/],
   ['status', 0, /^U +m +disk +live/m],
 ])('%s ends while dmsetup does not', async (command, code, words) => {
   onTestFinished(() => void vi.useRealTimers());

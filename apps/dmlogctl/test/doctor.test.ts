@@ -35,15 +35,13 @@ it('doctor says what to do where the kernel granted a smaller receive buffer tha
   expect(await findings({ receiveBufferAskedBytes: 8 << 20, receiveBufferGrantedBytes: 208 << 10 })).toEqual([
     {
       level: 'note',
-      what: expect.stringContaining('has 208 KiB, and was to have 8 MiB'),
+      what: expect.stringContaining('has 208 KiB instead of the requested 8 MiB'),
       advice: expect.stringContaining('net.core.rmem_max=8388608'),
     },
   ]);
   expect(await findings({})).toEqual([]);
   const daemon = await TestDaemon.start();
-  expect((await daemon.ctl(['doctor'])).out).toContain(
-    'the receive buffer is as large as it was to be (8 MiB)',
-  );
+  expect((await daemon.ctl(['doctor'])).out).toContain('the receive buffer has the requested size (8 MiB)');
 });
 
 it('doctor wants a watchdog where logs are clustered: a node that goes down last has no quorum for its last writes', async () => {
@@ -129,7 +127,7 @@ describe('doctor', () => {
       [singled, 'singled', 'Conflicts=', 'Conflicts=umount.target ', /^problem .* a shutdown stops it/],
       [singled, 'singled', 'Isolate=yes', 'Isolate=no', /^problem .* rescue mode, stops it/],
       [singled, 'singled', 'local-fs-pre.target\n', '\n', /^problem .* may be mounted before it answers/],
-      [singled, 'singled', 'Wants=local-fs-pre.target', 'Wants=', /^note .* it does not ask for/],
+      [singled, 'singled', 'Wants=local-fs-pre.target', 'Wants=', /^note .* does not pull it in/],
       [singled, 'singled', '=@singled', '=singled', /^problem .* the end of a shutdown kills it/],
       [
         clusterd,
@@ -246,6 +244,6 @@ describe('doctor', () => {
     expect(code).toBe(1);
     expect(
       JSON.parse(out).findings.filter(({ level }: { level: string }) => level === 'problem'),
-    ).toMatchObject([{ what: expect.stringContaining('lies on that very mirror') }]);
+    ).toMatchObject([{ what: expect.stringContaining('is stored on that same mirror') }]);
   });
 });

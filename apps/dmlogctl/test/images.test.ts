@@ -87,7 +87,7 @@ describe('verify', () => {
       'stray bits',
       image.bind(null, 70, [], (bytes) => (bytes[BITMAP_OFFSET + 9] = 0x80)),
       [],
-      /1 bits are set behind/,
+      /1 bits are set beyond/,
     ],
     ['an old version', image.bind(null, 70, [], (bytes) => (bytes[4] = 1)), [], /format version 1/],
   ] as const)('finds %s', async (_what, make, flags, message) => {
@@ -100,7 +100,12 @@ describe('verify', () => {
     ['what is no log', image.bind(null, 70, [], (bytes) => bytes.fill(0x55)), 65, /holds no dirty log/],
     ['a foreign version', image.bind(null, 70, [], (bytes) => (bytes[4] = 9)), 65, /format version 9/],
     ['a damaged count', image.bind(null, 70, [], (bytes) => (bytes[12] = 0xff)), 65, /header is damaged/],
-    ['a count past the end', image.bind(null, 70, [], (bytes) => (bytes[10] = 0xff)), 65, /device was cut/],
+    [
+      'a count past the end',
+      image.bind(null, 70, [], (bytes) => (bytes[10] = 0xff)),
+      65,
+      /device was truncated/,
+    ],
   ] as const)('refuses %s', async (_what, make, exitCode, message) => {
     const { code, error } = await run(['verify', make()]);
     expect(code).toBe(exitCode);

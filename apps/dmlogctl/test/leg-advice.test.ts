@@ -32,7 +32,7 @@ describe('a missing leg', () => {
     'is named by %s, with the command that replaces it',
     async (command) => {
       const text = await printed(command, { legs: WITHOUT_SDB }, 'AA');
-      expect(text).toContain('m (U) goes on without sdb since 2026-01-31 12:00 UTC');
+      expect(text).toContain('m (U) has been running without sdb since 2026-01-31 12:00 UTC');
       expect(text).toContain(REPLACE);
     },
   );
@@ -47,7 +47,7 @@ describe('a missing leg', () => {
 describe.each(['status', 'doctor'])('a failed leg in %s', (command) => {
   it('can be replaced, and holds no writes without handle_errors', async () => {
     const text = await printed(command, {}, 'AD');
-    expect(text).toContain('a write failed; writes go on without it');
+    expect(text).toContain('a write failed; writes continue without it');
     expect(text).toContain(REPLACE);
   });
 

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { judgeSamples } from '../../../packages/mirrors/src/checks/leg-likeness.js';
+import { judgeSamples } from '../../../packages/mirrors/src/checks/leg-comparison.js';
 import { Computer } from './helpers/computer.js';
 
 const holding = (id: string) => ({ isLog: false, signatures: [{ what: 'an ext file system', id }] });
@@ -39,14 +39,14 @@ describe('a disk with the id of a missing leg', () => {
     );
     expect(await machine.run('leg', 'add', 'm', '/dev/c', '--force')).toMatchObject({
       code: 64,
-      error: expect.stringContaining('would not be copied whole'),
+      error: expect.stringContaining('would not get a full resync'),
     });
   });
 
   it('is not picked if a second device has that id', async () => {
     machine.identities['d'] = 'b';
     machine.contents['c'] = machine.contents['d'] = holding('mirror');
-    expect((await machine.run('up', 'm')).error).toContain('m begins without /dev/b');
+    expect((await machine.run('up', 'm')).error).toContain('m starts without /dev/b');
   });
 
   it('is no source if it is blank and no other leg is there', async () => {

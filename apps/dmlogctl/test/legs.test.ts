@@ -68,8 +68,7 @@ describe('a leg that the kernel calls failed', () => {
     const table = (await daemon.ctl(['status'], { dmsetup, sysfsRoot })).out;
     expect(table.split('\n')[1]).toMatch(/ LEGS$/);
     expect(table.split('\n')[2]).toMatch(/ AD$/);
-    const what =
-      'm: leg /dev/sdb (8:16) is D: a write failed; writes that met the failure wait in the kernel';
+    const what = 'm: leg /dev/sdb (8:16) is D: a write failed; the affected writes wait in the kernel';
     expect(table).toContain(`${what}\n  → repair the leg, then: dmlogctl recover m\n`);
     const { logs } = JSON.parse((await daemon.ctl(['status', '--json'], { dmsetup, sysfsRoot })).out);
     expect(logs[0].mirrors).toEqual([
@@ -97,7 +96,9 @@ describe('a leg that the kernel calls failed', () => {
     const table = await daemon.ctl(['status']);
     expect(table).toMatchObject({ code: 0, out: expect.not.stringContaining('LEGS') });
     expect(JSON.parse((await daemon.ctl(['status', '--json'])).out).logs[0].mirrors).toBeNull();
-    expect((await daemon.ctl(['doctor'])).out).toMatch(/problem +the kernel does not tell how the legs are/);
+    expect((await daemon.ctl(['doctor'])).out).toMatch(
+      /problem +the kernel does not report the state of the legs/,
+    );
     expect(await daemon.ctl(['recover'])).toMatchObject({ code: 71, out: '' });
   });
 });

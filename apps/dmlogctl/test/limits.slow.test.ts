@@ -95,7 +95,7 @@ describe('a trace', () => {
 
   it('is the same from a pipe, and as UTF-16', async () => {
     const plain = { code: 0, out: (await machine.run('replay', TRACE)).out };
-    expect(plain.out).toContain(' 0 otherwise');
+    expect(plain.out).toContain(' 0 differently');
     makePipe();
     expect((await Promise.all([machine.run('replay', path), writeFile(path, text)]))[0]).toMatchObject(plain);
     rmSync(path);

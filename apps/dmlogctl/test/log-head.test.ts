@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeUnless } from '@dmlog/config/describe-unless';
 import { type ImageRecord, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
-import { lookAtDevice, readFindings } from '@dmlog/mirrors/internal';
+import { probeDevice, readFindings } from '@dmlog/mirrors/internal';
 import { expect, it, onTestFinished } from 'vitest';
 import { openDevice } from '../../../packages/mirrors/src/devices/image-source.js';
 import { addFindings } from '../../../packages/mirrors/src/devices/log-findings.js';
@@ -46,7 +46,7 @@ describeUnless(loopObstacle())('what a log says of its mirror', () => {
     writeFileSync(file, image);
     const device = execFileSync('losetup', ['--find', '--show', file], { encoding: 'utf8' }).trim();
     onTestFinished(() => void execFileSync('losetup', ['--detach', device]));
-    const { content, number } = await lookAtDevice(device);
+    const { content, number } = await probeDevice(device, {});
     const found = typeof content === 'object' ? content.record : null;
     expect(found).toMatchObject(RECORD);
     const devices = [leg('a'), { ...leg('b'), staleSince: 1000 }];
@@ -65,7 +65,7 @@ describeUnless(loopObstacle())('what a log says of its mirror', () => {
     const args = ['--find', '--show', '--sector-size', '4096', file];
     const device = execFileSync('losetup', args, { encoding: 'utf8' }).trim();
     onTestFinished(() => void execFileSync('losetup', ['--detach', device]));
-    const { number } = await lookAtDevice(device);
+    const { number } = await probeDevice(device, {});
     const log = await openDevice(number, { writable: true });
     await addFindings(log, ['b was in use']).finally(() => log.close());
     expect(await readFindings(await detachedReader(number))).toMatchObject([{ findings: ['b was in use'] }]);

@@ -32,13 +32,13 @@ describe('the name of a mirror', () => {
 
   it.each([
     ['my data', ['--save'], /only letters, digits/],
-    ['.hidden', ['--save'], /no dot comes first/],
+    ['.hidden', ['--save'], /does not start with a dot/],
     ['-f', [], /for an option/],
     ['control', [], /is taken/],
     ['a\nb', [], /control character/],
     ['a b\\x20c', [], /partly mangled/],
     ['x'.repeat(111), [], /111 bytes/],
-    ['/dev/null', [], /no device-mapper device/],
+    ['/dev/null', [], /not a device-mapper device/],
   ])('is checked before anything is made: %j', async (name, flags, message) => {
     const made = await machine.run('mirror', 'create', '--leg', '/dev/a', '/dev/b', ...flags, '--', name);
     expect(made).toMatchObject({ code: 64, error: expect.stringMatching(message) });

@@ -128,7 +128,7 @@ describe('mirror attach and handover', () => {
     const { dmsetup, calls } = fakeDmsetup({ ...answers, resume: '' });
     const failed = await run(['mirror', 'attach', 'm'], { dmsetup });
     expect(failed.code).toBe(71);
-    expect(failed.error).toMatch(/dmsetup load m.*; m goes on with the table that it had/);
+    expect(failed.error).toMatch(/dmsetup load m.*; m keeps its old table/);
     expect(calls.at(-1)).toBe('resume --noflush m');
     // The worst: then somebody has to know at once.
     const stuck = fakeDmsetup(answers);

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { bitmapBytes, RegionBitmap } from '@dmlog/bitmap';
 import { imageBytes, readHeader, writeHeader } from '@dmlog/log';
 import { adoptBits, BITMAP_OFFSET } from '@dmlog/log/internal';
-import { type ImageSource, readWhatCan } from '@dmlog/mirrors/internal';
+import { type ImageSource, readSkippingBadBlocks } from '@dmlog/mirrors/internal';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { judge, planRepair } from '../src/images/repair-plan.js';
@@ -43,7 +43,7 @@ describe('repair', () => {
     for (const flags of [[], ['--tentative']]) {
       const { code, out } = await run(['repair', file, '--dirty', '7,', '900-901, 902', ...flags]);
       expect(code).toBe(1);
-      expect(out).toContain('8 bits are set behind the last region');
+      expect(out).toContain('8 bits are set beyond the last region');
       expect(out).toMatch(/dirty +5, of which 4 were clean: 7, 900-902\n/);
       expect(out).toContain('nothing was written');
       expect(fs.readFileSync(file).equals(image)).toBe(true);
@@ -77,7 +77,12 @@ describe('repair', () => {
   });
 
   it.each([
-    ['a damaged count', (bytes: Uint8Array) => (bytes[10] = 0xff), 65, /which cannot be: say how many/],
+    [
+      'a damaged count',
+      (bytes: Uint8Array) => (bytes[10] = 0xff),
+      65,
+      /which is impossible: give the mirror's region count/,
+    ],
     ['no log at all', (bytes: Uint8Array) => bytes.fill(0), 65, /holds no dirty log.*nothing to repair/],
   ])('needs more than %s', async (_what, change, exitCode, message) => {
     const { code, error } = await run(['repair', fileOf(imageOf(70, [], change)), '--write']);
@@ -185,7 +190,7 @@ describe('a repaired image', () => {
       close: async () => {},
     } satisfies ImageSource;
     const unreadable = new Set<number>();
-    const read = await readWhatCan(source, 0, image.byteLength, unreadable);
+    const read = await readSkippingBadBlocks(source, 0, image.byteLength, unreadable);
     expect([...unreadable]).toEqual([1536]);
     const judgement = judge('x', read, source, NO_WISHES);
     const { changes, cleanAfter, findings } = planRepair(read, BLOCK, judgement, unreadable, NO_WISHES);
@@ -193,6 +198,6 @@ describe('a repaired image', () => {
     expect(changes).toEqual([{ offset: 1536, length: 512 }]);
     // 4096 regions to a block; the bitmap begins in the one before.
     expect([cleanAfter.zeros, cleanAfter.countRange(4096, 8192)]).toEqual([4096, 0]);
-    expect(judge('x', null, source, { ...NO_WISHES, regions: 9000 })).toMatchObject({ believed: 0 });
+    expect(judge('x', null, source, { ...NO_WISHES, regions: 9000 })).toMatchObject({ trustedCount: 0 });
   });
 });

@@ -74,7 +74,7 @@ describe('scrub', () => {
   });
 
   it.each([
-    ['a device that is no leg', {}, ['--repair', '/dev/other'], 64, /no leg of m: its legs are 8:0, 8:16/],
+    ['a device that is no leg', {}, ['--repair', '/dev/other'], 64, /not a leg of m: its legs are 8:0, 8:16/],
     [
       'a clustered mirror',
       { line: LINE.replace(' core', ' clustered-core') },

@@ -53,7 +53,9 @@ describe('a spare leg', () => {
 
   it('is not needed where leg remove gives the dead leg up', async () => {
     loseThirdLeg(1);
-    expect((await machine.run('leg', 'remove', 'm', '/dev/sde')).out).toContain('sde is not waited for');
+    expect((await machine.run('leg', 'remove', 'm', '/dev/sde')).out).toContain(
+      'sde is no longer expected back',
+    );
     expect(machine.tables.get('m')).toContain(' sync 2 ');
   });
 
@@ -66,7 +68,7 @@ describe('a spare leg', () => {
 
   it('must have a name that lasts', async () => {
     machine.declare(['a', 'b'], 'spares = ["/dev/sde"]\n');
-    expect((await look()).error).toMatch(/m.toml.*4.*a spare is overwritten unasked/);
+    expect((await look()).error).toMatch(/m.toml.*4.*a spare is overwritten without asking/);
   });
 });
 

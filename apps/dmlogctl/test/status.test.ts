@@ -65,7 +65,7 @@ describe('status on a terminal', () => {
     // Volumes differ in the end of their names.
     expect(lines[2]).toMatch(/^vg0-\S+…\S+name--01 +ok +100 %/);
     expect(lines.join(' ').replaceAll(/ +/g, ' ')).toContain(
-      'home: leg /dev/sdb (8:16) is D: a write failed; writes that met the failure wait in the kernel → repair the leg, then: dmlogctl recover home',
+      'home: leg /dev/sdb (8:16) is D: a write failed; the affected writes wait in the kernel → repair the leg, then: dmlogctl recover home',
     );
   });
 

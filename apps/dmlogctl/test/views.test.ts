@@ -2,10 +2,10 @@ import type { LogStatus } from '@dmlog/control';
 import { describe, expect, it } from 'vitest';
 import { formatStatusTable } from '../src/views/status-table.js';
 import { frame } from '../src/views/top-frame.js';
-import type { Look } from '../src/views/top-logs.js';
+import type { Sample } from '../src/views/top-logs.js';
 import { CLUSTER, DEGRADED, daemonStatus, logStatus } from './helpers/status.js';
 
-const look = (parts: Partial<Look> = {}): Look => ({
+const look = (parts: Partial<Sample> = {}): Sample => ({
   status: daemonStatus([]),
   mirrors: [],
   requests: { boundsSeconds: [1e-3, 1], types: [] },
@@ -16,7 +16,7 @@ const look = (parts: Partial<Look> = {}): Look => ({
 
 const VIEW = { selected: 0, paused: false };
 /** Nothing has happened. */
-const still = (now: Look) => ({ now, before: now, earlier: now });
+const still = (now: Sample) => ({ now, before: now, earlier: now });
 
 /** The cells of a line, shown in reverse or not. */
 const columnsOf = (line = ''): string[] =>
@@ -41,9 +41,9 @@ describe('a clustered log', () => {
 
 describe('latencies in top', () => {
   const FLUSHES = { type: 'FLUSH', requests: 0, errors: 0, timed: 0, timedSeconds: 0 };
-  const counted = (...buckets: number[]): Look =>
+  const counted = (...buckets: number[]): Sample =>
     look({ requests: { boundsSeconds: [1e-3, 1], types: [{ ...FLUSHES, buckets }] } });
-  const shown = (earlier: Look, now: Look) => {
+  const shown = (earlier: Sample, now: Sample) => {
     const lines = frame('singled', { now, before: earlier, earlier }, VIEW, { columns: 200, rows: 30 });
     return columnsOf(lines.find((line) => line.startsWith('FLUSH'))).slice(-2);
   };
@@ -103,8 +103,14 @@ describe('many logs in top', () => {
 });
 
 it.each([
-  ['missing', /goes on without sdb since 2026-01-31 12:00 UTC, which lacks up to 2 MiB\n.*leg replace m/],
-  ['copying', /copies 2 MiB more to what is stale: sdb since 2026-01-31 12:00 UTC\n.*dmlogctl wait m/],
+  [
+    'missing',
+    /has been running without sdb since 2026-01-31 12:00 UTC: up to 2 MiB will have to be resynced\n.*leg replace m/,
+  ],
+  [
+    'copying',
+    /is rebuilding sdb \(stale since 2026-01-31 12:00 UTC\): 2 MiB left to copy\n.*dmlogctl wait m/,
+  ],
 ] as const)('top says which leg is %s, since when, what it lacks and what to do', (state, words) => {
   const legs = [{ name: 'sdb', deviceNumber: '8:16', state, staleSince: '2026-01-31T12:00:00.000Z' }];
   const log = logStatus('U', { dmName: 'm', logDevice: '8:32', dirtyCount: 4, inSyncCount: 12, legs });
@@ -116,17 +122,17 @@ it.each([
 });
 
 describe('the legs in top', () => {
-  const legsOf = (parts: Partial<Look>, rows = 40): string[][] => {
+  const legsOf = (parts: Partial<Sample>, rows = 40): string[][] => {
     const lines = frame('singled', still(look(parts)), VIEW, { columns: 200, rows, colours: false });
     const from = lines.findIndex((line) => line.startsWith('MIRROR'));
     return lines.slice(from + 1, lines.indexOf('', from)).map(columnsOf);
   };
   const complete = DEGRADED.legs.map((leg) => ({ ...leg, state: 'complete' as const, staleSince: null }));
-  const seen = (...letters: ('A' | 'D')[]): Look['mirrors'] => {
+  const seen = (...letters: ('A' | 'D')[]): Sample['mirrors'] => {
     const legs = letters.map((health, i) => ({ device: `8:${16 * i}`, path: `/dev/sd${'ab'[i]}`, health }));
     return [{ name: 'm', uuid: 'U', legs, holdsWrites: true, lacksLeg: false, log: null }];
   };
-  const statesOf = (parts: Partial<LogStatus>, mirrors: Look['mirrors'] = []): string[] =>
+  const statesOf = (parts: Partial<LogStatus>, mirrors: Sample['mirrors'] = []): string[] =>
     legsOf({ status: daemonStatus([logStatus('U', parts)]), mirrors }).map((row) =>
       row.slice(1, 4).join(' '),
     );

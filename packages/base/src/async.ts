@@ -25,7 +25,10 @@ export function sleep(
   });
 }
 
-/** Waits for a promise, `milliseconds` at most: undefined then. Its rejection is the caller's. No timer stays. */
+/**
+ * Waits for a promise, `milliseconds` at most: undefined then. A rejection is passed on. No timer is left
+ * running.
+ */
 export async function withTimeout<T>(
   promise: Promise<T> | undefined,
   milliseconds: number,
@@ -64,14 +67,14 @@ export function timeoutsByKey(
 
 const POLL_MS = 1;
 
-/** Waits for a condition, `milliseconds` at most. Whether it holds. */
+/** Waits for a condition, `milliseconds` at most. Returns whether it holds. */
 export async function waitUntil(
-  isSo: () => boolean,
+  condition: () => boolean,
   milliseconds: number,
   pollMs = POLL_MS,
 ): Promise<boolean> {
   const end = performance.now() + milliseconds;
-  while (!isSo()) {
+  while (!condition()) {
     if (performance.now() >= end) return false;
     await sleep(pollMs);
   }
@@ -88,7 +91,7 @@ export async function retry(attempt: () => Promise<boolean>, isWanted: () => boo
 /** So many calls may use the thread pool without filling it. */
 const CONCURRENCY_MAX = 16;
 
-/** Does `work` for all of them, at most `CONCURRENCY_MAX` at a time. */
+/** Does `work` for each item, at most `CONCURRENCY_MAX` at a time. */
 export async function forEachLimited<T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> {
   const left = [...all];
   const workers = Array.from({ length: CONCURRENCY_MAX }, async () => {

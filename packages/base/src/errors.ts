@@ -1,4 +1,4 @@
-/** Thrown values as text, and what they say of their cause. */
+/** Thrown values as text, and their causes. */
 
 /** The system's error name (`EBUSY`) of a failed call, or '' where the failure is not the system's. */
 export function systemCode(error: unknown): string {
@@ -37,5 +37,5 @@ const OWN_FAULTS: readonly string[] = [
   'ENOENT',
 ];
 
-/** Whether this is an error of the process, which says nothing of a device. */
+/** Whether this is an error of this process, and so no sign of a failed device. */
 export const isOwnFault = (error: unknown): boolean => OWN_FAULTS.includes(systemCode(error));

@@ -1,11 +1,11 @@
 /** Reads files with a limit of size. Every whole file that is not the kernel's is read through here. */
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 
-/** Configurations, declarations and notes are a page long. A file of this size is the wrong file. */
+/** Configurations, declarations and state files are a page long. A file of this size is the wrong file. */
 export const BYTES_MAX_DEFAULT = 4 << 20;
 const CHUNK_BYTES = 64 << 10;
 
-/** Says which files a reader accepts. */
+/** Which files a reader accepts. */
 export interface FileLimit {
   /** What the file should be, for messages: `a configuration file`. */
   readonly kind: string;

@@ -38,7 +38,7 @@ function keepThread(thread: Worker): void {
   idle.set(thread, setTimeout(end, IDLE_MS).unref());
 }
 
-/** Runs a program, and resolves with its output. Rejects with what it said if it fails or is too slow. */
+/** Runs a program, and resolves with its output. Rejects with its error output if it fails or is too slow. */
 export const runOnThread = (
   program: string,
   args: readonly string[],

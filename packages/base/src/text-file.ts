@@ -1,9 +1,9 @@
 import { createReadStream } from 'node:fs';
 import { type FileLimit, FileLimitError, readLimitedFile } from './limited-file.js';
 
-/** No longer text fits into a string. */
+/** A string cannot hold a longer text. */
 const ANY_TEXT: FileLimit = { kind: 'a text file', bytesMax: 512 << 20, allowStream: true };
-/** So many bytes tell the encoding. */
+/** This many bytes determine the encoding. */
 const HEAD_BYTES = 4;
 
 /**

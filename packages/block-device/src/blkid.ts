@@ -1,4 +1,4 @@
-/** Asks util-linux what a device holds. It knows far more formats than signatures.ts. */
+/** Runs blkid to find out what a device holds. It knows far more formats than signatures.ts. */
 
 import { execFile } from 'node:child_process';
 import { access } from 'node:fs/promises';
@@ -21,9 +21,9 @@ export function blkidSignatures(path: string): Promise<Signature[]> {
   const options = { timeout: BLKID_MS_MAX, killSignal: 'SIGKILL', env: systemProgramEnvironment() } as const;
   return new Promise((resolve) => {
     execFile('blkid', ['-p', '-o', 'export', path], options, (error, stdout, stderr) => {
-      const said = stderr.trim().replaceAll('\n', '; ');
+      const stderrText = stderr.trim().replaceAll('\n', '; ');
       if (error === null) resolve(parseExport(stdout));
-      else if (error.code === NOTHING_FOUND && said === '')
+      else if (error.code === NOTHING_FOUND && stderrText === '')
         resolve(
           access(path).then(
             () => [],
@@ -33,7 +33,10 @@ export function blkidSignatures(path: string): Promise<Signature[]> {
       else if (error.code === AMBIVALENT)
         resolve([{ what: 'several signatures (wipefs lists them)', id: '' }]);
       else if (error.code === 'ENOENT') resolve([unknownContent('blkid is missing: install util-linux')]);
-      else resolve([unknownContent(`blkid -p failed: ${said || error.signal || `exit code ${error.code}`}`)]);
+      else
+        resolve([
+          unknownContent(`blkid -p failed: ${stderrText || error.signal || `exit code ${error.code}`}`),
+        ]);
     });
   });
 }

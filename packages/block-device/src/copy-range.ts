@@ -83,8 +83,8 @@ async function writeOthers(
   if (job.isAborted()) return { kind: 'aborted' };
   const targets = job.legs.filter((leg) => leg !== source);
   const results = await Promise.allSettled(targets.map((leg) => leg.write(data, position)));
-  const refusal = results.find((result) => result.status === 'rejected');
-  if (refusal === undefined) return null;
+  const rejected = results.find((result) => result.status === 'rejected');
+  if (rejected === undefined) return null;
   const legs = targets.filter((_, i) => results[i]?.status === 'rejected');
-  return { kind: 'write', legs, places: legs.map((leg) => job.legs.indexOf(leg)), error: refusal.reason };
+  return { kind: 'write', legs, places: legs.map((leg) => job.legs.indexOf(leg)), error: rejected.reason };
 }

@@ -15,11 +15,11 @@ export interface Traffic {
   readonly busyMs: number;
 }
 
-/** One look at a device, and at the devices that its device-mapper table maps to. */
+/** One sample of a device, and of the devices that its device-mapper table maps to. */
 export interface DeviceSample {
   /** The device-mapper name, else the kernel's name. Empty for a removed device that had only a number. */
   readonly name: string;
-  /** `removed`, `suspended`, or the driver's word: `running`, `offline`, `blocked`, … Empty: it has none. */
+  /** `removed`, `suspended`, or the driver's state: `running`, `offline`, `blocked`, … Empty: it has none. */
   readonly state: string;
   readonly reads: Traffic;
   /** With discards and flushes. */

@@ -34,15 +34,15 @@ export const DEVICE_ERRNO = {
    */
   ERR_LEG_FLUSH: 5,
   /**
-   * EIO: a leg failed its flush, and may have lost earlier writes. A later good flush says nothing about
+   * EIO: a leg failed its flush, and may have lost earlier writes. A later good flush proves nothing about
    * them. No dirty region may become clean before another table has copied it.
    */
   ERR_LEG_LOST_WRITES: 5,
 } as const;
-/** Says why a device cannot be used. */
+/** Why a device cannot be used. */
 export type DeviceErrorCode = keyof typeof DEVICE_ERRNO;
 
-/** Says what was wrong, where, and what to do about it. */
+/** An error whose message names what was wrong, where, and what to do about it. */
 export class DeviceError extends Error {
   override readonly name = 'DeviceError';
   /** Stable: renaming one is a breaking change. */

@@ -1,5 +1,5 @@
 /**
- * Linux block devices: direct I/O, what sysfs says of them, their lasting identities, and what they hold.
+ * Linux block devices: direct I/O, their attributes in sysfs, their lasting identities, and what they hold.
  *
  * @packageDocumentation
  */

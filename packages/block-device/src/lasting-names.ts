@@ -3,8 +3,8 @@ import { basename } from 'node:path';
 import { deviceNumberOf } from './sysfs.js';
 
 /**
- * Folders of names that stay with a disk, the best first. Those by file system are left out: all legs have
- * the same.
+ * Folders of names that stay with a disk, the best first. Names that come from a file system are left out:
+ * they are the same for all legs.
  */
 const FOLDERS = ['disk/by-id', 'disk/by-partuuid', 'mapper'];
 

@@ -31,13 +31,13 @@ export interface LegReturn {
   /** A leg that has all data. The mirror may be in use. */
   readonly source: ContentPlace;
   readonly sectors: number;
-  /** `major:minor`. Null: nothing tells which regions were written without the leg. */
+  /** `major:minor`. Null: no log records which regions were written without the leg. */
   readonly logDevice: string | null;
 }
 
 /** What two legs hold in the places that were read. */
 export interface ContentFacts {
-  /** What blkid says of each; empty: nothing. */
+  /** What blkid reports for each; empty: nothing. */
   readonly signatures: { readonly candidate: string; readonly source: string };
   /** Some block is the same on both, and is more than one repeated byte. */
   readonly hasCommonData: boolean;
@@ -61,7 +61,7 @@ export function judgeContent(facts: ContentFacts): string | null {
   return facts.mayBeEmpty ? 'it is empty' : null;
 }
 
-/** Why the candidate is not the leg, or null. Writes nothing. Rejects if a device cannot be asked. */
+/** Why the candidate is not the leg, or null. Writes nothing. Rejects if a device cannot be probed. */
 export async function whyNotLeg({
   candidate,
   source,
@@ -69,27 +69,29 @@ export async function whyNotLeg({
   logDevice,
 }: LegReturn): Promise<string | null> {
   const bytes = sectors * SECTOR_BYTES;
-  const seen = await reading(candidate, (ofCandidate) =>
-    reading(source, (ofSource) => compare(ofCandidate, ofSource, bytes)),
+  const comparison = await withReader(candidate, (ofCandidate) =>
+    withReader(source, (ofSource) => compare(ofCandidate, ofSource, bytes)),
   );
   // After the data: a region is dirty before it is written, and stays so while a leg is missing.
   const clean =
     logDevice === null
       ? { differs: false, differsByZeros: false, madeByNosync: false }
-      : await reading({ deviceNumber: logDevice, offsetSectors: 0 }, (log) => inCleanRegions(log, seen));
+      : await withReader({ deviceNumber: logDevice, offsetSectors: 0 }, (log) =>
+          inCleanRegions(log, comparison),
+        );
   const signature = await signatureOf(candidate, sectors);
   return judgeContent({
     ...clean,
     signatures: { candidate: signature, source: signature === '' ? '' : await signatureOf(source, sectors) },
-    hasCommonData: seen.hasCommonData,
-    mayBeEmpty: !seen.hasData && seen.byZeros.length > 0 && bytes > CHUNKS_MAX * CHUNK_BYTES,
+    hasCommonData: comparison.hasCommonData,
+    mayBeEmpty: !comparison.hasData && comparison.byZeros.length > 0 && bytes > CHUNKS_MAX * CHUNK_BYTES,
   });
 }
 
 /** Reads past the page cache. The result is valid until the next call. */
 type Read = (position: number, length: number) => Promise<Uint8Array>;
 
-async function reading<T>(
+async function withReader<T>(
   { deviceNumber, offsetSectors }: ContentPlace,
   use: (read: Read) => Promise<T>,
 ): Promise<T> {
@@ -111,11 +113,11 @@ interface Comparison {
 }
 
 async function compare(candidate: Read, source: Read, bytes: number): Promise<Comparison> {
-  const seen: Comparison = { hasCommonData: false, hasData: false, byData: [], byZeros: [] };
+  const comparison: Comparison = { hasCommonData: false, hasData: false, byData: [], byZeros: [] };
   for (const start of chunksOf(bytes)) {
     const length = Math.floor(Math.min(CHUNK_BYTES, bytes - start) / BLOCK_BYTES) * BLOCK_BYTES;
     const own = await candidate(start, length);
-    // A bad sector of the source says nothing about the candidate.
+    // A bad sector of the source proves nothing about the candidate.
     const other = await source(start, length).catch((error: unknown) => {
       if (start === 0) throw error;
       return null;
@@ -123,12 +125,12 @@ async function compare(candidate: Read, source: Read, bytes: number): Promise<Co
     for (let at = 0; other !== null && at < length; at += BLOCK_BYTES) {
       const [a, b] = [own.subarray(at, at + BLOCK_BYTES), other.subarray(at, at + BLOCK_BYTES)];
       const hasData = !areEqual(a, ZEROS);
-      seen.hasData ||= hasData;
-      if (areEqual(a, b)) seen.hasCommonData ||= !areEqual(a.subarray(1), a.subarray(0, -1));
-      else (hasData && !areEqual(b, ZEROS) ? seen.byData : seen.byZeros).push(start + at);
+      comparison.hasData ||= hasData;
+      if (areEqual(a, b)) comparison.hasCommonData ||= !areEqual(a.subarray(1), a.subarray(0, -1));
+      else (hasData && !areEqual(b, ZEROS) ? comparison.byData : comparison.byZeros).push(start + at);
     }
   }
-  return seen;
+  return comparison;
 }
 
 const areEqual = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0;

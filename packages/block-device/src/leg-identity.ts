@@ -9,10 +9,8 @@ import type { FoundLeg } from '@dmlog/log';
 import { BOOT_BYTES, LEG_IDENTITY_BYTES } from '@dmlog/log/internal';
 import { diskFactsOf, identityOf, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
 
-export { STAND_IN_UUID } from '@dmlog/device-mapper/internal';
-
 export interface NamedLeg extends FoundLeg {
-  /** As the kernel calls it, or device-mapper. */
+  /** The device-mapper name, else the kernel's name. */
   readonly name: string;
   /** It is no leg, and only keeps the place of one. */
   readonly isStandIn: boolean;

@@ -25,7 +25,7 @@ const DIRECT = O.O_DIRECT | O.O_NONBLOCK;
 export async function openLegs(places: readonly LegPlace[], { isReadOnly = false } = {}): Promise<LegIo[]> {
   const legs: LegIo[] = [];
   try {
-    for (const place of places) legs.push(await openLeg(place, !isReadOnly && legs.length > 0));
+    for (const place of places) legs.push(await openLegIo(place, !isReadOnly && legs.length > 0));
     return legs;
   } catch (error) {
     await Promise.all(legs.map((leg) => leg.close()));
@@ -40,7 +40,7 @@ export async function unreadableOf<Range extends { readonly from: number; readon
   buffer: Uint8Array,
 ): Promise<Range[]> {
   if (ranges.length === 0) return [];
-  const leg = await openLeg(place, false).catch(throwOwnFault);
+  const leg = await openLegIo(place, false).catch(throwOwnFault);
   const unreadable: Range[] = [];
   const canRead = ({ from, length }: Range) =>
     leg?.read(buffer.subarray(0, length), from).then(() => true, throwOwnFault);
@@ -57,7 +57,7 @@ function throwOwnFault(error: unknown): null {
   return null;
 }
 
-async function openLeg(place: LegPlace, isWritable: boolean): Promise<LegIo> {
+async function openLegIo(place: LegPlace, isWritable: boolean): Promise<LegIo> {
   const { fd } = await openNumbered(place.deviceNumber, DIRECT | (isWritable ? O.O_RDWR : O.O_RDONLY));
   const transfer = async (move: typeof readDescriptor, data: Uint8Array, position: number): Promise<void> => {
     const count = await move(fd, data, 0, data.byteLength, place.offsetSectors * SECTOR_BYTES + position);
@@ -68,7 +68,7 @@ async function openLeg(place: LegPlace, isWritable: boolean): Promise<LegIo> {
     read: (target, position) => transfer(readDescriptor, target, position),
     write: async (source, position) => {
       if (isWritable) return transfer(writeDescriptor, source, position);
-      const writable = await openLeg(place, true);
+      const writable = await openLegIo(place, true);
       await writable.write(source, position).finally(() => writable.close());
     },
     close: () => closeDescriptor(fd).catch(() => undefined),

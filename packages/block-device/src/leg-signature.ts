@@ -4,7 +4,7 @@ import { nodePathsOf } from './sysfs.js';
 const BLKID_MS_MAX = 30_000;
 
 /**
- * blkid reads through the page cache of the leg, which writes through the mirror leave outdated. Its status 2
+ * blkid reads through the page cache of the leg, which writes through the mirror do not update. Its status 2
  * means that it found nothing, 8 that it found several things.
  */
 const PROBE = `PATH="$PATH:/usr/sbin:/sbin"
@@ -20,12 +20,12 @@ export async function signatureOf(
   const [path] = await nodePathsOf(deviceNumber);
   const args = [path as string, String(offsetSectors * SECTOR_BYTES), String(sectors * SECTOR_BYTES)];
   // The timer keeps a command's process alive, which the thread does not. A blkid on a hung disk outlasts its kill.
-  const said = await withTimeout(
+  const output = await withTimeout(
     runOnThread('sh', ['-c', PROBE, 'sh', ...args], '', BLKID_MS_MAX),
     BLKID_MS_MAX,
   );
-  if (said === undefined) throw new Error(`blkid did not end on ${path} within ${BLKID_MS_MAX / 1000} s`);
-  return said
+  if (output === undefined) throw new Error(`blkid did not end on ${path} within ${BLKID_MS_MAX / 1000} s`);
+  return output
     .split('\n')
     .filter((line) => /^(PT)?(TYPE|UUID)=/.test(line))
     .sort()

@@ -53,12 +53,12 @@ export async function surveyLegs(
 /** The legs of a mirror's line, in its order; none for another target's. */
 export function surveyLine(
   line: string,
-  look: (deviceNumber: string) => Promise<NamedLeg>,
+  probe: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<SurveyedLeg[]> {
   const mirror = parseMirrorLine(line);
   const holdsWrites = mirror !== null && !acknowledgesWithout(mirror);
   const legs = legsIn(line).map(async ({ device, offsetSectors }) => ({
-    ...(await look(device).catch(asPulled)),
+    ...(await probe(device).catch(asPulled)),
     holdsWrites,
     deviceNumber: device,
     offsetSectors,
@@ -66,16 +66,16 @@ export function surveyLine(
   return Promise.all(legs);
 }
 
-/** For a failed look at a leg. Throws the error again, unless the leg has left sysfs. */
+/** For a failed probe of a leg. Throws the error again, unless the leg has left sysfs. */
 function asPulled(error: unknown): Pick<SurveyedLeg, 'identity' | 'isPulled'> {
   if (systemCode((error as Error).cause) !== 'ENOENT') throw error;
   return { identity: null, isPulled: true };
 }
 
 /**
- * Takes each pulled disk for a recorded leg that is not there otherwise, so that the leg is looked for.
- * Nothing is read from a pulled disk, or copied to it. But the first leg of a table counts as complete, so a
- * stale leg is never taken for that.
+ * Takes each pulled disk for a recorded leg that is not there otherwise, so that the daemon probes for that
+ * leg. Nothing is read from a pulled disk, or copied to it. But the first leg of a table counts as complete,
+ * so a stale leg is never taken for that.
  */
 function withPulledNamed(found: readonly SurveyedLeg[], before: RecordedLegs | null): SurveyedLeg[] {
   const keyOf = (leg: Omit<FoundLeg, 'sequence'>): string | null => leg.identity ?? leg.deviceNumber;
@@ -122,7 +122,7 @@ export function subjectOf(
 export interface Places {
   /** Sectors of the mirror; the first is 0, where file systems and labels have their head. */
   readonly sectors: readonly number[];
-  /** The log does not call the head clean: it may differ a little, and tells only whether a leg is empty. */
+  /** The log does not call the head clean: it may differ a little, and shows only whether a leg is empty. */
   readonly isHeadDirty: boolean;
 }
 
@@ -135,20 +135,20 @@ export async function compareLegs(
   places: Places,
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<LegComparison> {
-  const seen: Seen = { compared: 0, differ: false, withData: new Set(), isOver: false };
-  const work = readPlaces(legs, places, roots, seen).catch(() => {
-    seen.compared = 0;
+  const tally: Tally = { compared: 0, differ: false, withData: new Set(), isOver: false };
+  const work = readPlaces(legs, places, roots, tally).catch(() => {
+    tally.compared = 0;
   });
   await withTimeout(work, COMPARE_MS_MAX);
-  seen.isOver = true;
-  if (seen.compared === 0) return 'unknown';
-  if (seen.differ) return 'differ';
-  if (seen.withData.size === 0 || seen.withData.size === legs.length) return 'equal';
-  return seen.withData.has(0) ? 'differ' : 'first-empty';
+  tally.isOver = true;
+  if (tally.compared === 0) return 'unknown';
+  if (tally.differ) return 'differ';
+  if (tally.withData.size === 0 || tally.withData.size === legs.length) return 'equal';
+  return tally.withData.has(0) ? 'differ' : 'first-empty';
 }
 
-interface Seen {
-  /** Places. */
+interface Tally {
+  /** The number of places. */
   compared: number;
   /** Two legs have data in one place, and not the same. */
   differ: boolean;
@@ -161,7 +161,7 @@ async function readPlaces(
   legs: readonly Pick<SurveyedLeg, 'deviceNumber' | 'offsetSectors'>[],
   places: Places,
   roots: SystemRoots,
-  seen: Seen,
+  tally: Tally,
 ): Promise<void> {
   const fds: number[] = [];
   try {
@@ -172,7 +172,7 @@ async function readPlaces(
     const blocks = legs.map(() => alignedBuffer(PLACE_BYTES));
     const began = performance.now();
     for (const place of places.sectors) {
-      if (seen.isOver || (seen.compared >= PLACES_MIN && performance.now() - began > COMPARE_MS)) return;
+      if (tally.isOver || (tally.compared >= PLACES_MIN && performance.now() - began > COMPARE_MS)) return;
       const reads = legs.map(({ offsetSectors }, i) =>
         readDescriptor(
           fds[i] as number,
@@ -186,15 +186,15 @@ async function readPlaces(
       const counts = (await Promise.allSettled(reads)).map((read) =>
         read.status === 'fulfilled' ? read.value : 0,
       );
-      if (seen.isOver || counts.some((count) => count !== PLACE_BYTES)) continue;
-      seen.compared++;
+      if (tally.isOver || counts.some((count) => count !== PLACE_BYTES)) continue;
+      tally.compared++;
       const filled = blocks.filter((block, i) => {
         const hasData = block.some((byte) => byte !== 0);
-        if (hasData) seen.withData.add(i);
+        if (hasData) tally.withData.add(i);
         return hasData;
       });
       if (place === 0 && places.isHeadDirty) continue;
-      seen.differ ||= filled.some((block) => Buffer.compare(filled[0] as Uint8Array, block) !== 0);
+      tally.differ ||= filled.some((block) => Buffer.compare(filled[0] as Uint8Array, block) !== 0);
     }
   } finally {
     await Promise.allSettled(fds.map((fd) => closeDescriptor(fd)));

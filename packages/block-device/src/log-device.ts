@@ -15,7 +15,7 @@ import {
 } from './sysfs.js';
 import { type Runs, type WriteCallback, WriteJob } from './write-job.js';
 
-/** Says how a `LogDevice` is opened. */
+/** How a `LogDevice` is opened. */
 export interface LogDeviceOptions {
   /** False opens for reading only, and tolerates a write-protected device. */
   readonly writable: boolean;
@@ -250,7 +250,7 @@ async function nodeOf(deviceNumber: string, roots: SystemRoots): Promise<string>
 }
 
 /**
- * True for a block device, false for an accepted regular file. Asked before the open: opening a FIFO would
+ * True for a block device, false for an accepted regular file. Checked before the open: opening a FIFO would
  * wait for ever.
  */
 async function checkKind(node: string, allowRegularFile: boolean): Promise<boolean> {
@@ -274,8 +274,8 @@ async function checkKind(node: string, allowRegularFile: boolean): Promise<boole
  * of which a partition is in use.
  *
  * O_EXCL without O_CREAT asks the block layer for an exclusive claim (open(2)); it is given back at once. A
- * claim by device-mapper is welcome: while a table is exchanged, or a daemon restarted, the mirror already
- * holds its log. Returns whether device-mapper holds it.
+ * claim by device-mapper is accepted: during a reload, or a restart of the daemon, the mirror already holds
+ * its log. Returns whether device-mapper holds it.
  */
 async function refuseForeignUse(node: string, roots: SystemRoots): Promise<boolean> {
   try {
@@ -312,14 +312,14 @@ async function factsOfBlock(fd: number, node: string, roots: SystemRoots): Promi
     throw new DeviceError(
       'ERR_LOG_DEVICE_NOT_BLOCK',
       node,
-      `log device ${node} was exchanged for a file while it was opened`,
+      `log device ${node} was replaced by a file while it was opened`,
     );
   }
   const deviceNumber = deviceNumberOf(found.rdev);
   return { deviceNumber, ...(await blockFacts(deviceNumber, roots)) };
 }
 
-/** A file does not say which alignment its file system wants for direct I/O, so it is tried by reading. */
+/** The alignment that a file system needs for direct I/O cannot be queried, so trial reads find it. */
 async function factsOfFile(fd: number, node: string): Promise<Facts> {
   const sizeBytes = (await statDescriptor(fd)).size;
   const probe = alignedBuffer(FILE_BLOCK_BYTES[FILE_BLOCK_BYTES.length - 1] as number);

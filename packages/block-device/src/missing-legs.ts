@@ -1,4 +1,4 @@
-/** Looks for legs that a mirror goes on without. */
+/** Finds and probes legs that a mirror goes on without. */
 
 import { readdir } from 'node:fs/promises';
 import { isOwnFault, SECTOR_BYTES } from '@dmlog/base';
@@ -27,17 +27,17 @@ export async function findMissing(
   boot: string | null,
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<string | null> {
-  const look = (deviceNumber: string) => findLeg(deviceNumber, roots).catch(() => null);
-  const inPlace = leg.deviceNumber === null ? null : await look(leg.deviceNumber);
+  const probe = (deviceNumber: string) => findLeg(deviceNumber, roots).catch(() => null);
+  const inPlace = leg.deviceNumber === null ? null : await probe(leg.deviceNumber);
   if (inPlace?.identity === leg.identity) {
     const isSameDisk = boot === currentBoot() && inPlace.sequence === leg.sequence;
     if (isSameDisk || (leg.identity !== null && leg.sequence === null)) return leg.deviceNumber;
   }
   if (leg.identity === null) return null;
-  const bearers: string[] = [];
+  const matches: string[] = [];
   for (const deviceNumber of await readdir(`${roots.sysfsRoot}/dev/block`))
-    if ((await look(deviceNumber))?.identity === leg.identity) bearers.push(deviceNumber);
-  return bearers.length === 1 ? (bearers[0] as string) : null;
+    if ((await probe(deviceNumber))?.identity === leg.identity) matches.push(deviceNumber);
+  return matches.length === 1 ? (matches[0] as string) : null;
 }
 
 /** As {@link findMissing}, but null too where the leg cannot be read. Nothing is written. */
@@ -75,7 +75,7 @@ export async function isUsable(
   }
 }
 
-/** Rejects where one of them cannot be flushed. */
+/** Rejects if one of the legs cannot be flushed. */
 export async function flushDevices(
   legs: readonly Pick<RecordedLeg, 'deviceNumber'>[],
   roots: SystemRoots = SYSTEM_ROOTS,

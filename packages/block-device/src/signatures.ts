@@ -38,11 +38,11 @@ export const EXTENTS = {
 /**
  * Recognizes common contents of a block device by magic numbers, with their ids and sizes. It works on bytes
  * that were read past the page cache, and knows a few formats that blkid does not. Finding nothing here does
- * not make a device empty: device-content.ts asks blkid then. Offsets and magic numbers come from the
- * formats' headers.
+ * not make a device empty: the caller has to run blkid then. Offsets and magic numbers come from the formats'
+ * headers.
  */
 
-/** The beginning and the end of a device: all that is looked at. */
+/** The beginning and the end of a device: all that is examined. */
 export interface DeviceEnds {
   readonly sizeBytes: number;
   /** Its logical sector size; default: 512. */
@@ -132,7 +132,7 @@ const FROM_START: readonly Row[] = [
   ['a partition table (GPT)', 4096, 'EFI PART', [4152, 16], EXTENTS.gpt],
 ];
 
-/** What its signatures say of a device. */
+/** What a device holds, by its signatures. */
 export interface Content {
   /**
    * A dirty log in the kernel's format, written by dmlog or by the kernel. Older signatures may remain behind
@@ -141,7 +141,7 @@ export interface Content {
   readonly isLog: boolean;
   /** That log is one of several copies. */
   readonly isCopy?: boolean;
-  /** What the log says of its mirror; absent: nothing. */
+  /** The log's record of its mirror. Absent: it has none. */
   readonly record?: ImageRecord;
   /** Why the log's record cannot be read. Absent: it can, or there is none. */
   readonly recordFault?: string;

@@ -1,6 +1,6 @@
 /**
- * What sysfs says of block devices. Sources: Documentation/ABI/stable/sysfs-block, block/holder.c (`holders`
- * and `slaves`), drivers/base/core.c (`uevent`).
+ * Reads the attributes of block devices from sysfs. Sources: Documentation/ABI/stable/sysfs-block,
+ * block/holder.c (`holders` and `slaves`), drivers/base/core.c (`uevent`).
  */
 
 import { readdir, realpath } from 'node:fs/promises';
@@ -163,8 +163,8 @@ export async function mirrorName(
 }
 
 /**
- * Device numbers of all that the device's holders stand on, without the device itself. Rejects if one of
- * them has left sysfs.
+ * Device numbers of the other devices that this device's holders map to. Rejects if one of them has left
+ * sysfs.
  */
 export async function siblingsOf(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<string[]> {
   const directory = await blockDirectory(deviceNumber, roots);
@@ -185,7 +185,7 @@ export async function siblingsOf(deviceNumber: string, roots: SystemRoots = SYST
   return [...found].sort();
 }
 
-/** The device-mapper devices that stand on several devices, among this device and all below it. */
+/** The device-mapper devices that map to several devices, among this device and all below it. */
 export async function stackedDevicesOf(
   deviceNumber: string,
   roots: SystemRoots = SYSTEM_ROOTS,
@@ -292,6 +292,6 @@ async function readNumber(path: string, deviceNumber: string): Promise<number> {
   throw new DeviceError(
     'ERR_LOG_DEVICE_OPEN',
     deviceNumber,
-    `sysfs does not tell about block device ${deviceNumber}: ${path} holds ${text === null ? 'nothing' : `"${text}"`}; is sysfs mounted?`,
+    `sysfs lacks an attribute of block device ${deviceNumber}: ${path} holds ${text === null ? 'nothing' : `"${text}"`}; is sysfs mounted?`,
   );
 }

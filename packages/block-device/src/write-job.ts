@@ -33,8 +33,7 @@ class Lane {
  * for each write.
  *
  * Runs are written in parallel. With O_DSYNC each write takes the device's full latency. Written in turn,
- * distant marks of a large image would add up those latencies (measured on a device of 20 ms: 8 writers, half
- * the writes).
+ * distant marks of a large image would add up those latencies.
  */
 export class WriteJob {
   readonly #path: string;
@@ -139,7 +138,7 @@ export class WriteJob {
       'ERR_LOG_DEVICE_WRITE',
       this.#path,
       `cannot write ${lane.left} bytes at byte ${lane.position} of log device ${this.#path}: ${errorText(cause)}; ` +
-        'its marks are not safe: look at the kernel log and exchange the device',
+        'its marks are not safe: look at the kernel log and replace the device',
       { cause },
     );
     this.#begin(lane);

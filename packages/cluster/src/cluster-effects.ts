@@ -4,10 +4,10 @@ import { Effects } from '@dmlog/log';
 export class ClusterEffects extends Effects {
   /** Join the log's group, then call `joined`. */
   join = false;
-  /** Leave the group. No more events of it are wanted. */
+  /** Leave the group. The caller must pass on no more of its events. */
   leave = false;
   /**
-   * Look whether a leg has failed in the kernel's hands, without a flush of the legs, then call `legsSeen`.
+   * Check, without flushing the legs, whether this node's kernel has seen a leg fail. Then call `legsSeen`.
    */
   lookAtLegs = false;
   /** Late replies with two numbers (GET_RESYNC_WORK). */
@@ -25,7 +25,7 @@ export class ClusterEffects extends Effects {
     this.join = false;
     this.leave = false;
     this.lookAtLegs = false;
-    // Before every step, and hardly ever is there one: V8 takes a call of its own for this.
+    // This runs before every step, and the list is nearly always empty. Setting `length` costs V8 a call.
     if (this.pairs.length > 0) this.pairs.length = 0;
     this.warning = null;
   }

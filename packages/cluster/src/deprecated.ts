@@ -2,14 +2,6 @@
 
 export {
   /** @deprecated Internal. */
-  leasedRuns,
-  /** @deprecated Internal. */
-  markedRuns,
-  /** @deprecated Internal. */
-  type RegionRun,
-} from './agreed/holdings.js';
-export {
-  /** @deprecated Internal. */
   LEASE_MAX,
 } from './agreed/leases.js';
 export {
@@ -18,6 +10,14 @@ export {
   /** @deprecated Internal. */
   Presence,
 } from './agreed/node-state.js';
+export {
+  /** @deprecated Internal. */
+  leasedRuns,
+  /** @deprecated Internal. */
+  markedRuns,
+  /** @deprecated Internal. */
+  type RegionRun,
+} from './agreed/region-runs.js';
 export {
   /** @deprecated Internal. */
   checkGroupName,
@@ -70,9 +70,9 @@ export {
 } from './node/leg-changes.js';
 export {
   /** @deprecated Internal. */
-  rehearse,
-} from './node/rehearsal.js';
+  ReplicaControls as Steering,
+} from './node/replica-controls.js';
 export {
   /** @deprecated Internal. */
-  Steering,
-} from './node/steering.js';
+  warmUpCluster as rehearse,
+} from './node/warm-up.js';

@@ -2,7 +2,7 @@
  * A dirty log replicated over an ordered group of nodes (docs/internals/cluster-protocol.md).
  *
  * `ReplicatedState` is what all members agree on, `Member` keeps it equal over every change of the group,
- * `Replica` is one node's share in it, and `ClusteredLog` answers a kernel from that. All are pure state
+ * `Replica` is one node's part of the log, and `ClusteredLog` answers a kernel from that. All are pure state
  * machines; groups are in `group/`: the contract, a simulation, and corosync.
  *
  * @packageDocumentation

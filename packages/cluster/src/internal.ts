@@ -1,8 +1,8 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
 export { type Entry, EntryType, encodeEntries, entry, regionEntries } from './agreed/entries.js';
-export { leasedRuns, markedRuns } from './agreed/holdings.js';
 export { type NodeState, Presence } from './agreed/node-state.js';
+export { leasedRuns, markedRuns } from './agreed/region-runs.js';
 export { decodeSnapshot } from './agreed/snapshot.js';
 export { ImageWriter } from './image/image-writer.js';
 export type { MemberCounters } from './membership/member-types.js';
@@ -24,4 +24,4 @@ export {
 } from './membership/messages.js';
 export { Topic } from './membership/notes.js';
 export { doubtLacking, doubtRegions, retireTable } from './node/leg-changes.js';
-export { rehearse } from './node/rehearsal.js';
+export { warmUpCluster } from './node/warm-up.js';

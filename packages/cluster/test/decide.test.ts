@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { decide, type Introduced } from '../src/membership/decide.js';
+import { decide, type ReceivedHello } from '../src/membership/decide.js';
 import type { Hello } from '../src/membership/messages.js';
 import { GEOMETRY } from './member-host.js';
 
@@ -9,15 +9,15 @@ const JOINER_NONCE = 5;
 const NEWCOMER: Hello = {
   bootId: '1'.padStart(32, '0'),
   geometry: GEOMETRY,
-  audience: 0,
+  membersDigest: 0,
   state: null,
   gone: new Map(),
   needs: [],
-  suspects: [],
+  undecided: [],
   joiners: new Map(),
   lastRing: 0,
   wasOut: false,
-  impatient: false,
+  timedOut: false,
 };
 
 /** Is back, and had announced a snapshot for node 2 when it left. */
@@ -37,7 +37,7 @@ it.each([
   ['took part in a later ring', { nonce: JOINER_NONCE, lastRing: AGREED.seq + 4 }, true],
   ['has begun another life', { nonce: JOINER_NONCE + 1, lastRing: 0 }, true],
 ])('the state of a donor that is back, where the joiner %s', (_, { nonce, lastRing }, doubtful) => {
-  const hellos = new Map<number, Introduced>([
+  const hellos = new Map<number, ReceivedHello>([
     [1, { hello: DONOR, nonce: 9, pid: 1 }],
     [2, { hello: { ...NEWCOMER, lastRing }, nonce, pid: 1 }],
   ]);

@@ -263,7 +263,7 @@ describe('what such a daemon leaves', () => {
       }
     }
     expect(wrong).toEqual([]);
-    // The seal of what is held, its bitmap, the words of the common state.
+    // The seal of what is held, its bitmap, the words of the shared state.
     expect(refused).toBeGreaterThan(500);
   });
 

@@ -43,7 +43,7 @@ it('the image is read and written again when somebody has written it who is not 
 it('… and when a node is back that was taken for dead, as it may have been in the middle of a write to the image', () => {
   const { daemon, image } = overwritten();
   daemon.replica.state?.meet(2, '2'.padStart(32, '0'), true);
-  daemon.submit([entry(EntryType.VOUCH)]);
+  daemon.submit([entry(EntryType.REQUEST_ACKS)]);
   expect(isCleanIn(image, 5)).toBe(false);
 });
 
@@ -79,11 +79,11 @@ it('a write that nobody overtook is not spoken of', () => {
 });
 
 it('what a member has written as the writer in one history says nothing about another one', () => {
-  const evidence = new CommitTracker();
-  evidence.disk = { marks: 7, clears: 7, failed: 0 };
-  evidence.ownDisk = evidence.disk;
-  evidence.newHistory();
-  expect([evidence.disk, evidence.ownDisk]).toEqual([NO_POSITIONS, NO_POSITIONS]);
+  const tracker = new CommitTracker();
+  tracker.disk = { marks: 7, clears: 7, failed: 0 };
+  tracker.ownDisk = tracker.disk;
+  tracker.newHistory();
+  expect([tracker.disk, tracker.ownDisk]).toEqual([NO_POSITIONS, NO_POSITIONS]);
 });
 
 it('a kernel is told that it may write one leg of a region only when the image shows the region dirty', () => {

@@ -42,17 +42,17 @@ const header = {
 const hello: Hello = {
   bootId: '0123456789abcdef0123456789abcdef',
   geometry: { kind: 'disk', regionCount: 2 ** 32 - 1, regionSizeSectors: 1024, targetSectors: 2 ** 42 },
-  audience: 2 ** 32 - 5,
+  membersDigest: 2 ** 32 - 5,
   state: { agreedRing: { nodeId: 1, seq: 24 }, position: 12, hashHigh: 5, hashLow: 6 },
   gone: new Map([
     [2, 3],
     [9, 1],
   ]),
   needs: [2, 300_000],
-  suspects: [2],
+  undecided: [2],
   joiners: new Map([[300_000, 2 ** 32 - 1]]),
   lastRing: 24,
-  impatient: true,
+  timedOut: true,
   wasOut: true,
 };
 

@@ -42,7 +42,7 @@ import {
 const FAULT_OVERRUN = 0;
 const FAULT_SEND = 1;
 
-/** Memory that was short is short again soon: priorities are not changed all the time. */
+/** A memory shortage tends to recur, so the raised priority is held this long. */
 const SCARCITY_HOLD_NS = 5e9;
 
 /** Options of the transport that uses the addon. */
@@ -52,7 +52,7 @@ export interface BatchTransportOptions extends TransportOptions {
 }
 
 /**
- * The fast transport: a small addon of our own that receives and sends in batches, and looks for the kernel's
+ * The fast transport: a small addon of our own that receives and sends in batches, and polls for the kernel's
  * next request before it sleeps. Throws ERR_CONNECTOR_BINDING, _PERMISSION, _SOCKET or _USAGE.
  */
 export function batchTransport(options: BatchTransportOptions = {}): Transport {
@@ -124,7 +124,7 @@ class BatchTransport implements Transport {
   send(bytes: Uint8Array, port: number): void {
     const words = this.#words;
     const outstanding = words[CONTROL_OUTSTANDING] as number;
-    // Inside a batch the answer may precede the handler's REPLY_LATER: the balance is struck when the batch
+    // Inside a batch the answer may precede the handler's REPLY_LATER: the count is corrected when the batch
     // ends.
     if (outstanding > 0 || this.#inBatch) words[CONTROL_OUTSTANDING] = outstanding - 1;
     const errno = this.#binding.send(this.#handle, bytes, port);

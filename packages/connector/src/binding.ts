@@ -8,7 +8,7 @@ export type NativeHandle = object & { readonly unit?: 'NativeHandle' };
 
 /**
  * What Node does not offer a daemon in the I/O path: see native/process.c. Functions return 0 or an errno
- * where nothing else is said.
+ * unless stated otherwise.
  */
 export interface ProcessBinding {
   /**
@@ -50,7 +50,7 @@ export interface ConnectorBinding extends ProcessBinding {
     pollNs: number,
     onBatch: () => void,
     onFault: (kind: number, errno: number, count: number) => void,
-    /** An open connector socket to use instead of opening one. The caller's again where this throws. */
+    /** An open connector socket to use instead of opening one. It stays the caller's if this throws. */
     adopt?: number,
   ): NativeHandle;
   start(handle: NativeHandle): void;
@@ -60,8 +60,8 @@ export interface ConnectorBinding extends ProcessBinding {
   descriptor(handle: NativeHandle): number;
   /**
    * All threads of this process have real-time priority (SCHED_RR) while the file `meminfo` (proc(5)) says
-   * that less than `leastKib` KiB are available, and for `holdNs` after. Looked at when requests are served.
-   * Returns 0 or an errno: EPERM where the process may not have such a priority.
+   * that less than `leastKib` KiB are available, and for `holdNs` after. The file is checked when requests
+   * are served. Returns 0 or an errno: EPERM where the process may not have such a priority.
    */
   guard(handle: NativeHandle, meminfo: string, leastKib: number, holdNs: number): number;
   /** Returns 0 or an errno; counts either. */

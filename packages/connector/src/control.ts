@@ -9,6 +9,8 @@ import { BATCH_SLOTS_MAX } from './transport.js';
  * |    1 | requests answered with REPLY_LATER and not yet sent                 | JS         |
  * |    2 | netlink port of the socket (u32)                                    | C, at open |
  * |    3 | receive buffer, bytes                                               | C, at open |
+ * |    4 | the reply also holds for all regions below this one (`repeatReply`) | JS         |
+ * |    5 | replies that C has repeated, and that JS has not counted yet        | C          |
  * |    8 | per slot: bytes received, or -1 for a slot that is not to be served | C          |
  * |   40 | per slot: port of the sender (u32)                                  | C          |
  * |   72 | per slot: bytes of the reply, 0 for none                            | JS         |

@@ -29,4 +29,3 @@ export { type ConnectorListener, connectorListeners } from './netlink-table.js';
 export { type OpenTransportOptions, openTransport } from './open.js';
 export { POLL_MICROSECONDS_MAX } from './options.js';
 export * from './transport.js';
-export { emptyStats } from './transport.js';

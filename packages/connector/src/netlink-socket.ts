@@ -3,12 +3,9 @@ import { createRequire } from 'node:module';
 import type { RawNetlinkSocket } from 'netlink';
 import { ConnectorError, socketError } from './errors.js';
 import { unguarded } from './faults.js';
-import { DropCounter, findOwnSocket } from './netlink-table.js';
+import { DropCounter, findOwnSocket, NETLINK_CONNECTOR } from './netlink-table.js';
 import type { CheckedOptions } from './options.js';
 import { CONNECTOR_GROUP, SLOT_BYTES } from './transport.js';
-
-/** NETLINK_CONNECTOR, include/uapi/linux/netlink.h. */
-const NETLINK_CONNECTOR = 11;
 
 /** How long an interpreter may take to start and to make two system calls, in milliseconds. */
 const GUARD_MS_MAX = 10_000;
@@ -39,7 +36,7 @@ const INTERPRETERS: readonly (readonly [command: string, ...args: string[]])[] =
 /** The package's socket, bound and in the connector's group. */
 export interface NetlinkSocket {
   readonly socket: RawNetlinkSocket;
-  /** What the kernel could not queue; undefined where /proc does not tell. */
+  /** Counts the datagrams that the kernel could not queue. Undefined if /proc does not list the socket. */
   readonly drops: DropCounter | undefined;
   /** Why an overflow of the receive buffer would abort this process; undefined where it would not. */
   readonly unguarded: ConnectorError | undefined;
@@ -98,7 +95,7 @@ function guard(port: number, receiveBufferBytes: number): Omit<NetlinkSocket, 's
   }
 }
 
-/** Throws an error that tells what came of each interpreter. */
+/** Throws an error that lists the failure of each interpreter. */
 function setOptions(descriptor: number, receiveBufferBytes: number): void {
   const { PATH } = process.env;
   const failures: string[] = [];

@@ -11,8 +11,8 @@ import { CONNECTOR_GROUP } from './transport.js';
  */
 const TABLE = '/proc/self/net/netlink';
 const COLUMN = { protocol: 1, port: 2, groups: 3, drops: 8, inode: 9 } as const;
-/** NETLINK_CONNECTOR, include/uapi/linux/netlink.h. */
-const CONNECTOR_PROTOCOL = 11;
+/** The netlink protocol: include/uapi/linux/netlink.h. */
+export const NETLINK_CONNECTOR = 11;
 const DESCRIPTORS = '/proc/self/fd';
 
 /** A netlink socket of this process. */
@@ -34,9 +34,9 @@ export function findOwnSocket(protocol: number, port: number): OwnSocket {
   return { descriptor: Number(descriptor), inode };
 }
 
-/** A socket of any process that hears what the kernel asks. */
+/** A socket of any process that receives the kernel's requests. */
 export interface ConnectorListener {
-  /** Mostly the id of the process that opened it; a process chooses. */
+  /** Usually the id of the process that opened it, but a process may choose any. */
   readonly port: number;
   /** In sockfs: `/proc/<pid>/fd` of the processes that have it leads to `socket:[<inode>]`. */
   readonly inode: string;
@@ -50,7 +50,7 @@ export function connectorListeners(table: string = TABLE): ConnectorListener[] {
   return rows(table).flatMap((columns) => {
     const groups = Number.parseInt(columns[COLUMN.groups] ?? '', 16);
     if (
-      columns[COLUMN.protocol] !== `${CONNECTOR_PROTOCOL}` ||
+      columns[COLUMN.protocol] !== `${NETLINK_CONNECTOR}` ||
       ((groups >>> (CONNECTOR_GROUP - 1)) & 1) === 0
     ) {
       return [];
@@ -67,7 +67,7 @@ export class DropCounter {
   readonly #inode: string;
   #seen: number;
 
-  /** From now on. Inodes are used again: count only while the socket is open. */
+  /** Counts from now on. Inodes are used again: count only while the socket is open. */
   constructor(inode: string) {
     this.#inode = inode;
     this.#seen = this.#read() ?? 0;

@@ -21,7 +21,7 @@ import {
  */
 const QUEUE_MAX = 1024;
 
-/** While datagrams arrive, lost ones are looked for this often, in milliseconds. */
+/** While datagrams arrive, the transport checks for lost ones this often, in milliseconds. */
 const OVERRUN_CHECK_MS = 1000;
 
 /**
@@ -152,7 +152,8 @@ class NetlinkTransport implements Transport {
 
   #receive(bytes: Uint8Array, port: number, truncated: boolean): void {
     if (this.#closed !== undefined) return;
-    // Unreferenced, and none while nothing arrives: what overflowed has left datagrams to arrive.
+    // The timer is unreferenced, and runs only after a datagram: an overflow always leaves datagrams to
+    // receive.
     this.#overrunCheck ??= setTimeout(() => {
       this.#overrunCheck = undefined;
       this.#countOverruns();
@@ -165,9 +166,7 @@ class NetlinkTransport implements Transport {
     } else this.#stats.overruns++;
   }
 
-  /**
-   * Serves the queue once the package has handed over what it has (it reads up to 32 datagrams at a time).
-   */
+  /** Serves the queue once the package has delivered what it has (it reads up to 32 datagrams at a time). */
   #wake(): void {
     if (this.#serveSoon || this.#handler === undefined || this.#queue.length === 0) return;
     this.#serveSoon = true;
@@ -199,8 +198,8 @@ class NetlinkTransport implements Transport {
 
   #socketFault(error: Error & { code?: string }): void {
     if (error.code === 'ENOBUFS') {
-      // Only where the socket is unguarded, and the package came upon the error while it was reading: then it
-      // lives.
+      // This happens only on an unguarded socket, if the package met the error while reading. The socket
+      // survives that.
       if (this.#drops === undefined) this.#stats.overruns++;
       setImmediate(() => this.#countOverruns());
       return;

@@ -4,7 +4,7 @@ import { ConnectorError } from './errors.js';
 import { netlinkTransport } from './netlink.js';
 import type { Transport, TransportOptions } from './transport.js';
 
-/** Says which transport `openTransport` chooses. */
+/** Selects which transport `openTransport` chooses. */
 export interface OpenTransportOptions extends TransportOptions {
   /** Which implementation to try first. Default 'batch'. */
   readonly prefer?: 'batch' | 'netlink';

@@ -5,7 +5,7 @@ import { RECEIVE_BUFFER_BYTES, type TransportOptions } from './transport.js';
 const RECEIVE_BUFFER_BYTES_MAX = 1 << 30;
 
 /**
- * Longer searches would burn a CPU for requests that do not come; the kernel's chains have gaps of
+ * Longer polling would burn a CPU for requests that do not come; the kernel's chains have gaps of
  * microseconds.
  */
 export const POLL_MICROSECONDS_MAX = 10_000;

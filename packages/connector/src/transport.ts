@@ -53,7 +53,7 @@ export interface TransportStats {
   handlerFaults: number;
   /** Calls into the handler's language runtime; received / batches is the mean batch. */
   batches: number;
-  /** Nanoseconds spent looking for the next request without finding one. 0 where polling is off. */
+  /** Nanoseconds spent polling for the next request without finding one. 0 where polling is off. */
   pollIdleNs: number;
   /** Requests found by polling, that is without a sleep and a wake-up. */
   pollHits: number;
@@ -76,11 +76,11 @@ export interface TransportOptions {
    * {@link RECEIVE_BUFFER_BYTES}.
    */
   readonly receiveBufferBytes?: number;
-  /** Also hand over datagrams whose sender is a user process (port other than 0). Default false. */
+  /** Also deliver datagrams whose sender is a user process (port other than 0). Default false. */
   readonly acceptUserRequests?: boolean;
   /**
-   * How long to look for the next request after having served one, in microseconds; 0 is off. Default
-   * 50 where this process may run on two CPUs or more, else 0. Only the batch transport polls.
+   * How long to poll for the next request after having served one, in microseconds; 0 is off. Default 50
+   * where this process may run on two CPUs or more, else 0. Only the batch transport polls.
    */
   readonly pollMicroseconds?: number;
   /** Called for each fault; never for each datagram. */
@@ -138,8 +138,8 @@ export interface Transport {
   /**
    * For a handler that is answering IN_SYNC: the same reply holds for all regions of this log below
    * `belowRegion`. The transport may then give it without calling the handler, until any JavaScript runs
-   * again. `onRepeated` is told how often it did. The handler must not queue a microtask that changes the
-   * answer. Absent: the handler sees every request.
+   * again. `onRepeated` receives the number of such replies. The handler must not queue a microtask that
+   * changes the answer. Absent: the handler sees every request.
    */
   repeatReply?(belowRegion: number, onRepeated: (count: number) => void): void;
   /** A snapshot; allocates, so not for the hot path. */

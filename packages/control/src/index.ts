@@ -1,5 +1,5 @@
 /**
- * Asks a running singled or clusterd for its status and events, and puts them into words.
+ * Asks a running singled or clusterd for its status and events, and formats them for operators.
  *
  * @example
  * ```ts

@@ -1,7 +1,7 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
 export { CONTROL_TIMEOUT_MS } from './client/client.js';
-export { answering, CONFIG_DIR, RUNTIME_DIR, socketIn } from './client/connection.js';
+export { CONFIG_DIR, RUNTIME_DIR, socketIn, waitForDaemon } from './client/connection.js';
 export {
   CLIENT_IDLE_MS,
   CLIENTS_MAX,
@@ -63,6 +63,6 @@ export {
   printable,
 } from './wording/format.js';
 export { COLUMNS_OF_LEGS, type LegRow, legRowsOf } from './wording/leg-rows.js';
-export { LATENCY_LOOKS, quantile, type RequestRow, requestRows } from './wording/request-rows.js';
+export { LATENCY_SAMPLES, quantile, type RequestRow, requestRows } from './wording/request-rows.js';
 export { briefTable, chosenTable, fittingTable, standardDisplay, truncate, wrap } from './wording/tables.js';
 export { type FencingTrouble, fencingTroubles } from './wording/troubles.js';

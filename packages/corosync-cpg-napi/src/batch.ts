@@ -5,20 +5,22 @@ const LITTLE_ENDIAN = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
 const ADDRESS_BYTES = 12;
 const NO_BYTES = Buffer.alloc(0);
 
-/** What a batch is read into: the order of events is decided there. */
+/** Receives the events of a batch, and decides their order. */
 export interface EventSink {
   quorum(ring: CpgRing): void;
   message(nodeId: number, pid: number, bytes: Buffer): void;
   confchg(change: CpgConfchg): void;
   ring(ring: CpgRing): void;
-  /** Before a message or a confchg is read, and after the last event. What it throws loses no event. */
+  /**
+   * Called before a message or a confchg is read, and after the last event. No event is lost if it throws.
+   */
   settle(eventFollows: boolean): void;
   batchEnd(): void;
 }
 
 /**
- * Reads batches: quorum rows first, then events in their order. An event counts as read before it is handed
- * over, so that after an exception {@link resume} goes on with the next one.
+ * Reads batches: quorum rows first, then events in their order. An event counts as read before it is passed
+ * to the sink, so that after an exception {@link resume} continues with the next one.
  */
 export class BatchReader {
   readonly #words: Uint32Array;
@@ -54,7 +56,7 @@ export class BatchReader {
       this.#sink.quorum(decodeRing(this.#bytes, this.#words[row + 3]!, this.#words[row + 1] !== 0));
     }
     while (this.#nextEvent < this.#events) {
-      // A ring ends its batch, so only the first event can find one that waits.
+      // A ring ends its batch, so only the first event can find a ring that is held back.
       if (this.#nextEvent === 0 && this.#words[Control.EVENT_ROWS] !== EventKind.RING)
         this.#sink.settle(true);
       this.#event(this.#nextEvent++);

@@ -82,12 +82,15 @@ export interface CpgBinding {
 }
 
 const ADDON = 'corosync_cpg.node';
-/** It is searched for once. A search blocks on the file system, and fails while the package is upgraded. */
+/**
+ * This package's addon, which is searched for only once. A search blocks on the file system, and fails while
+ * the package is upgraded.
+ */
 let own: CpgBinding | undefined;
 
 /**
- * Loads the addon: the shipped binary of this architecture, which serves glibc and musl, else a build of
- * one's own (`node native/build.mjs`). Throws ERR_CPG_BINDING, which says what was tried and why it failed.
+ * Loads the addon: the shipped binary of this architecture, which serves glibc and musl, else a local build
+ * (`node native/build.mjs`). Throws ERR_CPG_BINDING, which says what was tried and why it failed.
  *
  * @param root Directory that holds `prebuilds` and `build`. Default: this package's own (src/ and dist/ stand
  *   directly below it). An application that bundles this package gives its own.

@@ -28,8 +28,8 @@ interface Waiter {
 }
 
 /**
- * One membership of one group. One life: after `leave`, `close` or `died` it cannot be used again; open
- * another one, which joins as a new member. It keeps the process alive until then.
+ * One membership of one group. It is used once: after `leave`, `close` or `died` it cannot be used again;
+ * open another one, which joins as a new member. It keeps the process alive until then.
  */
 export class CpgGroup {
   readonly pid = process.pid;
@@ -41,12 +41,12 @@ export class CpgGroup {
   readonly #order: EventOrder;
   readonly #reader: BatchReader;
   #state: State = 'opening';
-  /** Of the native job that runs. */
+  /** Receives the result of the running native job. */
   #jobDone: ((csError: number, text: string) => void) | undefined;
   #left: Waiter | undefined;
   #ringWaiter: Waiter | undefined;
   #quorumWaiters: Waiter[] = [];
-  /** Callers that wait for corosync. They are told when the group ends. */
+  /** Callers that wait for corosync. They are notified when the group ends. */
   readonly #onEnd = new Set<(error: Error) => void>();
   #closing: Promise<void> | undefined;
   #closed: (() => void) | undefined;
@@ -90,7 +90,7 @@ export class CpgGroup {
     );
   }
 
-  /** Of this node, as corosync.conf says. */
+  /** The id of this node in corosync.conf. */
   get nodeId(): number {
     return this.#words[Control.NODE_ID]!;
   }
@@ -113,8 +113,8 @@ export class CpgGroup {
   }
 
   /**
-   * Those of the last confchg that was told, sorted by node id, then pid; empty before one's own. In order
-   * with messages, as `cpg_membership_get` is not.
+   * The members in the last delivered confchg, sorted by node id, then pid; empty before this process's join.
+   * In order with messages, as `cpg_membership_get` is not.
    */
   get members(): readonly CpgMember[] {
     return this.#order.members;
@@ -129,9 +129,9 @@ export class CpgGroup {
   }
 
   /**
-   * The nodes that this node hears now, and whether they have quorum, as corosync said last. Works without
-   * having joined a group. Undefined without a quorum provider ({@link hasQuorum}). Rejects when the group
-   * ends, or time is up, before corosync has said anything.
+   * The nodes that this node can reach, and whether they have quorum, as corosync last reported. Works
+   * without having joined a group. Undefined without a quorum provider ({@link hasQuorum}). Rejects when the
+   * group ends, or time is up, before corosync has reported anything.
    */
   async quorum(): Promise<CpgRing | undefined> {
     if (this.#state !== 'open' && this.#state !== 'joined') throw this.#usage('quorum');
@@ -148,7 +148,7 @@ export class CpgGroup {
   }
 
   /**
-   * Joins. Resolves when one's own confchg and the first ring have been handled; handlers may be called
+   * Joins. Resolves when this process's confchg and the first ring have been handled; handlers may be called
    * before, and may send. Rejects with ERR_CPG_EXIST, _TIMEOUT, _DIED, …: then close.
    */
   async join(): Promise<void> {
@@ -170,8 +170,8 @@ export class CpgGroup {
    * the ring changes may be delivered in a later ring, to all or some of its members, or only on this side of
    * a cut.
    *
-   * Throws ERR_CPG_TOO_BIG for more than `maxMessageBytes`, ERR_CPG_USAGE before one's own confchg and after
-   * `leave`, ERR_CPG_CLOSED after `close`, ERR_CPG_DIED after `died` was called.
+   * Throws ERR_CPG_TOO_BIG for more than `maxMessageBytes`, ERR_CPG_USAGE before this process's confchg and
+   * after `leave`, ERR_CPG_CLOSED after `close`, ERR_CPG_DIED after `died` was called.
    *
    * `guarantee`: what corosync is asked for; it makes AGREED of all, see {@link CpgGuarantee}.
    */
@@ -198,15 +198,15 @@ export class CpgGroup {
       case Sent.NO_MEMORY:
         throw new CpgError('ERR_CPG_RESOURCES', 'no memory left to queue a message');
       default:
-        // Corosync has gone, and `died` is about to say so. The message shares the fate of those under way.
+        // Corosync has gone, and `died` is about to be called. The message is lost, like those under way.
         return true;
     }
   }
 
   /**
-   * Sends what is queued, leaves, and closes. Resolves after the group was left: one's own confchg with
+   * Sends what is queued, leaves, and closes. Resolves after the group was left: this process's confchg with
    * reason LEAVE is the last event. Rejects when the group dies or is closed meanwhile; then it is left, too,
-   * but not in order. Stays pending while corosync does not answer: `close` ends it.
+   * but not cleanly. Stays pending while corosync does not answer: `close` ends it.
    */
   async leave(): Promise<void> {
     if (this.#state === 'open') return this.close();
@@ -275,7 +275,7 @@ export class CpgGroup {
   }
 
   /**
-   * Runs a native job, again while corosync says TRY_AGAIN, for `timeoutMs` at most. Throws its error, or
+   * Runs a native job, again while corosync answers TRY_AGAIN, for `timeoutMs` at most. Throws its error, or
    * that of the group's end.
    */
   async #runJob(job: number, what: string): Promise<void> {
@@ -350,8 +350,8 @@ export class CpgGroup {
 
   #onLeft(): void {
     if (this.#state === 'leaving') {
-      // Corosync goes on sending the group's events until the handle is closed.
-      // Its own LEAVE may overtake the answer to cpg_leave.
+      // Corosync keeps sending the group's events until the handle is closed. Its own LEAVE may overtake the
+      // answer to cpg_leave.
       this.#jobDone?.(CsError.OK, '');
       this.#left?.resolve();
       void this.close();

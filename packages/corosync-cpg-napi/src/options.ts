@@ -3,7 +3,7 @@ import type { CpgBinding } from './binding.js';
 import { CpgError } from './errors.js';
 import type { CpgHandlers } from './types.js';
 
-/** Says which group to join, and who gets its events. */
+/** Names the group to join, and the handlers of its events. */
 export interface CpgOptions {
   /** 1 to 127 printable ASCII characters (corosync compares names as C strings). */
   readonly group: string;
@@ -18,9 +18,9 @@ export interface CpgOptions {
   /** Bytes of them. Default: 8 MiB. */
   readonly maxInFlightBytes?: number;
   /**
-   * How long after a send the event loop looks for the message to come back before it sleeps, in
-   * microseconds; 0: not at all. Saves being woken up, which takes about as long as the message. Not used
-   * while a ring proves slower than this. Default: 100 where this process may run on two CPUs or more, else 0.
+   * How long after a send the event loop polls for the message's delivery before it sleeps, in microseconds;
+   * 0: not at all. Saves being woken up, which takes about as long as the message. Not used while a ring
+   * proves slower than this. Default: 100 where this process may run on two CPUs or more, else 0.
    */
   readonly pollMicroseconds?: number;
   /**

@@ -9,9 +9,9 @@ export interface OrderHooks {
   joined(): void;
   /** A ring is being handled. */
   ringKnown(): void;
-  /** Corosync has said whether there is quorum. */
+  /** Corosync has reported whether there is quorum. */
   quorumKnown(): void;
-  /** We have seen ourselves leave: nothing may follow. */
+  /** This process has received its own leave. No event may follow. */
   left(): void;
 }
 
@@ -22,13 +22,13 @@ const sameRing = (a: CpgRingId, b: CpgRingId): boolean => a.nodeId === b.nodeId 
  * Brings two unordered sources, the group's events and quorum, into the one order that {@link CpgHandlers}
  * promises. Pure.
  *
- * A ring is held back until its quorum is known. That takes no time worth naming: corosync announces the
- * quorum before the ring's first message, and the addon drains it after it took events. If anything else
- * comes while a ring is held, its quorum will not come any more, as the next ring has overtaken it. It then
- * passes as not quorate.
+ * A ring is held back until its quorum is known. The delay is negligible: corosync announces the quorum
+ * before the ring's first message, and the addon drains it after it took events. If anything else comes while
+ * a ring is held, its quorum will not come any more, as the next ring has overtaken it. It then passes as not
+ * quorate.
  *
- * Rings that come before our own confchg are kept and not told: corosync sends them to handles that have not
- * joined.
+ * Rings that come before our own confchg are kept and not announced: corosync sends them to handles that have
+ * not joined.
  */
 export class EventOrder implements EventSink {
   readonly #handlers: CpgHandlers;
@@ -48,17 +48,20 @@ export class EventOrder implements EventSink {
     this.#quorumTracked = quorumTracked;
   }
 
-  /** The last ring told. */
+  /** The last ring that was announced to the handlers. */
   get currentRing(): CpgRing | undefined {
     return this.#ring;
   }
 
-  /** As of the last confchg told. */
+  /** The members in the last delivered confchg. */
   get members(): readonly CpgMember[] {
     return this.#members;
   }
 
-  /** What corosync said last of quorum; undefined before. The group may not have heard of that ring yet. */
+  /**
+   * Corosync's last report of quorum; undefined before the first. The group may not have received that ring
+   * yet.
+   */
   get latestQuorum(): CpgRing | undefined {
     return this.#quorums.at(-1);
   }
@@ -105,17 +108,17 @@ export class EventOrder implements EventSink {
 
   ring(ring: CpgRing): void {
     const held = this.#held;
-    // Told to a handle that has not joined, and again at its join.
+    // Corosync sends a ring to a handle that has not joined, and again at its join.
     if (sameRing(held ?? this.#ring ?? NO_RING, ring)) return;
     this.#held = ring;
-    if (held !== undefined && this.#joined) this.#tell(held);
+    if (held !== undefined && this.#joined) this.#announce(held);
   }
 
   settle(eventFollows: boolean): void {
     const held = this.#held;
     if (held === undefined || !this.#joined || !(eventFollows || this.#isQuorumKnown(held))) return;
     this.#held = undefined;
-    this.#tell(held);
+    this.#announce(held);
   }
 
   batchEnd(): void {
@@ -128,7 +131,7 @@ export class EventOrder implements EventSink {
     );
   }
 
-  #tell(ring: CpgRing): void {
+  #announce(ring: CpgRing): void {
     const quorum = this.#quorums.find((known) => sameRing(known, ring));
     this.#ring = { ...ring, quorate: this.#quorumTracked ? (quorum?.quorate ?? false) : undefined };
     this.#hooks.ringKnown();

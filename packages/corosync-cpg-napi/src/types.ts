@@ -11,7 +11,7 @@ export const CpgReason = {
   JOIN: 1,
   /** It left by itself. */
   LEAVE: 2,
-  /** Its node is out of reach. It crashed or was cut off, which cannot be told apart. */
+  /** Its node is out of reach. It crashed or was cut off, and corosync cannot know which. */
   NODEDOWN: 3,
   /** Its node came into reach. Its state is unknown, and this process may be the one that was away. */
   NODEUP: 4,
@@ -39,7 +39,7 @@ export interface CpgConfchg {
   readonly members: readonly CpgMember[];
   /** Either this or `joined` is empty. */
   readonly left: readonly CpgChange[];
-  /** At one's own join: oneself. Not sorted. */
+  /** At this process's own join, it lists this process. Not sorted. */
   readonly joined: readonly CpgChange[];
 }
 
@@ -51,7 +51,7 @@ export interface CpgRingId {
   readonly seq: number;
 }
 
-/** The nodes that hear each other between two changes, whether they have members of the group or not. */
+/** The nodes that can reach each other between two changes, whether they have members of the group or not. */
 export interface CpgRing extends CpgRingId {
   /** Ascending. */
   readonly nodes: readonly number[];
@@ -69,13 +69,13 @@ export interface CpgRing extends CpgRingId {
  * ring changes: `confchg` with the processes that left (if any), `confchg` with those that joined (if any),
  * `ring`, and no message in between. A ring is announced together with its quorum, before its first message.
  *
- * An exception in a handler becomes an `uncaughtException`. A process that survives it goes on with the next
- * event.
+ * An exception in a handler becomes an `uncaughtException`. A process that survives it continues with the
+ * next event.
  */
 export interface CpgHandlers {
   /**
-   * A message, one's own ones too. `bytes` is a view into its batch: it stays valid, but while it is kept, so
-   * is the batch (up to 2 MiB).
+   * A message, also from this process. `bytes` is a view into its batch: it stays valid, but while it is
+   * kept, so is the batch (up to 2 MiB).
    */
   deliver(nodeId: number, pid: number, bytes: Buffer): void;
   confchg?(change: CpgConfchg): void;
@@ -83,7 +83,7 @@ export interface CpgHandlers {
   ring?(ring: CpgRing): void;
   /** `quorate` of the current ring has changed; `ring` is its new value. */
   quorum?(ring: CpgRing): void;
-  /** After the last event of each batch: the place to send what the batch brought about. */
+  /** After the last event of each batch: the place to send the replies to the batch. */
   batchEnd?(): void;
   /** {@link CpgGroup.send} takes messages again after it returned false. */
   drain?(): void;
@@ -111,7 +111,7 @@ export interface CpgStats {
   readonly batches: number;
   /** How often corosync did not take a message at once. */
   readonly tryAgains: number;
-  /** Searches after a send (`pollMicroseconds`) that saw the message come back, and searches that did not. */
+  /** Polls after a send (`pollMicroseconds`) that saw the message delivered, and polls that did not. */
   readonly pollHits: number;
   readonly pollMisses: number;
 }

@@ -16,8 +16,6 @@ import { type Logger, nameMirrors } from './base/logging.js';
 import { Ticker } from './base/ticker.js';
 import type { DaemonConfig } from './config/schema.js';
 import { dmsetupOnThread } from './devices/dmsetup-shell.js';
-import type { LegTraffic } from './devices/leg-traffic.js';
-import { legTraffic } from './devices/leg-traffic.js';
 import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, openStore } from './devices/store.js';
 import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';
@@ -31,29 +29,29 @@ import { LogConstructor } from './logs/construct.js';
 import { LocalLogs, type LogTypes } from './logs/local-logs.js';
 import { LocalReloads } from './logs/local-reloads.js';
 import { LogFactory } from './logs/log-factory.js';
-import { legsAnswer } from './logs/pending-io.js';
+import { drainLegIo } from './logs/pending-io.js';
 import { LogRestorer } from './logs/restore.js';
 import { openRequestTransport } from './process/transport.js';
 import { openReadDevices, type ReadDevices } from './read-path/read-devices.js';
 import { ReadPaths } from './read-path/read-paths.js';
-import { askAgain } from './requests/ask-again.js';
 import { Dispatcher } from './requests/dispatcher.js';
 import { lateCounts, lateInSync, latePairs } from './requests/late-values.js';
-import { OwedRequests } from './requests/owed-requests.js';
+import { askAgain, PendingRequests } from './requests/pending-requests.js';
 import { RequestObserver } from './requests/request-observer.js';
 import type { Served } from './requests/served.js';
 import { CopyLimits } from './resync/copy-limits.js';
+import { type LegTraffic, legTraffic } from './resync/write-drain.js';
 import { RuntimeState } from './state/runtime-state.js';
 import { Quiesce } from './upgrade/quiesce.js';
 import type { DaemonHandOver, RunningDaemon, ServeStart } from './upgrade/running-daemon.js';
 
 /**
- * How long the start waits for logs to be found again. Requests wait in the socket meanwhile. After that only
+ * How long the start waits for logs to be restored. Requests wait in the socket meanwhile. After that only
  * the requests of a log with a slower device wait.
  */
 export const RESTORE_MS_MAX = 1500;
 
-/** How long a daemon in another's place does nothing else than to join groups. */
+/** How long a successor does nothing but join groups. */
 export const JOINED_MS_MAX = 1000;
 
 /** Starts to answer the kernel; see `Serve`. */
@@ -69,8 +67,8 @@ export async function startDaemon(
 }
 
 /**
- * Opens the runtime state. Returns null after a loud log line if there is none to be had: the daemon then
- * serves without it, and a restart costs a resync.
+ * Opens the runtime state. Returns null after a loud log line if that fails: the daemon then serves without
+ * it, and a restart costs a resync.
  */
 export function openRuntimeState(config: DaemonConfig, logger: Logger): RuntimeState | null {
   try {
@@ -106,7 +104,7 @@ class Daemon implements RunningDaemon {
   readonly #health: HealthWatch | null;
   readonly #startedAt = performance.now();
   readonly #ticker = new Ticker((nowMs) => this.#tick(nowMs));
-  readonly #owed: OwedRequests;
+  readonly #pending: PendingRequests;
   /** How long requests went unread during the hand-over to this daemon. Null: there was none. */
   #gapMs: number | null = null;
   #end: (exitCode: number) => void = () => {};
@@ -140,9 +138,9 @@ class Daemon implements RunningDaemon {
     const transport = this.#transport;
     this.#state = (parts.openState ?? openRuntimeState)(config, logger);
     const lastSeq = this.#state?.lastSeq ?? new Uint32Array(1);
-    this.#owed = new OwedRequests(lastSeq, this.#state?.owed ?? null);
+    this.#pending = new PendingRequests(lastSeq, this.#state?.owed ?? null);
     const sendLate = (bytes: Uint8Array, port: number): void => {
-      this.#owed.answered(bytes, port);
+      this.#pending.answered(bytes, port);
       transport.send(bytes, port);
     };
     this.#dispatcher = new Dispatcher({
@@ -170,8 +168,8 @@ class Daemon implements RunningDaemon {
       logger,
     });
     const again = (seq: number, port: number) => {
-      // It was not counted when it was left unanswered.
-      this.#owed.count++;
+      // The request was not counted as pending when it was left unanswered.
+      this.#pending.count++;
       this.#dispatcher.replyLate(seq, port, Errno.EAGAIN);
     };
     this.#cluster =
@@ -194,7 +192,7 @@ class Daemon implements RunningDaemon {
         { err: error },
         "device-mapper cannot be asked about mirrors: where a leg fails an fsync of the mirror's user and not the flush of this daemon, lost writes are not noticed; this needs /dev/mapper/control and the addon of this package",
       );
-    // Requests of users come from no mirror.
+    // Requests of user processes come from no mirror, so there is no table to reload.
     const reloads = config.cluster.reload !== 'off' && !config.unsafeAcceptUserRequests;
     const run = reloads ? permitted(parts.dmsetup ?? dmsetupOnThread) : null;
     this.#reloads = new LocalReloads(run, logger, parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK);
@@ -241,13 +239,13 @@ class Daemon implements RunningDaemon {
       requireReadPaths: () => this.#readPaths.requireReadAccess(),
       logger,
     });
-    const around = { factory: this.#factory, logs, state: this.#state, cluster: this.#cluster, logger };
+    const common = { factory: this.#factory, logs, state: this.#state, cluster: this.#cluster, logger };
     const onRestored = (log: Served): void => {
       this.#ticker.start();
       this.#readPaths.restored(log);
     };
-    this.#restorer = new LogRestorer({ ...around, onRestored });
-    this.#constructs = new LogConstructor({ ...around, restorer: this.#restorer, send: sendLate });
+    this.#restorer = new LogRestorer({ ...common, onRestored });
+    this.#constructs = new LogConstructor({ ...common, restorer: this.#restorer, send: sendLate });
     this.#dispatcher.constructWith(this.#constructs);
     this.handOver = this.#openHandOver();
     const fencing = this.#cluster?.fencing ?? null;
@@ -257,42 +255,42 @@ class Daemon implements RunningDaemon {
   }
 
   /**
-   * Finds the logs again, then answers. The socket is open before, so that requests wait in it and do not
-   * fail.
+   * Restores the logs, then answers. The socket is open already, so that requests wait in it and do not fail.
    */
   async start(): Promise<void> {
     const transport = this.#transport;
     const logger = this.#logger;
-    const { owedAround, pausedAtMs } = await this.#takeOver();
-    const mineSince = performance.now();
+    const { pendingAround, pausedAtMs } = await this.#takeOver();
+    const takenOverAt = performance.now();
     await withTimeout(this.#restorer.restoreAll(), RESTORE_MS_MAX);
     const foundAt = performance.now();
     const { handle } = this.#dispatcher;
-    const owed = this.#owed;
-    const owedBefore = this.#state?.owed.take() ?? [];
+    const pending = this.#pending;
+    const pendingBefore = this.#state?.owed.take() ?? [];
     transport.start((offset, length, port) => {
       const reply = handle(offset, length, port);
       // Most are answered in place.
-      if (reply <= 0) owed.handled(reply, port);
+      if (reply <= 0) pending.handled(reply, port);
       return reply;
     });
     if (pausedAtMs !== null) this.#gapMs = Math.round((monotonicMs() - pausedAtMs) * 10) / 10;
     if (this.#start.takeOver !== undefined) {
-      // Groups are joined at a tick: not one later than necessary.
+      // Groups are joined at a tick, so the first tick runs at once.
       this.#ticker.now();
       setImmediate(() => this.#cluster?.joining());
       this.joined = withTimeout(this.#cluster?.logs.joined(), JOINED_MS_MAX);
     } else {
       this.#checkCluster();
     }
-    // Both would need the processor.
+    // This work waits for the joins, because both would need the processor.
     void this.joined.then(() => {
       this.#start.haste?.end();
       this.#start.onServing?.();
       this.#factory.begun();
       this.#health?.start();
     });
-    if (owedAround !== null) askAgain(owedAround, owedBefore, (bytes, port) => transport.send(bytes, port));
+    if (pendingAround !== null)
+      askAgain(pendingAround, pendingBefore, (bytes, port) => transport.send(bytes, port));
     logger.info(
       {
         transport: transport.name,
@@ -300,7 +298,7 @@ class Daemon implements RunningDaemon {
         receiveBufferBytes: transport.receiveBufferBytes,
         ...(this.#gapMs === null ? {} : { gapMs: this.#gapMs }),
         // After a hand-over: the part of the gap after the old daemon was done.
-        foundInMs: Math.round(foundAt - mineSince),
+        foundInMs: Math.round(foundAt - takenOverAt),
       },
       'answering the kernel',
     );
@@ -309,18 +307,18 @@ class Daemon implements RunningDaemon {
   /**
    * Takes over from the old daemon, if there is one. Prepares everything before asking it to stop.
    *
-   * `owedAround`: the last daemon may not have answered requests around this number; null: it has answered
-   * all. `pausedAtMs`: when it stopped reading; null: it did not say.
+   * `pendingAround`: the last daemon may not have answered requests around this number; null: it has answered
+   * all. `pausedAtMs`: when it stopped reading; null: unknown.
    */
-  async #takeOver(): Promise<{ owedAround: number | null; pausedAtMs: number | null }> {
+  async #takeOver(): Promise<{ pendingAround: number | null; pausedAtMs: number | null }> {
     const { takeOver } = this.#start;
-    if (takeOver === undefined) return { owedAround: this.#state?.foundSeq ?? null, pausedAtMs: null };
+    if (takeOver === undefined) return { pendingAround: this.#state?.foundSeq ?? null, pausedAtMs: null };
     try {
       await this.#restorer.prepare();
       this.#start.haste?.begin();
       const { owed, pausedAtMs } = await takeOver();
       this.#stateFiles?.readAgain();
-      return { owedAround: owed ? (this.#state?.lastSeq[0] ?? null) : null, pausedAtMs };
+      return { pendingAround: owed ? (this.#state?.lastSeq[0] ?? null) : null, pausedAtMs };
     } catch (error) {
       this.#cluster?.close();
       await this.#transport.close();
@@ -355,7 +353,7 @@ class Daemon implements RunningDaemon {
         ...this.#transport.stats(),
         ...this.#dispatchTotals(),
         receiveBufferAskedBytes: this.#receiveBufferAskedBytes,
-        // The other half is the kernel's.
+        // The kernel doubles the size for its own bookkeeping.
         receiveBufferGrantedBytes: Math.floor(this.#transport.receiveBufferBytes / 2),
       },
       logs,
@@ -379,10 +377,10 @@ class Daemon implements RunningDaemon {
     return new Quiesce({
       socket,
       logs: this.#dispatcher.logs,
-      owed: this.#owed,
+      pending: this.#pending,
       ticker: this.#ticker,
       readPaths: this.#readPaths,
-      haste: this.#start.haste,
+      boost: this.#start.haste,
       isStopping: () => this.#stopping !== null,
       leaveGroups: async () => this.#cluster?.leave(),
       release: (abandoned = false) => {
@@ -402,7 +400,7 @@ class Daemon implements RunningDaemon {
   }
 
   async #close(reason: string, exitCode: number): Promise<void> {
-    if (!this.#ticker.isPaused) await legsAnswer(this.#dispatcher.logs);
+    if (!this.#ticker.isPaused) await drainLegIo(this.#dispatcher.logs);
     this.#ticker.stop();
     this.#closeParts();
     await this.#transport.close();
@@ -451,15 +449,15 @@ class Daemon implements RunningDaemon {
 export interface DaemonParts {
   readonly openTransport?: (options: TransportOptions) => Transport;
   readonly openStore?: (device: string) => Promise<OpenedStore>;
-  /** Opens what outlives the process. Null: nothing does, as where the default cannot be had. */
+  /** Opens the runtime state. Null: there is none, as when the default fails. */
   readonly openState?: (config: DaemonConfig, logger: Logger) => RuntimeState | null;
   /** `clusterHost(…)`. Absent: clustered logs are refused. */
   readonly openCluster?: (daemon: ClusterDaemon) => ClusterService;
-  /** Exchanges tables of local logs. Default: the program. */
+  /** Reloads the tables of local logs. Default: the program. */
   readonly dmsetup?: Dmsetup;
-  /** Taken for exchanges by `dmsetup`, if that is given. */
+  /** The lock for reloads, if `dmsetup` is given. */
   readonly tableLock?: TableLock;
-  /** Finds, tries and opens legs. Default: this machine's devices, which are then also watched. */
+  /** Finds, tests and opens legs. Default: this machine's devices, which are then also watched. */
   readonly legDevices?: LegSearch & { readonly open: typeof openLegs };
   /** The counters of writes on legs. Default: those in sysfs, unless the devices are not the system's. */
   readonly legTraffic?: (() => LegTraffic) | undefined;
@@ -472,6 +470,6 @@ export interface DaemonParts {
   readonly logTypes?: LogTypes;
   /** The mirror's device-mapper name by its log's uuid and log device, or null. */
   readonly findName?: (uuid: string, logDeviceNumber: string | null) => Promise<string | null>;
-  /** Handed the logs once, before there is any: to look at, not to change. */
+  /** Called once with the registry of logs, while it is empty. The callee must not change it. */
   readonly inspect?: (logs: LogRegistry<Served>) => void;
 }

@@ -316,9 +316,11 @@ export type {
   /** @deprecated Internal. */
   ConfirmFenced,
 } from './cluster/fencing/fencing.js';
-export type {
+export {
   /** @deprecated Internal. */
-  LegSite,
+  type NodeDevices as LegSite,
+  /** @deprecated Use `openNodeDevices`. */
+  openNodeDevices as openLegSite,
 } from './cluster/legs/node-devices.js';
 export {
   /** @deprecated Internal. */
@@ -432,9 +434,9 @@ export {
   /** @deprecated Internal. */
   type Listener,
   /** @deprecated Internal. */
-  otherListeners,
+  otherDaemonOf as rivalOf,
   /** @deprecated Internal. */
-  rivalOf,
+  otherListeners,
 } from './process/other-daemons.js';
 export {
   /** @deprecated Internal. */
@@ -444,14 +446,14 @@ export {
 } from './process/preflight.js';
 export {
   /** @deprecated Internal. */
+  serveHttp,
+} from './process/run.js';
+export {
+  /** @deprecated Internal. */
   ensureRuntimeDir,
   /** @deprecated Internal. */
   type RuntimeDir,
 } from './process/runtime-dir.js';
-export {
-  /** @deprecated Internal. */
-  serveHttp,
-} from './process/serve-http.js';
 export {
   /** @deprecated Internal. */
   openServiceManager,

@@ -22,7 +22,7 @@ export { ConfigError } from './base/errors.js';
 export { ExitCode } from './base/exit-codes.js';
 export { createLogger, type Logger, type LoggerOptions, type Logging } from './base/logging.js';
 export { type ClusterAccess, clusterHost } from './cluster/cluster-host.js';
-export { openLegSite } from './cluster/legs/node-devices.js';
+export { openNodeDevices } from './cluster/legs/node-devices.js';
 export { listCorosyncNodes } from './cluster/log-device-failover/corosync-nodes.js';
 export { type ConfigSources, loadConfig } from './config/load.js';
 export type { DaemonConfig } from './config/schema.js';

@@ -16,7 +16,7 @@ export { permitted } from './devices/table-permits.js';
 export { goneDevices } from './health/device-watch.js';
 export { HttpServer } from './http/server.js';
 export { daemonMetrics } from './metrics/daemon-metrics.js';
-export { serveHttp } from './process/serve-http.js';
+export { serveHttp } from './process/run.js';
 export { addCompletion } from './program/completion.js';
 export { manPage } from './program/man.js';
 export { THREAD_POOL_THREADS, writeAll } from './program/program.js';

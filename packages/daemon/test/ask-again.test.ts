@@ -1,6 +1,6 @@
 import { decodeReply, Errno } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
-import { askAgain, SEQS_AFTER, SEQS_BEFORE } from '../src/requests/ask-again.js';
+import { askAgain, SEQS_AFTER, SEQS_BEFORE } from '../src/requests/pending-requests.js';
 
 it.each([5000, 0xffff_fffe])('has a request that waits around number %i repeated, once', (last) => {
   for (const distance of [-SEQS_BEFORE, -1, 0, 1, SEQS_AFTER]) {

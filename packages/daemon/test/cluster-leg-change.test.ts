@@ -29,11 +29,11 @@ it.each([
   ['needs nothing of a', 'a', false, null, 'bc'],
 ])('replacing leg a of a cluster %s', async (_, dead, loseWrites, refusal, names) => {
   const legs = { used: [legOf('a'), legOf('b')], missing: [] };
-  const order: Directive = { ring: 1, legs, off: null, halt: null, obstacle: null, missed: 0 };
+  const directive: Directive = { ring: 1, legs, off: null, halt: null, obstacle: null, missed: 0 };
   const coordinator: ChangeCoordinator = {
-    order,
+    directive,
     reports: new Map(),
-    site: { search: { look: async () => ({ ...leg(0), ...legOf('c'), isStandIn: false }) } },
+    devices: { search: { look: async () => ({ ...leg(0), ...legOf('c'), isStandIn: false }) } },
     reaches: async ({ name }) => name !== dead,
     requestChange: (wish: LegChangeRequest | null) =>
       void Object.assign(legs, wish && planChange(legs, wish)),
@@ -45,12 +45,12 @@ it.each([
 it('a disk with the identity of a missing leg is not added beside a clusterd that would believe it', async () => {
   const report = { key: 'a', failed: [], reaches: {}, halted: null, foreign: null, wish: null };
   const coordinator: ChangeCoordinator = {
-    order: null,
+    directive: null,
     reports: new Map<number, Report>([
       [1, { ...report, mismatches: ['b'] }],
       [2, report],
     ]),
-    site: { search: { look: async () => ({ ...leg(0), ...legOf('b'), isStandIn: false }) } },
+    devices: { search: { look: async () => ({ ...leg(0), ...legOf('b'), isStandIn: false }) } },
     reaches: async () => true,
     requestChange: () => expect.unreachable(),
   };

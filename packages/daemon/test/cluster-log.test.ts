@@ -30,7 +30,7 @@ describe('the pact', () => {
     const agreement = new OutageAgreement(() => `request ${++names}`);
     return (file, said, more) => {
       const words = new Map(said.map((word, i) => [i + 1, { ...NO_VOTE, ...word }]));
-      return agreement.step({ nodes: [1, 2, 3], writer: 1, key: 'a,b', file, words, ...more });
+      return agreement.step({ nodes: [1, 2, 3], writer: 1, key: 'a,b', file, votes: words, ...more });
     };
   }
 
@@ -41,7 +41,7 @@ describe('the pact', () => {
       task: null,
       obstacle: expect.stringMatching(/^node 3 would believe/),
     });
-    expect(step('none', [fails, OFFER, OFFER])).toMatchObject({ task: 'write', word: { promises: false } });
+    expect(step('none', [fails, OFFER, OFFER])).toMatchObject({ task: 'write', vote: { promises: false } });
   });
 
   it('is sealed by the promises of all nodes, and holds when one leaves', () => {
@@ -56,8 +56,8 @@ describe('the pact', () => {
   it('grants nothing while it is sealed, and needs all promises anew after a grant', () => {
     const step = node();
     step('written', [FAILS, PROMISE, PROMISE]);
-    expect(step('written', [{}, PROMISE, { asks: 'x' }]).word.grants).toEqual([]);
-    expect(step('written', [{ image: 'current' }, PROMISE, { asks: 'x' }]).word.grants).toEqual(['x']);
+    expect(step('written', [{}, PROMISE, { asks: 'x' }]).vote.grants).toEqual([]);
+    expect(step('written', [{ image: 'current' }, PROMISE, { asks: 'x' }]).vote.grants).toEqual(['x']);
     expect(step('written', [FAILS, PROMISE]).obstacle).not.toBeNull();
   });
 

@@ -20,7 +20,7 @@ function heard(...looks: Partial<LogStatus>[]): string[] {
 
 describe('a watcher hears', () => {
   it.each([
-    ['reconnected', {}, /^out-of-sync: the state of this log is gone.*refresh m$/],
+    ['reconnected', {}, /^out-of-sync: the daemon has lost the state of this log.*refresh m$/],
     [
       'first-leg',
       { notBelieved: 'the first leg is empty' },

@@ -62,7 +62,7 @@ describe('a mirror on a partition and on a volume of two disks', () => {
 
   async function after(ms: number): Promise<string[] | undefined> {
     nowMs += ms;
-    await watch.look([served], nowMs);
+    await watch.poll([served], nowMs);
     return watch
       .healthOf(served)
       .deviceFaults?.map(({ role, name, kind, why }) => `${role} ${name} ${kind}: ${why}`);

@@ -2,7 +2,7 @@ import { hotRangesOf, routesLines } from '@dmlog/device-mapper/internal';
 import { areSameRuns, type RegionRuns, regionsIn } from '@dmlog/log/internal';
 import { describe, expect, it } from 'vitest';
 import { BusyExtents, WINDOW_MS } from '../src/hot-extents/busy-extents.js';
-import { type HotSight, HotState } from '../src/hot-extents/hot-state.js';
+import { type HotObservation, HotState } from '../src/hot-extents/hot-state.js';
 
 const LIMIT = 2048;
 const SECOND = 1000 / WINDOW_MS;
@@ -82,10 +82,16 @@ describe('the choice of hot extents', () => {
 
 describe('the order of steps', () => {
   const [A, B]: [RegionRuns, RegionRuns] = [[[0, 4]], [[8, 12]]];
-  const QUIET: HotSight = { routed: [], isOutdated: false, isAllowed: true, isDurable: false, chosen: null };
+  const QUIET: HotObservation = {
+    routed: [],
+    isOutdated: false,
+    isAllowed: true,
+    isDurable: false,
+    chosen: null,
+  };
   const found = (routed: RegionRuns | null, reads: 'open' | 'closed' | 'unknown'): HotState => {
     const state = new HotState();
-    state.saw(routed, reads);
+    state.observe(routed, reads);
     return state;
   };
 
@@ -103,7 +109,7 @@ describe('the order of steps', () => {
     const state = found([], 'open');
     state.step({ ...QUIET, chosen: A });
     state.giveUp();
-    state.saw([], 'open');
+    state.observe([], 'open');
     expect(state.step({ ...QUIET, isDurable: true })).toEqual({ keep: [], route: null });
   });
 

@@ -4,13 +4,13 @@ import type { ProcessBinding } from '@dmlog/connector';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   becomeIoFlusher,
-  collectsAlone,
   fileMappings,
+  hasSingleThreadedGc,
   lockFilePages,
   scarceBelowKib,
   scarcityProblem,
 } from '../src/base/io-path.js';
-import { addMemoryMetrics, observePauses } from '../src/metrics/memory.js';
+import { addMemoryMetrics, observePauses } from '../src/metrics/daemon-metrics.js';
 import { Metrics } from '../src/metrics/metrics.js';
 
 /** A kernel that answers so, and what it was asked. */
@@ -58,7 +58,7 @@ describe('becomeIoFlusher', () => {
     const { process: kernel, asked } = binding({ execute: constants.errno.EACCES });
     becomeIoFlusher({ NOTIFY_SOCKET: '/n' }, kernel);
     expect(asked.at(-1)?.[2]).toContain('--single-threaded-gc');
-    expect(collectsAlone()).toBe(false);
+    expect(hasSingleThreadedGc()).toBe(false);
   });
 
   it.each([

@@ -28,7 +28,7 @@ it('reads the copies of the log while the mirror is being removed', async () => 
   const at = (number: string) => legs.find(({ name }) => name === number) as (typeof legs)[number];
   const disks: LabelledDisks = {
     finder: {
-      look: async (deviceNumber) => ({ ...at(deviceNumber), deviceNumber, sequence: 1, isStandIn: false }),
+      probe: async (deviceNumber) => ({ ...at(deviceNumber), deviceNumber, sequence: 1, isStandIn: false }),
       read: async (number) => ({ ...label, leg: at(number).identity }),
       find: async () => null,
       labelOf: (leg) => ({ ...label, leg }),

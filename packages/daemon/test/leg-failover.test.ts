@@ -1,4 +1,4 @@
-import { LOOK_MS } from '@dmlog/legs/internal';
+import { LEG_PROBE_MS } from '@dmlog/legs/internal';
 import { Effects, type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import { RequestType as R } from '@dmlog/protocol';
@@ -78,11 +78,11 @@ describe('a mirror whose leg dies', () => {
     expect(lines).toEqual([expect.stringMatching(/^LEG sda IS DEAD: m goes on with sdb alone/)]);
 
     machine.did.length = 0;
-    await vi.advanceTimersByTimeAsync(3 * LOOK_MS);
+    await vi.advanceTimersByTimeAsync(3 * LEG_PROBE_MS);
     expect(machine.did).toEqual([]);
     expect(otherwise).not.toHaveBeenCalled();
     there = '4008:48';
-    await vi.advanceTimersByTimeAsync(LOOK_MS);
+    await vi.advanceTimersByTimeAsync(LEG_PROBE_MS);
     expect(machine.did).toEqual([`load m ${mirror('2 4008:16 64 4008:48 0')}`, 'resume --noflush m']);
     expect(lines.at(-1)).toMatch(/^leg sda of m is back/);
   });
@@ -107,17 +107,17 @@ describe('a mirror whose leg dies', () => {
     const { machine, failover } = setUp();
     const alone = new FakeMirror([leg(1), leg(0, { staleSince: 1 })], 1);
     failover.resumed(alone);
-    await vi.advanceTimersByTimeAsync(3 * LOOK_MS);
+    await vi.advanceTimersByTimeAsync(3 * LEG_PROBE_MS);
     machine.waiting = mirror(`2 4008:16 64 ${number} 0`);
     alone.hasWaitingTable = true;
-    await vi.advanceTimersByTimeAsync(10 * LOOK_MS);
+    await vi.advanceTimersByTimeAsync(10 * LEG_PROBE_MS);
     expect(machine.did).toEqual(did);
   });
 
   it('takes no leg back while those in its table are dead', async () => {
     const { machine, failover } = setUp(() => '4008:48', 'sdb');
     failover.resumed(new FakeMirror([leg(1), leg(0, { staleSince: 1 })], 1));
-    await vi.advanceTimersByTimeAsync(5 * LOOK_MS);
+    await vi.advanceTimersByTimeAsync(5 * LEG_PROBE_MS);
     expect(machine.did).toEqual([]);
   });
 
@@ -180,7 +180,7 @@ describe('an fsync that a leg fails', () => {
     await poll.start(async () => async () => device);
     for (const isCertain of [false, true]) {
       device.events++;
-      await poll.lookNow();
+      await poll.checkNow();
       expect(poll.hasFailed).toBe(isCertain);
     }
     poll.close();

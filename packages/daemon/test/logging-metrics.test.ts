@@ -4,7 +4,7 @@ import path from 'node:path';
 import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/control';
 import { describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
-import { described } from '../src/base/exit-codes.js';
+import { errorForLog } from '../src/base/exit-codes.js';
 import { LOG_BACKLOG_BYTES_MAX, nameMirrors } from '../src/base/logging.js';
 import { ConfigError, createLogger } from '../src/index.js';
 import { daemonMetrics } from '../src/metrics/daemon-metrics.js';
@@ -36,7 +36,7 @@ describe('createLogger', () => {
       const { logger, close } = createLogger({ name: 'singled', fd: fs.openSync(file, 'w'), isForPeople });
       logger.warn({ uuid: 'u1', legs: ['a', 'b'], gapMs: 7, transport: { name: 'batch' } }, 'look');
       logger.error({ err: new Error('a bug') }, 'met a bug');
-      logger.fatal({ err: described(wrong), exitCode: 65 }, `cannot go on: ${wrong.message}`);
+      logger.fatal({ err: errorForLog(wrong), exitCode: 65 }, `cannot go on: ${wrong.message}`);
       await close(1000);
       return fs.readFileSync(file, 'utf8').trim().split('\n');
     };

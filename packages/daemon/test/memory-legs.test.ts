@@ -111,7 +111,7 @@ describe('a mirror that begins', () => {
       },
       record: (next) => memory.record(next),
       failuresRecorded: () => {},
-      withhold: () => void did.push('withhold'),
+      withholdResync: () => void did.push('withhold'),
     };
     await failover.learn(mirror, start);
     const first = memory.legs;

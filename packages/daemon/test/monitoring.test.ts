@@ -2,8 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Operable } from '../src/admin/operable.js';
-import { daemonMetrics } from '../src/metrics/daemon-metrics.js';
-import { addMemoryMetrics } from '../src/metrics/memory.js';
+import { addMemoryMetrics, daemonMetrics } from '../src/metrics/daemon-metrics.js';
 import { Kernel, log } from './kernel.js';
 
 const docs = path.resolve(import.meta.dirname, '../../../docs');

@@ -5,7 +5,7 @@ import { batchTransport } from '@dmlog/connector';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
-import { otherListeners, rivalOf, watchForOtherDaemons } from '../src/process/other-daemons.js';
+import { otherDaemonOf, otherListeners, watchForOtherDaemons } from '../src/process/other-daemons.js';
 import { preflight } from '../src/process/preflight.js';
 import { describeAsRoot } from './helpers/root.js';
 
@@ -69,7 +69,7 @@ describe('a daemon that serves', () => {
 describeAsRoot('other daemons', () => {
   it('finds the reference daemon by its socket, and refuses to start beside it', async () => {
     const pid = await pretendToBe('cmirrord', 0);
-    expect(rivalOf(otherListeners())).toMatchObject({ pid, program: 'cmirrord', uid: 0 });
+    expect(otherDaemonOf(otherListeners())).toMatchObject({ pid, program: 'cmirrord', uid: 0 });
     const error = await rejection(async () => preflight());
     expect(error).toMatchObject({ code: 'ERR_ALREADY_RUNNING' });
     expect(error.message).toContain(`cmirrord (process ${pid}) serves dirty logs on this host already`);
@@ -79,7 +79,7 @@ describeAsRoot('other daemons', () => {
     const pid = await pretendToBe('clogd', 65534);
     const listeners = otherListeners();
     expect(listeners).toContainEqual(expect.objectContaining({ pid, uid: 65534 }));
-    expect(rivalOf(listeners.filter((listener) => listener.pid === pid))).toBeNull();
+    expect(otherDaemonOf(listeners.filter((listener) => listener.pid === pid))).toBeNull();
   });
 
   it('is not kept from starting by a set-uid program that a user runs under that name', async () => {
@@ -94,7 +94,7 @@ describeAsRoot('other daemons', () => {
     await new Promise((resolve) => child.stdout.once('data', resolve));
     const found = otherListeners().filter(({ pid }) => pid === child.pid);
     expect(found).toMatchObject([{ program: 'cmirrord', uid: 65534 }]);
-    expect(rivalOf(found)).toBeNull();
+    expect(otherDaemonOf(found)).toBeNull();
   });
 
   it('does not take its own socket for another daemon', async () => {

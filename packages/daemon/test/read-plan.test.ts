@@ -53,8 +53,8 @@ describe('the next step', () => {
     ['closes a direct path', device(BOTH), CLOSED, 'suspend'],
     ['leaves an indirect path open', device(INDIRECT), CLOSED, null],
     ['suspends an indirect path before it gets legs', device(INDIRECT), direct, 'suspend'],
-    ['gives a suspended device its table', device(BOTH, { isSuspended: true }), direct, 'exchange'],
-    ['changes legs in one step', device(SWAPPED), direct, 'exchange'],
+    ['gives a suspended device its table', device(BOTH, { isSuspended: true }), direct, 'reload'],
+    ['changes legs in one step', device(SWAPPED), direct, 'reload'],
     ['leaves the right table', device(BOTH), direct, null],
     ['waits for a device that is not made yet', null, direct, null],
   ])('%s', (_, reads, wanted, step) => {

@@ -18,8 +18,8 @@ it('reports legs that differ after the loss of a node, though the table was relo
     table: () => table,
     step: (run: (effects: string) => void) => run('effects'),
   } as unknown as ConstructorParameters<typeof ReplicaIo>[0]);
-  checks?.look();
+  checks?.afterStep();
   nodes.delete(2);
-  checks?.look();
+  checks?.afterStep();
   expect(legsSeen).toHaveBeenCalledExactlyOnceWith(true, 'effects');
 });

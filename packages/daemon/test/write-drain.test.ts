@@ -20,7 +20,7 @@ function setUp() {
     replyWork: (_seq, _port, isWork, region = 0) => void replies.push([isWork, region]),
     whenServed: (run) => run(),
   });
-  drain.hears({ type: RequestType.IN_SYNC, region: () => WRITTEN } as unknown as FrameView);
+  drain.observe({ type: RequestType.IN_SYNC, region: () => WRITTEN } as unknown as FrameView);
   const offer = (region: number): ReplyKind => {
     const effects = new Effects();
     effects.pair(1, region);

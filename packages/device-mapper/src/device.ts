@@ -5,15 +5,17 @@ import { parseMirrorStatus } from './mirror-status.js';
 import type { Dmsetup } from './run.js';
 
 /**
- * `live`: a table can be loaded and exchanged. `waiting`: another one waits in the device already. `busy`: it
- * is suspended, or has no table.
+ * `live`: a table can be reloaded. `waiting`: the device has an inactive table already. `busy`: it is
+ * suspended, or has no table.
  */
 export type DeviceState = 'live' | 'waiting' | 'busy';
 
-/** A device as it is now, in words that make it again. */
+/** A live device, with the table lines that would recreate it. */
 export interface LiveDevice {
   readonly name: string;
-  /** All its lines, the mirrors' logs with the devices in use and as old ones ({@link asOldLog}). */
+  /**
+   * All its lines. Logs name the devices in use by number, and have no `sync` or `nosync` ({@link asOldLog}).
+   */
   readonly lines: readonly string[];
   /**
    * The lines with log devices named as when the table was made. Tools that keep the typed names load these.
@@ -33,7 +35,7 @@ export class TableError extends Error {
  * Reads a device so that its table can be loaded again. `lines`: of its live table, where they are known from
  * a list of all devices.
  *
- * @throws TableError where no whole table can be made of what dmsetup tells.
+ * @throws TableError where no whole table can be made from dmsetup's output.
  */
 export async function readDevice(run: Dmsetup, name: string, lines?: readonly string[]): Promise<LiveDevice> {
   const shown = lines ?? parseLines(await run(['table', name]));
@@ -54,9 +56,9 @@ export async function readDevice(run: Dmsetup, name: string, lines?: readonly st
 }
 
 /**
- * The kernel lists the log device of a userspace log as it was typed when the table was made. A name may have
- * moved on since, and what bears it now must not become the log: the number stands for it that the table
- * holds open.
+ * The kernel lists the log device of a userspace log as it was typed when the table was made. That name may
+ * lead to another device by now, which must not become the log. So the name is replaced by the number of the
+ * device that the table holds open.
  */
 async function withDevicesInUse(run: Dmsetup, name: string, lines: readonly string[]): Promise<string[]> {
   const isTyped = (line: string): boolean => {
@@ -68,15 +70,15 @@ async function withDevicesInUse(run: Dmsetup, name: string, lines: readonly stri
   const held = parseDependencies(await run(['deps', name]));
   const named = new Set(lines.flatMap(numbersIn));
   const others = held.filter((number) => !named.has(number));
-  // Mostly there is one log, and one device that no line names. Else its daemon is asked, by way of the
-  // kernel.
+  // Usually there is one log, and one device that no line names. Otherwise the daemon supplies the number,
+  // through the kernel's status.
   const statuses = count === 1 && others.length === 1 ? null : parseLines(await run(['status', name]));
   return lines.map((line, i) => {
     if (!isTyped(line)) return line;
     const number = statuses === null ? others[0] : parseMirrorStatus(statuses[i] ?? '')?.log.device;
     if (number === undefined || number === null || !held.includes(number)) {
       throw new TableError(
-        `nobody tells which device is the log ${typedLogDevice(line)} of ${name}: its table holds ${held.join(', ') || 'none'} (dmsetup deps), and its status names none of them`,
+        `cannot find out which device is the log ${typedLogDevice(line)} of ${name}: its table holds ${held.join(', ') || 'none'} (dmsetup deps), and its status names none of them`,
       );
     }
     return withLogDevice(line, number);

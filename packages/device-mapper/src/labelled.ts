@@ -1,5 +1,5 @@
 /**
- * What the table of a labelled mirror has of its own.
+ * The parts of a table that only a labelled mirror has.
  *
  * The log is on the legs, so the table names a tiny device in the place of a log device, the anchor. The anchor
  * holds nothing: its uuid says which mirror this is, and its holder is that mirror.

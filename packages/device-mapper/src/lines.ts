@@ -7,8 +7,8 @@ export interface DeviceLines {
 }
 
 /**
- * What `dmsetup table` or `status` says of all devices: `name: <line>`, the name before each line. Devices
- * without a table are left out.
+ * Parses the output of `dmsetup table` or `status` for all devices: `name: <line>`, the name before each
+ * line. Devices without a table are left out.
  */
 export function parseDevices(listing: string): DeviceLines[] {
   const devices = new Map<string, string[]>();
@@ -23,8 +23,8 @@ export function parseDevices(listing: string): DeviceLines[] {
 }
 
 /**
- * What `dmsetup table <name>` or `status <name>` says of one device: its lines without the name, words one
- * space apart.
+ * Parses the output of `dmsetup table <name>` or `status <name>` for one device: its lines without the name,
+ * words one space apart.
  */
 export function parseLines(text: string): string[] {
   return text
@@ -44,8 +44,8 @@ export function parseDependencies(text: string): string[] {
 }
 
 /**
- * A device's name as the kernel has it, which dmsetup takes, too: `my mirror` is `my\x20mirror`. One that is
- * written so already stays.
+ * A device's name as the kernel has it, which dmsetup takes, too: `my mirror` is `my\x20mirror`. A name that
+ * is mangled already is returned unchanged.
  */
 export function mangledName(typed: string): string {
   if (/\\x[0-9a-f]{2}/i.test(typed)) return typed;

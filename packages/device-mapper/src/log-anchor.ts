@@ -1,6 +1,7 @@
 /**
  * A bare mirror with several log devices names one hidden device in their place, so no table of the mirror
- * depends on one of them. That anchor holds those that work. Its uuid has the id that their labels share.
+ * depends on one of them. That anchor holds the log devices that work. Its uuid has the id that their labels
+ * share.
  */
 
 import { LOG_COPIES, type TableLog } from './mirror-line.js';

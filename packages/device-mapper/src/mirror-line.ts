@@ -74,7 +74,7 @@ function argumentsOf({ kind, uuid, integratedFlush, type, args }: TableLog): rea
 }
 
 /**
- * Arguments of a log without `sync` and `nosync`: they say how a new log begins, and one that moves, or is
+ * Arguments of a log without `sync` and `nosync`: they set how a new log begins, and a log that moves, or is
  * loaded again, is not new.
  */
 export function withoutSyncMode(args: readonly string[]): string[] {
@@ -93,8 +93,8 @@ export function asOldLog(line: string): string {
 }
 
 /**
- * The log device as the table names it; null for logs in memory, and where only a daemon of another make
- * knows what the arguments mean.
+ * The log device as the table names it; null for logs in memory, and where only a third-party daemon knows
+ * what the arguments mean.
  */
 export function logDeviceOf({ kind, type, args }: TableLog): string | null {
   const isOnDisk = kind === 'userspace' ? /^(clustered[-_])?disk$/.test(type ?? '') : kind === 'disk';

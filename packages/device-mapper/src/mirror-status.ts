@@ -11,7 +11,7 @@ export interface MirrorLeg {
   readonly health: LegHealth;
 }
 
-/** What the kernel says of one mirror. */
+/** One mirror as `dmsetup status` reports it. */
 export interface MirrorStatus {
   readonly start: string;
   readonly lengthSectors: string;
@@ -21,7 +21,7 @@ export interface MirrorStatus {
   readonly log: LogHealth;
 }
 
-/** What the log says of itself. */
+/** The log's part of a mirror's status. */
 export interface LogHealth {
   /** `core`, `disk`, …; `COM_FAILURE` where the kernel got no answer of the daemon. */
   readonly type: string;
@@ -32,8 +32,8 @@ export interface LogHealth {
 }
 
 /**
- * `0 32768 mirror 2 98:0 98:16 32/32 1 AA 3 disk 98:32 A` (mirror_status in dm-raid1.c); null where that is
- * no mirror's.
+ * `0 32768 mirror 2 98:0 98:16 32/32 1 AA 3 disk 98:32 A` (mirror_status in dm-raid1.c); null for the line of
+ * another target.
  */
 export function parseMirrorStatus(line: string): MirrorStatus | null {
   const [start, lengthSectors, target, count, ...args] = line.trim().split(/\s+/);

@@ -7,25 +7,25 @@ import {
   withLegFirst,
 } from './mirror-line.js';
 import { hasLostWrites, type MirrorStatus, parseMirrorStatus } from './mirror-status.js';
-import { allTables, askAboutAll, type Dmsetup } from './run.js';
+import { allTables, type Dmsetup, queryAllDevices } from './run.js';
 
 /** One mirror of a live table. */
 export interface LiveMirror {
   /** The name of its device, as dmsetup prints it. */
   readonly name: string;
   readonly line: MirrorLine;
-  /** What the kernel says of it; null where its table went between the two questions. */
+  /** The kernel's status of it. Null if its table was removed between the two queries. */
   readonly status: MirrorStatus | null;
 }
 
-/** All mirrors of this machine, with the state of their legs. Rejects where dmsetup cannot tell. */
+/** All mirrors of this machine, with the state of their legs. Rejects if dmsetup fails. */
 export async function readMirrors(run: Dmsetup): Promise<LiveMirror[]> {
   const tables = parseDevices(await allTables(run));
   const isMirror = (line: string): boolean => parseMirrorLine(line) !== null;
   if (!tables.some(({ lines }) => lines.some(isMirror))) return [];
   // Without --noflush the status of a thin pool, which has no part in this, would commit its metadata.
   const statuses = new Map(
-    parseDevices(await askAboutAll(run, ['status', '--noflush'])).map(({ name, lines }) => [name, lines]),
+    parseDevices(await queryAllDevices(run, ['status', '--noflush'])).map(({ name, lines }) => [name, lines]),
   );
   return tables.flatMap(({ name, lines }) =>
     lines.flatMap((text) => {
@@ -43,7 +43,7 @@ function statusAt(lines: readonly string[], start: string): MirrorStatus | null 
 
 /**
  * The lines of a device for a reload, each mirror with a leg first that has all writes. The kernel copies
- * from the first leg. If a mirror acknowledged writes that its first leg failed, a reload of the same words
+ * from the first leg. If a mirror acknowledged writes that its first leg failed, a reload of the same line
  * would put old data over new.
  *
  * Clustered mirrors stay as they are: a region that is not in sync is written to the first leg alone, which

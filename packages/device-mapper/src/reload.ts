@@ -5,8 +5,8 @@ import { asOldLog, parseMirrorLine } from './mirror-line.js';
 import { allTables, type Dmsetup } from './run.js';
 
 /**
- * How tables are exchanged under a mirror. The kernel may hold writes since a leg or the log device failed.
- * With `--noflush` the next table gets them, without it they end with an I/O error (`hold_bio()` in
+ * The command that makes a loaded table live. The kernel may hold writes since a leg or the log device
+ * failed. With `--noflush` the next table gets them, without it they end with an I/O error (`hold_bio()` in
  * drivers/md/dm-raid1.c).
  */
 export const resumeCommand = (name: string): readonly string[] => ['resume', '--noflush', name];
@@ -47,9 +47,9 @@ export function devicesOf(uuids: string | readonly string[], listing: string): D
 }
 
 /**
- * Loads the tables of all devices again that have a log of one of these uuids, each once and as it is, and
- * exchanges them for the live ones, mounted. One device that fails does not keep the others from it. Empty:
- * there is none. Rejects where dmsetup cannot list the devices.
+ * Reloads each device that has a log of one of these uuids, once and unchanged, even while it is mounted. A
+ * failure of one device does not stop the others. Empty: there is no such device. Rejects where dmsetup
+ * cannot list the devices.
  */
 export async function reloadMirrors(
   run: Dmsetup,
@@ -61,7 +61,7 @@ export async function reloadMirrors(
   for (const [i, { name, lines }] of found.entries()) {
     const about = { name, uuids: uuidsOf(lines) };
     try {
-      // An exchange may take long, and the next device may have got another table meanwhile.
+      // A reload may take long, and the next device may have got another table meanwhile.
       const device = await readDevice(run, name, i === 0 ? lines : undefined);
       const done = await exchangeTable(run, device, change);
       results.push({ ...about, outcome: done ? 'reloaded' : 'at-work' });
@@ -73,8 +73,8 @@ export async function reloadMirrors(
 }
 
 /**
- * Loads the device's own table, or what `change` makes of it, and exchanges it for the live one. The exchange
- * is one step of the kernel, so the device is never left suspended, whatever happens to this process.
+ * Reloads the device with its own table, or with what `change` makes of that. The switch to the new table is
+ * one step of the kernel, so the device is never left suspended, whatever happens to this process.
  *
  * If the same table waits in the device already, it is loaded again: a process that did this died before its
  * second step. False if another process works on the device: nothing was done then.
@@ -109,8 +109,8 @@ function isLoadedUnderLock([line = '']: readonly string[]): boolean {
 }
 
 /**
- * The devices of a log by its uuid: `table` makes the same device again, its logs being old ones, but with
- * log devices as they were typed.
+ * The devices that have a log of this uuid. `table` recreates the device: it has no `sync` or `nosync`, and
+ * names log devices as they were typed.
  */
 export function mirrorsOf(uuid: string, listing: string): { name: string; table: string }[] {
   return devicesOf(uuid, listing).map(({ name, lines }) => ({ name, table: lines.map(asOldLog).join('\n') }));

@@ -8,7 +8,7 @@ const SYSTEM_PATH = '/usr/local/sbin:/usr/sbin:/sbin';
 
 /**
  * Runs `dmsetup` with these arguments and this standard input, and resolves with its standard output; rejects
- * with what it said.
+ * with its error output.
  */
 export type Dmsetup = (args: readonly string[], input?: string) => Promise<string>;
 
@@ -28,7 +28,7 @@ export function withoutUdevWait([verb = '', ...rest]: readonly string[]): string
 
 /**
  * Rejects with the `code` `ERR_DMSETUP_FORBIDDEN` if the user lacks the rights, else with `ERR_DMSETUP`. A
- * resume does not wait for udev: it changes no link, and the next exchange of tables may be waiting for it.
+ * resume does not wait for udev: it changes no link, and the next reload may be waiting for it.
  */
 export const dmsetup: Dmsetup = (args, input = '') =>
   new Promise((resolve, reject) => {
@@ -40,28 +40,30 @@ export const dmsetup: Dmsetup = (args, input = '') =>
     const tokens = args[0] === 'resume' ? withoutUdevWait(args) : [...args];
     const child = execFile('dmsetup', tokens, options, (error, stdout, stderr) => {
       if (error === null) return resolve(stdout);
-      const said = saidOf(stderr) || whySilent(error);
-      const isForbidden = /failed: (Permission denied|Operation not permitted)/.test(said);
-      const message = `dmsetup ${args.join(' ')}: ${said}${isForbidden ? '; run this as root' : ''}`;
+      const problem = stderrText(stderr) || failureText(error);
+      const isForbidden = /failed: (Permission denied|Operation not permitted)/.test(problem);
+      const message = `dmsetup ${args.join(' ')}: ${problem}${isForbidden ? '; run this as root' : ''}`;
       reject(
         Object.assign(new Error(message), { code: isForbidden ? 'ERR_DMSETUP_FORBIDDEN' : 'ERR_DMSETUP' }),
       );
     });
-    // It may end without reading: its status tells.
+    // dmsetup may exit without reading its input. Its exit status shows whether it failed.
     child.stdin?.on('error', () => {});
     child.stdin?.end(input);
   });
 
 /**
- * Whether dmsetup has failed because a device is absent. "No such device or address" alone is not enough: it
- * may be said of /dev/mapper/control.
+ * Whether dmsetup has failed because a device is absent. "No such device or address" alone is not enough:
+ * that message may refer to /dev/mapper/control.
  */
 export const isDeviceAbsent = (error: unknown): boolean =>
   error instanceof Error &&
   /(table|remove) ioctl on .* failed: No such device or address|Device does not exist/.test(error.message);
 
-/** Runs a query about all devices. dmsetup fails if one of them is removed meanwhile, and is asked again then. */
-export async function askAboutAll(run: Dmsetup, args: readonly string[]): Promise<string> {
+/**
+ * Runs a query about all devices. dmsetup fails if one of them is removed meanwhile, and is then run again.
+ */
+export async function queryAllDevices(run: Dmsetup, args: readonly string[]): Promise<string> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await run(args);
@@ -72,15 +74,23 @@ export async function askAboutAll(run: Dmsetup, args: readonly string[]): Promis
 }
 
 /** The live tables of all devices, as `dmsetup table` prints them. */
-export const allTables = (run: Dmsetup): Promise<string> => askAboutAll(run, ['table']);
+export const allTables = (run: Dmsetup): Promise<string> => queryAllDevices(run, ['table']);
 
-/** What went wrong, in one line: dmsetup says "Command failed." behind it. */
-function saidOf(stderr: string): string {
+/** What went wrong, in one line: dmsetup's trailing "Command failed." is left out. */
+function stderrText(stderr: string): string {
   const lines = stderr.split('\n').map((line) => line.trim());
   return lines.filter((line) => line !== '' && line !== 'Command failed.').join('; ');
 }
 
-function whySilent({ code, killed, message }: { code?: unknown; killed?: unknown; message: string }): string {
+function failureText({
+  code,
+  killed,
+  message,
+}: {
+  code?: unknown;
+  killed?: unknown;
+  message: string;
+}): string {
   if (code === 'ENOENT') return `the program is neither in PATH nor in ${SYSTEM_PATH}: install dmsetup`;
   return killed === true ? `no answer within ${DMSETUP_MS_MAX / 1000} s` : message.trim();
 }

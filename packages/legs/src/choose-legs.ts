@@ -6,14 +6,14 @@ import { LEG_NAME_BYTES, type LegIdentity, matchLegs, orderLegs } from '@dmlog/l
 export interface ChosenLegs<Leg extends FoundLeg> {
   /** In the declared order; null: the leg is missing. */
   readonly legs: readonly (Leg | null)[];
-  /** Devices that stand where a leg was declared, and are none that the log knows. */
+  /** Devices that have the name of a declared leg, but are unknown to the log. */
   readonly strangers: readonly Leg[];
 }
 
 /**
  * Finds each leg, also where its name leads to another disk by now, or to none. The log device records the
- * legs' identities. An identity that two devices have finds neither. The paths below a multipath device are
- * no such twins of it, as it has an identity of its own.
+ * legs' identities. An identity that two devices have finds neither. The paths below a multipath device do
+ * not count as duplicates, as it has an identity of its own.
  *
  * @param declared what the declared names lead to; null: nothing.
  * @param others all other devices of the machine.
@@ -31,7 +31,7 @@ export function chooseLegs<Leg extends FoundLeg>(
     // A disk that was plugged again has another sequence number.
     return identity ?? (leg !== undefined && present.has(keyOf(leg)) ? keyOf(leg) : null);
   });
-  // If a recorded leg cannot be told from other devices, an unknown device may be that leg.
+  // If a recorded leg cannot be distinguished from other devices, an unknown device may be that leg.
   if (known.length === 0 || known.includes(null)) return { legs: declared, strangers: [] };
   const areAllPresent = known.every((key) => present.has(key));
   const isStranger = (leg: Leg): boolean =>
@@ -48,7 +48,7 @@ export function chooseLegs<Leg extends FoundLeg>(
   return { legs, strangers };
 }
 
-/** What tells a device from all others during one boot. */
+/** A key that is unique to a device during one boot. */
 const keyOf = ({ identity, deviceNumber, sequence }: FoundLeg): string | null =>
   identity ?? (deviceNumber === null || sequence === null ? null : `${deviceNumber} ${sequence}`);
 
@@ -74,9 +74,9 @@ export function matchOf(
 }
 
 /**
- * What the log has to say after legs were in use without their mirror. If that is one leg, which had all data
- * and can be found again, it now has more than the others, which become stale. Otherwise all become stale, and
- * no mirror begins until the operator has chosen a leg. All regions have to become dirty, too.
+ * The record that the log needs after legs were used without their mirror. If that is one leg, which had all
+ * data and can be found again, it now has more than the others, which become stale. Otherwise all become
+ * stale, and no mirror begins until the operator has chosen a leg. All regions have to become dirty, too.
  *
  * @param used the identities of those legs.
  * @param now seconds since 1970.
@@ -96,8 +96,8 @@ export function recordAfterBareUse(
 }
 
 /**
- * What the log has to say before a mirror begins with these legs only: the others lack what is written from
- * now on. Null: no leg is missing, or the mirror must not begin at all.
+ * The record that the log needs before a mirror begins with these legs only: the others lack what is written
+ * from now on. Null: no leg is missing, or the mirror must not begin at all.
  *
  * @param now seconds since 1970.
  */

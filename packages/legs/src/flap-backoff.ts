@@ -1,18 +1,18 @@
 /**
- * Decides when to look for a missing leg, and when to take it back. Each failure of a leg costs a copy and a
- * short stall of writes. So the daemon waits longer after each failure. After {@link COMEBACKS_MAX} failures
- * in a day it leaves the leg to the operator. Pure.
+ * Decides when to probe for a missing leg, and when to take it back. Each failure of a leg costs a copy and a
+ * short stall of writes. So the daemon waits longer after each failure. After {@link RETURNS_MAX} failures in
+ * a day it leaves the leg to the operator. Pure.
  */
 
-/** How often the daemon looks for a missing leg. */
-export const LOOK_MS = 5000;
+/** How often the daemon probes for a missing leg. */
+export const LEG_PROBE_MS = 5000;
 /**
  * After its second failure a leg must be present this long before the daemon takes it back. The next failure
  * makes that four times as long.
  */
 export const STEADY_MS = 60_000;
 export const RETURNS_MAX = 4;
-/** Failures before that are forgotten. */
+/** Older failures are forgotten. */
 export const REMEMBERED_MS = 86_400_000;
 
 /** The recent failures of a leg, which delay its return. */
@@ -33,7 +33,7 @@ export function legFailed({ failedAt }: FlapState, nowMs: number): FlapState {
 }
 
 /**
- * Decides after a look at the leg. `take`: take it back now. `given-up`: the leg is present, but failed too
+ * Decides after a probe of the leg. `take`: take it back now. `given-up`: the leg is present, but failed too
  * often.
  */
 export function legSeen(

@@ -3,10 +3,10 @@
 export { CheckNote, type CheckPeer, isConfirmed, requestsDue } from './cluster/clear-check.js';
 export {
   type AheadFacts,
-  blamed,
   canSpare,
   copyOf,
   dueToDrop,
+  failedToReport,
   isCopying,
   isFirstAhead,
   losesFirst,
@@ -28,7 +28,6 @@ export {
   type OutageStep,
   OutageVote,
 } from './cluster/outage-agreement.js';
-export { outdatedRefusal } from './cluster/outdated-start.js';
 export {
   type Directive,
   directiveKey,
@@ -43,7 +42,7 @@ export {
   SharedLegs,
   sharedOf,
 } from './cluster/shared-legs.js';
-export { LOOK_MS } from './flap-backoff.js';
+export { LEG_PROBE_MS } from './flap-backoff.js';
 export { type Cluster, type ClusterClaim, claimOf, whyOtherCluster } from './labels/cluster.js';
 export { CopyContent, firstContent } from './labels/copy-content.js';
 export { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './labels/epochs.js';
@@ -70,7 +69,7 @@ export {
   regionCountOf,
   writtenAtOf,
 } from './labels/layout.js';
-export { type CopiesAccess, type EpochKeeper, LogCopies, type ReadLog } from './labels/log-copies.js';
+export { type CopiesAccess, type EpochStore, LogCopies, type ReadLog } from './labels/log-copies.js';
 export { type LabelledStart, planLabelledStart, type StartFacts } from './labels/start.js';
 export { describes, type LossPlan, missingLegs, planLoss, type SeenLeg, withFailed } from './leg-loss.js';
 export {
@@ -82,9 +81,9 @@ export {
   type Roster,
   roomOn,
 } from './log-devices/copy-format.js';
-export { CopyRoll, newestRoster, type SeenCopy } from './log-devices/copy-roll.js';
+export { CopyTracker, newestRoster, type SeenCopy } from './log-devices/copy-tracker.js';
 export { ImageContent } from './log-devices/image-content.js';
-export { disbelief, legName, OUTDATED_LOG, UNREADABLE_LOG } from './messages.js';
+export { legName, OUTDATED_LOG, UNREADABLE_LOG, untrustedImageMessage } from './messages.js';
 export {
   BY_KERNEL,
   decodeResync,
@@ -99,4 +98,4 @@ export {
   suitsCopier,
   withoutCopier,
 } from './resync-state.js';
-export { doubtStaleFirst, planStart } from './start-plan.js';
+export { doubtStaleFirst, outdatedRefusal, planStart } from './start-plan.js';

@@ -1,5 +1,5 @@
 /**
- * Plans the next table and the next record of a mirror's legs, from what the kernel and the log say. Pure.
+ * Plans the next table and the next record of a mirror's legs, from what the kernel and the log report. Pure.
  */
 import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
@@ -11,11 +11,11 @@ export interface SeenLeg {
 }
 
 export type LossPlan =
-  /** All legs work, or there is nothing that another table would better. */
+  /** All legs work, or there is nothing that another table would improve. */
   | { readonly kind: 'none' }
   /** Every leg with all data is dead: writes wait. With no leg alive the kernel fails them. */
   | { readonly kind: 'stuck'; readonly dead: readonly RecordedLeg[] }
-  /** First the record has to be on stable media, then the table has to be exchanged for one of `legs`. */
+  /** First the record has to be on stable media, then the table has to be reloaded with `legs`. */
   | {
       readonly kind: 'leave';
       readonly record: RecordedLegs;
@@ -27,7 +27,7 @@ export type LossPlan =
 /**
  * What to do when a leg may have failed.
  *
- * @param recorded what the log device says of the legs.
+ * @param recorded the legs as the log device records them.
  * @param isInSync all regions are in sync. Otherwise the kernel also holds writes after a failed read
  *   (dm-raid1.c, do_writes).
  * @param now seconds since 1970.
@@ -59,7 +59,7 @@ export function planLoss(
   };
 }
 
-/** The legs with those of these device numbers as failed, whatever the kernel's letters say. */
+/** The same legs, but those with these device numbers count as failed, whatever health the kernel reports. */
 export function withFailed(seen: readonly SeenLeg[], failed: readonly string[]): SeenLeg[] {
   return seen.map((leg) => (failed.includes(leg.deviceNumber) ? { ...leg, health: 'S' } : leg));
 }

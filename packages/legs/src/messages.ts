@@ -31,8 +31,8 @@ export const OUTDATED_LOG =
   'the log device is outdated: the log has moved to another device, and only that one tells which leg has all data';
 export const UNREADABLE_LOG = 'the log device cannot be read, and only it tells which leg has all data';
 
-/** Says that an image is not believed, and what follows. */
-export const disbelief = (notBelieved: string, isWithheld: boolean): string =>
-  isWithheld
-    ? `THE FIRST LEG MAY BE WITHOUT THE DATA: ${notBelieved}. Nothing is copied, as that would destroy what the other legs hold; until then this mirror reads and writes its first leg alone. Stop using it, and load a table that names a leg with the data first; or, if the first leg is right, one with the argument sync`
-    : `THE LOG IS NOT OF THIS MIRROR AS IT IS NOW: ${notBelieved}. Nothing that it says is believed: the first leg is copied to the others`;
+/** Explains that an image is not trusted, and what follows. */
+export const untrustedImageMessage = (reason: string, isFirstLegUntrusted: boolean): string =>
+  isFirstLegUntrusted
+    ? `THE FIRST LEG MAY BE WITHOUT THE DATA: ${reason}. Nothing is copied, as that would destroy what the other legs hold; until then this mirror reads and writes its first leg alone. Stop using it, and load a table that names a leg with the data first; or, if the first leg is right, one with the argument sync`
+    : `THE LOG IS NOT OF THIS MIRROR AS IT IS NOW: ${reason}. Its content is not trusted: the first leg is copied to the others`;

@@ -1,4 +1,4 @@
-/** Decides who copies a table's regions, from which legs, and what the kernel is told meanwhile. Pure. */
+/** Decides who copies a table's regions, from which legs, and how the kernel is answered meanwhile. Pure. */
 import type { FoundLeg, ImageRecord, LogParameters, RecordedLeg } from '@dmlog/log';
 import { type ImageSubject, type LegIdentity, RECORD_LEGS_MAX } from '@dmlog/log/internal';
 
@@ -10,7 +10,9 @@ export const ResyncMode = {
   REBUILD: 1,
   /** The daemon copies. The record calls all legs complete, so the kernel must write to all. */
   RESYNC: 2,
-  /** A resync has failed. Nothing is copied any more, and the kernel is told that every region is in sync. */
+  /**
+   * A resync has failed. Nothing is copied any more, and every region is reported to the kernel as in sync.
+   */
   HALTED: 3,
 } as const;
 export type ResyncMode = (typeof ResyncMode)[keyof typeof ResyncMode];
@@ -22,7 +24,7 @@ export interface ResyncState {
    * table began. Afterwards: of the legs that have failed a write of the daemon.
    */
   readonly legs: readonly number[];
-  /** The kernel was told that a region is in sync before its copy, and may be writing it. */
+  /** A region was reported as in sync before its copy, and the kernel may be writing it. */
   readonly hasAnsweredEarly?: true;
 }
 
@@ -44,9 +46,9 @@ export const failedLegsOf = (state: ResyncState): readonly number[] =>
   isDaemonCopying(state) ? [] : state.legs;
 
 /**
- * Whether the kernel may hear "in sync" before a region is copied. It then writes the region to all legs,
- * which is right. But it would also read any leg once the first has failed a read. So all legs must be
- * complete, or reads must go past the mirror to its only complete leg. With two complete legs beside a stale
+ * Whether the daemon may answer "in sync" before a region is copied. The kernel then writes the region to all
+ * legs, which is right. But it would also read any leg once the first has failed a read. So all legs must be
+ * complete, or reads must go past the mirror to its only complete leg. With two complete legs and a stale
  * one, a failure sends reads through the mirror again.
  */
 export const mayAnswerEarly = ({ mode, legs }: ResyncState, areReadsDirect: () => boolean): boolean =>
@@ -63,23 +65,23 @@ export function withoutCopier(state: ResyncState, failed: readonly number[] = []
  * How a table with a disk log begins.
  *
  * @param record of the image. Null: it may not know of every write that a leg lacks.
- * @param isBelieved the image's bits describe these legs.
+ * @param isTrusted the image's bits describe these legs.
  */
 export function planResync(
   record: ImageRecord | null,
   subject: ImageSubject,
-  isBelieved: boolean,
+  isTrusted: boolean,
 ): ResyncState {
   if (record?.tracksLegs !== true) return FROM_FIRST_LEG;
   const { devices = [] } = subject;
   const sources = devices.flatMap((leg, at) => (isComplete(leg, record, subject) ? at : []));
   if (sources[0] !== 0) return FROM_FIRST_LEG;
-  if (isBelieved)
+  if (isTrusted)
     return {
       mode: sources.length === devices.length ? ResyncMode.RESYNC : ResyncMode.REBUILD,
       legs: sources,
     };
-  // Unless legs were only added, the table may be the operator's word that a leg is wrong.
+  // Unless legs were only added, the operator may have loaded this table because a leg is wrong.
   const isGrown = sources.length === record.inTable && devices.length > record.inTable;
   return isGrown ? { mode: ResyncMode.REBUILD, legs: sources } : FROM_FIRST_LEG;
 }

@@ -1,4 +1,4 @@
-/** Decides whether a table may begin where no log device knows its legs. Pure. */
+/** Decides whether a table may begin when no current image records its legs. Pure. */
 
 import type { RecordedLegs } from '@dmlog/log';
 import {
@@ -30,8 +30,8 @@ export function planStart(before: RecordedLegs | null, subject: ImageSubject, is
   if (order.order?.[0] !== 0) return { kind: 'refuse', doubt: doubtStaleFirst(devices, order, before) };
   // A leg that is absent at a boot is missing. Nobody has removed it.
   const hasStandIn = subject.hasStandIn === true || before?.boot !== boot;
-  const belief = { isOld: false, isBelieved: true, isWhole };
-  return { kind: 'begin', legs: legsOfTable(before, { ...subject, hasStandIn }, 'default', belief) };
+  const trust = { isOld: false, isBelieved: true, isWhole };
+  return { kind: 'begin', legs: legsOfTable(before, { ...subject, hasStandIn }, 'default', trust) };
 }
 
 /** Why a table must not begin whose first leg is not the first of `order`. */
@@ -47,4 +47,39 @@ export function doubtStaleFirst(
     areOthersComplete: order.standings.slice(1).every((standing) => standing === 'complete'),
     absent: { devices: order.missing, boot: record?.boot ?? null },
   };
+}
+
+export interface OutdatedStart {
+  /** The legs as the log device records them. Null: it is blank. */
+  readonly record: RecordedLegs | null | 'unreadable';
+  /** The legs in this node's file. Null: it has none. */
+  readonly saved: RecordedLegs | null;
+  /** The mirror has moved from this log device to another one. */
+  readonly isLeft: boolean;
+  /** The legs of the table. */
+  readonly legs: ImageSubject['legs'];
+}
+
+const refusal = (reason: string, rightFirst: number | null = null): ImageDoubt => ({
+  reason,
+  copies: false,
+  rightFirst,
+});
+
+/**
+ * Why a node may not found a clustered log on an outdated image with this table, or null if it may. Kernels
+ * may have written regions to the first leg alone, and no record shows which.
+ */
+export function outdatedRefusal({ record, saved, isLeft, legs }: OutdatedStart): ImageDoubt | null {
+  if (isLeft && record !== null)
+    return refusal('the log has moved from this device to another one: name that one, or wipe this one');
+  if (saved === null) return null;
+  const [first] = (record === null || record === 'unreadable' ? saved : record).devices;
+  const what = `the mirror went on without its log device, and only ${first?.name || 'its first leg of that time'} has all data for certain`;
+  if (record === 'unreadable')
+    return refusal(`${what}. The log device still cannot be read: name a new one, and that leg first`);
+  const place = first === undefined ? -1 : legs.indexOf(first.identity);
+  if (place === 0) return null;
+  // The file of a node that was off may be older than a change of legs. It can refuse a table, but not mend it.
+  return refusal(`${what}: that has to be the first leg`, place > 0 && record !== null ? place : null);
 }

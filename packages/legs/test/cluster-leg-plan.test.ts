@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import {
   type AheadFacts,
-  blamed,
   copyOf,
+  failedToReport,
   isFirstAhead,
   losesFirst,
   mayWriteAll,
@@ -92,7 +92,7 @@ describe('failed legs', () => {
     ['Ab', 'ab', 'a', 'ab'],
     ['ABC', 'ab', 'a', 'ab'],
   ])('%s, of which %s failed and "%s" were pulled: %s are reported', (text, failed, pulled, reported) => {
-    expect(blamed(legsOf(text), [...failed], [...pulled]).join('')).toBe(reported);
+    expect(failedToReport(legsOf(text), [...failed], [...pulled]).join('')).toBe(reported);
   });
 
   it.each([
@@ -174,7 +174,7 @@ it.each([
 });
 
 describe('the first leg', () => {
-  const orderOf = (text: string): Directive => ({
+  const directiveOf = (text: string): Directive => ({
     ring: 1,
     legs: legsOf(text),
     off: null,
@@ -186,16 +186,16 @@ describe('the first leg', () => {
   const well: AheadFacts = {
     givenUp: 1,
     work: 0,
-    order: orderOf('AB|c'),
+    directive: directiveOf('AB|c'),
     reports: [{ ...older, isAhead: false }],
     isUnsure: false,
   };
 
   it.each<[string, Partial<AheadFacts>, boolean, boolean]>([
     ['all legs in use are complete', {}, true, false],
-    ['there is no order', { order: null }, false, false],
-    ['a leg is being copied', { order: orderOf('ABc') }, false, true],
-    ['the legs are left to the operator', { order: { ...orderOf('AB'), off: 'why' } }, false, true],
+    ['there is no directive', { directive: null }, false, false],
+    ['a leg is being copied', { directive: directiveOf('ABc') }, false, true],
+    ['the legs are left to the operator', { directive: { ...directiveOf('AB'), off: 'why' } }, false, true],
     ['a daemon is older', { reports: [older] }, false, true],
     ['the record may be outdated', { isUnsure: true }, false, true],
     ['another node says so', { givenUp: 0, work: 1, reports: [{ ...older, isAhead: true }] }, false, true],
@@ -214,7 +214,7 @@ describe('the first leg', () => {
     ['Ab', 'a', false],
     ['AB', 'ab', false],
   ])('of %s is no source when %s has failed: %s', (text, failed, isLost) => {
-    expect(losesFirst(orderOf(text), [reportOf(legsOf(text), failed)])).toBe(isLost);
+    expect(losesFirst(directiveOf(text), [reportOf(legsOf(text), failed)])).toBe(isLost);
   });
 });
 

@@ -64,9 +64,9 @@ it('begins no epoch on legs that are behind a label that was seen before', async
   await expect(copies.beginEpoch({ owner: null })).rejects.toThrow('outdated');
 });
 
-it('believes no legs that are behind the epoch of an earlier process', async () => {
+it('trusts no legs that are behind the epoch of an earlier process', async () => {
   const copies = await newCopies();
-  copies.keeper = { reached: { epoch: 2, settled: 2, tags: ['2'.repeat(16)] }, keep: () => {} };
+  copies.epochStore = { reached: { epoch: 2, settled: 2, tags: ['2'.repeat(16)] }, keep: () => {} };
   await expect(copies.read()).rejects.toThrow('outdated');
 });
 

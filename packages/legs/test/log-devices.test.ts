@@ -6,7 +6,7 @@ import type { Label } from '../src/labels/label.js';
 import type { RawDisk } from '../src/labels/labelled-disk.js';
 import { LogCopies } from '../src/labels/log-copies.js';
 import { blankLabel, CopyDisk, roomOn } from '../src/log-devices/copy-format.js';
-import { CopyRoll } from '../src/log-devices/copy-roll.js';
+import { CopyTracker } from '../src/log-devices/copy-tracker.js';
 import { ImageContent } from '../src/log-devices/image-content.js';
 
 const [A, B, C, MACHINE] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32)) as [
@@ -72,8 +72,8 @@ class Machine {
     return image;
   }
 
-  /** The image, if a start or an older daemon would believe this device alone. */
-  async believed(id: string): Promise<Uint8Array | null> {
+  /** The image, if a start or an older daemon would trust this device alone. */
+  async trustedImage(id: string): Promise<Uint8Array | null> {
     const bytes = this.bytes.get(id) as Uint8Array;
     if (judgeHeader(readHeader(bytes)).kind === 'known') return bytes;
     const { label } = (await this.copy(id, false)) as { label: Label };
@@ -85,7 +85,7 @@ class Machine {
 
 describe('a log on two devices', () => {
   it.each([A, B])(
-    'is believed only with all marks, wherever the power is cut while %s dies',
+    'is trusted only with all marks, wherever the power is cut while %s dies',
     async (victim) => {
       const seen = new Set<string>();
       for (let cutAt = 0, isCut = true; isCut && cutAt < 200; cutAt++) {
@@ -113,7 +113,7 @@ describe('a log on two devices', () => {
           () => true,
         );
         machine.dead.clear();
-        const images = await Promise.all([A, B].map((id) => machine.believed(id)));
+        const images = await Promise.all([A, B].map((id) => machine.trustedImage(id)));
         seen.add(`${acknowledged.length} ${images.filter((found) => found !== null).length}`);
         for (const found of [...images, (await machine.copies([A, B]).read()).image])
           expect(
@@ -129,7 +129,7 @@ describe('a log on two devices', () => {
     const machine = new Machine();
     const image = await machine.format();
     await machine.copies([A, B], 0).write(image, [0, 4096], 1);
-    expect(await machine.believed(B)).toEqual(image);
+    expect(await machine.trustedImage(B)).toEqual(image);
   });
 
   it('takes no device for a copy that has been a plain log since', async () => {
@@ -161,7 +161,7 @@ describe('a log on two devices', () => {
   });
 });
 
-describe('the roll of log devices', () => {
+describe('the tracker of log devices', () => {
   const after = (label: Label, ...members: string[]) => settle(nextEpoch(label, members, null, newTag()));
   const on = (label: Label, leg: string, ids = ROSTER.ids, sequence = 1) => ({
     label: { ...label, leg },
@@ -171,36 +171,40 @@ describe('the roll of log devices', () => {
   const alone = after(both, B);
 
   it('drops a device that cannot be read, and waits longer for one that fails again', () => {
-    const roll = new CopyRoll();
-    roll.see([on(both, A), on(both, B)], 0);
-    expect(roll.isDue).toBe(false);
-    roll.see([on(both, B)], 1);
-    expect([roll.isDue, roll.stateOf(A)]).toEqual([true, 'missing']);
-    roll.failed(A, 1);
-    roll.see([on(both, A), on(alone, B)], 2);
-    expect([roll.wanted(alone), roll.stateOf(A)]).toEqual([[A, B], 'joining']);
-    roll.failed(A, 2);
-    roll.see([on(both, A), on(alone, B)], 3);
-    expect([roll.isDue, roll.stateOf(A)]).toEqual([false, 'missing']);
-    roll.see([on(both, A), on(alone, B)], 60_003);
-    expect(roll.isDue).toBe(true);
+    const tracker = new CopyTracker();
+    tracker.update([on(both, A), on(both, B)], 0);
+    expect(tracker.isDue).toBe(false);
+    tracker.update([on(both, B)], 1);
+    expect([tracker.isDue, tracker.stateOf(A)]).toEqual([true, 'missing']);
+    tracker.failed(A, 1);
+    tracker.update([on(both, A), on(alone, B)], 2);
+    expect([tracker.wanted(alone), tracker.stateOf(A)]).toEqual([[A, B], 'joining']);
+    tracker.failed(A, 2);
+    tracker.update([on(both, A), on(alone, B)], 3);
+    expect([tracker.isDue, tracker.stateOf(A)]).toEqual([false, 'missing']);
+    tracker.update([on(both, A), on(alone, B)], 60_003);
+    expect(tracker.isDue).toBe(true);
   });
 
   it('keeps a removed device until another has the log', () => {
-    const roll = new CopyRoll();
-    roll.see([on(alone, B, [C], 2), on(BLANK, C, [C], 2)], 0);
-    expect(roll.wanted(alone)).toEqual([C, B]);
+    const tracker = new CopyTracker();
+    tracker.update([on(alone, B, [C], 2), on(BLANK, C, [C], 2)], 0);
+    expect(tracker.wanted(alone)).toEqual([C, B]);
     const next = after(alone, B, C);
-    roll.see([on(next, B), on(next, C)], 1);
-    expect([absentOf(next, []), roll.wanted(next), roll.isDue]).toEqual([[B, C], [C], true]);
+    tracker.update([on(next, B), on(next, C)], 1);
+    expect([absentOf(next, []), tracker.wanted(next), tracker.isDue]).toEqual([[B, C], [C], true]);
   });
 
   it('calls a copy outdated once another node has told of a later epoch', () => {
-    const roll = new CopyRoll();
-    roll.see([on(both, A)], 0);
-    expect(roll.isCurrent(both)).toBe(true);
-    roll.hear({ epoch: alone.epoch, tag: alone.tags[0] as string });
-    expect([both, after(both, A), alone].map((label) => roll.isCurrent(label))).toEqual([false, false, true]);
-    expect([roll.stateOf(A), roll.isDue]).toEqual(['missing', false]);
+    const tracker = new CopyTracker();
+    tracker.update([on(both, A)], 0);
+    expect(tracker.isCurrent(both)).toBe(true);
+    tracker.recordSettled({ epoch: alone.epoch, tag: alone.tags[0] as string });
+    expect([both, after(both, A), alone].map((label) => tracker.isCurrent(label))).toEqual([
+      false,
+      false,
+      true,
+    ]);
+    expect([tracker.stateOf(A), tracker.isDue]).toEqual(['missing', false]);
   });
 });

@@ -1,6 +1,5 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { Errno, type FrameView, REGIONS_PER_REQUEST_MAX, RequestType } from '@dmlog/protocol';
-import { checkBitmaps } from './core-invariants.js';
 import {
   countWithin,
   type DirtyLog,
@@ -15,13 +14,13 @@ import type { LogParameters } from './parameters.js';
 import { answerInSync, answerIsClean, answerIsRemoteRecovering, readRegions } from './region-requests.js';
 import { missedResume, mustWaitForResume } from './request-kinds.js';
 import { ResyncWork } from './resync-work.js';
-import { CORE_SECTIONS, coreSections, StateKeeper } from './state-keeper.js';
+import { CORE_SECTIONS, coreSections, StateStore } from './state-store.js';
 
 /** {@link CoreLog.resyncNote} is kept in the flags from this bit on. Only `core` and `disk` logs get one. */
 const RESYNC_STATE_SHIFT = 16;
 
-/** What stands for the bitmaps of a log that was not prepared. */
-const NOTHING = new RegionBitmap(0);
+/** Placeholder for the bitmaps until the log is prepared. */
+const UNPREPARED = new RegionBitmap(0);
 
 /**
  * The log that lives in memory: the kernel's `core` log (drivers/md/dm-log.c), corrected where
@@ -37,16 +36,19 @@ const NOTHING = new RegionBitmap(0);
 export class CoreLog implements DirtyLog {
   readonly parameters: LogParameters;
   readonly regionCount: number;
-  /** Bit set: all legs agree. Says nothing before RESUME. */
-  protected inSync = NOTHING;
-  /** The image's bitmap. Bit set: no write is under way, and the image may say so. Void before RESUME. */
-  protected clean = NOTHING;
+  /** Bit set: all legs agree. Meaningless before RESUME. */
+  protected inSync = UNPREPARED;
+  /**
+   * The image's bitmap. Bit set: no write is under way, and the image may show the region as clean.
+   * Meaningless before RESUME.
+   */
+  protected clean = UNPREPARED;
   /** False: the first leg must not be copied, or there is no leg to copy to. */
   mayCopy = true;
   #state: LogState = 'constructed';
   readonly #work: ResyncWork;
-  readonly #keeper: StateKeeper;
-  #resyncNote = 0;
+  readonly #store: StateStore;
+  #resyncState = 0;
   /** The kernel used this log before, with a daemon whose state is gone. */
   protected readonly reconnected: boolean;
   /** Everything is in sync from RESUME on. */
@@ -55,13 +57,13 @@ export class CoreLog implements DirtyLog {
   readonly #regions = new Float64Array(REGIONS_PER_REQUEST_MAX);
 
   /**
-   * @param reconnected the kernel already uses this log and its state is gone: nothing is believed to be in
-   *   sync, whatever the arguments say (rule: what is lost is not in sync).
+   * @param reconnected the kernel already uses this log and its state is gone: no region counts as in sync,
+   *   whatever the arguments say (rule: what is lost is not in sync).
    * @param home where the log's state is kept for the next process. Null: nowhere.
    */
   constructor(parameters: LogParameters, reconnected = false, home: MemoryHome | null = null) {
     this.parameters = parameters;
-    this.#keeper = new StateKeeper(home);
+    this.#store = new StateStore(home);
     this.#work = new ResyncWork(parameters.regionCount);
     this.reconnected = reconnected;
     this.regionCount = parameters.regionCount;
@@ -76,20 +78,23 @@ export class CoreLog implements DirtyLog {
     return false;
   }
 
-  /** Two numbers of the daemon, kept with the log's state from the first RESUME on. Zeros at first. */
+  /**
+   * Two numbers that belong to the daemon, kept with the log's state from the first RESUME on. Zeros at
+   * first.
+   */
   get notes(): readonly [number, number] {
-    return this.#keeper.notes;
+    return this.#store.daemonValues;
   }
 
-  note(notes: readonly [number, number]): void {
-    if (this.#keeper.note(notes)) this.commit();
+  note(values: readonly [number, number]): void {
+    if (this.#store.setDaemonValues(values)) this.commit();
   }
 
   get inSyncCount(): number {
     return this.#beginsInSync && this.#state === 'constructed' ? this.regionCount : this.inSync.count;
   }
 
-  /** Why only another table helps this mirror, or null. */
+  /** Why the mirror needs a reload of its table, or null. */
   get needsTable(): NeedsTable | null {
     return this.reconnected ? 'reconnected' : null;
   }
@@ -106,13 +111,16 @@ export class CoreLog implements DirtyLog {
 
   // For a daemon that copies regions in the kernel's place.
 
-  /** 16 bits of the daemon, kept with the log's state. Zero at first, and after a daemon that keeps none. */
+  /**
+   * The daemon's resync state, in 16 bits that are kept with the log's state. Zero at first, and after a
+   * daemon that did not keep it.
+   */
   get resyncNote(): number {
-    return this.#resyncNote;
+    return this.#resyncState;
   }
 
   noteResync(saved: number): void {
-    this.#resyncNote = saved;
+    this.#resyncState = saved;
     this.commit();
   }
 
@@ -183,14 +191,14 @@ export class CoreLog implements DirtyLog {
   /**
    * Takes over this log's state from a dead process. Call it before any request. The daemon may die again at
    * any instruction of it. A log that was not resumed yet stays constructed. Returns null, or why the state
-   * cannot be believed: the caller must then discard the log.
+   * cannot be trusted: the caller must then discard the log.
    */
   restore(memory: LogMemory): string | null {
-    const found = this.#keeper.find(memory, this.sections());
+    const found = this.#store.find(memory, this.sections());
     if (found === null || typeof found === 'string') return found;
     this.#state = found.state;
     this.adoptKept(found.kept, found.flags);
-    this.#resyncNote = (found.flags & ~this.keptFlags) >>> RESYNC_STATE_SHIFT;
+    this.#resyncState = (found.flags & ~this.keptFlags) >>> RESYNC_STATE_SHIFT;
     this.#work.restore(found, this.inSync);
     this.commit();
     return null;
@@ -211,8 +219,8 @@ export class CoreLog implements DirtyLog {
   }
 
   countRegions(from: number, to: number): RegionCounts {
-    // Before RESUME the bitmaps say nothing; asked for after DTR, they may be gone.
-    if (this.#state === 'constructed' || this.#state === 'destroyed' || this.inSync === NOTHING)
+    // The bitmaps are meaningless before RESUME, and may be gone after DTR.
+    if (this.#state === 'constructed' || this.#state === 'destroyed' || this.inSync === UNPREPARED)
       return { inSync: 0, clean: 0 };
     return { inSync: countWithin(this.inSync, from, to), clean: countWithin(this.clean, from, to) };
   }
@@ -222,18 +230,20 @@ export class CoreLog implements DirtyLog {
   }
 
   prepare(): void {
-    if (this.inSync !== NOTHING) return;
-    this.takeBitmaps(this.#keeper.allocate(this.sections()));
+    if (this.inSync !== UNPREPARED) return;
+    this.takeBitmaps(this.#store.allocate(this.sections()));
     if (!this.#beginsInSync) return;
     this.inSync.fill(true);
     this.clean.fill(true);
   }
 
-  /** Keeps the fields for the next process. Call it before a reply rests on them. Bitmaps need no commit. */
+  /**
+   * Keeps the fields for the next process. Call it before a reply depends on them. Bitmaps need no commit.
+   */
   protected commit(): void {
-    this.#keeper.commit(
+    this.#store.commit(
       this.keptState,
-      this.keptFlags | (this.#resyncNote << RESYNC_STATE_SHIFT),
+      this.keptFlags | (this.#resyncState << RESYNC_STATE_SHIFT),
       this.#work,
     );
   }
@@ -269,7 +279,7 @@ export class CoreLog implements DirtyLog {
     return 0;
   }
 
-  // What a log with a medium adds. The core log has nothing to wait for.
+  // Hooks for a log with a device. The core log has nothing to wait for.
 
   /** `region` has turned from clean to dirty. */
   protected onDirtied(_region: number): void {}
@@ -443,4 +453,32 @@ export class CoreLog implements DirtyLog {
     this.prepare();
     this.onFirstResume(view, port, effects);
   }
+}
+
+/** Throws if invariant 1 or 3 of `CoreLog` does not hold. */
+function checkBitmaps(inSync: RegionBitmap, clean: RegionBitmap): void {
+  // Checks eight regions at a time, and finds the exact region only after a mismatch.
+  for (let from = 0; from < clean.regionCount; from += 8) {
+    const at = from >>> 3;
+    const wrong = (clean.bytes[at] as number) & ~(inSync.bytes[at] as number);
+    if (wrong === 0) continue;
+    const region = from + (31 - Math.clz32(wrong & -wrong));
+    throw new Error(`invariant 1: region ${region} is clean but not in sync`);
+  }
+  const inSyncBits = setBits(inSync);
+  const cleanBits = setBits(clean);
+  if (inSyncBits !== inSync.count) {
+    throw new Error(`invariant 3: ${inSyncBits} regions are in sync, the count says ${inSync.count}`);
+  }
+  if (cleanBits !== clean.count) {
+    throw new Error(`invariant 3: ${cleanBits} regions are clean, the count says ${clean.count}`);
+  }
+}
+
+/**
+ * Counts the bits anew. The last region is counted apart, as a range of all regions returns the cached count.
+ */
+function setBits(bitmap: RegionBitmap): number {
+  const last = bitmap.regionCount - 1;
+  return last < 0 ? 0 : bitmap.countRange(0, last) + (bitmap.get(last) ? 1 : 0);
 }

@@ -54,10 +54,6 @@ export {
 } from './image-record.js';
 export {
   /** @deprecated Internal. */
-  type Belief,
-  /** @deprecated Internal. */
-  believeOwn,
-  /** @deprecated Internal. */
   changeLegs,
   /** @deprecated Internal. */
   describeImage,
@@ -68,9 +64,13 @@ export {
   /** @deprecated Internal. */
   type ImageSubject,
   /** @deprecated Internal. */
+  type ImageTrust as Belief,
+  /** @deprecated Internal. */
   isCopying,
   /** @deprecated Internal. */
   judgeRecord,
+  /** @deprecated Internal. */
+  keepTrustedRegions as believeOwn,
   /** @deprecated Internal. */
   legsOfTable,
   /** @deprecated Internal. */
@@ -80,13 +80,13 @@ export {
 } from './image-subject.js';
 export {
   /** @deprecated Internal. */
+  DAEMON_VALUES as NOTES,
+  /** @deprecated Internal. */
+  DAEMON_VALUES_AT as NOTES_AT,
+  /** @deprecated Internal. */
   type KeptValues,
   /** @deprecated Internal. */
   keepValues,
-  /** @deprecated Internal. */
-  NOTES,
-  /** @deprecated Internal. */
-  NOTES_AT,
   /** @deprecated Internal. */
   readKeptValues,
 } from './kept-record.js';
@@ -142,7 +142,7 @@ export {
 } from './registry.js';
 export {
   /** @deprecated Internal. */
-  asksOfRegions,
+  isRegionRequest as asksOfRegions,
   /** @deprecated Internal. */
   startsWork,
 } from './request-kinds.js';
@@ -160,7 +160,7 @@ export {
 } from './saved-legs.js';
 export {
   /** @deprecated Internal. */
-  change as digestChange,
+  digestChange,
   /** @deprecated Internal. */
   isWhole,
   /** @deprecated Internal. */
@@ -177,4 +177,4 @@ export {
 export {
   /** @deprecated Internal. */
   CORE_SECTIONS,
-} from './state-keeper.js';
+} from './state-store.js';

@@ -4,17 +4,17 @@ import type { Effects } from './effects.js';
 import type { LogMemory } from './log-memory.js';
 import type { LogParameters } from './parameters.js';
 
-/** Where a log stands in the exchange of tables. */
+/** Where a log is in the life of its table. */
 export type LogState =
   /** Made by CTR, never resumed: the inactive table's log. */
   | 'constructed'
-  /** RESUME was asked and waits for the image. */
+  /** RESUME was received and waits for the image. */
   | 'resuming'
   /** The live table's log. */
   | 'live'
   /** The live table's log, its device suspended. */
   | 'suspended'
-  /** DTR was asked. Every further request is unknown. */
+  /** DTR was received. Every further request is unknown. */
   | 'destroyed';
 
 /**
@@ -23,7 +23,7 @@ export type LogState =
  *   before the next table.
  * - `first-leg`: the first leg is empty or another device. It is not copied, as that would destroy the data
  *   on the other legs.
- * - `reconnected`: the kernel goes on with a log whose state is gone. The kernel believes that all is in sync
+ * - `reconnected`: the kernel goes on with a log whose state is gone. The kernel assumes that all is in sync
  *   and asks for no work. It writes regions that are not in sync to the first leg alone.
  */
 export type NeedsTable = 'lost-writes' | 'first-leg' | 'reconnected';
@@ -43,7 +43,9 @@ export interface LogSummary {
   readonly deviceStatus: 'A' | 'D' | 'F' | null;
   /** Absent or null: the mirror needs no other table. */
   readonly needsTable?: NeedsTable | null;
-  /** Why nothing of the image was believed at the first RESUME. Absent or null: it was, or there was none. */
+  /**
+   * Why the image was not trusted at the first RESUME. Absent or null: it was trusted, or there was no image.
+   */
   readonly notBelieved?: string | null;
 }
 
@@ -82,7 +84,7 @@ export interface DirtyLog<E extends Effects = Effects> {
   tick(nowMs: number, effects: E): void;
   /**
    * Takes over this log's state from a dead process. Call it before any request. Returns null, or why the
-   * state cannot be believed.
+   * state cannot be trusted.
    */
   restore(memory: LogMemory): string | null;
   summary(): LogSummary;

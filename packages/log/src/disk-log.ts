@@ -6,10 +6,10 @@ import { adoptImage, adoptUnreadable } from './disk/adopt-image.js';
 import { DiskCore } from './disk/disk-core.js';
 import { Drain } from './disk/drain.js';
 import { ImageWrites } from './disk/image-writes.js';
-import { checkImage } from './disk/invariants.js';
 import { LazyRelease } from './disk/lazy-release.js';
 import { LegRecord } from './disk/leg-record.js';
 import { type Effects, ReplyKind, Waiters } from './effects.js';
+import { BITMAP_OFFSET } from './image.js';
 import type { RecordedLegs } from './image-record.js';
 import type { ImageSubject } from './image-subject.js';
 import { LAZY_CLEAR_DEFAULT, type LazyClearOptions } from './lazy-clear-timer.js';
@@ -18,7 +18,7 @@ import type { KeptState, MemoryHome, Section } from './log-memory.js';
 import type { LogParameters } from './parameters.js';
 import { areSameRuns, type RegionRuns, regionsIn } from './region-runs.js';
 import { ShadowImage } from './shadow-image.js';
-import { CORE_SECTIONS } from './state-keeper.js';
+import { CORE_SECTIONS } from './state-store.js';
 
 /** What a `DiskLog` is made from. */
 export interface DiskLogInit {
@@ -33,7 +33,7 @@ export interface DiskLogInit {
    */
   readonly image: Uint8Array;
   readonly lazyClear?: LazyClearOptions;
-  /** The kernel already uses this log (a reconnect): the image is believed, even under `sync` or `nosync`. */
+  /** The kernel already uses this log (a reconnect): the image is trusted, even under `sync` or `nosync`. */
   readonly reconnected?: boolean;
   /** Where the state is kept for the next process. Default: nowhere. */
   readonly home?: MemoryHome | null;
@@ -52,9 +52,9 @@ const NO_REGION = (): boolean => false;
  * A log whose state survives a power cut: the kernel's `disk` log with lazy clears, one write for many
  * requests, and writes of changed blocks only.
  *
- * `clean` is what the image may say. A MARK of a region that is clean on the image makes its block one that
- * must be written ({@link ShadowImage}). FLUSH waits until the writes have ended that cover these blocks. All
- * flushes that arrive during a write share the next one.
+ * `clean` holds the regions that the image may show as clean. After a MARK of a region that is clean on the
+ * image, its block must be written ({@link ShadowImage}). FLUSH waits until the writes have ended that cover
+ * these blocks. All flushes that arrive during a write share the next one.
  *
  * The parts are in `disk/` and share a `DiskCore`. This class passes requests and ends of I/O to them.
  *
@@ -85,7 +85,7 @@ export class DiskLog extends CoreLog {
     const { lazyClear = LAZY_CLEAR_DEFAULT } = init;
     const shadow = new ShadowImage(init.image, this.regionCount, init.blockBytes);
     const core = new DiskCore(this, shadow, () => this.commit());
-    core.doubts.cold = init.parameters.directWrites === true && !this.reconnected;
+    core.doubts.noHotWrites = init.parameters.directWrites === true && !this.reconnected;
     this.#core = core;
     this.#legRecord = new LegRecord(core);
     this.#writes = new ImageWrites(core, this.#legRecord);
@@ -102,8 +102,9 @@ export class DiskLog extends CoreLog {
   }
 
   /**
-   * Tells of a region that the current write makes dirty whether that is for a write to the mirror. Otherwise it
-   * is in doubt: out of sync, or dirty only because the kernel's marks are unknown.
+   * A predicate for the regions that the current write makes dirty. True: the kernel has marked the region,
+   * and is about to write it. False: the region is only in doubt, because it is out of sync or the kernel's
+   * marks are unknown.
    */
   get marksInWrite(): (region: number) => boolean {
     // After a failed FLUSH the kernel may have written the region already.
@@ -125,7 +126,7 @@ export class DiskLog extends CoreLog {
     return this.#core.lazy.count;
   }
 
-  /** Whether this is one of those regions. */
+  /** Whether lazy clear keeps this region dirty. */
   isLazy(region: number): boolean {
     return this.#core.lazy.has(region);
   }
@@ -139,20 +140,23 @@ export class DiskLog extends CoreLog {
   }
 
   /**
-   * A FLUSH was answered with an error. The kernel has raised an event for it (dm-log-userspace-base.c). It
-   * calls nothing clean that it can no longer mark.
+   * A FLUSH was answered with an error. The kernel has raised an event for it (dm-log-userspace-base.c). From
+   * then on, the regions that it clears stay dirty.
    */
   get hasFailedFlush(): boolean {
     return this.#core.doubts.flushFailed;
   }
 
-  /** A flush of the legs was begun, and no process has heard its result. The daemon sets this; the log keeps it. */
+  /**
+   * A flush of the legs was begun, and no process has received its result. The daemon sets this; the log
+   * keeps it.
+   */
   get isFlushUnconfirmed(): boolean {
     return this.#core.doubts.flushUnconfirmed;
   }
 
-  set isFlushUnconfirmed(isSo: boolean) {
-    this.#core.doubts.flushUnconfirmed = isSo;
+  set isFlushUnconfirmed(isUnconfirmed: boolean) {
+    this.#core.doubts.flushUnconfirmed = isUnconfirmed;
     this.commit();
   }
 
@@ -161,12 +165,14 @@ export class DiskLog extends CoreLog {
     return { inSync: this.inSync, clean: this.clean };
   }
 
-  /** What the image says of the legs, or will when {@link hasRecordedLegs}; null: nothing. */
+  /**
+   * The legs as the image records them, or will once {@link hasRecordedLegs} is true. Null: it has no record.
+   */
   get legs(): RecordedLegs | null {
     return this.#legRecord.legs;
   }
 
-  /** What {@link recordLegs} was told last is on stable media. */
+  /** The legs of the last {@link recordLegs} are on stable media. */
   get hasRecordedLegs(): boolean {
     return this.#legRecord.isWritten;
   }
@@ -176,7 +182,9 @@ export class DiskLog extends CoreLog {
     return this.#core.awaitsRecord;
   }
 
-  /** Has the image say this of the legs. False where it cannot: nothing may be written, or is. */
+  /**
+   * Writes these legs into the image's record. Returns false if the image was refused or the log is not live.
+   */
   recordLegs(legs: RecordedLegs, effects: Effects): boolean {
     if (this.#core.doubts.refused || this.state !== 'live') return false;
     this.#legRecord.change(legs);
@@ -189,7 +197,7 @@ export class DiskLog extends CoreLog {
     if (this.state === 'live') this.#writes.beginMarks(effects);
   }
 
-  /** Has the header written as it is, for a store that changes its devices with a write. */
+  /** Rewrites the unchanged header, for a store that needs a write to change its devices. */
   writeHeader(effects: Effects): void {
     if (this.state !== 'live') return;
     this.#core.shadow.headerChanged(true);
@@ -197,7 +205,7 @@ export class DiskLog extends CoreLog {
   }
 
   override get needsTable(): NeedsTable | null {
-    if (this.#core.doubts.withheld) return 'first-leg';
+    if (this.#core.doubts.firstLegUntrusted) return 'first-leg';
     return this.#core.doubts.writesLost ? 'lost-writes' : super.needsTable;
   }
 
@@ -205,7 +213,7 @@ export class DiskLog extends CoreLog {
     return {
       ...super.summary(),
       deviceStatus: this.#core.doubts.deviceStatus,
-      notBelieved: this.#core.doubts.notBelieved,
+      notBelieved: this.#core.doubts.untrustedReason,
     };
   }
 
@@ -226,7 +234,7 @@ export class DiskLog extends CoreLog {
 
   protected override adoptKept(kept: KeptState, flags: number): void {
     const core = this.#core;
-    // Asked before the bitmaps are taken: that makes empty ones of damaged ones.
+    // Checked before the bitmaps are taken over, because that empties the damaged ones.
     const lostBlocks = !kept.isWhole(SECTIONS.unsure);
     const lostMarks = [CORE_SECTIONS.clean, SECTIONS.young, SECTIONS.old].some(
       (index) => !kept.isWhole(index),
@@ -236,7 +244,7 @@ export class DiskLog extends CoreLog {
     core.doubts.restore(flags, lostMarks);
     core.lazy.keepOnly(this.inSync, this.clean);
     if (core.doubts.writesLost) core.lazy.removeAll();
-    // Any of them may be hot, until the daemon has asked the kernel.
+    // Any region may be hot, until the daemon has asked the kernel.
     if (this.parameters.directWrites) core.lazy.pin([[0, this.regionCount]]);
   }
 
@@ -334,8 +342,8 @@ export class DiskLog extends CoreLog {
   imageRead(errno: number, effects: Effects, subject: ImageSubject | null = null): string | null {
     const core = this.#core;
     if (subject?.doubt?.copies === false) {
-      core.doubts.withheld = true;
-      core.doubts.notBelieved = subject.doubt.reason;
+      core.doubts.firstLegUntrusted = true;
+      core.doubts.untrustedReason = subject.doubt.reason;
       this.imageRefused(Errno.EINVAL, effects);
       return null;
     }
@@ -366,9 +374,9 @@ export class DiskLog extends CoreLog {
   }
 
   /**
-   * The image was read for a log that an earlier daemon served. The device tells what it has, except for
-   * blocks whose write was under way when that daemon died: a volatile cache may have answered. Those are
-   * written again, and so is what was marked since.
+   * The image was read for a log that an earlier daemon served. The read shows what is on stable media,
+   * except for blocks whose write was under way when that daemon died: it may have come from a volatile
+   * cache. Those are written again, and so is what was marked since.
    */
   imageRestored(errno: number, effects: Effects): void {
     this.#writes.restore(errno, effects);
@@ -376,9 +384,9 @@ export class DiskLog extends CoreLog {
   }
 
   /**
-   * Another log of this uuid was resumed, so that this table is suspended even if no POSTSUSPEND was heard.
-   * The image belongs to the other log. False while a write is under way: no log may read the image before
-   * that write has ended.
+   * Another log of this uuid was resumed, so that this table is suspended even if no POSTSUSPEND was
+   * received. The image belongs to the other log. False while a write is under way: no log may read the image
+   * before that write has ended.
    */
   giveUpImage(effects: Effects): boolean {
     if (this.#core.shadow.isWriting) return false;
@@ -446,9 +454,9 @@ export class DiskLog extends CoreLog {
   }
 
   /**
-   * The legs were seen to differ in regions `from..to-1`, which are dirty from now on, until another
-   * table has copied them. Nothing that is dirty becomes clean before. The medium says so from the
-   * next write on, at the latest at the suspend that comes with that table.
+   * The legs were seen to differ in regions `from..to-1`, which are dirty from now on, until another table
+   * has copied them. Nothing that is dirty becomes clean before. The image shows that from the next write on,
+   * at the latest at the suspend that comes with that table.
    */
   distrust(from: number, to: number): void {
     this.#core.loseWrites();
@@ -466,8 +474,8 @@ export class DiskLog extends CoreLog {
    */
   keepHot(runs: RegionRuns, effects: Effects): void {
     const { doubts } = this.#core;
-    if (doubts.cold !== (runs.length === 0)) {
-      doubts.cold = runs.length === 0;
+    if (doubts.noHotWrites !== (runs.length === 0)) {
+      doubts.noHotWrites = runs.length === 0;
       this.commit();
     }
     if (areSameRuns(runs, this.#core.lazy.pinned)) return;
@@ -475,18 +483,18 @@ export class DiskLog extends CoreLog {
     this.#writes.writeHotMarks(effects);
   }
 
-  /** How many regions that is. */
+  /** The number of regions in the last {@link keepHot}. */
   get hotCount(): number {
     return regionsIn(this.#core.lazy.pinned);
   }
 
   /**
-   * Nothing tells any more whether a leg has failed a hot write. Acts like {@link distrust}. False: no region was
-   * hot, so nothing is in doubt.
+   * The daemon can no longer find out whether a leg has failed a hot write. Acts like {@link distrust}.
+   * False: no region was hot, so nothing is in doubt.
    */
   distrustHot(): boolean {
     const { doubts } = this.#core;
-    if (doubts.cold) return false;
+    if (doubts.noHotWrites) return false;
     doubts.hotUnconfirmed ||= !doubts.writesLost;
     this.#core.loseWrites();
     return true;
@@ -522,4 +530,25 @@ export class DiskLog extends CoreLog {
     if (this.state === 'constructed') return;
     checkImage(this.#core);
   }
+}
+
+/** Throws if invariant 4 or 5 of `DiskLog` does not hold. */
+function checkImage(core: DiskCore): void {
+  core.lazy.check();
+  for (let from = 0; from < core.log.regionCount; from += 8) {
+    const clean = core.clean.bytes[from >>> 3] as number;
+    // Skips eight regions at once if none is dirty here and clean on the image.
+    if (((core.shadow.image[BITMAP_OFFSET + (from >>> 3)] as number) & ~clean) === 0) continue;
+    const to = Math.min(from + 8, core.log.regionCount);
+    for (let region = from; region < to; region++) checkDirty(core, region);
+  }
+  for (let region = core.lazy.next(0); region >= 0; region = core.lazy.next(region + 1)) {
+    if (core.clean.get(region) || !core.inSync.get(region))
+      throw new Error(`invariant 5: region ${region} is held by lazy clear but clean or out of sync`);
+  }
+}
+
+function checkDirty(core: DiskCore, region: number): void {
+  if (!core.clean.get(region) && core.shadow.isClean(region) && !core.shadow.isMustOf(region))
+    throw new Error(`invariant 4: region ${region} is dirty, clean on media, and not waiting to be written`);
 }

@@ -2,8 +2,8 @@
  * What a log wants done, as data. One object is made per log user and reused for every step: nothing is
  * allocated per request.
  *
- * The daemon may perform effects in any order. A request that waits for I/O is answered only after the log
- * was told that the I/O has ended.
+ * The daemon may perform effects in any order. A request that waits for I/O is answered only after the daemon
+ * has reported that the I/O has ended.
  */
 
 /** How the request that was just stepped is to be answered. */
@@ -36,7 +36,7 @@ export type ReplyKind = (typeof ReplyKind)[keyof typeof ReplyKind];
  */
 export const WAITING_MAX = 4096;
 
-/** Requests whose answer is decided now although they were asked earlier: (seq, port, errno) each. */
+/** Replies to requests that arrived in earlier steps: (seq, port, errno) each. */
 export class LateReplies {
   count = 0;
   readonly seq: number[] = [];

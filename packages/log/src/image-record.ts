@@ -31,7 +31,7 @@
  *
  * How to read it: {@link readImageRecord} of the device's first 512 bytes; then `orderLegs` says which leg a
  * table must name first, or that none may be made. An image without a record, or with one of version 1, is
- * believed as it is. See {@link recordFault} for a record that cannot be read.
+ * trusted as it is. See {@link recordFault} for a record that cannot be read.
  */
 import { crc32 } from '@dmlog/bitmap';
 import { IMAGE_MAGIC, readHeader } from './image.js';
@@ -72,10 +72,10 @@ const END = AT.leg + RECORD_LEGS_MAX * LEG_BYTES;
 /** Where a record of version 1 ends. It has no stale legs, and is not read. */
 const VERSION_1_END = 200;
 
-/** {@link LEG_IDENTITY_BYTES} bytes in hexadecimal, or null: nothing tells this device from others. */
+/** {@link LEG_IDENTITY_BYTES} bytes in hexadecimal, or null: the device has no unique identity. */
 export type LegIdentity = string | null;
 
-/** A leg as it can be found again. */
+/** What is needed to find a leg again. */
 export interface FoundLeg {
   readonly identity: LegIdentity;
   /** `major:minor`; null: unknown. It holds for one boot, and only while {@link sequence} stays the same. */
@@ -96,7 +96,7 @@ export interface RecordedLeg extends FoundLeg {
   readonly isNew: boolean;
 }
 
-/** What a record says of a mirror's legs. */
+/** A mirror's legs as a record lists them. */
 export interface RecordedLegs {
   /** In the table's order, then the missing ones. */
   readonly devices: readonly RecordedLeg[];
@@ -113,7 +113,7 @@ export interface ImageRecord extends RecordedLegs {
   readonly regionCount: number;
   readonly madeByNosync: boolean;
   /**
-   * No write was acknowledged without a leg that is not stale, in dirty regions too. Absent: in dirty regions
+   * Every leg that is not stale has all acknowledged writes, even in dirty regions. Absent: in dirty regions
    * only the first leg is known to have all data.
    */
   readonly tracksLegs?: boolean | undefined;
@@ -162,7 +162,8 @@ export function recordFault(image: Uint8Array): string | null {
   const hasMagic = data.getUint32(AT.magic, true) === MAGIC;
   const isWhole =
     data.getUint32(AT.crc, true) === crc32(image, AT.version, version === 1 ? VERSION_1_END : END);
-  // The kernel's log leaves whatever the device held. The checksum tells that from a record with a damaged magic.
+  // The kernel's log leaves whatever the device held. The checksum distinguishes such leftovers from a record
+  // with a damaged magic.
   if (!hasMagic && !(isWhole && version === VERSION)) return null;
   if (isWhole && version === 1) return null;
   const what = version > VERSION ? `is damaged or of a newer dmlog (version ${version})` : 'is damaged';

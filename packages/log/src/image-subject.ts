@@ -29,7 +29,7 @@ export interface ImageDoubt {
   readonly absent?: Pick<RecordedLegs, 'devices' | 'boot'>;
 }
 
-/** What a new log says from its start. */
+/** The initial content of a new log. */
 export interface ImageRenewal {
   readonly legs: RecordedLegs;
   readonly stamp: number;
@@ -39,7 +39,7 @@ export interface ImageRenewal {
 
 /** The mirror that resumes with an image, as far as the daemon could find out. */
 export interface ImageSubject {
-  /** What identifies each leg, in the table's order. What only stands in for a missing leg is none. */
+  /** What identifies each leg, in the table's order. Stand-ins for missing legs are left out. */
   readonly legs: readonly LegIdentity[];
   /** The same legs, with what the daemon needs to find and name them again. Absent: unknown. */
   readonly devices?: readonly (FoundLeg & Pick<RecordedLeg, 'name' | 'offsetSectors'>)[];
@@ -60,31 +60,36 @@ export interface ImageSubject {
    * write. So such a leg is recorded as stale, unless it is the first.
    */
   readonly unproven?: readonly string[];
-  /** Only its label finds a leg again. A missing leg whose label was never read is forgotten, if two others stay. */
+  /**
+   * A leg can be found again only by its label. A missing leg whose label was never read is forgotten, if two
+   * others stay.
+   */
   readonly isLabelled?: boolean;
   /** See {@link ImageRecord.tracksLegs}. The daemon promises it for this table. */
   readonly tracksLegs?: boolean;
   /** The image is outdated, and a new log begins on the device. */
   readonly renewal?: ImageRenewal;
-  /** Regions that hold no data. No leg lacks them, whatever else is believed. Absent: unknown. */
+  /** Regions that hold no data. No leg lacks them, even if the image is not trusted. Absent: unknown. */
   readonly unwritten?: RegionBitmap;
   /** Seconds since 1970. */
   readonly now?: number;
   /**
-   * Why the image says nothing of these legs. Null: {@link judgeRecord} decides. `copies` false: the first
+   * Why the image does not apply to these legs. Null: {@link judgeRecord} decides. `copies` false: the first
    * leg must not be copied to the others either, so nothing is recovered and nothing written.
    */
   readonly doubt: ImageDoubt | null;
 }
 
-/** What an image's record says of the mirror that resumes with it. */
+/** Whether an image's record fits the mirror that resumes with it. */
 export type RecordVerdict =
   /** The image belongs to this mirror, or has no record. */
   | { readonly kind: 'same' }
-  /** The record fits, but some leg has no identity of its own. Only the legs' data can tell more. */
+  /**
+   * The record fits, but some leg has no identity of its own. Only a comparison of the legs' data can decide.
+   */
   | { readonly kind: 'unsure' }
   /**
-   * The image's bits say nothing of this mirror. `isFirstLeg`: the unknown leg is the first, and would be
+   * The image's bits do not apply to this mirror. `isFirstLeg`: the unknown leg is the first, and would be
    * copied over legs that the log knows.
    */
   | { readonly kind: 'other'; readonly reason: string; readonly isFirstLeg: boolean };
@@ -106,16 +111,19 @@ export function judgeRecord(
       `its regions have ${record.regionSizeSectors} sectors, those of the table ${parameters.regionSizeSectors}`,
     );
   if (legs === null) return { kind: 'same' };
-  const unknownThen = record.legs.filter((leg) => leg === null).length;
-  const strangers = legs.filter((leg) => leg !== null && !record.legs.includes(leg));
+  const unidentifiedCount = record.legs.filter((leg) => leg === null).length;
+  const unknownLegs = legs.filter((leg) => leg !== null && !record.legs.includes(leg));
   if (legs.length > record.legs.length)
     return other(
       `the mirror had ${record.legs.length} legs and has ${legs.length}`,
-      isStranger(legs, record),
+      isFirstLegUnknown(legs, record),
     );
-  if (strangers.length > unknownThen) return other('a leg is another device', isStranger(legs, record));
-  const isTold = [record.legs, legs].every((all) => !all.includes(null) && new Set(all).size === all.length);
-  return isTold || record.madeByNosync ? { kind: 'same' } : { kind: 'unsure' };
+  if (unknownLegs.length > unidentifiedCount)
+    return other('a leg is another device', isFirstLegUnknown(legs, record));
+  const areIdentified = [record.legs, legs].every(
+    (all) => !all.includes(null) && new Set(all).size === all.length,
+  );
+  return areIdentified || record.madeByNosync ? { kind: 'same' } : { kind: 'unsure' };
 }
 
 /**
@@ -128,8 +136,11 @@ export function grownRegion(record: ImageRecord, parameters: LogParameters): num
   return isGrown ? Math.floor(targetSectors / regionSizeSectors) : -1;
 }
 
-/** The first leg is new, and another one is not. */
-function isStranger([first = null, ...others]: readonly LegIdentity[], { legs }: ImageRecord): boolean {
+/** Whether the record lacks the first leg, and lists one of the others. */
+function isFirstLegUnknown(
+  [first = null, ...others]: readonly LegIdentity[],
+  { legs }: ImageRecord,
+): boolean {
   return first !== null && !legs.includes(first) && others.some((leg) => leg !== null && legs.includes(leg));
 }
 
@@ -137,7 +148,7 @@ function isStranger([first = null, ...others]: readonly LegIdentity[], { legs }:
  * `clean` was read from the image. Removes the regions for which the image does not describe this mirror.
  * Returns why no region is left, or null.
  */
-export function believeOwn(
+export function keepTrustedRegions(
   image: Uint8Array,
   parameters: LogParameters,
   subject: ImageSubject | null,
@@ -153,9 +164,9 @@ export function believeOwn(
   return reason;
 }
 
-/** What was believed of an image. */
-export interface Belief {
-  /** Some of the image's bits are believed. Its record, if any, goes on saying how it began. */
+/** How far an image was trusted. */
+export interface ImageTrust {
+  /** Some of the image's bits are trusted, so its record keeps {@link ImageRecord.madeByNosync}. */
   readonly isOld: boolean;
   /** The image belongs to this mirror, clean or not. Otherwise the first leg is copied to the others. */
   readonly isBelieved: boolean;
@@ -164,21 +175,21 @@ export interface Belief {
 }
 
 /**
- * Says in the image which mirror it is of from now on, where that is known; true if it said something else.
+ * Records in the image which mirror it belongs to, if that is known. Returns true if the record has changed.
  */
 export function describeImage(
   image: Uint8Array,
   parameters: LogParameters,
   subject: ImageSubject | null,
-  belief: Belief,
+  trust: ImageTrust,
 ): boolean {
   const before = readImageRecord(image);
   const { renewal } = subject ?? {};
   const legs =
-    renewal?.legs ?? (subject === null ? before : legsOfTable(before, subject, parameters.syncMode, belief));
+    renewal?.legs ?? (subject === null ? before : legsOfTable(before, subject, parameters.syncMode, trust));
   if (legs === null || legs.devices.length > RECORD_LEGS_MAX) return false;
   const { syncMode, targetSectors, regionSizeSectors, regionCount } = parameters;
-  const madeByNosync = syncMode === 'nosync' || (belief.isOld && (before?.madeByNosync ?? true));
+  const madeByNosync = syncMode === 'nosync' || (trust.isOld && (before?.madeByNosync ?? true));
   const { devices, inTable, boot } = legs;
   const geometry = { targetSectors, regionSizeSectors, regionCount };
   const stamp = renewal?.stamp ?? before?.stamp;
@@ -200,7 +211,7 @@ export function legsOfTable(
     now = 1,
   }: ImageSubject,
   syncMode: SyncMode,
-  { isOld, isBelieved, isWhole }: Belief,
+  { isOld, isBelieved, isWhole }: ImageTrust,
 ): RecordedLegs {
   const found =
     devices ??
@@ -211,14 +222,14 @@ export function legsOfTable(
     const wasStale = isBelieved && entry?.staleSince != null;
     if (recordsResync && i > 0 && !wasStale) return { ...leg, staleSince: now, isNew: true };
     if (isBelieved && entry !== null) return { ...leg, staleSince: entry.staleSince, isNew: entry.isNew };
-    // An older daemon, or the kernel's log, has kept what is believed and says nothing of legs.
+    // A trusted image without a record comes from an older daemon or the kernel's log: its legs are not new.
     const isNew = i > 0 && syncMode !== 'nosync' && !(isBelieved && isOld && before === null);
     return { ...leg, staleSince: isNew ? now : null, isNew };
   });
   // Without a stand-in, an operator has removed the leg. A leg that was new is copied whole if it comes back.
   const isMissed = (leg: RecordedLeg): boolean =>
     !entries.includes(leg) && (hasStandIn || (leg.staleSince !== null && !leg.isNew));
-  // Bits that are not believed say nothing against the record of the very same legs.
+  // Even if the bits are not trusted, the record still holds for the very same legs.
   const isSameMirror =
     isBelieved || (syncMode === 'default' && found.every((_, i) => entries[i]?.identity != null));
   const missing = (isSameMirror ? (before?.devices ?? []) : [])
@@ -245,7 +256,7 @@ export function wholeLegs(legs: RecordedLegs): RecordedLegs {
 export const isCopying = ({ devices, inTable }: RecordedLegs): boolean =>
   devices.some(({ staleSince }, i) => i < inTable && staleSince !== null);
 
-/** Has an image that describes its mirror, or none, say something else of the legs. */
+/** Replaces the legs in the image's record. The image must belong to this mirror, or have no record. */
 export function changeLegs(image: Uint8Array, parameters: LogParameters, legs: RecordedLegs): void {
   const { targetSectors, regionSizeSectors, regionCount } = parameters;
   const { madeByNosync = true, stamp, tracksLegs } = readImageRecord(image) ?? {};

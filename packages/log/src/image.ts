@@ -31,7 +31,7 @@ export interface ImageHeader {
   readonly regionCount: number;
 }
 
-/** An image this package does not dare to use or overwrite. */
+/** An image that this package refuses to use or overwrite. */
 export class ImageError extends Error {
   override readonly name = 'ImageError';
   readonly code = 'ERR_IMAGE';
@@ -70,12 +70,18 @@ export function writeHeader(image: Uint8Array, regionCount: number): void {
   data.setUint32(12, Math.floor(regionCount / 2 ** 32), true);
 }
 
-/** Has a log that adopts this image write its header before it answers a FLUSH. Version 1 says the same as 2. */
+/**
+ * Forces a log that adopts this image to write its header before it answers a FLUSH. Version 1 means the same
+ * as 2.
+ */
 export function outdateHeader(image: Uint8Array): void {
   view(image).setUint32(4, 1, true);
 }
 
-/** The version of an image that is one of several copies, and may be outdated. Only its label tells. */
+/**
+ * The version of an image that is one of several copies, and may be outdated. Only its label shows whether it
+ * is.
+ */
 const COPY_VERSION = 1000;
 
 export function isCopyImage(image: Uint8Array): boolean {
@@ -106,8 +112,8 @@ export type ImageVerdict =
 /**
  * Judges a header as `read_header` does. Without the magic the log is new. Version 1 is read as 2: they
  * differ on big-endian machines only. Any other version is refused. An impossible region count means a
- * damaged header, and no region is believed. (The kernel takes the count's low 32 bits, which are 0 for
- * larger powers of two.)
+ * damaged header, and no region is trusted. (The kernel takes the count's low 32 bits, which are 0 for larger
+ * powers of two.)
  */
 export function judgeHeader(header: ImageHeader): ImageVerdict {
   if (header.magic !== IMAGE_MAGIC) return { kind: 'blank' };
@@ -172,7 +178,7 @@ export function collectDifferences(
   }
 }
 
-/** Whether `image[from, to)` is not what `wanted`, which begins at {@link BITMAP_OFFSET}, says. */
+/** Whether `image[from, to)` differs from `wanted`, which begins at {@link BITMAP_OFFSET}. */
 function differs(image: Uint8Array, wanted: Uint8Array, from: number, to: number): boolean {
   for (let i = from; i < to; i++) if (image[i] !== wanted[i - BITMAP_OFFSET]) return true;
   return false;

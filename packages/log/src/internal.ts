@@ -21,19 +21,19 @@ export {
   recordFault,
 } from './image-record.js';
 export {
-  type Belief,
-  believeOwn,
   changeLegs,
   describeImage,
   type ImageDoubt,
   type ImageRenewal,
   type ImageSubject,
+  type ImageTrust,
   isCopying,
   judgeRecord,
+  keepTrustedRegions,
   legsOfTable,
   wholeLegs,
 } from './image-subject.js';
-export { keepValues, NOTES, NOTES_AT, readKeptValues } from './kept-record.js';
+export { DAEMON_VALUES, DAEMON_VALUES_AT, keepValues, readKeptValues } from './kept-record.js';
 export { LazyClearTimer } from './lazy-clear-timer.js';
 export { LazyClears } from './lazy-clears.js';
 export { type LegOrder, matchLegs, orderLegs } from './leg-order.js';
@@ -42,7 +42,7 @@ export { MarkAhead } from './mark-ahead.js';
 export { REGION_COUNT_MAX, REGION_SIZE_SECTORS_MIN, SECTOR_BYTES } from './parameters.js';
 export { areSameRuns, mergeRuns, type RegionRun, type RegionRuns, regionsIn } from './region-runs.js';
 export { LOGS_MAX } from './registry.js';
-export { asksOfRegions, startsWork } from './request-kinds.js';
+export { isRegionRequest, startsWork } from './request-kinds.js';
 export { findSavedLegs, isOutdated, type MirrorKey, type SavedLegs, withNewLegs } from './saved-legs.js';
-export { change, SealedBitmap } from './sealed-bitmap.js';
+export { digestChange, SealedBitmap } from './sealed-bitmap.js';
 export { ShadowImage } from './shadow-image.js';

@@ -5,13 +5,13 @@ const STATES: readonly LogState[] = ['constructed', 'resuming', 'live', 'suspend
 
 /**
  * Values of the record that every log keeps (log-memory.ts). Values 4 and 5 belong to the daemon:
- * {@link NOTES_AT}.
+ * {@link DAEMON_VALUES_AT}.
  */
 const AT = { state: 0, flags: 1, lease: 2, searchFrom: 3 } as const;
 
-/** Where `CoreLog.notes` stand in the values, and how many they are. Append only, as above. */
-export const NOTES_AT = 4;
-export const NOTES = 2;
+/** Position and number of the daemon's values (`CoreLog.notes`). Append only, as above. */
+export const DAEMON_VALUES_AT = 4;
+export const DAEMON_VALUES = 2;
 
 /** What is kept for "no lease": no region has this number. */
 const NO_LEASE = 0xffff_ffff;
@@ -26,7 +26,7 @@ export interface KeptValues {
   readonly searchFrom: number;
 }
 
-/** The values of a record, or null where its state is none. */
+/** The values of a record, or null if its state is unknown. */
 export function readKeptValues(values: Uint32Array): KeptValues | null {
   const state = STATES[values[AT.state] as number];
   if (state === undefined) return null;

@@ -15,7 +15,7 @@ export interface LazyClearOptions {
 
 export const LAZY_CLEAR_DEFAULT: LazyClearOptions = { milliseconds: 3000, regionsMax: 65_536 };
 
-/** Says when lazily cleared regions are to be released. */
+/** Decides when lazily cleared regions are to be released. */
 export class LazyClearTimer {
   #options: LazyClearOptions;
   /** When the period ends; −1: none has begun. */
@@ -25,10 +25,10 @@ export class LazyClearTimer {
     this.#options = options;
   }
 
-  /** From now on. */
+  /** The options apply from now on. */
   setOptions(options: LazyClearOptions): void {
     this.#options = options;
-    // Nothing waits for the old one's time.
+    // The period that began under the old options is abandoned.
     this.#sweepAtMs = -1;
   }
 

@@ -17,7 +17,7 @@ export interface LegOrder {
   readonly order: readonly number[] | null;
   /** The standing of each device. */
   readonly standings: readonly LegStanding[];
-  /** Recorded legs with all data that are not among the devices, as far as that can be told. */
+  /** Recorded legs with all data that are not among the devices, as far as that is known. */
   readonly missing: readonly RecordedLeg[];
 }
 
@@ -38,12 +38,12 @@ export function orderLegs(
   if (isWhole) return { order: indices, standings: devices.map(() => 'complete'), missing: [] };
   const entries = matchLegs(record, devices, boot);
   const identityOf = soleIdentity(record, devices);
-  // Devices that nothing identifies are some of these.
-  const nameless = record.devices.filter((leg) => identityOf(leg) === null && !entries.includes(leg));
+  // A device without an identity may be any of these legs.
+  const unidentified = record.devices.filter((leg) => identityOf(leg) === null && !entries.includes(leg));
   const standings = devices.map((device, i): LegStanding => {
     const entry = entries[i] ?? null;
     if (entry !== null) return entry.staleSince === null ? 'complete' : 'stale';
-    if (identityOf(device) !== null || nameless.every(({ staleSince }) => staleSince !== null))
+    if (identityOf(device) !== null || unidentified.every(({ staleSince }) => staleSince !== null))
       return 'stale';
     return 'unknown';
   });
@@ -59,8 +59,8 @@ export function orderLegs(
 /**
  * Finds the recorded leg for each device, or null. A device is matched by its identity. Without one it is
  * matched by its number, which holds for one boot. After that, legs without identity are taken to be in the
- * mirror's original order, unless the mirror has gone on without one of them. While one was being copied,
- * all must also be there, and none may bear the name that another one had.
+ * mirror's original order, unless the mirror has gone on without one of them. If one of them was being
+ * rebuilt, all must also be present, and none may have the former name of another.
  */
 export function matchLegs(
   record: RecordedLegs,
@@ -78,10 +78,10 @@ export function matchLegs(
       : identityOf(leg) === identityOf(device);
   const found = devices.map((device) => record.devices.find((leg) => isSame(leg, device)) ?? null);
   const left = record.devices.filter((leg) => identityOf(leg) === null && !found.includes(leg));
-  const nameless = devices.filter((device, i) => identityOf(device) === null && found[i] === null);
+  const unidentified = devices.filter((device, i) => identityOf(device) === null && found[i] === null);
   const hasMoved = ({ name = '' }: (typeof devices)[number], i: number): boolean =>
     name !== '' && name !== left[i]?.name && left.some((leg) => leg.name === name);
-  const areInPlace = nameless.length >= left.length && !nameless.some(hasMoved);
+  const areInPlace = unidentified.length >= left.length && !unidentified.some(hasMoved);
   if (left.some(({ staleSince, isNew }) => staleSince !== null && !(isNew && areInPlace))) return found;
   return devices.map(
     (device, i) => found[i] ?? (identityOf(device) === null ? (left.shift() ?? null) : null),

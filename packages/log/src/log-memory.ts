@@ -17,7 +17,7 @@
  *
  * A commit writes both records, the older one first. Each record gets its check last. A process that dies
  * meanwhile leaves one record whole, with the state before or after. If a record is damaged later, the other
- * says the same. Host byte order.
+ * has the same content. Host byte order.
  */
 
 import { bitmapBytes, RegionBitmap } from '@dmlog/bitmap';
@@ -89,8 +89,8 @@ export function readRecord(control: Uint8Array): Uint32Array | null {
 }
 
 /**
- * Makes `values` (up to {@link RECORD_VALUES}) the state, in one step as far as any later process can tell.
- * Allocates nothing.
+ * Makes `values` (up to {@link RECORD_VALUES}) the state, in one step as any later process sees it. Allocates
+ * nothing.
  */
 export function writeRecord(control: Uint32Array, generation: number, values: Uint32Array): void {
   const at = slotOf(generation);
@@ -166,7 +166,7 @@ export class KeptState {
   }
 }
 
-/** A bitmap in ordinary memory, for a log without a home. */
+/** A bitmap in ordinary memory, for a log without a {@link MemoryHome}. */
 export function heapBitmap({ bits, ...search }: Section): RegionBitmap {
   return new RegionBitmap(bits, search);
 }

@@ -1,7 +1,6 @@
 import type { LazyClearOptions } from './lazy-clear-timer.js';
 import type { LazyClears } from './lazy-clears.js';
-import type { LogParameters } from './parameters.js';
-import { SECTOR_BYTES } from './parameters.js';
+import { type LogParameters, SECTOR_BYTES } from './parameters.js';
 
 /** A run is recognised when it is so long, and has come in more than one flush. */
 const RUN_REGIONS_MIN = 3;
@@ -66,7 +65,7 @@ export class MarkAhead {
     this.setOptions(options);
   }
 
-  /** From now on. Without lazy clear nothing would hold a window. */
+  /** The options apply from now on. Without lazy clear nothing would hold a window. */
   setOptions({ milliseconds, regionsMax, markAheadBytes = 0 }: LazyClearOptions): void {
     const regions = Math.min(regionsMax, Math.floor(markAheadBytes / this.#regionBytes));
     this.#limit = milliseconds === 0 ? 0 : regions;

@@ -15,7 +15,7 @@ export const REGION_SIZE_SECTORS_MIN = 2;
 const EOPNOTSUPP = 95;
 
 /**
- * How RESUME treats what the image says. `default` believes it; `sync` and `nosync` overrule it (dm-log.c,
+ * How RESUME treats the image. `default` trusts it; `sync` and `nosync` overrule it (dm-log.c,
  * `read_header`).
  */
 export type SyncMode = 'default' | 'sync' | 'nosync';
@@ -74,7 +74,7 @@ const KINDS: Readonly<Record<string, { kind: 'core' | 'disk'; clustered: boolean
   clustered_disk: { kind: 'disk', clustered: true },
 };
 
-/** Says which log types `parseConstructor` accepts. */
+/** Selects which log types `parseConstructor` accepts. */
 export interface ConstructorOptions {
   /**
    * Whether `clustered-…` types can be served. Default false: they are refused with a message that says so.

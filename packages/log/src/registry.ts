@@ -24,8 +24,8 @@ const BUCKETS_MIN = 16;
 
 /**
  * The logs of this machine by luid and uuid. Looked up for every request: no string is made, and the log
- * asked last is found first. Only uuid and luid together name a log. While tables are exchanged two logs have
- * one uuid, and a luid recurs after its log is gone.
+ * asked last is found first. Only uuid and luid together name a log. During a reload two logs have one uuid,
+ * and a luid recurs after its log is gone.
  */
 export class LogRegistry<T> {
   #buckets: (Slot<T> | null)[] = new Array(BUCKETS_MIN).fill(null);

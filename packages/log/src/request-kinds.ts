@@ -5,7 +5,7 @@ import type { LogState } from './dirty-log.js';
  * Requests about single regions, and FLUSH: they make sense on a resumed log only. GET_SYNC_COUNT is asked
  * before, too.
  */
-export function asksOfRegions(type: number): boolean {
+export function isRegionRequest(type: number): boolean {
   return (
     (type >= RequestType.IS_CLEAN && type <= RequestType.SET_REGION_SYNC) ||
     type === RequestType.IS_REMOTE_RECOVERING
@@ -37,7 +37,7 @@ export function missedResume(state: LogState, view: FrameView): boolean {
     case 'destroyed':
       return true;
     case 'constructed':
-      return asksOfRegions(view.type);
+      return isRegionRequest(view.type);
     case 'suspended':
       return startsWork(view);
     default:
@@ -52,5 +52,5 @@ export function missedResume(state: LogState, view: FrameView): boolean {
  * known to be in sync is a true answer then.
  */
 export function mustWaitForResume(type: number, reconnected: boolean): boolean {
-  return asksOfRegions(type) || (type === RequestType.GET_SYNC_COUNT && reconnected);
+  return isRegionRequest(type) || (type === RequestType.GET_SYNC_COUNT && reconnected);
 }

@@ -18,7 +18,7 @@ export interface SavedLegs extends RecordedLegs {
 
 type PlacedLeg = FoundLeg & { readonly offsetSectors?: number };
 
-/** What is known of a mirror whose state file is looked for. */
+/** What is known of a mirror whose state file is to be found. */
 export interface MirrorKey {
   readonly uuid?: string | undefined;
   readonly mirror?: string | undefined;
@@ -48,8 +48,8 @@ export const isOutdated = (record: ImageRecord | null, { stamp }: SavedLegs): bo
 
 /** The legs of a state file, for `orderLegs`. A device that is certainly none of them counts as a new leg. */
 export function withNewLegs(saved: RecordedLegs, devices: readonly PlacedLeg[]): RecordedLegs {
-  const strangers = devices
+  const newLegs = devices
     .filter(({ identity }) => identity !== null && !saved.devices.some((leg) => leg.identity === identity))
     .map((leg): RecordedLeg => ({ offsetSectors: 0, name: '', ...leg, staleSince: 1, isNew: true }));
-  return { ...saved, devices: [...saved.devices, ...strangers] };
+  return { ...saved, devices: [...saved.devices, ...newLegs] };
 }

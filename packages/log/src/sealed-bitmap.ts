@@ -1,8 +1,8 @@
 import { RegionBitmap, type RegionBitmapOptions } from '@dmlog/bitmap';
 
 /**
- * A bitmap in memory that outlives the process, with a digest beside it, so that a restarted daemon can tell
- * a whole bitmap from a damaged one.
+ * A bitmap in memory that outlives the process, with a digest, so that a restarted daemon can distinguish an
+ * intact bitmap from a damaged one.
  *
  * The digest is the XOR of one number for each word. Changing a bit takes two steps: the word and the digest.
  * The seal's *intent* names the bit from before the first step until after the last. If the process dies in
@@ -12,7 +12,7 @@ import { RegionBitmap, type RegionBitmapOptions } from '@dmlog/bitmap';
  * | word | of a seal                                                         |
  * |    0 | digest                                                            |
  * |    1 | intent: region that is being changed and 1 more; 0 at rest        |
- * |    2 | 1 while many words are being changed: the digest says nothing     |
+ * |    2 | 1 while many words are being changed: the digest is not valid     |
  * |    3 | zero                                                              |
  *
  * Fresh memory, all zero, has a valid seal that is all zero too.
@@ -40,7 +40,7 @@ function salt(index: number): number {
  * How the digest changes when word `index` turns from `before` to `now`: XOR it in. The digest of words that
  * are all zero is 0.
  */
-export function change(index: number, before: number, now: number): number {
+export function digestChange(index: number, before: number, now: number): number {
   const s = salt(index);
   return mix(before ^ s) ^ mix(now ^ s);
 }
@@ -50,12 +50,12 @@ export function digestOf(words: Int32Array): number {
   let digest = 0;
   for (let w = 0; w < words.length; w++) {
     const word = words[w] as number;
-    if (word !== 0) digest ^= change(w, 0, word);
+    if (word !== 0) digest ^= digestChange(w, 0, word);
   }
   return digest;
 }
 
-/** Whether `words` are what the seal vouches for, but for the one change that it announces. */
+/** Whether `words` match the seal, apart from the one bit that its intent names. */
 export function isWhole(words: Int32Array, seal: Int32Array): boolean {
   if (seal[OPEN] !== 0) return false;
   const missing = digestOf(words) ^ (seal[DIGEST] as number);
@@ -64,7 +64,7 @@ export function isWhole(words: Int32Array, seal: Int32Array): boolean {
   const w = (intent - 1) >>> 5;
   if (intent === 0 || w >= words.length) return false;
   const now = words[w] as number;
-  return change(w, now ^ (1 << ((intent - 1) & 31)), now) === missing;
+  return digestChange(w, now ^ (1 << ((intent - 1) & 31)), now) === missing;
 }
 
 function wordsOf(bytes: Uint8Array): Int32Array {
@@ -72,8 +72,8 @@ function wordsOf(bytes: Uint8Array): Int32Array {
 }
 
 /**
- * See the file comment. Offers what the logs use. Do not call `and`, `or`, `andNot` and `rebuild`: they would
- * break the seal.
+ * See the file comment. Do not call `rebuild` after a direct change of the memory: it does not renew the
+ * seal.
  */
 export class SealedBitmap extends RegionBitmap {
   readonly #words: Int32Array;
@@ -103,7 +103,8 @@ export class SealedBitmap extends RegionBitmap {
     if ((before & (1 << (region & 31))) !== 0) return super.set(region);
     this.#seal[INTENT] = region + 1;
     super.set(region);
-    this.#seal[DIGEST] = (this.#seal[DIGEST] as number) ^ change(w, before, before ^ (1 << (region & 31)));
+    this.#seal[DIGEST] =
+      (this.#seal[DIGEST] as number) ^ digestChange(w, before, before ^ (1 << (region & 31)));
     this.#seal[INTENT] = 0;
     return true;
   }
@@ -115,7 +116,8 @@ export class SealedBitmap extends RegionBitmap {
     if ((before & (1 << (region & 31))) === 0) return super.clear(region);
     this.#seal[INTENT] = region + 1;
     super.clear(region);
-    this.#seal[DIGEST] = (this.#seal[DIGEST] as number) ^ change(w, before, before ^ (1 << (region & 31)));
+    this.#seal[DIGEST] =
+      (this.#seal[DIGEST] as number) ^ digestChange(w, before, before ^ (1 << (region & 31)));
     this.#seal[INTENT] = 0;
     return true;
   }

@@ -20,7 +20,7 @@ export const CLEAR_RUNS_PER_WRITE_MAX = 16;
 
 /**
  * The image as it was last given to the device, and the blocks that the device still has to get. The owner
- * says which regions became dirty or clean, and performs the writes.
+ * reports which regions became dirty or clean, and performs the writes.
  *
  * Blocks with marks *must* be written before a FLUSH is answered. Blocks with clears *may* be written when
  * there is time.
@@ -44,7 +44,7 @@ export class ShadowImage {
   #writesAllMarks = false;
   /**
    * The header changes: it goes to the device after all other blocks of `must`. The other way round, a power
-   * cut between the two would leave a count that vouches for bits which an older, larger log left behind.
+   * cut between the two would leave a region count that covers bits which an older, larger log left behind.
    */
   #headerLast = false;
 
@@ -115,7 +115,7 @@ export class ShadowImage {
     return !this.#must.has(0) && !this.#may.has(0) && !(this.#isWriting && this.#writing.has(0));
   }
 
-  /** Block 0 has to be written, or may be: its header says something new. */
+  /** Block 0 has to be written, or may be: its header has changed. */
   headerChanged(must: boolean): void {
     (must ? this.#must : this.#may).add(0);
   }

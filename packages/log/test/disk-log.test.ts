@@ -457,7 +457,7 @@ describe('RESUME', () => {
     expect(readHeader(host.media).regionCount).toBe(16);
   });
 
-  it.each([2 ** 32, 2 ** 52, Infinity])('believes nothing of a damaged header for %d regions', (count) => {
+  it.each([2 ** 32, 2 ** 52, Infinity])('trusts nothing of a damaged header for %d regions', (count) => {
     const damaged = image(0xffff);
     const header = new DataView(damaged.buffer, damaged.byteOffset);
     // Infinity stands for 2^63.
@@ -511,7 +511,7 @@ describe('RESUME', () => {
     expect(nosync.ask(R.GET_SYNC_COUNT).first).toBe(16);
   });
 
-  it.each(['sync', 'nosync'])('believes the image after a reconnect, even under %s', (mode) => {
+  it.each(['sync', 'nosync'])('trusts the image after a reconnect, even under %s', (mode) => {
     const host = resumed(new TestHost(`${DEFAULT} ${mode}`, { media: image(0xfff6), reconnected: true }));
     expect(host.ask(R.GET_SYNC_COUNT).first).toBe(14);
   });

@@ -6,7 +6,7 @@ import type { ImageSubject } from '../src/image-subject.js';
 import { readImageRecord } from '../src/index.js';
 import { TestHost } from './host.js';
 
-/** An image is believed only for the mirror that it describes. */
+/** An image is trusted only for the mirror that it describes. */
 const TEXT = '16384 disk /dev/log 1024';
 const [A, B, C, D] = ['aa', 'bb', 'cc', 'dd'].map((byte) => byte.repeat(16)) as [
   string,
@@ -77,11 +77,11 @@ describe('an image', () => {
     ['the same legs in another order', [B, A]],
     ['one leg less', [B]],
     ['a leg that nothing identifies now', [A, null]],
-  ])('is believed for %s', (_, legs) => {
+  ])('is trusted for %s', (_, legs) => {
     expect(inSync(resume(TEXT, subject(legs), image()))).toBe(15);
   });
 
-  it('is believed where nobody tells of legs, and where it does not say what it is of; then it gets to', () => {
+  it('is trusted if the legs are unknown or it has no record, and gets a record later', () => {
     expect(inSync(resume(TEXT, null, image()))).toBe(15);
     const old = image();
     old.fill(0, 16, 512);
@@ -96,7 +96,7 @@ describe('an image', () => {
     ['the log of another mirror', TEXT, [C, D]],
     ['regions of another size', '16384 disk /dev/log 2048', [A, B]],
     ['regions of another size, legs unknown', '16384 disk /dev/log 512', null],
-  ])('is not believed for %s: everything is copied, and that is on the medium', (_, text, legs) => {
+  ])('is not trusted for %s: everything is copied, and that is on the medium', (_, text, legs) => {
     const host = resume(text, legs && subject(legs), image());
     expect(host.log.summary()).toMatchObject({ inSyncCount: 0, notBelieved: expect.any(String) });
     expect(host.cleanOnMedia()).toEqual([]);
@@ -105,13 +105,13 @@ describe('an image', () => {
     expect(resume(text, legs && subject(legs), host.media).log.summary().notBelieved).toBeNull();
   });
 
-  it('is believed as far as the header counts after a log without such a record has changed the length', () => {
+  it('is trusted as far as the header counts after a log without such a record has changed the length', () => {
     const media = image('15872 disk /dev/log 1024');
     new DataView(media.buffer).setBigUint64(8, 8n, true);
     expect(inSync(resume(TEXT, subject([A, B]), media))).toBe(7);
   });
 
-  it('of a mirror that grew is believed but for the region that was cut short before', () => {
+  it('of a mirror that grew is trusted but for the region that was cut short before', () => {
     const media = image('15872 disk /dev/log 1024');
     const host = resume('32768 disk /dev/log 1024', subject([A, B]), media);
     expect(Array.from({ length: 32 }, (_, region) => host.log.isInSync(region)).lastIndexOf(true)).toBe(14);
@@ -119,7 +119,7 @@ describe('an image', () => {
     expect(readImageRecord(host.media)).toMatchObject({ targetSectors: 32_768, regionCount: 32 });
   });
 
-  it('is believed for all that sync and nosync do not overrule', () => {
+  it('is trusted for all that sync and nosync do not overrule', () => {
     expect(inSync(resume(`${TEXT} nosync`, subject([C, D]), image()))).toBe(16);
     expect(inSync(resume(`${TEXT} sync`, subject([A, B]), image()))).toBe(0);
   });
@@ -168,7 +168,7 @@ describe('a first leg that may be without the data', () => {
     check();
     host.later(R.POSTSUSPEND);
     expect(host.media).toEqual(media);
-    // B is right: what is on the log is not believed for C, which gets everything.
+    // B is right: what is on the log is not trusted for C, which gets everything.
     expect(inSync(resume(TEXT, subject([B, C]), host.media))).toBe(0);
   });
 });

@@ -16,7 +16,7 @@ it.each([
   ['ab', 'default', 'abc'],
   ['ad', 'default', 'ad'],
   ['ab', 'sync', 'ab'],
-] as const)('an image of a, b and missing c is not believed: %s (%s) records %s', (table, mode, recorded) => {
+] as const)('an image of a, b and missing c is not trusted: %s (%s) records %s', (table, mode, recorded) => {
   const before = { devices: [leg('a'), leg('b'), leg('c', 1)], inTable: 2, boot: null };
   const devices = [...table].map((name) => leg(name));
   const subject = { legs: devices.map(({ identity }) => identity), devices, doubt: null };
@@ -30,8 +30,8 @@ it('never calls a leg complete whose identity is a guess', () => {
     ...{ staleSince: null, isNew: false },
   }));
   const subject = { legs: ['a', 'b', 'c'], devices, doubt: null, unproven: ['8:2'], now: 7 };
-  const belief = { isOld: true, isBelieved: true, isWhole: true };
-  const after = legsOfTable({ devices, inTable: 3, boot: null }, subject, 'default', belief);
+  const trust = { isOld: true, isBelieved: true, isWhole: true };
+  const after = legsOfTable({ devices, inTable: 3, boot: null }, subject, 'default', trust);
   expect(after.devices.map(({ staleSince }) => staleSince)).toEqual([null, null, 7]);
 });
 

@@ -253,7 +253,7 @@ describe('damaged state', () => {
     return host.restart();
   };
 
-  it.each([CORE, DISK])('%s: nothing is believed of memory that was cut at any byte', (text) => {
+  it.each([CORE, DISK])('%s: nothing is trusted of memory that was cut at any byte', (text) => {
     const host = start(text);
     const memory = copyOf(host.memory);
     for (let length = 0; length < memory.body.byteLength; length++) {

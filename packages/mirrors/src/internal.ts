@@ -1,6 +1,6 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
-export { bareLegsOf, choice } from './checks/bare-legs.js';
+export { bareLegsOf, chooseLegAdvice } from './checks/bare-legs.js';
 export { requireFit, requireWritable } from './checks/device-fit.js';
 export { requireEmpty } from './checks/mirror-checks.js';
 export { liveSectorBytes } from './checks/new-legs.js';
@@ -9,11 +9,28 @@ export { RUNS_SHOWN, runsOf, runsText } from './common/runs.js';
 export { shellQuote } from './common/shell-line.js';
 export { parseBytes } from './common/sizes.js';
 export { DeclaredMirrors } from './declarations/declared-mirrors.js';
-export { declaredNames, fileOf, MIRRORS_DIRECTORY, readDeclaration } from './declarations/files.js';
-export { lookAtDevice, numberOf, probeLeg } from './devices/block-device.js';
-export { type ImageSource, openSource, readWhatCan } from './devices/image-source.js';
+export {
+  type DeclaredMirror,
+  declaredMirrors,
+  declaredNames,
+  fileOf,
+  MIRRORS_DIRECTORY,
+  readDeclaration,
+  startsAtBoot,
+} from './declarations/files.js';
+export { numberOf, numberOrNull, probeDevice, probeLeg } from './devices/block-device.js';
+export { type ImageSource, openSource, readSkippingBadBlocks } from './devices/image-source.js';
 export { readFindings } from './devices/log-findings.js';
-export { type BootHost, THIS_HOST } from './environment/boot-host.js';
+export {
+  type BootHost,
+  enabledDaemon,
+  hasProgram,
+  installedPath,
+  runsSystemd,
+  runsUdev,
+  THIS_HOST,
+  UDEV_RULES,
+} from './environment/boot-host.js';
 export { askingPermits, daemonRequests } from './environment/daemon-requests.js';
 export {
   NO_TABLE_LOCK,
@@ -49,20 +66,20 @@ export { mirrorArgument, missingTroubles, recover, replaceAdvice } from './opera
 export { refresh } from './operations/refresh.js';
 export { changeLegsInSteps } from './operations/replace-leg.js';
 export { createAndSave, type SaveFlags } from './operations/save.js';
-export { down, finishBrokenOff, start, up } from './operations/up.js';
+export { down, finishInterruptedSwitch, start, up } from './operations/up.js';
 export { waitInSync } from './operations/wait.js';
 export { SCRUB_RATE_DEFAULT, scrubMirror } from './scrub/scrub-mirror.js';
 export { SLOW_READS } from './tables/direct-reads.js';
 export { anchoredAs } from './tables/labelled-tables.js';
 export {
   failedLegs,
-  inTime,
   legTrouble,
   type MirrorView,
   mirrorsToShow,
   nodeOfNumber,
   readDeclaredMirrors,
   readMirrorViews,
+  withKernelTimeout,
 } from './tables/live-mirrors.js';
 export { readMirror } from './tables/live-table.js';
 export { groupNameOf } from './tables/log-group.js';
@@ -78,16 +95,7 @@ export {
   mirrorDevice,
   partitionsOf,
 } from './udev/block-devices.js';
-export { type DeclaredMirror, declaredMirrors, startsAtBoot } from './udev/declared.js';
 export { formatDeviceList } from './udev/device-list.js';
 export { type Hiding, hideDevices, inspectHiding, SAVED_LIST } from './udev/hide.js';
 export { devicesToHide } from './udev/hiding-plan.js';
-export {
-  enabledDaemon,
-  hasProgram,
-  installedPath,
-  runsSystemd,
-  runsUdev,
-  UDEV_RULES,
-} from './udev/installed.js';
 export { unitSettings } from './udev/units.js';

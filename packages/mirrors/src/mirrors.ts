@@ -19,7 +19,7 @@ import { thisMachine } from './this-machine.js';
 
 const WAIT_SECONDS = 7 * 86_400;
 
-/** Says which daemon `Mirrors` asks, and where its messages go. */
+/** Chooses which daemon `Mirrors` asks, and where its messages go. */
 export interface MirrorsOptions extends ConnectionFlags {
   /** Ends every wait. What was begun goes on in the daemon. */
   readonly signal?: AbortSignal;
@@ -39,7 +39,7 @@ export interface BareMirror {
   readonly regionSize?: string;
   readonly clustered?: boolean;
   readonly directReads?: boolean;
-  /** Needs `log`, and brings direct reads along. */
+  /** Needs `log`, and turns direct reads on. */
   readonly directWrites?: boolean;
   /** Declare the mirror, so that each boot starts it. */
   readonly save?: boolean;
@@ -101,7 +101,7 @@ export class Mirrors {
     return this.#onMirror(name, (mirror, machine) => down([mirror], {}, machine));
   }
 
-  /** Brings a mirror to what its declaration says. */
+  /** Makes a mirror match its declaration. */
   adjust(name: string): Promise<void> {
     return this.#onMirror(name, (mirror, machine) => adjust([mirror], {}, this.#connect, machine));
   }

@@ -5,21 +5,21 @@ import { blockFacts } from '@dmlog/block-device';
 import { whyNotLeg } from '@dmlog/block-device/internal';
 import { dmsetup } from '@dmlog/device-mapper';
 import { systemProgramEnvironment } from '@dmlog/device-mapper/internal';
-import { lookAtDevice, nodeOf } from './devices/block-device.js';
+import { nodeOf, probeSystemDevice } from './devices/block-device.js';
 import { openDevice } from './devices/image-source.js';
 import { sampleLegs } from './devices/leg-samples.js';
 import type { ReadableDevice } from './devices/log-findings.js';
 import { THIS_HOST } from './environment/boot-host.js';
 import { deviceBytes, type MirrorEnvironment } from './environment/environment.js';
 import { openTableLock } from './environment/table-lock.js';
-import { SCRUB_DIRECTORY } from './scrub/bookmark.js';
+import { SCRUB_DIRECTORY } from './scrub/checkpoint.js';
 import { clusterName, isLogServed } from './tables/log-group.js';
 
 const READ_MS_MAX = 10_000;
 
 /**
  * Reads a device that may hang. A process cannot end while one of its threads waits for I/O, so dd waits.
- * Reads go past the page cache. The position of each is a multiple of its length.
+ * Reads bypass the page cache. The position of each is a multiple of its length.
  */
 export async function detachedReader(number: string): Promise<ReadableDevice> {
   const path = await nodeOf(number);
@@ -43,7 +43,7 @@ export function thisMachine(signal: AbortSignal): MirrorEnvironment {
     dmsetup,
     tableLock: openTableLock(),
     deviceBytes,
-    lookAtDevice,
+    lookAtDevice: probeSystemDevice,
     sampleLegs,
     whyNotLeg,
     isLogServed,

@@ -41,7 +41,7 @@ describe('a declaration', () => {
     [
       'a misspelt key',
       `${LEGS}\nregion-size = "1M"`,
-      /:3: unknown key `region-size`; known are legs, log, .*regionSize/,
+      /:3: unknown key `region-size`; the keys are legs, log, .*regionSize/,
     ],
     ['an open string', `${LEGS}log = "/dev/c`, /:2: .*legs = \[/],
     ['a wait without an end', `${LEGS}waitSeconds = 1e9`, /:2: `waitSeconds`/],

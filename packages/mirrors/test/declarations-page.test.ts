@@ -17,7 +17,7 @@ describe('the reference of declarations', () => {
     try {
       parse(['unknown = 1']);
     } catch (error) {
-      known = (/known are (.*)/.exec((error as Error).message)?.[1] ?? '').split(', ');
+      known = (/the keys are (.*)/.exec((error as Error).message)?.[1] ?? '').split(', ');
     }
     expect(known).toContain('legs');
     expect(rows.map(([, key]) => key).sort()).toEqual(known.sort());

@@ -40,8 +40,6 @@ describe('a size', () => {
     ['2048', '2048s (1024 KiB) or 2K'],
     ['1000', '1000s (500 KiB) or 1000B'],
   ])('of %s is asked about: sectors or bytes?', (text, answers) =>
-    expect(() => parseBytes(text, '--region-size')).toThrow(
-      `sectors, as tables have it, or bytes? Write ${answers}`,
-    ),
+    expect(() => parseBytes(text, '--region-size')).toThrow(`is that sectors or bytes? Write ${answers}`),
   );
 });

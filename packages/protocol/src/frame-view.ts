@@ -171,7 +171,7 @@ export class FrameView {
     return u64Number(this.view.getUint32(position, true), this.view.getUint32(position + 4, true));
   }
 
-  /** SET_REGION_SYNC: whether the second word, an s64, is anything but 0. False for all other types. */
+  /** SET_REGION_SYNC: whether the second number, an s64, is anything but 0. False for all other types. */
   inSync(): boolean {
     if (this.type !== at.RequestType.SET_REGION_SYNC || this.dataSize !== 2 * at.REGION_BYTES) return false;
     const position = this.dataOffset + at.REGION_BYTES;

@@ -5,7 +5,7 @@
 
 export const TRACE_FORMAT = 'dm-ulog-trace/1';
 
-/** Says where a trace was recorded, and of what. */
+/** Where a trace was recorded, and of what. */
 export interface TraceHeader {
   readonly format: string;
   /** Release of the recorded kernel. */

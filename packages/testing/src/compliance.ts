@@ -57,40 +57,40 @@ const IN_SYNC: Start = { isNosync: true, isResumed: true };
 
 type Check = readonly [name: string, start: Start, check: (host: LogHost) => void | Promise<void>];
 /** A request's type and its data. */
-type Question = readonly [type: R, ...words: number[]];
+type Request = readonly [type: R, ...values: number[]];
 
 const KIND_NAMES = new Map(Object.entries(ReplyKind).map(([name, kind]) => [kind as number, name]));
-const textOf = ([type, ...words]: Question): string => [requestTypeName(type), ...words].join(' ');
+const textOf = ([type, ...values]: Request): string => [requestTypeName(type), ...values].join(' ');
 
-/** The log's answer in words: `ACK`, `VALUE 1`, `PAIR 1 7`, `ERROR 22`. */
-function answerTo(host: LogHost, question: Question): string {
-  const { kind, errno, first, second } = host.ask(...question);
+/** The log's answer as text: `ACK`, `VALUE 1`, `PAIR 1 7`, `ERROR 22`. */
+function answerTo(host: LogHost, request: Request): string {
+  const { kind, errno, first, second } = host.ask(...request);
   if (kind === ReplyKind.VALUE) return `VALUE ${first}`;
   // The kernel ignores the region of "no work".
   if (kind === ReplyKind.PAIR)
-    return question[0] === R.GET_RESYNC_WORK && first === 0 ? NO_WORK : `PAIR ${first} ${second}`;
+    return request[0] === R.GET_RESYNC_WORK && first === 0 ? NO_WORK : `PAIR ${first} ${second}`;
   return kind === ReplyKind.ERROR ? `ERROR ${errno}` : `${KIND_NAMES.get(kind)}`;
 }
 const NO_WORK = 'no work';
 const INVALID = `ERROR ${Errno.EINVAL}`;
 
 /** Asserts that the answer is one of these. */
-function answers(host: LogHost, question: Question, ...expected: string[]): void {
-  const answer = answerTo(host, question);
+function answers(host: LogHost, request: Request, ...expected: string[]): void {
+  const answer = answerTo(host, request);
   assert(
     expected.includes(answer),
-    `${textOf(question)} was answered with "${answer}", not with "${expected.join('" or "')}"`,
+    `${textOf(request)} was answered with "${answer}", not with "${expected.join('" or "')}"`,
   );
 }
 
-const acks = (host: LogHost, ...question: Question): void => answers(host, question, 'ACK');
+const acks = (host: LogHost, ...request: Request): void => answers(host, request, 'ACK');
 
 /** For a request that may be answered later. */
-async function succeeds(host: LogHost, ...question: Question): Promise<void> {
-  const { errno } = await host.later(...question);
+async function succeeds(host: LogHost, ...request: Request): Promise<void> {
+  const { errno } = await host.later(...request);
   assert(
     errno === 0,
-    `${textOf(question)} ${errno === null ? 'was not answered' : `failed with errno ${errno}`}`,
+    `${textOf(request)} ${errno === null ? 'was not answered' : `failed with errno ${errno}`}`,
   );
 }
 
@@ -303,13 +303,13 @@ const LIFE_CYCLE: readonly Check[] = [
     async (host) => {
       acks(host, R.MARK_REGION, 2);
       await suspend(host);
-      const question: Question = type === R.GET_RESYNC_WORK ? [type] : [type, 1];
-      answers(host, question, 'UNKNOWN');
+      const request: Request = type === R.GET_RESYNC_WORK ? [type] : [type, 1];
+      answers(host, request, 'UNKNOWN');
       // The clears of the last writes come after POSTSUSPEND, and are no such sign.
       acks(host, R.CLEAR_REGION, 2);
       await succeeds(host, R.FLUSH);
       await succeeds(host, R.RESUME);
-      answers(host, question, 'ACK', 'LATER', NO_WORK);
+      answers(host, request, 'ACK', 'LATER', NO_WORK);
     },
   ]),
   [

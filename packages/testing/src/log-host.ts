@@ -16,7 +16,7 @@ import {
   requestTypeName,
   VERSION_MAX,
 } from '@dmlog/protocol';
-import { FRAME_BYTES, REPEAT_MS, wordsToBytes } from './wire.js';
+import { encodeU64s, FRAME_BYTES, REPEAT_MS } from './modelled-kernel.js';
 
 /** What a log has put into its effects for one request. */
 export interface Answer {
@@ -34,9 +34,9 @@ interface Outcome {
 /** Stands for kernel and daemon around one log. */
 export interface LogHost {
   readonly log: DirtyLog;
-  ask(type: RequestType, ...words: number[]): Answer;
+  ask(type: RequestType, ...values: number[]): Answer;
   /** For a request that the log may answer later. */
-  later(type: RequestType, ...words: number[]): Outcome | Promise<Outcome>;
+  later(type: RequestType, ...values: number[]): Outcome | Promise<Outcome>;
   /** A new log takes over the state of the old one. Returns why it refuses that state, or null. */
   restart(): string | null;
 }
@@ -67,17 +67,17 @@ export class MemoryLogHost implements LogHost {
     this.log = this.#make();
   }
 
-  ask(type: RequestType, ...words: number[]): Answer {
+  ask(type: RequestType, ...values: number[]): Answer {
     const request = { type, version: VERSION_MAX, seq: ++this.#seq, luid: LUID, uuid: 'test' };
-    const end = encodeRequestInto(this.#frame, 0, { ...request, data: wordsToBytes(words) });
+    const end = encodeRequestInto(this.#frame, 0, { ...request, data: encodeU64s(values) });
     if (this.#view.decode(0, end) !== 0) throw new Error(`no kernel sends such a ${requestTypeName(type)}`);
     this.#step(() => this.log.request(this.#view, PORT, this.#effects));
     const { reply: kind, errno, first, second } = this.#effects;
     return { kind, errno, first, second };
   }
 
-  async later(type: RequestType, ...words: number[]): Promise<Outcome> {
-    const { kind, errno } = this.ask(type, ...words);
+  async later(type: RequestType, ...values: number[]): Promise<Outcome> {
+    const { kind, errno } = this.ask(type, ...values);
     const seq = this.#seq;
     if (kind === ReplyKind.ACK || kind === ReplyKind.ERROR) return { errno };
     if (kind !== ReplyKind.LATER) return { errno: null };

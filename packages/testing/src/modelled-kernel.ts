@@ -16,7 +16,12 @@ import {
   requestTypeName,
   VERSION_MAX,
 } from '@dmlog/protocol';
-import { bytesToWords, FRAME_BYTES, REPEAT_MS, wordsToBytes } from './wire.js';
+
+/** Room for any request of the kernel. */
+export const FRAME_BYTES = 1024;
+
+/** The kernel repeats a request after this time (DM_ULOG_RETRY_TIMEOUT, dm-log-userspace-transfer.c). */
+export const REPEAT_MS = 15_000;
 
 /** A real kernel repeats for ever. The model fails instead, so that a test ends. */
 const SENDS_MAX = 4;
@@ -34,7 +39,7 @@ const WITHOUT_RECONNECT: readonly number[] = [
 export class RequestError extends Error {
   override readonly name = 'RequestError';
   readonly code = 'ERR_TESTING_REQUEST';
-  /** What the daemon told the kernel, positive. Null: nothing. */
+  /** The positive errno of the reply. Null: there was no reply. */
   readonly errno: number | null;
 
   constructor(message: string, errno: number | null, options?: ErrorOptions) {
@@ -46,8 +51,9 @@ export class RequestError extends Error {
 type Send = (type: RequestType, data: Uint8Array) => Promise<Uint8Array>;
 
 /**
- * Sends a daemon in this process the requests of the kernel's `dm-log-userspace`. As the kernel does, it repeats
- * a request that is told "again" or stays unanswered, and reconnects to a log that the daemon does not know.
+ * Sends a daemon in this process the requests of the kernel's `dm-log-userspace`. As the kernel does, it
+ * repeats a request that gets EAGAIN or stays unanswered, and reconnects to a log that the daemon does not
+ * know.
  */
 export class ModelledKernel {
   readonly #waiting = new Map<number, (reply: Reply) => void>();
@@ -89,7 +95,7 @@ export class ModelledKernel {
         return await send(type, data);
       } catch (error) {
         if ((error as RequestError).errno !== Errno.ESRCH || WITHOUT_RECONNECT.includes(type)) throw error;
-        // The NUL is all that tells a reconnect from a new table.
+        // The NUL is all that distinguishes a reconnect from a new table.
         await construct('\0');
         await send(RequestType.RESUME, new Uint8Array(0));
         return send(type, data);
@@ -103,7 +109,7 @@ export class ModelledKernel {
     for (let sends = 0; sends < SENDS_MAX; sends++) {
       const seq = ++this.#seq;
       const end = encodeRequestInto(frame, 0, { type, version: VERSION_MAX, seq, luid, uuid, data });
-      const reply = await this.#exchange(seq, frame.subarray(0, end), what);
+      const reply = await this.#roundTrip(seq, frame.subarray(0, end), what);
       if (reply === undefined) continue;
       const errno = reply.kind === 'ack' ? reply.errno : Math.abs(reply.error);
       if (errno === 0) return reply.kind === 'full' ? reply.data : new Uint8Array(0);
@@ -113,7 +119,7 @@ export class ModelledKernel {
     throw new RequestError(`the daemon has not answered ${what}, which was sent ${SENDS_MAX} times`, null);
   }
 
-  async #exchange(seq: number, frame: Uint8Array, what: string): Promise<Reply | undefined> {
+  async #roundTrip(seq: number, frame: Uint8Array, what: string): Promise<Reply | undefined> {
     if (this.#transport === null)
       throw new RequestError(`no daemon gets ${what}: give openTransport to startDaemon first`, null);
     const reply = new Promise<Reply>((resolve) => this.#waiting.set(seq, resolve));
@@ -138,9 +144,9 @@ export class KernelLog {
     this.#send = send;
   }
 
-  /** Sends any request. `words` and the result are the u64 of its data. */
-  async ask(type: RequestType, ...words: number[]): Promise<number[]> {
-    return bytesToWords(await this.#send(type, wordsToBytes(words)));
+  /** Sends any request. `values` and the result are the u64 of its data. */
+  async ask(type: RequestType, ...values: number[]): Promise<number[]> {
+    return decodeU64s(await this.#send(type, encodeU64s(values)));
   }
 
   async resume(): Promise<void> {
@@ -202,4 +208,16 @@ export class KernelLog {
       await this.ask(type, ...regions.slice(at, at + REGIONS_PER_REQUEST_MAX));
     if (regions.length > 0) await this.ask(RequestType.FLUSH);
   }
+}
+
+const U64_BYTES = 8;
+
+/** The data of requests and replies is a list of u64. */
+export function encodeU64s(values: readonly number[]): Uint8Array {
+  return new Uint8Array(BigUint64Array.from(values, (value) => BigInt(value)).buffer);
+}
+
+function decodeU64s(bytes: Uint8Array): number[] {
+  const whole = Uint8Array.from(bytes.subarray(0, bytes.byteLength - (bytes.byteLength % U64_BYTES)));
+  return Array.from(new BigUint64Array(whole.buffer), Number);
 }

@@ -117,7 +117,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await onAll((rig) => rig.becomes('b b'));
     await expect
       .poll(async () => (await node(2).ctl('status --no-rate')).stdout, WAIT)
-      .toMatch(/goes on without a since .* lacks up to 1(.0)? MiB/);
+      .toMatch(/has been running without a since .*: up to 1(.0)? MiB/);
     // A copy of all regions would remove this.
     const witness = 2 * WRITTEN * REGION_BYTES;
     disks.a.write(witness, Buffer.from('x'));
@@ -201,7 +201,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await onAll((rig) => rig.kill('log'));
     await write();
     expect((await node(2).ctl('doctor', false)).stdout).toMatch(
-      /goes on without its log device.* all regions are copied/s,
+      /is running without its log device.* all regions are copied/s,
     );
     await onAll((rig) => rig.heal('log'));
     await onAll((rig) => expect.poll(() => outageOf(rig), WAIT).toBeUndefined());

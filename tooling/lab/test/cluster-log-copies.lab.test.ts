@@ -129,7 +129,7 @@ describe('a clustered mirror with two log devices', () => {
     for (const rig of nodes) await rig.ctl('down m');
     await node(1).heal('log');
     await node(1).fail('log3');
-    expect((await node(1).ctl('up m', false)).stderr).toContain('nothing tells whether the log went on');
+    expect((await node(1).ctl('up m', false)).stderr).toContain('may have a newer log than the others');
     await node(2).ctl('up m');
     expect(await logOf(node(2))).toMatchObject({ inSyncCount: 48, notBelieved: null });
     await node(1).heal('log3');

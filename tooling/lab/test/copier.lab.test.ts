@@ -210,7 +210,7 @@ it('a scrub goes on where it was stopped, and rewrites the bad sectors of each l
   await spoil('b', 12 * 2048 + 8);
   const { stdout } = await rig.ctl('scrub m --rate max');
   expect(stdout).toMatch(
-    /^m: goes on at 6 %.*\nm: unreadable sectors in 2 of its regions.*\nm: all legs are equal\n$/,
+    /^m: resumes at 6 %.*\nm: unreadable sectors in 2 of its regions.*\nm: all legs are equal\n$/,
   );
   expect([await canRead('a'), await canRead('b')]).toEqual([true, true]);
   expect([disks.a, disks.b].map((leg) => leg.read().equals(data))).toEqual([true, true]);

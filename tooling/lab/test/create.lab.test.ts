@@ -37,7 +37,12 @@ describe('mirror create', () => {
       'other',
       /(ub|v)dd holds an ext file system: the log would overwrite/,
     ],
-    ['a file system on the second leg', 'a other', 'log', /(ub|v)dd holds an ext file system, and not that/],
+    [
+      'a file system on the second leg',
+      'a other',
+      'log',
+      /(ub|v)dd holds an ext file system that the first leg does not have/,
+    ],
     ['a leg as the log', 'a b', 'a', /same device/],
     ['a leg twice, by a link', 'a /dev/again', 'log', /same device/],
   ])('refuses %s, and writes nothing', async (_, legs, log, message) => {

@@ -58,7 +58,7 @@ it('a mirror goes on without its log device, never believes the outdated log, an
   const last = await rig.write(writers);
   await rig.kill('log');
   await rig.kill('b');
-  await monitor.waitFor('is copied whole', SLOW.timeout);
+  await monitor.waitFor('gets a full resync', SLOW.timeout);
   await rig.becomes('a c in sync');
   await rig.logBecomes('disk');
   await last.more(20);

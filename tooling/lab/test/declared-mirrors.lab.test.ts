@@ -45,7 +45,7 @@ it('begin without a missing leg, never on a stale one, take a leg back, and get 
 
   // One leg is away, and what is written meanwhile is on the other one alone.
   await machine.run('dmsetup remove disk-a');
-  expect((await ctl('up m')).stderr).toContain('m begins without /dev/mapper/disk-a');
+  expect((await ctl('up m')).stderr).toContain('m starts without /dev/mapper/disk-a');
   await mount('cat /mnt/one && echo two >/mnt/two && umount /mnt');
   await ctl('down m');
   await machine.run(`dmsetup remove disk-b && ${plug(machine, 'a')}`);
@@ -66,7 +66,7 @@ it('begin without a missing leg, never on a stale one, take a leg back, and get 
 
   const replaced = await ctl('leg replace m /dev/mapper/disk-a /dev/mapper/disk-c');
   expect(replaced.stdout).toMatch(
-    /disk-c is a leg now, and is copied whole\n[\s\S]*in sync\n.*disk-a is no leg any more\n$/,
+    /disk-c is now a leg, and gets a full resync\n[\s\S]*in sync\n.*disk-a is no longer a leg\n$/,
   );
   expect((await ctl('adjust m')).stdout).toBe('m is as declared\n');
   await machine.run('echo three >/mnt/three && umount /mnt');
@@ -138,7 +138,7 @@ it('are mounted from fstab at a boot, also with a leg missing, and never from th
   expect((await degraded.machine.run('cat /data/one && echo two >/data/two && sync -f /data')).stdout).toBe(
     'one\n',
   );
-  await expect.poll(() => degraded.machine.console(), WAIT).toContain('m begins without /dev/mapper/disk-a');
+  await expect.poll(() => degraded.machine.console(), WAIT).toContain('m starts without /dev/mapper/disk-a');
   await degraded.machine.powerCut();
 
   const before = a.read();

@@ -35,7 +35,7 @@ describe('a labelled mirror', () => {
     await rig.ctl('create m /dev/mapper/a /dev/mapper/b --witness /dev/mapper/w');
     await rig.delay('w', 3_600_000);
     await expect.poll(witness, { ...SLOW, interval: 3000 }).toBe('file');
-    expect((await rig.ctl('doctor', false)).stdout).toContain('the witness device of m is away');
+    expect((await rig.ctl('doctor', false)).stdout).toContain('the witness device of m is missing');
     const held = await heldReads();
     expect(held).toBeGreaterThan(0);
 
@@ -90,7 +90,7 @@ describe('a labelled mirror', () => {
     const wiped = a.read();
     await rig.heal('a');
     await rig.ctl('down m');
-    expect((await rig.ctl('up m')).stderr).toContain('begins without a');
+    expect((await rig.ctl('up m')).stderr).toContain('starts without a');
     await rig.becomes('complete', 'missing');
     expect(a.read().equals(wiped)).toBe(true);
 
@@ -150,7 +150,7 @@ describe('a labelled mirror', () => {
     await one.killLater('log');
     await expect.poll(async () => (await examined(one.machine, '/dev/mapper/a')).witness, SLOW).toBe('none');
     expect((await two.ctl('import m')).stderr).toContain(
-      `${two.machine.device('c')} is left alone: it is a copy of a leg from an earlier time`,
+      `${two.machine.device('c')} is left alone: it is an old copy of a leg`,
     );
     expect((await two.singled.status()).logs).toMatchObject([
       { inSyncCount: 22, legs: [{ state: 'complete' }, { state: 'complete' }] },

@@ -94,7 +94,7 @@ describe('a labelled mirror', () => {
       /\/dev\/mapper\/b lacks data that only the leg that was a has/,
     );
     await Promise.all([rig.kill('b'), rig.heal('a')]);
-    expect((await rig.ctl('up m')).stderr).toContain('begins without b');
+    expect((await rig.ctl('up m')).stderr).toContain('starts without b');
     await hasAll();
   });
 
@@ -111,7 +111,7 @@ describe('a labelled mirror', () => {
     const before = [b.read(), clone.read()];
     const { stderr } = await rig.ctl('up m');
     expect(stderr).toContain('/dev/mapper/b is left alone: it is a leg that was removed or replaced');
-    expect(stderr).toContain('/dev/mapper/clone is left alone: it is a copy of a leg from an earlier time');
+    expect(stderr).toContain('/dev/mapper/clone is left alone: it is an old copy of a leg');
     await hasAll();
     expect([b.read().equals(before[0] as Buffer), clone.read().equals(before[1] as Buffer)]).toEqual([
       true,
@@ -125,7 +125,7 @@ describe('a labelled mirror', () => {
       rm -r /etc/dmlog/mirrors.d; echo another >/etc/machine-id`);
     expect(await refusal('import m')).toMatch(/the machine \S+ has m up/);
     await rig.kill('c');
-    expect(await refusal('import m --force')).toContain('no witness tells whether');
+    expect(await refusal('import m --force')).toContain('no witness shows whether');
     await rig.ctl('up m --wait 0 --force');
     await hasAll();
   });
@@ -137,7 +137,7 @@ describe('a labelled mirror', () => {
     await rig.machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=1M count=1 oflag=direct');
     await rig.ctl('down m');
     await rig.heal('a');
-    expect(await refusal('up m')).toContain('were used apart');
+    expect(await refusal('up m')).toContain('were used separately');
     await rig.ctl('up m --from /dev/mapper/a');
     await rig.becomes('complete', 'complete');
     await hasAll();

@@ -66,7 +66,7 @@ it('a dead log device costs nothing, and its outdated copy is never believed', a
   await busy.end();
   await rig.logsBecome('log:missing log2:current');
   await watch.waitFor('log-copy-missing', SLOW.timeout);
-  expect((await rig.ctl('doctor', false)).stdout).toMatch(/lacks the copy of its log on log device log/);
+  expect((await rig.ctl('doctor', false)).stdout).toMatch(/has had no copy of its log on log device log/);
   const writer = await rig.write(writers, WRITTEN);
   await rig.kill('a');
   await rig.becomes('b m-missing');

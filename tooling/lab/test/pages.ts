@@ -64,7 +64,7 @@ export async function followReadme(machine: Machine, before = ''): Promise<void>
   const { stdout } = await machine.run('bash -e -s', { input, timeoutMs: 400_000 });
   const [afterFaults, atTheEnd] = stdout.split('all regions are in sync\n');
   expect(afterFaults).toMatch(
-    / m +disk +live +27 MiB +512 KiB +100 % .*goes on without loop0.*gets what was ever written/s,
+    / m +disk +live +27 MiB +512 KiB +100 % .*has been running without loop0.*gets all data that was ever written/s,
   );
   expect(atTheEnd).toMatch(/^m is gone.*\nthe legs are equal\n$/);
   expect(await machine.dmesg()).not.toMatch(/I\/O error.* dm-|EXT4-fs error/);

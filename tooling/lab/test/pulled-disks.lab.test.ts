@@ -22,7 +22,9 @@ describe.each(['disk', 'core'])('a mirror with a %s log', (type) => {
   const create = (legs: string) =>
     rig.ctl(`mirror create m --leg ${legs} ${type === 'disk' ? '--log /dev/mapper/log' : ''}`);
   const recover = async () =>
-    expect((await rig.ctl('recover m')).stdout).toMatch(/pulled and plugged again.*all regions are in sync/s);
+    expect((await rig.ctl('recover m')).stdout).toMatch(
+      /unplugged and plugged in again.*all regions are in sync/s,
+    );
   const pull = (host: number) => rig.machine.run(`echo 1 >${directoryOf(host)}/delete`);
   const says = (text: string) => expect.poll(() => rig.errors().join(), SLOW).toContain(text);
   const whole = () => vi.waitUntil(() => rig.isWhole(), SLOW);

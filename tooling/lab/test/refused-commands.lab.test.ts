@@ -93,7 +93,7 @@ describe('a mirror on disks without ids', () => {
     );
     await downWhenWhole('m');
     const { stderr } = await sh('ctl up m --wait 0; ctl wait m');
-    expect(stderr).toContain(`${node('a')} is another disk than m had`);
+    expect(stderr).toContain(`${node('a')} is not the disk that m had before`);
     await sh('cmp -n 1M -i 0:2M /run/data $M/m');
   });
 
@@ -115,7 +115,7 @@ describe('an unfit disk', () => {
   );
 
   it.each([
-    ['$M/ua $M/short --force', /ext file system of 4194304 bytes.*only 3145728, as .*short has/],
+    ['$M/ua $M/short --force', /ext file system of 4194304 bytes.*only 3145728, the size of .*short/],
     ['$M/minix $M/short', /minix file system that may fill all.*--size 6144s/],
     ['$M/ua $M/large --force', /large has logical sectors of 4096 bytes/],
     ['$M/ua $M/locked --force', /locked is write-protected/],
@@ -137,7 +137,11 @@ describe('an unfit disk', () => {
   it('does not become a leg of a live mirror, and is found among the spares', async () => {
     await sh(`ctl mirror create u --leg $M/ua $M/ub --log $M/ul --save; ctl wait u
       echo 'spares = ["/dev/mapper/large"]' >>/etc/dmlog/mirrors.d/u.toml`);
-    await refuses('leg replace u $M/ub $M/large --force', 64, /logical sectors of 4096 bytes, and u of 512/);
+    await refuses(
+      'leg replace u $M/ub $M/large --force',
+      64,
+      /logical sectors of 4096 bytes, but u uses 512/,
+    );
     await refuses('leg add u $M/locked --force', 64, /write-protected/);
     expect((await ctl('doctor')).stdout).toMatch(
       /a spare of u would be refused: .*large has logical sectors/,
@@ -147,7 +151,7 @@ describe('an unfit disk', () => {
   it('is left out at a start if it has become write-protected', async () => {
     await downWhenWhole('u');
     const { stderr } = await sh('blockdev --setro $M/ua; ctl up u; [ $(blockdev --getro $M/u) = 0 ]');
-    expect(stderr).toMatch(/ua is write-protected.*u begins without \/dev\/mapper\/ua/s);
+    expect(stderr).toMatch(/ua is write-protected.*u starts without \/dev\/mapper\/ua/s);
   });
 });
 
@@ -164,7 +168,7 @@ describe('a start that finds a leg mounted', () => {
   it('has that leg copied to the others at the next start', async () => {
     await mirror('x', EXT4);
     await writeBare('xb', 'one');
-    await refuses('up x', 71, /xb is in use.*xb is then copied whole/);
+    await refuses('up x', 71, /xb is in use.*xb is then copied in full/);
     await sh('umount /mnt/xb; ctl verify $M/xl; ctl up x');
     expect(await filesOf('x')).toContain('one');
   });
@@ -172,7 +176,7 @@ describe('a start that finds a leg mounted', () => {
   it('asks for a choice if a second leg was in use, too', async () => {
     await downWhenWhole('x');
     await writeBare('xa', 'two');
-    await refuses('mirror create x --leg $M/xa $M/xb --log $M/xl', 71, /xa is then copied whole/);
+    await refuses('mirror create x --leg $M/xa $M/xb --log $M/xl', 71, /xa is then copied in full/);
     await sh('umount /mnt/xa; dmsetup create holder --table "0 8192 linear $M/xb 0"');
     await refuses('up x', 71, /xb is in use by holder.*cannot know which leg is right/);
     await sh('dmsetup remove holder');
@@ -214,7 +218,7 @@ describe('another disk with the id of a leg', () => {
   it('is not overwritten if it has data, and is no source if it is blank', async () => {
     await mirror('i', RAW);
     await sh(`cp $M/ib /run/i; swap ia; ${RAW} $M/ia`);
-    await refuses('up i --force', 64, /holds data, and not that of the first leg/);
+    await refuses('up i --force', 64, /holds data that the first leg does not have/);
     const { stderr } = await sh('swap ia; ctl up i; cmp $M/i /run/i');
     expect(stderr).toContain('/dev/mapper/ia has the id of a leg of i, but not its data');
   });
@@ -223,6 +227,6 @@ describe('another disk with the id of a leg', () => {
     const { stdout } = await sh(
       `ctl leg replace i $M/ia $M/ia; blockdev --flushbufs $M/ia; cmp $M/ia /run/i`,
     );
-    expect(stdout).toContain('copied whole');
+    expect(stdout).toContain('gets a full resync');
   });
 });

@@ -36,7 +36,7 @@ it.each(CASES)('$release hands over a $type log while a leg is missing', async (
   const writer = await rig.write(writers, HALF_BYTES);
   await rig.kill('a');
   await rig.becomes(/^b m-missing/);
-  expect((await rig.ctl('status --no-rate')).stdout).toContain('goes on without a');
+  expect((await rig.ctl('status --no-rate')).stdout).toContain('has been running without a');
   await writer.more(20);
   const legs = async () => (await rig.singled.status()).logs.map((one) => one.legs);
   const before = await legs();

@@ -96,5 +96,5 @@ it('npm installs programs globally, as the README says', { timeout: TIMEOUT_MS }
 async function expectPrograms(bin: string, names: readonly string[]): Promise<void> {
   for (const name of names)
     expect(await must(join(bin, name), ['--help'], { cwd: work })).toContain(`Usage: ${name}`);
-  expect(await must(join(bin, 'dmlogctl'), ['replay', TRACE], { cwd: work })).toContain(' 0 otherwise');
+  expect(await must(join(bin, 'dmlogctl'), ['replay', TRACE], { cwd: work })).toContain(' 0 differently');
 }

@@ -5,7 +5,7 @@ import {
   type SimulatedMember,
   type SimulatedNetwork,
 } from '@dmlog/cluster';
-import { type ClusterAccess, openLegSite } from '@dmlog/daemon';
+import { type ClusterAccess, openNodeDevices } from '@dmlog/daemon';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import type { Ground } from './ground.js';
 import type { SystemUser } from './system/system.js';
@@ -36,7 +36,7 @@ export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAc
       ? {}
       : {
           legSite: {
-            ...openLegSite(),
+            ...openNodeDevices(),
             prepare: () => {},
             lock: () => ground.lockTables?.(daemon) ?? null,
             ask: dmsetup,

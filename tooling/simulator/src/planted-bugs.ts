@@ -81,7 +81,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'do not hold back a write to a region that another node recovers',
     seed: 2,
-    file: 'packages/cluster/src/node/kernel-beliefs.ts',
+    file: 'packages/cluster/src/node/kernel-view.ts',
     on: 'cluster',
     find: 'if (recovery.handedOut >= 0 || state.leased.get(region)) return true;',
     replace: 'if (recovery.handedOut >= 0 || state.leased.get(region)) return false;',
@@ -197,7 +197,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 126,
     file: 'packages/cluster/src/node/clustered-log.ts',
     on: 'another length',
-    find: "if (regions.length === 0 && (this.#table.state === 'suspended' || this.#isShutOut))",
+    find: "if (regions.length === 0 && (this.#table.state === 'suspended' || this.#isRefused))",
     replace: 'if (false)',
   },
   {
@@ -213,8 +213,8 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 19,
     file: 'packages/daemon/src/cluster/replicas/group-connection.ts',
     on: 'several mirrors',
-    find: 'const before = this.#seats.get(this.name) ?? Promise.resolve();',
-    replace: 'const before = [...this.#seats.values()].at(-1) ?? Promise.resolve();',
+    find: 'const before = this.#groupExits.get(this.name) ?? Promise.resolve();',
+    replace: 'const before = [...this.#groupExits.values()].at(-1) ?? Promise.resolve();',
   },
   {
     name: 'exchange tables without keeping the writes that are held',
@@ -228,7 +228,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     name: 'take the marks of the kernel before a crash for those of the next',
     seed: 60153,
     given: OLDER_DAEMONS,
-    file: 'packages/cluster/src/node/mirror-life.ts',
+    file: 'packages/cluster/src/node/mirror-lifecycle.ts',
     on: 'cluster',
     find: 'return here?.bootId === this.#core.bootId ? here.marks : undefined;',
     replace: 'return here?.marks;',
@@ -269,9 +269,9 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'forget in a group that a leg failed a flush',
     seed: 6,
-    file: 'packages/cluster/src/node/io-ends.ts',
+    file: 'packages/cluster/src/node/io-completions.ts',
     on: 'failed flushes in a cluster',
-    find: '    if (mayHaveLost) this.#life.losesWrites();\n',
+    find: '    if (mayHaveLost) this.#lifecycle.recordLostWrites();\n',
     replace: '',
   },
   {
@@ -311,8 +311,8 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 175,
     file: 'packages/log/src/image-subject.ts',
     on: 'exchanged legs',
-    find: 'if (strangers.length > unknownThen)',
-    replace: 'if (strangers.length > legs.length)',
+    find: 'if (unknownLegs.length > unidentifiedCount)',
+    replace: 'if (unknownLegs.length > legs.length)',
   },
   {
     name: 'leave the table of a log whose state is gone',

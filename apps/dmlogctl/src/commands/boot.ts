@@ -13,7 +13,7 @@ import {
 } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
 
-/** `hide`: tells udev which devices belong to declared mirrors. */
+/** `hide`: writes the udev rules for the devices that belong to declared mirrors. */
 export async function hide({ host = THIS_HOST, mirrorsDirectory, out }: Environment): Promise<number> {
   const { plan } = await hideDevices(host, mirrorsDirectory ?? MIRRORS_DIRECTORY);
   for (const { name, declared, seen, former } of plan) {

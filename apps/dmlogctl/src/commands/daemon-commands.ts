@@ -7,10 +7,10 @@ import { TRACE_FORMAT } from '@dmlog/protocol';
 import type { Environment } from '../shell/environment.js';
 import { type TracedFrame, TracePrinter } from '../views/trace-printer.js';
 
-/** More than the daemon waits. */
+/** The client waits this much longer than the daemon does. */
 const ANSWER_MARGIN_MS = 5000;
 
-/** `flush`: lazy clears are given up and written. */
+/** `flush`: writes the clears that lazy clear has delayed. */
 export async function flush(
   connection: Connection,
   log: string | undefined,
@@ -32,7 +32,7 @@ export async function fenced(connection: Connection, node: string, { out }: Envi
   if (!/^[1-9]\d{0,9}$/.test(node))
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${JSON.stringify(node)} is no node id: give the number that dmlogctl status names`,
+      `${JSON.stringify(node)} is not a node id: give the number that dmlogctl status shows`,
     );
   const { logs } = (await connection.request('fenced', { node: Number(node) })) as { logs: string[] };
   out(logs.map((uuid) => `${uuid}: recovery does not wait for node ${node} any more\n`).join(''));

@@ -9,7 +9,7 @@ export async function demo({ http }: { readonly http: string }, environment: Env
   const { out, signal, terminal } = environment;
   const daemon = await startDemo(http);
   try {
-    const notes = [
+    const banner = [
       'DEMO: a modelled kernel and disks, the real daemon. Watch home lose a leg.',
       `page:      ${daemon.page ?? `cannot be served at ${http}`}`,
       `elsewhere: dmlogctl --runtime-dir ${daemon.runtimeDir} status`,
@@ -19,10 +19,10 @@ export async function demo({ http }: { readonly http: string }, environment: Env
         new Connection({ runtimeDir: daemon.runtimeDir }),
         { interval: 1 },
         { ...environment, dmsetup: daemon.dmsetup },
-        { notes, selected: FIRST_TO_FAIL },
+        { banner, selected: FIRST_TO_FAIL },
       );
     }
-    out(`${notes.join('\n')}\n`);
+    out(`${banner.join('\n')}\n`);
     await new Promise<void>((resolve) => {
       if (signal.aborted) resolve();
       signal.addEventListener('abort', () => resolve());

@@ -1,13 +1,12 @@
 import { errorText, withTimeout } from '@dmlog/base';
 import type { Connection, DaemonStatus } from '@dmlog/control';
 import { ExitCode } from '@dmlog/mirrors';
-import { cacheFindings } from '../doctor/caches.js';
 import { declarationFindings } from '../doctor/declarations.js';
-import { type Facts, gatherFacts } from '../doctor/facts.js';
-import { machineFindings } from '../doctor/machine.js';
+import { type CheckResult, type Facts, gatherFacts } from '../doctor/facts.js';
+import { cacheFindings, machineFindings } from '../doctor/machine.js';
 import { mirrorFindings, sharedBareLegFindings } from '../doctor/mirrors.js';
 import { nextBootFindings } from '../doctor/next-boot.js';
-import { isInItsUnit, type ProcessFinding, processFindings } from '../doctor/process.js';
+import { isInItsUnit, processFindings } from '../doctor/process.js';
 import { spareFindings } from '../doctor/spares.js';
 import { unitOrderFindings } from '../doctor/unit.js';
 import { witnessFindings } from '../doctor/witness.js';
@@ -23,7 +22,7 @@ export interface Finding {
   readonly code?: string;
 }
 
-type Check = (environment: Environment, facts: Facts) => ProcessFinding[] | Promise<ProcessFinding[]>;
+type Check = (environment: Environment, facts: Facts) => CheckResult[] | Promise<CheckResult[]>;
 
 /** The checks by their subjects, in the order of the output. They also run while no daemon answers. */
 const CHECKS: Readonly<Record<string, Check>> = {
@@ -60,8 +59,8 @@ export async function doctor(
   return findings.some(({ level }) => level === 'problem') ? ExitCode.FOUND : ExitCode.OK;
 }
 
-/** A check that fails or does not end is a problem: what is unknown is not well. */
-async function bounded(subject: string, check: () => Promise<ProcessFinding[]>): Promise<ProcessFinding[]> {
+/** A check that fails or does not end is a problem: an unknown state must not pass as healthy. */
+async function bounded(subject: string, check: () => Promise<CheckResult[]>): Promise<CheckResult[]> {
   try {
     const late = `the check of the ${subject} has not ended in ${CHECK_MS_MAX / 1000} s`;
     const found = await withTimeout(check(), CHECK_MS_MAX);
@@ -75,7 +74,7 @@ async function daemonFindings(
   { procRoot, unitProperties }: Environment,
   program: string,
   status: DaemonStatus | null,
-): Promise<ProcessFinding[]> {
+): Promise<CheckResult[]> {
   if (status === null) return [];
   const daemon = { pid: status.pid, program };
   const unit = isInItsUnit(procRoot, daemon) ? await unitProperties(`${program}.service`) : '';

@@ -76,7 +76,7 @@ function problemsOf({ path, header, clean, strayBits, recordFault }: Image, flag
     problems.push(`${path}: ${recordFault}: the next start needs dmlogctl up <mirror> --from <leg>`);
   if (header.version !== IMAGE_VERSION) {
     problems.push(
-      `${path}: format version ${header.version}, written on a machine of long ago; it is read as ${IMAGE_VERSION}`,
+      `${path}: format version ${header.version}, which is obsolete; it is read as ${IMAGE_VERSION}`,
     );
   }
   if (flags.regions !== undefined && clean.regionCount !== flags.regions) {
@@ -86,12 +86,12 @@ function problemsOf({ path, header, clean, strayBits, recordFault }: Image, flag
   }
   if (strayBits > 0) {
     problems.push(
-      `${path}: ${strayBits} bits are set behind the last region: nobody reads them, and the next resume clears them`,
+      `${path}: ${strayBits} bits are set beyond the last region: they are ignored, and the next resume clears them`,
     );
   }
   if (flags.clean === true && clean.zeros > 0) {
     problems.push(
-      `${path}: ${clean.zeros} of ${clean.regionCount} regions are dirty: a crash now has them resynced`,
+      `${path}: ${clean.zeros} of ${clean.regionCount} regions are dirty: they would be resynced after a crash`,
     );
   }
   return problems;

@@ -1,6 +1,7 @@
-import { closeSync, fsyncSync, openSync, readdirSync, readFileSync, realpathSync, writeSync } from 'node:fs';
+import { closeSync, fsyncSync, openSync, realpathSync, writeSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
+import { namesIn, textIn } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
 import { deviceNumberOf } from '@dmlog/block-device';
 import { holderNamesOf } from '@dmlog/block-device/internal';
@@ -12,7 +13,7 @@ import {
   type ImageSource,
   openSource,
   RUNS_SHOWN,
-  readWhatCan,
+  readSkippingBadBlocks,
   runsOf,
   runsText,
 } from '@dmlog/mirrors/internal';
@@ -59,12 +60,12 @@ export async function repair(path: string, flags: RepairFlags, environment: Envi
     if (plan.changes.length === 0) return ExitCode.OK;
     if (flags.write !== true) {
       if (flags.json !== true)
-        environment.out('nothing was written: --write does this, and keeps the bytes as they are now\n');
+        environment.out('nothing was written: --write makes these changes, and saves the old bytes first\n');
       return ExitCode.FOUND;
     }
     const backup = resolve(flags.backup ?? backupName(path));
-    keep(backup, before);
-    await carryOut(path, source, plan);
+    writeBackup(backup, before);
+    await applyRepair(path, source, plan);
     environment.out(`written; to undo it: dd if=${quoted(backup)} of=${quoted(path)} conv=notrunc,fsync\n`);
     return ExitCode.OK;
   } finally {
@@ -84,28 +85,12 @@ async function refuseInUse(path: string, { held }: ImageSource, { sysfsRoot }: E
   }
   if (!found.isFile()) return;
   const file = realpathSync(path);
-  for (const name of listed(`${sysfsRoot}/block`).filter((device) => device.startsWith('loop'))) {
-    if (content(`${sysfsRoot}/block/${name}/loop/backing_file`) !== file) continue;
+  for (const name of namesIn(`${sysfsRoot}/block`).filter((device) => device.startsWith('loop'))) {
+    if (textIn(`${sysfsRoot}/block/${name}/loop/backing_file`) !== file) continue;
     throw new CommandFailure(
       ExitCode.SYSTEM,
       `${path} is attached to /dev/${name}: repair that, or detach it first (losetup -d /dev/${name})`,
     );
-  }
-}
-
-function listed(directory: string): string[] {
-  try {
-    return readdirSync(directory);
-  } catch {
-    return [];
-  }
-}
-
-function content(file: string): string | null {
-  try {
-    return readFileSync(file, 'utf8').trim();
-  } catch {
-    return null;
   }
 }
 
@@ -116,7 +101,12 @@ async function probe(
 ): Promise<{ before: Uint8Array; plan: Repair }> {
   const { blockBytes } = source;
   const unreadable = new Set<number>();
-  const head = await readWhatCan(source, 0, Math.ceil(BITMAP_OFFSET / blockBytes) * blockBytes, unreadable);
+  const head = await readSkippingBadBlocks(
+    source,
+    0,
+    Math.ceil(BITMAP_OFFSET / blockBytes) * blockBytes,
+    unreadable,
+  );
   const judgement = judge(path, unreadable.has(0) ? null : head, source, request);
   for (const [, to] of request.dirty) {
     if (to < judgement.regionCount) continue;
@@ -129,13 +119,13 @@ async function probe(
   const before = new Uint8Array(length);
   for (let at = 0; at < length; at += WRITE_BYTES_MAX) {
     const part = Math.min(WRITE_BYTES_MAX, length - at);
-    before.set(await readWhatCan(source, at, part, unreadable), at);
+    before.set(await readSkippingBadBlocks(source, at, part, unreadable), at);
   }
   return { before, plan: planRepair(before, blockBytes, judgement, unreadable, request) };
 }
 
 /** The header last: a power cut never leaves a count that vouches for bits that are not there yet. */
-async function carryOut(path: string, source: ImageSource, { bytes, changes }: Repair): Promise<void> {
+async function applyRepair(path: string, source: ImageSource, { bytes, changes }: Repair): Promise<void> {
   for (const { offset, length } of [...changes].reverse())
     await source.write(bytes.subarray(offset, offset + length), offset);
   for (const { offset, length } of changes) {
@@ -143,18 +133,18 @@ async function carryOut(path: string, source: ImageSource, { bytes, changes }: R
     if (Buffer.compare(found, bytes.subarray(offset, offset + length)) === 0) continue;
     throw new CommandFailure(
       ExitCode.SYSTEM,
-      `${path} does not keep what was written at byte ${offset}: use another log device, and have everything copied ("sync" behind the region size)`,
+      `${path} does not keep what was written at byte ${offset}: use another log device, and have everything copied ("sync" after the region size)`,
     );
   }
 }
 
-/** In this folder, as the device's own may be the mirror's. */
+/** The backup goes into the current directory, because the image's directory may be on the mirror. */
 function backupName(path: string): string {
   const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
   return `${basename(path)}.${time}.before-repair`;
 }
 
-function keep(file: string, bytes: Uint8Array): void {
+function writeBackup(file: string, bytes: Uint8Array): void {
   const fd = openSync(file, 'wx', 0o600);
   for (let done = 0; done < bytes.byteLength; ) done += writeSync(fd, bytes, done);
   fsyncSync(fd);

@@ -1,5 +1,6 @@
 import { type LoopbackTransport, loopbackTransport } from '@dmlog/connector';
 import { createLogger, loadConfig, startDaemon } from '@dmlog/daemon';
+import type { OpenedStore } from '@dmlog/daemon/internal';
 import { imageBytes, parseConstructor } from '@dmlog/log';
 import { ExitCode } from '@dmlog/mirrors';
 import {
@@ -12,7 +13,6 @@ import {
 } from '@dmlog/protocol';
 import type { Environment } from '../shell/environment.js';
 import { DaemonCopies } from '../traces/daemon-copies.js';
-import { memoryStore } from '../traces/memory-store.js';
 import { TraceFile } from '../traces/trace-file.js';
 import { type Exchange, TraceWindow } from '../traces/trace-window.js';
 import { answerText, TracePrinter } from '../views/trace-printer.js';
@@ -56,7 +56,7 @@ export async function replay(
       if (record !== found && !isClustered) {
         isClustered = true;
         out(
-          'clustered logs are asked as logs of one node (core, disk): answers that depend on the group or on other nodes differ\n',
+          'clustered logs are replayed as local logs (core, disk): answers that depend on the group or on other nodes differ\n',
         );
       }
       window.add(record);
@@ -64,7 +64,7 @@ export async function replay(
     }
     if (window.inUseBefore.size > 0) {
       out(
-        `in use before the recording began, so that nobody can tell how they were: ${[...window.inUseBefore].join(', ')}. Record a mirror from its creation on: start dmlogctl trace first\n`,
+        `in use before the recording began, so their state is unknown: ${[...window.inUseBefore].join(', ')}. Start dmlogctl trace before you create the mirror\n`,
       );
     }
     for (const exchange of window.take({ isEnd: true })) await play(exchange);
@@ -76,7 +76,7 @@ export async function replay(
       `the daemon did not leave the resync of ${[...copies.uuids].join(', ')} to the kernel. Its own copies are not in a trace, so answers about what is in sync count as not recorded\n`,
     );
   out(
-    `${trace.header.scenario}: ${totals.requests} requests, ${totals.same} answered as recorded, ${totals.different} otherwise, ${totals.unanswered} not, ${totals.notRecorded} without a recorded answer\n`,
+    `${trace.header.scenario}: ${totals.requests} requests, ${totals.same} answered as recorded, ${totals.different} differently, ${totals.unanswered} unanswered, ${totals.notRecorded} without a recorded answer\n`,
   );
   if (totals.requests === 0 && window.inUseBefore.size > 0) return ExitCode.DATA;
   return totals.different + totals.unanswered === 0 ? ExitCode.OK : ExitCode.FOUND;
@@ -127,7 +127,10 @@ async function startReplayDaemon(): Promise<ReplayDaemon> {
 /** Type names of clustered logs differ from those of local ones by their beginning. */
 const CLUSTERED = /\bclustered[-_](?=core|disk)/;
 
-/** A record of a clustered log as that of a local one, which needs no group; any other one as it is. */
+/**
+ * Turns a record of a clustered log into that of a local log, which needs no group. Other records are
+ * unchanged.
+ */
 function asLocal(record: TraceRecord): TraceRecord {
   const { dir, frame } = record;
   // Few records have a text.
@@ -180,4 +183,33 @@ function imageBytesOf(data: Uint8Array): number {
     // The daemon will refuse it.
     return 0;
   }
+}
+
+/** A log device in memory, for a modelled kernel. Writes go to `media`. */
+function memoryStore(device: string, media: Uint8Array): OpenedStore {
+  const number = /^\d+:\d+$/.test(device) ? device : '1:4';
+  const later = (done: (error: Error | null) => void) => setImmediate(() => done(null));
+  return {
+    store: {
+      deviceNumber: number,
+      readImage: (image, done) => {
+        image.set(media.subarray(0, image.byteLength));
+        later(done);
+      },
+      writeRuns: (image, runs, count, done) => {
+        for (let i = 0; i < count; i++) {
+          const offset = runs[2 * i] as number;
+          media.set(image.subarray(offset, offset + (runs[2 * i + 1] as number)), offset);
+        }
+        later(done);
+      },
+      close: () => {},
+    },
+    legs: { flush: later, invalidate: () => {}, close: () => {} },
+    kernelName: number,
+    held: null,
+    sizeBytes: media.byteLength,
+    logicalBlockBytes: 512,
+    blockBytes: 512,
+  };
 }

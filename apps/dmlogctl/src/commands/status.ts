@@ -21,7 +21,7 @@ import {
   formatWide,
   lettersOf,
   RATE_MS,
-  type Seen,
+  type StatusSample,
 } from '../views/status-table.js';
 
 export interface StatusFlags {
@@ -48,8 +48,8 @@ export async function status(
     progress = progressOf(first.status, now, (performance.now() - firstAt) / 1000);
   }
   // The daemon's status is shown even if dmsetup fails. Null, or a missing column, then means "not known".
-  const looked = mirrorsToShow(environment, now);
-  const mirrors = await looked.catch(() => null);
+  const kernelQuery = mirrorsToShow(environment, now);
+  const mirrors = await kernelQuery.catch(() => null);
   const declaredMirrors = await readDeclaredMirrors(environment).catch(() => now.declaredMirrors ?? []);
   out(
     flags.json === true
@@ -66,14 +66,14 @@ export async function status(
           environment,
         ),
   );
-  if (flags.json !== true && flags.columns === undefined) sayFencing(now, environment);
+  if (flags.json !== true && flags.columns === undefined) reportFencing(now, environment);
   // Only now does that failure end the command.
-  await looked;
+  await kernelQuery;
   return ExitCode.OK;
 }
 
 /** Scripts read the table in a pipe, so there this goes to standard error. */
-function sayFencing({ logs }: DaemonStatus, { display = null, out, error }: Environment): void {
+function reportFencing({ logs }: DaemonStatus, { display = null, out, error }: Environment): void {
   for (const { what, advice } of fencingTroubles(logs)) {
     if (display === null) error(`${what}\n  → ${advice}\n`);
     else
@@ -84,13 +84,13 @@ function sayFencing({ logs }: DaemonStatus, { display = null, out, error }: Envi
 function toText(
   { columns, wide }: StatusFlags,
   program: string,
-  seen: Seen,
+  sample: StatusSample,
   { display = null }: Environment,
 ): string {
-  if (columns !== undefined) return formatChosen(seen, columns, display);
-  if (wide === true) return formatWide(program, seen, display);
-  if (display !== null) return formatForTerminal(program, seen, display);
-  return formatStatusTable(program, seen.status, seen.progress, seen.mirrors);
+  if (columns !== undefined) return formatChosen(sample, columns, display);
+  if (wide === true) return formatWide(program, sample, display);
+  if (display !== null) return formatForTerminal(program, sample, display);
+  return formatStatusTable(program, sample.status, sample.progress, sample.mirrors);
 }
 
 function toJson(

@@ -21,7 +21,7 @@ const ROUND = { steps: 600, fails: 50, returns: 200 };
 const FAILING = ['sdb', 'sda', 'sde', 'sdc', 'sdd'];
 const HOME_REGIONS = 16_384;
 const MAIL_REGIONS = 8192;
-/** So many files grow at a time, each in its own part of the mirror. */
+/** This many files grow at a time, each in its own part of the mirror. */
 const FILES = 7;
 
 /** The mirror that loses a leg first, by its place among the sorted names. */
@@ -31,7 +31,7 @@ export const FIRST_TO_FAIL = 1;
  * Makes the mirrors, and returns what performs the next step: programs write, and disks fail and return. The
  * daemon decides all the rest.
  */
-export async function beginStory(machine: ModelledMachine): Promise<() => Promise<void>> {
+export async function beginScenario(machine: ModelledMachine): Promise<() => Promise<void>> {
   const home = await machine.create('home', ['sda', 'sdb'], HOME_REGIONS, 'empty');
   const mail = await machine.create('mail', ['sdc', 'sdd', 'sde'], MAIL_REGIONS, 'unequal');
   const backup = await machine.create('backup', ['sdf', 'sdg'], 65_536, 'unequal');
@@ -66,7 +66,7 @@ export interface DemoDaemon {
 export async function startDemo(
   http: string,
   machine = new ModelledMachine(),
-  begin = beginStory,
+  begin = beginScenario,
 ): Promise<DemoDaemon> {
   const runtimeDir = mkdtempSync(join(tmpdir(), 'dmlog-demo-'));
   const { logger, close } = createLogger({ name: 'singled', level: 'silent' });
@@ -99,15 +99,15 @@ export async function startDemo(
           logger,
         });
   const isServed = (await page?.open()) === true;
-  const life = new AbortController();
-  const lived = live(step, life.signal);
+  const stop = new AbortController();
+  const running = repeat(step, stop.signal);
   return {
     runtimeDir,
     dmsetup: machine.dmsetup,
     page: isServed ? `http://127.0.0.1:${page?.port}/` : null,
     close: async () => {
-      life.abort();
-      await lived;
+      stop.abort();
+      await running;
       await page?.close();
       await control.close();
       await daemon.stop('the demo ends');
@@ -117,7 +117,7 @@ export async function startDemo(
   };
 }
 
-async function live(step: () => Promise<void>, signal: AbortSignal): Promise<void> {
+async function repeat(step: () => Promise<void>, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     await step();
     await sleep(STEP_MS, { signal });

@@ -31,7 +31,7 @@ export class ModelledDisk {
     this.regions = new Uint32Array(regionCount);
   }
 
-  /** What sysfs and its label tell. */
+  /** What sysfs and its label show. */
   get facts(): NamedLeg {
     const { name, deviceNumber, id } = this;
     return { name, deviceNumber, identity: id, sequence: 1, isStandIn: false };

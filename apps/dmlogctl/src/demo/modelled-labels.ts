@@ -35,7 +35,7 @@ export async function labelDisks(
   const machine = newId();
   const witness = new ModelledDisk('witness', 0, 0).head;
   const finder: LabelledDisks['finder'] = {
-    look: async (number) => at(number)?.facts ?? standIn(number),
+    probe: async (number) => at(number)?.facts ?? standIn(number),
     find: async (id) => working(id)?.deviceNumber ?? null,
     read: async (number) => {
       const disk = at(number);

@@ -36,7 +36,7 @@ export class ModelledMachine {
       findName: async (uuid) => this.#stacks.find(({ id }) => logUuidOf(id) === uuid)?.mirror.name ?? null,
       dmsetup: this.dmsetup,
       legDevices: {
-        look: this.#look,
+        look: this.#probe,
         find: async (leg) => (isDead(leg) ? null : leg.deviceNumber),
         isUsable: async (deviceNumber) => !isDead({ deviceNumber }),
         fails: async (leg) => isDead(leg),
@@ -111,12 +111,12 @@ export class ModelledMachine {
     return this.disks.find((disk) => disk.deviceNumber === deviceNumber);
   }
 
-  readonly #look = async (deviceNumber: string): Promise<NamedLeg> =>
+  readonly #probe = async (deviceNumber: string): Promise<NamedLeg> =>
     this.#disk(deviceNumber)?.facts ?? standIn(deviceNumber);
 
   #openStore(anchor: string): Promise<OpenedStore> {
     const { mirror, id, disks } = this.#stacks.find((stack) => stack.anchor === anchor) as Stack;
-    const survey = () => surveyLine(mirror.line(), this.#look);
+    const survey = () => surveyLine(mirror.line(), this.#probe);
     const flush = async (): Promise<Error | null> => {
       const dead = (await survey()).find(({ deviceNumber }) => this.#disk(deviceNumber)?.works === false);
       return dead === undefined ? null : new Error(`${dead.name}: input/output error`);

@@ -16,7 +16,7 @@ interface Table {
   readonly legs: readonly Leg[];
   /** `handle_errors`: a write that a leg fails waits for the next table. */
   readonly holdsWrites: boolean;
-  /** Regions that the kernel takes for out of sync: it writes them to the first leg alone. */
+  /** Regions that the kernel treats as out of sync: it writes them to the first leg alone. */
   readonly outOfSync: Set<number>;
 }
 
@@ -31,8 +31,8 @@ export class ModelledMirror {
   /** Writes that wait for the next table. */
   #held: number[] = [];
   #writes = 0;
-  /** An exchange of tables waits for the I/O under way, and I/O waits for the exchange. */
-  #turn: Promise<unknown> = Promise.resolve();
+  /** A reload waits for the I/O under way, and I/O waits for the reload. */
+  #queue: Promise<unknown> = Promise.resolve();
 
   constructor(
     name: string,
@@ -79,7 +79,7 @@ export class ModelledMirror {
 
   /** Makes the loaded table the live one, as `dmsetup resume --noflush` does. */
   resume(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       const [old, next] = [this.#live, this.#inactive];
       if (next === null) return;
       this.#isSuspended = true;
@@ -94,7 +94,7 @@ export class ModelledMirror {
 
   /** One round of the mirror's worker: it asks for resync work, then writes to these regions. */
   work(regions: readonly number[]): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       const table = this.#live as Table;
       // The writer waits with its writes.
       if (this.#held.length > 0) return;
@@ -137,9 +137,9 @@ export class ModelledMirror {
     await log.clear(...marked.filter((region) => !outOfSync.has(region)));
   }
 
-  #inTurn(run: () => Promise<void>): Promise<void> {
-    const done = this.#turn.then(run);
-    this.#turn = done.catch(() => {});
+  #enqueue(run: () => Promise<void>): Promise<void> {
+    const done = this.#queue.then(run);
+    this.#queue = done.catch(() => {});
     return done;
   }
 }

@@ -44,7 +44,7 @@ export interface BootFacts extends Hiding {
   readonly hasKpartx: boolean;
   readonly inUse: readonly BlockDevice[];
   readonly lines: readonly TableLine[];
-  /** `mount UUID=…` looks at all disks if udev has no link. */
+  /** `mount UUID=…` scans all disks if udev has no link. */
   readonly mountScans: boolean;
   /** Settings of the section `devices`, as lvmconfig prints them; null: LVM is not installed. */
   readonly lvm: Readonly<Record<string, string>> | null;
@@ -79,13 +79,13 @@ export async function gatherBootFacts(host: BootHost, directory: string): Promis
 /** Both files have their options in the fourth column. */
 function parseTable(file: string, text: string, column: number): TableLine[] {
   return text.split('\n').flatMap((line) => {
-    const words = line.trim().split(/\s+/);
-    const source = words[column];
+    const fields = line.trim().split(/\s+/);
+    const source = fields[column];
     if (source === undefined || line.trim().startsWith('#')) return [];
     const [, tag, value = ''] = /^(UUID|LABEL|PARTUUID|PARTLABEL|ID)="?([^"]*)/.exec(source) ?? [];
     const name = value.replaceAll('\\040', '\\x20').replaceAll('/', '\\x2f');
     const path = tag === undefined ? source : `/dev/disk/by-${tag.toLowerCase()}/${name}`;
-    return { file, source, path, options: words[3]?.split(',') ?? [] };
+    return { file, source, path, options: fields[3]?.split(',') ?? [] };
   });
 }
 

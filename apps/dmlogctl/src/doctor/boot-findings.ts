@@ -12,8 +12,8 @@ import {
   UDEV_RULES,
 } from '@dmlog/mirrors/internal';
 import { type BootFacts, DRACUT_FILE, GENERATOR } from './boot-facts.js';
-import type { ProcessFinding } from './process.js';
-import { shippedPath } from './shipped-path.js';
+import type { CheckResult } from './facts.js';
+import { shippedPath } from './unit.js';
 
 /** A declared mirror among the machine's devices. */
 interface Stack extends DeclaredMirror {
@@ -31,14 +31,15 @@ const ASSEMBLED = [LVM, 'linux_raid_member', 'btrfs'];
 /** systemd's DefaultDeviceTimeoutSec=, less the time that a start takes. */
 const DEVICE_WAIT_SECONDS = 60;
 
-/** @param only the mirror to look at; default: all. */
-export function bootFindings(facts: BootFacts, only?: string): ProcessFinding[] {
+/** @param only the mirror to check; default: all. */
+export function bootFindings(facts: BootFacts, only?: string): CheckResult[] {
   if (!facts.hasUdev)
     return [['note', 'udev does not run, so no leg is hidden', 'mount mirrors by /dev/mapper/<name>']];
   const stacks = facts.mirrors
     .filter(({ name }) => only === undefined || name === only)
     .map((mirror) => stackOf(mirror, facts));
-  // A labelled leg shows nothing of what is on its mirror. LVM takes the outer device of direct reads for no mirror.
+  // A labelled leg shows nothing of what is on its mirror. LVM does not treat the outer device of direct
+  // reads as a mirror.
   const bare = stacks.filter(({ declaration }) => declaration?.labelled !== true);
   const plain = stacks.filter(
     (stack) =>
@@ -68,8 +69,8 @@ function stackOf(mirror: DeclaredMirror, { plan, devices }: BootFacts): Stack {
   return { ...mirror, own, members, contents };
 }
 
-function installationFindings({ rules, missingUnits, plan, saved }: BootFacts): ProcessFinding[] {
-  const found: ProcessFinding[] = [];
+function installationFindings({ rules, missingUnits, plan, saved }: BootFacts): CheckResult[] {
+  const found: CheckResult[] = [];
   if (rules === null)
     found.push([
       'problem',
@@ -87,18 +88,22 @@ function installationFindings({ rules, missingUnits, plan, saved }: BootFacts): 
     ]);
   }
   if (saved !== formatDeviceList(plan))
-    found.push(['note', `${SAVED_LIST} is behind the declarations`, 'dmlogctl hide, while /etc is writable']);
+    found.push([
+      'note',
+      `${SAVED_LIST} does not match the declarations`,
+      'dmlogctl hide, while /etc is writable',
+    ]);
   return found;
 }
 
-function hidingFindings({ name, members }: Stack, { rules, inUse }: BootFacts): ProcessFinding[] {
-  return members.flatMap((device): ProcessFinding[] => {
+function hidingFindings({ name, members }: Stack, { rules, inUse }: BootFacts): CheckResult[] {
+  return members.flatMap((device): CheckResult[] => {
     const [node] = device.paths;
     if (inUse.includes(device))
       return [
         [
           'problem',
-          `${node} belongs to ${name}, and is mounted or used as swap past the mirror`,
+          `${node} belongs to ${name}, and is mounted or used as swap directly, bypassing the mirror`,
           `free it (umount, swapoff), run dmlogctl hide, and use /dev/mapper/${name}`,
         ],
       ];
@@ -106,31 +111,31 @@ function hidingFindings({ name, members }: Stack, { rules, inUse }: BootFacts): 
     return [
       [
         'problem',
-        `${node} belongs to ${name}, and is not hidden: it may be taken for the mirror`,
+        `${node} belongs to ${name}, and is not hidden: it may be mistaken for the mirror`,
         'dmlogctl hide',
       ],
     ];
   });
 }
 
-function tableFindings(stack: Stack, { lines, devices, mountScans }: BootFacts): ProcessFinding[] {
+function tableFindings(stack: Stack, { lines, devices, mountScans }: BootFacts): CheckResult[] {
   const { name, declaration, own, members } = stack;
   const mapper = `/dev/mapper/${name}`;
   const leadsTo = (some: readonly BlockDevice[], path: string): boolean =>
     some.some(({ paths }) => paths.includes(path));
-  // While the mirror is down, its legs tell which links it will have.
+  // While the mirror is down, its legs show which links it will have.
   const byContent = [...own, ...members].flatMap(({ properties }) => [
     `/dev/disk/by-uuid/${properties['ID_FS_UUID_ENC']}`,
     `/dev/disk/by-label/${properties['ID_FS_LABEL_ENC']}`,
   ]);
   const above = devicesAbove(own, devices);
   return lines.flatMap(({ file, source, path, options }) => {
-    const found: ProcessFinding[] = [];
+    const found: CheckResult[] = [];
     const isMirror = path === mapper || byContent.includes(path) || leadsTo(own, path);
     if (!isMirror && leadsTo(members, path))
       found.push([
         'problem',
-        `${file} names ${source}, a device of ${name}: the next boot waits for it in vain`,
+        `${file} names ${source}, a device of ${name}: the next boot will time out waiting for it`,
         `write ${mapper} there, or the UUID= of what lies on the mirror`,
       ]);
     const isEarly = !options.includes('_netdev') && !options.includes('noauto');
@@ -166,7 +171,7 @@ function devicesAbove(base: readonly BlockDevice[], devices: readonly BlockDevic
   return [...found];
 }
 
-function partitionFindings({ name, own: [mirror] }: Stack, { hasKpartx }: BootFacts): ProcessFinding[] {
+function partitionFindings({ name, own: [mirror] }: Stack, { hasKpartx }: BootFacts): CheckResult[] {
   const { ID_PART_TABLE_TYPE, DMLOG_NO_PARTITIONS } = mirror?.properties ?? {};
   if (hasKpartx || ID_PART_TABLE_TYPE === undefined || DMLOG_NO_PARTITIONS === '1') return [];
   return [
@@ -179,7 +184,7 @@ function partitionFindings({ name, own: [mirror] }: Stack, { hasKpartx }: BootFa
 }
 
 /** LVM's commands search all disks themselves, whatever udev says. */
-function lvmFindings(stacks: readonly Stack[], { lvm }: BootFacts): ProcessFinding[] {
+function lvmFindings(stacks: readonly Stack[], { lvm }: BootFacts): CheckResult[] {
   if (lvm === null) return [];
   const byUdev = { external_device_info_source: '"udev"', fw_raid_component_detection: '1' };
   const wanted = { ignore_lvm_mirrors: '0', ...(lvm['use_devicesfile'] === '1' ? {} : byUdev) };
@@ -189,19 +194,21 @@ function lvmFindings(stacks: readonly Stack[], { lvm }: BootFacts): ProcessFindi
   const advice = `in the section devices of /etc/lvm/lvm.conf, each on a line: ${settings}`;
   const hasFilter = [lvm['filter'], lvm['global_filter']].some((filter) => filter?.includes('"r'));
   const isFiltered = hasFilter && lvm['ignore_lvm_mirrors'] === '0';
-  return stacks.flatMap(({ name, own, contents }): ProcessFinding[] => {
+  return stacks.flatMap(({ name, own, contents }): CheckResult[] => {
     if (contents.includes(LVM) && isFiltered)
       return [
         ['note', `${name} is a physical volume: LVM's filter must reject each leg, new ones too`, advice],
       ];
     if (contents.includes(LVM))
-      return [['problem', `${name} is a physical volume, and LVM's commands may take a leg for it`, advice]];
+      return [
+        ['problem', `${name} is a physical volume, and LVM's commands may mistake a leg for it`, advice],
+      ];
     if (own.length === 0 || contents.length > 0 || isFiltered) return [];
     return [['note', `${name} is empty; before you make it a physical volume, LVM needs settings`, advice]];
   });
 }
 
-function initrdFindings(stacks: readonly Stack[], { initrd, rules }: BootFacts): ProcessFinding[] {
+function initrdFindings(stacks: readonly Stack[], { initrd, rules }: BootFacts): CheckResult[] {
   const exposed = stacks.filter(({ contents }) => contents.some((type) => ASSEMBLED.includes(type)));
   if (initrd === null || exposed.length === 0 || (initrd.getsRules && !initrd.isOutdated)) return [];
   const files = `${rules ?? `/etc/udev/rules.d/${UDEV_RULES}`} ${SAVED_LIST}`;
@@ -216,7 +223,7 @@ function initrdFindings(stacks: readonly Stack[], { initrd, rules }: BootFacts):
   return [
     [
       'problem',
-      `${initrd.path} does not hide the legs of ${exposed.map(({ name }) => name).join(', ')}: its LVM, md or btrfs may take a leg for the mirror`,
+      `${initrd.path} does not hide the legs of ${exposed.map(({ name }) => name).join(', ')}: its LVM, md or btrfs may mistake a leg for the mirror`,
       initrd.getsRules ? `${update}` : `${setUp} && ${update}`,
     ],
   ];

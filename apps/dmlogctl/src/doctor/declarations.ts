@@ -16,13 +16,13 @@ import type { Declaration } from '@dmlog/mirrors';
 import {
   bareLegsOf,
   belongsToLvm,
-  choice,
+  chooseLegAdvice,
   declaredNames,
   fileOf,
   liveSectorBytes,
   MIRRORS_DIRECTORY,
   nodeOfNumber,
-  numberOf,
+  numberOrNull,
   parseBytes,
   probeLeg,
   readDeclaration,
@@ -31,17 +31,16 @@ import {
   requireWritable,
 } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
-import type { Facts } from './facts.js';
-import type { ProcessFinding } from './process.js';
+import type { CheckResult, Facts } from './facts.js';
 
 /** Other checks report declarations that cannot be read, mirrors that are down, and legs that are missing. */
-export async function declarationFindings(environment: Environment, facts: Facts): Promise<ProcessFinding[]> {
+export async function declarationFindings(environment: Environment, facts: Facts): Promise<CheckResult[]> {
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
-  const found: ProcessFinding[] = [];
+  const found: CheckResult[] = [];
   for (const name of await declaredNames(directory).catch(() => [])) {
     const declaration = await readDeclaration(directory, name).catch(() => null);
     if (declaration === null) continue;
-    const advice = choice({ name, isClustered: declaration.clustered === true, isDeclared: true });
+    const advice = chooseLegAdvice({ name, isClustered: declaration.clustered === true, isDeclared: true });
     for (const { finding } of await bareLegsOf(name, environment))
       found.push(['problem', `the legs of ${name} may differ: ${finding}`, advice, 'bare-leg']);
     const uuid = facts.kernel?.mirrors.find((mirror) => mirror.name === name)?.uuid;
@@ -59,19 +58,19 @@ async function foreignTableFindings(
   name: string,
   file: string,
   environment: Environment,
-): Promise<ProcessFinding[]> {
+): Promise<CheckResult[]> {
   const { name: holder, lines } = await readMirror(name, environment);
   const [line] = lines;
   // It is half made, or down, or has just come up.
   if (holder !== name || line === undefined || uuidsOf(lines).length > 0) return [];
-  const [what, cure] =
+  const [what, fix] =
     parseMirrorLine(line) === null
       ? [
-          `it is no mirror, and has the table "${line.split(' ', 3).join(' ')}"`,
+          `it is not a mirror, and has the table "${line.split(' ', 3).join(' ')}"`,
           `stop using it, then: dmsetup remove ${name} && dmlogctl up ${name}`,
         ]
       : ['the kernel keeps its log, so dmlog does not watch its legs', `dmlogctl mirror attach ${name}`];
-  const advice = `if the device is right, remove ${file}; otherwise ${cure}`;
+  const advice = `if the device is right, remove ${file}; otherwise ${fix}`;
   return [['problem', `${name} is not as declared: ${what}`, advice, 'not-as-declared']];
 }
 
@@ -80,7 +79,7 @@ async function liveFindings(
   log: LogStatus,
   file: string,
   environment: Environment,
-): Promise<ProcessFinding[]> {
+): Promise<CheckResult[]> {
   const { name } = declaration;
   if (await belongsToLvm(name, environment))
     return [['problem', `${name} belongs to LVM, and is declared, too`, `remove ${file}`, 'not-as-declared']];
@@ -99,7 +98,7 @@ async function liveFindings(
         ];
   const found = await unfitSpares(declaration, line, environment);
   if (differences.length === 0) return found;
-  const advice = `correct ${file}, as the next start goes by it; or, if the file is right: dmlogctl adjust ${name}`;
+  const advice = `correct ${file}, as the next start will use it; or, if the file is right: dmlogctl adjust ${name}`;
   return [
     ['problem', `${name} is not as declared: ${differences.join('; ')}`, advice, 'not-as-declared'],
     ...found,
@@ -115,7 +114,6 @@ async function deviceDifferences(
 ): Promise<string[]> {
   // The declared name of a pulled disk leads nowhere. That is no fault of the file.
   if (status.deviceFaults?.some(({ kind }) => kind === 'gone') === true) return [];
-  const numberOrNull = (path: string): Promise<string | null> => numberOf(path).catch(() => null);
   const declared = await Promise.all(legs.map(numberOrNull));
   const live = [...new Set(legsIn(line).map(({ device }) => device))];
   const differences = live
@@ -177,8 +175,8 @@ async function unfitSpares(
   { name, spares = [], spareLogs = [] }: Declaration,
   line: string,
   environment: Environment,
-): Promise<ProcessFinding[]> {
-  const found: ProcessFinding[] = [];
+): Promise<CheckResult[]> {
+  const found: CheckResult[] = [];
   for (const path of [...spares, ...spareLogs]) {
     const spare = await probeLeg(path, environment).catch(() => null);
     if (spare === null) continue;

@@ -4,12 +4,17 @@ import type { Connection, DaemonStatus, DeclaredMirror } from '@dmlog/control';
 import { goneDevices } from '@dmlog/daemon/internal';
 import { allTables, type Dmsetup } from '@dmlog/device-mapper';
 import { innerName, mirrorNameOf, parseDevices, uuidsOf } from '@dmlog/device-mapper/internal';
-import { inTime, type MirrorView, readDeclaredMirrors, readMirrorViews } from '@dmlog/mirrors/internal';
+import {
+  type MirrorView,
+  readDeclaredMirrors,
+  readMirrorViews,
+  withKernelTimeout,
+} from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
 
-/** How often, and how far apart, a suspended routing device is looked at again. */
-const FURTHER_LOOKS = 5;
-const LOOK_MS = 300;
+/** How often, and how far apart, a suspended routing device is checked again. */
+const RECHECKS = 5;
+const RECHECK_MS = 300;
 
 /** A device-mapper device of any kind. */
 export interface DeviceState {
@@ -25,7 +30,17 @@ export interface KernelFacts {
   readonly devices: readonly DeviceState[];
 }
 
-/** What daemon and kernel say. Each is asked once, and all checks of `doctor` share the answers. */
+/** What a check of `doctor` has found. `code` names the kind of a mirror's problem, for scripts. */
+export type CheckResult = readonly [
+  level: 'ok' | 'note' | 'problem',
+  what: string,
+  advice: string,
+  code?: string,
+];
+
+/**
+ * What the daemon and the kernel report. Each is asked once, and all checks of `doctor` share the answers.
+ */
 export interface Facts {
   readonly program: string;
   /** Null: no daemon answers, for the reason `daemonError`. */
@@ -58,7 +73,10 @@ export async function gatherFacts(connection: Connection, environment: Environme
   return { program: connection.program, ...daemon, status, ...kernel, ...declared };
 }
 
-/** Adds the devices that went since the daemon's last look. An older daemon does not look at all. */
+/**
+ * Adds the devices that have disappeared since the daemon's last check. An older daemon does not check at
+ * all.
+ */
 async function withGoneDevices(
   status: DaemonStatus,
   mirrors: readonly MirrorView[],
@@ -87,8 +105,8 @@ async function askKernel(environment: Environment, status: DaemonStatus | null):
   // The daemon reloads a routing device whenever extents become hot. Only a suspend that lasts is trouble.
   const isRouting = ({ name }: DeviceState): boolean => name === innerName(mirrorNameOf(name), 'routes');
   let stuck = devices.filter((device) => isRouting(device) && device.isSuspended).map(({ name }) => name);
-  for (let look = 0; look < FURTHER_LOOKS && stuck.length > 0; look++) {
-    await sleep(LOOK_MS);
+  for (let check = 0; check < RECHECKS && stuck.length > 0; check++) {
+    await sleep(RECHECK_MS);
     const now = await listDevices(dmsetup);
     stuck = stuck.filter((name) => now.some((device) => device.name === name && device.isSuspended));
   }
@@ -101,7 +119,7 @@ async function askKernel(environment: Environment, status: DaemonStatus | null):
 }
 
 async function listDevices(dmsetup: Dmsetup): Promise<DeviceState[]> {
-  const listing = await inTime(
+  const listing = await withKernelTimeout(
     dmsetup(['info', '-c', '--noheadings', '--separator', ' ', '-o', 'attr,name']),
   );
   // "LIsw m": a live table, an inactive table, suspended, writable.
@@ -114,7 +132,7 @@ async function listDevices(dmsetup: Dmsetup): Promise<DeviceState[]> {
 
 /** Reads tables only. The kernel needs no daemon for that. */
 async function listMirrors(dmsetup: Dmsetup): Promise<MirrorView[]> {
-  return parseDevices(await inTime(allTables(dmsetup))).flatMap(({ name, lines }) =>
+  return parseDevices(await withKernelTimeout(allTables(dmsetup))).flatMap(({ name, lines }) =>
     uuidsOf(lines).map((uuid) => ({
       name: mirrorNameOf(name),
       uuid,

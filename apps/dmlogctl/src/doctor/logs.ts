@@ -16,16 +16,16 @@ export interface LogFacts {
   readonly devices: readonly DeviceState[];
   /** The mirror in a sentence, and on a command line. */
   readonly title: string;
-  readonly word: string;
+  readonly argument: string;
 }
 
 const when = (isSo: boolean, what: string, advice: string): Problem[] => (isSo ? [[what, advice]] : []);
 
-/** The problems that `status` prints, too, in the same words. */
+/** The problems that `status` prints, too, with the same text. */
 const shared =
   (code: string) =>
-  ({ log, word }: LogFacts): Problem[] =>
-    deviceTroubles(log, word).flatMap((trouble) =>
+  ({ log, argument }: LogFacts): Problem[] =>
+    deviceTroubles(log, argument).flatMap((trouble) =>
       trouble.code === code ? [[trouble.what, trouble.advice]] : [],
     );
 
@@ -67,8 +67,8 @@ export const LOG_PROBLEMS = {
   resuming: ({ log, title }) =>
     when(
       log.state === 'resuming',
-      `${title} is being resumed: I/O waits until its log was read`,
-      'if this lasts, look at the log device and, in a cluster, at quorum',
+      `${title} is being resumed: I/O waits until its log has been read`,
+      'if this lasts, check the log device and, in a cluster, quorum',
     ),
   'log-silent': ({ mirrors, title }) =>
     when(
@@ -89,39 +89,39 @@ export const LOG_PROBLEMS = {
     if (recorded.length > 0) return recorded;
     return when(
       facts.mirrors.some(({ lacksLeg }) => lacksLeg) && facts.log.state === 'live',
-      `${facts.title} goes on without a leg: its table has a stand-in, or names a leg twice`,
-      `give it a disk: dmlogctl leg add ${facts.word} <new>`,
+      `${facts.title} is running without a leg: its table has a stand-in, or names a leg twice`,
+      `give it a disk: dmlogctl leg add ${facts.argument} <new>`,
     );
   },
   'leg-gone': shared('leg-gone'),
   'leg-hangs': shared('leg-hangs'),
   // The kernel forgets its letters, and the daemon does not.
   'writes-failed': (facts) => {
-    const { log, title, word } = facts;
+    const { log, title, argument } = facts;
     return when(
       log.legFailures > 0 &&
         missingOf(log).length === 0 &&
         !hasFailedLetter(facts) &&
         log.copyFailure === undefined,
       `${title}: ${log.legFailures} regions could not be written or copied to all legs`,
-      `the kernel's log names the leg. Repair it, then: dmlogctl refresh ${word}. ${FIRST_LEG}`,
+      `the kernel's log names the leg. Repair it, then: dmlogctl refresh ${argument}. ${FIRST_LEG}`,
     );
   },
   'copy-failed': shared('copy-failed'),
   'leg-repair': shared('leg-repair'),
   'sectors-lost': shared('sectors-lost'),
   'read-path': shared('read-path'),
-  'lost-writes': ({ log, title, word }) =>
+  'lost-writes': ({ log, title, argument }) =>
     when(
       log.needsTable === 'lost-writes',
       `${title}: a leg failed a flush and may have lost writes, so the legs may differ`,
-      `the kernel's log names the leg. Repair it, then: dmlogctl recover ${word}`,
+      `the kernel's log names the leg. Repair it, then: dmlogctl recover ${argument}`,
     ),
-  'flush-failed': ({ log, title, word }) =>
+  'flush-failed': ({ log, title, argument }) =>
     when(
       log.legFlushFailures > 0 && log.needsTable !== 'lost-writes',
       `${title}: ${log.legFlushFailures} flushes of the legs have failed since its table was loaded`,
-      `the daemon's log says why. Repair that, then: dmlogctl refresh ${word}. ${FIRST_LEG}`,
+      `the daemon's log says why. Repair that, then: dmlogctl refresh ${argument}. ${FIRST_LEG}`,
     ),
   'first-leg': ({ log, title }) =>
     when(
@@ -129,14 +129,14 @@ export const LOG_PROBLEMS = {
       `${title}: the first leg may lack the data, so nothing is copied: ${log.notBelieved ?? "see the daemon's log"}`,
       'stop using the mirror, and load a table that names a leg with the data first; if the first leg is right, a table with the argument sync',
     ),
-  'state-lost': ({ log, title, word }) =>
+  'state-lost': ({ log, title, argument }) =>
     when(
       log.needsTable === 'reconnected',
       `${title}: the daemon has lost the state of the log, and nothing is copied until the table is reloaded`,
-      `the daemon does that by itself, unless cluster.reload is off: then dmlogctl refresh ${word}`,
+      `the daemon does that by itself, unless cluster.reload is off: then dmlogctl refresh ${argument}`,
     ),
   resync: (facts) => {
-    const { log, title, word } = facts;
+    const { log, title, argument } = facts;
     const why = log.notBelieved == null ? '' : ` (${log.notBelieved})`;
     return when(
       isOutOfSync(log) &&
@@ -145,35 +145,35 @@ export const LOG_PROBLEMS = {
         log.copyFailure === undefined &&
         shared('rebuild')(facts).length === 0,
       `${title} is ${formatInSync(log)} in sync: the rest may be on the first leg only${why}`,
-      `keep the first leg in place until the resync ends: dmlogctl wait ${word}; if it does not advance: dmlogctl recover ${word}`,
+      `keep the first leg in place until the resync ends: dmlogctl wait ${argument}; if it does not advance: dmlogctl recover ${argument}`,
     );
   },
-  'resync-stalled': ({ log, title, word }) =>
+  'resync-stalled': ({ log, title, argument }) =>
     when(
       isOutOfSync(log) && missingOf(log).length === 0 && log.resyncStalledSeconds !== undefined,
       `${title}: no region has come into sync for ${log.resyncStalledSeconds} s`,
-      `mend the other problems of this mirror first; then: dmlogctl recover ${word}`,
+      `fix the other problems of this mirror first; then: dmlogctl recover ${argument}`,
     ),
   rebuild: (facts) => {
-    const { log, title, word } = facts;
+    const { log, title, argument } = facts;
     const copied = shared('rebuild')(facts);
     if (copied.length > 0) return copied;
     return when(
       log.state === 'live' && !isOutOfSync(log) && (log.legs ?? []).some(({ state }) => state === 'copying'),
       `${title}: a leg was copied, and is not recorded as complete yet`,
-      `look again in a few seconds; if this lasts: dmlogctl refresh ${word}`,
+      `check again in a few seconds; if this lasts: dmlogctl refresh ${argument}`,
     );
   },
 
   // The log device.
-  'log-failed': ({ log, mirrors, title, word }) =>
+  'log-failed': ({ log, mirrors, title, argument }) =>
     when(
       log.cluster?.logOutage === undefined &&
         [log.deviceStatus, ...mirrors.map((mirror) => mirror.log?.health)].some(
           (letter) => letter === 'D' || letter === 'F',
         ),
       `log device ${log.logDevice} of ${title} has failed: the kernel holds writes to the mirror`,
-      `repair it, then dmlogctl refresh ${word}`,
+      `repair it, then dmlogctl refresh ${argument}`,
     ),
   'log-missing': shared('log-missing'),
   'log-copy-missing': shared('log-copy-missing'),
@@ -197,7 +197,7 @@ export const LOG_PROBLEMS = {
     when(
       cluster?.quorate === true && cluster.phase !== 'active',
       `${title}: this node has not caught up with the others (${cluster?.phase}): I/O waits`,
-      'look again in a few seconds; if this lasts, run dmlogctl doctor on the other nodes',
+      'check again in a few seconds; if this lasts, run dmlogctl doctor on the other nodes',
     ),
   refused: ({ log: { cluster }, title }) =>
     when(
@@ -214,20 +214,20 @@ export const LOG_PROBLEMS = {
       ]),
   'not-fenced': ({ log }) =>
     fencingTroubles([log]).flatMap(({ isUrgent, what, advice }) => when(isUrgent, what, advice)),
-  'in-doubt': ({ log: { cluster }, title, word }) => {
+  'in-doubt': ({ log: { cluster }, title, argument }) => {
     const { staleCount = 0, givenUpCount = 0, needReload = [] } = cluster ?? {};
     const where = needReload.length === 0 ? 'every node' : `nodes ${needReload.join(', ')}`;
     return when(
       staleCount + givenUpCount + needReload.length > 0,
       `${title}: ${staleCount + givenUpCount} regions in doubt: they are resynced after a reload on ${where}`,
-      `clusterd reloads by itself, unless cluster.reload is off: then dmlogctl refresh ${word} on ${where}`,
+      `clusterd reloads by itself, unless cluster.reload is off: then dmlogctl refresh ${argument} on ${where}`,
     );
   },
   'legs-changing': ({ log: { cluster }, title }) =>
     when(
       cluster?.changesLegs === true || cluster?.mirror === 'suspending',
       `${title} is halted for a change of its table: I/O waits`,
-      'look again in a few seconds; if this lasts, run dmlogctl doctor on the other nodes',
+      'check again in a few seconds; if this lasts, run dmlogctl doctor on the other nodes',
     ),
   'io-waits': shared('io-waits'),
 } satisfies Record<string, (facts: LogFacts) => Problem[]>;

@@ -6,7 +6,7 @@ import { downTroubles, fencingTroubles } from '@dmlog/control/internal';
 import { innerName, logAnchorName, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
   anchoredAs,
-  choice,
+  chooseLegAdvice,
   declaredNames,
   MIRRORS_DIRECTORY,
   mirrorArgument,
@@ -15,9 +15,8 @@ import {
   shellQuote,
 } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
-import type { Facts } from './facts.js';
+import type { CheckResult, Facts } from './facts.js';
 import { LOG_PROBLEMS, type LogFacts, type Problem } from './logs.js';
-import type { ProcessFinding } from './process.js';
 
 /** The problems that belong to no single log, by their codes. {@link LOG_PROBLEMS} has the others. */
 export const MACHINE_PROBLEMS = {
@@ -31,7 +30,7 @@ export const MACHINE_PROBLEMS = {
     kernel === null
       ? [
           [
-            `the kernel does not tell how the legs are: ${kernelError}`,
+            `the kernel does not report the state of the legs: ${kernelError}`,
             'run this as root, with dmsetup installed and, in a cluster, with quorum',
           ],
         ]
@@ -46,7 +45,7 @@ export const MACHINE_PROBLEMS = {
   'half-made': (facts) =>
     halfMade(facts).map((name) => [
       `a command has left the devices of ${name} half made, so its I/O may wait`,
-      `if no command is at work on it: dmlogctl adjust ${shellQuote(name)}; if it is not declared: dmlogctl mirror remove ${shellQuote(name)}`,
+      `if no command is changing it: dmlogctl adjust ${shellQuote(name)}; if it is not declared: dmlogctl mirror remove ${shellQuote(name)}`,
     ]),
   down: ({ declared }) => downTroubles(declared ?? []).map(({ what, advice }) => [what, advice]),
   'no-declarations': ({ declared, declaredError }) =>
@@ -79,36 +78,36 @@ function halfMade({ kernel, status }: Facts): string[] {
 }
 
 /** One problem for each way in which a mirror is down, degraded, in doubt or waiting. */
-export function mirrorFindings(facts: Facts): ProcessFinding[] {
+export function mirrorFindings(facts: Facts): CheckResult[] {
   const { program, status } = facts;
   const all = status?.logs ?? [];
   const leftOver = all.filter((log) => isLeftOver(log, facts));
   const logs = all
     .filter((log) => !leftOver.includes(log))
     .map((log) => logFacts(log, facts))
-    // What helps a table that is loaded or suspended would be wrong for these.
+    // The advice for a loaded or suspended table would be wrong for half-made mirrors.
     .filter(({ log }) => !halfMade(facts).includes(log.dmName ?? ''));
   const problems = distinct([...problemsOf(MACHINE_PROBLEMS, facts), ...logs.flatMap(logProblems)]);
-  const found: ProcessFinding[] = [];
+  const found: CheckResult[] = [];
   if (status !== null)
     found.push(['ok', `${program} ${status.version} answers (pid ${status.pid}), ${all.length} logs`, '']);
   if (logs.length > 0 && problems.length === 0) found.push(['ok', 'all legs are alive and in sync', '']);
   return [
     ...found,
     ...problems,
-    ...distinct(notes(logs, leftOver)),
+    ...distinct(adviceFindings(logs, leftOver)),
     ...readPathAdvice(logs.map(({ log }) => log)),
   ];
 }
 
-function problemsOf<Seen>(table: Record<string, (seen: Seen) => Problem[]>, seen: Seen): ProcessFinding[] {
+function problemsOf<Seen>(table: Record<string, (seen: Seen) => Problem[]>, seen: Seen): CheckResult[] {
   return Object.entries(table).flatMap(([code, find]) =>
-    find(seen).map(([what, advice]): ProcessFinding => ['problem', what, advice, code]),
+    find(seen).map(([what, advice]): CheckResult => ['problem', what, advice, code]),
   );
 }
 
 /** A log that `status` does not call ok is a problem, also where the table has no row for its state. */
-function logProblems(facts: LogFacts): ProcessFinding[] {
+function logProblems(facts: LogFacts): CheckResult[] {
   const found = problemsOf(LOG_PROBLEMS, facts);
   const { level, text } = conditionOf(facts.log);
   if (found.length > 0 || level === 'good') return found;
@@ -128,7 +127,7 @@ function logFacts(log: LogStatus, { status, kernel }: Facts): LogFacts {
     mirrors,
     devices: kernel?.devices.filter(({ name }) => names.includes(name)) ?? [],
     title: dmName === null ? log.uuid : `${dmName} (${log.uuid})`,
-    word: dmName === null ? shellQuote(log.uuid) : mirrorArgument(dmName),
+    argument: dmName === null ? shellQuote(log.uuid) : mirrorArgument(dmName),
   };
 }
 
@@ -140,8 +139,8 @@ function isLeftOver({ uuid, state }: LogStatus, { status, kernel }: Facts): bool
   return hasLiveLog || kernel.mirrors.every((mirror) => mirror.uuid !== uuid);
 }
 
-function notes(logs: readonly LogFacts[], leftOver: readonly LogStatus[]): ProcessFinding[] {
-  const found: ProcessFinding[] = [];
+function adviceFindings(logs: readonly LogFacts[], leftOver: readonly LogStatus[]): CheckResult[] {
+  const found: CheckResult[] = [];
   for (const { uuid, luid } of leftOver)
     found.push(['note', `the daemon keeps the log of a table that is gone (${uuid}, ${luid})`, 'nothing']);
   for (const { log, title } of logs) {
@@ -149,7 +148,7 @@ function notes(logs: readonly LogFacts[], leftOver: readonly LogStatus[]): Proce
     found.push([
       'note',
       `${title}: writes will wait when a leg dies: ${log.cluster.legsOff}`,
-      'to go on it takes a log device, legs with a WWID or device-mapper uuid, handle_errors, and an upgraded clusterd with deadLegs = "leave" on all nodes',
+      'to keep running without a leg, it needs a log device, legs with a WWID or device-mapper uuid, handle_errors, and an upgraded clusterd with deadLegs = "leave" on all nodes',
     ]);
   }
   for (const { isUrgent, what, advice } of fencingTroubles(logs.map(({ log }) => log)))
@@ -158,16 +157,16 @@ function notes(logs: readonly LogFacts[], leftOver: readonly LogStatus[]): Proce
 }
 
 /** Two tables of one mirror have a log each, and share their problems. */
-const distinct = (found: readonly ProcessFinding[]): ProcessFinding[] => [
+const distinct = (found: readonly CheckResult[]): CheckResult[] => [
   ...new Map(found.map((finding) => [finding[1], finding])).values(),
 ];
 
-/** Says which mirrors are read slowly, and which have direct writes in vain. */
-export function readPathAdvice(logs: readonly LogStatus[]): ProcessFinding[] {
+/** Finds the mirrors that are read slowly, and those whose direct writes have no effect. */
+export function readPathAdvice(logs: readonly LogStatus[]): CheckResult[] {
   const live = logs.filter(({ state }) => state === 'live');
   const nameOf = ({ dmName, uuid }: LogStatus): string => dmName ?? uuid;
   const plain = [...new Set(live.filter(({ reads }) => reads === undefined).map(nameOf))];
-  const found = live.flatMap((log): ProcessFinding[] =>
+  const found = live.flatMap((log): CheckResult[] =>
     log.reads?.why === undefined
       ? []
       : [
@@ -187,27 +186,27 @@ export function readPathAdvice(logs: readonly LogStatus[]): ProcessFinding[] {
       ]);
   if (plain.length === 0) return found;
   const advice =
-    "write directReads = true in the declaration, then: dmlogctl adjust NAME. LVM's mirrors and tables by hand keep the slow reads";
+    "write directReads = true in the declaration, then: dmlogctl adjust NAME. LVM's mirrors and hand-written tables keep the slow reads";
   return [['note', `files on ${plain.join(', ')} are ${SLOW_READS}`, advice], ...found];
 }
 
 /**
- * Reports what a start on any node has recorded on the log device of a clustered mirror. Looks at the mirrors that
- * are up on this node: a start of any other one reads the log device itself.
+ * Reports what a start on any node has recorded on the log device of a clustered mirror. Checks the mirrors
+ * that are up on this node: a start of any other one reads the log device itself.
  */
 export async function sharedBareLegFindings(
   { detachedReader, sysfsRoot, mirrorsDirectory = MIRRORS_DIRECTORY }: Environment,
   { kernel, status }: Pick<Facts, 'kernel' | 'status'>,
-): Promise<ProcessFinding[]> {
+): Promise<CheckResult[]> {
   if (detachedReader === undefined) return [];
   const declared = await declaredNames(mirrorsDirectory).catch((): string[] => []);
-  const found = (kernel?.mirrors ?? []).map(async ({ name, uuid, log }): Promise<ProcessFinding[]> => {
+  const found = (kernel?.mirrors ?? []).map(async ({ name, uuid, log }): Promise<CheckResult[]> => {
     const served = status?.logs.find((one) => one.uuid === uuid && one.state === 'live');
     if (served?.cluster === undefined || log?.device == null) return [];
     if (anchoredAs(name, { sysfsRoot }) !== null) return [];
     // Other checks report a log device that fails, hangs or is gone.
     if (served.failedLog !== undefined || served.deviceFaults?.some(({ role }) => role === 'log')) return [];
-    const advice = choice({ name, isClustered: true, isDeclared: declared.includes(name) });
+    const advice = chooseLegAdvice({ name, isClustered: true, isDeclared: declared.includes(name) });
     const copy = served.logCopies?.find(({ state }) => state === 'current');
     try {
       return (await readFindings(await detachedReader(copy?.deviceNumber ?? log.device)))

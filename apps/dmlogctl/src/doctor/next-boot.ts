@@ -2,15 +2,11 @@ import { MIRRORS_DIRECTORY, startsAtBoot } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
 import { gatherBootFacts } from './boot-facts.js';
 import { bootFindings } from './boot-findings.js';
-import type { Facts } from './facts.js';
-import type { ProcessFinding } from './process.js';
+import type { CheckResult, Facts } from './facts.js';
 import { QUORUM_UNITS, quorumUnitFindings } from './unit.js';
 
 /** What the next shutdown and the next boot would do wrong. */
-export async function nextBootFindings(
-  environment: Environment,
-  { status }: Facts,
-): Promise<ProcessFinding[]> {
+export async function nextBootFindings(environment: Environment, { status }: Facts): Promise<CheckResult[]> {
   const { host, mirrorsDirectory = MIRRORS_DIRECTORY, unitProperties } = environment;
   const facts = host === undefined ? null : await gatherBootFacts(host, mirrorsDirectory);
   const found = facts === null ? [] : bootFindings(facts);
@@ -22,7 +18,7 @@ export async function nextBootFindings(
   return found;
 }
 
-/** Says what the operator has to add before the next boot. */
+/** Prints what the operator has to add before the next boot. */
 export async function adviseOnBoot(
   name: string,
   { host, error, mirrorsDirectory }: Environment,

@@ -1,24 +1,17 @@
 import { namesIn, textIn } from '@dmlog/base';
 import type { DaemonStatus } from '@dmlog/control';
-
-/** What a check of `doctor` has found. `code` names the kind of a mirror's problem, for scripts. */
-export type ProcessFinding = readonly [
-  level: 'ok' | 'note' | 'problem',
-  what: string,
-  advice: string,
-  code?: string,
-];
+import type { CheckResult } from './facts.js';
 
 /** Bits of a capability set (linux/capability.h), and what is lost without them. */
 const NEEDED = { CAP_NET_ADMIN: 12, CAP_SYS_ADMIN: 21 } as const;
 const WANTED = { CAP_IPC_LOCK: 14, CAP_SYS_RESOURCE: 24 } as const;
 const OOM_SCORE_SPARED = -1000;
 
-/** Checks the process of a running daemon: its rights, its memory, its unit, and corosync beside it. */
+/** Checks the process of a running daemon: its rights, its memory, its unit, and corosync. */
 export function processFindings(
   procRoot: string,
   { pid, program }: { pid: DaemonStatus['pid']; program: string },
-): ProcessFinding[] {
+): CheckResult[] {
   const status = textIn(`${procRoot}/${pid}/status`);
   if (status === '')
     return [['note', `the process of the daemon (${pid}) cannot be seen`, 'run this as root']];
@@ -31,7 +24,7 @@ export function processFindings(
   ];
 }
 
-function rights(status: string): ProcessFinding[] {
+function rights(status: string): CheckResult[] {
   const has = BigInt(`0x${/^CapEff:\s*([0-9a-f]+)$/m.exec(status)?.[1] ?? '0'}`);
   const without = (set: Readonly<Record<string, number>>): string =>
     Object.keys(set)
@@ -57,13 +50,13 @@ function rights(status: string): ProcessFinding[] {
   return [['ok', 'the daemon has the rights that it needs', '']];
 }
 
-function memory(status: string, oomScore: string): ProcessFinding[] {
-  const found: ProcessFinding[] = [];
+function memory(status: string, oomScore: string): CheckResult[] {
+  const found: CheckResult[] = [];
   const swapped = Number(/^VmSwap:\s*(\d+) kB$/m.exec(status)?.[1] ?? 0);
   if (swapped > 0)
     found.push([
       'problem',
-      `${swapped} KiB of the daemon are in swap: writes wait until they are back, and a swap on one of its mirrors never answers`,
+      `${swapped} KiB of the daemon are in swap: writes wait until they are back, and swap on one of its own mirrors would deadlock`,
       'give its unit MemorySwapMax=0',
     ]);
   if (oomScore !== '' && Number(oomScore) !== OOM_SCORE_SPARED)
@@ -79,7 +72,7 @@ function memory(status: string, oomScore: string): ProcessFinding[] {
  * The kernel's free-memory watermark must not jump while writeback waits for the daemon
  * (docs/operating/daemons.md).
  */
-function reclaim(boost: string): ProcessFinding[] {
+function reclaim(boost: string): CheckResult[] {
   if (boost === '' || boost.trim() === '0') return [];
   return [
     [
@@ -101,7 +94,7 @@ function serviceOf(cgroup: string): string | undefined {
 }
 
 /** The units order the daemon before file systems are mounted and keep it until they are unmounted. */
-function unit(program: string, cgroup: string): ProcessFinding[] {
+function unit(program: string, cgroup: string): CheckResult[] {
   const service = serviceOf(cgroup);
   if (service === `${program}.service`) return [['ok', `the daemon runs in its unit (${service})`, '']];
   const where = service === undefined ? 'is not run by a unit' : `runs in ${service}`;
@@ -114,7 +107,7 @@ function unit(program: string, cgroup: string): ProcessFinding[] {
   ];
 }
 
-function corosync(program: string, procRoot: string): ProcessFinding[] {
+function corosync(program: string, procRoot: string): CheckResult[] {
   if (program !== 'clusterd') return [];
   const pid = namesIn(procRoot).find(
     (name) => /^[0-9]+$/.test(name) && textIn(`${procRoot}/${name}/comm`) === 'corosync',

@@ -1,28 +1,28 @@
 import { namesIn, textIn } from '@dmlog/base';
 import {
   declaredNames,
-  lookAtDevice,
   MIRRORS_DIRECTORY,
+  probeDevice,
   readDeclaration,
   requireEmpty,
 } from '@dmlog/mirrors/internal';
 import type { Environment } from '../shell/environment.js';
-import type { ProcessFinding } from './process.js';
+import type { CheckResult } from './facts.js';
 
 /** Finds declarations that cannot be read, and spares that would not be taken. */
-export async function spareFindings(environment: Environment): Promise<ProcessFinding[]> {
-  const { mirrorsDirectory = MIRRORS_DIRECTORY, lookAtDevice: look = lookAtDevice, procRoot } = environment;
-  const found: ProcessFinding[] = [];
+export async function spareFindings(environment: Environment): Promise<CheckResult[]> {
+  const { mirrorsDirectory = MIRRORS_DIRECTORY, procRoot } = environment;
+  const found: CheckResult[] = [];
   let hasSpares = false;
   for (const name of await declaredNames(mirrorsDirectory).catch(() => [])) {
     try {
       const { spares = [], spareLogs = [] } = await readDeclaration(mirrorsDirectory, name);
       for (const path of [...spares, ...spareLogs]) {
         hasSpares = true;
-        requireEmpty(await look(path), name);
+        requireEmpty(await probeDevice(path, environment), name);
       }
     } catch (error) {
-      const what = `the declaration of ${name}, or a spare in it, is of no use: ${(error as Error).message}`;
+      const what = `the declaration of ${name}, or a spare in it, cannot be used: ${(error as Error).message}`;
       found.push([
         'problem',
         what,

@@ -1,7 +1,8 @@
 import { execFile } from 'node:child_process';
+import { createRequire } from 'node:module';
+import { dirname } from 'node:path';
 import type { UnitProperties } from '../shell/environment.js';
-import type { ProcessFinding } from './process.js';
-import { shippedPath } from './shipped-path.js';
+import type { CheckResult } from './facts.js';
 
 /** Read by {@link unitOrderFindings}. */
 const PROPERTIES = [
@@ -19,14 +20,14 @@ const PROPERTIES = [
   'SurviveFinalKillSignal',
 ] as const;
 
-/** It answers at once or, where its bus hangs, after minutes. */
+/** systemctl answers at once or, where its bus hangs, after minutes. */
 const SYSTEMCTL_MS_MAX = 10_000;
 
 export const unitProperties: UnitProperties = (unit) =>
   new Promise((resolve) => {
     const args = ['show', '--no-pager', '--property', PROPERTIES.join(','), '--', unit];
     const options = { timeout: SYSTEMCTL_MS_MAX, killSignal: 'SIGKILL' } as const;
-    // Whatever goes wrong: this machine may be run by something else, and then there is no order to look at.
+    // On any error the result is empty: a machine without systemd has no unit order to check.
     execFile('systemctl', args, options, (error, stdout) => resolve(error === null ? stdout : ''));
   });
 
@@ -51,11 +52,7 @@ const isSpared = (unit: Map<string, string>): boolean =>
 export const QUORUM_UNITS = ['corosync.service', 'corosync-qdevice.service'];
 
 /** Checks that one of {@link QUORUM_UNITS}, if it runs, stays until the last unmount. */
-export function quorumUnitFindings(
-  service: string,
-  shown: string,
-  level: 'note' | 'problem',
-): ProcessFinding[] {
+export function quorumUnitFindings(service: string, shown: string, level: 'note' | 'problem'): CheckResult[] {
   const unit = parseProperties(shown);
   if (unit.get('ActiveState') !== 'active' || (unit.get('DefaultDependencies') === 'no' && isSpared(unit)))
     return [];
@@ -64,7 +61,7 @@ export function quorumUnitFindings(
     [
       level,
       `a shutdown stops ${service} while clustered mirrors may be mounted, and their last writes then wait for quorum for ever`,
-      `cd ${shippedPath('systemd')} && cp -r ${dropIns.join(' ')} /etc/systemd/system/ && systemctl daemon-reload; it counts from the next start of ${service}`,
+      `cd ${shippedPath('systemd')} && cp -r ${dropIns.join(' ')} /etc/systemd/system/ && systemctl daemon-reload; this takes effect at the next start of ${service}`,
     ],
   ];
 }
@@ -74,11 +71,11 @@ export function quorumUnitFindings(
  * The shipped units do that, but drop-ins, copies and distributions change units. Reports nothing if systemd
  * does not know the unit.
  */
-export function unitOrderFindings(program: string, shown: string): ProcessFinding[] {
+export function unitOrderFindings(program: string, shown: string): CheckResult[] {
   const unit = parseProperties(shown);
   if (unit.get('LoadState') !== 'loaded' || !Object.hasOwn(MOUNTS, program)) return [];
   const service = `${program}.service`;
-  const found: ProcessFinding[] = [];
+  const found: CheckResult[] = [];
   const add = (level: 'note' | 'problem', what: string, lines: string): void => {
     found.push([
       level,
@@ -115,7 +112,7 @@ export function unitOrderFindings(program: string, shown: string): ProcessFindin
   else if (![...names('Wants'), ...names('Requires')].includes(target))
     add(
       'note',
-      `it is ordered before ${target}, which it does not ask for: where no other unit does, that order is none`,
+      `it is ordered before ${target}, but does not pull it in: unless another unit does, that order has no effect`,
       `Wants=${target} in [Unit]`,
     );
   const late = LATE_UNITS.filter((name) => names('After').includes(name));
@@ -129,9 +126,15 @@ export function unitOrderFindings(program: string, shown: string): ProcessFindin
     add(
       'problem',
       'the end of a shutdown kills it before the last file systems are unmounted',
-      `ExecStart=@/usr/bin/node @${program} … in [Service], the first letter of its name an @`,
+      `ExecStart=@/usr/bin/node @${program} … in [Service], so that its process name starts with @`,
     );
   return found.length > 0
     ? found
     : [['ok', `${service} starts before ${what} are mounted and stays until they are unmounted`, '']];
+}
+
+/** The path of this package's copy of a unit, a rule or a hook. */
+export function shippedPath(path: string): string {
+  const manifest = createRequire(__filename).resolve('@dmlog/dmlogctl/package.json');
+  return `${dirname(manifest)}/packaging/${path}`;
 }

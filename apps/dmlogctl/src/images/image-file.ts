@@ -19,7 +19,7 @@ export interface Image {
 }
 
 /**
- * Reads the image from a file or a block device. A device is read past the page cache, so that the writes of
+ * Reads the image from a file or a block device. A device is read with direct I/O, so that the writes of
  * a live log are visible.
  *
  * @throws CommandFailure `DATA` where there is no image that can be read; DeviceError; errors of the file
@@ -38,7 +38,7 @@ export async function readImage(path: string): Promise<Image> {
     if (verdict.regionCount === 0 || needed > source.sizeBytes) {
       throw new CommandFailure(
         ExitCode.DATA,
-        `${path}: the header names ${header.regionCount} regions, which need ${needed} bytes, and there are ${source.sizeBytes}: the header is damaged, or the device was cut`,
+        `${path}: the header names ${header.regionCount} regions, which need ${needed} bytes, and there are ${source.sizeBytes}: the header is damaged, or the device was truncated`,
       );
     }
     const bytes = (await source.read(needed)).subarray(BITMAP_OFFSET);
@@ -61,7 +61,7 @@ export function noLog(path: string, { magic }: ImageHeader): CommandFailure {
   const found = `0x${magic.toString(16).padStart(8, '0')}`;
   return new CommandFailure(
     ExitCode.DATA,
-    `${path} holds no dirty log: it begins with ${found}, a log with 0x${IMAGE_MAGIC.toString(16)}; is this the log device of the mirror (dmsetup table)?`,
+    `${path} holds no dirty log: it begins with ${found}, and a log begins with 0x${IMAGE_MAGIC.toString(16)}; is this the log device of the mirror (dmsetup table)?`,
   );
 }
 

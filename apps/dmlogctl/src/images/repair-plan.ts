@@ -10,19 +10,19 @@ export type RegionRun = readonly [from: number, to: number];
 export interface RepairRequest {
   /** How many regions the mirror has; undefined: as the header says. */
   readonly regions: number | undefined;
-  /** To be made dirty besides. */
+  /** Further regions to make dirty. */
   readonly dirty: readonly RegionRun[];
   readonly allDirty: boolean;
 }
 
-/** How much of an image can be believed. */
+/** How much of an image can be trusted. */
 export interface Judgement {
   /** What is wrong with the header, if anything is. */
   readonly findings: readonly string[];
   /** Regions that the repaired image has. */
   readonly regionCount: number;
-  /** Regions whose bits are believed: 0 to this. All others become dirty. */
-  readonly believed: number;
+  /** The bits of the regions below this count are trusted. All other regions become dirty. */
+  readonly trustedCount: number;
 }
 
 /**
@@ -42,7 +42,7 @@ export function judge(
   if (regionCount === 0) {
     throw new CommandFailure(
       ExitCode.DATA,
-      `${path}: ${findings.join('; ')}: say how many regions the mirror has (--regions: its length by the region size, see dmsetup table)`,
+      `${path}: ${findings.join('; ')}: give the mirror's region count with --regions (its length divided by the region size, see dmsetup table)`,
     );
   }
   if (regionCount > REGION_COUNT_MAX)
@@ -58,7 +58,7 @@ export function judge(
     trusted === 0 || trusted === regionCount
       ? []
       : [`the header names ${trusted} regions, and the mirror has ${regionCount}`];
-  return { findings: [...findings, ...others], regionCount, believed: Math.min(trusted, regionCount) };
+  return { findings: [...findings, ...others], regionCount, trustedCount: Math.min(trusted, regionCount) };
 }
 
 const UNREADABLE = { trusted: 0, findings: ['the header cannot be read'] } as const;
@@ -84,10 +84,10 @@ function trust(
   }
   const { regionCount } = verdict;
   if (regionCount === 0 || imageBytes(regionCount, blockBytes) > sizeBytes) {
-    const findings = [`the header names ${header.regionCount} regions, which cannot be`];
+    const findings = [`the header names ${header.regionCount} regions, which is impossible`];
     return { trusted: 0, findings };
   }
-  const findings = header.version === IMAGE_VERSION ? [] : [`format version ${header.version}, of long ago`];
+  const findings = header.version === IMAGE_VERSION ? [] : [`format version ${header.version} is obsolete`];
   return { trusted: regionCount, findings };
 }
 
@@ -118,7 +118,7 @@ export const WRITE_BYTES_MAX = 1 << 20;
 export function planRepair(
   image: Uint8Array,
   blockBytes: number,
-  { findings, regionCount, believed }: Judgement,
+  { findings, regionCount, trustedCount }: Judgement,
   unreadable: ReadonlySet<number>,
   { dirty, allDirty }: RepairRequest,
 ): Repair {
@@ -126,7 +126,7 @@ export function planRepair(
     of.subarray(BITMAP_OFFSET, BITMAP_OFFSET + bitmapBytes(regionCount));
   const cleanBefore = new RegionBitmap(regionCount);
   cleanBefore.load(bitmap(image));
-  cleanBefore.clearRange(believed, regionCount);
+  cleanBefore.clearRange(trustedCount, regionCount);
   const cleanAfter = new RegionBitmap(regionCount);
   cleanAfter.copyFrom(cleanBefore);
   if (allDirty) cleanAfter.clearRange(0, regionCount);
@@ -135,12 +135,12 @@ export function planRepair(
   const bytes = image.slice();
   writeHeader(bytes, regionCount);
   bitmap(bytes).set(cleanAfter.bytes.subarray(0, bitmapBytes(regionCount)));
-  const stray = believed === regionCount ? strayBits(bitmap(image), regionCount) : 0;
+  const stray = trustedCount === regionCount ? strayBits(bitmap(image), regionCount) : 0;
   return {
     findings: [
       ...findings,
       ...(unreadable.size === 0 ? [] : [`${unreadable.size} blocks of ${blockBytes} bytes cannot be read`]),
-      ...(stray === 0 ? [] : [`${stray} bits are set behind the last region`]),
+      ...(stray === 0 ? [] : [`${stray} bits are set beyond the last region`]),
     ],
     regionCount,
     bytes,
@@ -150,7 +150,7 @@ export function planRepair(
   };
 }
 
-/** Bits are the only thing between a wrong repair and legs that differ silently: never taken on trust. */
+/** A wrongly clean bit would let legs differ silently, so every repair is checked for that. */
 function assertOnlyDirtier(before: RegionBitmap, after: RegionBitmap): void {
   const gained = new RegionBitmap(after.regionCount);
   gained.copyFrom(after);
@@ -182,13 +182,13 @@ function changesOf(
 
 /** `7`, `3-9`, or a list of them as the product prints it: `3-5, 9`. */
 export function parseRuns(text: string): RegionRun[] {
-  return text.split(/[\s,]+/).flatMap((word) => (word === '' ? [] : [parseRun(word)]));
+  return text.split(/[\s,]+/).flatMap((text) => (text === '' ? [] : [parseRun(text)]));
 }
 
-function parseRun(word: string): RegionRun {
-  const [, first, last] = /^([0-9]{1,10})(?:[-\u2013]([0-9]{1,10}))?$/.exec(word) ?? [];
+function parseRun(text: string): RegionRun {
+  const [, first, last] = /^([0-9]{1,10})(?:[-\u2013]([0-9]{1,10}))?$/.exec(text) ?? [];
   const [from, to] = [Number(first), Number(last ?? first)];
   if (from <= to) return [from, to];
-  const what = word === '…' ? 'the list was cut off, more regions belong to it' : 'give regions, as 7 or 3-9';
-  throw new CommandFailure(ExitCode.USAGE, `--dirty ${JSON.stringify(word)}: ${what}`);
+  const what = text === '…' ? 'the list was cut off, more regions belong to it' : 'give regions, as 7 or 3-9';
+  throw new CommandFailure(ExitCode.USAGE, `--dirty ${JSON.stringify(text)}: ${what}`);
 }

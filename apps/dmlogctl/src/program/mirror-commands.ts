@@ -1,4 +1,4 @@
-/** The commands that make, change and remove mirrors. */
+/** The commands that make, change and remove mirrors, and those that a boot calls. */
 
 import {
   adjust,
@@ -18,34 +18,31 @@ import {
   up,
 } from '@dmlog/mirrors/internal';
 import { type Command, Option } from 'commander';
-import { mirrorCreate } from '../commands/mirror-create.js';
-import type { Environment } from '../shell/environment.js';
+import { hide, show, units } from '../commands/boot.js';
+import { mirrorCreate } from '../commands/create-destroy.js';
+import type { Action, Environment } from '../shell/environment.js';
 import { number } from '../shell/option-values.js';
-import type { Action } from './action.js';
 
 type Add = (parent: Command, name: string, description: string, action: Action) => Command;
 
 export function addDeclaredCommands(program: Command, add: Add, environment: Environment): void {
-  const all = ['--all', 'of all that are declared'] as const;
+  const all = ['--all', 'all declared mirrors'] as const;
   const dryRun = ['--dry-run', 'print the dmsetup commands and do nothing'] as const;
-  const wait = [
-    '--wait <seconds>',
-    'wait so long for devices that are missing (default: as declared)',
-  ] as const;
+  const wait = ['--wait <seconds>', 'wait this long for missing devices (default: as declared)'] as const;
   const force = [
     '--force',
-    'begin though no leg is known to have all data; overwrite what is on new legs',
+    'start although no leg is known to have all data; overwrite what is on new legs',
   ] as const;
   add(
     program,
     'up [mirrors...]',
     'make mirrors that are declared in /etc/dmlog/mirrors.d',
-    async ([names], flags, to) => up(await mirrorNames(names, environment), flags, to, environment),
+    async ([names], flags, connect) => up(await mirrorNames(names, environment), flags, connect, environment),
   )
     .option(...all)
     .option(...wait, number)
     .option(...force)
-    .option('--from <leg>', 'this leg is right: copy it whole to the others, and lose what only they have')
+    .option('--from <leg>', 'this leg is right: copy it in full to the others, and lose what only they have')
     .option('--take-over', 'the machine or cluster that the labels name does not use the mirror any more')
     .option(...dryRun);
   add(
@@ -59,8 +56,9 @@ export function addDeclaredCommands(program: Command, add: Add, environment: Env
   add(
     program,
     'adjust [mirrors...]',
-    'bring mirrors to what their declarations say, while they are in use',
-    async ([names], flags, to) => adjust(await mirrorNames(names, environment), flags, to, environment),
+    'make mirrors match their declarations, while they are in use',
+    async ([names], flags, connect) =>
+      adjust(await mirrorNames(names, environment), flags, connect, environment),
   )
     .option(...all)
     .option(...wait, number)
@@ -70,30 +68,27 @@ export function addDeclaredCommands(program: Command, add: Add, environment: Env
     program,
     'monitor',
     'give declared mirrors their spares when a leg or a log device has failed, until interrupted',
-    (_args, flags, to) => monitor(flags, to, environment),
-  ).option('--once', 'look once and end');
+    (_args, flags, connect) => monitor(flags, connect, environment),
+  ).option('--once', 'check once and exit');
   const leg = program.command('leg').description('change the legs of a mirror while it is in use');
   const change = (
     name: string,
     description: string,
     changeOf: (args: readonly string[]) => LegChange,
   ): void => {
-    add(leg, name, description, async (args, flags, to) => {
+    add(leg, name, description, async (args, flags, connect) => {
       const [mirror = '', ...tokens] = args as readonly string[];
       return changeLegsInSteps(
         await mirrorName(mirror, environment),
         changeOf(tokens),
         flags,
-        to,
+        connect,
         environment,
       );
     })
-      .option(
-        '--no-wait',
-        'end at once, and not when the new leg has all data; an old leg leaves at once, too',
-      )
-      .option('--timeout <seconds>', 'wait so long at most', number, 7 * 86_400)
-      .option('--force', 'overwrite what stands on the new leg')
+      .option('--no-wait', 'do not wait until the new leg has all data; an old leg is then removed at once')
+      .option('--timeout <seconds>', 'wait at most this long', number, 7 * 86_400)
+      .option('--force', 'overwrite existing data on the new leg')
       .option('--lose-writes', 'in a cluster: give up the old leg although no other has all data')
       .option(...dryRun);
   };
@@ -114,8 +109,8 @@ export function addMirrorCommands(program: Command, add: Add): void {
     .command('mirror')
     .description("make mirrors with logs of the daemon, and move mirrors between its logs and the kernel's");
   const dryRun = ['--dry-run', 'print the dmsetup commands and do nothing'] as const;
-  add(mirror, 'create <name>', 'make a mirror', async ([name], flags: SaveFlags, to, environment) =>
-    mirrorCreate(await newMirrorName(name, flags.save === true, environment), flags, to, environment),
+  add(mirror, 'create <name>', 'make a mirror', async ([name], flags: SaveFlags, connect, environment) =>
+    mirrorCreate(await newMirrorName(name, flags.save === true, environment), flags, connect, environment),
   )
     .requiredOption(
       '--leg <device...>',
@@ -141,47 +136,65 @@ export function addMirrorCommands(program: Command, add: Add): void {
     .option('--clustered', 'a log of clusterd, the same on all nodes')
     .option('--direct-reads', 'read straight from the legs: files are read many times faster')
     .option('--direct-writes', 'also write busy extents straight to the legs; needs --log')
-    .option('--integrated-flush', 'marks ride in flushes')
+    .option('--integrated-flush', 'send marks together with flushes')
     .option(
       '--no-handle-errors',
       'a failed leg or log lets writes through instead of holding them, and can lose them',
     )
-    .option('--force', 'overwrite what stands on the log device or on further legs')
+    .option('--force', 'overwrite existing data on the log device or on further legs')
     .option('--save', 'declare it in /etc/dmlog/mirrors.d, so that it is made at each boot')
     .option(...dryRun);
   add(
     mirror,
     'attach <name>',
     "move a live mirror from the kernel's own log to the daemon's",
-    async ([name], flags, to, environment) =>
-      attachMirror(await mirrorName(name, environment), flags, to, environment),
+    async ([name], flags, connect, environment) =>
+      attachMirror(await mirrorName(name, environment), flags, connect, environment),
   )
     .option('--uuid <uuid>', 'of the log (default: a new one)')
-    .option('--integrated-flush', 'marks ride in flushes')
+    .option('--integrated-flush', 'send marks together with flushes')
     .option(...dryRun);
   add(
     mirror,
     'handover <name>',
     "move a live mirror from the daemon's log to the kernel's own",
-    async ([name], flags, _to, environment) =>
+    async ([name], flags, _connect, environment) =>
       handOverMirror(await mirrorName(name, environment), flags, environment),
   ).option(...dryRun);
   add(
     mirror,
     'log <name> <device>',
     'give a live mirror a log device in the place of one that has failed, or a further one',
-    async ([name, device], flags, to, environment) =>
-      changeLog(await mirrorName(name, environment), device ?? '', flags, to, environment),
+    async ([name, device], flags, connect, environment) =>
+      changeLog(await mirrorName(name, environment), device ?? '', flags, connect, environment),
   )
     .option('--add', 'keep a further copy of the log on the device')
     .option('--remove', 'stop keeping a copy on the device; "missing": on one that is gone')
-    .option('--force', 'overwrite what stands on the device')
+    .option('--force', 'overwrite existing data on the device')
     .option(...dryRun);
   add(
     mirror,
     'remove <name>',
     'remove a mirror; its legs and log stay as they are',
-    async ([name], flags, _to, environment) =>
+    async ([name], flags, _connect, environment) =>
       removeMirror(await mirrorName(name, environment), flags, environment),
   ).option(...dryRun);
+}
+
+export function addBootCommands(add: (name: string, description: string, action: Action) => Command): void {
+  add(
+    'hide',
+    'tell udev which devices belong to declared mirrors, so that no leg is mistaken for its mirror',
+    (_args, _flags, _connect, environment) => hide(environment),
+  );
+  add(
+    'show <mirror>',
+    'print a declaration as it is understood',
+    async ([name], _flags, _connect, environment) => show(await mirrorName(name, environment), environment),
+  );
+  add(
+    'units <directory>',
+    'write the drop-ins with which systemd starts declared mirrors; its generator calls this',
+    ([directory], _flags, _connect, environment) => units(directory, environment),
+  );
 }

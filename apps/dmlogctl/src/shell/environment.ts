@@ -1,8 +1,9 @@
+import type { Connection } from '@dmlog/control';
 import type { MirrorEnvironment } from '@dmlog/mirrors';
 
 /** What the commands touch; tests give their own. */
 export interface Environment extends MirrorEnvironment {
-  /** What systemd says of a unit. */
+  /** Asks systemd for the properties of a unit. */
   readonly unitProperties: UnitProperties;
   readonly procRoot: string;
   /** The terminal, where standard input and output are one. */
@@ -22,3 +23,11 @@ export interface Terminal {
  * not know the unit.
  */
 export type UnitProperties = (unit: string) => Promise<string>;
+
+/** What a command does, with its arguments and options as commander gives them. */
+export type Action = (
+  args: readonly [never, ...never[]],
+  flags: never,
+  connection: () => Connection,
+  environment: Environment,
+) => Promise<number>;

@@ -25,6 +25,6 @@ export function wholeNumber(text: string): number {
 export function upperCase(text: string, before: string[] | undefined): string[] {
   const name = text.toUpperCase();
   if (!Object.hasOwn(RequestType, name))
-    throw new InvalidArgumentError(`Known are ${Object.keys(RequestType).join(', ')}.`);
+    throw new InvalidArgumentError(`The types are ${Object.keys(RequestType).join(', ')}.`);
   return [...(before ?? []), name];
 }

@@ -72,7 +72,7 @@ export class Screen {
     if (text !== '') this.#out(text);
   }
 
-  /** The terminal has another size: everything is drawn anew. */
+  /** The terminal was resized: the next frame is drawn in full. */
   forget(): void {
     this.#shown = [];
     this.#out('\x1b[2J');

@@ -17,8 +17,8 @@ function offersWork(bytes: Uint8Array): boolean | null {
 }
 
 /**
- * Finds the logs of a trace whose daemon kept the resync from the kernel. Its own copies are not in the trace,
- * so no replay can know how far they were. Pure.
+ * Finds the logs of a trace whose daemon did the resync instead of the kernel. Its own copies are not in the
+ * trace, so no replay can know how far they were. Pure.
  */
 export class DaemonCopies {
   readonly uuids = new Set<string>();

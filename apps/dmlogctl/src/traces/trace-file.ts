@@ -26,7 +26,10 @@ export class TraceFile {
     return this.#parser.header();
   }
 
-  /** Records whose frames can be decoded. @throws CommandFailure `DATA` at the first line that is none. */
+  /**
+   * Records whose frames can be decoded. @throws CommandFailure `DATA` at the first line that is not a
+   * record.
+   */
   async *records(signal: AbortSignal): AsyncGenerator<TraceRecord> {
     let number = 0;
     try {
@@ -40,7 +43,7 @@ export class TraceFile {
     } catch (cause) {
       const { code, message } = cause as NodeJS.ErrnoException;
       if (code !== 'ERR_TRACE' && code !== 'ERR_FILE_LIMIT') throw cause;
-      const advice = `${this.#path} is no trace (dmlogctl trace --write makes one)`;
+      const advice = `${this.#path} is not a trace (dmlogctl trace --write makes one)`;
       throw new CommandFailure(ExitCode.DATA, `${advice}: ${message}`, { cause });
     }
   }

@@ -34,7 +34,7 @@ export function textPicture(cells: readonly PictureCell[], columns: number): str
 }
 
 type Colour = readonly [red: number, green: number, blue: number];
-/** From light to dark, as on the status page: they are told apart without their hues. */
+/** From light to dark, as on the status page: they can be distinguished without their hues. */
 const CLEAN: Colour = [169, 203, 230];
 const DIRTY: Colour = [217, 138, 0];
 const DIFFERS: Colour = [74, 13, 18];

@@ -18,8 +18,8 @@ import {
 } from '@dmlog/control/internal';
 import { legTrouble, type MirrorView, missingTroubles, replaceAdvice } from '@dmlog/mirrors/internal';
 
-/** What one look at daemon and kernel has brought. */
-export interface Seen {
+/** What one sample of daemon and kernel has returned. */
+export interface StatusSample {
   readonly status: DaemonStatus;
   readonly progress: ReadonlyMap<string, Progress>;
   /** Empty where the kernel did not answer, too. */
@@ -29,7 +29,7 @@ export interface Seen {
 }
 
 /** A line for each log. */
-export function rowsOf({ status, progress, mirrors, nodeOf }: Seen): StatusRow[] {
+export function rowsOf({ status, progress, mirrors, nodeOf }: StatusSample): StatusRow[] {
   return status.logs.map((log) => ({
     log: { ...log, logDevice: nodeOf?.(log.logDevice ?? '') ?? log.logDevice },
     progress: progress.get(keyOf(log)) ?? null,
@@ -42,7 +42,7 @@ export function rowsOf({ status, progress, mirrors, nodeOf }: Seen): StatusRow[]
 /** `AD`: the kernel's letter for each leg. */
 export const lettersOf = (legs: MirrorView['legs']): string => legs.map(({ health }) => health).join('');
 
-/** Between the two looks that tell the rate of a resync. */
+/** The time between the two samples that give the rate of a resync. */
 export const RATE_MS = 1000;
 
 /** The columns that a pipe gets: scripts read them, so they stay as they are. New ones come at the end. */
@@ -74,7 +74,7 @@ export const CLUSTER_COLUMNS: readonly Column[] = [
   COLUMNS['marked-by'],
   COLUMNS['recovered-by'],
 ];
-/** Behind all others, where the kernel tells. */
+/** These come after the others, if the kernel has answered. */
 export const LEG_COLUMNS: readonly Column[] = [COLUMNS.legs];
 /** Last, where a mirror has direct writes. */
 export const HOT_COLUMNS: readonly Column[] = [COLUMNS.hot];
@@ -103,35 +103,39 @@ export function formatStatusTable(
 }
 
 /** For a person: as wide as the terminal, what matters first, what is wrong in red. */
-export function formatForTerminal(program: string, seen: Seen, display: Display): string {
-  const head = wrap(headOf(program, seen.status), display.columns);
-  if (seen.status.logs.length === 0) {
-    const down = troubleText(seen, display.columns);
-    const hint = seen.status.declaredMirrors?.length
+export function formatForTerminal(program: string, sample: StatusSample, display: Display): string {
+  const head = wrap(headOf(program, sample.status), display.columns);
+  if (sample.status.logs.length === 0) {
+    const down = troubleText(sample, display.columns);
+    const hint = sample.status.declaredMirrors?.length
       ? 'no mirror is up'
       : 'no mirrors yet: see dmlogctl mirror create --help';
     return text([...head, ...wrap(hint, display.columns), ...down]);
   }
-  return text([...head, ...briefTable(rowsOf(seen), display), ...advice(seen, display)]);
+  return text([...head, ...briefTable(rowsOf(sample), display), ...advice(sample, display)]);
 }
 
 /** All columns, for a terminal or a pipe. */
-export function formatWide(program: string, seen: Seen, display: Display | null): string {
+export function formatWide(program: string, sample: StatusSample, display: Display | null): string {
   const ofClusters: readonly Column[] = CLUSTER_COLUMNS;
-  const isClustered = seen.status.logs.some(({ cluster }) => cluster !== undefined);
+  const isClustered = sample.status.logs.some(({ cluster }) => cluster !== undefined);
   const names = (Object.keys(COLUMNS) as ColumnName[]).filter(
     (name) =>
       name !== 'progress' &&
-      (name !== 'hot' || hasHot(seen.status)) &&
+      (name !== 'hot' || hasHot(sample.status)) &&
       (isClustered || !ofClusters.includes(COLUMNS[name])),
   );
-  const table = chosenTable(rowsOf(seen), names, display?.colours ?? false);
-  return text([headOf(program, seen.status), ...table, ...downLines(seen.status).flat()]);
+  const table = chosenTable(rowsOf(sample), names, display?.colours ?? false);
+  return text([headOf(program, sample.status), ...table, ...downLines(sample.status).flat()]);
 }
 
 /** The chosen columns and nothing else. */
-export function formatChosen(seen: Seen, names: readonly ColumnName[], display: Display | null): string {
-  return text(chosenTable(rowsOf(seen), names, display?.colours ?? false));
+export function formatChosen(
+  sample: StatusSample,
+  names: readonly ColumnName[],
+  display: Display | null,
+): string {
+  return text(chosenTable(rowsOf(sample), names, display?.colours ?? false));
 }
 
 const hasHot = ({ logs }: DaemonStatus): boolean => logs.some(({ hot }) => hot !== undefined);
@@ -154,7 +158,7 @@ const downLines = ({ declaredMirrors }: DaemonStatus): TroubleLines[] =>
 
 /** For each mirror that is down, or has trouble with a device: what is wrong, and what to do. */
 function troublesOf(
-  { status, mirrors }: Pick<Seen, 'status' | 'mirrors'>,
+  { status, mirrors }: Pick<StatusSample, 'status' | 'mirrors'>,
   withCopies = false,
 ): TroubleLines[] {
   const { logs } = status;
@@ -169,16 +173,16 @@ function troublesOf(
 }
 
 /** The troubles for a terminal, with the legs that are being copied. */
-export const troubleText = (seen: Pick<Seen, 'status' | 'mirrors'>, columns: number): string[] =>
-  troublesOf(seen, true).flatMap(([what, ...steps]) => [
+export const troubleText = (sample: Pick<StatusSample, 'status' | 'mirrors'>, columns: number): string[] =>
+  troublesOf(sample, true).flatMap(([what, ...steps]) => [
     ...wrap(what, columns),
     ...steps.flatMap((step) => wrap(step, columns, '    ')),
   ]);
 
-function advice(seen: Seen, { columns }: Display): string[] {
-  const lines = troubleText(seen, columns);
-  const bad = rowsOf(seen).filter((row) => conditionOfRow(row).level === 'bad');
-  return bad.length > troublesOf(seen).length - downLines(seen.status).length
+function advice(sample: StatusSample, { columns }: Display): string[] {
+  const lines = troubleText(sample, columns);
+  const bad = rowsOf(sample).filter((row) => conditionOfRow(row).level === 'bad');
+  return bad.length > troublesOf(sample).length - downLines(sample.status).length
     ? [...lines, '  → dmlogctl doctor says what to do']
     : lines;
 }

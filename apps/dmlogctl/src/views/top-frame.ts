@@ -8,23 +8,23 @@ import {
 } from '@dmlog/control/internal';
 import { cellCharacter } from './region-picture.js';
 import { troubleText } from './status-table.js';
-import { type Look, legTable, logTable } from './top-logs.js';
+import { legTable, logTable, type Sample } from './top-logs.js';
 
-/** Looks that {@link frame} compares. */
-export interface Looks {
-  readonly now: Look;
-  /** The previous look, from which rates are measured. */
-  readonly before: Look;
-  /** An older one: it tells how long requests took since. */
-  readonly earlier: Look;
+/** The samples that {@link frame} compares. */
+export interface Samples {
+  readonly now: Sample;
+  /** The previous sample, from which rates are measured. */
+  readonly before: Sample;
+  /** An older sample. Latencies are measured from it. */
+  readonly earlier: Sample;
 }
 
 export interface View {
   /** Index of the log whose map is shown. */
   selected: number;
   paused: boolean;
-  /** Lines at the head. */
-  readonly notes?: readonly string[];
+  /** Extra lines at the top of the screen. */
+  readonly banner?: readonly string[];
 }
 
 interface Size {
@@ -51,7 +51,7 @@ const mapWidth = (columns: number): number => Math.max(8, columns - 2);
  * The lines of the screen, cut to the terminal's width and height. Of many logs only the neighbours of the
  * selected log are shown, so that requests and map stay visible. If the legs of all logs do not fit, those of the selected one are shown.
  */
-export function frame(program: string, { now, before, earlier }: Looks, view: View, size: Size): string[] {
+export function frame(program: string, { now, before, earlier }: Samples, view: View, size: Size): string[] {
   const { columns, rows, colours = true } = size;
   const seconds = Math.max(0.001, (now.atMs - before.atMs) / 1000);
   const { version, uptimeSeconds, logs, pid } = now.status;
@@ -59,8 +59,8 @@ export function frame(program: string, { now, before, earlier }: Looks, view: Vi
   const selected = Math.min(view.selected, logs.length - 1);
   const below = [...troublesOf(now, selected, columns), '', ...mapLines(now.regions, columns)];
   // Above the logs there are three lines, and their titles.
-  const { notes = [] } = view;
-  const room = Math.max(1, rows - 4 - notes.length);
+  const { banner = [] } = view;
+  const room = Math.max(1, rows - 4 - banner.length);
   const logsMin = Math.min(LOGS_SHOWN_MIN, logs.length, room);
   const display = { columns, colours };
   const allLegs = legTable(now, logs, display);
@@ -78,7 +78,7 @@ export function frame(program: string, { now, before, earlier }: Looks, view: Vi
       `${program} ${version}  pid ${pid}  up ${formatUptime(uptimeSeconds)}  ${logs.length} logs${shown}${view.paused ? '  PAUSED' : ''}`,
     ),
     fit('q quits, ↑ ↓ choose a log, space pauses'),
-    ...notes.map(fit),
+    ...banner.map(fit),
     '',
     fit(titles as string),
     ...logLines
@@ -91,7 +91,7 @@ export function frame(program: string, { now, before, earlier }: Looks, view: Vi
 }
 
 /** What is wrong with the devices of the selected log. */
-function troublesOf({ status, mirrors }: Look, selected: number, columns: number): string[] {
+function troublesOf({ status, mirrors }: Sample, selected: number, columns: number): string[] {
   const logs = status.logs.slice(selected, selected + 1);
   const own = mirrors.filter(({ uuid }) => uuid === logs[0]?.uuid);
   const lines = troubleText({ status: { ...status, logs }, mirrors: own }, columns);
@@ -105,7 +105,7 @@ function windowAround(selected: number, count: number, shown: number): { from: n
 }
 
 /** At most `most` request types: where there are more, those that were asked most. */
-function typesShown({ requests: { types } }: Look, most: number): readonly RequestTotals[] {
+function typesShown({ requests: { types } }: Sample, most: number): readonly RequestTotals[] {
   if (types.length <= most) return types;
   const busiest = [...types].sort((a, b) => b.requests - a.requests).slice(0, Math.max(0, most));
   return types.filter((type) => busiest.includes(type));
@@ -113,11 +113,11 @@ function typesShown({ requests: { types } }: Look, most: number): readonly Reque
 
 function requestTable(
   types: readonly RequestTotals[],
-  { now, before, earlier }: Looks,
+  { now, before, earlier }: Samples,
   seconds: number,
 ): string[] {
-  const looks = { now: { ...now.requests, types }, before: before.requests, earlier: earlier.requests };
-  const rows = requestRows(looks, seconds).map(({ totals, perSecond, median, percentile99 }) => [
+  const samples = { now: { ...now.requests, types }, before: before.requests, earlier: earlier.requests };
+  const rows = requestRows(samples, seconds).map(({ totals, perSecond, median, percentile99 }) => [
     totals.type,
     perSecond,
     String(totals.errors),

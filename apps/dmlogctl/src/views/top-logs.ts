@@ -16,7 +16,7 @@ import {
 import type { MirrorView } from '@dmlog/mirrors/internal';
 import { rowsOf } from './status-table.js';
 
-/** A log now and one look before. */
+/** A log now and one sample earlier. */
 interface LiveRow extends StatusRow {
   readonly was: LogStatus;
   readonly seconds: number;
@@ -46,10 +46,10 @@ const THEN: readonly Column<LiveRow>[] = [
 const OF_CLUSTERS: readonly Column<LiveRow>[] = [COLUMNS['recovered-by'], COLUMNS['marked-by']];
 
 /** Titles, then a line for each log, no wider than the terminal. */
-export function logTable(before: Look, now: Look, seconds: number, display: Display): string[] {
+export function logTable(before: Sample, now: Sample, seconds: number, display: Display): string[] {
   if (now.status.logs.length === 0) return ['no logs'];
   const old = new Map(before.status.logs.map((log) => [keyOf(log), log]));
-  // One look gives no rate, and "0 B/s" would mean a stalled copy.
+  // One sample gives no rate, and "0 B/s" would mean a stalled copy.
   const progress =
     before === now ? new Map<string, Progress>() : progressOf(before.status, now.status, seconds);
   const rows = rowsOf({ ...now, progress }).map((row) => ({
@@ -62,7 +62,7 @@ export function logTable(before: Look, now: Look, seconds: number, display: Disp
 }
 
 /** Titles, then a line for each leg of these logs. Empty if no leg is known. */
-export function legTable({ mirrors }: Look, logs: readonly LogStatus[], display: Display): string[] {
+export function legTable({ mirrors }: Sample, logs: readonly LogStatus[], display: Display): string[] {
   const rows: LegRow[] = logs.flatMap((log) =>
     legRowsOf(
       log,
@@ -73,8 +73,8 @@ export function legTable({ mirrors }: Look, logs: readonly LogStatus[], display:
   return rows.length === 0 ? [] : fittingTable(rows, [mirror, leg, state], [lacks, repaired, since], display);
 }
 
-/** One look at a daemon. */
-export interface Look {
+/** One sample of a daemon's state. */
+export interface Sample {
   readonly status: DaemonStatus;
   /** As the kernel sees them; empty where it does not answer. */
   readonly mirrors: readonly MirrorView[];

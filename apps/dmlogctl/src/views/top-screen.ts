@@ -1,17 +1,17 @@
 import { sleep } from '@dmlog/base';
 import type { Connection, LogRegions } from '@dmlog/control';
-import { byName, LATENCY_LOOKS } from '@dmlog/control/internal';
+import { byName, LATENCY_SAMPLES } from '@dmlog/control/internal';
 import { CommandFailure, ExitCode } from '@dmlog/mirrors';
 import { mirrorsToShow } from '@dmlog/mirrors/internal';
 import type { Environment, Terminal } from '../shell/environment.js';
 import { Screen } from '../shell/terminal.js';
 import { frame, mapCells, type View } from './top-frame.js';
-import type { Look } from './top-logs.js';
+import type { Sample } from './top-logs.js';
 
-/** Reading the legs' letters starts processes, so it is done once in this many looks. */
-const LOOKS_PER_LEG_LOOK = 5;
+/** Reading the legs' letters starts processes, so it is done once in this many samples. */
+const POLLS_PER_LEG_CHECK = 5;
 
-/** `top`: a live view, until `q` or an interrupt. `first` says how it begins. */
+/** `top`: a live view, until `q` or an interrupt. `first` is the initial view. */
 export async function top(
   connection: Connection,
   { interval }: { interval: number },
@@ -24,16 +24,16 @@ export async function top(
   const view: View = { selected: 0, paused: false, ...first };
   const ended = new AbortController();
   const until = AbortSignal.any([signal, ended.signal]);
-  let hurry = new AbortController();
+  let wake = new AbortController();
   // Before the screen is taken: an error is printed as that of any command.
-  let now = await look(connection, view, environment, terminal, null, true);
+  let now = await takeSample(connection, view, environment, terminal, null, true);
   /** Oldest first. Rates are measured from the last entry. */
-  const past = [now];
+  const history = [now];
   const screen = new Screen(out);
   const colours = environment.display?.colours ?? true;
-  let looks = 1;
+  let sampleCount = 1;
   const draw = (): void => {
-    const compared = { now, before: past.at(-1) as Look, earlier: past[0] as Look };
+    const compared = { now, before: history.at(-1) as Sample, earlier: history[0] as Sample };
     screen.draw(
       frame(connection.program, compared, view, { columns: terminal.columns, rows: terminal.rows, colours }),
     );
@@ -45,7 +45,7 @@ export async function top(
     else if (key === ' ') view.paused = !view.paused;
     else return;
     view.selected = Math.max(0, Math.min(view.selected, now.status.logs.length - 1));
-    hurry.abort();
+    wake.abort();
   });
   const offResize = terminal.onResize(() => {
     screen.forget();
@@ -54,16 +54,16 @@ export async function top(
   try {
     draw();
     while (!until.aborted) {
-      await sleep(interval * 1000, { signal: AbortSignal.any([until, hurry.signal]) });
-      const wasHurried = hurry.signal.aborted;
-      hurry = new AbortController();
+      await sleep(interval * 1000, { signal: AbortSignal.any([until, wake.signal]) });
+      const wasWoken = wake.signal.aborted;
+      wake = new AbortController();
       if (until.aborted) break;
       if (!view.paused) {
-        const withLegs = looks++ % LOOKS_PER_LEG_LOOK === 0;
-        const next = await look(connection, view, environment, terminal, now, withLegs);
-        // A look that a key has hurried tells no rates: the ones before are kept.
-        if (!wasHurried && now !== past.at(-1)) past.push(now);
-        if (past.length > LATENCY_LOOKS) past.shift();
+        const withLegs = sampleCount++ % POLLS_PER_LEG_CHECK === 0;
+        const next = await takeSample(connection, view, environment, terminal, now, withLegs);
+        // A sample that a key has triggered comes too early to give rates, so the history stays as it is.
+        if (!wasWoken && now !== history.at(-1)) history.push(now);
+        if (history.length > LATENCY_SAMPLES) history.shift();
         now = next;
       }
       draw();
@@ -76,18 +76,18 @@ export async function top(
   return ExitCode.OK;
 }
 
-async function look(
+async function takeSample(
   connection: Connection,
   view: View,
   environment: Environment,
   terminal: Terminal,
-  last: Look | null,
+  last: Sample | null,
   withLegs: boolean,
-): Promise<Look> {
+): Promise<Sample> {
   const status = byName((await connection.status()).status);
   const mirrors =
     last !== null && !withLegs ? last.mirrors : ((await mirrorsToShow(environment, status)) ?? []);
-  const requests = (await connection.request('requests')) as Look['requests'];
+  const requests = (await connection.request('requests')) as Sample['requests'];
   const log = status.logs[Math.min(view.selected, status.logs.length - 1)];
   const cells = mapCells(terminal);
   const regions =

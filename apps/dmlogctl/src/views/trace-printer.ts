@@ -7,7 +7,7 @@ import {
   requestTypeName,
 } from '@dmlog/protocol';
 
-/** A datagram as the daemon's control socket tells of it. */
+/** A datagram as the daemon's control socket reports it. */
 export interface TracedFrame {
   readonly us: number;
   readonly dir: 'from-kernel' | 'to-kernel';
@@ -57,7 +57,7 @@ function head(seq: number, type: number): string {
   return `${String(seq).padStart(8)} ${type === 0 ? '?' : requestTypeName(type)}`;
 }
 
-const words = (data: Uint8Array): number[] => {
+const integersOf = (data: Uint8Array): number[] => {
   const view = new DataView(data.buffer, data.byteOffset, data.byteLength);
   return Array.from({ length: data.byteLength >> 3 }, (_, i) => Number(view.getBigUint64(8 * i, true)));
 };
@@ -71,15 +71,15 @@ const text = (data: Uint8Array): string =>
 function payload(type: number, data: Uint8Array): string {
   if (data.byteLength === 0) return '';
   if (type === RequestType.CTR) return ` "${text(data)}"`;
-  const [region, value] = words(data);
+  const [region, value] = integersOf(data);
   if (type === RequestType.SET_REGION_SYNC)
     return ` region ${region} ${value === 0 ? 'out of sync' : 'in sync'}`;
-  return ` ${words(data).join(' ')}`;
+  return ` ${integersOf(data).join(' ')}`;
 }
 
 function answer(type: number, data: Uint8Array): string {
   if (data.byteLength === 0) return '';
   const isText =
     type === RequestType.CTR || type === RequestType.STATUS_INFO || type === RequestType.STATUS_TABLE;
-  return isText ? ` "${text(data)}"` : ` ${words(data).join(' ')}`;
+  return isText ? ` "${text(data)}"` : ` ${integersOf(data).join(' ')}`;
 }

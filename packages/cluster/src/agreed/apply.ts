@@ -41,18 +41,18 @@ function applyEntry(state: ReplicatedState, sender: GroupMember, type: EntryType
       state.meet(nodeId, bootIdText(words), true);
       forRuns(words.subarray(BOOT_ID_WORDS), (region) => state.bringGivenUp(region));
       return state.broughtAll();
-    case EntryType.BROUGHT_BELIEFS:
+    case EntryType.BROUGHT_IN_SYNC:
       state.meet(nodeId, bootIdText(words), true);
       forRuns(words.subarray(BOOT_ID_WORDS), (region) => state.bringBelief(region));
       return state.broughtAll();
     case EntryType.BROUGHT_OTHERS: {
-      // A participant knows its own marks better than any history does.
+      // A participant reports its own marks, which are more recent than those in another node's history.
       const known = state.nodes.get(words[0] as number);
-      const speaksForItself =
+      const reportsItself =
         known !== undefined &&
         known.presence !== Presence.ABSENT &&
         known.bootId === bootIdText(words.subarray(1));
-      if (!speaksForItself) {
+      if (!reportsItself) {
         forRuns(words.subarray(1 + BOOT_ID_WORDS), (region) => state.bringDoubt(region));
       }
       return state.broughtAll();
@@ -64,12 +64,17 @@ function applyEntry(state: ReplicatedState, sender: GroupMember, type: EntryType
       return state.broughtAll();
     default: {
       const node = state.nodes.get(nodeId);
-      if (node !== undefined) applyOfMember(state, node, type, words);
+      if (node !== undefined) applyMemberEntry(state, node, type, words);
     }
   }
 }
 
-function applyOfMember(state: ReplicatedState, node: NodeState, type: EntryType, words: Uint32Array): void {
+function applyMemberEntry(
+  state: ReplicatedState,
+  node: NodeState,
+  type: EntryType,
+  words: Uint32Array,
+): void {
   switch (type) {
     case EntryType.MARK:
       return state.mark(node, words);
@@ -87,7 +92,7 @@ function applyOfMember(state: ReplicatedState, node: NodeState, type: EntryType,
       return state.resumed(node);
     case EntryType.SUSPENDED:
       return state.suspended(node, words[0] === 1);
-    case EntryType.HANDOVER:
+    case EntryType.TRANSFER_WRITER:
       return state.handOver(node);
     case EntryType.RECONNECTED:
       if (words[0] === 1) state.markAll(node);

@@ -34,7 +34,7 @@ export function hexText(bytes: Uint8Array, from: number, to: number): string {
   return text;
 }
 
-/** Inexact above 2^53, where no position or seq ever comes to. */
+/** Inexact above 2^53, which no position or seq reaches. */
 export function getU64(bytes: Uint8Array, at: number): number {
   return getU32(bytes, at) + getU32(bytes, at + 4) * U32;
 }
@@ -43,4 +43,14 @@ export function getU64(bytes: Uint8Array, at: number): number {
 export function setU64(bytes: Uint8Array, at: number, value: number): void {
   setU32(bytes, at, value >>> 0);
   setU32(bytes, at + 4, Math.floor(value / U32));
+}
+
+export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.byteLength, 0));
+  let at = 0;
+  for (const part of parts) {
+    bytes.set(part, at);
+    at += part.byteLength;
+  }
+  return bytes;
 }

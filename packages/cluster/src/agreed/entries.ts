@@ -17,8 +17,8 @@ export const EntryType = {
   /** Regions in which a leg failed, while writing or recovering. */
   FAILED: 4,
   /**
-   * (want, preferred + 1): lease regions to the sender until it has `want`, region `preferred` first; preferred + 1 is 0 for
-   * none.
+   * (want, preferred + 1): lease regions to the sender until it has `want`, region `preferred` first;
+   * preferred + 1 is 0 for none.
    */
   LEASE: 5,
   /** The sender gives its leases back. */
@@ -28,7 +28,7 @@ export const EntryType = {
    * RECONNECTED.
    */
   READY: 7,
-  /** The sender's mirror is live, its kernel asks about every region anew. */
+  /** The sender's mirror is live, and its kernel asks about every region again. */
   RESUMED: 8,
   /**
    * The sender's mirror is suspended. Body: (0), or (1) if its kernel may write regions on one leg again when
@@ -36,15 +36,16 @@ export const EntryType = {
    */
   SUSPENDED: 9,
   /**
-   * The sender's mirror was live all the time, or is so again with a table that writes regions on one leg.
-   * Body: (0), or (1) if its marks are not known.
+   * The sender's mirror has stayed live, or was resumed with a table that writes regions on one leg. Body:
+   * (0), or (1) if its marks are not known.
    */
   RECONNECTED: 10,
   /**
-   * Boot id, then runs: regions that a member brings along from a history of its own as marked by its kernel.
+   * Boot id, then runs: regions that the sender's kernel has marked. The sender abandons its own history, and
+   * the BROUGHT entries merge what it knows into the group's (`mergeHistories`).
    */
   BROUGHT_MARKS: 11,
-  /** Boot id, then runs: regions that are not in sync in that history. */
+  /** Boot id, then runs: regions that are not in sync in the abandoned history. */
   BROUGHT_DOUBTS: 12,
   /**
    * Runs: regions that are dirty on the image and clean in the state. Sent by the writer that has taken the
@@ -52,25 +53,25 @@ export const EntryType = {
    */
   FOUND_DIRTY: 13,
   /**
-   * Node id and boot id of a third node, then runs: what that node's kernel may be writing, as far as that
-   * history knows.
+   * Node id and boot id of a third node, then runs: what that node's kernel may be writing, according to the
+   * abandoned history.
    */
   BROUGHT_OTHERS: 14,
-  /** Boot id, then runs: regions that its kernel may be recovering, or writes on one leg only. */
+  /** Boot id, then runs: regions that the sender's kernel may be recovering, or writes on one leg only. */
   BROUGHT_GIVEN_UP: 15,
   /**
    * The sender is the writer, and writes no more. From here on the participant with the lowest node id is the
    * writer.
    */
-  HANDOVER: 16,
+  TRANSFER_WRITER: 16,
   /**
-   * Boot id, then runs: regions that are in sync in that history. The sender's kernel may have been told so,
-   * and does not ask again.
+   * Boot id, then runs: regions that are in sync in the abandoned history. The sender's kernel may have
+   * cached that answer, and does not ask again.
    */
-  BROUGHT_BELIEFS: 17,
-  /** The sender's marks were not confirmed for a while. Every member that hears this states its position. */
-  VOUCH: 18,
-  /** A write to the image has ended that the sender had begun as the writer, and is not any more. */
+  BROUGHT_IN_SYNC: 17,
+  /** The sender's marks have not been acknowledged for a while. Every receiver answers with its position. */
+  REQUEST_ACKS: 18,
+  /** The sender began a write to the image as the writer, and the write ended after it had lost that role. */
   WROTE_LATE: 19,
 } as const;
 export type EntryType = (typeof EntryType)[keyof typeof EntryType];
@@ -83,7 +84,7 @@ export interface Entry {
 const ENTRY_HEADER_BYTES = 8;
 export const BOOT_ID_WORDS = 4;
 
-/** Words of one entry at most, about. */
+/** Approximate limit on the words of one entry. */
 export const WORDS_PER_ENTRY_MAX = 8192;
 
 /**
@@ -151,8 +152,8 @@ function isValid(type: number, words: Uint32Array, regionCount: number): boolean
     case EntryType.LEASE:
       return words.length === 2 && (words[1] as number) <= regionCount;
     case EntryType.RELEASE:
-    case EntryType.HANDOVER:
-    case EntryType.VOUCH:
+    case EntryType.TRANSFER_WRITER:
+    case EntryType.REQUEST_ACKS:
     case EntryType.WROTE_LATE:
     case EntryType.RESUMED:
       return words.length === 0;
@@ -164,7 +165,7 @@ function isValid(type: number, words: Uint32Array, regionCount: number): boolean
     case EntryType.BROUGHT_MARKS:
     case EntryType.BROUGHT_DOUBTS:
     case EntryType.BROUGHT_GIVEN_UP:
-    case EntryType.BROUGHT_BELIEFS:
+    case EntryType.BROUGHT_IN_SYNC:
       return words.length >= BOOT_ID_WORDS && areRuns(words.subarray(BOOT_ID_WORDS), regionCount);
     case EntryType.BROUGHT_OTHERS:
       return words.length > BOOT_ID_WORDS && areRuns(words.subarray(1 + BOOT_ID_WORDS), regionCount);
@@ -190,7 +191,7 @@ export function entry(type: EntryType, words: ArrayLike<number> = NO_WORDS): Ent
   return { type, words: words instanceof Uint32Array ? words : Uint32Array.from(words) };
 }
 
-/** One entry of `type` for every so many regions. */
+/** Splits `regions` into entries of `type`, each of at most {@link WORDS_PER_ENTRY_MAX} regions. */
 export function regionEntries(type: EntryType, regions: ArrayLike<number>): Entry[] {
   const entries: Entry[] = [];
   for (let from = 0; from < regions.length; from += WORDS_PER_ENTRY_MAX) {

@@ -1,11 +1,11 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { type NodeState, Presence } from './node-state.js';
 
-/** Regions that a node has leased at most. */
+/** Limit on the regions that one node may have leased. */
 export const LEASE_MAX = 64;
 
-/** Regions that `Leases.hasWork` looks at. */
-const LOOKS_MAX = 256;
+/** Limit on the regions that `Leases.hasWork` scans. */
+const SCAN_MAX = 256;
 
 /**
  * Which node may recover which regions (rule: no recovery under a write). A region is leased to one node, and
@@ -14,7 +14,7 @@ const LOOKS_MAX = 256;
 export class Leases {
   /** Regions that some node has leased. */
   readonly regions: RegionBitmap;
-  /** Where the search for work goes on. */
+  /** The region at which the next search for work starts. */
   searchFrom = 0;
   readonly #work: RegionBitmap;
   readonly #nodes: ReadonlyMap<number, NodeState>;
@@ -33,7 +33,9 @@ export class Leases {
     return 0;
   }
 
-  /** Leases up to `want` regions altogether to the node. `preferred` comes first if it can be had; −1: none. */
+  /**
+   * Leases up to `want` regions altogether to the node. `preferred` comes first if it is available; −1: none.
+   */
   give(node: NodeState, want: number, preferred: number): void {
     if (node.presence !== Presence.LIVE) return;
     const limit = Math.min(want, LEASE_MAX);
@@ -42,7 +44,7 @@ export class Leases {
     let wrapped = false;
     let region = this.#work.nextOne(Math.min(this.searchFrom, this.#work.regionCount));
     const begin = this.searchFrom;
-    // Bounded: each region is looked at once.
+    // Bounded: each region is visited once.
     while (node.leases.length < limit) {
       if (region < 0 || (wrapped && region >= begin)) {
         if (wrapped || begin === 0) break;
@@ -57,12 +59,13 @@ export class Leases {
   }
 
   /**
-   * Whether a node that asks now might get a region. The search is bounded, and says yes if it is cut short.
+   * Whether a node that asks now might get a region. The search is bounded, and returns true if it reaches
+   * its limit.
    */
   hasWork(): boolean {
     let region = this.#work.nextOne(0);
-    for (let looked = 0; region >= 0; looked++) {
-      if (looked > LOOKS_MAX || this.#canLease(region)) return true;
+    for (let scanned = 0; region >= 0; scanned++) {
+      if (scanned > SCAN_MAX || this.#canLease(region)) return true;
       region = this.#work.nextOne(region + 1);
     }
     return false;

@@ -1,6 +1,6 @@
 import type { TrackedBitmap } from './tracked-bitmap.js';
 
-/** How a node's kernel stands to the log. */
+/** The state of a node's daemon and mirror, as the group sees it. */
 export const Presence = {
   /** The node's daemon takes part, and its mirror is live. */
   LIVE: 1,
@@ -18,13 +18,13 @@ export interface NodeState {
   readonly bootId: string;
   presence: Presence;
   /**
-   * The process by which the node takes part; 0: none. The fate of its other processes says nothing of the
-   * node.
+   * The process by which the node takes part; 0: none. The end of any other process on the node does not
+   * affect its presence.
    */
   pid: number;
-  /** The node was taken for dead and brings marks along. */
+  /** The node was presumed dead, and is back with marks from its own history. */
   returning: boolean;
-  /** The node takes part, and nothing was known of its kernel when it came. */
+  /** The node takes part, and the state had no record of its kernel's boot id when it joined. */
   stranger: boolean;
   /** Regions that the node's kernel may be writing, or wrote a moment ago. */
   readonly marks: TrackedBitmap;

@@ -4,44 +4,43 @@ import { type NodeState, Presence } from './node-state.js';
 import { TrackedBitmap } from './tracked-bitmap.js';
 
 /**
- * What the owner of a disk image has to hear of changes of the state. Called while an ordered message is
- * applied.
+ * Receives the changes of the state that concern the disk image. Called while an ordered message is applied.
  */
 export interface StateWatcher {
   /** The region was clean and is dirty now. */
   dirtied(region: number): void;
   /** The region was dirty and is clean now. */
   cleaned(region: number): void;
-  /** A node that was taken for dead is back. */
+  /** A node that was presumed dead is back. */
   returned(): void;
   /** A node that is not the writer has written the image. */
   wroteLate(): void;
 }
 
-export const NOBODY: StateWatcher = { dirtied() {}, cleaned() {}, returned() {}, wroteLate() {} };
+export const NO_WATCHER: StateWatcher = { dirtied() {}, cleaned() {}, returned() {}, wroteLate() {} };
 
-/** Regions that the search for {@link RegionState.syncHint} looks at. */
-const LOOKS_MAX = 256;
+/** Limit on the regions that the search for {@link RegionState.syncHint} scans. */
+const SCAN_MAX = 256;
 
 /**
- * The part of `ReplicatedState` that says how each region stands, and how it moves from one standing to the
- * next.
+ * The part of `ReplicatedState` that holds the state of each region, and its transitions.
  *
  * A region is
- * - *in sync* when kernels are told so.
- * - *stale* when kernels are told "in sync" although the legs may differ: a node died while it was writing,
- *   or a leg failed. It waits until every kernel that may believe in it was reloaded ({@link needReload}).
+ * - *in sync* when IN_SYNC is answered with yes.
+ * - *suspect* (the bitmap `stale`) when IN_SYNC is still answered with yes although the legs may differ: a
+ *   node died while it was writing, or a leg failed. It stays so until every kernel that may assume it in
+ *   sync was reloaded ({@link needReload}).
  * - *given up* when it could not be recovered. Each kernel writes it on one leg, by its own region hash. So
  *   no node may recover it before all tables were reloaded.
  * - *work* when a node may lease and recover it.
  *
  * Invariants:
- * 1. `clean` = in sync, not stale, and marked by no node.
- * 2. `work` = not in sync and not given up. Stale regions are in sync; given-up ones are not.
+ * 1. `clean` = in sync, not suspect, and marked by no node.
+ * 2. `work` = not in sync and not given up. Suspect regions are in sync; given-up ones are not.
  * 3. A leased region is work, or was given up while a live node may be recovering it. It is in the leases of
  *    one node, once.
- * 4. Stale regions without marks exist only while `needReload` is not empty. So do given-up regions.
- * 5. Believed regions are given up.
+ * 4. Suspect regions without marks exist only while `needReload` is not empty. So do given-up regions.
+ * 5. The regions in `believed` are given up.
  */
 export abstract class RegionState {
   readonly regionCount: number;
@@ -53,14 +52,14 @@ export abstract class RegionState {
   readonly clean: RegionBitmap;
   protected readonly leases: Leases;
   /**
-   * Given-up regions that some kernel may take for in sync: it was told so before, or came back with that
-   * belief. While the kernel has such a region marked, it may read both legs.
+   * Given-up regions that some kernel may still assume in sync: it got that answer earlier, in this history
+   * or in another. While the kernel has such a region marked, it may read both legs.
    */
   readonly believed: TrackedBitmap;
   readonly nodes = new Map<number, NodeState>();
   /**
-   * Nodes whose tables have to be reloaded: the kernel may believe that a stale region is in sync, or write a
-   * given-up one.
+   * Nodes whose tables have to be reloaded: the kernel may assume that a suspect region is in sync, or write
+   * a given-up one.
    */
   readonly needReload = new Set<number>();
   /** Ordered messages applied since the log was founded. */
@@ -70,7 +69,7 @@ export abstract class RegionState {
    * without a FLUSH. Not part of a snapshot: only members that were there know it.
    */
   givenUpAt = 0;
-  watcher: StateWatcher = NOBODY;
+  watcher: StateWatcher = NO_WATCHER;
 
   /** A state in which nothing is in sync. */
   constructor(regionCount: number) {
@@ -94,16 +93,16 @@ export abstract class RegionState {
   }
 
   /**
-   * Takes over the bitmaps of a snapshot. Marks and leases of the nodes are set already. Throws an Error
-   * where they contradict each other.
+   * Loads the bitmaps of a snapshot. The nodes' marks and leases must be set already. Throws an Error if they
+   * contradict each other.
    */
-  restore(inSync: RegionBitmap, stale: RegionBitmap, givenUp: RegionBitmap, believed: RegionBitmap): void {
+  restore(inSync: RegionBitmap, suspect: RegionBitmap, givenUp: RegionBitmap, believed: RegionBitmap): void {
     this.inSync.copyFrom(inSync);
-    this.stale.copyFrom(stale);
+    this.stale.copyFrom(suspect);
     this.givenUp.copyFrom(givenUp);
     this.believed.copyFrom(believed);
     this.clean.copyFrom(inSync);
-    this.clean.andNot(stale);
+    this.clean.andNot(suspect);
     this.work.fill(true);
     this.work.andNot(inSync);
     this.work.andNot(givenUp);
@@ -111,7 +110,7 @@ export abstract class RegionState {
       this.clean.andNot(node.marks);
       for (const region of node.leases) {
         if (this.inSync.get(region) || !this.leased.set(region)) {
-          throw new Error(`node ${node.nodeId} has region ${region} leased, which nobody could lease`);
+          throw new Error(`node ${node.nodeId} has region ${region} leased, which cannot be leased`);
         }
       }
     }
@@ -123,7 +122,7 @@ export abstract class RegionState {
   }
 
   /**
-   * The first region about which the node's kernel must go on asking: it never asks again about regions below
+   * The first region about which the node's kernel must keep asking: it never asks again about regions below
    * the hint (`in_sync_hint`). A kernel that has to be reloaded anyway is not held back by given-up regions,
    * unless another kernel may read both of their legs meanwhile.
    */
@@ -134,7 +133,7 @@ export abstract class RegionState {
   }
 
   /**
-   * Whether another node's kernel may read both legs of this given-up region: it believes that the region is
+   * Whether another node's kernel may read both legs of this given-up region: it assumes that the region is
    * in sync, and has it marked.
    */
   isReadElsewhere(region: number, nodeId: number): boolean {
@@ -143,10 +142,12 @@ export abstract class RegionState {
     return false;
   }
 
-  /** The first such region, or a smaller number; −1 for none. */
+  /**
+   * The first region that {@link isReadElsewhere}, or a lower one if the scan reaches its limit; −1 for none.
+   */
   #firstReadElsewhere(nodeId: number): number {
     let region = this.believed.nextOne(0);
-    for (let looked = 0; region >= 0 && looked < LOOKS_MAX; looked++) {
+    for (let scanned = 0; region >= 0 && scanned < SCAN_MAX; scanned++) {
       if (this.isReadElsewhere(region, nodeId)) return region;
       region = this.believed.nextOne(region + 1);
     }
@@ -163,7 +164,7 @@ export abstract class RegionState {
     return this.leases.regions;
   }
 
-  /** Where the search for work goes on. */
+  /** The region at which the next search for work starts. */
   get searchFrom(): number {
     return this.leases.searchFrom;
   }
@@ -177,7 +178,7 @@ export abstract class RegionState {
     return this.leases.lessee(region);
   }
 
-  // Messages of a node. Regions are in range: the codec saw to that.
+  // Messages of a node. The decoder has checked that the regions are in range.
 
   mark(node: NodeState, regions: ArrayLike<number>): void {
     for (let i = 0; i < regions.length; i++) this.markOne(node, regions[i] as number);
@@ -208,7 +209,7 @@ export abstract class RegionState {
     for (let i = 0; i < regions.length; i++) {
       const region = regions[i] as number;
       if (!this.leases.take(node, region)) continue;
-      // Given up meanwhile.
+      // The region was given up meanwhile.
       if (!this.work.clear(region)) continue;
       this.inSync.set(region);
       node.marks.set(region);
@@ -242,8 +243,9 @@ export abstract class RegionState {
   // Doubt
 
   /**
-   * Other nodes may have gone on from this state, and written and recovered regions that are unknown here.
-   * Every region is in doubt. Kernels go on believing what they were told until their tables are reloaded.
+   * Puts every region in doubt, because other nodes may have continued from this state, and written and
+   * recovered regions that are unknown here. Kernels keep their earlier answers until their tables are
+   * reloaded.
    */
   doubtAll(): void {
     for (let r = 0; r < this.regionCount; r++) this.distrust(r);
@@ -252,8 +254,9 @@ export abstract class RegionState {
   }
 
   /**
-   * Nothing is known of the stranger's kernel. It may take any region for in sync, and write any region on
-   * one leg. Other kernels read both legs of the regions that they have marked.
+   * Gives up every region, because nothing is known of the kernel of the node `stranger`. That kernel may
+   * assume any region in sync, and write any region on one leg. Other kernels read both legs of the regions
+   * that they have marked.
    */
   distrustAll(stranger: NodeState): void {
     for (const node of this.nodes.values()) {
@@ -281,13 +284,13 @@ export abstract class RegionState {
   protected giveUp(region: number): void {
     if (!this.inSync.clear(region)) return this.distrust(region);
     this.stale.clear(region);
-    // Also for a region that was dirty: its mark may be as new, and not on the image either.
+    // This is needed for a dirty region too: its mark may be just as recent, and not on the image yet.
     this.givenUpAt = this.position;
     if (this.clean.clear(region)) this.watcher.dirtied(region);
     this.givenUp.set(region);
   }
 
-  /** The legs may differ: a region in sync becomes stale, any other is given up. */
+  /** The legs may differ: a region in sync becomes suspect, any other is given up. */
   protected distrust(region: number): void {
     if (this.inSync.get(region)) {
       this.stale.set(region);
@@ -299,8 +302,8 @@ export abstract class RegionState {
   }
 
   /**
-   * The node's marks have no owner any more: its regions become stale. What is not in sync is recovered
-   * anyway.
+   * The node's marks have no owner any more: its regions become suspect. Regions that are out of sync are
+   * recovered anyway.
    */
   protected orphan(node: NodeState): void {
     const { marks } = node;
@@ -314,7 +317,9 @@ export abstract class RegionState {
     if (found) this.askForReloads(node.nodeId);
   }
 
-  /** Every kernel at work has to be reloaded before regions in doubt can be recovered. */
+  /**
+   * Every kernel whose mirror is not suspended has to be reloaded before regions in doubt can be recovered.
+   */
   protected askForReloads(except = 0): void {
     for (const node of this.nodes.values()) {
       if (node.presence !== Presence.SUSPENDED && node.nodeId !== except) this.needReload.add(node.nodeId);
@@ -340,7 +345,7 @@ export abstract class RegionState {
     this.searchFrom = 0;
   }
 
-  /** A stale region becomes work: no kernel believes any more that it is in sync, and none writes it. */
+  /** A suspect region becomes work: no kernel assumes any more that it is in sync, and none writes it. */
   #demote(region: number): void {
     this.stale.clear(region);
     this.inSync.clear(region);
@@ -350,8 +355,8 @@ export abstract class RegionState {
 
   /**
    * The region is given up. A live node keeps its lease until its kernel has ended the recovery, as that may
-   * be copying older data; writes wait for it. A node that is not live cannot say so, and loses the lease
-   * now.
+   * be copying older data; writes wait for it. A node that is not live cannot report that end, and loses the
+   * lease now.
    */
   #dropDeadLease(region: number): void {
     if (!this.leased.get(region)) return;

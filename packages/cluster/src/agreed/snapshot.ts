@@ -5,7 +5,7 @@
  * |---------------|-----------------------------------------------------------------------------------------------------|
  * | head, 64 byte | u32 "DMS4", u32 regions, u64 position, 2×u32 hash, u32 + u64 agreed ring, u64 search from, u32 nodes, u32 waiting, u32 writer, u32 epoch, 4 bytes 0 |
  * | lineage       | u32 number of epochs before, for each: u32 epoch, u64 position at its end                           |
- * | four bitmaps  | in sync, stale, given up, believed: u32 length, then the compact form of `@dmlog/bitmap`, which has its own checksum |
+ * | four bitmaps  | in sync, suspect, given up, assumed in sync: u32 length, then the compact form of `@dmlog/bitmap`, which has its own checksum |
  * | pending clears | clean regions that the image may call dirty: u32 length, then a bitmap like these; 0: there are none |
  * | per node      | u32 id, 16 bytes boot id, u8 presence, u8 (1 returning, 2 stranger), u8 needs a reload, u8 0, u32 pid, u32 leases, the leases, u32 length, its marks |
  * | per waiting   | u32 node id, u32 nonce, 16 bytes boot id: joiners that still wait for a state                       |
@@ -13,17 +13,17 @@
 
 import { RegionBitmap } from '@dmlog/bitmap';
 import type { RingId } from '../group/contract.js';
-import { getU32, getU64, setU32, setU64 } from './bytes.js';
+import { concatBytes, getU32, getU64, setU32, setU64 } from './bytes.js';
 import { bootIdText, bootIdWords } from './entries.js';
 import { LEASE_MAX } from './leases.js';
-import type { Presence } from './node-state.js';
+import type { NodeState, Presence } from './node-state.js';
 import { LINEAGE_MAX, ReplicatedState } from './state.js';
 
 const MAGIC = 0x34534d44;
 const HEAD_BYTES = 64;
 const NOTHING = new Uint8Array(0);
 
-/** A joiner that has said hello and has no state yet. */
+/** A joiner that has sent its hello and has no state yet. */
 export interface Waiting {
   readonly nodeId: number;
   readonly nonce: number;
@@ -65,12 +65,7 @@ export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
   for (const node of state.nodes.values()) {
     writer.u32(node.nodeId);
     writer.words(bootIdWords(node.bootId));
-    writer.u32(
-      node.presence |
-        (Number(node.returning) << 8) |
-        (Number(node.stranger) << 9) |
-        (Number(state.needReload.has(node.nodeId)) << 16),
-    );
+    writer.u32(encodeNodeFlags(state, node));
     writer.u32(node.pid);
     writer.u32(node.leases.length);
     writer.words(node.leases);
@@ -121,13 +116,27 @@ export function decodeSnapshot(bytes: Uint8Array, regionCount: number): Snapshot
   return { state, agreedRing: { nodeId: getU32(head, 24), seq: getU64(head, 28) }, waiting, pendingClears };
 }
 
-function readNode(reader: Reader, state: ReplicatedState): void {
-  const node = state.meet(reader.u32(), bootIdText(reader.words(4)));
-  const flags = reader.u32();
+/** A node's presence and flags as one word, for snapshots and for the runtime state. */
+export function encodeNodeFlags(state: ReplicatedState, node: NodeState): number {
+  return (
+    node.presence |
+    (Number(node.returning) << 8) |
+    (Number(node.stranger) << 9) |
+    (Number(state.needReload.has(node.nodeId)) << 16)
+  );
+}
+
+/** The inverse of {@link encodeNodeFlags}. */
+export function restoreNodeFlags(state: ReplicatedState, node: NodeState, flags: number): void {
   node.presence = (flags & 0xff) as Presence;
   node.returning = (flags & 0x100) !== 0;
   node.stranger = (flags & 0x200) !== 0;
   if ((flags & 0x10000) !== 0) state.needReload.add(node.nodeId);
+}
+
+function readNode(reader: Reader, state: ReplicatedState): void {
+  const node = state.meet(reader.u32(), bootIdText(reader.words(4)));
+  restoreNodeFlags(state, node, reader.u32());
   node.pid = reader.u32();
   const leases = reader.u32();
   if (leases > LEASE_MAX) throw new Error(`the snapshot gives node ${node.nodeId} ${leases} leases`);
@@ -137,11 +146,10 @@ function readNode(reader: Reader, state: ReplicatedState): void {
 
 class Writer {
   readonly #parts: Uint8Array[] = [];
-  #length = 0;
 
   room(length: number): Uint8Array {
     const part = new Uint8Array(length);
-    this.#push(part);
+    this.#parts.push(part);
     return part;
   }
 
@@ -156,22 +164,11 @@ class Writer {
 
   blob(bytes: Uint8Array): void {
     this.u32(bytes.byteLength);
-    this.#push(bytes);
+    this.#parts.push(bytes);
   }
 
   bytes(): Uint8Array {
-    const all = new Uint8Array(this.#length);
-    let at = 0;
-    for (const part of this.#parts) {
-      all.set(part, at);
-      at += part.byteLength;
-    }
-    return all;
-  }
-
-  #push(part: Uint8Array): void {
-    this.#parts.push(part);
-    this.#length += part.byteLength;
+    return concatBytes(this.#parts);
   }
 }
 
@@ -197,7 +194,7 @@ class Reader {
     return getU32(this.take(4), 0);
   }
 
-  /** A number of things, `max` at most. */
+  /** Reads a count. Throws if it exceeds `max`. */
   count(max: number): number {
     const count = this.u32();
     if (count > max) throw new Error(`the snapshot counts ${count} where ${max} is the most`);

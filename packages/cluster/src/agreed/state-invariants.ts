@@ -13,61 +13,61 @@ export function checkState(state: ReplicatedState): void {
     }
   }
   if (leases.size !== state.leased.count) {
-    throw new Error(`invariant 3: ${leases.size} leases, ${state.leased.count} regions are called leased`);
+    throw new Error(`invariant 3: ${leases.size} leases, ${state.leased.count} regions count as leased`);
   }
   if (leases.size > 0) for (const region of leases) checkRegion(state, region, leases);
   for (let from = 0; from < state.regionCount; from += 8) {
-    if (areRight(state, from)) continue;
+    if (areEightValid(state, from)) continue;
     const to = Math.min(from + 8, state.regionCount);
     for (let region = from; region < to; region++) checkRegion(state, region, leases);
     throw new Error(`the state of regions ${from} to ${to - 1} is wrong`);
   }
 }
 
-/** Whether what {@link checkRegion} looks for holds for the eight regions from `from` on, leases apart. */
-function areRight(state: ReplicatedState, from: number): boolean {
+/** A fast form of {@link checkRegion} for the eight regions that start at `from`. It ignores leases. */
+function areEightValid(state: ReplicatedState, from: number): boolean {
   const at = from >>> 3;
   const inSync = state.inSync.bytes[at] as number;
-  const stale = state.stale.bytes[at] as number;
+  const suspect = state.stale.bytes[at] as number;
   const givenUp = state.givenUp.bytes[at] as number;
-  const believed = state.believed.bytes[at] as number;
+  const assumedInSync = state.believed.bytes[at] as number;
   let marked = 0;
   for (const { marks } of state.nodes.values()) marked |= marks.bytes[at] as number;
   const regions = (1 << Math.min(8, state.regionCount - from)) - 1;
   return (
-    state.clean.bytes[at] === (inSync & ~stale & ~marked) &&
+    state.clean.bytes[at] === (inSync & ~suspect & ~marked) &&
     state.work.bytes[at] === (~inSync & ~givenUp & regions) &&
-    (stale & ~inSync) === 0 &&
+    (suspect & ~inSync) === 0 &&
     (givenUp & inSync) === 0 &&
-    (believed & ~givenUp) === 0 &&
-    (state.needReload.size > 0 || ((stale & ~marked) === 0 && givenUp === 0))
+    (assumedInSync & ~givenUp) === 0 &&
+    (state.needReload.size > 0 || ((suspect & ~marked) === 0 && givenUp === 0))
   );
 }
 
 function checkRegion(state: ReplicatedState, region: number, leases: ReadonlySet<number>): void {
   const inSync = state.inSync.get(region);
-  const stale = state.stale.get(region);
+  const suspect = state.stale.get(region);
   const marked = state.isMarked(region);
-  if (state.clean.get(region) !== (inSync && !stale && !marked)) {
+  if (state.clean.get(region) !== (inSync && !suspect && !marked)) {
     throw new Error(
-      `invariant 1: region ${region}: clean is ${state.clean.get(region)}, in sync ${inSync}, stale ${stale}, marked ${marked}`,
+      `invariant 1: region ${region}: clean is ${state.clean.get(region)}, in sync ${inSync}, suspect ${suspect}, marked ${marked}`,
     );
   }
   if (state.work.get(region) !== (!inSync && !state.givenUp.get(region))) {
     throw new Error(`invariant 2: region ${region}: work is ${state.work.get(region)}, in sync ${inSync}`);
   }
-  if ((stale && !inSync) || (state.givenUp.get(region) && inSync)) {
+  if ((suspect && !inSync) || (state.givenUp.get(region) && inSync)) {
     throw new Error(
-      `invariant 2: region ${region}: stale ${stale}, given up ${state.givenUp.get(region)}, in sync ${inSync}`,
+      `invariant 2: region ${region}: suspect ${suspect}, given up ${state.givenUp.get(region)}, in sync ${inSync}`,
     );
   }
   if (state.believed.get(region) && !state.givenUp.get(region)) {
-    throw new Error(`invariant 5: region ${region} is called given up and believed, and is not given up`);
+    throw new Error(`invariant 5: region ${region} is in the believed bitmap, but is not given up`);
   }
   if (leases.has(region) && (inSync || !state.leased.get(region))) {
     throw new Error(`invariant 3: region ${region} is leased, but is in sync`);
   }
-  if (state.needReload.size === 0 && ((stale && !marked) || state.givenUp.get(region))) {
+  if (state.needReload.size === 0 && ((suspect && !marked) || state.givenUp.get(region))) {
     throw new Error(`invariant 4: region ${region} waits for reloads, but no node is waited for`);
   }
 }

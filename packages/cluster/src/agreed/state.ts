@@ -3,12 +3,12 @@ import { type NodeState, Presence } from './node-state.js';
 import { RegionState } from './region-state.js';
 import { TrackedBitmap } from './tracked-bitmap.js';
 
-/** Epochs that a state remembers besides its own. */
+/** Limit on the earlier epochs that a state remembers. */
 export const LINEAGE_MAX = 8;
 
 /**
  * What all members of a log agree on: a deterministic state machine. Members that applied the same messages
- * in the same order hold equal states. Equal {@link position} and {@link hash} say so.
+ * in the same order hold equal states. An equal {@link position} and {@link hash} show that.
  *
  * `RegionState` has the regions. This class adds the history, the writer, and nodes that come and go.
  */
@@ -16,25 +16,25 @@ export class ReplicatedState extends RegionState {
   readonly hash = new ChainHash();
   /**
    * Identifies the members and the position with which the ring of the last agreement began, u32. Histories
-   * that part have different epochs from there on. See {@link begins}.
+   * that diverge have different epochs from there on. See {@link begins}.
    */
   epoch = 0;
   /** The epochs before, the latest last, and the position at which each ended. */
   readonly lineage: { readonly epoch: number; readonly end: number }[] = [];
   /**
-   * The participant that keeps the disk image and sends joiners the state; 0: none. It changes only when the
-   * writer goes or hands over, so that an image never has two.
+   * The participant that writes the disk image and sends joiners the state; 0: none. It changes only when the
+   * writer leaves or transfers the role, so that an image never has two writers.
    */
   writer = 0;
   /**
-   * The previous writer handed over: the state knows everything that is on the image. Not part of a
+   * The previous writer transferred the role, so the state has everything that is on the image. Not part of a
    * snapshot, as it matters to the writer only.
    */
   handedOver = false;
 
   /**
-   * A ring begins with this state and these members, each named by the nonce of its life. If others go on
-   * from here, too, theirs is another history.
+   * Starts a new epoch: a ring begins with this state and these members, each named by the nonce of its
+   * incarnation. If other members also continue from this position, they get another epoch.
    */
   begins(nonces: readonly number[]): void {
     if (this.epoch !== 0) this.lineage.push({ epoch: this.epoch, end: this.position });
@@ -44,8 +44,8 @@ export class ReplicatedState extends RegionState {
   }
 
   /**
-   * Whether this state has once been `earlier`, as far as is known: that lies in the same epoch, or in one of
-   * the last ones.
+   * Whether `earlier` is known to be an ancestor of this state. It must lie in the same epoch, or in one that
+   * {@link lineage} still lists.
    */
   continues(earlier: ReplicatedState): boolean {
     if (earlier.epoch === this.epoch) return earlier.position <= this.position;
@@ -54,8 +54,8 @@ export class ReplicatedState extends RegionState {
   }
 
   /**
-   * The node's daemon, process `pid`, has the state. The mirror counts as suspended until the node says how
-   * it stands.
+   * The node's daemon, process `pid`, has the state. The mirror counts as suspended until the node sends
+   * RESUMED or RECONNECTED.
    */
   ready(node: NodeState, pid: number, stranger = false): void {
     node.presence = Presence.SUSPENDED;
@@ -66,8 +66,8 @@ export class ReplicatedState extends RegionState {
   }
 
   /**
-   * The node's mirror is live. Its kernel believes only what it asks from now on: the table is new, or wrote
-   * nothing on one leg.
+   * The node's mirror is live. Its kernel has no cached answers: the table is new, or wrote nothing on one
+   * leg.
    */
   resumed(node: NodeState): void {
     node.presence = Presence.LIVE;
@@ -77,7 +77,7 @@ export class ReplicatedState extends RegionState {
 
   /**
    * The node's mirror is suspended. What is still marked stays in doubt. A suspend counts as a reload, unless
-   * the kernel writes some region on one leg: it goes on with that when the same table is resumed.
+   * the kernel writes some region on one leg: it keeps doing so when the same table is resumed.
    */
   suspended(node: NodeState, writesOneLeg: boolean): void {
     this.release(node);
@@ -87,8 +87,8 @@ export class ReplicatedState extends RegionState {
   }
 
   /**
-   * The node's kernel goes on with what it believed before: its daemon is back, or has lost the log, or a
-   * table that writes one leg is resumed.
+   * The node's kernel keeps its earlier answers: its daemon is back, or has lost the log, or a table that
+   * writes one leg is resumed.
    */
   reconnected(node: NodeState): void {
     node.presence = Presence.LIVE;
@@ -98,9 +98,9 @@ export class ReplicatedState extends RegionState {
   }
 
   /**
-   * A member gives up its history for this state's, and brings along what its own says (rule: doubt wins).
-   * Its kernel has marked `region`. If this history took the node for dead, the region may have been
-   * recovered while its kernel wrote it. End with {@link broughtAll}.
+   * A member abandons its history for this state's, and reports that its kernel has marked `region`
+   * (rule: doubt wins). If this history presumed the node dead, the region may have been recovered while its
+   * kernel wrote it. End with {@link broughtAll}.
    */
   bringMark(node: NodeState, region: number): void {
     this.markOne(node, region);
@@ -114,8 +114,8 @@ export class ReplicatedState extends RegionState {
   }
 
   /**
-   * The member's kernel may take `region` for in sync, and does not ask whether another node recovers it. If
-   * it is told otherwise now, it writes one leg. So no node may recover the region before that kernel was
+   * The member's kernel may assume `region` in sync, and does not ask whether another node recovers it. If it
+   * gets the opposite answer now, it writes one leg. So no node may recover the region before that kernel was
    * reloaded.
    */
   bringBelief(region: number): void {
@@ -125,8 +125,8 @@ export class ReplicatedState extends RegionState {
 
   /**
    * The member's kernel may be recovering `region`, or writes it on one leg. No node may recover it before
-   * that kernel was reloaded, nor read the other leg. Kernels that took it for in sync may write it on one
-   * leg from now on.
+   * that kernel was reloaded, nor read the other leg. Kernels that assumed it in sync may write it on one leg
+   * from now on.
    */
   bringGivenUp(region: number): void {
     if (this.inSync.get(region)) this.believed.set(region);
@@ -146,15 +146,15 @@ export class ReplicatedState extends RegionState {
   }
 
   /**
-   * The node to which the writer has to hand over: the participant with the lowest node id (rule: one writer
-   * per image). 0: the writer stays.
+   * The node to which the writer has to transfer its role: the participant with the lowest node id (rule: one
+   * writer per image). 0: the writer stays.
    */
   get heir(): number {
     const lowest = this.#lowestParticipant();
     return this.writer === 0 || lowest === this.writer ? 0 : lowest;
   }
 
-  /** The writer writes no more. */
+  /** The writer gives up its role, and the next writer is elected. */
   handOver(node: NodeState): void {
     if (node.nodeId !== this.writer) return;
     this.#electWriter();
@@ -163,7 +163,7 @@ export class ReplicatedState extends RegionState {
 
   // Nodes
 
-  /** Finds or adds a node. Another boot id means that the kernel we knew is dead. */
+  /** Finds or adds a node. Another boot id means that the node's previous kernel is dead. */
   meet(nodeId: number, bootId: string, returning = false): NodeState {
     if (returning) this.watcher.returned();
     const known = this.nodes.get(nodeId);
@@ -185,7 +185,7 @@ export class ReplicatedState extends RegionState {
 
   /**
    * The node's daemon is gone. Its kernel may be writing and recovering: marks and leases stay. A suspended
-   * kernel does neither, but may be resumed with what it believes.
+   * kernel does neither, but may be resumed with its cached answers.
    */
   daemonDown(nodeId: number): void {
     const node = this.nodes.get(nodeId);
@@ -197,9 +197,7 @@ export class ReplicatedState extends RegionState {
     if (this.writer === nodeId) this.#electWriter();
   }
 
-  /**
-   * The node's kernel is dead, or taken for dead: its marks have no owner any more, and its leases return.
-   */
+  /** The node's kernel is dead, or presumed dead: its marks have no owner any more, and its leases return. */
   nodeDown(nodeId: number): void {
     const node = this.nodes.get(nodeId);
     if (node === undefined) return;
@@ -210,7 +208,7 @@ export class ReplicatedState extends RegionState {
     this.reloaded(nodeId);
   }
 
-  /** The node has given the log up in good order. */
+  /** The node has left the log cleanly. */
   nodeLeft(nodeId: number): void {
     this.nodeDown(nodeId);
   }

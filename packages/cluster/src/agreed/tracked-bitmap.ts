@@ -1,13 +1,13 @@
 import { RegionBitmap, type RegionBitmapOptions } from '@dmlog/bitmap';
 
-/** So many changed words are remembered; past it, all of them may have changed. */
+/** Limit on the changed words that are listed. Beyond it, all words count as changed. */
 const WORDS_MAX = 1024;
 
 /**
  * Up to this many changed words are searched for a duplicate. Beyond that a set is used. A step of the log
  * changes one or two.
  */
-const LOOKED_THROUGH = 16;
+const LINEAR_SEARCH_MAX = 16;
 
 /** A bitmap that remembers which of its words have changed since {@link forgetChanges}. */
 export class TrackedBitmap extends RegionBitmap {
@@ -48,13 +48,13 @@ export class TrackedBitmap extends RegionBitmap {
 
   override set(region: number): boolean {
     const changed = super.set(region);
-    if (changed) this.#note(region >>> 5);
+    if (changed) this.#recordChange(region >>> 5);
     return changed;
   }
 
   override clear(region: number): boolean {
     const changed = super.clear(region);
-    if (changed) this.#note(region >>> 5);
+    if (changed) this.#recordChange(region >>> 5);
     return changed;
   }
 
@@ -103,7 +103,7 @@ export class TrackedBitmap extends RegionBitmap {
     super.copyFrom(other);
   }
 
-  #note(word: number): void {
+  #recordChange(word: number): void {
     if (this.#allChanged || this.#isKnown(word)) return;
     if (this.#count === this.#changed.length) {
       this.#allChanged = true;
@@ -114,7 +114,7 @@ export class TrackedBitmap extends RegionBitmap {
   }
 
   #isKnown(word: number): boolean {
-    if (this.#count > LOOKED_THROUGH) {
+    if (this.#count > LINEAR_SEARCH_MAX) {
       this.#known ??= new Set(this.#changed.subarray(0, this.#count));
       return this.#known.has(word);
     }

@@ -1,8 +1,8 @@
-/** Chances, 0 to 1, of what a network may do at the moments when it can. */
+/** The probability, 0 to 1, of each fault at the moments when it is possible. */
 export interface SimulationChances {
   /** A ring change is taken when it is drawn; else something else happens first. Small: faults last long. */
   readonly ringChange: number;
-  /** A ring forms from some of the nodes that can hear each other, and from all of them only later. */
+  /** A ring forms from some of the nodes that can reach each other, and from all of them only later. */
   readonly partialRing: number;
   /**
    * A ring loses its token and forms anew while only some of its nodes have announced it. Drawn whenever one
@@ -19,20 +19,20 @@ export interface SimulationChances {
   /** A node that had not announced its ring when it broke never does, though others may have. */
   readonly abort: number;
   /**
-   * Nodes part and meet again in rings that were never announced, and believe that they stayed together. The
+   * Nodes part and meet again in rings that were never announced, and assume that they stayed together. The
    * cause: corosync compares the ring that it announced last with the nodes that came along from the ring
    * that it was in last.
    */
   readonly detour: number;
   /**
-   * A node comes and goes within one synchronisation. Another node that heard of its processes keeps listing
-   * them until the first node returns, or for ever. Corosync did so before the fix of July 2026. Not part of
-   * {@link WILD_NETWORK}.
+   * A node comes and goes within one synchronisation. Another node that learnt of its processes keeps listing
+   * them until the first node returns, or for ever. Versions of corosync from before July 2026 do so. Not
+   * part of {@link WILD_NETWORK}.
    */
   readonly ghost: number;
 }
 
-/** Everything that corosync was seen or read to do, but ghosts. */
+/** All behaviour that corosync's source or a measurement shows, except ghosts. */
 export const WILD_NETWORK: SimulationChances = {
   ringChange: 0.25,
   partialRing: 0.1,

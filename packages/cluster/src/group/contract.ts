@@ -18,9 +18,9 @@ export interface GroupMember {
 export const LeaveReason = {
   /** The process left by itself. */
   LEAVE: 1,
-  /** The process's node is out of reach. The group cannot tell whether it crashed or is cut off. */
+  /** The process's node is out of reach. The group cannot know whether it crashed or is cut off. */
   NODEDOWN: 2,
-  /** The process ended, or its group engine did. The node's kernel may still be at work. */
+  /** The process ended, or its group engine did. The node's kernel may still be writing. */
   PROCDOWN: 3,
 } as const;
 export type LeaveReason = (typeof LeaveReason)[keyof typeof LeaveReason];
@@ -51,7 +51,7 @@ export interface JoinedMember extends GroupMember {
 export const RING_SEQ_STEP = 4;
 
 /**
- * Identity of a ring: the nodes that can hear each other between two changes. Two sides of a partition have
+ * Identity of a ring: the nodes that can reach each other between two changes. Two sides of a partition have
  * different ones.
  */
 export interface RingId {
@@ -96,7 +96,7 @@ export interface GroupHandlers {
   died(error: Error): void;
 }
 
-/** One membership of one group. One life: after `leave`, `close` or `died` it cannot be used again. */
+/** One membership of one group. It is used once: after `leave`, `close` or `died` it cannot be used again. */
 export interface OrderedGroup {
   readonly self: GroupMember;
   /** Largest message, in bytes. */

@@ -86,7 +86,7 @@ class CorosyncMembership implements OrderedGroup {
 
   private constructor() {}
 
-  /** Connects to corosync, without a word to any group. */
+  /** Connects to corosync, without joining any group. */
   static async open(name: string, options: CorosyncGroupOptions): Promise<CorosyncMembership> {
     const { openCpg } = await import('corosync-cpg-napi');
     const membership = new CorosyncMembership();
@@ -117,27 +117,27 @@ class CorosyncMembership implements OrderedGroup {
     setImmediate(() => {
       const early = this.#early ?? [];
       this.#early = null;
-      for (const event of early) this.#tell(event);
+      for (const event of early) this.#emit(event);
     });
   }
 
   #events(): CpgHandlers {
-    const tellRing = (ring: CpgRing) =>
-      this.#tell((handlers) =>
+    const emitRing = (ring: CpgRing) =>
+      this.#emit((handlers) =>
         handlers.ring({ nodeId: ring.nodeId, seq: ring.seq }, ring.nodes, ring.quorate === true),
       );
     return {
-      deliver: (nodeId, pid, bytes) => this.#tell((handlers) => handlers.deliver({ nodeId, pid }, bytes)),
+      deliver: (nodeId, pid, bytes) => this.#emit((handlers) => handlers.deliver({ nodeId, pid }, bytes)),
       confchg: ({ members, left, joined }) => {
         if (left.some((one) => this.#isSelf(one))) return;
-        this.#tell((handlers) => handlers.confchg(members, left.map(leftMember), joined.map(joinedMember)));
+        this.#emit((handlers) => handlers.confchg(members, left.map(leftMember), joined.map(joinedMember)));
       },
-      ring: tellRing,
-      quorum: tellRing,
-      drain: () => this.#tell((handlers) => handlers.drain()),
+      ring: emitRing,
+      quorum: emitRing,
+      drain: () => this.#emit((handlers) => handlers.drain()),
       died: (error) => {
         this.#isDead = true;
-        if (this.#leaving === null) this.#tell(() => this.#die(error));
+        if (this.#leaving === null) this.#emit(() => this.#die(error));
       },
     };
   }
@@ -181,7 +181,7 @@ class CorosyncMembership implements OrderedGroup {
     return this.#group !== null && member.nodeId === this.self.nodeId && member.pid === this.self.pid;
   }
 
-  #tell(event: (handlers: GroupHandlers) => void): void {
+  #emit(event: (handlers: GroupHandlers) => void): void {
     const handlers = this.#handlers;
     if (this.#early !== null || handlers === null) {
       this.#early?.push(event);

@@ -8,9 +8,9 @@ export class SimulationCounters {
   /** Events handed to members. */
   events = 0;
   rings = 0;
-  /** A ring formed from a part of those that could hear each other: the rest follows later. */
+  /** A ring formed from a part of those that could reach each other: the rest follows later. */
   partialRings = 0;
-  /** A node went on from a ring that it never announced to its members. */
+  /** A node left a ring that it never announced to its members. */
   ringsNeverSeen = 0;
   /** Rings that a node never saw, and another node announced. */
   ringsSeenByOthersOnly = 0;
@@ -18,17 +18,17 @@ export class SimulationCounters {
   deliveredWithoutRing = 0;
   /** Messages of such a ring that were not delivered, though nodes that came along delivered them. */
   lostWithoutRing = 0;
-  /** Two nodes believe that they stayed together, though they were in different rings. Counted at both. */
+  /** Two nodes assume that they stayed together, though they were in different rings. Counted at both. */
   detoursUnnoticed = 0;
-  /** Messages that reached a node only when the ring had broken, from others that went on with it. */
+  /** Messages that reached a node only when the ring had broken, from the nodes that stayed with it. */
   recovered = 0;
   /**
-   * Messages that their sender had delivered when the rest of its ring went on without them: agreed delivery,
-   * not safe delivery.
+   * Messages that their sender had delivered when the rest of its ring continued without them: agreed
+   * delivery, not safe delivery.
    */
   deliveredBySenderOnly = 0;
   /**
-   * Messages with a place in the order that no node had delivered when the rest of the ring went on without
+   * Messages with a place in the order that no node had delivered when the rest of the ring continued without
    * them.
    */
   lostUndelivered = 0;

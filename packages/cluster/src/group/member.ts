@@ -67,7 +67,7 @@ export class SimulatedMember implements OrderedGroup {
   #state: MemberState = 'joining';
   #events: MemberEvent[] = [];
   #next = 0;
-  readonly #loans = new Loans();
+  readonly #buffers = new DeliveryBuffers();
   #undelivered = 0;
   #wantsDrain = false;
   #resolveLeft: (() => void) | null = null;
@@ -171,7 +171,7 @@ export class SimulatedMember implements OrderedGroup {
     this.#resolveLeft = null;
   }
 
-  /** {@link read} has something to hand over. */
+  /** {@link read} has an event to deliver. */
   get readable(): boolean {
     return !this.paused && this.#state !== 'ended' && (this.lag > 0 || this.#drainDue);
   }
@@ -182,7 +182,7 @@ export class SimulatedMember implements OrderedGroup {
     );
   }
 
-  /** Hands over one event. An exception of the handler ends the membership, as it ends a process. */
+  /** Delivers one event. An exception of the handler ends the membership, as it ends a process. */
   read(): void {
     this.#counters.events++;
     try {
@@ -226,35 +226,36 @@ export class SimulatedMember implements OrderedGroup {
 
   #deliver(sender: GroupMember, bytes: Uint8Array): void {
     if (sender.nodeId === this.process.nodeId && sender.pid === this.process.pid) this.#undelivered--;
-    // The bytes are valid during the call only. A handler that keeps them shall notice.
-    const borrowed = this.#loans.of(bytes);
+    // The bytes are valid during the call only. They are overwritten afterwards, to expose a handler that
+    // keeps them.
+    const borrowed = this.#buffers.of(bytes);
     this.#handlers.deliver(sender, borrowed);
     borrowed.fill(0xee);
   }
 }
 
-/** Longer messages are seldom: snapshots. */
-const LOAN_BYTES_MAX = 256;
+/** Longer messages are rare (snapshots), and get a buffer of their own. */
+const REUSED_BYTES_MAX = 256;
 
 /**
- * Memory in which a member is shown its messages, one after the other. There is one buffer for each length,
- * as few lengths are common.
+ * The buffers in which a member receives its messages, one after the other. There is one buffer for each
+ * length, as few lengths are common.
  */
-class Loans {
+class DeliveryBuffers {
   readonly #byLength: (Uint8Array | undefined)[] = [];
 
-  /** A copy, until the next one of its length. */
+  /** Returns a copy, which is valid until the next message of the same length. */
   of(bytes: Uint8Array): Uint8Array {
     const { length } = bytes;
-    if (length > LOAN_BYTES_MAX) return bytes.slice();
-    let loan = this.#byLength[length];
-    if (loan === undefined) {
-      // Filled, so that it is no list with holes.
+    if (length > REUSED_BYTES_MAX) return bytes.slice();
+    let buffer = this.#byLength[length];
+    if (buffer === undefined) {
+      // The gaps are filled, so that the array does not become sparse.
       while (this.#byLength.length <= length) this.#byLength.push(undefined);
-      loan = new Uint8Array(length);
-      this.#byLength[length] = loan;
+      buffer = new Uint8Array(length);
+      this.#byLength[length] = buffer;
     }
-    loan.set(bytes);
-    return loan;
+    buffer.set(bytes);
+    return buffer;
   }
 }

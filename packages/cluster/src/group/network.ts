@@ -30,8 +30,8 @@ export interface SimulatedJoinOptions {
 }
 
 /** The actor of a step: a member reads, a node delivers or sends, nodes form a ring. */
-type Doer = SimulatedMember | SimulatedNode | SimulatedNode[];
-type Act = (who: Doer) => void;
+type Actor = SimulatedMember | SimulatedNode | SimulatedNode[];
+type Act = (actor: Actor) => void;
 
 /**
  * Corosync's CPG on several nodes, in one process: synchronous, without clock, timers or promises. Nothing
@@ -43,6 +43,12 @@ type Act = (who: Doer) => void;
  * survivor got; the synchronisation that ends with confchg and ring; and the ways in which that goes wrong
  * ({@link SimulationChances}, {@link SimulationCounters}). Not modelled: join and leave messages that are cut
  * by a merge, a ring id that recurs.
+ *
+ * @example
+ * const network = new SimulatedNetwork({ nodes: [1, 2, 3], random });
+ * const member = network.join(1, 'dmlog', handlers);
+ * member.send(bytes);
+ * network.run(1000);
  */
 export class SimulatedNetwork {
   readonly counters = new SimulationCounters();
@@ -56,9 +62,9 @@ export class SimulatedNetwork {
   readonly #orphans = new Set<SimulatedMember>();
   #expectedVotes: number;
   /** What can happen now: the first {@link #count} of these. */
-  readonly #enabled: { act: Act; who: Doer }[] = [];
+  readonly #enabled: { act: Act; actor: Actor }[] = [];
   #count = 0;
-  /** Nodes that can hear each other and are not in one ring, for each side. Null: to be found anew. */
+  /** Nodes that can reach each other and are not in one ring, for each side. Null: to be found anew. */
   #unstable: SimulatedNode[][] | null = null;
   /** Nothing can happen since the last step, as far as this network knows. */
   #quiet = false;
@@ -73,10 +79,10 @@ export class SimulatedNetwork {
     this.#tokenEntriesMax = init.tokenEntriesMax ?? 4;
     this.#expectedVotes = init.expectedVotes ?? init.nodes.length;
     this.#acts = {
-      read: (who) => (who as SimulatedMember).read(),
-      deliver: (who) => this.#deliver(who as SimulatedNode),
-      send: (who) => this.#send(who as SimulatedNode, 1 + this.#draw(this.#tokenEntriesMax)),
-      changeRing: (who) => this.#changeRing(who as SimulatedNode[]),
+      read: (actor) => (actor as SimulatedMember).read(),
+      deliver: (actor) => this.#deliver(actor as SimulatedNode),
+      send: (actor) => this.#send(actor as SimulatedNode, 1 + this.#draw(this.#tokenEntriesMax)),
+      changeRing: (actor) => this.#changeRing(actor as SimulatedNode[]),
     };
     const port = {
       counters: this.counters,
@@ -130,8 +136,8 @@ export class SimulatedNetwork {
       return false;
     }
     const change = changes > 0 && (others === 0 || this.#random() < this.#chances.ringChange);
-    const { act, who } = this.#enabled[change ? others + this.#draw(changes) : this.#draw(others)]!;
-    act(who);
+    const { act, actor } = this.#enabled[change ? others + this.#draw(changes) : this.#draw(others)]!;
+    act(actor);
     return true;
   }
 
@@ -157,7 +163,7 @@ export class SimulatedNetwork {
     this.partition([]);
   }
 
-  /** The whole host is gone: its members never hear of it, the others see NODEDOWN. */
+  /** The whole host is gone: its members get no event, the others see NODEDOWN. */
   crashNode(nodeId: number): void {
     const node = this.#node(nodeId);
     node.stop();
@@ -184,8 +190,8 @@ export class SimulatedNetwork {
     if (cleanly && node.active && node.settled && wholeRing(ring!, this.#nodes)) {
       for (const member of members) node.accept(EntryKind.PROCDOWN, member.process);
       this.#send(node, node.outbox.length);
-      const heirs = ring!.nodes.filter((one) => one !== nodeId);
-      if (heirs.length > 0) ring!.giveAll(heirs[this.#draw(heirs.length)]!);
+      const survivors = ring!.nodes.filter((one) => one !== nodeId);
+      if (survivors.length > 0) ring!.giveAll(survivors[this.#draw(survivors.length)]!);
     }
     node.members = [];
     node.stop();
@@ -196,7 +202,7 @@ export class SimulatedNetwork {
     this.#breakRings();
   }
 
-  /** The process of a member ends without a word. Same as its `close()`. */
+  /** The process of a member ends without leaving. Same as its `close()`. */
   killMember(member: SimulatedMember): void {
     void member.close();
   }
@@ -264,12 +270,12 @@ export class SimulatedNetwork {
     return !node.running ? 'down' : node.paused ? 'paused' : 'running';
   }
 
-  #enable(act: Act, who: Doer): void {
+  #enable(act: Act, actor: Actor): void {
     const slot = this.#enabled[this.#count];
-    if (slot === undefined) this.#enabled.push({ act, who });
+    if (slot === undefined) this.#enabled.push({ act, actor });
     else {
       slot.act = act;
-      slot.who = who;
+      slot.actor = actor;
     }
     this.#count++;
   }
@@ -310,7 +316,7 @@ export class SimulatedNetwork {
   #deliver(node: SimulatedNode): void {
     node.deliverNext();
     const ring = node.ring!;
-    this.#shake(ring);
+    this.#maybeLoseToken(ring);
     if (node.progress.delivered % 256 === 0)
       ring.trim(ring.nodes.filter((nodeId) => this.#node(nodeId).ring === ring));
   }
@@ -323,11 +329,11 @@ export class SimulatedNetwork {
       ring.append(node.nodeId, entry);
     }
     if (ring.lastSender === node.nodeId) ring.lastSender = null;
-    this.#shake(ring);
+    this.#maybeLoseToken(ring);
   }
 
   /** A ring that is announced to some only may break. */
-  #shake(ring: Ring): void {
+  #maybeLoseToken(ring: Ring): void {
     if (!ring.isWhole) return;
     let announced = 0;
     for (const node of this.#nodes) if (node.announced === ring) announced++;

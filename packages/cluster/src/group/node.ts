@@ -31,7 +31,7 @@ export class SimulatedNode {
   /** The engine runs. False after a crash too. */
   running = true;
   paused = false;
-  /** Nodes with equal numbers can hear each other. */
+  /** Nodes with equal numbers can reach each other. */
   side = 0;
   /** How far the node is in its ring. */
   progress: Progress = { got: 0, delivered: 0 };
@@ -40,9 +40,9 @@ export class SimulatedNode {
   /** Ids of the rings that it was in since then, and never announced. */
   detour = '';
   /**
-   * Processes that the node heard of in an aborted synchronisation and still lists: `ghost` in chances.ts.
+   * Processes that the node learnt of in an aborted synchronisation and still lists: `ghost` in chances.ts.
    */
-  stale: readonly Process[] = [];
+  ghostProcesses: readonly Process[] = [];
   /** Highest seq of all the node's rings; survives restarts, as corosync's file does. */
   ringSeq = 0;
   /** Accepted, and without a place yet. */
@@ -76,7 +76,7 @@ export class SimulatedNode {
     return this.running && !this.paused;
   }
 
-  /** The node was told of the ring that it is in: what it sends has a place among this ring's messages. */
+  /** The node has announced the ring that it is in: what it sends has a place among this ring's messages. */
   get settled(): boolean {
     return this.#ring !== null && this.announced === this.#ring;
   }
@@ -111,7 +111,7 @@ export class SimulatedNode {
   /** The next entry is lost for this node. */
   skipNext(): void {
     const entry = this.ring!.take(this.nodeId);
-    if (entry.kind === EntryKind.MESSAGE && this.#isHeard(entry.process.group))
+    if (entry.kind === EntryKind.MESSAGE && this.#hasListener(entry.process.group))
       this.#port.counters.lostWithoutRing++;
   }
 
@@ -123,13 +123,13 @@ export class SimulatedNode {
     this.ring = null;
     this.announced = null;
     this.detour = '';
-    this.stale = [];
+    this.ghostProcesses = [];
     this.outbox = [];
     this.processes = [];
     this.members = [];
   }
 
-  /** Tells the members that the quorum of their ring changed. */
+  /** Notifies the members that the quorum of their ring changed. */
   announceQuorum(): void {
     if (this.announced !== null) this.#toAll(this.#ringEvent(this.announced));
   }
@@ -140,7 +140,7 @@ export class SimulatedNode {
 
   #message(entry: Entry, ring: Ring): void {
     const { process } = entry;
-    if (!this.#isHeard(process.group)) return;
+    if (!this.#hasListener(process.group)) return;
     const { counters } = this.#port;
     if (entry.onlyNodes !== null && !entry.onlyNodes.has(this.nodeId)) {
       counters.straddlersDropped++;
@@ -161,7 +161,7 @@ export class SimulatedNode {
   }
 
   /** A member here listens to the group. */
-  #isHeard(group: string): boolean {
+  #hasListener(group: string): boolean {
     for (const member of this.members) if (member.admitted && member.process.group === group) return true;
     return false;
   }
@@ -211,7 +211,7 @@ export class SimulatedNode {
       counters.zombiesRemoved++;
       this.#remove([zombie], LeaveReason.PROCDOWN);
     }
-    const ghosts = this.stale.filter((one) => !ring.nodes.includes(one.nodeId));
+    const ghosts = this.ghostProcesses.filter((one) => !ring.nodes.includes(one.nodeId));
     const fresh = [...ring.processes, ...ghosts].filter((one) => !includes(this.processes, one));
     counters.ghosts += fresh.filter((one) => ghosts.includes(one)).length;
     this.#add(fresh, JoinReason.NODEUP);
@@ -219,7 +219,7 @@ export class SimulatedNode {
     if (lost.some((one) => includes(fresh, one))) counters.leftAndBack++;
     this.announced = ring;
     this.detour = '';
-    this.stale = [];
+    this.ghostProcesses = [];
     this.#toAll(this.#ringEvent(ring));
   }
 

@@ -13,7 +13,7 @@ const ACTIVATE: Entry = {
   event: null,
 };
 
-/** The ring's token goes round: all its nodes are in it, at work, and can hear each other. */
+/** The ring's token goes round: all its nodes are in it, running, and can reach each other. */
 export function wholeRing(ring: Ring, all: readonly SimulatedNode[]): boolean {
   if (ring.tokenLost) return false;
   const nodes = all.filter((node) => ring.nodes.includes(node.nodeId));
@@ -33,12 +33,12 @@ export function formRing(
   counters: SimulationCounters,
 ): void {
   counters.rings++;
-  const companies = companiesOf(nodes);
-  for (const company of companies) recover(company, all, chances, random, counters);
+  const peerGroups = groupByOldRing(nodes);
+  for (const peers of peerGroups) recover(peers, all, chances, random, counters);
   const companions = new Map<number, ReadonlySet<number>>();
-  for (const company of companies) {
-    for (const node of company)
-      companions.set(node.nodeId, companionsOf(node, company, random() < chances.detour, counters));
+  for (const peers of peerGroups) {
+    for (const node of peers)
+      companions.set(node.nodeId, companionsOf(node, peers, random() < chances.detour, counters));
   }
   const seq = Math.max(...nodes.map((node) => node.ringSeq)) + RING_SEQ_STEP;
   const ring = new Ring(
@@ -48,68 +48,68 @@ export function formRing(
     processLists(nodes, random),
   );
   for (const node of nodes) {
-    const company = companies.find((one) => one.includes(node))!.map((one) => one.nodeId);
-    const merged = node.ring !== null && company.length < nodes.length;
+    const peers = peerGroups.find((one) => one.includes(node))!.map((one) => one.nodeId);
+    const merged = node.ring !== null && peers.length < nodes.length;
     if (node.announced !== node.ring) node.detour += ` ${node.ring!.id.nodeId}.${node.ring!.id.seq}`;
     node.ring = ring;
     node.ringSeq = seq;
     if (node.outbox[0]?.kind !== EntryKind.MESSAGE) continue;
-    // Totem goes on with the rest of a message that it had begun to send. A node that missed the beginning
+    // Totem continues with the rest of a message that it had begun to send. A node that missed the beginning
     // drops the message.
-    if (merged && random() < chances.straddle) node.outbox[0].onlyNodes ??= new Set(company);
+    if (merged && random() < chances.straddle) node.outbox[0].onlyNodes ??= new Set(peers);
     if (random() < chances.early) sendEarly(node, ring, random, counters);
   }
   ring.append(nodes[0]!.nodeId, ACTIVATE);
 }
 
-/** The nodes by the rings that they come from; a node without one is alone. */
-function companiesOf(nodes: readonly SimulatedNode[]): SimulatedNode[][] {
+/** Groups the nodes into peers, which come from the same ring. A node without a ring has no peers. */
+function groupByOldRing(nodes: readonly SimulatedNode[]): SimulatedNode[][] {
   const byRing = new Map<Ring | SimulatedNode, SimulatedNode[]>();
   for (const node of nodes) {
     const key = node.ring ?? node;
-    const company = byRing.get(key);
-    if (company === undefined) byRing.set(key, [node]);
-    else company.push(node);
+    const peers = byRing.get(key);
+    if (peers === undefined) byRing.set(key, [node]);
+    else peers.push(node);
   }
   return [...byRing.values()];
 }
 
 function companionsOf(
   node: SimulatedNode,
-  company: readonly SimulatedNode[],
-  blind: boolean,
+  peers: readonly SimulatedNode[],
+  missesDetour: boolean,
   counters: SimulationCounters,
 ): ReadonlySet<number> {
-  const apart = company.filter((one) => one.announced !== node.announced || one.detour !== node.detour);
-  if (blind)
+  const apart = peers.filter((one) => one.announced !== node.announced || one.detour !== node.detour);
+  if (missesDetour)
     counters.detoursUnnoticed += apart.filter((one) => node.announced?.nodes.includes(one.nodeId)).length;
-  const together = blind ? company : company.filter((one) => !apart.includes(one));
+  const together = missesDetour ? peers : peers.filter((one) => !apart.includes(one));
   return new Set(together.map((one) => one.nodeId));
 }
 
 /**
- * Each node of a company delivers all that any of them received in their ring, unless it never announced that
+ * Each of the peers delivers all that any of them received in their ring, unless it never announced that
  * ring.
  */
 function recover(
-  company: readonly SimulatedNode[],
+  peers: readonly SimulatedNode[],
   all: readonly SimulatedNode[],
   chances: SimulationChances,
   random: () => number,
   counters: SimulationCounters,
 ): void {
-  const { ring } = company[0]!;
+  const { ring } = peers[0]!;
   if (ring === null) return;
-  const reach = Math.max(...company.map((node) => ring.got(node.nodeId)));
-  countLost(ring, reach, company, counters);
-  for (const node of company) {
+  const reach = Math.max(...peers.map((node) => ring.got(node.nodeId)));
+  countLost(ring, reach, peers, counters);
+  for (const node of peers) {
     if (node.announced !== ring && random() < chances.abort) abort(node, ring, reach, random, counters);
     while (ring.delivered(node.nodeId) < reach) {
       if (ring.entry(ring.delivered(node.nodeId)).kind === EntryKind.MESSAGE) counters.recovered++;
       node.deliverNext();
     }
     if (node.announced === ring) continue;
-    if (random() < chances.ghost) node.stale = ring.processes;
+    if (random() < chances.ghost) node.ghostProcesses = ring.processes;
     counters.ringsNeverSeen++;
     if (all.some((other) => other.announced === ring)) counters.ringsSeenByOthersOnly++;
   }
@@ -137,18 +137,18 @@ function abort(
   }
 }
 
-/** Entries beyond `reach` are not for this company: other nodes delivered them, or none did. */
+/** Entries beyond `reach` are not for these peers: other nodes delivered them, or none did. */
 function countLost(
   ring: Ring,
   reach: number,
-  company: readonly SimulatedNode[],
+  peers: readonly SimulatedNode[],
   counters: SimulationCounters,
 ): void {
   for (let place = reach; place < ring.length; place++) {
     const entry = ring.entry(place);
     if (entry.kind !== EntryKind.MESSAGE) continue;
     const delivered = ring.nodes.filter(
-      (nodeId) => ring.delivered(nodeId) > place && !company.some((node) => node.nodeId === nodeId),
+      (nodeId) => ring.delivered(nodeId) > place && !peers.some((node) => node.nodeId === nodeId),
     );
     if (delivered.length === 0) counters.lostUndelivered++;
     else if (delivered.length === 1 && delivered[0] === entry.process.nodeId)
@@ -156,7 +156,7 @@ function countLost(
   }
 }
 
-/** What every node tells the others of its own processes; by node, in the order in which it came. */
+/** The processes that every node reports to the others, node by node in the order of arrival. */
 function processLists(nodes: readonly SimulatedNode[], random: () => number): Process[] {
   const left = [...nodes];
   const lists: Process[] = [];

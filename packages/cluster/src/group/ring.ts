@@ -46,7 +46,7 @@ export interface Progress {
 const TRIM_ENTRIES = 1024;
 
 /**
- * Nodes that can hear each other, and the one order of what they send.
+ * Nodes that can reach each other, and the one order of what they send.
  *
  * Invariants: for every node, `delivered <= got <= length`; a node that sends has `got = length`; entries
  * never change their place.
@@ -61,8 +61,7 @@ export class Ring {
    */
   readonly companions: ReadonlyMap<number, ReadonlySet<number>>;
   /**
-   * What the nodes told each other while they synchronised: the processes of each, in no particular order of
-   * nodes.
+   * What the nodes exchanged while they synchronised: the processes of each, in no particular order of nodes.
    */
   readonly processes: readonly Process[];
   /**
@@ -71,7 +70,7 @@ export class Ring {
    */
   lastSender: number | null | undefined = undefined;
 
-  /** The token was lost, though all nodes can hear each other. The ring forms anew. */
+  /** The token was lost, though all nodes can reach each other. The ring forms anew. */
   tokenLost = false;
 
   #entries: Entry[] = [];
@@ -96,12 +95,12 @@ export class Ring {
     return this.#base + this.#entries.length;
   }
 
-  /** The token goes round. As of the last fault: the network sees to that. */
+  /** The token goes round. The network updates this after each fault. */
   get isWhole(): boolean {
     return this.lastSender === undefined;
   }
 
-  /** The node's, to be changed with it. */
+  /** The node's progress. The node changes the returned object in place. */
   progress(nodeId: number): Progress {
     let progress = this.#progress.get(nodeId);
     if (progress === undefined) {

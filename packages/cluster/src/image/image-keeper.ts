@@ -2,9 +2,9 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import { ShadowImage } from '@dmlog/log/internal';
 
 /**
- * The image of a clustered log, as its writer keeps it: what to write next, and up to which position of the
- * state the device has everything. Pure: the caller writes. A FLUSH waits for marks; clears may take their
- * time.
+ * The writer's copy of the image of a clustered log. It tracks what to write next, and up to which position
+ * of the state the device has everything. Pure: the caller writes. A FLUSH waits for marks; clears may take
+ * their time.
  */
 export class ImageKeeper {
   readonly #shadow: ShadowImage;
@@ -100,7 +100,9 @@ export class ImageKeeper {
     this.#shadow.cleanedMany(clean);
   }
 
-  /** Moves the positions on where nothing stands in their way. Call after the state has changed. */
+  /**
+   * Advances the positions as far as no unwritten change holds them back. Call after the state has changed.
+   */
   advance(position: number): void {
     if (this.#shadow.isWriting || this.#shadow.hasMarks) return;
     this.#marks = position;

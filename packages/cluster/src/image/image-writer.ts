@@ -1,10 +1,9 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { imageBytes, type LogParameters, type SyncMode } from '@dmlog/log';
-import { BITMAP_OFFSET, type ImageSubject, REGION_SIZE_SECTORS_MIN } from '@dmlog/log/internal';
-import { EntryType, runEntries } from '../agreed/entries.js';
+import { adoptBits, BITMAP_OFFSET, type ImageSubject, REGION_SIZE_SECTORS_MIN } from '@dmlog/log/internal';
+import { type Entry, EntryType, runEntries } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Member } from '../membership/member.js';
-import { foundOn, type ImageNews } from './founding.js';
 import type { ImageKeeper } from './image-keeper.js';
 import { ImageOutage, MirrorRecord } from './mirror-record.js';
 import { type KeptClears, UnwrittenClears } from './unwritten-clears.js';
@@ -17,7 +16,7 @@ export interface ImageWriterInit {
   readonly kept?: KeptClears | null;
 }
 
-/** Gives a region count in place of parameters. The image is believed without a check of its mirror. */
+/** Gives a region count in place of parameters. The image is trusted without a check of its mirror. */
 export interface PlainImageInit extends Omit<ImageWriterInit, 'parameters'> {
   readonly regionCount: number;
   readonly syncMode: SyncMode;
@@ -46,12 +45,20 @@ const RETRY_MS = 1000;
 export const LATE_WRITE_MS = 2000;
 export const LATE_WRITE_MS_MAX = 64_000;
 
+/** The result of reading the image. See `ImageWriter.imageRead`. */
+export interface ImageReadResult {
+  readonly found?: RegionBitmap | null;
+  readonly refusal?: string;
+  readonly entries?: Entry[];
+  readonly problem?: string;
+}
+
 /** Why the image is being read. */
 type Reading = 'no' | 'founding' | 'taking over';
 
 /**
  * The image as one member sees it (rule: one writer per image). A member reads it when it founds the log, or
- * becomes the writer after a dead one. The writer keeps it. All others remember which clears the writer may
+ * becomes the writer after a dead one. The writer updates it. All others remember which clears the writer may
  * not have written yet.
  */
 export class ImageWriter {
@@ -59,10 +66,10 @@ export class ImageWriter {
   /** The image is of a kind that must not be overwritten, or its device cannot be used. */
   refused = false;
   deviceStatus: 'A' | 'D' = 'A';
-  /** The image is about to be handed over: no write is begun. */
+  /** The writer is about to transfer its role: no write is begun. */
   paused = false;
   readonly outage = new ImageOutage();
-  /** The position up to which marks were called safe without this keeper. */
+  /** The position up to which marks were reported as durable without being written. */
   #waived = 0;
   readonly #init: ImageWriterInit;
   #reading: Reading = 'no';
@@ -73,7 +80,7 @@ export class ImageWriter {
   /** The log is to be founded on the image as soon as that can be read. */
   #isToFound = false;
   /**
-   * The state knows everything that was on the image at the last read: what is dirty there now is no news.
+   * The state knows everything that was on the image at the last read: dirty regions there need no report.
    */
   #knowsAll = false;
   /** Memory that was read into; becomes the keeper's. */
@@ -82,13 +89,13 @@ export class ImageWriter {
   #ownMirror: ImageSubject | null = null;
   #adopting = 0;
   #retryAtMs = 0;
-  /** When the image is looked at once more; 0: it is not. */
+  /** When the image is next read to check for late writes; 0: never. */
   #nextCheckMs = 0;
-  /** The time between the last look and the next one. */
-  #lookAfterMs = 0;
+  /** The time between the last check and the next one. */
+  #checkIntervalMs = 0;
   #nowMs = 0;
   #failed = 0;
-  /** A write of any keeper. It goes on when the state is replaced. */
+  /** A write is under way, perhaps for an earlier {@link keeper}. It continues when the state is replaced. */
   #writeUnderWay = false;
 
   constructor(given: ImageWriterInit | PlainImageInit) {
@@ -106,28 +113,28 @@ export class ImageWriter {
     return this.#retryAtMs > 0 || this.#nextCheckMs > 0 || (this.keeper !== null && !this.keeper.idle);
   }
 
-  /** The image is in order, and this member does nothing to it. */
+  /** This member has the image, and no read or write of it is under way. */
   get isQuiet(): boolean {
     return this.keeper !== null && !this.#writeUnderWay && this.#reading === 'no';
   }
 
-  /** The device has the record, and every mark that was called safe. */
+  /** The device has the record, and every mark that was reported as durable. */
   get isCurrent(): boolean {
     const { keeper, record } = this;
     return keeper?.hasRecord === true && !record.isToChange && keeper.marks >= Math.max(1, this.#waived);
   }
 
-  /** Requests do without the image. Not before the state has all that only the image could tell. */
+  /**
+   * Requests are answered without the image. That waits until the state has what only the image could show.
+   */
   get #waives(): boolean {
     if (this.deviceStatus !== 'D' || this.outage.policy !== 'waive') return false;
     return this.keeper !== null || (this.#knowsAll && this.#adopting === 0);
   }
 
-  // What the state says
+  // Changes of the state
 
-  /**
-   * A node that was taken for dead is back. If it was the writer, it may have written the image meanwhile.
-   */
+  /** A node that was presumed dead is back. If it was the writer, it may have written the image meanwhile. */
   returned(): void {
     this.mistrust();
   }
@@ -139,7 +146,7 @@ export class ImageWriter {
 
   /** A lost node, which may have written the image, has stopped for certain: the next tick reads it. */
   lookAgain(): void {
-    this.#lookAfterMs ||= LATE_WRITE_MS_MAX;
+    this.#checkIntervalMs ||= LATE_WRITE_MS_MAX;
     this.#nextCheckMs = 1;
   }
 
@@ -187,7 +194,7 @@ export class ImageWriter {
     this.#readIsVoid = this.#reading !== 'no';
   }
 
-  /** The group is gone; the state may be found again. */
+  /** The group is gone. This node may rejoin with the same state. */
   letGo(): void {
     this.#leave();
     this.record.forget();
@@ -231,15 +238,15 @@ export class ImageWriter {
     if (this.refused) return;
     if (this.keeper === null) {
       if (this.#adopting > 0) return;
-      if (this.#waives) this.#tell(member);
+      if (this.#waives) this.#reportPositions(member);
       if (this.#image === null) return this.#read('taking over', effects);
-      this.#keep(member);
+      this.#adoptImage(member);
     }
     const { keeper } = this;
     keeper?.advance(state.position);
     if (keeper !== null) this.record.step(keeper, state.clean);
     this.#write(state.position, effects);
-    this.#tell(member);
+    this.#reportPositions(member);
   }
 
   /**
@@ -253,37 +260,37 @@ export class ImageWriter {
     errno: number,
     member: Member,
     subject: ImageSubject | null = null,
-  ): ImageNews {
+  ): ImageReadResult {
     const [reading, isVoid] = [this.#reading, this.#readIsVoid];
     this.readInVain();
     if (isVoid) return {};
     if (reading === 'founding') return this.#founded(image, errno, subject);
     if (reading !== 'taking over' || member.state === null) return {};
-    // A writer that hands over has told the group of every mark on the image.
+    // A writer that transfers its role has reported to the group every mark on the image.
     const knowsAll = member.state.handedOver || this.#knowsAll;
     const { isOutdated } = this.outage;
     const found =
       knowsAll || (errno !== 0 && !isOutdated) ? null : this.#unknownDirty(image, member.state.clean);
-    const news = found === null ? {} : { entries: runEntries(EntryType.FOUND_DIRTY, found) };
+    const result = found === null ? {} : { entries: runEntries(EntryType.FOUND_DIRTY, found) };
     if (errno !== 0) {
       this.deviceStatus = 'D';
       this.#retryAtMs = this.#nowMs + RETRY_MS;
       this.#failed = member.state.position;
-      this.#tell(member);
+      this.#reportPositions(member);
       this.#knowsAll ||= isOutdated;
-      return { ...news, problem: 'the log device cannot be read' };
+      return { ...result, problem: 'the log device cannot be read' };
     }
     this.#image = image;
     this.#ownMirror = subject;
     this.#deviceWorks();
     this.#knowsAll = false;
-    if (!knowsAll || (isOutdated && this.#lookAfterMs === 0)) this.#lookAfter(LATE_WRITE_MS);
-    return news;
+    if (!knowsAll || (isOutdated && this.#checkIntervalMs === 0)) this.#scheduleCheck(LATE_WRITE_MS);
+    return result;
   }
 
   /**
-   * The number of the last message with the entries of {@link imageRead}. The image is kept once that was
-   * applied.
+   * The number of the last message with the entries of {@link imageRead}. This member starts to write the
+   * image once that message was applied.
    */
   adoptAfter(number: number): void {
     this.#adopting = number;
@@ -294,7 +301,7 @@ export class ImageWriter {
     this.#adopting = 0;
   }
 
-  /** A read has ended after the group was left: what it was for is void. */
+  /** A read has ended after the group was left: its result is discarded. */
   readInVain(): void {
     this.#reading = 'no';
     this.#readIsVoid = false;
@@ -323,7 +330,7 @@ export class ImageWriter {
     this.#failed = errno === 0 ? 0 : position;
     this.#retryAtMs = errno === 0 ? 0 : this.#nowMs + RETRY_MS;
     this.step(member, effects);
-    this.#tell(member);
+    this.#reportPositions(member);
     return true;
   }
 
@@ -335,7 +342,7 @@ export class ImageWriter {
       this.#reading === 'no' &&
       !this.#writeUnderWay
     ) {
-      this.#lookAfter(2 * this.#lookAfterMs);
+      this.#scheduleCheck(2 * this.#checkIntervalMs);
       this.mistrust();
     }
     if (nowMs < this.#retryAtMs) return;
@@ -344,8 +351,8 @@ export class ImageWriter {
   }
 
   /**
-   * As far as this member knows. An old failure, or one that is the next writer's business, is no reason to
-   * refuse a mirror.
+   * Records that this member knows of no failure of the device. An old failure, or one that the next writer
+   * has to handle, is no reason to refuse a mirror.
    */
   #deviceWorks(): void {
     if (this.refused) return;
@@ -353,8 +360,8 @@ export class ImageWriter {
     this.#failed = 0;
   }
 
-  #lookAfter(milliseconds: number): void {
-    this.#lookAfterMs = milliseconds;
+  #scheduleCheck(milliseconds: number): void {
+    this.#checkIntervalMs = milliseconds;
     this.#nextCheckMs = milliseconds > LATE_WRITE_MS_MAX ? 0 : this.#nowMs + milliseconds;
   }
 
@@ -364,15 +371,15 @@ export class ImageWriter {
     return this.keeper?.idle === true && this.keeper.clears >= (member.state?.position ?? 0);
   }
 
-  #founded(image: Uint8Array, errno: number, subject: ImageSubject | null): ImageNews {
-    const news = foundOn({ image, errno, subject }, this.#init.parameters, this.record);
-    if (news.found === null) this.deviceStatus = 'D';
-    if (news.found === null && errno === 0) this.refused = true;
-    else if (news.refusal === undefined) this.#image = image;
-    return news;
+  #founded(image: Uint8Array, errno: number, subject: ImageSubject | null): ImageReadResult {
+    const result = evaluateForFounder({ image, errno, subject }, this.#init.parameters, this.record);
+    if (result.found === null) this.deviceStatus = 'D';
+    if (result.found === null && errno === 0) this.refused = true;
+    else if (result.refusal === undefined) this.#image = image;
+    return result;
   }
 
-  #keep(member: Member): void {
+  #adoptImage(member: Member): void {
     const { state } = member;
     if (state === null || this.#image === null) return;
     this.keeper = this.record.adopt(this.#image, this.#init.blockBytes, state.clean, this.#ownMirror);
@@ -395,7 +402,7 @@ export class ImageWriter {
     effects.write = true;
   }
 
-  #tell(member: Member): void {
+  #reportPositions(member: Member): void {
     const waives = this.#waives;
     if (waives) this.#waived = member.state?.position ?? 0;
     const marks = waives ? this.#waived : (this.keeper?.marks ?? member.disk.marks);
@@ -421,4 +428,32 @@ export class ImageWriter {
     }
     return found.count === 0 ? null : found;
   }
+}
+
+/**
+ * Evaluates the image for the member that founds the log. `found` is null if the read has failed, or the
+ * image is of a foreign kind.
+ */
+function evaluateForFounder(
+  { image, errno, subject }: { image: Uint8Array; errno: number; subject: ImageSubject | null },
+  { regionCount, syncMode }: LogParameters,
+  record: MirrorRecord,
+): ImageReadResult {
+  if (subject?.doubt?.copies === false) {
+    const refusal = `THE FIRST LEG MAY BE WITHOUT THE DATA: ${subject.doubt.reason}. Nothing is copied, as that would destroy what the other legs hold, and writes wait. Load a table that names a leg with the data first; or, if the first leg is right, one with the argument sync`;
+    return { refusal };
+  }
+  if (errno !== 0) {
+    // Nothing is in sync; every block has to be written.
+    image.fill(0);
+    image.fill(0xff, BITMAP_OFFSET);
+    return { found: null, problem: 'the log device cannot be read: no region is taken to be in sync' };
+  }
+  const clean = new RegionBitmap(regionCount, { searchOnes: false });
+  const refusal = adoptBits(image, regionCount, syncMode, clean);
+  if (refusal !== null) return { found: null, problem: refusal };
+  const reason = record.judge(image, subject, clean);
+  if (reason === null) return { found: clean };
+  const problem = `THE LOG IS NOT OF THIS MIRROR AS IT IS NOW: ${reason}. Its content is not trusted: the first leg is copied to the others`;
+  return { found: clean, problem };
 }

@@ -1,13 +1,13 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { type LogParameters, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import {
-  type Belief,
   BITMAP_OFFSET,
-  believeOwn,
   changeLegs,
   describeImage,
   type ImageSubject,
+  type ImageTrust,
   isCopying,
+  keepTrustedRegions,
   wholeLegs,
 } from '@dmlog/log/internal';
 import { ImageKeeper } from './image-keeper.js';
@@ -16,9 +16,15 @@ import { ImageKeeper } from './image-keeper.js';
  * How the daemon wants a failing log device treated (docs/internals/failover.md). The default fails FLUSH.
  */
 export class ImageOutage {
-  /** What becomes of requests that need the image while its device fails. `waive`: they do without it. */
+  /**
+   * What becomes of requests that need the image while its device fails. `waive`: they are answered without
+   * it.
+   */
   policy: 'fail' | 'wait' | 'waive' = 'fail';
-  /** Some node may have done without the image. What is read from it then calls no region clean. */
+  /**
+   * Some node may have answered requests without the image. No region that is read from it counts as clean
+   * then.
+   */
   isOutdated = false;
 }
 
@@ -31,7 +37,7 @@ const unjudged = (of: ImageSubject, { count, regionCount }: RegionBitmap) => ({
 });
 
 /**
- * What the image says of the mirror that it belongs to. The member that founds the log judges and writes the
+ * The image's record of the mirror that it belongs to. The member that founds the log checks and writes the
  * record. Later writers keep it, and change its legs.
  *
  * While a leg is missing no region becomes clean on the image: its dirty regions are what the leg lacks.
@@ -45,7 +51,7 @@ export class MirrorRecord {
    * The mirror for which this member founded the log, until the image names it. Null: the record stays as it
    * is.
    */
-  #subject: { readonly of: ImageSubject | null; readonly belief: Belief } | null = null;
+  #subject: { readonly of: ImageSubject | null; readonly belief: ImageTrust } | null = null;
   #legs: RecordedLegs | null = null;
   #wanted: RecordedLegs | null = null;
   /** Some leg of the table lacks data, and none is missing. */
@@ -65,7 +71,7 @@ export class MirrorRecord {
   judge(image: Uint8Array, subject: ImageSubject | null, clean: RegionBitmap): string | null {
     const isDefault = this.#parameters.syncMode === 'default';
     if (isDefault && this.#outage.isOutdated) clean.fill(false);
-    const reason = isDefault ? believeOwn(image, this.#parameters, subject, clean) : null;
+    const reason = isDefault ? keepTrustedRegions(image, this.#parameters, subject, clean) : null;
     if (subject?.unwritten !== undefined) clean.or(subject.unwritten);
     const belief = {
       isOld: isDefault && clean.count > 0,
@@ -81,7 +87,7 @@ export class MirrorRecord {
     this.#subject = null;
   }
 
-  /** The legs in the writer's image. They are on the device if its keeper `hasRecord`. */
+  /** The legs in the writer's image. They are on the device if `ImageKeeper.hasRecord`. */
   get legs(): RecordedLegs | null {
     return this.#legs;
   }
@@ -104,8 +110,8 @@ export class MirrorRecord {
   /**
    * This member is the writer from now on. Names the mirror in the image, if it founded the log.
    *
-   * @param own the mirror of this member's table, if it read the image to take it over. A founder may have died
-   * before it named the legs. Then this member names those of its own table, unless that lacks one.
+   * @param own the mirror of this member's table, if it read the image to take it over. A founder may have
+   * died before it named the legs. Then this member names those of its own table, unless that lacks one.
    */
   adopt(image: Uint8Array, blockBytes: number, clean: RegionBitmap, own?: ImageSubject | null): ImageKeeper {
     const namesOwn = own?.doubt === null && own.hasStandIn !== true && readImageRecord(image) === null;
@@ -127,7 +133,7 @@ export class MirrorRecord {
     this.#untouched?.clear(region);
   }
 
-  #describe(image: Uint8Array, { of, belief }: { of: ImageSubject | null; belief: Belief }): boolean {
+  #describe(image: Uint8Array, { of, belief }: { of: ImageSubject | null; belief: ImageTrust }): boolean {
     const isNew = describeImage(image, this.#parameters, of, belief);
     const record = readImageRecord(image);
     if (record === null || !lacksLeg(record) || this.keepsMissing) return isNew;
@@ -136,7 +142,7 @@ export class MirrorRecord {
     return true;
   }
 
-  /** Call it before the keeper begins a write. */
+  /** Call it before `keeper` begins a write. */
   step(keeper: ImageKeeper, clean: RegionBitmap): void {
     if (keeper.writing) return;
     if (this.#wanted !== null) {
@@ -145,7 +151,7 @@ export class MirrorRecord {
       this.#untouched = this.#cleanInAll(keeper.image, clean);
       keeper.follow(this.#untouched);
     } else if (this.#untouched !== null && keeper.hasRecord && !lacksLeg(this.#legs)) {
-      // Not earlier: a power cut would leave clean regions beside a record that still misses the leg.
+      // Not earlier: a power cut would leave clean regions together with a record that still misses the leg.
       this.#untouched = null;
       keeper.follow(clean);
     } else if (keeper.idle) {

@@ -10,7 +10,7 @@ export interface KeptClears {
  * Regions that are clean in the state, while the image may still call them dirty. The next writer of the
  * image needs them: any other region that is dirty there may be a mark of a dead node.
  *
- * There are two generations, so that the positions that the writer states need not be kept for each region.
+ * There are two generations, so that the positions that the writer reports need not be kept for each region.
  */
 export class UnwrittenClears {
   readonly #regionCount: number;
@@ -39,7 +39,7 @@ export class UnwrittenClears {
   }
 
   /**
-   * The state was written down for the next process. Only now may earlier clears be forgotten: a process that
+   * The state was saved for the next process. Only now may earlier clears be forgotten: a process that
    * restores the step before still needs them.
    */
   kept(): void {
@@ -91,7 +91,7 @@ export class UnwrittenClears {
   }
 }
 
-/** Costs as much as there is to clear. */
+/** The cost is in proportion to the set bits. */
 function empty(bitmap: RegionBitmap): void {
   for (let r = bitmap.nextOne(0); r >= 0; r = bitmap.nextOne(r + 1)) bitmap.clear(r);
 }

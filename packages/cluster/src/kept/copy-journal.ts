@@ -1,4 +1,4 @@
-import { change } from '@dmlog/log/internal';
+import { digestChange } from '@dmlog/log/internal';
 import { AT, CONTROL, JOURNAL_PAIRS } from './state-copy-layout.js';
 
 const U32 = 2 ** 32;
@@ -6,10 +6,10 @@ const U32 = 2 ** 32;
 /** See `StateCopy.store`. */
 type Store = (words: Uint32Array, index: number, value: number) => void;
 
-/** Changes words of a `StateCopy` and their digest in one step, as far as a later process can tell. */
+/** Changes words of a `StateCopy` and their digest atomically, as seen by a later process. */
 export class CopyJournal {
   #pairs = 0;
-  /** Too much for the journal: words are changed in place. */
+  /** The step is too large for the journal, so words are changed in place. */
   #direct = false;
   #digest = 0;
   readonly #control: Uint32Array;
@@ -56,7 +56,7 @@ export class CopyJournal {
     const now = value >>> 0;
     if (before === now) return;
     if (this.#direct) {
-      this.#digest ^= change(index, before, now);
+      this.#digest ^= digestChange(index, before, now);
       this.#store(this.#data, index, now);
       return;
     }
@@ -75,27 +75,27 @@ export class CopyJournal {
     let digest = this.#digest;
     for (let i = 0; i < this.#pairs; i++) {
       const index = journal[2 * i] as number;
-      digest ^= change(index, this.#data[index] as number, journal[2 * i + 1] as number);
+      digest ^= digestChange(index, this.#data[index] as number, journal[2 * i + 1] as number);
     }
     this.#store(journal, 2 * this.#pairs, AT.digest);
     this.#store(journal, 2 * this.#pairs + 1, digest);
     const pairs = this.#pairs + 1;
     this.#store(this.#control, CONTROL.check, this.#check(pairs));
     this.#store(this.#control, CONTROL.pairs, pairs);
-    this.#carryOut(pairs);
+    this.#apply(pairs);
   }
 
   /** Finishes the step that a dead process had committed. False if the journal is damaged. */
-  carryOutAgain(): boolean {
+  replay(): boolean {
     const pairs = this.#control[CONTROL.pairs] as number;
     if (pairs === 0) return true;
     if (pairs > JOURNAL_PAIRS || this.#check(pairs) !== this.#control[CONTROL.check]) return false;
     for (let i = 0; i < pairs; i++) if (!((this.#words[2 * i] as number) < this.#data.length)) return false;
-    this.#carryOut(pairs);
+    this.#apply(pairs);
     return true;
   }
 
-  #carryOut(pairs: number): void {
+  #apply(pairs: number): void {
     for (let i = 0; i < pairs; i++)
       this.#store(this.#data, this.#words[2 * i] as number, this.#words[2 * i + 1] as number);
     this.#store(this.#control, CONTROL.pairs, 0);

@@ -1,12 +1,11 @@
 import { bitmapBytes } from '@dmlog/bitmap';
-import { change } from '@dmlog/log/internal';
+import { digestChange } from '@dmlog/log/internal';
 import { bootIdText } from '../agreed/entries.js';
 import { LEASE_MAX } from '../agreed/leases.js';
-import type { Presence } from '../agreed/node-state.js';
+import { restoreNodeFlags } from '../agreed/snapshot.js';
 import { ReplicatedState } from '../agreed/state.js';
 import { TrackedBitmap } from '../agreed/tracked-bitmap.js';
-import type { History } from '../membership/history.js';
-import type { Joiner } from '../membership/joiners.js';
+import type { History, Joiner } from '../membership/history.js';
 import {
   AT,
   copyNodes,
@@ -27,7 +26,7 @@ export class CopyReader {
   readonly #data: Uint32Array;
   readonly #regionCount: number;
   /** Nodes that the copy has room for. */
-  readonly #places: number;
+  readonly #slots: number;
   readonly #bitmapWords: number;
   readonly #firstJoiner: number;
 
@@ -35,21 +34,21 @@ export class CopyReader {
   constructor(data: Uint32Array, regionCount: number) {
     this.#data = data;
     this.#regionCount = regionCount;
-    this.#places = copyNodes(regionCount);
+    this.#slots = copyNodes(regionCount);
     this.#bitmapWords = bitmapBytes(regionCount) / 4;
-    this.#firstJoiner = HEAD_WORDS + (STATE_BITMAPS + this.#places) * this.#bitmapWords;
+    this.#firstJoiner = HEAD_WORDS + (STATE_BITMAPS + this.#slots) * this.#bitmapWords;
   }
 
-  /** The digest fits everything else. */
+  /** Whether the stored digest matches the data. */
   isWhole(): boolean {
     const data = this.#data;
     let digest = 0;
-    for (let i = AT.digest + 1; i < HEAD_WORDS; i++) digest ^= change(i, 0, data[i] as number);
-    for (let i = this.#firstJoiner; i < data.length; i++) digest ^= change(i, 0, data[i] as number);
-    for (let index = 0; index < STATE_BITMAPS + this.#places; index++) {
+    for (let i = AT.digest + 1; i < HEAD_WORDS; i++) digest ^= digestChange(i, 0, data[i] as number);
+    for (let i = this.#firstJoiner; i < data.length; i++) digest ^= digestChange(i, 0, data[i] as number);
+    for (let index = 0; index < STATE_BITMAPS + this.#slots; index++) {
       if (this.#countOf(index) === 0) continue;
       const base = HEAD_WORDS + index * this.#bitmapWords;
-      for (let i = base; i < base + this.#bitmapWords; i++) digest ^= change(i, 0, data[i] as number);
+      for (let i = base; i < base + this.#bitmapWords; i++) digest ^= digestChange(i, 0, data[i] as number);
     }
     return digest >>> 0 === data[AT.digest];
   }
@@ -68,7 +67,7 @@ export class CopyReader {
     state.hash.high = data[AT.hash] as number;
     state.hash.low = data[AT.hash + 1] as number;
     state.searchFrom = this.#get64(AT.searchFrom);
-    for (let place = 0; place < this.#places; place++) this.#decodeNode(place, state);
+    for (let slot = 0; slot < this.#slots; slot++) this.#decodeNode(slot, state);
     state.writer = data[AT.writer] as number;
     state.epoch = data[AT.epoch] as number;
     for (let at = FIRST_EPOCH; at < FIRST_NODE; at += EPOCH_WORDS) {
@@ -90,16 +89,12 @@ export class CopyReader {
     return { state, agreedRing, joiners };
   }
 
-  #decodeNode(place: number, state: ReplicatedState): void {
-    const at = FIRST_NODE + place * NODE_WORDS;
+  #decodeNode(slot: number, state: ReplicatedState): void {
+    const at = FIRST_NODE + slot * NODE_WORDS;
     const nodeId = this.#data[at + NODE.id] as number;
     if (nodeId === 0) return;
     const node = state.meet(nodeId, bootIdText(this.#data.subarray(at + NODE.bootId, at + NODE.bootId + 4)));
-    const flags = this.#data[at + NODE.flags] as number;
-    node.presence = (flags & 0xff) as Presence;
-    node.returning = (flags & 0x100) !== 0;
-    node.stranger = (flags & 0x200) !== 0;
-    if ((flags & 0x10000) !== 0) state.needReload.add(nodeId);
+    restoreNodeFlags(state, node, this.#data[at + NODE.flags] as number);
     const runs = this.#data[at + NODE.runs] as number;
     for (let i = 0; i < runs && node.leases.length <= LEASE_MAX; i++) {
       const first = this.#data[at + NODE.firstRun + 2 * i] as number;
@@ -107,7 +102,7 @@ export class CopyReader {
       for (let j = 0; j < length; j++) node.leases.push(first + j);
     }
     if (node.leases.length > LEASE_MAX) throw new Error(`node ${nodeId} has more than ${LEASE_MAX} leases`);
-    this.#load(STATE_BITMAPS + place, node.marks);
+    this.#load(STATE_BITMAPS + slot, node.marks);
   }
 
   #load(index: number, bitmap: TrackedBitmap): void {

@@ -4,7 +4,7 @@ import { bodyBytes, KeptState, readRecord } from '@dmlog/log/internal';
 import type { History } from '../membership/history.js';
 import { StateCopy } from './state-copy.js';
 
-/** How the mirror of this node stands. */
+/** The state of this node's mirror. */
 export type MirrorState = 'suspended' | 'resuming' | 'live' | 'suspending';
 
 /** What this node's kernel recovers, as far as the next process has to know. */
@@ -17,7 +17,7 @@ export interface RecoveryToKeep {
   readonly revision: number;
 }
 
-/** Bitmaps of one node's share, in the order in which they lie in memory. */
+/** The bitmaps of a replica, in the order in which they lie in memory. */
 const SECTION = { held: 0, young: 1, old: 2, recovered: 3, clearsYoung: 4, clearsOld: 5 } as const;
 
 /** Values of the record. What an older daemon did not know of is 0 there. */
@@ -31,8 +31,8 @@ const AT = {
 } as const;
 const Mirror = { SUSPENDED: 0, LIVE: 1, SUSPENDING: 2 } as const;
 /**
- * How the mirror stands for the next process. An unanswered RESUME is repeated, so that "resuming" need not
- * be kept.
+ * The state of the mirror as it is saved for the next process. An unanswered RESUME is repeated, so that
+ * "resuming" need not be kept.
  */
 const KEPT_AS: Readonly<Record<MirrorState, number>> = {
   suspended: Mirror.SUSPENDED,
@@ -53,9 +53,9 @@ export function keptReplicaBytes(regionCount: number): number {
 }
 
 /**
- * One node's share in a clustered log, in memory that outlives the process: what its kernel may be writing,
- * recovers and was told, changed in place; and a copy of the common state. A daemon that finds it goes on as
- * if it had only been out of the group.
+ * A replica's runtime state, in memory that outlives the process. It holds what the kernel may be writing or
+ * recovering and which answers it got, all changed in place, and a copy of the shared state. A daemon that
+ * finds it continues as if it had only been out of the group.
  */
 export class KeptReplica {
   /** Regions that this node's kernel may be writing, and its lazy clears. */
@@ -66,20 +66,20 @@ export class KeptReplica {
   readonly clearsYoung: RegionBitmap;
   readonly clearsOld: RegionBitmap;
   /**
-   * When the previous process died, the mirror was live, or the group had not yet heard the end of its
+   * When the previous process died, the mirror was live, or the group had not yet received the end of its
    * suspend.
    */
   readonly wasLive: boolean;
   readonly wasSuspending: boolean;
   /** A FLUSH of the mirror's table had been answered with an error. */
   readonly flushFailed: boolean;
-  /** A flush of the legs had failed since its table was resumed: see `LegDoubt`. */
+  /** A flush of the legs had failed since its table was resumed: see `LostWrites`. */
   readonly legsFailed: boolean;
   /** The kernel had stopped recovery, to suspend the mirror (PRESUSPEND). */
   readonly hadStopped: boolean;
   /** The region that the kernel was recovering then; −1 for none. */
   readonly handedOut: number;
-  /** The common state then; null where there was none yet. */
+  /** The shared state at that time; null where there was none yet. */
   readonly history: History | null;
   readonly copy: StateCopy;
   readonly #recovered: RegionBitmap;
@@ -99,7 +99,7 @@ export class KeptReplica {
     this.legsFailed = history !== null && kept.values[AT.legsFailed] === 1;
     this.hadStopped = this.wasLive && kept.values[AT.stopped] === 1;
     this.held = kept.bitmap(SECTION.held);
-    // A superset of what is held would be released without a mark: damaged generations are forgotten, and the
+    // A damaged generation might release a region that is still being written. So it is discarded, and its
     // regions stay held.
     const orEmpty = (index: number) => kept.bitmap(index, history !== null && !kept.isWhole(index));
     [this.young, this.old] = [orEmpty(SECTION.young), orEmpty(SECTION.old)];
@@ -117,7 +117,7 @@ export class KeptReplica {
     return replica;
   }
 
-  /** Takes over the memory of an earlier process, or returns why it cannot be believed. */
+  /** Takes over the memory of an earlier process, or returns why it cannot be trusted. */
   static found(memory: LogMemory, regionCount: number): KeptReplica | string {
     if (memory.body.byteLength < keptReplicaBytes(regionCount)) return 'it is cut';
     if (readRecord(memory.control) === null) return 'the record of its mirror is damaged';
@@ -128,37 +128,37 @@ export class KeptReplica {
     // A table that was loaded and never resumed has no state yet. A table that was suspended to make room for
     // another length has no state any more. Both count as found (`ReplicaHost.setHasSuccessor`).
     const isNew = copy.isEmpty && kept.values[AT.mirror] === Mirror.SUSPENDED;
-    if (history === null && !isNew) return 'there is no whole copy of the common state';
+    if (history === null && !isNew) return 'there is no whole copy of the shared state';
     return new KeptReplica(kept, copy, history);
   }
 
-  /** A flush of the legs was begun, and no process has heard its result. The daemon sets this. */
+  /** A flush of the legs was begun, and no process has received its result. The daemon sets this. */
   get isFlushUnconfirmed(): boolean {
     return this.#kept.values[AT.flushUnconfirmed] === 1;
   }
 
-  set isFlushUnconfirmed(isSo: boolean) {
-    this.#kept.values[AT.flushUnconfirmed] = Number(isSo);
+  set isFlushUnconfirmed(isUnconfirmed: boolean) {
+    this.#kept.values[AT.flushUnconfirmed] = Number(isUnconfirmed);
     this.#kept.commit();
   }
 
-  /** Regions that the kernel had recovered, and the group perhaps was not told. */
+  /** Regions that the kernel had recovered, and that may not have been announced to the group. */
   recovered(): number[] {
     const regions: number[] = [];
     for (let r = this.#recovered.nextOne(0); r >= 0; r = this.#recovered.nextOne(r + 1)) regions.push(r);
     return regions;
   }
 
-  /** What changes beside the bitmaps. Cheap where nothing has. */
+  /** Records the values that are not in the bitmaps. It is cheap if none has changed. */
   note(
-    standing: MirrorState,
+    mirrorState: MirrorState,
     flushFailed: boolean,
     hasStopped: boolean,
     recovery: RecoveryToKeep,
     legsFailed = false,
   ): void {
     const { values } = this.#kept;
-    const mirror = KEPT_AS[standing];
+    const mirror = KEPT_AS[mirrorState];
     const handedOut = recovery.handedOut < 0 ? NONE : recovery.handedOut;
     const failed = Number(flushFailed);
     const legs = Number(legsFailed);

@@ -30,14 +30,14 @@ function isPlain(type: EntryType): boolean {
 
 /**
  * The last ordered messages, in memory that outlives the process. They bring a slightly older copy of the
- * state up to date. Writing down a message costs a fraction of writing down what it changes.
+ * state up to date. Saving a message costs a fraction of saving what it changes.
  *
  * | words of a message | what                                              |
  * |                  3 | u32 node, bytes of entries, digest of the state after them |
  * |              n / 4 | the entries as they came                          |
  *
- * A separate word says how many messages there are, and for which copy: bits 0 to 7 the number, bit 8 the
- * copy's turn, and bits 16 to 31 the complement of the lower half. 0 is no message.
+ * A separate word holds the number of messages, and names their copy: bits 0 to 7 the number, bit 8 the
+ * copy's generation, and bits 16 to 31 the complement of the lower half. 0 is no message.
  */
 export class MessageTail {
   readonly #words: Uint32Array;
@@ -66,7 +66,7 @@ export class MessageTail {
     nodeId: number,
     entries: readonly Entry[],
     payload: Uint8Array,
-    turn: number,
+    generation: number,
   ): number {
     const { byteLength } = payload;
     if (this.#count === MESSAGES_MAX || byteLength > ENTRY_BYTES_MAX) return 0;
@@ -78,12 +78,15 @@ export class MessageTail {
     const from = 4 * (at + MESSAGE_WORDS);
     for (let i = 0; i < byteLength; i++) this.#bytes[from + i] = payload[i] as number;
     this.#used = at + MESSAGE_WORDS + byteLength / 4;
-    return wordOf(++this.#count, turn);
+    return wordOf(++this.#count, generation);
   }
 
-  /** Applies what `word` counts to the `state` of this turn. False where it is damaged. */
-  replay(word: number, turn: number, state: ReplicatedState): boolean {
-    const count = countIn(word, turn);
+  /**
+   * Applies the messages that `word` counts to `state`, the copy of this generation. False if they are
+   * damaged.
+   */
+  replay(word: number, generation: number, state: ReplicatedState): boolean {
+    const count = countIn(word, generation);
     let at = 0;
     for (let i = 0; i < count; i++) {
       const bytes = this.#words[at + MESSAGE.bytes] as number;
@@ -100,16 +103,18 @@ export class MessageTail {
   }
 }
 
-function wordOf(count: number, turn: number): number {
-  const value = (turn << 8) | count;
+function wordOf(count: number, generation: number): number {
+  const value = (generation << 8) | count;
   return (value | (~value << 16)) >>> 0;
 }
 
-/** How many messages `word` says follow the copy of this turn; −1 where it is damaged. */
-export function countIn(word: number, turn: number): number {
+/**
+ * The number of messages that follow the copy of this generation, according to `word`; −1 if it is damaged.
+ */
+export function countIn(word: number, generation: number): number {
   if (word === 0) return 0;
   const count = word & 0xff;
   const own = (word >>> 8) & 0xff;
   if (count > MESSAGES_MAX || own > 1 || wordOf(count, own) !== word) return -1;
-  return own === turn ? count : 0;
+  return own === generation ? count : 0;
 }

@@ -2,7 +2,7 @@ import { bitmapBytes } from '@dmlog/bitmap';
 import { LEASE_MAX } from '../agreed/leases.js';
 import { LINEAGE_MAX } from '../agreed/state.js';
 
-/* Where things lie in the memory of a `StateCopy`, in words of 32 bits. The table is there. */
+/* The offsets in the memory of a `StateCopy`, in 32-bit words. The comment of that class has the table. */
 
 /** Nodes that a copy has room for, at most and at least; with more of them there is no copy. */
 const NODES_MAX = 16;
@@ -33,11 +33,11 @@ export const AT = {
   searchFrom: 8,
   writer: 10,
   inSync: 11,
-  stale: 12,
+  suspect: 12,
   givenUp: 13,
-  believed: 14,
+  assumedInSync: 14,
   epoch: 15,
-  turn: 16,
+  generation: 16,
 } as const;
 /** Bitmaps of the state itself. The bitmaps of the nodes' marks follow. */
 export const STATE_BITMAPS = 4;

@@ -1,11 +1,11 @@
 import { bitmapBytes } from '@dmlog/bitmap';
 import { bootIdWords, type Entry } from '../agreed/entries.js';
 import type { NodeState } from '../agreed/node-state.js';
+import { encodeNodeFlags } from '../agreed/snapshot.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { TrackedBitmap } from '../agreed/tracked-bitmap.js';
 import type { RingId } from '../group/contract.js';
-import type { History } from '../membership/history.js';
-import { type Joiner, NO_JOINERS } from '../membership/joiners.js';
+import { type History, type Joiner, NO_JOINERS } from '../membership/history.js';
 import { CopyJournal } from './copy-journal.js';
 import { CopyReader } from './copy-reader.js';
 import { countIn, MessageTail, TAIL_WORDS } from './message-tail.js';
@@ -32,19 +32,19 @@ const DROPPED = 2;
 /**
  * A copy of a {@link ReplicatedState} in memory that outlives the process, for a restarted daemon. The copy
  * moves from one position to the next in one step. Changes go into a journal first (`CopyJournal`). They
- * count once the journal's length is stored, and are then carried out. A process that dies leaves the state
+ * count once the journal's length is stored, and are then applied. A process that dies leaves the state
  * before or after. Steps that change too much make the copy invalid while they are written. Most messages are
- * only written down as they came, and carried out with the next step that is written (`MessageTail`).
+ * only stored as they came, and their changes are written with the next full step (`MessageTail`).
  *
  * | words            | what                                                                                              |
  * |------------------|---------------------------------------------------------------------------------------------------|
  * | 4                | 1 if valid, 2 if dropped, pairs in the journal (0 for none), their check, messages in the tail                   |
  * | 4096             | the journal: (index, value) pairs                                                                  |
  * | 560              | the tail: messages that came after what follows                                                    |
- * | 17               | digest of all that follows, position, hash, agreed ring, search from, writer, counts of the bitmaps, epoch, turn of the tail |
+ * | 17               | digest of all that follows, position, hash, agreed ring, search from, writer, counts of the bitmaps, epoch, generation of the tail |
  * | 8 × 3            | the epochs before, and the positions at which they ended; 0: none                                   |
  * | 16 × 136         | nodes: id, boot id, flags, number of marks, leases in runs; id 0: free                              |
- * | (4 + n) bitmaps  | in sync, stale, given up, believed; marks of each of {@link copyNodes} nodes. One that counts 0 is all zero    |
+ * | (4 + n) bitmaps  | in sync, suspect, given up, assumed in sync; marks of each of {@link copyNodes} nodes. One that counts 0 is all zero    |
  * | 16 × 2           | joiners that may have a snapshot of it: id, nonce; id 0: none                                       |
  *
  * Host byte order: it leaves neither the machine nor the boot.
@@ -57,18 +57,18 @@ export class StateCopy {
   readonly #bitmapWords: number;
   readonly #firstJoiner: number;
   readonly #regionCount: number;
-  /** Which node has which place, as it was written last. */
-  readonly #places: (NodeState | null)[];
-  /** Places from here on are free. */
-  #placesEnd = 0;
-  /** Bitmaps that may hold ones. Looking at the others would make memory of holes. */
+  /** Which node has which slot, as it was written last. */
+  readonly #slots: (NodeState | null)[];
+  /** Slots from here on are free. */
+  #slotsEnd = 0;
+  /** Bitmaps that may hold ones. Reading the others would allocate pages for the holes of the file. */
   readonly #touched: boolean[];
   #state: ReplicatedState | null = null;
   #position = -1;
   #joiners: readonly Joiner[] = NO_JOINERS;
   #agreedRing: RingId | null = null;
-  /** The turn of the tail that follows the last save. */
-  #turn = 0;
+  /** The generation of the tail that follows the last save. */
+  #generation = 0;
 
   static bytes(regionCount: number): number {
     const bitmaps = STATE_BITMAPS + copyNodes(regionCount);
@@ -87,8 +87,8 @@ export class StateCopy {
     const words = (from: number, count: number) =>
       new Uint32Array(memory.buffer, memory.byteOffset + 4 * from, count);
     this.#regionCount = regionCount;
-    this.#places = new Array(copyNodes(regionCount)).fill(null);
-    this.#touched = new Array(STATE_BITMAPS + this.#places.length).fill(false);
+    this.#slots = new Array(copyNodes(regionCount)).fill(null);
+    this.#touched = new Array(STATE_BITMAPS + this.#slots.length).fill(false);
     this.#bitmapWords = bitmapBytes(regionCount) / 4;
     this.#control = words(0, CONTROL_WORDS);
     this.#firstJoiner = HEAD_WORDS + this.#touched.length * this.#bitmapWords;
@@ -103,16 +103,16 @@ export class StateCopy {
     );
   }
 
-  /** What an earlier process left; null where there is nothing, or nothing to be believed. */
+  /** What an earlier process left; null if there is nothing, or it cannot be trusted. */
   load(): History | null {
     this.#touched.fill(true);
-    if (this.#control[CONTROL.valid] !== 1 || !this.#journal.carryOutAgain()) return null;
+    if (this.#control[CONTROL.valid] !== 1 || !this.#journal.replay()) return null;
     const reader = new CopyReader(this.#data, this.#regionCount);
     if (!reader.isWhole()) return null;
     try {
       const history = reader.decode();
       const word = this.#control[CONTROL.tail] as number;
-      return this.#tail.replay(word, this.#data[AT.turn] as number, history.state) ? history : null;
+      return this.#tail.replay(word, this.#data[AT.generation] as number, history.state) ? history : null;
     } catch {
       return null;
     }
@@ -127,20 +127,20 @@ export class StateCopy {
     return this.#control.every((word) => word === 0) && this.#data.every((word) => word === 0);
   }
 
-  /** Nothing is to be found here any more. */
+  /** Invalidates the copy: a later process finds no state. */
   drop(): void {
     this.store(this.#control, CONTROL.valid, DROPPED);
     this.#state = null;
   }
 
   /**
-   * Notes the message of `nodeId` that led to `state`. `payload` is `entries` as bytes. This is cheaper than
-   * {@link save}, which then has nothing to do. Does nothing if the copy is not at the previous position, or
-   * the message is of a rare kind.
+   * Records the message of `nodeId` that led to `state`. `payload` is `entries` as bytes. This is cheaper
+   * than {@link save}, which then has nothing to do. Does nothing if the copy is not at the previous
+   * position, or the message is of a rare kind.
    */
   note(state: ReplicatedState, nodeId: number, entries: readonly Entry[], payload: Uint8Array): void {
     if (state !== this.#state || state.position !== this.#position + 1) return;
-    const word = this.#tail.add(state, nodeId, entries, payload, this.#turn);
+    const word = this.#tail.add(state, nodeId, entries, payload, this.#generation);
     if (word === 0) return;
     this.store(this.#control, CONTROL.tail, word);
     this.#position = state.position;
@@ -158,21 +158,21 @@ export class StateCopy {
       agreedRing === this.#agreedRing
     )
       return;
-    if (state.nodes.size > this.#places.length || joiners.length > JOINERS_MAX) return this.drop();
+    if (state.nodes.size > this.#slots.length || joiners.length > JOINERS_MAX) return this.drop();
     const isOther = state !== this.#state || this.#control[CONTROL.valid] !== 1;
     this.#journal.begin();
-    this.#turn = this.#nextTurn();
-    const places = this.#place(state);
-    if (this.#control[CONTROL.valid] !== 1 || !this.#collect(state, agreedRing, places, joiners, isOther)) {
+    this.#generation = this.#nextGeneration();
+    const slots = this.#assignSlots(state);
+    if (this.#control[CONTROL.valid] !== 1 || !this.#collect(state, agreedRing, slots, joiners, isOther)) {
       this.#journal.beginDirect();
-      this.#collect(state, agreedRing, places, joiners, isOther);
+      this.#collect(state, agreedRing, slots, joiners, isOther);
       this.#journal.endDirect();
     } else {
       this.#journal.commit();
     }
     this.#tail.restart();
-    if (places !== this.#places) this.#settle(places);
-    for (let place = 0; place < this.#placesEnd; place++) this.#places[place]?.marks.forgetChanges();
+    if (slots !== this.#slots) this.#commitSlots(slots);
+    for (let slot = 0; slot < this.#slotsEnd; slot++) this.#slots[slot]?.marks.forgetChanges();
     state.inSync.forgetChanges();
     state.stale.forgetChanges();
     state.givenUp.forgetChanges();
@@ -190,50 +190,53 @@ export class StateCopy {
 
   // Writing
 
-  /** The tail belongs to one turn of the copy. Its messages are void once the copy has the other turn. */
-  #nextTurn(): number {
-    const turn = this.#data[AT.turn] as number;
-    const count = countIn(this.#control[CONTROL.tail] as number, turn);
-    // This tail belongs to a copy that was not believed.
+  /**
+   * The tail belongs to one generation of the copy, 0 or 1. Its messages are void once the copy has the
+   * other.
+   */
+  #nextGeneration(): number {
+    const generation = this.#data[AT.generation] as number;
+    const count = countIn(this.#control[CONTROL.tail] as number, generation);
+    // This tail belongs to a copy that was not trusted.
     if (count < 0) this.store(this.#control, CONTROL.tail, 0);
-    return count > 0 ? turn ^ 1 : turn;
+    return count > 0 ? generation ^ 1 : generation;
   }
 
-  #settle(places: readonly (NodeState | null)[]): void {
-    this.#placesEnd = 0;
-    for (const [place, node] of places.entries()) {
-      this.#places[place] = node;
-      if (node !== null) this.#placesEnd = place + 1;
+  #commitSlots(slots: readonly (NodeState | null)[]): void {
+    this.#slotsEnd = 0;
+    for (const [slot, node] of slots.entries()) {
+      this.#slots[slot] = node;
+      if (node !== null) this.#slotsEnd = slot + 1;
     }
   }
 
-  /** Whether exactly the nodes of the state have a place. */
-  #isPlaced(state: ReplicatedState): boolean {
-    let placed = 0;
-    for (let place = 0; place < this.#placesEnd; place++) {
-      const node = this.#places[place] as NodeState | null;
+  /** Whether exactly the nodes of the state have a slot. */
+  #hasSlotsFor(state: ReplicatedState): boolean {
+    let assigned = 0;
+    for (let slot = 0; slot < this.#slotsEnd; slot++) {
+      const node = this.#slots[slot] as NodeState | null;
       if (node === null) continue;
       if (state.nodes.get(node.nodeId) !== node) return false;
-      placed++;
+      assigned++;
     }
-    return placed === state.nodes.size;
+    return assigned === state.nodes.size;
   }
 
-  /** Each node keeps its place. */
-  #place(state: ReplicatedState): (NodeState | null)[] {
-    if (this.#isPlaced(state)) return this.#places;
-    const places = this.#places.map((node) =>
+  /** Assigns slots to the nodes. A node keeps the slot that it has. */
+  #assignSlots(state: ReplicatedState): (NodeState | null)[] {
+    if (this.#hasSlotsFor(state)) return this.#slots;
+    const slots = this.#slots.map((node) =>
       node === null || !state.nodes.has(node.nodeId) ? null : (state.nodes.get(node.nodeId) ?? null),
     );
-    for (const node of state.nodes.values()) if (!places.includes(node)) places[places.indexOf(null)] = node;
-    return places;
+    for (const node of state.nodes.values()) if (!slots.includes(node)) slots[slots.indexOf(null)] = node;
+    return slots;
   }
 
   /** False if the journal has no room for all that has changed. */
   #collect(
     state: ReplicatedState,
     agreedRing: RingId,
-    places: readonly (NodeState | null)[],
+    slots: readonly (NodeState | null)[],
     joiners: readonly Joiner[],
     isOther: boolean,
   ): boolean {
@@ -245,7 +248,7 @@ export class StateCopy {
     this.#journal.put64(AT.searchFrom, state.searchFrom);
     this.#journal.put(AT.writer, state.writer);
     this.#journal.put(AT.epoch, state.epoch);
-    this.#journal.put(AT.turn, this.#turn);
+    this.#journal.put(AT.generation, this.#generation);
     const { lineage } = state;
     for (let i = 0; i < lineage.length; i++) {
       const { epoch, end } = lineage[i] as (typeof lineage)[0];
@@ -257,13 +260,13 @@ export class StateCopy {
     this.#putCounted(2, state.givenUp, isOther);
     this.#putCounted(3, state.believed, isOther);
     if (isOther || joiners !== this.#joiners) this.#putJoiners(joiners);
-    const placesEnd = places === this.#places && !isOther ? this.#placesEnd : places.length;
-    for (let place = 0; place < placesEnd; place++) {
-      const node = places[place] as NodeState | null;
-      const isNew = isOther || node !== this.#places[place];
-      this.#putNode(place, node, state, isNew);
-      if (node !== null) this.#putBitmap(STATE_BITMAPS + place, node.marks, isNew);
-      else if (isNew) this.#putZeros(STATE_BITMAPS + place);
+    const slotsEnd = slots === this.#slots && !isOther ? this.#slotsEnd : slots.length;
+    for (let slot = 0; slot < slotsEnd; slot++) {
+      const node = slots[slot] as NodeState | null;
+      const isNew = isOther || node !== this.#slots[slot];
+      this.#putNode(slot, node, state, isNew);
+      if (node !== null) this.#putBitmap(STATE_BITMAPS + slot, node.marks, isNew);
+      else if (isNew) this.#putZeros(STATE_BITMAPS + slot);
     }
     return this.#journal.hasRoom;
   }
@@ -281,22 +284,17 @@ export class StateCopy {
     this.#putBitmap(index, bitmap, whole);
   }
 
-  #putNode(place: number, node: NodeState | null, state: ReplicatedState, isNew: boolean): void {
-    const at = FIRST_NODE + place * NODE_WORDS;
+  #putNode(slot: number, node: NodeState | null, state: ReplicatedState, isNew: boolean): void {
+    const at = FIRST_NODE + slot * NODE_WORDS;
     this.#journal.put(at + NODE.id, node?.nodeId ?? 0);
     if (node === null) return;
-    // A text, which takes longer to read than all else here. Another boot is another object.
+    // Parsing the boot id takes longer than all else here. It never changes: another boot has another
+    // `NodeState`.
     if (isNew) {
       for (const [i, word] of bootIdWords(node.bootId).entries())
         this.#journal.put(at + NODE.bootId + i, word);
     }
-    this.#journal.put(
-      at + NODE.flags,
-      node.presence |
-        (Number(node.returning) << 8) |
-        (Number(node.stranger) << 9) |
-        (Number(state.needReload.has(node.nodeId)) << 16),
-    );
+    this.#journal.put(at + NODE.flags, encodeNodeFlags(state, node));
     this.#journal.put(at + NODE.marks, node.marks.count);
     this.#putLeases(at, node.leases);
   }

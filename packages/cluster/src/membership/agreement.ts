@@ -10,12 +10,12 @@ import type { MemberCore } from './member-core.js';
 import { decodeHello, encodeHello, type Hello, type Message, MessageKind } from './messages.js';
 
 /**
- * Says and hears hellos, and acts on the decision: a member founds the log, continues its state or gives it
- * up (rule: a ring begins with hellos).
+ * Sends and receives hellos, and acts on the decision: a member founds the log, continues its state or
+ * abandons it (rule: a ring begins with hellos).
  */
 export class Agreement {
-  /** What {@link found} was given. It is used once all agree that this member founds the log. */
-  #foundation: { readonly inSync: RegionBitmap | null } | null = null;
+  /** The argument of {@link found}. It is used once all agree that this member founds the log. */
+  #foundingInput: { readonly inSync: RegionBitmap | null } | null = null;
   readonly #core: MemberCore;
   readonly #changes: Changes;
 
@@ -24,39 +24,39 @@ export class Agreement {
     this.#changes = changes;
   }
 
-  /** Another ring begins: what {@link found} was given is void. */
-  forgetFoundation(): void {
-    this.#foundation = null;
+  /** Discards the argument of {@link found}, as another ring begins. */
+  forgetFoundingInput(): void {
+    this.#foundingInput = null;
   }
 
-  introduce(): void {
-    this.#core.introductions.beginAnew();
+  startHelloRound(): void {
+    this.#core.hellos.restart();
     // These messages belong to a history that began without this member.
     this.#changes.dropEarly();
-    this.#sayHello();
+    this.#sendHello();
   }
 
   stopWaiting(): void {
-    const introductions = this.#core.introductions;
-    if (!introductions.waits || introductions.isImpatient || introductions.othersTakePart) return;
-    introductions.isImpatient = true;
-    this.#sayHello();
+    const hellos = this.#core.hellos;
+    if (!hellos.waits || hellos.hasTimedOut || hellos.othersTakePart) return;
+    hellos.hasTimedOut = true;
+    this.#sendHello();
   }
 
   found(inSync: RegionBitmap | null): void {
     if (this.#core.phase !== 'founding') return;
-    this.#foundation = { inSync };
+    this.#foundingInput = { inSync };
     this.decide();
   }
 
-  #sayHello(): void {
+  #sendHello(): void {
     const core = this.#core;
     const offered = core.phase === 'introducing' && core.state !== null ? core.history : null;
-    const hello = core.introductions.hello(
+    const hello = core.hellos.hello(
       offered,
       core.agreedRing.seq,
       offered === null ? [] : this.#others(),
-      core.past.former !== null,
+      core.previous.former !== null,
     );
     core.emit(MessageKind.HELLO, encodeHello(hello));
   }
@@ -70,7 +70,7 @@ export class Agreement {
     return others;
   }
 
-  hear(sender: GroupMember, message: Message): void {
+  receiveHello(sender: GroupMember, message: Message): void {
     const core = this.#core;
     const { nodeId } = sender;
     const hello = decodeHello(message.payload);
@@ -78,12 +78,12 @@ export class Agreement {
       core.counters.malformed++;
       return;
     }
-    core.introductions.hear(sender, message.nonce, hello);
+    core.hellos.receive(sender, message.nonce, hello);
     if (nodeId !== core.self.nodeId) this.#recordWaiting(nodeId, message.nonce, hello);
     this.decide();
   }
 
-  /** Another member needs a state. Joiners note that, too: one of them may be the next donor. */
+  /** Another member needs a state. Joiners record that, too: one of them may be the next donor. */
   #recordWaiting(nodeId: number, nonce: number, hello: Hello): void {
     const core = this.#core;
     if (core.phase !== 'active' && core.phase !== 'joining') return;
@@ -100,16 +100,16 @@ export class Agreement {
   decide(): void {
     const core = this.#core;
     if (!this.#isUndecided || !core.ring.isQuorate) return;
-    const decision = core.introductions.decide(core.phase === 'introducing' && core.state !== null);
+    const decision = core.hellos.decide(core.phase === 'introducing' && core.state !== null);
     if (decision === null) return;
     const problem = geometryProblem(core.init.geometry, decision.geometry);
     if (problem !== null) return core.refuse(problem);
     if (decision.kind === 'found') {
       if (decision.founder !== core.self.nodeId) {
         core.become('joining');
-        this.#foundation = null;
-      } else if (this.#foundation !== null) {
-        this.#begin(this.#foundation.inSync);
+        this.#foundingInput = null;
+      } else if (this.#foundingInput !== null) {
+        this.#begin(this.#foundingInput.inSync);
       } else if (core.phase !== 'founding') {
         core.become('founding');
         core.listener.found();
@@ -118,10 +118,10 @@ export class Agreement {
     }
     if (core.phase !== 'introducing') return;
     if (decision.chosen.has(core.self.nodeId)) this.#continue(decision);
-    else this.#giveUpHistory();
+    else this.#abandonHistory();
   }
 
-  /** No state is known that this member has or will get. */
+  /** This member does not know yet which state it will continue with. */
   get #isUndecided(): boolean {
     const core = this.#core;
     if (core.phase === 'introducing' || core.phase === 'founding') return true;
@@ -135,13 +135,13 @@ export class Agreement {
     if (inSync !== null) state.begin(inSync);
     state.begins([core.init.nonce]);
     state.position = 1;
-    // This member had given up its history for other members, which then left. Its kernel still believes what
-    // it did, and no other member knows.
-    for (const pack of packEntries(core.past.entries))
+    // This member may have abandoned its history for that of members which then left. Its kernel keeps its
+    // cached answers, and no other member knows of them.
+    for (const pack of packEntries(core.previous.entries))
       applyEntries(state, core.self, pack, encodeEntries(pack));
     core.state = state;
     core.joiners.clear();
-    this.#foundation = null;
+    this.#foundingInput = null;
     core.agreedRing = core.ring.id;
     core.become('active');
     this.#expect(new Set([core.self.nodeId]));
@@ -152,21 +152,22 @@ export class Agreement {
     core.offerSnapshots();
   }
 
-  /** This member's state is the one that goes on. */
+  /** Continues with this member's state, which the hellos have chosen. */
   #continue({ chosen, doubtful, overtaken }: Decision & { kind: 'continue' }): void {
     const core = this.#core;
     const state = core.state as ReplicatedState;
-    for (const nodeId of chosen) if (nodeId !== core.self.nodeId) core.evidence.state(nodeId, state.position);
-    const lost = enterRing(state, core.ring.id, core.ring.nodes, core.introductions.heard, chosen);
-    // A joiner may have begun to work without the state knowing.
+    for (const nodeId of chosen)
+      if (nodeId !== core.self.nodeId) core.commitTracker.acknowledge(nodeId, state.position);
+    const lost = enterRing(state, core.ring.id, core.ring.nodes, core.hellos.received, chosen);
+    // A joiner may have become active without this state recording it.
     for (const { nodeId } of core.joiners.all) if (!core.ring.nodes.includes(nodeId)) lost.push(nodeId);
     core.listener.lost?.(lost);
     if (doubtful) state.doubtAll();
-    const resumed = core.past.former !== null || doubtful;
-    if (overtaken) core.evidence.newHistory();
+    const resumed = core.previous.former !== null || doubtful;
+    if (overtaken) core.commitTracker.newHistory();
     core.agreedRing = core.ring.id;
     core.joiners.clear();
-    core.introductions.gone.clear();
+    core.hellos.gone.clear();
     core.become('active');
     this.#expect(chosen);
     core.activated({ replaced: false, founded: false, resumed, overtaken, pendingClears: null });
@@ -175,26 +176,26 @@ export class Agreement {
   }
 
   /**
-   * Another history goes on. The group gets this member's marks and doubts, then this member takes a
+   * Another history was chosen. The group gets this member's marks and doubts, then this member takes a
    * snapshot.
    */
-  #giveUpHistory(): void {
+  #abandonHistory(): void {
     const core = this.#core;
     core.become('joining');
     if (core.state === null) return;
-    const entries = core.past.giveUp(core.state, core.ring.id);
+    const entries = core.previous.abandon(core.state, core.ring.id);
     core.state = null;
-    core.evidence.newHistory();
+    core.commitTracker.newHistory();
     if (entries === null) return;
     core.counters.contributions++;
     for (const pack of packEntries(entries)) core.emit(MessageKind.ENTRIES, encodeEntries(pack));
   }
 
-  /** Members that said hello, and whose state does not go on, wait for a snapshot. */
+  /** Members that sent a hello, and whose state was not chosen, wait for a snapshot. */
   #expect(chosen: ReadonlySet<number>): void {
     const core = this.#core;
     core.transfers.waiting.clear();
-    for (const [nodeId, { hello, nonce }] of core.introductions.heard) {
+    for (const [nodeId, { hello, nonce }] of core.hellos.received) {
       if (chosen.has(nodeId) || geometryProblem(hello.geometry, core.init.geometry) !== null) continue;
       core.transfers.waiting.set(nodeId, { nodeId, nonce, bootId: hello.bootId });
     }

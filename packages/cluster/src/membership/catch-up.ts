@@ -5,12 +5,11 @@ import type { Agreement } from './agreement.js';
 import type { Changes } from './changes.js';
 import type { MemberCore } from './member-core.js';
 import { decodeTarget, type Message, MessageKind } from './messages.js';
-import { PendingClears } from './pending-clears.js';
-import type { Arrived } from './transfers.js';
+import { type Arrived, PendingClears } from './transfers.js';
 
 /**
  * What a member does with the messages of a snapshot. The donor sends its state. The joining member takes it,
- * applies what was ordered meanwhile, and says READY.
+ * applies what was ordered meanwhile, and sends READY.
  */
 export class CatchUp {
   readonly #core: MemberCore;
@@ -58,10 +57,10 @@ export class CatchUp {
     if (arrived === null) return;
     if (typeof arrived === 'string') {
       core.counters.malformed++;
-      return this.#agreement.introduce();
+      return this.#agreement.startHelloRound();
     }
     core.counters.snapshotsTaken++;
-    const brought = this.#broughtLate(arrived.state);
+    const merge = this.#unsentMergeEntries(arrived.state);
     core.state = arrived.state;
     this.#watchClears(arrived);
     // Members that waited when this snapshot was taken may have been sent one before.
@@ -72,12 +71,12 @@ export class CatchUp {
       else this.#changes.applyLeave(kept.left);
     }
     const ready = entry(EntryType.READY, bootIdWords(core.init.bootId));
-    const packs = packEntries([...brought, ready, ...core.listener.presence(arrived.state)]);
+    const packs = packEntries([...merge, ready, ...core.listener.presence(arrived.state)]);
     for (const pack of packs) core.emit(MessageKind.ENTRIES, encodeEntries(pack));
   }
 
   /**
-   * From this place in the order on, the joiner may have the state. All members note that before the first
+   * From this place in the order on, the joiner may have the state. All members record that before the first
    * piece of the snapshot is sent.
    */
   #recordJoiner(payload: Uint8Array): void {
@@ -89,13 +88,13 @@ export class CatchUp {
   }
 
   /**
-   * What this member has to say before READY, now that `state` has arrived: what it had given up in an
-   * earlier ring, and what of its former state is not part of this history.
+   * The entries that this member has to send before READY, now that `state` has arrived: those of a history
+   * that it abandoned in an earlier ring, or of its former state if that is not part of this history.
    */
-  #broughtLate(state: ReplicatedState): readonly Entry[] {
+  #unsentMergeEntries(state: ReplicatedState): readonly Entry[] {
     const core = this.#core;
-    this.#changes.resumes = core.past.isPartOf(state, core.self.nodeId, core.init.bootId);
-    const entries = core.past.sayLate(this.#changes.resumes, core.ring.id);
+    this.#changes.resumes = core.previous.isPartOf(state, core.self.nodeId, core.init.bootId);
+    const entries = core.previous.takeUnsent(this.#changes.resumes, core.ring.id);
     if (entries === null) return [];
     core.counters.contributions++;
     return entries;

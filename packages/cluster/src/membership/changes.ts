@@ -5,18 +5,14 @@ import type { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember, LeftMember } from '../group/contract.js';
 import { leaveState } from './decide.js';
 import type { MemberCore } from './member-core.js';
-import type { Message } from './messages.js';
-
-function copyOf(message: Message): Message {
-  return { ...message, payload: message.payload.slice() };
-}
+import { copyMessage, type Message } from './messages.js';
 
 /**
- * Applies ordered entries and ends of processes to a member's state, and notes when the member has to confirm
- * its position.
+ * Applies ordered entries and ends of processes to a member's state, and records when the member has to
+ * acknowledge its position.
  */
 export class Changes {
-  /** Messages of this ring that came before the members had decided which state goes on. */
+  /** Messages of this ring that came before the members had decided which state continues. */
   #early: { sender: GroupMember; message: Message }[] = [];
   /** This node's former state is part of the history that has arrived. */
   resumes = false;
@@ -26,7 +22,7 @@ export class Changes {
     this.#core = core;
   }
 
-  /** This member's state goes on: applies the messages that came before that was decided. */
+  /** This member's state was chosen: applies the messages that came before that was decided. */
   applyEarly(): void {
     const early = this.#early;
     this.#early = [];
@@ -41,8 +37,8 @@ export class Changes {
     const core = this.#core;
     if (core.phase === 'active') return this.apply(sender, message);
     if (core.phase === 'introducing') {
-      // A message is a view that ends with the event.
-      if (core.state !== null) this.#early.push({ sender, message: copyOf(message) });
+      // The payload is a view that is valid only during this event.
+      if (core.state !== null) this.#early.push({ sender, message: copyMessage(message) });
       return;
     }
     if (core.takesChanges) this.apply(sender, message);
@@ -72,7 +68,7 @@ export class Changes {
       if (type === EntryType.READY) {
         core.transfers.waiting.delete(nodeId);
         core.joiners.settle(nodeId);
-        core.owesPosition = true;
+        core.isAckPending = true;
         if (own && core.phase === 'joining') {
           core.become('active');
           core.agreedRing = core.ring.id;
@@ -81,21 +77,21 @@ export class Changes {
           core.activated({ replaced: true, founded: false, resumed, overtaken: false, pendingClears });
           core.offerSnapshots();
         }
-      } else if (type === EntryType.MARK && !own && this.#vouchesFor(nodeId)) {
-        core.owesPosition = true;
-      } else if (type === EntryType.HANDOVER || (type === EntryType.VOUCH && !own)) {
-        // After a hand-over another member vouches than the one that would have done it for the marks just
-        // before.
-        core.owesPosition = true;
+      } else if (type === EntryType.MARK && !own && this.#mustAcknowledge(nodeId)) {
+        core.isAckPending = true;
+      } else if (type === EntryType.TRANSFER_WRITER || (type === EntryType.REQUEST_ACKS && !own)) {
+        // A new writer changes which member acknowledges marks, so those just before the transfer might get
+        // no acknowledgement.
+        core.isAckPending = true;
       }
     }
   }
 
   /**
-   * Whether this member has to confirm the sender's marks. For a disk log the writer does so, once they are
-   * on the image. Else it is the lowest of the other nodes.
+   * Whether this member has to acknowledge the sender's marks. For a disk log the writer does so, once they
+   * are on the image. Else it is the lowest of the other nodes.
    */
-  #vouchesFor(nodeId: number): boolean {
+  #mustAcknowledge(nodeId: number): boolean {
     const core = this.#core;
     const writer = core.writer;
     if (core.init.geometry.kind === 'disk' && nodeId !== writer) return false;
@@ -119,7 +115,7 @@ export class Changes {
     state.hash.mix(nodeId);
     state.hash.mix(reason);
     leaveState(state, nodeId, reason);
-    core.owesPosition = true;
+    core.isAckPending = true;
     core.listener.applied(0);
   }
 }

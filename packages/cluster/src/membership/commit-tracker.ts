@@ -1,27 +1,27 @@
 import { NO_POSITIONS, type Positions } from './messages.js';
 
 /**
- * What this member knows of other members and of the image. That tells which changes cannot get lost any more
- * (rule: flush means durable). Positions are of one history, in one ring.
+ * Tracks the positions that other members have acknowledged and that the image has reached. They decide which
+ * changes cannot be lost any more (rule: flush means durable). Positions are of one history, in one ring.
  */
 export class CommitTracker {
-  /** What the image has for certain. */
+  /** The positions that the image is known to have reached. */
   disk: Positions = NO_POSITIONS;
-  /** What the image has, by this member's own writes. */
+  /** The positions that the image has reached through this member's own writes. */
   ownDisk: Positions = NO_POSITIONS;
-  readonly #stated = new Map<number, number>();
+  readonly #acknowledged = new Map<number, number>();
 
   /** The node has applied everything up to `position`. */
-  state(nodeId: number, position: number): void {
-    if (position > (this.#stated.get(nodeId) ?? 0)) this.#stated.set(nodeId, position);
+  acknowledge(nodeId: number, position: number): void {
+    if (position > (this.#acknowledged.get(nodeId) ?? 0)) this.#acknowledged.set(nodeId, position);
   }
 
   drop(nodeId: number): void {
-    this.#stated.delete(nodeId);
+    this.#acknowledged.delete(nodeId);
   }
 
   dropAll(): void {
-    this.#stated.clear();
+    this.#acknowledged.clear();
   }
 
   /** The history was replaced: nothing is known of its image. */
@@ -30,7 +30,7 @@ export class CommitTracker {
     this.ownDisk = NO_POSITIONS;
   }
 
-  writerSays(positions: Positions): void {
+  writerReported(positions: Positions): void {
     this.disk = {
       marks: Math.max(this.disk.marks, positions.marks),
       clears: Math.max(this.disk.clears, positions.clears),
@@ -44,7 +44,7 @@ export class CommitTracker {
    */
   committed(alone: boolean, hasImage: boolean): number {
     let elsewhere = alone ? Number.POSITIVE_INFINITY : 0;
-    for (const position of this.#stated.values()) if (position > elsewhere) elsewhere = position;
+    for (const position of this.#acknowledged.values()) if (position > elsewhere) elsewhere = position;
     return hasImage ? Math.min(elsewhere, this.disk.marks) : elsewhere;
   }
 }

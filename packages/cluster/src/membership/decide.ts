@@ -4,26 +4,26 @@ import { type GroupMember, LeaveReason, RING_SEQ_STEP, type RingId } from '../gr
 import type { Geometry, Hello, StateIdentity } from './messages.js';
 
 /** A hello and its sender. Kept in the order of delivery. */
-export interface Introduced {
+export interface ReceivedHello {
   readonly hello: Hello;
   readonly nonce: number;
   readonly pid: number;
 }
 
-export type Introductions = ReadonlyMap<number, Introduced>;
+export type Hellos = ReadonlyMap<number, ReceivedHello>;
 
 /**
- * What follows from a round of hellos: some members go on with the state that they have, or one founds the
- * log. A state is `doubtful` if the members that have it were out of touch, and a node that took part then is
- * not back with its memory. That node may have gone on alone, and let its kernel write.
+ * The result of a round of hellos: some members continue with their state, or one founds the log. A state is
+ * `doubtful` if its members were out of touch, and a node that took part before has not returned with its
+ * state. That node may have continued alone, and let its kernel write.
  */
 export type Decision =
   | {
       readonly kind: 'continue';
       readonly doubtful: boolean;
       /**
-       * A node that this state takes for dead may have gone on with an earlier state meanwhile, without
-       * believing it.
+       * A node that this state presumes dead may meanwhile have continued from an earlier state, without
+       * trusting it.
        */
       readonly overtaken: boolean;
       readonly chosen: ReadonlySet<number>;
@@ -33,29 +33,30 @@ export type Decision =
   | { readonly kind: 'found'; readonly founder: number; readonly geometry: Geometry };
 
 /**
- * Whether every member that the ring can hear has said hello. The member list can name nodes that are gone.
- * The ring's list of nodes does not.
+ * Whether every member on a node of the ring has sent its hello. The member list can name nodes that are
+ * gone. The ring's list of nodes does not.
  */
 export function isComplete(
   members: readonly GroupMember[],
   ringNodes: readonly number[],
-  hellos: Introductions,
+  hellos: Hellos,
 ): boolean {
   return members.every(({ nodeId }) => hellos.has(nodeId) || !ringNodes.includes(nodeId));
 }
 
 /** One of the members has stopped waiting for missing ones. */
-export function someoneIsImpatient(hellos: Introductions): boolean {
-  for (const { hello } of hellos.values()) if (hello.impatient) return true;
+export function anyHasTimedOut(hellos: Hellos): boolean {
+  for (const { hello } of hellos.values()) if (hello.timedOut) return true;
   return false;
 }
 
 /**
- * Decides alike on every node that saw the same hellos. The state goes on that a ring with quorum agreed on
- * last, and of several such the longest. If there is none, the member whose hello came first founds the log.
- * Null: there are no hellos, or nodes are missing that may have gone on with the state.
+ * Gives the same result on every node that received the same hellos. It chooses the state that a ring with
+ * quorum agreed on last, and of several such states the longest. If there is none, the member whose hello
+ * came first founds the log. Null: there are no hellos, or nodes are missing that may have continued with the
+ * state.
  */
-export function decide(hellos: Introductions, ring: RingId, ringNodes: readonly number[]): Decision | null {
+export function decide(hellos: Hellos, ring: RingId, ringNodes: readonly number[]): Decision | null {
   let best: StateIdentity | null = null;
   let geometry: Geometry | null = null;
   for (const { hello } of hellos.values()) {
@@ -72,19 +73,19 @@ export function decide(hellos: Introductions, ring: RingId, ringNodes: readonly 
     if (hello.state !== null && compare(hello.state, best) === 0) chosen.add(nodeId);
   }
   const overtaken = !isNewestState(hellos, chosen, best, ring, ringNodes);
-  const verdict = overtaken ? verdictOf(hellos, chosen, best.agreedRing) : 'good';
+  const verdict = overtaken ? judgeOvertaken(hellos, chosen, best.agreedRing) : 'good';
   return verdict === 'wait'
     ? null
     : { kind: 'continue', chosen, state: best, geometry, doubtful: verdict === 'doubtful', overtaken };
 }
 
 /**
- * Whether no ring with quorum can have gone on with this state unknown to the members in `chosen`. Such a
+ * Whether no ring with quorum can have continued with this state unknown to the members in `chosen`. Such a
  * ring would have a node in common with the current ring. If that node was in no other ring, the ring numbers
- * tell. If all nodes here are in `chosen`, each knows the rings that it was in.
+ * show it. If all nodes here are in `chosen`, each knows the rings that it was in.
  */
 function isNewestState(
-  hellos: Introductions,
+  hellos: Hellos,
   chosen: ReadonlySet<number>,
   { agreedRing }: StateIdentity,
   ring: RingId,
@@ -100,26 +101,26 @@ function isNewestState(
   return (
     stayed.length === chosen.size &&
     ringNodes.every((nodeId) => chosen.has(nodeId)) &&
-    stayed.every(({ suspects }) => suspects.every(here))
+    stayed.every(({ undecided }) => undecided.every(here))
   );
 }
 
 /**
- * Nothing was missed if all nodes are here that took part with `chosen`, or were sent its state, and have
- * kept what they know. A node that still waits for a state has gone on with nothing.
+ * Nothing was missed if every node that took part with `chosen`, or was sent their state, is here and still
+ * has its state. A node that still waits for a state cannot have continued.
  */
-function verdictOf(
-  hellos: Introductions,
+function judgeOvertaken(
+  hellos: Hellos,
   chosen: ReadonlySet<number>,
   agreedRing: RingId,
 ): 'good' | 'wait' | 'doubtful' {
   let waits = false;
-  let impatient = false;
+  let timedOut = false;
   let lost = false;
   for (const nodeId of chosen) {
     const hello = hellos.get(nodeId)?.hello;
     if (hello === undefined) continue;
-    impatient ||= hello.impatient;
+    timedOut ||= hello.timedOut;
     for (const needed of hello.needs) {
       const other = hellos.get(needed);
       if (other === undefined) waits = true;
@@ -127,15 +128,15 @@ function verdictOf(
         lost = true;
     }
   }
-  if (lost || (waits && impatient)) return 'doubtful';
+  if (lost || (waits && timedOut)) return 'doubtful';
   return waits ? 'wait' : 'good';
 }
 
 /**
- * Whether the member is in the same life in which it was to be sent the state in `ring`, and has taken part
+ * Whether the member is still the incarnation to which the state was to be sent in `ring`, and has taken part
  * in no ring since.
  */
-function stillJoins({ hello, nonce }: Introduced, asked: number | undefined, ring: RingId): boolean {
+function stillJoins({ hello, nonce }: ReceivedHello, asked: number | undefined, ring: RingId): boolean {
   return nonce === asked && hello.lastRing < ring.seq;
 }
 
@@ -164,15 +165,15 @@ export function geometryProblem(theirs: Geometry, ours: Geometry): string | null
 }
 
 /**
- * Tells the state what became of its nodes: those in `chosen` stay, the others are absent or dead (rule: a
- * daemon's death is not a kernel's). The result depends on the hellos and the ring alone, so that it is the
- * same on all members. Returns the nodes that are taken for dead without proof.
+ * Records in the state what became of its nodes: those in `chosen` stay, the others are absent or dead
+ * (rule: a daemon's death is not a kernel's). The result depends on the hellos and the ring alone, so that it
+ * is the same on all members. Returns the nodes that are presumed dead without proof.
  */
 export function enterRing(
   state: ReplicatedState,
   ring: RingId,
   ringNodes: readonly number[],
-  hellos: Introductions,
+  hellos: Hellos,
   chosen: ReadonlySet<number>,
 ): number[] {
   const lost: number[] = [];
@@ -196,17 +197,17 @@ export function enterRing(
   return lost;
 }
 
-/** What the state makes of a node that left for `reason`. */
+/** Records in the state that a node left for `reason`. */
 export function leaveState(state: ReplicatedState, nodeId: number, reason: number): void {
-  // For a node whose daemon had died before, the later "left" of a process says nothing: its kernel may still
-  // be at work.
+  // If the node's daemon had died before, a later LEAVE of a process changes nothing: the kernel may still be
+  // writing.
   if (reason === LeaveReason.NODEDOWN) state.nodeDown(nodeId);
   else if (reason === LeaveReason.PROCDOWN) state.daemonDown(nodeId);
   else if (state.nodes.get(nodeId)?.presence !== Presence.ABSENT) state.nodeLeft(nodeId);
 }
 
-/** Why nodes have left, as the members that go on saw it. The worst reason counts. */
-function goneNodes(hellos: Introductions, chosen: ReadonlySet<number>): Map<number, number> {
+/** Why nodes have left, as the chosen members saw it. The worst reason counts. */
+function goneNodes(hellos: Hellos, chosen: ReadonlySet<number>): Map<number, number> {
   const gone = new Map<number, number>();
   for (const [nodeId, { hello }] of hellos) {
     if (!chosen.has(nodeId)) continue;

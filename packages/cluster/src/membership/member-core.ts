@@ -3,9 +3,8 @@ import type { Waiting } from '../agreed/snapshot.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember, RingId } from '../group/contract.js';
 import { CommitTracker } from './commit-tracker.js';
-import type { History } from './history.js';
-import { Introductions } from './introductions.js';
-import { Joiners } from './joiners.js';
+import { HelloRound } from './hello-round.js';
+import { type History, Joiners } from './history.js';
 import {
   type Activation,
   type MemberInit,
@@ -16,11 +15,44 @@ import {
 import { MessageKind } from './messages.js';
 import { Notes } from './notes.js';
 import { Outgoing } from './outgoing.js';
-import type { PendingClears } from './pending-clears.js';
-import { step } from './phases.js';
 import { PreviousState } from './previous-state.js';
 import { NO_RING, RingView } from './ring-view.js';
-import { Transfers } from './transfers.js';
+import { type PendingClears, Transfers } from './transfers.js';
+
+/** For each phase, the phases that may follow it, and when. */
+const TRANSITIONS: Readonly<Record<MemberPhase, Readonly<Partial<Record<MemberPhase, string>>>>> = {
+  introducing: {
+    introducing: 'another ring begins, or the members change',
+    founding: "no member has a state, and this member's hello came first",
+    joining: 'other members continue with a state, or make the first one',
+    active: 'its state is chosen',
+    out: 'it is refused',
+  },
+  founding: {
+    introducing: 'another ring begins, or the members change',
+    joining: 'another member founds the log, or has a state',
+    active: 'the first state is made',
+    out: 'it is refused, or must not found the log',
+  },
+  joining: {
+    introducing: 'another ring begins, or the members change',
+    founding: 'the founder has left, and this member is the next',
+    joining: 'another snapshot begins',
+    active: 'its READY was applied',
+    out: 'it is refused',
+  },
+  active: {
+    introducing: 'another ring begins',
+    out: 'another member uses a newer version of the protocol',
+  },
+  out: {},
+};
+
+/** Returns `to`. Throws if {@link TRANSITIONS} lacks the step, as the state would not match the phase. */
+function checkedTransition(from: MemberPhase, to: MemberPhase): MemberPhase {
+  if (TRANSITIONS[from][to] === undefined) throw new Error(`a member cannot go from ${from} to ${to}`);
+  return to;
+}
 
 /** What the parts of a `Member` share: its phase, its state, its view of the ring and its way to send. */
 export class MemberCore {
@@ -33,13 +65,13 @@ export class MemberCore {
   agreedRing: RingId = NO_RING;
   readonly joiners = new Joiners();
   readonly ring = new RingView();
-  readonly introductions: Introductions;
-  readonly past: PreviousState;
+  readonly hellos: HelloRound;
+  readonly previous: PreviousState;
   readonly outgoing: Outgoing;
-  readonly evidence = new CommitTracker();
-  owesPosition = false;
+  readonly commitTracker = new CommitTracker();
+  isAckPending = false;
   /**
-   * Clears that the image may lack. Noted between the arrival of a disk log's snapshot and this member's
+   * Clears that the image may lack. Tracked between the arrival of a disk log's snapshot and this member's
    * READY.
    */
   pendingClears: PendingClears | null = null;
@@ -47,16 +79,16 @@ export class MemberCore {
   readonly self: GroupMember;
   readonly notes: Notes;
   /** Joiners whose notes may still be on their way. */
-  readonly #putOff = new WeakSet<Waiting>();
+  readonly #deferred = new WeakSet<Waiting>();
 
   constructor(init: MemberInit) {
     this.self = init.self;
     this.init = init;
     this.notes = init.notes ?? new Notes();
     this.listener = init.listener;
-    this.introductions = new Introductions(this.ring, init.bootId, init.geometry);
-    this.past = new PreviousState(init.former ?? null, (state) => init.listener.bringAlong(state));
-    this.recall();
+    this.hellos = new HelloRound(this.ring, init.bootId, init.geometry);
+    this.previous = new PreviousState(init.former ?? null, (state) => init.listener.bringAlong(state));
+    this.restoreFormer();
     this.outgoing = new Outgoing(init.self, init.nonce, this.counters);
     this.transfers = new Transfers(init.self.nodeId, init.nonce, (kind, payload) => this.emit(kind, payload));
   }
@@ -66,7 +98,7 @@ export class MemberCore {
     const own = this.phase === 'active' || this.phase === 'introducing';
     return own && this.state !== null
       ? { state: this.state, agreedRing, joiners: this.joiners.all }
-      : this.past.former;
+      : this.previous.former;
   }
 
   get writer(): number {
@@ -79,12 +111,12 @@ export class MemberCore {
   }
 
   become(phase: MemberPhase): void {
-    this.phase = step(this.phase, phase);
+    this.phase = checkedTransition(this.phase, phase);
   }
 
-  /** Goes back to the state of an earlier life, while no other one is known. */
-  recall(): void {
-    const { former } = this.past;
+  /** Returns to the state of an earlier incarnation, as long as no other state is known. */
+  restoreFormer(): void {
+    const { former } = this.previous;
     if (former === null) return;
     this.state = former.state;
     this.agreedRing = former.agreedRing;
@@ -92,13 +124,13 @@ export class MemberCore {
   }
 
   activated(how: Activation): void {
-    this.past.end();
+    this.previous.end();
     this.pendingClears = null;
     this.ring.agreed();
-    this.introductions.end();
+    this.hellos.end();
     this.listener.activated(how);
     this.outgoing.sendUnsettled(this.ring.id, this.#position);
-    this.owesPosition = true;
+    this.isAckPending = true;
   }
 
   refuse(reason: string): void {
@@ -120,22 +152,21 @@ export class MemberCore {
 
   /**
    * A joiner may have sent its notes before this member was in the group. It repeats them, before any hello
-   * that knows of this member. So an objection stands only after such a hello.
+   * that counts this member. So the joiner is refused only after such a hello.
    */
   offer(waiting: Waiting): void {
     const { nodeId, nonce } = waiting;
-    const objection = this.listener.objection?.(nodeId) ?? null;
-    if (objection === null) this.transfers.begin(waiting);
-    else if (this.introductions.heard.get(nodeId)?.nonce === nonce)
-      this.transfers.refuse(nodeId, nonce, objection);
-    else this.#putOff.add(waiting);
+    const refusal = this.listener.objection?.(nodeId) ?? null;
+    if (refusal === null) this.transfers.begin(waiting);
+    else if (this.hellos.received.get(nodeId)?.nonce === nonce) this.transfers.refuse(nodeId, nonce, refusal);
+    else this.#deferred.add(waiting);
   }
 
   /** Takes the payload of a REFUSAL, if it is a note. */
-  hearNote(sender: GroupMember, payload: Uint8Array): void {
+  receiveNote(sender: GroupMember, payload: Uint8Array): void {
     this.notes.hear(sender, payload);
     const waiting = this.transfers.waiting.get(sender.nodeId);
-    if (waiting !== undefined && this.isDonor() && this.#putOff.delete(waiting)) this.offer(waiting);
+    if (waiting !== undefined && this.isDonor() && this.#deferred.delete(waiting)) this.offer(waiting);
   }
 
   /** See `Member.submit`. */
@@ -149,8 +180,8 @@ export class MemberCore {
     this.#send(this.outgoing.message(kind, payload));
   }
 
-  /** Sends all notes, or those that have changed. They vouch for no position. */
-  sayNotes(all: boolean): void {
+  /** Sends all notes, or those that have changed. They acknowledge no position. */
+  sendNotes(all: boolean): void {
     if (!this.ring.exists || this.phase === 'out') return;
     for (const payload of this.notes.take(all))
       this.outgoing.send(this.outgoing.message(MessageKind.REFUSAL, payload), this.ring.id, 0);
@@ -160,7 +191,7 @@ export class MemberCore {
     this.outgoing.send(bytes, this.ring.id, this.#position);
   }
 
-  /** What this member confirms with each message as applied. */
+  /** The position that this member acknowledges with each message. */
   get #position(): number {
     return this.phase === 'active' ? (this.state?.position ?? 0) : 0;
   }

@@ -6,7 +6,7 @@ import type { History } from './history.js';
 import type { Geometry } from './messages.js';
 import type { Notes } from './notes.js';
 
-/** Where a member stands. */
+/** The phases of a member. */
 export type MemberPhase =
   /** The members of the ring exchange hellos. */
   | 'introducing'
@@ -19,19 +19,19 @@ export type MemberPhase =
   /** The member was refused. Nothing more will happen. */
   | 'out';
 
-/** What a member tells its log; called while an event is handled. */
+/** A member's callbacks into its log. They are called while an event is handled. */
 export interface MemberListener {
   /** No member has a state. Make the first one and call `Member.found`, now or later. */
   found(): void;
   /**
-   * How this node's mirror stands, for the very message with which this member begins to take part: RESUMED,
+   * The state of this node's mirror, for the message with which this member begins to take part: RESUMED,
    * RECONNECTED, or nothing for a suspended mirror; and MARK for regions that its kernel may be writing and
    * `state` does not know.
    */
   presence(state: ReplicatedState): Entry[];
   /**
-   * For the founder only: message `number` says what {@link presence} returned. The state does not show it
-   * before that message was applied.
+   * For the founder only: message `number` carries the entries that {@link presence} returned. The state does
+   * not show it before that message was applied.
    */
   told(number: number): void;
   /** Clears that the image may lack. A joiner has to know them. Null: none. */
@@ -48,31 +48,31 @@ export interface MemberListener {
    */
   applied(ownNumber: number): void;
   /**
-   * What the group has to hear when this member's history ends: regions that its kernel may be writing or
-   * recovering, and what it believes.
+   * The entries for the group when this member abandons its history: regions that its kernel may be writing
+   * or recovering, or assumes in sync.
    */
   bringAlong(state: ReplicatedState): Entry[];
   /** This member must not take part, for this reason. */
   refused(reason: string): void;
-  /** The ring goes on without these nodes. They are taken for dead, and may be only cut off. */
+  /** The ring continues without these nodes. They are presumed dead, but may be only cut off. */
   lost?(nodeIds: readonly number[]): void;
   /** Why this donor refuses a joining node; null: it does not. */
   objection?(nodeId: number): string | null;
 }
 
-/** How a member came to its state. */
+/** How a member got its state. */
 export interface Activation {
   /** The state is another object than before: a snapshot, or the first state. */
   readonly replaced: boolean;
   /** This member founded the log. */
   readonly founded: boolean;
   /**
-   * The state is the one of this node's earlier life, or a later one of the same history. The group has heard
-   * everything that this node said before it left.
+   * The state is that of this node's earlier incarnation, or a later one of the same history. The group has
+   * received everything that this node sent before it left.
    */
   readonly resumed: boolean;
   /**
-   * The state is unchanged. A node that it takes for dead may have gone on with an earlier state meanwhile,
+   * The state is unchanged. A node that it presumes dead may have continued from an earlier state meanwhile,
    * and written the image.
    */
   readonly overtaken: boolean;

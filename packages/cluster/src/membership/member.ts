@@ -12,8 +12,7 @@ import {
 import { Agreement } from './agreement.js';
 import { CatchUp } from './catch-up.js';
 import { Changes } from './changes.js';
-import type { History } from './history.js';
-import type { Joiner } from './joiners.js';
+import type { History, Joiner } from './history.js';
 import { MemberCore } from './member-core.js';
 import type { MemberCounters, MemberInit, MemberPhase } from './member-types.js';
 import {
@@ -32,7 +31,7 @@ import {
  * One member of a replicated log, as a pure state machine: events of the group in, messages out. It keeps the
  * states of all members equal over every change of the group (docs/internals/cluster-protocol.md).
  *
- * `Agreement` finds the state that goes on, `CatchUp` brings it to joining members, and `Changes` applies
+ * `Agreement` chooses the state that continues, `CatchUp` brings it to joining members, and `Changes` applies
  * what is ordered. They share `MemberCore`.
  *
  * The caller passes on the events of `GroupHandlers`, then sends what {@link takeOutbox} returns, in order.
@@ -88,8 +87,8 @@ export class Member {
   }
 
   /**
-   * Members that may have a snapshot of the state, and that the state does not know yet. Another list after
-   * each change.
+   * Members that may have a snapshot of the state, and that the state does not know yet. The list is replaced
+   * at each change.
    */
   get joiners(): readonly Joiner[] {
     return this.#core.joiners.all;
@@ -101,23 +100,23 @@ export class Member {
   }
 
   /**
-   * This member waits: for the hello of a member that is silent, or for nodes that may have gone on with its
-   * state while it was out of touch. See {@link stopWaiting}.
+   * This member waits: for the hello of a member that is silent, or for nodes that may have continued with
+   * its state while it was out of touch. See {@link stopWaiting}.
    */
   get waits(): boolean {
-    return this.#core.introductions.waits;
+    return this.#core.hellos.waits;
   }
 
   /**
-   * Goes on without the missing nodes, as soon as all members have heard that this member is impatient. A
-   * silent member has to join again. If a node is missing that may have gone on with the state, every region
-   * is in doubt, and every table has to be reloaded.
+   * Continues without the missing nodes, as soon as all members have received the hello that reports the
+   * timeout. A silent member has to join again. If a missing node may have continued with the state, every
+   * region is in doubt, and every table has to be reloaded.
    */
   stopWaiting(): void {
     this.#agreement.stopWaiting();
   }
 
-  /** The participant that keeps the disk image; 0 while there is none. */
+  /** The participant that writes the disk image; 0 while there is none. */
   get writer(): number {
     return this.#core.writer;
   }
@@ -127,9 +126,9 @@ export class Member {
     return this.#core.transfers.donor;
   }
 
-  /** What the image has for certain. */
+  /** The positions that the image is known to have reached. */
   get disk(): Positions {
-    return this.#core.evidence.disk;
+    return this.#core.commitTracker.disk;
   }
 
   /**
@@ -139,12 +138,12 @@ export class Member {
    */
   get committed(): number {
     const core = this.#core;
-    return core.evidence.committed(core.ring.members.length <= 1, core.init.geometry.kind === 'disk');
+    return core.commitTracker.committed(core.ring.members.length <= 1, core.init.geometry.kind === 'disk');
   }
 
   /**
-   * Puts changes in order, and returns the number of the last message. Messages are kept until they were
-   * applied, and sent again in every new ring.
+   * Submits changes to be ordered, and returns the number of the last message. Messages are kept until they
+   * were applied, and sent again in every new ring.
    */
   submit(entries: readonly Entry[]): number {
     return this.#core.submit(entries);
@@ -153,24 +152,27 @@ export class Member {
   /** Messages to send, oldest first. The caller must not change them. */
   takeOutbox(): Uint8Array[] {
     const core = this.#core;
-    // A lone member need not state its position. A later joiner is told once it is ready.
-    if (core.owesPosition && core.phase === 'active' && core.ring.members.length > 1) this.#statePosition();
-    core.owesPosition = false;
-    if (core.notes.hasUnsent) core.sayNotes(false);
+    // A sole member need not send its position. A later joiner gets it after its READY.
+    if (core.isAckPending && core.phase === 'active' && core.ring.members.length > 1) this.#sendPositions();
+    core.isAckPending = false;
+    if (core.notes.hasUnsent) core.sendNotes(false);
     return core.outgoing.take();
   }
 
-  /** The image has what was ordered up to these positions. Called by the writer, which tells the others. */
+  /**
+   * The image has what was ordered up to these positions. Called on the writer, which then notifies the other
+   * members.
+   */
   wroteDisk(positions: Positions): void {
     const core = this.#core;
-    core.evidence.ownDisk = positions;
-    core.evidence.disk = positions;
-    core.owesPosition = true;
+    core.commitTracker.ownDisk = positions;
+    core.commitTracker.disk = positions;
+    core.isAckPending = true;
   }
 
   /**
    * Answers `MemberListener.found` with the regions that are in sync; null: none. The members may still find
-   * that another state goes on.
+   * that another state continues.
    */
   found(inSync: RegionBitmap | null): void {
     this.#agreement.found(inSync);
@@ -190,14 +192,14 @@ export class Member {
   ): void {
     const core = this.#core;
     core.ring.members = members;
-    if (joined.length > 0) core.sayNotes(true);
+    if (joined.length > 0) core.sendNotes(true);
     for (const one of left) {
       const { nodeId, reason } = one;
       // The ring has changed. Until the new one is announced, its quorum is unknown, and nothing counts as
       // committed.
       if (reason === LeaveReason.NODEDOWN) core.ring.isQuorate = false;
-      core.introductions.heard.delete(nodeId);
-      core.evidence.drop(nodeId);
+      core.hellos.received.delete(nodeId);
+      core.commitTracker.drop(nodeId);
       core.notes.left(one);
       core.transfers.left(nodeId);
       const joins = core.phase === 'joining';
@@ -208,7 +210,7 @@ export class Member {
       // instead.
       if (reason !== LeaveReason.NODEDOWN && core.takesChanges) this.#changes.applyLeave(one);
       else if (reason !== LeaveReason.NODEDOWN && joins) core.transfers.keepLeave(one);
-      else core.introductions.recordGone(nodeId, reason);
+      else core.hellos.recordGone(nodeId, reason);
     }
     if (core.phase === 'active') {
       if (left.length > 0) core.offerSnapshots();
@@ -220,11 +222,11 @@ export class Member {
     // state.
     const { isExpecting } = core.transfers;
     if (left.length === 0 && (joined.length === 0 || isExpecting)) return;
-    if (!isExpecting && core.past.former !== null) {
+    if (!isExpecting && core.previous.former !== null) {
       core.become('introducing');
-      core.recall();
+      core.restoreFormer();
     }
-    this.#agreement.introduce();
+    this.#agreement.startHelloRound();
   }
 
   ringChanged(ring: RingId, nodes: readonly number[], quorate: boolean): void {
@@ -235,17 +237,17 @@ export class Member {
       if (core.phase === 'introducing') this.#agreement.decide();
       return;
     }
-    core.introductions.othersTakePart = false;
-    core.evidence.dropAll();
+    core.hellos.othersTakePart = false;
+    core.commitTracker.dropAll();
     this.#changes.dropEarly();
     if (core.phase !== 'active' && core.phase !== 'introducing') core.state = null;
     core.become('introducing');
-    core.recall();
-    this.#agreement.forgetFoundation();
+    core.restoreFormer();
+    this.#agreement.forgetFoundingInput();
     core.transfers.reset();
     core.notes.forget();
-    core.sayNotes(true);
-    this.#agreement.introduce();
+    core.sendNotes(true);
+    this.#agreement.startHelloRound();
   }
 
   deliver(sender: GroupMember, bytes: Uint8Array): void {
@@ -257,13 +259,13 @@ export class Member {
       this.counters.otherRing++;
       return;
     }
-    if (message.position > 0 && sender.nodeId !== this.self.nodeId) core.introductions.othersTakePart = true;
+    if (message.position > 0 && sender.nodeId !== this.self.nodeId) core.hellos.othersTakePart = true;
     if (core.phase === 'active' && message.position > 0 && sender.nodeId !== this.self.nodeId) {
-      // A member that takes part has said READY, or has decided together with this member. The position of
-      // any other would vouch for marks that it does not have.
+      // A member that takes part has sent READY, or has decided together with this member. The position of
+      // any other would acknowledge marks that it does not have.
       const presence = core.state?.nodes.get(sender.nodeId)?.presence ?? Presence.ABSENT;
       if (presence === Presence.ABSENT) this.counters.splits++;
-      else core.evidence.state(sender.nodeId, message.position);
+      else core.commitTracker.acknowledge(sender.nodeId, message.position);
     }
     this.#dispatch(sender, message);
   }
@@ -272,7 +274,7 @@ export class Member {
     const { nodeId } = sender;
     switch (message.kind) {
       case MessageKind.HELLO:
-        return this.#agreement.hear(sender, message);
+        return this.#agreement.receiveHello(sender, message);
       case MessageKind.ENTRIES:
         return this.#changes.receive(sender, message);
       case MessageKind.POSITIONS:
@@ -282,7 +284,7 @@ export class Member {
       case MessageKind.SNAPSHOT:
         return this.#catchUp.snapshotArrives(nodeId, message);
       case MessageKind.REFUSAL: {
-        this.#core.hearNote(sender, message.payload);
+        this.#core.receiveNote(sender, message.payload);
         const reason = this.#core.transfers.refusal(message.payload);
         if (reason !== null) this.#core.refuse(reason);
       }
@@ -313,12 +315,12 @@ export class Member {
       return;
     }
     if (core.phase !== 'active' || nodeId === this.self.nodeId) return;
-    if (nodeId === this.writer) core.evidence.writerSays(positions);
+    if (nodeId === this.writer) core.commitTracker.writerReported(positions);
     core.listener.applied(0);
   }
 
-  #statePosition(): void {
-    const positions = this.writer === this.self.nodeId ? this.#core.evidence.ownDisk : NO_POSITIONS;
+  #sendPositions(): void {
+    const positions = this.writer === this.self.nodeId ? this.#core.commitTracker.ownDisk : NO_POSITIONS;
     this.#core.emit(MessageKind.POSITIONS, encodePositions(positions));
   }
 }

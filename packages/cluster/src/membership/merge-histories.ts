@@ -3,15 +3,15 @@ import { bootIdWords, type Entry, EntryType, runEntries } from '../agreed/entrie
 import type { ReplicatedState } from '../agreed/state.js';
 
 /**
- * What the group has to hear when a member gives up its history for another one (rule: doubt wins):
- * - what its kernel has marked, `held` among it,
- * - every region that its history doubts, and every region that its kernel may take for in sync,
+ * The entries that a member sends when it abandons its history for another one (rule: doubt wins):
+ * - the regions that its kernel has marked, including `held`,
+ * - every region that is in doubt in its history, and every region that its kernel may assume in sync,
  * - regions that its kernel may be recovering (`recovering`), or writing on one leg (`oneLeg`, of those that
  *   were given up; null: all of them),
  * - the marks of all other nodes that its history knows.
  *
- * Other regions that were given up are brought as doubts only. Were they called "not in sync", a kernel that
- * asks now would write one leg of them, while a kernel that asked before reads both.
+ * Other regions that were given up are only reported as in doubt. If they were reported as not in sync, a
+ * kernel that asks now would write one leg of them, while a kernel that asked before reads both.
  */
 export function mergeHistories(
   state: ReplicatedState,
@@ -29,8 +29,8 @@ export function mergeHistories(
   doubts.fill(true);
   doubts.andNot(state.inSync);
   doubts.or(state.stale);
-  const beliefs = new RegionBitmap(state.regionCount);
-  beliefs.copyFrom(state.inSync);
+  const inSync = new RegionBitmap(state.regionCount);
+  inSync.copyFrom(state.inSync);
   const givenUp = new RegionBitmap(state.regionCount);
   if (oneLeg === null) givenUp.copyFrom(state.givenUp);
   else for (const region of oneLeg) if (state.givenUp.get(region)) givenUp.set(region);
@@ -40,7 +40,7 @@ export function mergeHistories(
   const entries = [
     ...runEntries(EntryType.BROUGHT_MARKS, marks, head),
     ...runEntries(EntryType.BROUGHT_DOUBTS, doubts, head),
-    ...runEntries(EntryType.BROUGHT_BELIEFS, beliefs, head),
+    ...runEntries(EntryType.BROUGHT_IN_SYNC, inSync, head),
     ...runEntries(EntryType.BROUGHT_GIVEN_UP, givenUp, head),
   ];
   for (const node of state.nodes.values()) {

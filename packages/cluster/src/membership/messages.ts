@@ -1,5 +1,5 @@
 /**
- * What members say to each other. All numbers little-endian.
+ * The messages between members. All numbers little-endian.
  *
  * | offset | size | field    | note                                                                          |
  * |      0 |    4 | magic    | "DMC1"                                                                        |
@@ -9,12 +9,12 @@
  * |      8 |    4 | checksum | CRC-32 (IEEE) of bytes 4..7 and from 12 on, seeded by sender ({@link seedOf}) |
  * |     12 |    4 | ring     | node id of the ring that the message was sent in …                            |
  * |     16 |    8 |          | … and its seq                                                                 |
- * |     24 |    4 | nonce    | drawn by the sender at its start: tells incarnations apart                    |
+ * |     24 |    4 | nonce    | drawn by the sender at its start: differs between incarnations                |
  * |     28 |    4 | number   | of the sender's messages, from 1, wraps; a message sent again keeps its number |
- * |     32 |    8 | position | what the sender has applied: evidence that it knows everything up to there    |
+ * |     32 |    8 | position | what the sender has applied: it acknowledges everything up to there           |
  * |     40 |      | payload  | by kind                                                                       |
  *
- * A message is decoded and checked as a whole before any of it is applied. The group says which process it
+ * A message is decoded and checked as a whole before any of it is applied. The group reports which process it
  * came from. If another process repeats the message, all members find its checksum wrong.
  */
 
@@ -107,7 +107,7 @@ function seedOf({ nodeId, pid }: GroupMember): number {
   return (Math.imul(nodeId, 0x9e3779b1) ^ pid) >>> 0;
 }
 
-/** `sender`: the process that the group says it came from. */
+/** `sender`: the sending process, as the group reports it. */
 export function decodeMessage(bytes: Uint8Array, sender: GroupMember): Message | Unreadable {
   if (bytes.byteLength < HEADER_BYTES) return Unreadable.FOREIGN;
   if (getU32(bytes, 0) !== MAGIC) return Unreadable.FOREIGN;
@@ -129,6 +129,11 @@ export function decodeMessage(bytes: Uint8Array, sender: GroupMember): Message |
     position: getU64(bytes, 32),
     payload: bytes.subarray(HEADER_BYTES),
   };
+}
+
+/** A copy that stays valid after the delivery has ended. */
+export function copyMessage(message: Message): Message {
+  return { ...message, payload: message.payload.slice() };
 }
 
 export function sameRing(a: RingId, b: RingId): boolean {
@@ -158,41 +163,41 @@ export interface Hello {
   readonly bootId: string;
   readonly geometry: Geometry;
   /**
-   * Digest of the members that the sender introduces itself to, u32. Among other members the sender may have
-   * come to a state since.
+   * Digest of the members that the sender knew when it sent the hello, u32. If the members have changed, the
+   * sender may have got a state since.
    */
-  readonly audience: number;
+  readonly membersDigest: number;
   /** Null: the sender has no state, and needs one. */
   readonly state: StateIdentity | null;
   /** Nodes that the sender saw leave since the state was agreed on, and why (`LeaveReason`). */
   readonly gone: ReadonlyMap<number, number>;
   /**
    * The other nodes that took part when the state was agreed on, and `joiners`. A node that was out of touch
-   * may have gone on without the sender.
+   * may have continued without the sender.
    */
   readonly needs: readonly number[];
   /**
    * The first ones of `needs`: nodes with which the sender was in a ring with quorum that ended before the
    * sender knew what was decided there.
    */
-  readonly suspects: readonly number[];
+  readonly undecided: readonly number[];
   /**
    * Nodes of `needs` that may have been sent the state, and took no part yet: node id, and the nonce of the
-   * life that asked for it.
+   * incarnation that asked for it.
    */
   readonly joiners: ReadonlyMap<number, number>;
   /**
    * Number of the ring in which the sender took part last; 0: none. Without a state, only rings since its
-   * join count. The sender has not gone on with anything sent in a later ring.
+   * join count. The sender has not continued with any state that was sent in a later ring.
    */
   readonly lastRing: number;
   /**
-   * The state is from an earlier life of the sender, which was out of the group since. Any node of `needs`
-   * may have gone on.
+   * The state is from an earlier incarnation of the sender, which has been out of the group since. Any node
+   * of `needs` may have continued.
    */
   readonly wasOut: boolean;
   /** The sender does not wait for the nodes in `needs` any more. */
-  readonly impatient: boolean;
+  readonly timedOut: boolean;
 }
 
 /**
@@ -204,11 +209,11 @@ export interface Hello {
  * |     20 |    4 | regions                                        |
  * |     24 |    8 | sectors per region                             |
  * |     32 |    8 | sectors of the target                          |
- * |     40 |    4 | audience                                       |
+ * |     40 |    4 | membersDigest                                       |
  * |     44 |    2 | number of nodes needed                         |
- * |     46 |    2 | 1: impatient, 2: was out of the group          |
+ * |     46 |    2 | 1: timed out, 2: was out of the group          |
  * |     48 |   28 | agreed ring (u32, u64), position u64, hash 2×u32; without a state 0, but for the last ring u64 at 52 |
- * |     76 |    2 | number of suspects                             |
+ * |     76 |    2 | number of undecided nodes                      |
  * |     78 |    2 | number of joiners                              |
  * |     80 |  5×n | node u32, reason u8                            |
  * |      … |  4×m | node needed u32                                |
@@ -225,10 +230,10 @@ export function encodeHello(hello: Hello): Uint8Array {
   setU32(bytes, 20, hello.geometry.regionCount);
   setU64(bytes, 24, hello.geometry.regionSizeSectors);
   setU64(bytes, 32, hello.geometry.targetSectors);
-  setU32(bytes, 40, hello.audience);
+  setU32(bytes, 40, hello.membersDigest);
   setU16(bytes, 44, hello.needs.length);
-  setU16(bytes, 46, Number(hello.impatient) | (Number(hello.wasOut) << 1));
-  setU16(bytes, 76, hello.suspects.length);
+  setU16(bytes, 46, Number(hello.timedOut) | (Number(hello.wasOut) << 1));
+  setU16(bytes, 76, hello.undecided.length);
   setU16(bytes, 78, hello.joiners.size);
   setU64(bytes, 52, hello.lastRing);
   if (hello.state !== null) {
@@ -280,7 +285,7 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
       regionSizeSectors: getU64(bytes, 24),
       targetSectors: getU64(bytes, 32),
     },
-    audience: getU32(bytes, 40),
+    membersDigest: getU32(bytes, 40),
     state:
       (bytes[16] as number) === 0
         ? null
@@ -292,10 +297,10 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
           },
     gone,
     needs,
-    suspects: needs.slice(0, getU16(bytes, 76)),
+    undecided: needs.slice(0, getU16(bytes, 76)),
     joiners,
     lastRing: getU64(bytes, 52),
-    impatient: (getU16(bytes, 46) & 1) !== 0,
+    timedOut: (getU16(bytes, 46) & 1) !== 0,
     wasOut: (getU16(bytes, 46) & 2) !== 0,
   };
 }

@@ -6,21 +6,21 @@ export const Topic = { FENCING: 1, LEGS: 2, LOG: 3, LOG_COPIES: 4, CHECKS: 5 } a
 export type Topic = (typeof Topic)[keyof typeof Topic];
 
 /** No node has this id, so daemons that know no notes take them for refusals of another member. */
-const NOBODY = 0;
+const NO_NODE = 0;
 
 /**
- * What members tell each other beside the replicated state. A member has one note per topic, and the latest
- * counts. It repeats its notes for each ring and each joining member, before its hello and before any
- * snapshot. So a member that takes part has heard the notes of the member that gave it the state.
+ * Messages between members that are outside the replicated state. A member has one note per topic, and the
+ * latest counts. It repeats its notes for each ring and each joining member, before its hello and before any
+ * snapshot. So a member that takes part has received the notes of the member that gave it the state.
  *
  * On the wire a note is a REFUSAL for node 0, with the topic in place of the nonce, and ASCII text.
  */
 export class Notes {
-  /** Grows with each change of what was heard. */
+  /** Grows with each change of the received notes. */
   revision = 0;
   readonly #own = new Map<Topic, string>();
   readonly #unsent = new Set<Topic>();
-  readonly #heard = new Map<number, { readonly pid: number; readonly texts: Map<number, string> }>();
+  readonly #received = new Map<number, { readonly pid: number; readonly texts: Map<number, string> }>();
 
   get hasUnsent(): boolean {
     return this.#unsent.size > 0;
@@ -37,7 +37,7 @@ export class Notes {
   /** The notes of this ring by node, this member's own included once it was delivered. They are JSON. */
   heard(topic: Topic): Map<number, string> {
     const notes = new Map<number, string>();
-    for (const [nodeId, { texts }] of this.#heard) {
+    for (const [nodeId, { texts }] of this.#received) {
       const text = texts.get(topic);
       if (text !== undefined) notes.set(nodeId, text);
     }
@@ -50,7 +50,7 @@ export class Notes {
     this.#unsent.clear();
     return notes.map(([topic, text]) =>
       encodeTarget(
-        { nodeId: NOBODY, nonce: topic, attempt: 0 },
+        { nodeId: NO_NODE, nonce: topic, attempt: 0 },
         Uint8Array.from(text, (character) => character.charCodeAt(0)),
       ),
     );
@@ -59,21 +59,21 @@ export class Notes {
   /** Takes the payload of a REFUSAL, if it is a note. */
   hear({ nodeId, pid }: GroupMember, payload: Uint8Array): void {
     const note = decodeTarget(payload);
-    if (note?.target.nodeId !== NOBODY || !TOPICS.includes(note.target.nonce)) return;
-    const texts = this.#heard.get(nodeId)?.texts ?? new Map<number, string>();
+    if (note?.target.nodeId !== NO_NODE || !TOPICS.includes(note.target.nonce)) return;
+    const texts = this.#received.get(nodeId)?.texts ?? new Map<number, string>();
     texts.set(note.target.nonce, Array.from(note.rest, (byte) => String.fromCharCode(byte)).join(''));
-    this.#heard.set(nodeId, { pid, texts });
+    this.#received.set(nodeId, { pid, texts });
     this.revision++;
   }
 
   left({ nodeId, pid }: GroupMember): void {
-    if (this.#heard.get(nodeId)?.pid === pid) this.#heard.delete(nodeId);
+    if (this.#received.get(nodeId)?.pid === pid) this.#received.delete(nodeId);
     this.revision++;
   }
 
   /** Another ring begins. */
   forget(): void {
-    this.#heard.clear();
+    this.#received.clear();
     this.revision++;
   }
 }

@@ -9,7 +9,7 @@ interface Unsettled {
 
 /**
  * A member's messages on their way out. Its changes are kept until they were applied, and sent again in every
- * ring that it goes on in.
+ * ring in which it takes part.
  */
 export class Outgoing {
   readonly #self: GroupMember;
@@ -51,7 +51,7 @@ export class Outgoing {
     this.#outbox.push(bytes);
   }
 
-  /** Copies: what was sent before may still be on its way. */
+  /** Sends copies, as stamping changes the bytes and the earlier message may still be queued. */
   sendUnsettled(ring: RingId, position: number): void {
     for (const { bytes } of this.#unsettled) this.send(bytes.slice(), ring, position);
   }

@@ -6,40 +6,42 @@ import { sameRing } from './messages.js';
 import { NO_RING } from './ring-view.js';
 
 /**
- * What a member had before other members went on with another history (rule: doubt wins): a state from an
- * earlier life, or one that it gives up now. The group has to hear what this node's kernel believes and does.
+ * The state that a member had before the group chose another history (rule: doubt wins): that of an earlier
+ * incarnation, or one that it abandons now. The group has to learn what this node's kernel assumes in sync,
+ * writes and recovers.
  */
 export class PreviousState {
-  /** What an earlier member of this node had, until it is known what became of that. */
+  /**
+   * The history of this node's earlier incarnation, until it is known whether the group's history includes
+   * it.
+   */
   former: History | null;
   readonly #bringAlong: (state: ReplicatedState) => Entry[];
-  /**
-   * What the group has to hear of the history that was given up, and the ring in which this member said it.
-   */
-  #brought: { readonly entries: readonly Entry[]; ring: RingId } | null = null;
+  /** The entries that describe the abandoned history, and the ring in which this member sent them. */
+  #merge: { readonly entries: readonly Entry[]; ring: RingId } | null = null;
 
   constructor(former: History | null, bringAlong: (state: ReplicatedState) => Entry[]) {
     this.former = former;
     this.#bringAlong = bringAlong;
   }
 
-  /** What has to be said of the history that was given up last. */
+  /** The entries that describe the history that was abandoned last. */
   get entries(): readonly Entry[] {
-    return this.#brought?.entries ?? [];
+    return this.#merge?.entries ?? [];
   }
 
   /**
-   * Other members go on with another history than `state`. Null: there is nothing to say yet. What became of
-   * a former state shows when their state arrives.
+   * The group continues with another history than `state`. Returns the entries to send, or null if there are
+   * none yet: a former state can be judged only when the group's state arrives.
    */
-  giveUp(state: ReplicatedState, ring: RingId): readonly Entry[] | null {
-    if (this.former === null) this.#brought = { entries: this.#bringAlong(state), ring: NO_RING };
-    if (this.#brought === null) return null;
-    this.#brought.ring = ring;
-    return this.#brought.entries;
+  abandon(state: ReplicatedState, ring: RingId): readonly Entry[] | null {
+    if (this.former === null) this.#merge = { entries: this.#bringAlong(state), ring: NO_RING };
+    if (this.#merge === null) return null;
+    this.#merge.ring = ring;
+    return this.#merge.entries;
   }
 
-  /** The former state is a part of the history that has arrived: there is nothing to bring along. */
+  /** Whether the history that has arrived includes the former state. Then there is nothing to merge. */
   isPartOf(state: ReplicatedState, nodeId: number, bootId: string): boolean {
     return (
       this.former !== null && state.continues(this.former.state) && state.nodes.get(nodeId)?.bootId === bootId
@@ -47,20 +49,20 @@ export class PreviousState {
   }
 
   /**
-   * The group's state has arrived. `isPart`: the former state is part of its history. Null: this member has
-   * said all in this ring.
+   * The group's state has arrived. `isPart`: the former state is part of its history. Returns the entries to
+   * send, or null if none are left to send in this ring.
    */
-  sayLate(isPart: boolean, ring: RingId): readonly Entry[] | null {
+  takeUnsent(isPart: boolean, ring: RingId): readonly Entry[] | null {
     if (this.former !== null && !isPart)
-      this.#brought ??= { entries: this.#bringAlong(this.former.state), ring: NO_RING };
-    if (this.#brought === null || sameRing(this.#brought.ring, ring)) return null;
-    this.#brought.ring = ring;
-    return this.#brought.entries;
+      this.#merge ??= { entries: this.#bringAlong(this.former.state), ring: NO_RING };
+    if (this.#merge === null || sameRing(this.#merge.ring, ring)) return null;
+    this.#merge.ring = ring;
+    return this.#merge.entries;
   }
 
-  /** This member takes part: the past is over. */
+  /** This member takes part, and needs the previous state no more. */
   end(): void {
     this.former = null;
-    this.#brought = null;
+    this.#merge = null;
   }
 }

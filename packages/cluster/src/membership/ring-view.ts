@@ -7,16 +7,19 @@ export const NO_RING: RingId = { nodeId: 0, seq: 0 };
 /** What a member knows of the ring that it is in, and of the group's members there. */
 export class RingView {
   id: RingId = NO_RING;
-  /** Nodes that the ring can hear. A member list may name others. */
+  /** The nodes of the ring. A member list may name others. */
   nodes: readonly number[] = [];
   isQuorate = false;
   members: readonly GroupMember[] = [];
-  /** This member was there when the ring began, and so has heard every other member that takes part in it. */
+  /**
+   * This member was there when the ring began, and so has received a message of every other member that takes
+   * part in it.
+   */
   sawBegin = false;
   #hadQuorum = false;
   /**
    * Nodes of earlier rings with quorum that ended before this member had come to a decision there. Any of
-   * them may have gone on with the state.
+   * them may have continued with the state.
    */
   readonly #undecidedWith = new Set<number>();
 
@@ -60,7 +63,7 @@ export class RingView {
   /**
    * A digest of the members. A hello carries it, and counts only for the members present when it was sent.
    */
-  get audience(): number {
+  get membersDigest(): number {
     const digest = new ChainHash();
     for (const { nodeId, pid } of this.members) {
       digest.mix(nodeId);

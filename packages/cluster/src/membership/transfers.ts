@@ -1,9 +1,12 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
+import { concatBytes } from '../agreed/bytes.js';
+import type { StateWatcher } from '../agreed/region-state.js';
 import { decodeSnapshot, encodeSnapshot, type Snapshot, type Waiting } from '../agreed/snapshot.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember, LeftMember, RingId } from '../group/contract.js';
 import {
   CHUNK_BYTES,
+  copyMessage,
   decodeChunk,
   decodeTarget,
   encodeChunk,
@@ -27,10 +30,9 @@ export interface Arrived {
 }
 
 /**
- * Snapshots between members (rule: a ring begins with hellos). The donor first puts a SNAPSHOT_BEGIN in order
- * and takes the snapshot where that is delivered. The joining node keeps what is ordered after that place,
- * and applies it to the snapshot once all pieces are there. If the donor is lost, the next donor begins
- * again.
+ * Snapshots between members (rule: a ring begins with hellos). The donor first sends a SNAPSHOT_BEGIN, and
+ * takes the snapshot where that is delivered. The joining node keeps what is ordered after that place, and
+ * applies it to the snapshot once all pieces are there. If the donor is lost, the next donor begins again.
  */
 export class Transfers {
   /** Joiners without a state, in the order of their hellos. */
@@ -113,8 +115,7 @@ export class Transfers {
   }
 
   keep(sender: GroupMember, message: Message): void {
-    if (this.#donor !== 0)
-      this.#kept.push({ sender, message: { ...message, payload: message.payload.slice() } });
+    if (this.#donor !== 0) this.#kept.push({ sender, message: copyMessage(message) });
   }
 
   keepLeave(left: LeftMember): void {
@@ -140,21 +141,14 @@ export class Transfers {
     }
   }
 
-  /** Why this member must not take part, if the payload says so. */
+  /** Why this member must not take part, if the payload is a refusal for it. */
   refusal(payload: Uint8Array): string | null {
     const mine = this.#forMe(payload);
     return mine === null ? null : String.fromCharCode(...mine.rest);
   }
 
   #assemble(regionCount: number): Snapshot {
-    const length = this.#pieces.reduce((sum, piece) => sum + piece.byteLength, 0);
-    const bytes = new Uint8Array(length);
-    let at = 0;
-    for (const piece of this.#pieces) {
-      bytes.set(piece, at);
-      at += piece.byteLength;
-    }
-    const snapshot = decodeSnapshot(bytes, regionCount);
+    const snapshot = decodeSnapshot(concatBytes(this.#pieces), regionCount);
     for (const waiting of snapshot.waiting) {
       if (waiting.nodeId !== this.#nodeId) this.waiting.set(waiting.nodeId, waiting);
     }
@@ -177,4 +171,30 @@ export class Transfers {
     const forMe = decoded?.target.nodeId === this.#nodeId && decoded.target.nonce === this.#nonce;
     return forMe ? decoded : null;
   }
+}
+
+/**
+ * Clears that the image may lack. A joining node needs them, as it may become the writer as soon as it takes
+ * part. A region that is dirty on the image for no known reason then falls out of sync. The set begins with
+ * what the donor knew, and follows what was ordered since.
+ */
+export class PendingClears implements StateWatcher {
+  readonly regions: RegionBitmap;
+
+  /** `regions` is changed. */
+  constructor(regions: RegionBitmap) {
+    this.regions = regions;
+  }
+
+  dirtied(region: number): void {
+    this.regions.clear(region);
+  }
+
+  cleaned(region: number): void {
+    this.regions.set(region);
+  }
+
+  returned(): void {}
+
+  wroteLate(): void {}
 }

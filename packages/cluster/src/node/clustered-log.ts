@@ -7,7 +7,7 @@ import {
   type LogSummary,
   ReplyKind,
 } from '@dmlog/log';
-import { asksOfRegions, countWithin, startsWork } from '@dmlog/log/internal';
+import { countWithin, isRegionRequest, startsWork } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Replica } from './replica.js';
@@ -17,13 +17,14 @@ import { TableRecord } from './table-record.js';
  * A clustered log as one table of one node sees it: answers its kernel's requests from this node's {@link
  * Replica}. Two tables of a mirror share the replica, and one of them at most is live.
  *
- * Some answers may lag behind the group. docs/internals/cluster-protocol.md says which, and why that is safe.
+ * Some answers may lag behind the group. docs/internals/cluster-protocol.md lists them, and explains why that
+ * is safe.
  */
 export class ClusteredLog implements DirtyLog<ClusterEffects> {
   readonly parameters: LogParameters;
   readonly replica: Replica;
   readonly #table: TableRecord;
-  /** A table that was not live was asked what the kernel only asks of one in use. */
+  /** The table was not live, yet the kernel sent a request that it sends only for a table in use. */
   #isUsed = false;
   #reconnects = false;
 
@@ -47,16 +48,17 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   }
 
   /**
-   * Whether a RESUME now says nothing about which table has the mirror. A kernel thread that finds no daemon
-   * sends RESUME before it repeats its request, also for a table that is only loaded, was suspended, or was
-   * replaced. And a POSTSUSPEND that finds no daemon is not repeated, so that a restarted daemon may take two
-   * tables for live. Which table is in use shows when the kernel asks about regions.
+   * Whether a RESUME is ignored now, because it does not show which table has the mirror. A kernel thread
+   * that finds no daemon sends RESUME before it repeats its request, also for a table that is only loaded,
+   * was suspended, or was replaced. And a POSTSUSPEND that finds no daemon is not repeated, so that a
+   * restarted daemon may take two tables for live. Which table is in use shows when the kernel asks about
+   * regions.
    */
   get ignoresResume(): boolean {
     if (this.#isUsed) return false;
     if (this.#reconnects && this.#table.state === 'suspended') return true;
     return (
-      (this.#table.exchanged || this.#table.state === 'constructed') && !this.#owns && this.replica.isInUse
+      (this.#table.replaced || this.#table.state === 'constructed') && !this.#owns && this.replica.isInUse
     );
   }
 
@@ -66,11 +68,11 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   }
 
   /**
-   * The kernel was told for this table that all regions are in sync. Device-mapper then counts one event, if
+   * This table's kernel got the answer that all regions are in sync. Device-mapper then counts one event, if
    * the table is live by that time.
    */
   get toldAll(): boolean {
-    return this.#table.toldAll;
+    return this.#table.reportedFullSync;
   }
 
   /**
@@ -78,16 +80,16 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
    * the state.
    */
   get notes(): readonly [number, number] {
-    return this.#table.notes;
+    return this.#table.daemonValues;
   }
 
   note(notes: readonly [number, number]): void {
-    this.#table.note(notes);
+    this.#table.setDaemonValues(notes);
   }
 
   /**
-   * The kernel may write some region on one leg, for as long as the table lives, and has not said which one.
-   * That is so after an fsync that failed on a leg (dm-region-hash.c: flush_failure).
+   * The kernel may write some region on one leg, for as long as the table lives, and has not reported which
+   * one. That is so after an fsync that failed on a leg (dm-region-hash.c: flush_failure).
    */
   noteOneLegSomewhere(): void {
     if (this.#table.writesOneLeg || this.#table.state === 'destroyed') return;
@@ -104,11 +106,12 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
       effects.reply = ReplyKind.UNKNOWN;
       return;
     }
-    // Silence: RESUME was answered at once, and questions are answered when the log is live.
+    // No reply: RESUME was answered at once, and the kernel's repeated query is answered when the log is
+    // live.
     if (
       this.replica.isReturning &&
       this.#owns &&
-      (asksOfRegions(view.type) || view.type === RequestType.GET_SYNC_COUNT)
+      (isRegionRequest(view.type) || view.type === RequestType.GET_SYNC_COUNT)
     )
       return;
     switch (view.type) {
@@ -178,8 +181,11 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     return this.replica.isOwner(this);
   }
 
-  /** The group refused this table's RESUME, and its kernel goes on. It may read, but its writes must wait. */
-  get #isShutOut(): boolean {
+  /**
+   * The group refused this table's RESUME, but its kernel uses the table. It may read, but its writes must
+   * wait.
+   */
+  get #isRefused(): boolean {
     return this.replica.refusedFromStart && this.#table.state === 'live' && this.#owns;
   }
 
@@ -188,7 +194,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     // The last CLEAR and FLUSH of a suspended mirror come after POSTSUSPEND; new work does not.
     const missed =
       this.#table.state === 'constructed'
-        ? asksOfRegions(view.type)
+        ? isRegionRequest(view.type)
         : this.#table.state === 'suspended' && (startsWork(view) || view.type === RequestType.IN_SYNC);
     this.#isUsed ||= missed;
     return missed;
@@ -226,7 +232,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     if (regions === null) return effects.fail(Errno.EINVAL);
     // After POSTSUSPEND no write waits for this FLUSH. The replica may have left the group already, to make
     // room for a table of another length, and would never answer.
-    if (regions.length === 0 && (this.#table.state === 'suspended' || this.#isShutOut)) return effects.ack();
+    if (regions.length === 0 && (this.#table.state === 'suspended' || this.#isRefused)) return effects.ack();
     if (regions.length > 0) this.replica.mark(regions);
     this.replica.flush(view.seq, port, effects);
   }
@@ -235,19 +241,20 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     const region = view.region(0);
     // The kernel then reads the first leg, which gets all writes. Before it writes, it asks
     // IS_REMOTE_RECOVERING.
-    if (this.#isShutOut && region < this.parameters.regionCount) return effects.value(0);
-    // Out of range, or no state at the moment: silence (rule: silence, not a wrong answer).
+    if (this.#isRefused && region < this.parameters.regionCount) return effects.value(0);
+    // The region is out of range, or there is no state at the moment: no reply (rule: silence, not a wrong
+    // answer).
     if (this.replica.state === null || !(region < this.parameters.regionCount)) return;
     const isInSync = this.replica.isInSync(region);
     if (!isInSync && this.replica.state.givenUp.get(region)) {
-      // Silence: asked again as soon as the image shows it.
+      // No reply until the image shows the region as dirty. The request is repeated then.
       if (!this.replica.imageShowsGivenUp) return;
-      this.#noteOneLeg(region);
+      this.#recordOneLeg(region);
     }
     effects.value(isInSync ? 1 : 0);
   }
 
-  #noteOneLeg(region: number): void {
+  #recordOneLeg(region: number): void {
     this.replica.noteOneLeg(region);
     this.noteOneLegSomewhere();
   }
@@ -261,9 +268,9 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
 
   #syncCount(effects: Effects): void {
     const { replica } = this;
-    // If the kernel hears that all regions are in sync, it asks nothing more before it writes (in_sync_hint),
-    // for as long as the table lives. And when RESUME is answered, fewer may be in sync.
-    // The answer for a table that is only loaded may reach the kernel after its RESUME has begun.
+    // Once the kernel gets a full count, it asks nothing more before it writes (in_sync_hint), for as long as
+    // the table lives. And when RESUME is answered, fewer may be in sync. The answer for a table that is only
+    // loaded may reach the kernel after its RESUME has begun.
     if (this.state === 'resuming' || this.state === 'constructed') return effects.value(0);
     // A log that was refused, or is suspended and out of the group, answers 0, so that the kernel does not
     // wait 15 s.
@@ -271,7 +278,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
       effects.value(this.tellCount());
   }
 
-  /** The live table would be told that all regions are in sync. */
+  /** GET_SYNC_COUNT of the live table would report all regions as in sync. */
   get hasFullCount(): boolean {
     return this.state === 'live' && this.replica.inSyncCount === this.parameters.regionCount;
   }
@@ -279,15 +286,15 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   /** The answer to GET_SYNC_COUNT, for a daemon that sends it itself while {@link hasFullCount}. */
   tellCount(): number {
     const count = this.replica.tellCount();
-    if (!this.#table.toldAll && count === this.parameters.regionCount) {
-      this.#table.toldAll = true;
+    if (!this.#table.reportedFullSync && count === this.parameters.regionCount) {
+      this.#table.reportedFullSync = true;
       this.#table.keep();
     }
     return count;
   }
 
   /**
-   * A region that is not in sync is always called "recovering": the kernel then holds the write back.
+   * A region that is not in sync is always reported as recovering: the kernel then holds the write back.
    * Otherwise it would write one leg for the life of its table, while another node recovers the region.
    * Exceptions: regions that this kernel itself recovers, and regions that no node may recover any more.
    */
@@ -296,7 +303,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     const { replica } = this;
     const { state } = replica;
     if (!(region < this.parameters.regionCount)) return effects.fail(Errno.EINVAL);
-    if (this.#isShutOut) return effects.pair(1, 0);
+    if (this.#isRefused) return effects.pair(1, 0);
     if (state === null) return;
     const wait = replica.mustWait(region);
     effects.pair(wait ? 1 : 0, replica.tellHint());
@@ -305,7 +312,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   #setRegionSync(view: FrameView, port: number, effects: ClusterEffects): void {
     const region = view.region(0);
     if (!(region < this.parameters.regionCount)) return effects.fail(Errno.EINVAL);
-    if (!view.inSync()) this.#noteOneLeg(region);
+    if (!view.inSync()) this.#recordOneLeg(region);
     this.replica.setRegionSync(region, view.inSync(), view.seq, port, effects);
   }
 
@@ -345,7 +352,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
 
   /** Another table has the mirror, and this daemon has not seen the end of this table. */
   exchanged(): void {
-    this.#table.exchanged = true;
+    this.#table.replaced = true;
     this.#isUsed = false;
     this.#table.become(this.#table.state === 'live' ? 'suspended' : this.#table.state);
   }
@@ -355,7 +362,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     const isIgnored = this.ignoresResume;
     this.#reconnects = false;
     if (isLive || isIgnored) return effects.ack();
-    this.#table.exchanged = false;
+    this.#table.replaced = false;
     this.#isUsed = false;
     this.#table.become('live');
     const how = { reconnected: this.#table.reconnected, writesOneLeg: this.#table.writesOneLeg };

@@ -14,8 +14,8 @@ interface Pending {
   readonly regions: readonly number[];
   /** Where the change was applied; 0 before. */
   position: number;
-  /** A new member has told it with all else, when it asked to take part. */
-  told: boolean;
+  /** A new member has included the change's marks in the message with which it asked to take part. */
+  isInPresence: boolean;
 }
 
 interface Waiter {
@@ -54,7 +54,7 @@ export class Commits {
 
   /** A change that later requests wait for. */
   add(number: number, regions: readonly number[]): void {
-    this.#pending.push({ serial: ++this.#serial, number, regions, position: 0, told: false });
+    this.#pending.push({ serial: ++this.#serial, number, regions, position: 0, isInPresence: false });
   }
 
   /**
@@ -62,7 +62,7 @@ export class Commits {
    * nothing is pending.
    */
   awaitPosition(position: number): void {
-    this.#pending.push({ serial: ++this.#serial, number: 0, regions: [], position, told: false });
+    this.#pending.push({ serial: ++this.#serial, number: 0, regions: [], position, isInPresence: false });
   }
 
   /** The request waits for every change so far. False when there is no room. */
@@ -77,27 +77,27 @@ export class Commits {
     for (const one of this.#pending) if (one.number === number && one.position === 0) one.position = position;
   }
 
-  /** All marks so far are told, in the message with which a member asks to take part. */
-  tellAll(): void {
-    for (const one of this.#pending) one.told = true;
+  /** Records that all marks so far are included in the message with which a member asks to take part. */
+  includeInPresence(): void {
+    for (const one of this.#pending) one.isInPresence = true;
   }
 
   /**
    * The state was replaced. Changes that were applied before are part of the new state since `position`. With
-   * `isNewMember`, so are changes that were only submitted: the new member has told them.
+   * `isNewMember`, so are changes that were only submitted: the new member has sent their marks.
    */
   replaced(position: number, isNewMember: boolean): void {
     for (const one of this.#pending)
-      if (one.position > 0 || (isNewMember && one.told)) one.position = position;
+      if (one.position > 0 || (isNewMember && one.isInPresence)) one.position = position;
   }
 
   /**
-   * A new member goes on with the previous member's state. Message `number` tells all marks anew, and every
+   * A new member continues with the previous member's state. Message `number` repeats all marks, and every
    * request waits for it.
    */
-  toldAgain(number: number): void {
+  resubmitted(number: number): void {
     const regions = this.#pending.flatMap((one) => one.regions);
-    this.#pending = [{ serial: 0, number, regions, position: 0, told: false }];
+    this.#pending = [{ serial: 0, number, regions, position: 0, isInPresence: false }];
     this.#waiters = this.#waiters.map(({ seq, port }) => ({ seq, port, number }));
   }
 

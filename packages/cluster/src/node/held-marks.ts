@@ -16,7 +16,7 @@ export interface KeptMarks {
 
 /**
  * One node's marks, and its lazy clears (rule: dirty too long is safe). A region that the kernel has cleared
- * stays marked for a while, and is given up only after the legs were flushed.
+ * stays marked for a while, and is released only after the legs were flushed.
  */
 export class HeldMarks {
   /**
@@ -68,8 +68,8 @@ export class HeldMarks {
   }
 
   /**
-   * `fresh` are new marks of the kernel. Where they go on with a run, this holds the regions that follow and
-   * are in sync, and appends them.
+   * `fresh` are new marks of the kernel. Where they continue a sequential run, this holds the regions that
+   * follow and are in sync, and appends them.
    */
   addAhead(fresh: number[], { inSync, stale }: ReplicatedState): void {
     for (const region of fresh) this.#ahead.missed(region);
@@ -91,7 +91,7 @@ export class HeldMarks {
     return this.#timer.isOff;
   }
 
-  /** None of these regions is given up, until a later call leaves it out. */
+  /** None of these regions is released, until a later call leaves it out. */
   pin(runs: RegionRuns): void {
     this.#lazy.pin(runs);
   }
@@ -110,7 +110,7 @@ export class HeldMarks {
     return fresh;
   }
 
-  /** The kernel may be writing the region, for all that is known, cleared or not. */
+  /** Holds the region as if the kernel were writing it, even if it was cleared. */
   hold(region: number): void {
     this.#lazy.remove(region);
     this.regions.set(region);
@@ -121,7 +121,7 @@ export class HeldMarks {
     if (this.regions.get(region)) this.#lazy.add(region);
   }
 
-  /** What was cleared is not to be given up. */
+  /** Cancels all lazy clears: their regions stay held. */
   keepAll(): void {
     for (let r = this.#lazy.next(0); r >= 0; r = this.#lazy.next(r + 1)) this.#lazy.remove(r);
   }
@@ -131,18 +131,18 @@ export class HeldMarks {
     for (let r = regions.nextOne(0); r >= 0; r = regions.nextOne(r + 1)) this.#lazy.add(r);
   }
 
-  /** Begins to give up what was cleared, if there is no time to wait, or too much of it. */
-  hurry(nowMs: number, effects: ClusterEffects): void {
+  /** Starts to release the cleared regions, if lazy clear allows no delay or holds too many. */
+  releaseIfUrgent(nowMs: number, effects: ClusterEffects): void {
     if (this.#timer.isUrgent(this.#lazy)) this.#release(nowMs, effects);
   }
 
-  /** Time has passed. */
+  /** Called at each tick. Starts to release the cleared regions that are due. */
   sweep(nowMs: number, effects: ClusterEffects): void {
     if (nowMs >= this.#retryAtMs && this.#timer.sweep(this.#lazy, nowMs)) this.#release(nowMs, effects);
   }
 
   /** No write is under way any more: flushes the legs for the last time. */
-  flushForGood(effects: ClusterEffects): void {
+  beginLastFlush(effects: ClusterEffects): void {
     this.#flushIsLast = !this.#flushing;
     this.#flush(effects);
   }
@@ -151,7 +151,7 @@ export class HeldMarks {
   isLastFlush(effects: ClusterEffects): boolean {
     this.#ended();
     if (this.#flushIsLast) return true;
-    this.flushForGood(effects);
+    this.beginLastFlush(effects);
     return false;
   }
 
@@ -175,11 +175,11 @@ export class HeldMarks {
   }
 
   /** The flush has ended, and this node is out of the group: nothing is released. */
-  flushedInVain(): void {
+  discardFlush(): void {
     this.#ended();
   }
 
-  /** Gives up everything; returns what it was. */
+  /** Releases all regions, and returns them. */
   takeAll(): number[] {
     const taken: number[] = [];
     for (let r = this.regions.nextOne(0); r >= 0; r = this.regions.nextOne(r + 1)) taken.push(r);

@@ -1,37 +1,38 @@
 import { areSameRuns, type RegionRuns, regionsIn } from '@dmlog/log/internal';
 import { EntryType, regionEntries } from '../agreed/entries.js';
-import type { MirrorLife } from './mirror-life.js';
+import type { MirrorLifecycle } from './mirror-lifecycle.js';
 import type { ReplicaCore } from './replica-core.js';
 
 /**
- * The marks of this node's hot extents (rule: hot means durably dirty). The group cannot tell them from regions
+ * The marks of this node's hot extents (rule: hot means durably dirty). To the group they look like regions
  * that the kernel writes all the time. So no region is recovered under them, and the reload that comes before
  * each recovery takes them back.
  */
 export class HotMarks {
   readonly #core: ReplicaCore;
-  readonly #life: MirrorLife;
+  readonly #lifecycle: MirrorLifecycle;
   #serial = 0;
 
-  constructor(core: ReplicaCore, life: MirrorLife) {
+  constructor(core: ReplicaCore, lifecycle: MirrorLifecycle) {
     this.#core = core;
-    this.#life = life;
+    this.#lifecycle = lifecycle;
   }
 
-  /** The regions that are kept. */
+  /** The number of regions that are kept marked. */
   get count(): number {
     return regionsIn(this.#core.marks.pinned);
   }
 
   /** Why no extent may be hot now, or null. */
   get obstacle(): string | null {
-    const { state, operational, member, image, steering, marks } = this.#core;
+    const { state, operational, member, image, controls, marks } = this.#core;
     if (marks.isLazyClearOff) return 'lazy clear is off';
-    if (state === null || !operational || this.#life.standing !== 'live')
+    if (state === null || !operational || this.#lifecycle.mirrorState !== 'live')
       return 'this node has no quorum, or has not caught up';
     if (state.inSyncCount < state.regionCount || state.needReload.size > 0) return 'it is not in sync';
     const isImageGood = image?.refused === false && !image.outage.isOutdated && member?.disk.failed === 0;
-    const isSound = isImageGood && !this.#life.flushFailed && !steering.holdsMarks && !steering.failsFlush;
+    const isSound =
+      isImageGood && !this.#lifecycle.flushFailed && !controls.holdsMarks && !controls.failsFlush;
     return isSound ? null : 'a leg or the log device has failed';
   }
 
@@ -41,7 +42,9 @@ export class HotMarks {
     return operational && (member?.disk.marks ?? 0) > 0 && commits.isSettled(this.#serial);
   }
 
-  /** Marks these regions, and keeps them marked until a later call leaves them out. False: nothing changes. */
+  /**
+   * Marks these regions, and keeps them marked until a later call leaves them out. False: nothing changes.
+   */
   keep(runs: RegionRuns): boolean {
     const core = this.#core;
     if (areSameRuns(runs, core.marks.pinned)) return false;

@@ -1,7 +1,7 @@
 import { Errno } from '@dmlog/protocol';
 import { EntryType, entry, regionEntries } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
-import type { MirrorLife } from './mirror-life.js';
+import type { MirrorLifecycle } from './mirror-lifecycle.js';
 import type { Participation } from './participation.js';
 import type { ReplicaCore } from './replica-core.js';
 
@@ -11,12 +11,12 @@ import type { ReplicaCore } from './replica-core.js';
  */
 export class KernelRequests {
   readonly #core: ReplicaCore;
-  readonly #life: MirrorLife;
+  readonly #lifecycle: MirrorLifecycle;
   readonly #group: Participation;
 
-  constructor(core: ReplicaCore, life: MirrorLife, group: Participation) {
+  constructor(core: ReplicaCore, lifecycle: MirrorLifecycle, group: Participation) {
     this.#core = core;
-    this.#life = life;
+    this.#lifecycle = lifecycle;
     this.#group = group;
   }
 
@@ -32,25 +32,25 @@ export class KernelRequests {
     if (
       state?.needReload.size === 0 &&
       this.#core.operational &&
-      this.#life.standing === 'live' &&
-      !this.#life.flushFailed
+      this.#lifecycle.mirrorState === 'live' &&
+      !this.#lifecycle.flushFailed
     )
       marks.addAhead(fresh, state);
     commits.add(this.#core.submit(regionEntries(EntryType.MARK, fresh)), fresh);
   }
 
   clear(regions: readonly number[], effects: ClusterEffects): void {
-    if (this.#life.flushFailed) return;
+    if (this.#lifecycle.flushFailed) return;
     const { marks, state, nowMs } = this.#core;
-    // Also for a region that is not in sync: it may have been when the kernel asked.
+    // This includes regions that are not in sync now: they may have been when the kernel asked.
     for (const region of regions) marks.clear(region);
-    if (state !== null) marks.hurry(nowMs, effects);
+    if (state !== null) marks.releaseIfUrgent(nowMs, effects);
   }
 
   flush(seq: number, port: number, effects: ClusterEffects): void {
     const core = this.#core;
-    if (core.image?.refused === true || core.steering.failsFlush) {
-      this.#life.flushFailed = true;
+    if (core.image?.refused === true || core.controls.failsFlush) {
+      this.#lifecycle.flushFailed = true;
       return effects.fail(Errno.EIO);
     }
     this.#group.settle(effects);
@@ -75,10 +75,10 @@ export class KernelRequests {
     // This kernel has nothing to recover here. Without an answer an operator could not remove the mirror for
     // 15 s.
     if (this.#group.refusal !== null) return effects.pair(0, 0);
-    if (state === null || !core.operational || this.#life.standing !== 'live') return;
-    if (core.steering.defersWork) return;
+    if (state === null || !core.operational || this.#lifecycle.mirrorState !== 'live') return;
+    if (core.controls.defersWork) return;
     timeouts.asksForWork(nowMs);
-    core.steering.wasDeniedWork = core.steering.recoveryHolds.size > 0 && state.work.count > 0;
+    core.controls.wasDeniedWork = core.controls.recoveryHolds.size > 0 && state.work.count > 0;
     core.recovery.ask(state, nodeId, seq, port, effects, (entries) => core.submit(entries));
   }
 

@@ -1,4 +1,4 @@
-/** What the group has to hear when the legs of a mirror change, or are found to differ. */
+/** The entries that a node submits when the legs of a mirror change, or are found to differ. */
 
 import { RegionBitmap } from '@dmlog/bitmap';
 import { EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
@@ -7,8 +7,8 @@ import type { Replica } from './replica.js';
 type ReplicaView = Pick<Replica, 'member' | 'state' | 'image' | 'mirror'>;
 
 /**
- * The writer makes regions dirty that a leg lacks: all for a new leg, else those that missing legs have missed.
- * Returns a check that is true once that cannot be lost any more. Call the check after each step.
+ * The writer makes regions dirty that a leg lacks: all for a new leg, else those that missing legs have
+ * missed. Returns a check that is true once that cannot be lost any more. Call the check after each step.
  *
  * @param unwritten regions that hold no data, which a new leg does not lack either.
  */
@@ -23,7 +23,7 @@ export function doubtLacking(
   const lacking = new RegionBitmap(state.regionCount);
   lacking.copyFrom(state.clean);
   if (kept !== null) lacking.andNot(kept);
-  member.submit([...runEntries(EntryType.FOUND_DIRTY, lacking), entry(EntryType.VOUCH)]);
+  member.submit([...runEntries(EntryType.FOUND_DIRTY, lacking), entry(EntryType.REQUEST_ACKS)]);
   let position: number | null = null;
   return () => {
     if (state.clean.count > (kept?.count ?? 0)) return false;
@@ -39,8 +39,8 @@ export function retireTable({ member, state, mirror }: ReplicaView): void {
 }
 
 /**
- * The legs differ in these runs of regions, first and last of each. The regions become stale, marked or not.
- * Returns a check that is true from then until they are copied.
+ * The legs differ in these runs of regions, first and last of each. The regions become suspect, marked or
+ * not. Returns a check that is true from then until they are copied.
  */
 export function doubtRegions(
   replica: ReplicaView,

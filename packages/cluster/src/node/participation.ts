@@ -8,7 +8,7 @@ import { Member } from '../membership/member.js';
 import type { Activation, MemberListener } from '../membership/member-types.js';
 import { mergeHistories } from '../membership/merge-histories.js';
 import type { Geometry } from '../membership/messages.js';
-import type { MirrorLife } from './mirror-life.js';
+import type { MirrorLifecycle } from './mirror-lifecycle.js';
 import type { ReplicaCore } from './replica-core.js';
 
 /** A request that is answered later. */
@@ -32,17 +32,17 @@ const RETRY_MS = 1000;
 const REFUSED_RETRY_MS = 10_000;
 
 /**
- * A node that was out of the group waits this long for nodes that may have gone on without it. They come
+ * A node that was out of the group waits this long for nodes that may have continued without it. They come
  * within a second or two if their daemons are restarted. Otherwise every region is in doubt, which costs a
  * full resync.
  */
-const REUNION_MS_MAX = 10_000;
+const MISSING_NODES_WAIT_MS = 10_000;
 
 /**
- * A FLUSH that has waited this long asks all members for their positions: the member that should confirm it
- * may hang.
+ * A FLUSH that has waited this long asks all members for their positions: the member that should acknowledge
+ * it may hang.
  */
-const VOUCH_MS = 500;
+const REQUEST_ACKS_MS = 500;
 
 /** Requests of one kind that may wait for the group. More are dropped, and the kernel repeats them. */
 const WAITERS_MAX = 4096;
@@ -53,11 +53,11 @@ const WAITERS_MAX = 4096;
  */
 export class Participation {
   readonly #core: ReplicaCore;
-  readonly #life: MirrorLife;
+  readonly #lifecycle: MirrorLifecycle;
   readonly #geometry: Geometry;
   /** Effects of the event that is being handled. The member calls its listener during an event only. */
   #effects: ClusterEffects | null = null;
-  /** What this node had when it was last in the group. */
+  /** The history that this node had when it was last in the group. */
   #former: History | null;
   #joining = false;
   #retryAtMs = 0;
@@ -66,12 +66,15 @@ export class Participation {
   #refusal: string | null = null;
   #refusedFromStart = false;
   /**
-   * Number of the HANDOVER on its way, 0 for none. The image is not written before it was applied, in this
-   * ring or a later one.
+   * Number of the TRANSFER_WRITER on its way, 0 for none. The image is not written before it was applied, in
+   * this ring or a later one.
    */
-  #handoverNumber = 0;
-  /** Number of the VOUCH on its way, 0 for none. There is one at a time, or a slow group would be flooded. */
-  #vouchNumber = 0;
+  #transferNumber = 0;
+  /**
+   * Number of the REQUEST_ACKS on its way, 0 for none. There is one at a time, or a slow group would be
+   * flooded.
+   */
+  #ackRequestNumber = 0;
   #uncommittedSinceMs = -1;
   #waitsSinceMs = -1;
   /** Requests that wait for quorum and nothing else. */
@@ -79,9 +82,9 @@ export class Participation {
   /** SET_REGION_SYNC 0 requests whose messages are on their way. */
   #failures: (Waiter & { readonly number: number })[] = [];
 
-  constructor(core: ReplicaCore, life: MirrorLife, geometry: Geometry) {
+  constructor(core: ReplicaCore, lifecycle: MirrorLifecycle, geometry: Geometry) {
     this.#core = core;
-    this.#life = life;
+    this.#lifecycle = lifecycle;
     this.#geometry = geometry;
     this.#former = core.kept?.history ?? null;
   }
@@ -98,17 +101,17 @@ export class Participation {
 
   get needsTick(): boolean {
     const { member } = this.#core;
-    if (this.#asksAgain || member?.waits === true) return true;
+    if (this.#retriesJoin || member?.waits === true) return true;
     return member === null && this.#needsGroup;
   }
 
   get #needsGroup(): boolean {
-    return this.#life.standing !== 'suspended' || this.#core.steering.joinsSuspended;
+    return this.#lifecycle.mirrorState !== 'suspended' || this.#core.controls.joinsSuspended;
   }
 
   /** The mirror was refused from the start, and is still there. */
-  get #asksAgain(): boolean {
-    return this.refusedFromStart && this.#life.standing === 'suspended' && this.#life.hasOwner;
+  get #retriesJoin(): boolean {
+    return this.refusedFromStart && this.#lifecycle.mirrorState === 'suspended' && this.#lifecycle.hasOwner;
   }
 
   /** A mirror that was refused is resumed: the reason may be gone. */
@@ -116,7 +119,7 @@ export class Participation {
     this.#refusal = null;
   }
 
-  /** Asks to be let into the group, unless it is there, or on its way. */
+  /** Requests a join of the group, unless this node is a member or is joining. */
   join(effects: ClusterEffects): void {
     if (this.#core.member !== null || this.#joining) return;
     this.#joining = true;
@@ -125,29 +128,29 @@ export class Participation {
 
   /** See `Replica.joined`. */
   joined(self: GroupMember, nonce: number): void {
-    const { bootId, kept, marks, commits, recovery, beliefs, image, legDoubt, steering } = this.#core;
+    const { bootId, kept, marks, commits, recovery, kernelView, image, lostWrites, controls } = this.#core;
     this.#joining = false;
     this.#isNewMember = true;
-    this.#handoverNumber = 0;
-    this.#vouchNumber = 0;
+    this.#transferNumber = 0;
+    this.#ackRequestNumber = 0;
     const listener: MemberListener = {
       found: () => this.#found(),
       presence: (state) => {
-        commits.tellAll();
-        return this.#life.presence(state);
+        commits.includeInPresence();
+        return this.#lifecycle.presence(state);
       },
       told: (number) => {
-        if (marks.regions.count > 0) commits.toldAgain(number);
+        if (marks.regions.count > 0) commits.resubmitted(number);
       },
       activated: (how) => this.#activated(how),
       entered: (state, nodeId, entries, payload) => {
         kept?.copy.note(state, nodeId, entries, payload);
-        if (nodeId !== self.nodeId && this.#life.isInUse && legDoubt.heard(entries))
+        if (nodeId !== self.nodeId && this.#lifecycle.isInUse && lostWrites.recordClears(entries))
           (this.#effects as ClusterEffects).lookAtLegs = true;
       },
       applied: (number) => this.#applied(number),
       bringAlong: (state): Entry[] => {
-        const { oneLeg, hint } = beliefs;
+        const { oneLeg, hint } = kernelView;
         return mergeHistories(
           state,
           { nodeId: self.nodeId, bootId },
@@ -159,10 +162,10 @@ export class Participation {
       },
       pendingClears: () => image?.pendingClears() ?? null,
       refused: (reason) => this.#refused(reason),
-      lost: (nodeIds) => steering.onRing(nodeIds),
-      objection: (nodeId) => steering.objection(nodeId),
+      lost: (nodeIds) => controls.onRing(nodeIds),
+      objection: (nodeId) => controls.objection(nodeId),
     };
-    const [geometry, { notes }] = [this.#geometry, steering];
+    const [geometry, { notes }] = [this.#geometry, controls];
     this.#core.begin(new Member({ self, nonce, bootId, geometry, listener, notes, former: this.#former }));
   }
 
@@ -199,11 +202,11 @@ export class Participation {
     this.leave(effects);
   }
 
-  /** The mirror that the group does not take is suspended. */
-  giveUpAsking(effects: ClusterEffects): void {
+  /** The mirror that the group refused is suspended, so the join is not tried again. */
+  stopRetrying(effects: ClusterEffects): void {
     this.#refusedFromStart = false;
-    if (this.#life.standing === 'resuming') this.leave(effects);
-    this.#life.rest();
+    if (this.#lifecycle.mirrorState === 'resuming') this.leave(effects);
+    this.#lifecycle.setSuspended();
     effects.ack();
   }
 
@@ -229,17 +232,17 @@ export class Participation {
     effects.later();
   }
 
-  /** Time has passed; before {@link tickMember}. */
+  /** Call it at each tick, before {@link tickMember}. */
   tick(effects: ClusterEffects): void {
     if (this.#core.nowMs < this.#retryAtMs) return;
-    if (this.#asksAgain) this.#life.resumeAgain();
+    if (this.#retriesJoin) this.#lifecycle.resumeAgain();
     if (this.#needsGroup) this.join(effects);
   }
 
   /** Call it inside {@link during}. */
   tickMember(member: Member): void {
-    this.#tickReunion(member);
-    this.#tickVouch(member);
+    this.#tickMissingNodes(member);
+    this.#tickAckRequest(member);
   }
 
   /** Runs one step with the member, then answers the requests that need not wait any more. */
@@ -251,7 +254,7 @@ export class Participation {
     this.#afterStep(member, effects);
   }
 
-  /** As {@link during}, without a function for each message. */
+  /** As {@link during}, without allocating a closure for each message. */
   deliver(sender: GroupMember, bytes: Uint8Array, effects: ClusterEffects): void {
     const { member } = this.#core;
     if (member === null) return;
@@ -267,54 +270,54 @@ export class Participation {
     const { failed } = member.disk;
     if (failed > 0) {
       commits.fail(failed, (seq, port) => {
-        this.#life.flushFailed = true;
+        this.#lifecycle.flushFailed = true;
         effects.late.push(seq, port, Errno.EIO);
       });
     }
-    if (!commits.isEmpty && !this.#core.steering.holdsMarks)
+    if (!commits.isEmpty && !this.#core.controls.holdsMarks)
       commits.settle(state, nodeId, member.committed, (seq, port) => effects.late.push(seq, port, 0));
     if (this.#stalled.length > 0 && commits.isEmpty) answerAll(this.#stalled, 0, effects);
-    this.#life.settle(state, member, effects);
+    this.#lifecycle.settle(state, member, effects);
   }
 
   #afterStep(member: Member, effects: ClusterEffects): void {
     this.#effects = null;
     if (this.#core.member !== member) return;
-    this.#handOver(member);
+    this.#transferWriter(member);
     this.#core.image?.step(member, effects);
     this.settle(effects);
   }
 
   /**
-   * Hands the image over to the participant with the lowest node id, between two writes (rule: one writer per
-   * image).
+   * Transfers the writer's role to the participant with the lowest node id, between two writes (rule: one
+   * writer per image).
    */
-  #handOver(member: Member): void {
+  #transferWriter(member: Member): void {
     const { image } = this.#core;
-    const isToGo =
+    const mustTransfer =
       member.operational && member.writer === member.self.nodeId && (member.state?.heir ?? 0) !== 0;
-    if (image !== null) image.paused = isToGo || this.#handoverNumber !== 0;
-    if (!isToGo || this.#handoverNumber !== 0 || image?.isQuiet === false) return;
-    this.#handoverNumber = this.#core.submit([entry(EntryType.HANDOVER)]);
+    if (image !== null) image.paused = mustTransfer || this.#transferNumber !== 0;
+    if (!mustTransfer || this.#transferNumber !== 0 || image?.isQuiet === false) return;
+    this.#transferNumber = this.#core.submit([entry(EntryType.TRANSFER_WRITER)]);
   }
 
-  #tickVouch(member: Member): void {
+  #tickAckRequest(member: Member): void {
     const { commits, nowMs } = this.#core;
     if (commits.isEmpty || !member.operational) {
       this.#uncommittedSinceMs = -1;
     } else if (this.#uncommittedSinceMs < 0) {
       this.#uncommittedSinceMs = nowMs;
-    } else if (this.#vouchNumber === 0 && nowMs >= this.#uncommittedSinceMs + VOUCH_MS) {
+    } else if (this.#ackRequestNumber === 0 && nowMs >= this.#uncommittedSinceMs + REQUEST_ACKS_MS) {
       this.#uncommittedSinceMs = nowMs;
-      this.#vouchNumber = this.#core.submit([entry(EntryType.VOUCH)]);
+      this.#ackRequestNumber = this.#core.submit([entry(EntryType.REQUEST_ACKS)]);
     }
   }
 
-  #tickReunion(member: Member): void {
+  #tickMissingNodes(member: Member): void {
     const { nowMs } = this.#core;
     if (!member.waits) this.#waitsSinceMs = -1;
     else if (this.#waitsSinceMs < 0) this.#waitsSinceMs = nowMs;
-    else if (nowMs >= this.#waitsSinceMs + REUNION_MS_MAX) member.stopWaiting();
+    else if (nowMs >= this.#waitsSinceMs + MISSING_NODES_WAIT_MS) member.stopWaiting();
   }
 
   // Listener of the member
@@ -324,38 +327,38 @@ export class Participation {
     if (image !== null) return image.found(this.#effects as ClusterEffects);
     const inSync = new RegionBitmap(parameters.regionCount, { searchOnes: false });
     // After a reconnect `nosync` does not count: the kernel may have written any region since.
-    inSync.fill(parameters.syncMode === 'nosync' && !this.#life.hasReconnected);
+    inSync.fill(parameters.syncMode === 'nosync' && !this.#lifecycle.hasReconnected);
     member?.found(inSync);
   }
 
   #activated({ replaced, founded, resumed, overtaken, pendingClears }: Activation): void {
     const { state, image, recovery, timeouts, commits, nodeId, nowMs } = this.#core;
-    const life = this.#life;
+    const lifecycle = this.#lifecycle;
     if (state === null) return;
     this.#refusal = null;
     this.#former = null;
-    life.isFounder = founded;
+    lifecycle.isFounder = founded;
     state.watcher = image ?? state.watcher;
     if (state.givenUp.count > 0) state.givenUpAt = state.position;
     if (replaced) image?.forget(founded, pendingClears);
     else if (resumed) image?.mistrust();
-    // A node that was taken for dead may have written regions that are dirty on the image and nowhere else.
+    // A node that was presumed dead may have written regions that are dirty on the image and nowhere else.
     else if (overtaken) image?.forget();
     if (!replaced && !resumed) return;
     if (resumed) {
       recovery.keepLeased(state, nodeId);
       // The same member's UNMARKs are still on their way.
-      if (this.#isNewMember) life.holdKnown(state);
+      if (this.#isNewMember) lifecycle.holdKnown(state);
     } else {
       recovery.forget(this.#effects as ClusterEffects);
       timeouts.inherits(nowMs);
     }
-    life.adoptMarks(state);
-    this.#core.adoptDoubt();
+    lifecycle.adoptMarks(state);
+    this.#core.markLostWrites();
     if (replaced) commits.replaced(state.position, this.#isNewMember);
-    else life.tellAgain(state);
+    else lifecycle.resendPresence(state);
     this.#isNewMember = false;
-    life.sayGoodbyeAgain();
+    lifecycle.resendSuspended();
   }
 
   #applied(number: number): void {
@@ -363,15 +366,15 @@ export class Participation {
     if (state === null) return;
     const effects = this.#effects as ClusterEffects;
     commits.applied(number, state.position);
-    this.#life.adoptMarks(state);
+    this.#lifecycle.adoptMarks(state);
     recovery.applied(state, nodeId, number, effects);
     image?.applied(number);
     if (number === 0) return;
     this.#core.applied(number);
     if (this.#failures.length > 0) this.#answerFailures(number, effects);
-    if (number === this.#handoverNumber) this.#handoverNumber = 0;
-    if (number === this.#vouchNumber) this.#vouchNumber = 0;
-    this.#life.applied(number);
+    if (number === this.#transferNumber) this.#transferNumber = 0;
+    if (number === this.#ackRequestNumber) this.#ackRequestNumber = 0;
+    this.#lifecycle.applied(number);
   }
 
   #answerFailures(number: number, effects: ClusterEffects): void {
@@ -384,7 +387,7 @@ export class Participation {
     const effects = this.#effects as ClusterEffects;
     if (reason !== this.#refusal) effects.warning = `this node cannot take part in the log: ${reason}`;
     this.#refusal = reason;
-    this.#refusedFromStart = this.#life.refuse(effects);
+    this.#refusedFromStart = this.#lifecycle.refuse(effects);
     this.#retryAtMs = this.#core.nowMs + REFUSED_RETRY_MS;
     this.leave(effects);
   }

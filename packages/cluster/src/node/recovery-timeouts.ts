@@ -6,12 +6,12 @@ import type { Recovery } from './recovery.js';
 /** A kernel that is being suspended waits this long for other nodes to recover what it wants to write. */
 const IDLE_MS_MAX = 3000;
 
-/** After this time without a question for work, a kernel's leases are given back. */
+/** After this time without a request for work, a kernel's leases are given back. */
 const LEASE_IDLE_MS = 5000;
 
 /**
- * Sees to it that no write waits for a recovery that will not happen: limits how long this node's kernel
- * waits for others, and how long others wait for it.
+ * Ensures that no write waits for a recovery that will not happen: limits how long this node's kernel waits
+ * for others, and how long others wait for it.
  */
 export class RecoveryTimeouts {
   #stopped: boolean;
@@ -20,14 +20,14 @@ export class RecoveryTimeouts {
   /** When the kernel last took part in recovery. */
   #lastWorkMs = 0;
   /**
-   * The leases are from an earlier life of this daemon. The kernel may be recovering any of these regions,
-   * unless it asks for work.
+   * The leases are from an earlier incarnation of this daemon. The kernel may be recovering any of these
+   * regions, unless it asks for work.
    */
   #leasesInherited = false;
   /** Regions that were given up since the kernel last asked, and when. */
   readonly #givenUp = new Map<number, number>();
 
-  /** `hasStopped`: an earlier process heard that. */
+  /** `hasStopped`: an earlier process received PRESUSPEND. */
   constructor(hasStopped: boolean) {
     this.#stopped = hasStopped;
   }
@@ -37,8 +37,8 @@ export class RecoveryTimeouts {
     return this.#stopped;
   }
 
-  /** A write waits, and time has to pass. */
-  get isTried(): boolean {
+  /** A write is waiting, so ticks are needed for its timeout. */
+  get isWriteWaiting(): boolean {
     return this.#idleSinceMs >= 0;
   }
 
@@ -71,21 +71,21 @@ export class RecoveryTimeouts {
   /**
    * The kernel wants to write `region`, which is not in sync. A kernel that is being suspended asks for no
    * more work and waits for all its writes. If no other node recovers the region soon, this returns the
-   * entries that give it up. The write goes on once they were applied.
+   * entries that give it up. The write proceeds once they were applied.
    */
   overdueEntries(state: ReplicatedState, nodeId: number, region: number, nowMs: number): Entry[] {
     if (this.#idleSinceMs < 0) this.#idleSinceMs = nowMs;
-    const patient = !this.#stopped || isLiveElsewhere(state, nodeId);
-    if (patient && nowMs < this.#idleSinceMs + IDLE_MS_MAX) return [];
+    const mayWait = !this.#stopped || isLiveElsewhere(state, nodeId);
+    if (mayWait && nowMs < this.#idleSinceMs + IDLE_MS_MAX) return [];
     const last = this.#givenUp.get(region);
-    // Once more, if the region has become work again.
+    // The entry is repeated if the region has become work again.
     if (last !== undefined && nowMs < last + IDLE_MS_MAX) return [];
     this.#givenUp.set(region, nowMs);
     return [entry(EntryType.FAILED, [region])];
   }
 
-  /** The kernel is being suspended, and a write of it has waited for long. */
-  isExhausted(nowMs: number): boolean {
+  /** The kernel is being suspended, and one of its writes has waited for `IDLE_MS_MAX`. */
+  hasSuspendTimedOut(nowMs: number): boolean {
     if (!this.#stopped) return false;
     if (this.#idleSinceMs < 0) this.#idleSinceMs = nowMs;
     return nowMs >= this.#idleSinceMs + IDLE_MS_MAX;

@@ -9,7 +9,7 @@ const ANNOUNCED_TOGETHER = 16;
 /** With this many leased regions left, the node asks for more. */
 const LEASE_AGAIN_AT = 16;
 
-const ASKERS_MAX = 64;
+const WAITERS_MAX = 64;
 
 /** Sends entries to be ordered, and returns the message's number. */
 type Submit = (entries: readonly Entry[]) => number;
@@ -19,7 +19,7 @@ type Submit = (entries: readonly Entry[]) => number;
  * that its kernel has recovered (rule: no recovery under a write). The caller sends what has to be ordered.
  */
 export class Recovery {
-  /** The region that the kernel recovers, −1 for none. A repeated question gets it again. */
+  /** The region that the kernel recovers, −1 for none. A repeated request gets it again. */
   handedOut = -1;
   /** Regions that the kernel has recovered and the state does not show yet. */
   readonly recovered = new Set<number>();
@@ -36,10 +36,10 @@ export class Recovery {
    */
   #releaseNumber = 0;
   #preferred = -1;
-  #askers: { seq: number; port: number }[] = [];
+  #waiters: { seq: number; port: number }[] = [];
   readonly #holds: ReadonlySet<string>;
 
-  /** `holds`: no further region is handed out while that has a reason. */
+  /** `holds`: no further region is handed out while this set is not empty. */
   constructor(holds: ReadonlySet<string> = new Set()) {
     this.#holds = holds;
   }
@@ -48,6 +48,7 @@ export class Recovery {
     return this.#holds.size > 0;
   }
 
+  /** Some regions are still to be announced. */
   get hasNews(): boolean {
     return this.#toAnnounce.length > 0;
   }
@@ -57,7 +58,7 @@ export class Recovery {
     this.#preferred = region;
   }
 
-  /** GET_RESYNC_WORK. Answers, or keeps the question until the submitted LEASE was applied. */
+  /** GET_RESYNC_WORK. Answers, or holds the request until the submitted LEASE was applied. */
   ask(
     state: ReplicatedState,
     nodeId: number,
@@ -74,9 +75,9 @@ export class Recovery {
     }
     // A region that is being given back goes to the next node that asks.
     const hasWork = this.#releaseNumber !== 0 || state.hasWork();
-    if (!hasWork || this.#askers.length >= ASKERS_MAX) return effects.pair(0, 0);
+    if (!hasWork || this.#waiters.length >= WAITERS_MAX) return effects.pair(0, 0);
     if (this.#leaseNumber === 0) this.#lease(submit);
-    this.#askers.push({ seq, port });
+    this.#waiters.push({ seq, port });
     effects.later();
   }
 
@@ -104,9 +105,7 @@ export class Recovery {
     this.#answer(this.#next(state, nodeId), effects);
   }
 
-  /**
-   * No node recovers a region that was given up. Writes wait until this kernel has ended what it does to it.
-   */
+  /** No node recovers a region that was given up. Writes wait until this kernel has stopped copying it. */
   #giveBack(state: ReplicatedState, nodeId: number): void {
     const leases = state.nodes.get(nodeId)?.leases ?? [];
     for (const region of this.#givenBack) if (!leases.includes(region)) this.#givenBack.delete(region);
@@ -164,7 +163,7 @@ export class Recovery {
   }
 
   /**
-   * Takes over what an earlier process left: the kernel goes on recovering `handedOut`, and has recovered
+   * Takes over what an earlier process left: the kernel is still recovering `handedOut`, and has recovered
    * `recovered`.
    */
   restore(handedOut: number, recovered: readonly number[]): void {
@@ -174,8 +173,8 @@ export class Recovery {
   }
 
   /**
-   * The group was lost, or an earlier process left it: the last messages may not have been heard. The state
-   * decides which of them count.
+   * The group was lost, or an earlier process left it: the last messages may not have been delivered. The
+   * state decides which of them count.
    */
   announceAgain(): void {
     this.#leaseNumber = 0;
@@ -206,8 +205,8 @@ export class Recovery {
   }
 
   /**
-   * The state was replaced. What the group did not hear in time is not believed. The kernel may still report
-   * the region that was handed out.
+   * The state was replaced. Recoveries that were not announced in time are discarded. The kernel may still
+   * report the region that was handed out.
    */
   forget(effects: ClusterEffects): void {
     for (const region of this.recovered) this.#unrecover(region);
@@ -246,9 +245,9 @@ export class Recovery {
   }
 
   #answer(region: number, effects: ClusterEffects): void {
-    for (const { seq, port } of this.#askers) {
+    for (const { seq, port } of this.#waiters) {
       effects.pairs.push({ seq, port, first: region < 0 ? 0 : 1, second: Math.max(region, 0) });
     }
-    this.#askers = [];
+    this.#waiters = [];
   }
 }

@@ -7,11 +7,11 @@ import type { KeptReplica } from '../kept/kept-replica.js';
 import type { Member } from '../membership/member.js';
 import { Commits } from './commits.js';
 import { HeldMarks } from './held-marks.js';
-import { KernelBeliefs } from './kernel-beliefs.js';
-import { LegDoubt } from './leg-doubt.js';
+import { KernelView } from './kernel-view.js';
+import { LostWrites } from './lost-writes.js';
 import { Recovery } from './recovery.js';
 import { RecoveryTimeouts } from './recovery-timeouts.js';
-import { Steering } from './steering.js';
+import { ReplicaControls } from './replica-controls.js';
 
 /** What a `Replica` is made from. */
 export interface ReplicaInit {
@@ -30,8 +30,8 @@ export interface ReplicaInit {
 }
 
 /**
- * What the parts of a replica share: this node's marks, recovery and beliefs, the image, and the member that
- * speaks to the group.
+ * What the parts of a replica share: this node's marks, its recovery, its kernel's view, the image, and its
+ * member of the group.
  */
 export class ReplicaCore {
   readonly parameters: LogParameters;
@@ -39,11 +39,11 @@ export class ReplicaCore {
   readonly kept: KeptReplica | null;
   readonly marks: HeldMarks;
   readonly commits = new Commits();
-  readonly steering = new Steering();
-  readonly recovery = new Recovery(this.steering.recoveryHolds);
-  readonly legDoubt: LegDoubt;
+  readonly controls = new ReplicaControls();
+  readonly recovery = new Recovery(this.controls.recoveryHolds);
+  readonly lostWrites: LostWrites;
   readonly timeouts: RecoveryTimeouts;
-  readonly beliefs: KernelBeliefs;
+  readonly kernelView: KernelView;
   readonly image: ImageWriter | null;
   /** Null while this node is not in the group. */
   member: Member | null = null;
@@ -59,18 +59,18 @@ export class ReplicaCore {
     this.kept = kept;
     this.marks = new HeldMarks(parameters, lazyClear, kept);
     this.image = parameters.kind === 'disk' ? new ImageWriter({ parameters, blockBytes, kept }) : null;
-    this.legDoubt = new LegDoubt(regionCount, kept?.legsFailed === true);
+    this.lostWrites = new LostWrites(regionCount, kept?.legsFailed === true);
     this.timeouts = new RecoveryTimeouts(kept?.hadStopped === true);
-    this.beliefs = new KernelBeliefs(regionCount, this.recovery, this.timeouts, this.steering);
-    if (kept !== null && kept.history !== null) this.beliefs.inherits(kept.wasLive);
+    this.kernelView = new KernelView(regionCount, this.recovery, this.timeouts, this.controls);
+    if (kept !== null && kept.history !== null) this.kernelView.inherits(kept.wasLive);
   }
 
-  /** The common state, while this node takes part. */
+  /** The shared state, while this node takes part. */
   get state(): ReplicatedState | null {
     return this.member?.phase === 'active' ? this.member.state : null;
   }
 
-  /** Changes can be put in order and answered. */
+  /** Changes can be ordered and answered. */
   get operational(): boolean {
     return this.member?.operational === true;
   }
@@ -85,8 +85,8 @@ export class ReplicaCore {
   }
 
   /**
-   * Sends entries to be ordered. What was recovered goes along, before them. Returns the message's number; 0
-   * without a group.
+   * Sends entries to be ordered. Recovered regions are announced in the same message, before them. Returns
+   * the message's number; 0 without a group.
    */
   submit(entries: readonly Entry[]): number {
     const { member, state } = this;
@@ -113,21 +113,21 @@ export class ReplicaCore {
     if (this.#unmarking.size > 0) this.#unmarking.delete(number);
   }
 
-  /** Another member speaks for this node. Messages of the one before may never arrive. */
+  /** This node has a new member. Messages of the previous member may never arrive. */
   begin(member: Member): void {
     this.member = member;
     this.#unmarking.clear();
   }
 
   /**
-   * A flush of the legs has failed here: marks what other nodes had written, once there is a state that
-   * knows. That is so while a ring begins, too. Later the others might have taken their marks back.
+   * A flush of the legs has failed here: marks what other nodes had written, as soon as there is a state.
+   * That includes the start of a ring, because later the other nodes might have taken their marks back.
    */
-  adoptDoubt(): void {
-    const { legDoubt, marks } = this;
+  markLostWrites(): void {
+    const { lostWrites, marks } = this;
     const state = this.member?.state ?? null;
-    if (!legDoubt.isToAdopt || state === null) return;
-    const regions = legDoubt.adopts(state, this.nodeId).filter((region) => marks.add(region));
+    if (!lostWrites.hasRegionsToMark || state === null) return;
+    const regions = lostWrites.takeRegionsToMark(state, this.nodeId).filter((region) => marks.add(region));
     if (regions.length > 0) this.commits.add(this.submit(regionEntries(EntryType.MARK, regions)), []);
   }
 

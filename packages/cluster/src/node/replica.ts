@@ -8,38 +8,39 @@ import type { MirrorState } from '../kept/kept-replica.js';
 import type { Member } from '../membership/member.js';
 import type { Geometry } from '../membership/messages.js';
 import { HotMarks } from './hot-marks.js';
-import { IoEnds } from './io-ends.js';
+import { IoCompletions } from './io-completions.js';
 import { KernelRequests } from './kernel-requests.js';
-import type { MirrorTable, ResumedTable } from './mirror-life.js';
-import { MirrorLife } from './mirror-life.js';
+import type { MirrorTable, ResumedTable } from './mirror-lifecycle.js';
+import { MirrorLifecycle } from './mirror-lifecycle.js';
 import { Participation } from './participation.js';
 import type { Recovery } from './recovery.js';
+import type { ReplicaControls } from './replica-controls.js';
 import { ReplicaCore, type ReplicaInit } from './replica-core.js';
-import type { Steering } from './steering.js';
 
 /**
- * One node's share in a clustered log: what its kernel has marked, recovers and waits for. The {@link Member}
- * below it keeps the common state. Pure: every method changes the replica, fills `effects`, and leaves
+ * One node's part of a clustered log: what its kernel has marked, recovers and waits for. The {@link Member}
+ * below it keeps the shared state. Pure: every method changes the replica, fills `effects`, and leaves
  * messages in {@link takeOutbox}.
  *
  * A replica lives as long as this node has any table of the log. Two tables take turns (`ClusteredLog`).
- * `MirrorLife` follows the mirror, `Participation` the group, `KernelBeliefs` what the kernel was told.
- * `KernelRequests` and `IoEnds` act on them. All share `ReplicaCore`.
+ * `MirrorLifecycle` follows the mirror, `Participation` the group, `KernelView` the answers that the kernel
+ * has cached. `KernelRequests` and `IoCompletions` act on them. All share `ReplicaCore`.
  */
 export class Replica {
   readonly parameters: LogParameters;
   readonly geometry: Geometry;
   readonly recovery: Recovery;
-  readonly steering: Steering;
+  /** The switches by which the daemon controls this replica. */
+  readonly steering: ReplicaControls;
   readonly hot: HotMarks;
   readonly image: ImageWriter | null;
   /** `major:minor` of the log device; null for core logs. */
   readonly deviceNumber: string | null;
   readonly #core: ReplicaCore;
-  readonly #life: MirrorLife;
+  readonly #lifecycle: MirrorLifecycle;
   readonly #group: Participation;
   readonly #requests: KernelRequests;
-  readonly #io: IoEnds;
+  readonly #io: IoCompletions;
 
   constructor(init: ReplicaInit) {
     const { parameters } = init;
@@ -49,24 +50,30 @@ export class Replica {
     this.geometry = { kind, regionCount, regionSizeSectors, targetSectors };
     this.#core = new ReplicaCore(init);
     this.recovery = this.#core.recovery;
-    this.steering = this.#core.steering;
+    this.steering = this.#core.controls;
     this.image = this.#core.image;
-    this.#life = new MirrorLife(this.#core);
-    this.hot = new HotMarks(this.#core, this.#life);
-    this.#group = new Participation(this.#core, this.#life, this.geometry);
-    this.#requests = new KernelRequests(this.#core, this.#life, this.#group);
-    this.#io = new IoEnds(this.#core, this.#life, this.#group);
+    this.#lifecycle = new MirrorLifecycle(this.#core);
+    this.hot = new HotMarks(this.#core, this.#lifecycle);
+    this.#group = new Participation(this.#core, this.#lifecycle, this.geometry);
+    this.#requests = new KernelRequests(this.#core, this.#lifecycle, this.#group);
+    this.#io = new IoCompletions(this.#core, this.#lifecycle, this.#group);
   }
 
   /**
-   * Writes changes down for the next process. Call it after each step, before any effect is performed or
+   * Saves the changes for the next process. Call it after each step, before any effect is performed or
    * message sent.
    */
   keep(): void {
-    const { kept, state, member, timeouts, legDoubt } = this.#core;
+    const { kept, state, member, timeouts, lostWrites } = this.#core;
     if (kept !== null) {
       if (state !== null && member !== null) kept.copy.save(state, member.agreedRing, member.joiners);
-      kept.note(this.mirror, this.#life.flushFailed, timeouts.hasStopped, this.recovery, legDoubt.hasArisen);
+      kept.note(
+        this.mirror,
+        this.#lifecycle.flushFailed,
+        timeouts.hasStopped,
+        this.recovery,
+        lostWrites.arePossible,
+      );
     }
     this.image?.kept();
   }
@@ -76,15 +83,15 @@ export class Replica {
   }
 
   get mirror(): MirrorState {
-    return this.#life.standing;
+    return this.#lifecycle.mirrorState;
   }
 
-  /** The common state, while this node takes part. */
+  /** The shared state, while this node takes part. */
   get state(): ReplicatedState | null {
     return this.#core.state;
   }
 
-  /** Changes can be put in order and answered. */
+  /** Changes can be ordered and answered. */
   get operational(): boolean {
     return this.#core.operational;
   }
@@ -127,28 +134,31 @@ export class Replica {
   }
 
   get needsTick(): boolean {
-    const { marks, timeouts, leases, commits, legDoubt } = this.#core;
+    const { marks, timeouts, leases, commits, lostWrites } = this.#core;
     return (
       marks.lazyCount > 0 ||
       this.mirror === 'suspending' ||
-      (timeouts.isTried && this.mirror === 'live') ||
+      (timeouts.isWriteWaiting && this.mirror === 'live') ||
       leases.length > 0 ||
       this.recovery.hasNews ||
       this.#group.needsTick ||
       !commits.isEmpty ||
       this.image?.needsTick === true ||
-      legDoubt.isToAdopt
+      lostWrites.hasRegionsToMark
     );
   }
 
   /** A leg may have lost writes: nothing that is marked becomes clean before the table was suspended. */
   get mayHaveLostWrites(): boolean {
-    return this.#core.legDoubt.hasArisen;
+    return this.#core.lostWrites.arePossible;
   }
 
-  /** What the kernel clears stays dirty: a FLUSH of the live table failed, or {@link mayHaveLostWrites}. */
+  /**
+   * Regions that the kernel clears stay dirty: a FLUSH of the live table failed, or
+   * {@link mayHaveLostWrites}.
+   */
   get hasFailedFlush(): boolean {
-    return this.#life.flushFailed;
+    return this.#lifecycle.flushFailed;
   }
 
   takeOutbox(): Uint8Array[] {
@@ -158,34 +168,34 @@ export class Replica {
   // The mirror's tables
 
   /**
-   * Takes a table over from an earlier process. False if its mirror cannot go on. Of several tables the live
-   * one has the mirror, else the one that was live last.
+   * Takes a table over from an earlier process. False if its mirror cannot continue. Of several tables the
+   * live one has the mirror, else the one that was live last.
    */
   goOnFor(owner: MirrorTable, state: LogState): boolean {
-    return this.#life.goOnFor(owner, state);
+    return this.#lifecycle.goOnFor(owner, state);
   }
 
   /**
-   * The kernel has reconnected, and the group does not know yet how its mirror stands. Its questions wait for
+   * The kernel has reconnected, and the group does not know yet the state of its mirror. Its queries wait for
    * that.
    */
   get isReturning(): boolean {
-    return this.#life.isReturning;
+    return this.#lifecycle.isReturning;
   }
 
   /** A table has the mirror, and was not suspended since, as far as is known. */
   get isInUse(): boolean {
-    return this.#life.isInUse;
+    return this.#lifecycle.isInUse;
   }
 
   /** A table was resumed, and is still there. */
   get hasMirror(): boolean {
-    return this.#life.hasOwner;
+    return this.#lifecycle.hasOwner;
   }
 
-  /** Whether this table has the mirror. What any other table says has no effect. */
+  /** Whether this table has the mirror. Requests of any other table change nothing. */
   isOwner(owner: MirrorTable): boolean {
-    return this.#life.isOwner(owner);
+    return this.#lifecycle.isOwner(owner);
   }
 
   /**
@@ -193,7 +203,7 @@ export class Replica {
    * counts as live.
    */
   forgetOwner(owner: MirrorTable): void {
-    this.#life.forgetOwner(owner);
+    this.#lifecycle.forgetOwner(owner);
   }
 
   /**
@@ -203,7 +213,7 @@ export class Replica {
    */
   resume(owner: MirrorTable, seq: number, port: number, how: ResumedTable, effects: ClusterEffects): void {
     this.#group.forgetRefusal();
-    if (this.#life.resume(owner, seq, port, how, effects)) this.#group.join(effects);
+    if (this.#lifecycle.resume(owner, seq, port, how, effects)) this.#group.join(effects);
   }
 
   /**
@@ -211,19 +221,19 @@ export class Replica {
    * kernel may write some region on one leg when the same table is resumed.
    */
   suspend(seq: number, port: number, writesOneLeg: boolean, effects: ClusterEffects): void {
-    if (this.refusedFromStart) this.#group.giveUpAsking(effects);
-    else this.#life.suspend(seq, port, writesOneLeg, effects);
+    if (this.refusedFromStart) this.#group.stopRetrying(effects);
+    else this.#lifecycle.suspend(seq, port, writesOneLeg, effects);
   }
 
   /** No table of this log is left on this node. */
   abandon(effects: ClusterEffects): void {
-    this.#life.abandon(effects);
+    this.#lifecycle.abandon(effects);
     this.#group.abandon(effects);
   }
 
   // The kernel's requests; ranges were checked
 
-  /** The kernel is going to write these regions. FLUSH says when it may. */
+  /** The kernel is going to write these regions. It may write once its FLUSH is answered. */
   mark(regions: readonly number[]): void {
     this.#requests.mark(regions);
   }
@@ -238,18 +248,18 @@ export class Replica {
   }
 
   /**
-   * Whether to tell the kernel that the region is in sync. For a region in doubt the answer is yes only if
-   * the kernel may have heard that before. A kernel that was reloaded since hears no, and reads the leg from
-   * which the region will be recovered.
+   * The answer to IN_SYNC. For a region in doubt it is yes only if the kernel may have got that answer
+   * before. A kernel that was reloaded since gets no, and reads the leg from which the region will be
+   * recovered.
    */
   isInSync(region: number): boolean {
-    const { beliefs, state, nodeId } = this.#core;
-    return beliefs.isInSync(state, nodeId, region);
+    const { kernelView, state, nodeId } = this.#core;
+    return kernelView.isInSync(state, nodeId, region);
   }
 
   /**
-   * Whether a kernel may be told that a given-up region is not in sync. It then writes one leg at once,
-   * without a FLUSH, and after a power cut only the image would know.
+   * Whether a kernel may get the answer that a given-up region is not in sync. It then writes one leg at
+   * once, without a FLUSH, and after a power cut only the image would know.
    */
   get imageShowsGivenUp(): boolean {
     const { state, member } = this.#core;
@@ -258,11 +268,11 @@ export class Replica {
   }
 
   /**
-   * The kernel may write this region on one leg from now on, for as long as its table lives: it was told that
-   * the region is not in sync, or said so.
+   * The kernel may write this region on one leg from now on, for as long as its table lives: it got the
+   * answer that the region is not in sync, or reported that itself.
    */
   noteOneLeg(region: number): void {
-    this.#core.beliefs.noteOneLeg(region);
+    this.#core.kernelView.recordOneLeg(region);
   }
 
   get inSyncCount(): number {
@@ -273,20 +283,20 @@ export class Replica {
   /** {@link inSyncCount}, as an answer for the kernel. */
   tellCount(): number {
     const count = this.inSyncCount;
-    this.#core.beliefs.isToldCount(count);
+    this.#core.kernelView.countReported(count);
     return count;
   }
 
   /** See {@link ReplicatedState.syncHint}. */
   get syncHint(): number {
-    const { state, beliefs, nodeId } = this.#core;
-    return state === null ? 0 : beliefs.syncHint(state, nodeId);
+    const { state, kernelView, nodeId } = this.#core;
+    return state === null ? 0 : kernelView.syncHint(state, nodeId);
   }
 
   /** {@link syncHint}, for the kernel. */
   tellHint(): number {
     const hint = this.syncHint;
-    this.#core.beliefs.isToldHint(hint);
+    this.#core.kernelView.hintReported(hint);
     return hint;
   }
 
@@ -295,9 +305,9 @@ export class Replica {
    * recovers in time is given up.
    */
   mustWait(region: number): boolean {
-    const { state, beliefs, nodeId, nowMs } = this.#core;
+    const { state, kernelView, nodeId, nowMs } = this.#core;
     if (state === null) return false;
-    return beliefs.mustWait(state, nodeId, region, nowMs, this.imageShowsGivenUp, (entries) =>
+    return kernelView.mustWait(state, nodeId, region, nowMs, this.imageShowsGivenUp, (entries) =>
       this.#core.submit(entries),
     );
   }
@@ -353,7 +363,7 @@ export class Replica {
    * find out whether the image belongs to that mirror.
    */
   get wantsSubject(): boolean {
-    return this.image?.isFounding === true && !this.#life.hasReconnected;
+    return this.image?.isFounding === true && !this.#lifecycle.hasReconnected;
   }
 
   /**
@@ -382,7 +392,7 @@ export class Replica {
   }
 
   /**
-   * Call it with the answer to `lookAtLegs`. `hasFailed`: a leg has failed in this kernel's hands, and may
+   * Call it with the answer to `lookAtLegs`. `hasFailed`: this node's kernel has seen a leg fail, which may
    * have lost what any node wrote.
    */
   legsSeen(hasFailed: boolean, effects: ClusterEffects): void {
@@ -396,11 +406,11 @@ export class Replica {
     this.#group.during(effects, (member) => {
       this.#group.tickMember(member);
       core.announce(true);
-      core.adoptDoubt();
+      core.markLostWrites();
       this.image?.tick(nowMs, member, effects);
       const dropped = core.timeouts.dropIdleLeases(core.leases, this.recovery, nowMs);
       if (dropped.length > 0) this.recovery.releases(core.submit(dropped));
-      if (this.mirror === 'suspending') this.#life.tickSuspend();
+      if (this.mirror === 'suspending') this.#lifecycle.tickSuspend();
       else if (core.state !== null) core.marks.sweep(nowMs, effects);
     });
   }

@@ -1,10 +1,17 @@
 import type { LogMemory, LogState } from '@dmlog/log';
-import { KeptState, keepValues, NOTES, NOTES_AT, readKeptValues, readRecord } from '@dmlog/log/internal';
+import {
+  DAEMON_VALUES,
+  DAEMON_VALUES_AT,
+  KeptState,
+  keepValues,
+  readKeptValues,
+  readRecord,
+} from '@dmlog/log/internal';
 
 /** What is kept of a table besides its state. */
-const Flag = { RECONNECTED: 1, WRITES_ONE_LEG: 2, EXCHANGED: 4, TOLD_ALL: 8 } as const;
+const Flag = { RECONNECTED: 1, WRITES_ONE_LEG: 2, REPLACED: 4, REPORTED_FULL_SYNC: 8 } as const;
 
-/** How one table of a clustered log stands. {@link keep} writes it down for the next process. */
+/** The state of one table of a clustered log. {@link keep} saves it for the next process. */
 export class TableRecord {
   state: LogState = 'constructed';
   reconnected: boolean;
@@ -14,9 +21,9 @@ export class TableRecord {
    */
   writesOneLeg: boolean;
   /** Another table has taken the mirror over. */
-  exchanged = false;
-  toldAll = false;
-  readonly #notes = new Uint32Array(NOTES);
+  replaced = false;
+  reportedFullSync = false;
+  readonly #daemonValues = new Uint32Array(DAEMON_VALUES);
   #kept: KeptState | null = null;
 
   constructor(reconnected: boolean, memory: LogMemory | null) {
@@ -26,8 +33,8 @@ export class TableRecord {
   }
 
   /**
-   * Takes over the record of an earlier process. Returns null, or why it cannot be believed. `goOn` offers
-   * the table to the replica, and says whether its mirror goes on.
+   * Takes over the record of an earlier process. Returns null, or why it cannot be trusted. `goOn` offers the
+   * table to the replica, and returns whether its mirror continues.
    */
   restore(memory: LogMemory, goOn: (state: LogState) => boolean): string | null {
     const record = readRecord(memory.control);
@@ -36,23 +43,23 @@ export class TableRecord {
     this.#kept = new KeptState(memory, []);
     // If the table is live and the replica is not, the table was being resumed, and its kernel repeats
     // RESUME. If the table is suspended and the replica is live, the kernel repeats POSTSUSPEND.
-    this.exchanged = (found.flags & Flag.EXCHANGED) !== 0;
-    const goesOn = !this.exchanged && goOn(found.state);
+    this.replaced = (found.flags & Flag.REPLACED) !== 0;
+    const goesOn = !this.replaced && goOn(found.state);
     if (found.state === 'suspended' || goesOn) this.state = found.state;
     if (goesOn) this.reconnected = (found.flags & Flag.RECONNECTED) !== 0;
     this.writesOneLeg = (found.flags & Flag.WRITES_ONE_LEG) !== 0;
-    this.toldAll = (found.flags & Flag.TOLD_ALL) !== 0;
-    this.#notes.set(this.#kept.values.subarray(NOTES_AT, NOTES_AT + NOTES));
+    this.reportedFullSync = (found.flags & Flag.REPORTED_FULL_SYNC) !== 0;
+    this.#daemonValues.set(this.#kept.values.subarray(DAEMON_VALUES_AT, DAEMON_VALUES_AT + DAEMON_VALUES));
     return null;
   }
 
-  get notes(): readonly [number, number] {
-    return [this.#notes[0] as number, this.#notes[1] as number];
+  get daemonValues(): readonly [number, number] {
+    return [this.#daemonValues[0] as number, this.#daemonValues[1] as number];
   }
 
-  note(notes: readonly [number, number]): void {
-    if (this.state === 'destroyed' || notes.every((value, i) => value === this.#notes[i])) return;
-    this.#notes.set(notes);
+  setDaemonValues(values: readonly [number, number]): void {
+    if (this.state === 'destroyed' || values.every((value, i) => value === this.#daemonValues[i])) return;
+    this.#daemonValues.set(values);
     this.keep();
   }
 
@@ -66,10 +73,10 @@ export class TableRecord {
     const flags =
       (this.reconnected ? Flag.RECONNECTED : 0) |
       (this.writesOneLeg ? Flag.WRITES_ONE_LEG : 0) |
-      (this.exchanged ? Flag.EXCHANGED : 0) |
-      (this.toldAll ? Flag.TOLD_ALL : 0);
+      (this.replaced ? Flag.REPLACED : 0) |
+      (this.reportedFullSync ? Flag.REPORTED_FULL_SYNC : 0);
     keepValues(this.#kept.values, this.state, flags, -1, 0);
-    this.#kept.values.set(this.#notes, NOTES_AT);
+    this.#kept.values.set(this.#daemonValues, DAEMON_VALUES_AT);
     this.#kept.commit();
   }
 }

@@ -11,7 +11,7 @@ import {
   TOO_LONG,
 } from './protocol.js';
 
-/** How long a client waits for its answer unless told otherwise. */
+/** How long a client waits for its answer by default. */
 export const CONTROL_TIMEOUT_MS = 5000;
 
 /**
@@ -27,16 +27,16 @@ export async function controlRequest(
   timeoutMs: number = CONTROL_TIMEOUT_MS,
 ): Promise<unknown> {
   checkSocketPath(path);
-  const line = await exchange(path, `${JSON.stringify({ id: 1, method, params })}\n`, timeoutMs);
+  const line = await roundTrip(path, `${JSON.stringify({ id: 1, method, params })}\n`, timeoutMs);
   const response = parseLine(path, line, ControlResponse);
   if ('error' in response) throw new ControlError(response.error.code, response.error.message);
   return response.result;
 }
 
-/** What becomes of a stream. */
+/** Receives the events of a stream, and can end it. */
 export interface ControlStreamListener {
   readonly onEvent: (event: unknown) => void;
-  /** So many events were left out, because they were not read in time. */
+  /** `count` events were dropped, because the client did not read them in time. */
   readonly onDropped?: (count: number) => void;
   /** Ends the stream: {@link controlStream} then resolves. */
   readonly signal?: AbortSignal;
@@ -46,7 +46,7 @@ export interface ControlStreamListener {
  * Calls a streaming method and passes its events on. Resolves when `signal` aborts. Rejects if the daemon
  * refuses or goes away.
  *
- * @throws ControlError as {@link controlRequest}; `ERR_CONTROL_NOT_RUNNING` also where the daemon ends.
+ * @throws ControlError as {@link controlRequest}; `ERR_CONTROL_NOT_RUNNING` also if the daemon exits.
  */
 export function controlStream(
   path: string,
@@ -108,7 +108,7 @@ function parseLine<T>(path: string, line: string, schema: z.ZodType<T>): T {
   } catch (cause) {
     throw new ControlError(
       'ERR_CONTROL_PROTOCOL',
-      `what answers at ${path} does not speak JSON: is it a dmlog daemon?`,
+      `the reply from ${path} is not JSON: is it a dmlog daemon?`,
       { cause },
     );
   }
@@ -116,11 +116,11 @@ function parseLine<T>(path: string, line: string, schema: z.ZodType<T>): T {
   if (parsed.success) return parsed.data;
   throw new ControlError(
     'ERR_CONTROL_PROTOCOL',
-    `the answer from ${path} is no control response: do the versions match?`,
+    `the answer from ${path} is not a control response: do the versions match?`,
   );
 }
 
-function exchange(path: string, request: string, timeoutMs: number): Promise<string> {
+function roundTrip(path: string, request: string, timeoutMs: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let bytes = 0;

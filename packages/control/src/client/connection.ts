@@ -6,7 +6,7 @@ import { DaemonStatus } from '../status/schema.js';
 import { controlRequest, controlStream } from './client.js';
 import { ControlError } from './protocol.js';
 
-/** Says where the daemon listens, as `--runtime-dir` and `--control-socket` do. */
+/** Where the daemon listens, as `--runtime-dir` and `--control-socket` do. */
 export interface ConnectionFlags {
   readonly runtimeDir?: string;
   readonly controlSocket?: string;
@@ -52,7 +52,7 @@ export class Connection {
     }));
     const found = sockets.find(({ path }) => existsSync(path));
     this.path = controlSocket ?? (found ?? sockets[0])?.path ?? '';
-    // The socket bears its name.
+    // A daemon's socket is named after its program.
     this.program = PROGRAMS.find((program) => this.path.endsWith(`/${program}.sock`)) ?? 'daemon';
   }
 
@@ -73,7 +73,9 @@ export class Connection {
     return this.stream('watch', undefined, { onEvent: (event) => onEvent(event as LogEvent), signal });
   }
 
-  /** Empty if no daemon answers. The daemon checks each table against its notes anyway. */
+  /**
+   * The daemon's state files. Empty if no daemon answers: the daemon checks each table against them anyway.
+   */
   legNotes(): Promise<NonNullable<DaemonStatus['legNotes']>> {
     return this.status().then(
       ({ status }) => status.legNotes ?? [],
@@ -88,7 +90,7 @@ export class Connection {
     const what = parsed.error.issues[0];
     throw new ControlError(
       'ERR_CONTROL_PROTOCOL',
-      `the daemon at ${this.path} answers with a status this version does not know (${what?.path.join('.')}: ${what?.message}); use the dmlogctl of its version`,
+      `the daemon at ${this.path} sent a status that this version does not understand (${what?.path.join('.')}: ${what?.message}); use the dmlogctl of the daemon's version`,
     );
   }
 }
@@ -101,7 +103,7 @@ const ATTEMPT_MS = 100;
  *
  * @throws ControlError of the last attempt, if no daemon answers.
  */
-export async function answering(
+export async function waitForDaemon(
   connect: () => Connection,
   seconds: number,
   signal: AbortSignal,
@@ -114,8 +116,8 @@ export async function answering(
       return connection;
     } catch (error) {
       const { code } = error as { code?: unknown };
-      const mayCome = code === 'ERR_CONTROL_NOT_RUNNING' || code === 'ERR_CONTROL_TIMEOUT';
-      if (!mayCome || signal.aborted || performance.now() >= until) throw error;
+      const isTransient = code === 'ERR_CONTROL_NOT_RUNNING' || code === 'ERR_CONTROL_TIMEOUT';
+      if (!isTransient || signal.aborted || performance.now() >= until) throw error;
     }
     await sleep(ATTEMPT_MS);
   }

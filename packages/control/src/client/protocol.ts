@@ -22,9 +22,9 @@ export type ControlErrorCode =
   | 'ERR_CONTROL_PROTOCOL'
   /** A live daemon listens at the path already. */
   | 'ERR_CONTROL_IN_USE'
-  /** The socket cannot be created: directory, rights, or something else stands at the path. */
+  /** The socket cannot be created: directory, permissions, or another file is at the path. */
   | 'ERR_CONTROL_SOCKET'
-  /** Answer: the line is no JSON, or no request. */
+  /** Answer: the line is not JSON, or not a request. */
   | 'ERR_CONTROL_BAD_REQUEST'
   /** Answer: the line is longer than LINE_BYTES_MAX. The connection is closed. */
   | 'ERR_CONTROL_LINE_TOO_LONG'
@@ -58,7 +58,7 @@ export const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
 export const CLIENTS_MAX = 32;
 /** The daemon closes a connection that is idle for this long. */
 export const CLIENT_IDLE_MS = 60_000;
-/** sun_path holds 108 bytes with its NUL, include/uapi/linux/un.h. Node cuts a longer path without a word. */
+/** sun_path holds 108 bytes with its NUL, include/uapi/linux/un.h. Node silently truncates a longer path. */
 export const SOCKET_PATH_BYTES_MAX = 107;
 
 const Id = z.union([z.string().max(128), z.number().int()]);
@@ -89,7 +89,7 @@ export function checkSocketPath(path: string): void {
   if (bytes > 0 && bytes <= SOCKET_PATH_BYTES_MAX && !path.includes('\0')) return;
   throw new ControlError(
     'ERR_CONTROL_SOCKET',
-    `control socket ${JSON.stringify(path)}: the path has ${bytes} bytes, the kernel takes 1 to ${SOCKET_PATH_BYTES_MAX}; choose a shorter one`,
+    `control socket ${JSON.stringify(path)}: the path has ${bytes} bytes, the kernel allows 1 to ${SOCKET_PATH_BYTES_MAX}; choose a shorter one`,
   );
 }
 

@@ -1,4 +1,4 @@
-import { missingOf, sinceWhen } from '../status/log-facts.js';
+import { missingOf, sinceWhen, staleLegsText } from '../status/log-facts.js';
 import type { ClusterStatus, DaemonStatus, DeclaredMirror, LogStatus } from '../status/schema.js';
 import { logAdvice, outageText } from '../wording/advice.js';
 import { withoutLog } from '../wording/leg-troubles.js';
@@ -51,9 +51,9 @@ export interface LogEvent {
   readonly name: string | null;
   /** What happened, what the kernel now does, what to do. */
   readonly message: string;
-  /** The other node, of events of members. */
+  /** In events about members: the other node. */
   readonly nodeId?: number;
-  /** How many, of events of regions. */
+  /** In events about regions: their count. */
   readonly regions?: number;
 }
 
@@ -61,7 +61,7 @@ type Change = Pick<LogEvent, 'event' | 'message' | 'nodeId' | 'regions'>;
 
 /**
  * Finds events by comparing each status with the previous status. This adds no work to requests, and covers
- * every log type. A change that is undone between two looks is missed.
+ * every log type. A change that is undone between two polls is missed.
  */
 export class EventWatch {
   readonly #status: () => DaemonStatus;
@@ -76,7 +76,7 @@ export class EventWatch {
   }
 
   /**
-   * Looks now and every {@link WATCH_MS}. The first look reports the existing logs (`present`). Returns a
+   * Polls now and every {@link WATCH_MS}. The first poll reports the existing logs (`present`). Returns a
    * function that stops the watch.
    */
   start(): () => void {
@@ -87,28 +87,28 @@ export class EventWatch {
 
   look(): void {
     const { logs, declaredMirrors = [] } = this.#status();
-    const looked = logs.map((log): [string, LogStatus] => [`${log.uuid} ${log.luid}`, log]);
-    const now = new Map(looked.map(([key, log]) => [key, withKnownState(log, this.#before.get(key))]));
+    const keyed = logs.map((log): [string, LogStatus] => [`${log.uuid} ${log.luid}`, log]);
+    const now = new Map(keyed.map(([key, log]) => [key, withKnownState(log, this.#before.get(key))]));
     for (const [key, log] of now) {
       const before = this.#before.get(key);
-      if (before !== undefined) for (const change of changes(before, log)) this.#tell(log, change);
+      if (before !== undefined) for (const change of changes(before, log)) this.#report(log, change);
       else {
-        this.#tell(log, appeared(log, this.#first));
-        for (const change of foundChanges(null, log)) this.#tell(log, change);
+        this.#report(log, appeared(log, this.#first));
+        for (const change of foundChanges(null, log)) this.#report(log, change);
       }
     }
     for (const [key, log] of this.#before) {
       if (!now.has(key))
-        this.#tell(log, { event: 'removed', message: 'the kernel has given up the table of this log' });
+        this.#report(log, { event: 'removed', message: 'the kernel has removed the table of this log' });
     }
     for (const { name, ...change } of declaredChanges(this.#declared, declaredMirrors))
-      this.#tell({ uuid: '', luid: '', dmName: name }, change);
+      this.#report({ uuid: '', luid: '', dmName: name }, change);
     this.#declared = declaredMirrors;
     this.#before = now;
     this.#first = false;
   }
 
-  #tell(
+  #report(
     { uuid, luid, dmName }: Pick<LogStatus, 'uuid' | 'luid' | 'dmName'>,
     { event, message, ...rest }: Change,
   ): void {
@@ -134,7 +134,7 @@ function appeared(log: LogStatus, first: boolean): Change {
   return first ? { event: 'present', message: size } : { event: 'created', message: size };
 }
 
-/** What happened between two looks at a log. */
+/** What happened between two polls of a log. */
 export function changes(before: LogStatus, now: LogStatus): Change[] {
   const found: Change[] = [
     ...stateChanges(before, now),
@@ -150,9 +150,10 @@ export function changes(before: LogStatus, now: LogStatus): Change[] {
 
 function* stateChanges(before: LogStatus, now: LogStatus): Iterable<Change> {
   if (before.state === now.state) return;
-  if (now.state === 'live') yield { event: 'resumed', message: 'the mirror is resumed and asks this log' };
+  if (now.state === 'live')
+    yield { event: 'resumed', message: 'the mirror was resumed and is using this log' };
   else if (now.state === 'suspended')
-    yield { event: 'suspended', message: 'the mirror is suspended, or another table took its place' };
+    yield { event: 'suspended', message: 'the mirror is suspended, or its table was replaced' };
 }
 
 function* syncChanges(before: LogStatus, now: LogStatus): Iterable<Change> {
@@ -164,12 +165,15 @@ function* syncChanges(before: LogStatus, now: LogStatus): Iterable<Change> {
       event: 'out-of-sync',
       regions: now.regionCount - now.inSyncCount,
       message:
-        'regions fell out of sync: they are copied again once the table was exchanged, and no sooner (dmlogctl recover)',
+        'regions fell out of sync: they are not resynced until the table is reloaded (dmlogctl recover)',
     };
   }
 }
 
-/** Each write then takes a region out of sync. That is no news, and the daemon copies it when the leg returns. */
+/**
+ * Without a leg each write takes a region out of sync. That needs no event: the daemon copies it when the leg
+ * returns.
+ */
 const writesWithoutLeg = (before: LogStatus, now: LogStatus): boolean =>
   now.cluster === undefined && now.legFailures === 0 && missingOf(before).length > 0;
 
@@ -181,7 +185,7 @@ function* foundChanges(before: LogStatus | null, now: LogStatus): Iterable<Chang
     yield {
       event: 'out-of-sync',
       regions,
-      message: `the state of this log is gone while the kernel uses it: what is not known to be in sync is written to the first leg alone until the table is exchanged, which the daemon does by itself unless it must not (cluster.reload): then dmlogctl refresh ${name}`,
+      message: `the daemon has lost the state of this log while it was in use. Until the table is reloaded, regions that are not known to be in sync are written to the first leg only. The daemon reloads it by itself; if cluster.reload is off, run dmlogctl refresh ${name}`,
     };
   }
   yield* legChanges(before, now);
@@ -194,8 +198,8 @@ function* foundChanges(before: LogStatus | null, now: LogStatus): Iterable<Chang
     regions,
     message:
       now.needsTable === 'first-leg'
-        ? `${now.notBelieved}: nothing is copied, as that would destroy what the other legs hold. Stop using the mirror, and load a table that names a leg with the data first`
-        : `${now.notBelieved}: nothing that the log says is believed, and the first leg is copied to the others`,
+        ? `${now.notBelieved}: nothing is copied, as that would overwrite the data on the other legs. Stop using the mirror, and load a table that names a leg with the data first`
+        : `${now.notBelieved}: the log is not trusted, so the first leg is copied to the others`,
   };
 }
 
@@ -206,7 +210,7 @@ function* legChanges(before: LogStatus | null, now: LogStatus): Iterable<Change>
     yield {
       event: 'leg-missing',
       regions: now.dirtyCount,
-      message: `the mirror goes on without ${missing.map(sinceWhen).join(' and ')}. The leg is taken back when it works again, and gets the dirty regions; if the disk is dead: dmlogctl leg replace ${now.dmName ?? '<mirror>'} <old> <new>`,
+      message: `the mirror has been running without ${missing.map(sinceWhen).join(' and ')}. When the leg works again, the daemon takes it back and resyncs the dirty regions; if the disk is dead: dmlogctl leg replace ${now.dmName ?? '<mirror>'} <old> <new>`,
     };
   }
   if (now.failedLog !== undefined && before?.failedLog === undefined && now.logDevice === null) {
@@ -228,7 +232,7 @@ function* legChanges(before: LogStatus | null, now: LogStatus): Iterable<Change>
     yield {
       event: 'leg-returned',
       regions: now.regionCount - now.inSyncCount,
-      message: `${back.map(sinceWhen).join(' and ')} lacks data, which is copied to it now`,
+      message: `${staleLegsText(back)} is being rebuilt`,
     };
   }
 }
@@ -236,7 +240,7 @@ function* legChanges(before: LogStatus | null, now: LogStatus): Iterable<Change>
 const deviceFailed = ({ deviceStatus, cluster }: LogStatus): boolean =>
   deviceStatus === 'D' || deviceStatus === 'F' || (cluster?.logOutage?.state ?? 'noted') !== 'noted';
 
-/** Not while the nodes of a cluster go on without the device, or are about to. */
+/** False while the nodes of a cluster run without the device, or are about to. */
 const failsFlush = (log: LogStatus): boolean =>
   deviceFailed(log) && (log.cluster?.logOutage?.state ?? 'held') === 'held';
 
@@ -247,13 +251,13 @@ const failsFlush = (log: LogStatus): boolean =>
 function whyWritesWait(log: LogStatus): string | null {
   const name = log.dmName ?? log.uuid;
   if (log.legFailures > 0 && missingOf(log).length === 0)
-    return `a leg failed. Those that met the failure (handle_errors) go on when the table is exchanged: dmlogctl recover ${name}`;
+    return `a leg failed. The affected writes (handle_errors) continue when the table is reloaded: dmlogctl recover ${name}`;
   if (log.cluster?.logOutage?.state === 'held')
     return `the log device failed, and ${log.cluster.logOutage.why}. Repair the device, then: dmlogctl refresh ${name}`;
   if (failsFlush(log))
-    return `the log device failed (handle_errors; without it they go on unlogged). Repair the device, then exchange the table: dmlogctl refresh ${name}`;
+    return `the log device failed (without handle_errors, writes continue unlogged). Repair the device, then reload the table: dmlogctl refresh ${name}`;
   if (log.cluster?.quorate === false)
-    return 'this node has no quorum. Those to regions that are marked already go on, the others when it has';
+    return 'this node has no quorum. Writes to regions that are already marked continue; the others wait for quorum';
   return null;
 }
 
@@ -285,13 +289,13 @@ function* deviceChanges(before: LogStatus, now: LogStatus): Iterable<Change> {
     yield {
       event: 'leg-failed',
       regions: now.dirtyCount,
-      message: `a leg failed a flush and may have lost writes: dirty regions stay so until another table has copied them; repair the leg, then: dmlogctl refresh ${now.dmName ?? now.uuid}`,
+      message: `a leg failed a flush and may have lost writes: regions stay dirty until they are resynced after a reload; repair the leg, then: dmlogctl refresh ${now.dmName ?? now.uuid}`,
     };
   } else if (now.legFlushFailures > before.legFlushFailures) {
     yield {
       event: 'leg-failed',
       message:
-        'a leg could not be flushed: regions that were written stay dirty and are resynced after a crash; look at dmsetup status for the leg',
+        'a leg could not be flushed: regions that were written stay dirty and are resynced after a crash; dmsetup status shows which leg it is',
     };
   }
 }
@@ -301,13 +305,13 @@ function* clusterChanges(before: ClusterStatus, now: ClusterStatus): Iterable<Ch
     yield {
       event: 'quorum-lost',
       message:
-        'this node has no quorum: writes to regions that are not marked yet wait in the kernel until it has; nothing is lost',
+        'this node has no quorum: writes to regions that are not marked yet wait in the kernel until quorum returns; nothing is lost',
     };
   } else if (!before.quorate && now.quorate) {
-    yield { event: 'quorum-regained', message: 'this node has quorum: writes that waited go on' };
+    yield { event: 'quorum-regained', message: 'this node has quorum again: waiting writes continue' };
   }
   if (now.refusal !== null && now.refusal !== before.refusal) {
-    yield { event: 'refused', message: `the group does not let this node take part: ${now.refusal}` };
+    yield { event: 'refused', message: `the group has refused this node: ${now.refusal}` };
   }
   yield* memberChanges(before, now);
   yield* fencingChanges(before.unfenced ?? [], now.unfenced ?? []);
@@ -316,13 +320,17 @@ function* clusterChanges(before: ClusterStatus, now: ClusterStatus): Iterable<Ch
     yield {
       event: 'orphan',
       regions: doubt(now),
-      message: `regions are in doubt, because a node died that was writing them, or a leg failed: they are resynced once the tables of nodes ${now.needReload.join(', ') || '(none)'} are reloaded`,
+      message: `regions are in doubt, because a node died while writing them, or a leg failed: they are resynced once the tables of nodes ${now.needReload.join(', ') || '(none)'} are reloaded`,
     };
   } else if (doubt(before) > 0 && doubt(now) === 0) {
     yield { event: 'recovered', message: 'no region is in doubt any more' };
   }
   if (now.writer !== null && before.writer !== null && now.writer !== before.writer) {
-    yield { event: 'writer-changed', nodeId: now.writer, message: `node ${now.writer} keeps the image now` };
+    yield {
+      event: 'writer-changed',
+      nodeId: now.writer,
+      message: `node ${now.writer} now writes the on-disk log`,
+    };
   }
 }
 
@@ -330,7 +338,7 @@ function* fencingChanges(before: readonly number[], now: readonly number[]): Ite
   for (const nodeId of now.filter((node) => !before.includes(node)))
     yield { event: 'fencing-awaited', nodeId, message: `recovery waits until node ${nodeId} is fenced` };
   for (const nodeId of before.filter((node) => !now.includes(node)))
-    yield { event: 'fenced', nodeId, message: `node ${nodeId} is fenced, or back` };
+    yield { event: 'fenced', nodeId, message: `node ${nodeId} was fenced, or is back` };
 }
 
 function* memberChanges(before: ClusterStatus, now: ClusterStatus): Iterable<Change> {
@@ -339,7 +347,7 @@ function* memberChanges(before: ClusterStatus, now: ClusterStatus): Iterable<Cha
     const was = old.get(nodeId)?.presence;
     old.delete(nodeId);
     if (presence === 'live' && was !== 'live') {
-      yield { event: 'member-joined', nodeId, message: `node ${nodeId} takes part` };
+      yield { event: 'member-joined', nodeId, message: `node ${nodeId} has joined` };
     } else if (presence === 'absent' && was !== undefined && was !== 'absent') {
       yield {
         event: 'member-died',
@@ -353,8 +361,8 @@ function* memberChanges(before: ClusterStatus, now: ClusterStatus): Iterable<Cha
   }
   for (const nodeId of old.keys()) {
     if (now.vanished.includes(nodeId)) {
-      const message = `node ${nodeId} is dead, or cannot be heard: regions that its kernel was writing, if any, are in doubt`;
+      const message = `node ${nodeId} is dead, or cannot be reached: regions that its kernel was writing, if any, are in doubt`;
       yield { event: 'member-died', nodeId, message };
-    } else yield { event: 'member-left', nodeId, message: `node ${nodeId} does not take part any more` };
+    } else yield { event: 'member-left', nodeId, message: `node ${nodeId} has left` };
   }
 }

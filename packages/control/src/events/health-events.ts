@@ -28,7 +28,7 @@ export function* faultChanges(before: LogStatus | null, now: LogStatus): Iterabl
   for (const fault of faults.filter(isNew))
     for (const { what, advice } of faultTroubles({ ...now, deviceFaults: [fault] }))
       yield { event: fault.kind === 'gone' ? 'device-gone' : 'device-hangs', message: `${what}; ${advice}` };
-  // A table that another has replaced loses its faults, too.
+  // A replaced table loses its faults too, although the device has not recovered.
   if (now.state !== 'live') return;
   // A mirror's own fault also ends when a device is found to be its cause.
   const lasts = ({ role, device }: DeviceFault): boolean =>
@@ -57,13 +57,16 @@ export function* repairChanges(before: LogStatus | null, now: LogStatus): Iterab
     if (isRunning && old?.isRunning !== true)
       yield {
         event: 'read-failed',
-        message: `leg ${leg} has failed a read: the daemon looks for bad sectors`,
+        message: `leg ${leg} had a read error: the daemon is scanning it for bad sectors`,
       };
     const repaired = repairedSectors - (old?.repairedSectors ?? 0);
     if (repaired > 0)
       yield { event: 'sectors-repaired', message: `${repaired} sectors of leg ${leg} were rewritten` };
     if (lostSectors > (old?.lostSectors ?? 0))
-      yield { event: 'sectors-lost', message: `no leg can read ${lostSectors} sectors: see dmlogctl doctor` };
+      yield {
+        event: 'sectors-lost',
+        message: `${lostSectors} sectors cannot be read from any leg: see dmlogctl doctor`,
+      };
   }
 }
 

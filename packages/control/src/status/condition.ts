@@ -1,7 +1,7 @@
 import { knowsRegions, missingCopiesOf, missingOf } from './log-facts.js';
 import type { LogStatus } from './schema.js';
 
-/** How a mirror is, in a word or two for a person. */
+/** The health of a mirror, as a short text for the operator. */
 export interface Condition {
   /** `bad`: the operator has to act. `busy`: the state passes by itself, or the operator asked for it. */
   readonly level: 'good' | 'busy' | 'bad';
@@ -36,7 +36,7 @@ function failureOf(log: LogStatus, legs: string): Condition | null {
   if (cluster !== undefined && cluster.refusal !== null) return bad('refused');
   if (cluster !== undefined && !cluster.quorate) return bad('no quorum');
   if ((cluster?.unfenced?.length ?? 0) > 0) return bad('not fenced');
-  // The daemon exchanges the table of a log that it has found again by itself.
+  // After a reconnect the daemon reloads the table by itself.
   if ((needsTable ?? 'reconnected') !== 'reconnected') return bad('in doubt');
   if (log.reads?.failure !== undefined) return bad('I/O waits');
   if (log.reads?.repairs.some(({ lostSectors }) => lostSectors > 0)) return bad('sectors lost');

@@ -1,6 +1,6 @@
 import * as z from 'zod';
 
-/** A leg as the log device knows it. */
+/** A leg as the log device records it. */
 export const LegStatus = z.object({
   /** `sdb`; empty where it is not known. */
   name: z.string(),
@@ -9,7 +9,7 @@ export const LegStatus = z.object({
   /** A digest of its WWID or device-mapper uuid; null: it has neither. Older daemons leave it out. */
   identity: z.string().nullable().optional(),
   /**
-   * `complete`: it has all data. `copying`: it is in the table and gets what it lacks. `missing`: the mirror
+   * `complete`: it has all data. `copying`: it is in the table and is being rebuilt. `missing`: the mirror
    * goes on without it.
    */
   state: z.enum(['complete', 'copying', 'missing']),

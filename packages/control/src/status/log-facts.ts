@@ -1,4 +1,7 @@
-/** What follows from a log's status. The page's script has this too, so the schemas are imported as types only. */
+/**
+ * Facts derived from a log's status. The status page bundles this file, so schemas are imported as types
+ * only.
+ */
 
 import { SECTOR_BYTES } from '@dmlog/base';
 import type { LegStatus } from './legs.js';
@@ -20,9 +23,26 @@ export function isResyncing(log: LogStatus): boolean {
 export const missingOf = ({ legs = [] }: { readonly legs?: readonly LegStatus[] | undefined }): LegStatus[] =>
   legs.filter(({ state }) => state === 'missing');
 
+/** `2026-01-31 12:00 UTC`, for a time in ISO 8601. */
+export const formatTime = (time: string): string => `${time.slice(0, 16).replace('T', ' ')} UTC`;
+
+const legName = ({ name, deviceNumber }: LegStatus): string => name || deviceNumber || 'a leg';
+
 /** `sdb since 2026-01-31 12:00 UTC`. */
-export const sinceWhen = ({ name, deviceNumber, staleSince }: LegStatus): string =>
-  `${name || deviceNumber || 'a leg'}${staleSince === null ? '' : ` since ${staleSince.slice(0, 16).replace('T', ' ')} UTC`}`;
+export const sinceWhen = (leg: LegStatus): string =>
+  leg.staleSince === null ? legName(leg) : `${legName(leg)} since ${formatTime(leg.staleSince)}`;
+
+/** `sdb (stale since 2026-01-31 12:00 UTC)`, for each leg. */
+export const staleLegsText = (legs: readonly LegStatus[]): string =>
+  legs
+    .map((leg) =>
+      leg.staleSince === null ? legName(leg) : `${legName(leg)} (stale since ${formatTime(leg.staleSince)})`,
+    )
+    .join(' and ');
+
+/** The mirror as a message names it: `home (<uuid>)`. */
+export const titleOf = ({ dmName, uuid }: LogStatus): string =>
+  dmName === null ? uuid : `${dmName} (${uuid})`;
 
 /** The most regions that a leg lacks. */
 export function regionsLacked(log: LogStatus, { state }: Pick<LegStatus, 'state'>): number {
@@ -36,7 +56,7 @@ export function regionsLacked(log: LogStatus, { state }: Pick<LegStatus, 'state'
 export const missingCopiesOf = ({ logCopies = [] }: LogStatus): LogCopyStatus[] =>
   logCopies.filter(({ state }) => state === 'missing');
 
-/** How fast a log's regions come to be in sync. */
+/** The speed of a log's resync. */
 export interface Progress {
   readonly bytesPerSecond: number;
   /** Infinity while nothing moves. */

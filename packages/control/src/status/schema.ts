@@ -10,16 +10,16 @@ const Count = z.number().int().min(0);
 /** Runs of regions, first and last region of each. */
 const RegionRuns = z.array(z.tuple([Count, Count]));
 
-/** A node's share in a clustered log. */
+/** A node's view of a clustered log. */
 export const ClusterStatus = z.object({
   /** This node's id in the cluster; null while it is not in the log's group. */
   nodeId: Count.nullable(),
-  /** The ring of nodes that hear each other, by its representative and its number. */
+  /** The ring of nodes that can reach each other, by its representative and its number. */
   ring: z.object({ nodeId: Count, seq: Count }).nullable(),
   quorate: z.boolean(),
   /** `introducing`, `founding`, `joining`, `active`, `out`; `none` while this node is not in the group. */
   phase: z.string(),
-  /** How this node's mirror stands: `suspended`, `resuming`, `live`, `suspending`. */
+  /** The state of this node's mirror: `suspended`, `resuming`, `live`, `suspending`. */
   mirror: z.string(),
   /** Why the group does not let this node take part. */
   refusal: z.string().nullable(),
@@ -30,9 +30,9 @@ export const ClusterStatus = z.object({
    * without a state.
    */
   digest: z.string().nullable(),
-  /** The node that keeps the disk image and brings joiners the state. */
+  /** The node that writes the image, and sends the state to joining nodes. */
   writer: Count.nullable(),
-  /** Changes up to this position survive the end of this node; null: all do, or nothing can be said. */
+  /** Changes up to this position survive a crash of this node. Null: all do, or that is unknown. */
   committed: Count.nullable(),
   members: z.array(
     z.object({
@@ -42,17 +42,17 @@ export const ClusterStatus = z.object({
       presence: z.string(),
       /** Regions that its kernel may be writing. */
       marks: Count,
-      /** Regions that it alone may recover. */
+      /** Regions that only this node may recover. */
       leases: Count,
-      /** The first of them in runs; fewer regions than `marks`: there are more. */
+      /** The first marked regions, as runs. The list is truncated if it has fewer regions than `marks`. */
       markedRuns: RegionRuns.default([]),
-      /** The same of `leases`. */
+      /** The same for `leases`. */
       leasedRuns: RegionRuns.default([]),
     }),
   ),
-  /** Nodes whose tables have to be reloaded before stale and given-up regions are resynced. */
+  /** Nodes whose tables have to be reloaded before suspect and given-up regions are resynced. */
   needReload: z.array(Count),
-  /** Regions that kernels are told to be in sync although the legs may differ. */
+  /** Suspect regions: kernels treat them as in sync, although the legs may differ. */
   staleCount: Count,
   /** Regions that could not be recovered. */
   givenUpCount: Count,
@@ -70,17 +70,17 @@ export const ClusterStatus = z.object({
    * was none: the founder of a group needs none.
    */
   snapshotSeconds: z.number().min(0).nullable().default(null),
-  /** Nodes that went from the group without leaving it: dead, or not to be heard. Since this node joined. */
+  /** Nodes that died or became unreachable without leaving the group, since this node joined. */
   vanished: z.array(Count).default([]),
   /** Why the nodes do not go on by themselves when a leg dies. Null: they do. */
   legsOff: z.string().nullable().optional(),
-  /** Why I/O of this node waits for the sake of a leg. */
+  /** Why I/O of this node waits because of a leg. */
   legTrouble: z.string().nullable().optional(),
   /** True while the nodes halt their mirrors to change the legs. Absent otherwise, and in older daemons. */
   changesLegs: z.boolean().optional(),
   /**
    * The writer's log device fails: the nodes are `agreeing` to go on, the log is in `memory`, or writes are
-   * `held` for the reason `why`. `noted`: the device works, and this node would not believe it yet.
+   * `held` for the reason `why`. `noted`: the device works, and this node does not trust its image yet.
    */
   logOutage: z
     .object({ state: z.enum(['agreeing', 'memory', 'held', 'noted']), why: z.string().nullable() })
@@ -116,7 +116,7 @@ export const DeclaredMirror = z.object({
   name: z.string(),
   /** A device of this name has a live table. */
   isUp: z.boolean(),
-  /** False: it may be down by right. */
+  /** False: the mirror is allowed to be down. */
   atBoot: z.boolean(),
 });
 export type DeclaredMirror = z.infer<typeof DeclaredMirror>;
@@ -125,7 +125,7 @@ export type DeclaredMirror = z.infer<typeof DeclaredMirror>;
 export const RepairStatus = z.object({
   /** `sdb` */
   leg: z.string(),
-  /** It still looks for bad sectors, or has found some that it could not rewrite yet. */
+  /** The daemon is still scanning for bad sectors, or has found some that it could not rewrite yet. */
   isRunning: z.boolean(),
   /** Totals since this daemon began to serve the mirror. */
   repairedSectors: Count,
@@ -135,7 +135,7 @@ export const RepairStatus = z.object({
 });
 export type RepairStatus = z.infer<typeof RepairStatus>;
 
-/** The way that the reads of a mirror with direct reads take. */
+/** The read path of a mirror with direct reads. */
 export const ReadsStatus = z.object({
   /**
    * `direct`: to `legs`. `indirect`: through the mirror, for the reason `why`. `closed`: they wait for the
@@ -173,7 +173,7 @@ export const LogCopyStatus = z.object({
 });
 export type LogCopyStatus = z.infer<typeof LogCopyStatus>;
 
-/** A `LogSummary` of @dmlog/log and what the daemon knows besides. */
+/** A `LogSummary` of @dmlog/log with what the daemon adds to it. */
 export const LogStatus = z.object({
   uuid: z.string(),
   /** `0x` and 16 hexadecimal digits: a kernel pointer, which does not fit a double. */
@@ -206,7 +206,7 @@ export const LogStatus = z.object({
    *
    * - `lost-writes`: a leg failed a flush and may have lost earlier writes.
    * - `first-leg`: the first leg may lack the data, so nothing is copied. Another leg has to come first.
-   * - `reconnected`: the log's state is gone. The daemon exchanges the table by itself.
+   * - `reconnected`: the log's state is gone. The daemon reloads the table by itself.
    */
   needsTable: z.string().nullable().optional(),
   /**
@@ -221,7 +221,7 @@ export const LogStatus = z.object({
   legs: z.array(LegStatus).optional(),
   /** The log device that the mirror goes on without (empty: unknown), and since when, ISO 8601. */
   failedLog: z.object({ device: z.string(), since: z.string() }).optional(),
-  /** Absent before the daemon's first look at this table's devices, and in older daemons. */
+  /** Absent before the daemon's first check of this table's devices, and in older daemons. */
   deviceFaults: z.array(DeviceFault).optional(),
   /** How long no region has come into sync although some are not. Absent below half a minute. */
   resyncStalledSeconds: Count.optional(),
@@ -250,7 +250,7 @@ export type LogStatus = z.infer<typeof LogStatus>;
 
 /**
  * `name`, the transport's totals (TransportStats of @dmlog/connector), `receiveBufferAskedBytes` and
- * `receiveBufferGrantedBytes` of its socket, and whatever else a transport has to tell.
+ * `receiveBufferGrantedBytes` of its socket, and whatever else a transport reports.
  */
 export const TransportStatus = z
   .object({ name: z.string() })
@@ -262,9 +262,9 @@ export const Refusal = z.object({
   /** ISO 8601, UTC. */
   time: z.string(),
   uuid: z.string(),
-  /** What the kernel said: length of the target in sectors, log type and its arguments. */
+  /** What the kernel sent: length of the target in sectors, log type and its arguments. */
   arguments: z.string(),
-  /** What the kernel was told, positive. */
+  /** The error that the kernel got, as a positive number. */
   errno: Count,
   message: z.string(),
 });
@@ -287,9 +287,9 @@ export const DaemonStatus = z.object({
   copiesLogs: z.boolean().optional(),
   /** The last logs that were refused, oldest first. Absent: an older daemon. */
   refusals: z.array(Refusal).optional(),
-  /** What `stateDir` says of mirrors, whether they are up or not. Absent: nothing. */
+  /** The state files in `stateDir`, whether their mirrors are up or not. Absent: there are none. */
   legNotes: z.array(SavedLegsSchema).optional(),
-  /** As of the daemon's last look, some seconds ago. Absent: none, or an older daemon. */
+  /** As of the daemon's last poll, some seconds ago. Absent: none, or an older daemon. */
   declaredMirrors: z.array(DeclaredMirror).optional(),
 });
 export type DaemonStatus = z.infer<typeof DaemonStatus>;

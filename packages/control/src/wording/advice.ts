@@ -9,23 +9,23 @@ export function outageText({ state, why }: LogOutage): { what: string; advice: s
   switch (state) {
     case 'agreeing':
       return {
-        what: 'has lost its log device: writes wait while the nodes agree to go on without it',
-        advice: 'look again in a few seconds',
+        what: 'has lost its log device: writes wait while the nodes agree to continue without it',
+        advice: 'check again in a few seconds',
       };
     case 'memory':
       return {
-        what: `goes on without its log device: ${LOG_IN_MEMORY}. If a leg fails now, writes wait`,
+        what: `is running without its log device: ${LOG_IN_MEMORY}. If a leg fails now, writes wait`,
         advice:
-          "clusterd takes the device back when it works on the writer's node; if it is dead: take the mirror down on all nodes, and bring it up with a new log device",
+          "clusterd takes the device back when it works on the writer's node; if it is dead, take the mirror down on all nodes, and bring it up with a new log device",
       };
     case 'held':
       return {
-        what: `cannot go on without its failed log device, so writes wait: ${why}`,
-        advice: 'mend that, or repair the log device; if writes still wait then: dmlogctl refresh',
+        what: `cannot continue without its failed log device, so writes wait: ${why}`,
+        advice: 'fix that, or repair the log device; if writes still wait: dmlogctl refresh',
       };
     case 'noted':
       return {
-        what: 'went on without its log device for a while: after a power cut all regions are still copied',
+        what: 'ran without its log device for a while, so a power cut would still cause a full resync',
         advice: 'that ends when all nodes of the cluster have the mirror up at the same time',
       };
   }
@@ -43,7 +43,7 @@ export const deadDiskAdvice = (mirror: string): string =>
   `if the disk is dead: dmlogctl leg replace ${mirror} <old> <new>`;
 
 export const missingAdvice = (mirror: string): string =>
-  `the daemon takes the leg back when it works again and still holds the mirror's data, and copies what it missed; ${deadDiskAdvice(mirror)}`;
+  `when the leg works again and still has its data, the daemon takes it back and resyncs it; ${deadDiskAdvice(mirror)}`;
 
 /** A problem with a leg or a log device, and what to do about it. */
 export interface DeviceTrouble {

@@ -2,7 +2,7 @@ import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
 import { type Condition, conditionOf } from '../status/condition.js';
 import type { Progress } from '../status/log-facts.js';
 import type { ClusterStatus, LogStatus } from '../status/schema.js';
-import { formatByNode, formatDirty, formatDuration, formatInSync } from './format.js';
+import { formatByNode, formatDirty, formatDuration, formatInSync, NONE } from './format.js';
 
 /** What a line of a status table is made from. */
 export interface StatusRow {
@@ -24,9 +24,7 @@ export interface Column<Row = StatusRow> {
   readonly level?: (row: Row) => Condition['level'];
 }
 
-const NONE = '-';
-
-/** The mirror's device-mapper name; null where neither the daemon nor the kernel has told it. */
+/** The mirror's device-mapper name; null where neither the daemon nor the kernel has reported it. */
 export const nameOfRow = ({ log, mirrors }: StatusRow): string | null =>
   log.dmName ?? ([...new Set(mirrors.map(({ name }) => name))].join(',') || null);
 

@@ -1,4 +1,6 @@
-/** The words that status, doctor, the page, events and the daemon's log share. */
+/** The messages about device faults that status, doctor, the page, events and the daemon's log share. */
+
+import { titleOf } from '../status/log-facts.js';
 import type { DeclaredMirror, DeviceFault, LogStatus } from '../status/schema.js';
 import { type DeviceTrouble, deadDiskAdvice } from './advice.js';
 
@@ -15,9 +17,9 @@ export function faultSentence(fault: DeviceFault, mirror: string): string {
 /** @param argument the mirror as the operator types it. */
 export function faultAdvice({ role, kind }: DeviceFault, argument: string, isClustered: boolean): string {
   if (role === 'mirror')
-    return "mend the other problems that dmlogctl doctor finds; if it finds none, look at the devices below the mirror, and at the kernel's log";
+    return "fix the other problems that dmlogctl doctor finds; if it finds none, check the devices below the mirror, and the kernel's log";
   if (kind !== 'gone')
-    return 'repair the device or its path, or resume it if it is suspended. If it stays so, disconnect it: its requests then fail, as those of a dead disk do';
+    return 'repair the device or its path, or resume it if it is suspended. If it keeps hanging, disconnect it, so that its requests fail as on a dead disk';
   const back = 'plug the disk in again, or repair its path';
   if (role !== 'log')
     return `${back}: the daemon finds it after the next write to the mirror; ${deadDiskAdvice(argument)}`;
@@ -28,7 +30,7 @@ export function faultAdvice({ role, kind }: DeviceFault, argument: string, isClu
 
 /** The codes are `leg-gone`, `leg-hangs`, `log-gone`, `log-hangs` and `mirror-hangs`. */
 export function faultTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>'): DeviceTrouble[] {
-  const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
+  const name = titleOf(log);
   return (log.deviceFaults ?? []).map((fault) => ({
     code: `${fault.role}-${fault.kind}`,
     isBad: true,
@@ -37,7 +39,7 @@ export function faultTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>
   }));
 }
 
-/** A mirror with `atBoot = false` may be down by right. */
+/** A mirror with `atBoot = false` is allowed to be down. */
 export const isDown = ({ isUp, atBoot }: DeclaredMirror): boolean => !isUp && atBoot;
 
 /** One for each mirror that should be up and is not. */

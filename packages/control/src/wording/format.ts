@@ -1,7 +1,8 @@
 import { knowsRegions } from '../status/log-facts.js';
 import type { ClusterStatus, LogStatus } from '../status/schema.js';
 
-const NONE = '-';
+/** A cell without a value. */
+export const NONE = '-';
 
 /**
  * Percentage in sync, rounded *down* to two decimals: 100 % is shown only where every region is in sync. `-`
@@ -26,9 +27,9 @@ export function formatDirty(
  * `0-3, 7, …`: the first runs of `count` regions, first and last region of each; empty where there are none.
  */
 export function formatRuns(runs: readonly (readonly [from: number, to: number])[], count: number): string {
-  const told = runs.reduce((sum, [from, to]) => sum + to - from + 1, 0);
+  const listed = runs.reduce((sum, [from, to]) => sum + to - from + 1, 0);
   const shown = runs.map(([from, to]) => (from === to ? `${from}` : `${from}-${to}`));
-  return [...shown, ...(told < count ? ['…'] : [])].join(', ');
+  return [...shown, ...(listed < count ? ['…'] : [])].join(', ');
 }
 
 /** `1:0-3,7 2:9,…`: by node, the regions that it has marked, or recovers. */
@@ -75,7 +76,7 @@ export function printable(text: string): string {
   return text.replace(/[^\x20-\x7e\u2026]/g, '?');
 }
 
-/** `1h 2m`, `3m 4s`, `5s`; `-` for what never ends. */
+/** `1h 2m`, `3m 4s`, `5s`; `-` for an infinite time. */
 export function formatDuration(seconds: number): string {
   if (!Number.isFinite(seconds) || seconds < 0) return '-';
   const whole = Math.ceil(seconds);

@@ -3,7 +3,7 @@
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
 import type { Condition } from '../status/condition.js';
 import type { LegStatus } from '../status/legs.js';
-import { knowsRegions, regionsLacked } from '../status/log-facts.js';
+import { formatTime, knowsRegions, regionsLacked } from '../status/log-facts.js';
 import type { LogStatus, RepairStatus } from '../status/schema.js';
 import type { Column } from './columns.js';
 
@@ -38,20 +38,21 @@ const BY_STATE: Readonly<Record<LegStatus['state'], Condition>> = {
 /**
  * The legs of a mirror, by name.
  *
- * @param seen empty if the kernel was not asked. It names the legs of a log that has no record of them.
+ * @param kernelLegs empty if the kernel was not asked. It names the legs of a log that has no record of them.
  */
-export function legRowsOf(log: LogStatus, seen: readonly KernelLeg[] = []): LegRow[] {
+export function legRowsOf(log: LogStatus, kernelLegs: readonly KernelLeg[] = []): LegRow[] {
   // A table that is only loaded has no legs in use.
   if (log.state === 'constructed') return [];
-  const rows = log.legs?.map((leg) => recordedRow(log, leg, seen)) ?? seen.map((leg) => seenRow(log, leg));
+  const rows =
+    log.legs?.map((leg) => recordedRow(log, leg, kernelLegs)) ?? kernelLegs.map((leg) => kernelRow(log, leg));
   return rows.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
 }
 
-function recordedRow(log: LogStatus, leg: LegStatus, seen: readonly KernelLeg[]): LegRow {
+function recordedRow(log: LogStatus, leg: LegStatus, kernelLegs: readonly KernelLeg[]): LegRow {
   const name = leg.name || leg.deviceNumber || '?';
   const repair = log.reads?.repairs.find((each) => each.leg === name || each.leg === leg.deviceNumber);
   // The number of a missing leg may be another disk's by now.
-  const trouble = leg.state === 'missing' ? null : troubleOf(log, leg, seen);
+  const trouble = leg.state === 'missing' ? null : troubleOf(log, leg, kernelLegs);
   const isKnown = trouble === null && knowsRegions(log);
   return {
     log,
@@ -63,11 +64,11 @@ function recordedRow(log: LogStatus, leg: LegStatus, seen: readonly KernelLeg[])
   };
 }
 
-/** What is wrong with a leg of the table that the record does not tell. */
-function troubleOf(log: LogStatus, leg: LegStatus, seen: readonly KernelLeg[]): Condition | null {
+/** A fault of a leg in the table that the record does not show. */
+function troubleOf(log: LogStatus, leg: LegStatus, kernelLegs: readonly KernelLeg[]): Condition | null {
   const fault = log.deviceFaults?.find(({ role, device }) => role === 'leg' && device === leg.deviceNumber);
   if (fault !== undefined) return { level: 'bad', text: fault.kind };
-  const letter = seen.find(({ device }) => device === leg.deviceNumber)?.health;
+  const letter = kernelLegs.find(({ device }) => device === leg.deviceNumber)?.health;
   if (letter !== undefined) return letter === 'A' ? null : FAILED;
   // Some leg has failed, and only the kernel knows which. It never drops the last one.
   const isAlone = log.legs?.filter(({ state }) => state !== 'missing').length === 1;
@@ -80,7 +81,7 @@ function repairCondition({ state }: LegStatus, repair: RepairStatus | undefined)
   return repair.isRunning ? { level: 'busy', text: 'repairing' } : null;
 }
 
-const seenRow = (log: LogStatus, { device, path, health }: KernelLeg): LegRow => ({
+const kernelRow = (log: LogStatus, { device, path, health }: KernelLeg): LegRow => ({
   log,
   name: path?.replace(/^.*\//, '') ?? device,
   condition: health === 'A' ? { level: 'good', text: 'alive' } : FAILED,
@@ -107,7 +108,6 @@ export const COLUMNS_OF_LEGS = {
   repaired: { title: 'REPAIRED SECTORS', cell: ({ repairedSectors }) => String(repairedSectors ?? '-') },
   since: {
     title: 'STALE SINCE',
-    cell: ({ staleSince }) =>
-      staleSince === null ? '-' : `${staleSince.slice(0, 16).replace('T', ' ')} UTC`,
+    cell: ({ staleSince }) => (staleSince === null ? '-' : formatTime(staleSince)),
   },
 } as const satisfies Record<string, Column<LegRow>>;

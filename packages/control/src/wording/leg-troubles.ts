@@ -1,15 +1,22 @@
-/** What a mirror lacks, in the words that status, top, the page and doctor share. */
+/** The messages about missing devices that status, top, the page and doctor share. */
 
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
-import { missingCopiesOf, missingOf, regionsLacked, sinceWhen } from '../status/log-facts.js';
+import {
+  missingCopiesOf,
+  missingOf,
+  regionsLacked,
+  sinceWhen,
+  staleLegsText,
+  titleOf,
+} from '../status/log-facts.js';
 import type { LogCopyStatus, LogStatus } from '../status/schema.js';
 import { type DeviceTrouble, LOG_IN_MEMORY, logAdvice, missingAdvice } from './advice.js';
 
 /** @param argument the mirror as the operator types it. */
 export function legTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>'): DeviceTrouble[] {
-  const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
+  const name = titleOf(log);
   const waits = log.cluster?.legTrouble ?? null;
-  const advice = 'repair the leg, or the path to it: I/O then goes on by itself';
+  const advice = 'repair the leg, or the path to it: I/O then resumes by itself';
   const found: DeviceTrouble[] =
     waits === null ? [] : [{ code: 'io-waits', isBad: true, what: `I/O of ${name} waits: ${waits}`, advice }];
   if (log.state !== 'live') return found;
@@ -18,7 +25,7 @@ export function legTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>')
   const copying = (log.legs ?? []).filter(({ state }) => state === 'copying');
   if (missing !== '') {
     const lacks = sizeOf(regionsLacked(log, { state: 'missing' }));
-    const what = `${name} goes on without ${missing}, which lacks up to ${lacks}`;
+    const what = `${name} has been running without ${missing}: up to ${lacks} will have to be resynced`;
     found.push({ code: 'leg-missing', isBad: true, what, advice: missingAdvice(argument) });
   }
   if (log.failedLog !== undefined)
@@ -34,21 +41,21 @@ export function legTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>')
       code: 'copy-failed',
       isBad: true,
       what: `the resync of ${name} has stopped: ${log.copyFailure}`,
-      advice: `repair the leg, or write the unreadable sectors anew through the mirror; then: dmlogctl recover ${argument}`,
+      advice: `repair the leg, or rewrite the unreadable sectors through the mirror; then: dmlogctl recover ${argument}`,
     });
   if (copying.length > 0 && log.inSyncCount < log.regionCount && log.legFailures === 0)
     found.push({
       code: 'rebuild',
       isBad: false,
-      what: `${name} copies ${sizeOf(regionsLacked(log, { state: 'copying' }))} more to what is stale: ${copying.map(sinceWhen).join(' and ')}`,
-      advice: `keep the first leg in place until then: dmlogctl wait ${argument}`,
+      what: `${name} is rebuilding ${staleLegsText(copying)}: ${sizeOf(regionsLacked(log, { state: 'copying' }))} left to copy`,
+      advice: `keep the first leg in place until the rebuild ends: dmlogctl wait ${argument}`,
     });
   return found;
 }
 
 export function withoutLog({ device, since }: NonNullable<LogStatus['failedLog']>): string {
   const name = `its log device ${device}`.trim();
-  return `goes on without ${sinceWhen({ name, deviceNumber: null, state: 'missing', staleSince: since })}: ${LOG_IN_MEMORY}`;
+  return `has been running without ${sinceWhen({ name, deviceNumber: null, state: 'missing', staleSince: since })}: ${LOG_IN_MEMORY}`;
 }
 
 export const copyName = ({ name, id }: LogCopyStatus): string => `log device ${name || id}`;
@@ -56,6 +63,6 @@ export const copyName = ({ name, id }: LogCopyStatus): string => `log device ${n
 export const copyTrouble = (copy: LogCopyStatus, mirror: string, argument: string): DeviceTrouble => ({
   code: 'log-copy-missing',
   isBad: true,
-  what: `${mirror} lacks the copy of its log on ${sinceWhen({ ...copy, name: copyName(copy), state: 'missing', staleSince: copy.since })}`,
+  what: `${mirror} has had no copy of its log on ${sinceWhen({ ...copy, name: copyName(copy), state: 'missing', staleSince: copy.since })}`,
   advice: `the daemon takes the device back when it works again; if it is dead: dmlogctl mirror log ${argument} <new device>`,
 });

@@ -3,10 +3,10 @@
 import type { Requests, RequestTotals } from '../status/answers.js';
 
 /**
- * Latencies cover this many past looks. A stall stays visible that long, and there are enough requests for a
+ * Latencies cover this many samples. A stall stays visible that long, and there are enough requests for a
  * median.
  */
-export const LATENCY_LOOKS = 10;
+export const LATENCY_SAMPLES = 10;
 
 export interface RequestRow {
   readonly totals: RequestTotals;
@@ -16,8 +16,8 @@ export interface RequestRow {
 }
 
 /**
- * @param before the look `seconds` ago, which gives the rates.
- * @param earlier an older look. Latencies are those since then.
+ * @param before the sample `seconds` ago, which gives the rates.
+ * @param earlier an older sample. Latencies are those since then.
  */
 export function requestRows(
   { now, before, earlier }: Readonly<Record<'now' | 'before' | 'earlier', Requests>>,
@@ -39,11 +39,11 @@ export function requestRows(
 /** What was counted since `old`: totals since the daemon's start hide a stall after a day. */
 function bucketsSince(buckets: readonly number[], old: readonly number[] = []): readonly number[] {
   const since = buckets.map((count, i) => count - (old[i] ?? 0));
-  // Another daemon answers now, and began anew.
+  // The counters were reset, because another daemon answers now.
   return since.some((count) => count < 0) ? buckets : since;
 }
 
-/** The upper bound of the bucket in which the quantile lies: at most twice too much. */
+/** The upper bound of the bucket in which the quantile lies: at most twice the true value. */
 export function quantile(buckets: readonly number[], bounds: readonly number[], share: number): string {
   const total = buckets.reduce((sum, count) => sum + count, 0);
   if (total === 0) return '-';

@@ -1,13 +1,12 @@
 import type { ClusterStatus, DaemonStatus, LogStatus } from '../status/schema.js';
 import { COLUMNS, type Column, nameOfRow } from './columns.js';
 import { downTroubles, faultTroubles } from './faults.js';
-import { formatRuns, formatTable, formatUptime, printable } from './format.js';
+import { formatRuns, formatTable, formatUptime, NONE, printable } from './format.js';
 import type { Display } from './tables.js';
 import { briefTable } from './tables.js';
 import { fencingTroubles } from './troubles.js';
 
-const NONE = '-';
-/** Scripts read them: they stay as they are. */
+/** Scripts read these columns, so they must not change. */
 const IN_A_PIPE: readonly Column[] = [
   COLUMNS.uuid,
   COLUMNS.luid,

@@ -27,7 +27,7 @@ const FIRST: readonly ColumnName[] = ['name', 'health', 'in-sync', 'progress'];
 const THEN: readonly ColumnName[] = ['legs', 'live', 'dirty', 'hot', 'size', 'type', 'log-device', 'uuid'];
 const GAP = 2;
 const NAME_WIDTH_MIN = 8;
-/** SGR codes: red and bold; yellow. What ends them leaves reverse video on. */
+/** SGR codes: red and bold; yellow. The code that ends them leaves reverse video on. */
 const COLOURS: Readonly<Record<Condition['level'], string>> = { bad: '31;1', busy: '33', good: '' };
 
 /** The lines of a table of logs that is no wider than the terminal: titles, then a line for each row. */
@@ -80,7 +80,7 @@ export function chosenTable(
   );
 }
 
-/** Breaks a sentence between words; further lines begin with `indent`. */
+/** Breaks a sentence at spaces; further lines begin with `indent`. */
 export function wrap(text: string, columns: number, indent = '  '): string[] {
   const wrapped: string[] = [];
   let line = '';
@@ -115,7 +115,7 @@ function fill<Row>(rows: readonly Row[], column: Column<Row>): Filled {
   return { cells, colours, width: Math.max(...cells.map(({ length }) => length)) };
 }
 
-/** Names of logical volumes differ at their ends: the middle goes. */
+/** Shortens cells in the middle, because names of logical volumes differ at their ends. */
 function narrow(column: Filled, width: number): void {
   const end = Math.floor((width - 1) / 2);
   column.cells = column.cells.map((cell) =>

@@ -1,3 +1,4 @@
+import { titleOf } from '../status/log-facts.js';
 import type { LogStatus } from '../status/schema.js';
 import { type DeviceTrouble, outageText } from './advice.js';
 import { faultTroubles } from './faults.js';
@@ -16,28 +17,30 @@ function missingDevices(log: LogStatus, argument?: string): DeviceTrouble[] {
   const outage = log.cluster?.logOutage;
   if (outage == null) return localTroubles(log, argument);
   const { what, advice } = outageText(outage);
-  const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
+  const name = titleOf(log);
   return [
     ...localTroubles({ ...log, failedLog: undefined }, argument),
     { code: 'log-missing', isBad: outage.state !== 'noted', what: `${name} ${what}`, advice },
   ];
 }
 
-/* What is wrong with the reads of a mirror, in the words that status, events and doctor share. */
-
-/** @param argument the mirror as the operator types it. */
+/**
+ * What is wrong with the reads of a mirror.
+ *
+ * @param argument the mirror as the operator types it.
+ */
 export function readTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>'): DeviceTrouble[] {
   const { reads } = log;
   if (reads === undefined || log.state !== 'live') return [];
-  const name = log.dmName === null ? log.uuid : `${log.dmName} (${log.uuid})`;
+  const name = titleOf(log);
   const found = reads.repairs.flatMap(({ leg, isRunning, lostSectors, firstLostSector }): DeviceTrouble[] => {
     if (lostSectors > 0) {
-      const what = `no leg of ${name} can read ${lostSectors} sectors, from sector ${firstLostSector} on`;
-      const advice = 'write them anew through the mirror, from a backup if you can';
+      const what = `${lostSectors} sectors of ${name} cannot be read from any leg, starting at sector ${firstLostSector}`;
+      const advice = 'rewrite them through the mirror, from a backup if you can';
       return [{ code: 'sectors-lost', isBad: true, what, advice }];
     }
-    const what = `leg ${leg} of ${name} has failed a read, and the daemon looks for its bad sectors`;
-    const advice = `look at that disk's health; if it is failing: dmlogctl leg replace ${argument} <old> <new>`;
+    const what = `leg ${leg} of ${name} had a read error, and the daemon is scanning it for bad sectors`;
+    const advice = `check that disk's health; if it is failing: dmlogctl leg replace ${argument} <old> <new>`;
     return isRunning ? [{ code: 'leg-repair', isBad: false, what, advice }] : [];
   });
   if (reads.failure === undefined) return found;
@@ -57,7 +60,7 @@ export interface FencingTrouble {
 
 const NO_FENCING: FencingTrouble = {
   isUrgent: false,
-  what: 'no fencing: a node that is cut off may write to regions that the others have recovered, and the legs then differ unseen',
+  what: 'no fencing: a node that is cut off may write to regions that the others have recovered, and the legs would then differ silently',
   advice: 'set fencing under [cluster] in /etc/dmlog/clusterd.toml on all nodes',
 };
 
@@ -68,6 +71,6 @@ export function fencingTroubles(logs: readonly LogStatus[]): FencingTrouble[] {
   return [...new Set(clusters.flatMap(({ unfenced = [] }) => unfenced))].map((nodeId) => ({
     isUrgent: true,
     what: `node ${nodeId} is lost and not fenced: no region is recovered, and writes to regions in doubt wait`,
-    advice: `clusterd's log says why. If the node is switched off for certain: dmlogctl fenced ${nodeId}`,
+    advice: `clusterd's log says why. If you are sure that the node is powered off: dmlogctl fenced ${nodeId}`,
   }));
 }

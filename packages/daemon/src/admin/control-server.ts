@@ -37,7 +37,7 @@ export interface ControlServerOptions {
 const SOCKET_MODE = 0o600;
 /** How long to probe a socket file for a listener. The kernel accepts at once for a live daemon. */
 const PROBE_MS = 2000;
-/** How long a dismissed client has to read why. */
+/** How long a dismissed client has to read the reason. */
 const DISMISS_MS = 1000;
 
 /**
@@ -181,7 +181,7 @@ export class ControlServer {
       if (result instanceof ControlStream) return new StreamAnswer(request.id, result);
       return `${JSON.stringify({ id: request.id, result })}\n`;
     } catch (error) {
-      // The client is told of its own mistakes, so they need no attention in the daemon's log.
+      // The client gets an error for its own mistakes, so they need no attention in the daemon's log.
       const level = systemCode(error).startsWith('ERR_CONTROL_') ? 'debug' : 'warn';
       logger[level]({ err: error, method: request.method }, 'control request failed');
       return errorLine(request.id, error);
@@ -199,11 +199,11 @@ class StreamAnswer {
   }
 }
 
-/** Sends events until the client goes. A client that does not read loses events, and is told how many. */
+/** Sends events until the client goes. A client that does not read loses events, and gets their count. */
 function stream(socket: net.Socket, { id, stream: events }: StreamAnswer): void {
   socket.setTimeout(0);
   socket.removeAllListeners('data');
-  // What else it sends is thrown away; its end is noticed.
+  // Further input is discarded. Reading goes on, so that the client's end is noticed.
   socket.resume();
   let dropped = 0;
   socket.write(`${JSON.stringify({ id, result: null })}\n`);
@@ -234,7 +234,10 @@ function errorLine(id: string | number | null, error: unknown): string {
   return `${JSON.stringify({ id, error: { code, message: errorText(error) } })}\n`;
 }
 
-/** Says why, throws away what still comes in so that the client can read it, and closes soon. */
+/**
+ * Sends the error, and closes soon. Further input is discarded meanwhile, so that the client can read the
+ * error.
+ */
 function dismiss(socket: net.Socket, error: ControlError): void {
   socket.removeAllListeners('data');
   socket.resume();
@@ -347,7 +350,7 @@ function socketFailure(path: string, cause: unknown): ControlError {
   });
 }
 
-/** Bytes that may wait for a client that does not read; what comes after is left out and counted. */
+/** The most bytes that may wait for a client that does not read. Further events are dropped and counted. */
 export const STREAM_BACKLOG_BYTES_MAX = 4 << 20;
 
 /**
@@ -360,7 +363,7 @@ export const STREAM_BACKLOG_BYTES_MAX = 4 << 20;
  * It goes on until the client closes the connection. Nothing else can be asked on it.
  */
 export class ControlStream {
-  /** Called once; `emit` may be called until what it returned is called, which happens once too. */
+  /** Called once. `emit` may be called until the returned function is called, which also happens once. */
   readonly start: (emit: (event: unknown) => void) => () => void;
 
   constructor(start: (emit: (event: unknown) => void) => () => void) {

@@ -16,7 +16,10 @@ export const SettingsChange = z.strictObject({
 });
 export type SettingsChange = z.infer<typeof SettingsChange>;
 
-/** Settings of a daemon that runs. A change lasts until its end: its configuration is not written. */
+/**
+ * The settings of a running daemon. A change lasts until the daemon ends, and is not written to the
+ * configuration.
+ */
 export class LiveSettings {
   #lazyClear: LazyClearOptions;
   #resyncRateMax: number;

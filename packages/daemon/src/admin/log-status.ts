@@ -4,7 +4,7 @@ import type { HealthWatch } from '../health/health-watch.js';
 import { lazyCountOf, lazyHitsOf } from '../logs/lazy-clear.js';
 import type { Served } from '../requests/served.js';
 
-/** What a daemon tells of one of its logs. */
+/** The status of one log. */
 export function statusOf(
   served: Served,
   health: HealthWatch | null,
@@ -12,10 +12,9 @@ export function statusOf(
 ): LogStatus {
   const { log, name, counters, failedLog, logCopies, copier, shared } = served;
   const summary = log.summary();
-  const hex = (word: number) => word.toString(16).padStart(8, '0');
   return {
     uuid: name.uuid,
-    luid: `0x${hex(name.luidHigh)}${hex(name.luidLow)}`,
+    luid: luidOf(name),
     dmName: served.dmName,
     type: summary.type,
     state: summary.state,
@@ -57,4 +56,10 @@ export function legStatuses({ devices, inTable }: RecordedLegs): LegStatus[] {
     state: i >= inTable ? 'missing' : staleSince === null ? 'complete' : 'copying',
     staleSince: staleSince === null ? null : new Date(staleSince * 1000).toISOString(),
   }));
+}
+
+/** A log's luid as operators see it: `0x` and 16 hexadecimal digits; it does not fit a double. */
+export function luidOf({ luidLow, luidHigh }: { luidLow: number; luidHigh: number }): string {
+  const hex = (word: number) => word.toString(16).padStart(8, '0');
+  return `0x${hex(luidHigh)}${hex(luidLow)}`;
 }

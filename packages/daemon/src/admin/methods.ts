@@ -11,6 +11,7 @@ import { LEGS_BY_HAND, type Served } from '../requests/served.js';
 import { LATENCY_BOUNDS_SECONDS, requestTotals } from '../requests/statistics.js';
 import { type ControlMethod, ControlStream } from './control-server.js';
 import { SettingsChange } from './live-settings.js';
+import { luidOf } from './log-status.js';
 import type { Operable } from './operable.js';
 import { regionMap } from './region-map.js';
 
@@ -141,11 +142,14 @@ async function flush(daemon: Operable, { log, timeoutMs }: z.infer<typeof FlushP
   };
 }
 
-/** A suspended log holds what it has: its image may be another's. */
+/**
+ * Whether a flush still waits for this log. A suspended log releases nothing, as another log may own its
+ * image.
+ */
 function isWaiting(log: DirtyLog): boolean {
   if (log.state !== 'live') return false;
   if (hotCountOf(log) > 0) return true;
-  // Given up, and written.
+  // A disk log is done when its regions are released and the image is written.
   return log instanceof DiskLog ? log.needsTick || log.needsTable === 'lost-writes' : lazyCountOf(log) > 0;
 }
 
@@ -257,7 +261,7 @@ function trace(daemon: Operable, { log, types }: z.infer<typeof TraceParams>): C
   );
 }
 
-/** A uuid that no log has yet may be traced: to see a log being created. */
+/** A uuid that no log has yet may be traced, to see a log being created. */
 function uuidOf(daemon: Operable, ref: string): string {
   return findLog(daemon, ref)?.name.uuid ?? ref;
 }
@@ -292,10 +296,4 @@ function checked<T>(schema: z.ZodType<T>, params: unknown): T {
   if (parsed.success) return parsed.data;
   const what = parsed.error.issues.map(({ path, message }) => `${path.join('.') || 'params'}: ${message}`);
   throw new ControlError('ERR_CONTROL_BAD_REQUEST', what.join('; '));
-}
-
-/** A log's luid as operators see it: `0x` and 16 hexadecimal digits; it does not fit a double. */
-export function luidOf({ luidLow, luidHigh }: { luidLow: number; luidHigh: number }): string {
-  const hex = (word: number) => word.toString(16).padStart(8, '0');
-  return `0x${hex(luidHigh)}${hex(luidLow)}`;
 }

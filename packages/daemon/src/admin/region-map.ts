@@ -15,7 +15,7 @@ export interface RegionMapRange {
  * served meanwhile: 2^32 regions take about a second, and the map of a log that is being written is of no
  * single moment.
  *
- * @param find the log, asked for at each turn, as it may be gone by then; null ends it.
+ * @param find returns the log. It is called at each turn, and null ends the count.
  */
 export async function regionMap(
   find: () => DirtyLog | null,

@@ -10,11 +10,11 @@ export const END_GRACE_MS = 1000;
 const END_POLL_MS = 10;
 
 /**
- * Ends the process with `code`, also where a device stalls. Returns, and ends the process within `graceMs`.
+ * Ends the process with `code`, also if a device stalls. Returns, and ends the process within `graceMs`.
  *
  * `process.exit` runs libuv's clean-up, which *joins* the threads of the pool. With one of them waiting for a
- * stalled device the process would neither serve nor end (measured on Node 20). Then only a signal ends it:
- * SIGTERM where the end was orderly, so that a service manager counts it as one, else SIGKILL. Even so the
+ * stalled device the process would neither serve nor end (seen on Node 20). Then only a signal ends it:
+ * SIGTERM after an orderly stop, so that a service manager counts it as orderly, else SIGKILL. Even so the
  * kernel keeps a thread in uninterruptible sleep until its device answers.
  */
 export function endProcess(code: number, graceMs: number = END_GRACE_MS): void {

@@ -16,7 +16,7 @@ export class ConfigError extends Error {
   readonly code: 'ERR_CONFIG_FILE' | 'ERR_CONFIG_SYNTAX' | 'ERR_CONFIG_KEY' | 'ERR_CONFIG_FLAG';
   /** The file, or `the command line`. */
   readonly source: string;
-  /** The key with dots, where one is to blame. */
+  /** The dotted key that is wrong, or null. */
   readonly key: string | null;
 
   constructor(

@@ -41,7 +41,7 @@ export const EXIT_CODE_TEXTS: readonly (readonly [code: string, text: string])[]
   ['70', 'internal error: please report the log'],
   ['73', 'cannot create the runtime directory or the control socket'],
   ['75', 'another log daemon runs on this host'],
-  ['76', 'a hand-over failed: the next daemon did not take the place, or died with it'],
+  ['76', 'a hand-over failed: the next daemon did not take over, or died after it had'],
   ['77', 'missing rights: run as root, or with CAP_NET_ADMIN and CAP_SYS_ADMIN'],
   ['128+n', 'a second signal n ended it at once (130 SIGINT, 143 SIGTERM)'],
 ];
@@ -67,14 +67,14 @@ const BY_ERROR_CODE: Readonly<Record<string, ExitCode>> = {
   ERR_HANDOVER: ExitCode.HANDOVER,
 };
 
-/** The exit code for what ended a daemon. What is not known is a bug: {@link ExitCode.INTERNAL}. */
+/** The exit code for the error that ended a daemon. An unknown error is a bug: {@link ExitCode.INTERNAL}. */
 export function exitCodeOf(error: unknown): ExitCode {
   const code = systemCode(error);
   return Object.hasOwn(BY_ERROR_CODE, code) ? (BY_ERROR_CODE[code] as ExitCode) : ExitCode.INTERNAL;
 }
 
-/** An error for a line of the log. One that says what to do has no use for a stack: that is for bugs. */
-export function described(error: unknown): unknown {
+/** Prepares an error for the log. Only bugs keep their stack: an expected error has a message with advice. */
+export function errorForLog(error: unknown): unknown {
   if (!(error instanceof Error) || exitCodeOf(error) === ExitCode.INTERNAL) return error;
   return { type: error.name, code: systemCode(error), message: error.message };
 }

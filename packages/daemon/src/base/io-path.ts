@@ -5,7 +5,7 @@ import { errorText } from '@dmlog/base';
 import { loadBinding, type ProcessBinding } from '@dmlog/connector';
 import type { Logger } from './logging.js';
 
-/** The out-of-memory killer leaves such a process alone: OOM_SCORE_ADJ_MIN, include/uapi/linux/oom.h. */
+/** The out-of-memory killer spares a process with this score: OOM_SCORE_ADJ_MIN, include/uapi/linux/oom.h. */
 const OOM_SCORE_ADJ_MIN = '-1000';
 /** Descriptors that a service manager passes begin here. */
 const FIRST_PASSED_DESCRIPTOR = 3;
@@ -17,25 +17,25 @@ function processBinding(): ProcessBinding | null {
   try {
     return loadBinding();
   } catch {
-    return null; // The transport says so, or serves without.
+    return null; // The transport reports that, or serves without the addon.
   }
 }
 
 /**
- * Tells the kernel that writeback depends on this process (PR_SET_IO_FLUSHER). Its allocations then never
- * wait for dirty pages, which may be the mirror's own. Only its own writes throttle it.
+ * Declares to the kernel that writeback depends on this process (PR_SET_IO_FLUSHER). Its allocations then
+ * never wait for dirty pages, which may be the mirror's own. Only its own writes throttle it.
  *
  * The setting is per thread, and new threads inherit it. V8's threads start before the daemon's code, and the
  * garbage collector waits for them. So under a service manager the process executes itself again, and all its
  * threads inherit the setting. At a prompt and in tests it saves that half second. The re-executed process
- * collects garbage without other threads, too: see {@link collectsAlone}.
+ * collects garbage without other threads, too: see {@link hasSingleThreadedGc}.
  *
- * To be called before the thread pool is first used. Returns what could not be done; null where all is well.
+ * To be called before the thread pool is first used. Returns the problem, or null.
  */
 export function becomeIoFlusher(
   environment: NodeJS.ProcessEnv = process.env,
   binding: ProcessBinding | null = processBinding(),
-  knows: (option: string) => boolean = nodeKnows,
+  supports: (option: string) => boolean = nodeSupports,
 ): string | null {
   if (binding === null) return 'the addon of @dmlog/connector does not load';
   const before = binding.isIoFlusher();
@@ -46,7 +46,7 @@ export function becomeIoFlusher(
   const args = Object.entries(environment).map(([name, value]) => `${name}=${value}`);
   const passed = Number(environment['LISTEN_FDS'] ?? 0);
   const options = [...process.execArgv];
-  if (!collectsAlone() && knows(COLLECT_ALONE)) options.unshift(COLLECT_ALONE);
+  if (!hasSingleThreadedGc() && supports(SINGLE_THREADED_GC)) options.unshift(SINGLE_THREADED_GC);
   const failed = binding.execute(
     process.execPath,
     [process.argv0, ...options, ...process.argv.slice(1)],
@@ -87,7 +87,7 @@ export function lockFilePages(binding: ProcessBinding | null = processBinding())
   let bytes = 0;
   for (const { start, end } of fileMappings(readFileSync('/proc/self/maps', 'latin1'))) {
     const errno = binding.lockMapping(start, end);
-    // Unmapped since the list was made: nothing to keep.
+    // ENOMEM: the range was unmapped after the list was read.
     if (errno !== 0 && errno !== constants.errno.ENOMEM) return `mlock2 fails with errno ${errno}`;
     if (errno === 0) bytes += end - start;
   }
@@ -95,10 +95,10 @@ export function lockFilePages(binding: ProcessBinding | null = processBinding())
 }
 
 /** An option of V8. */
-const COLLECT_ALONE = '--single-threaded-gc';
+const SINGLE_THREADED_GC = '--single-threaded-gc';
 
 /** An option that node does not know would keep the daemon from starting. */
-function nodeKnows(option: string): boolean {
+function nodeSupports(option: string): boolean {
   return spawnSync(process.execPath, [option, '--version'], { stdio: 'ignore' }).status === 0;
 }
 
@@ -107,8 +107,8 @@ function nodeKnows(option: string): boolean {
  * real-time thread would spin while they wait for memory. That leaves no processor for the mirror, whose
  * writes would free the memory.
  */
-export function collectsAlone(): boolean {
-  return process.execArgv.includes(COLLECT_ALONE);
+export function hasSingleThreadedGc(): boolean {
+  return process.execArgv.includes(SINGLE_THREADED_GC);
 }
 
 /**
@@ -119,7 +119,7 @@ export function scarceBelowKib(totalBytes = totalmem()): number {
   return Math.max(SCARCE_KIB_MIN, Math.round((totalBytes / 1024) * SCARCE_SHARE));
 }
 
-/** What is missing where {@link scarceBelowKib} cannot be had; null where all is well. */
+/** Explains why `Transport.guardMemory` failed with `errno`. Null if it did not fail. */
 export function scarcityProblem(errno: number): string | null {
   if (errno === 0) return null;
   if (errno !== constants.errno.EPERM) return `errno ${errno}`;
@@ -130,7 +130,7 @@ export function scarcityProblem(errno: number): string | null {
  * Applies the protections that a loaded process can give itself. Failures are logged, and the daemon serves
  * anyway.
  */
-export function settleInIoPath(logger: Logger, flusherProblem: string | null): void {
+export function hardenForIoPath(logger: Logger, flusherProblem: string | null): void {
   const problems: string[] = flusherProblem === null ? [] : [flusherProblem];
   try {
     writeFileSync('/proc/self/oom_score_adj', OOM_SCORE_ADJ_MIN);

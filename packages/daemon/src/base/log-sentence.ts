@@ -21,7 +21,7 @@ export function sentenceOf(line: string): string {
   const { name, level, time, msg, mirror, uuid, err } = fields;
   if (level === 'fatal' && !hasStack(err)) return `${name}: ${msg}\n`;
   const log = mirror ?? uuid;
-  const words = [
+  const parts = [
     `${String(time).slice(11, 19)} ${name}:`,
     ...(log === undefined ? [] : [`${log}:`]),
     ...(level === 'warn' ? ['warning:'] : level === 'error' || level === 'fatal' ? ['ERROR:'] : []),
@@ -31,7 +31,7 @@ export function sentenceOf(line: string): string {
     KNOWN_FIELDS.has(key) ? [] : detail(key, value),
   );
   const stack = hasStack(err) ? `\n${err.stack}` : '';
-  return `${words.join(' ')}${details.length === 0 ? '' : ` (${details.join(', ')})`}${stack}\n`;
+  return `${parts.join(' ')}${details.length === 0 ? '' : ` (${details.join(', ')})`}${stack}\n`;
 }
 
 function detail(key: string, value: unknown): string[] {

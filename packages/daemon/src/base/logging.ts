@@ -49,14 +49,16 @@ export interface LoggerOptions {
   readonly fd?: number;
 }
 
-/** A logger and the end of its pipe. */
+/** A logger and the means to close its output. */
 export interface Logging {
   readonly logger: Logger;
   /** Lines dropped because the reader was too slow. */
   droppedLines(): number;
-  /** Writes out what waits, for at most `timeoutMs`, and lets go of the descriptor. Later lines are lost. */
+  /**
+   * Writes the buffered lines, for at most `timeoutMs`, and releases the descriptor. Later lines are lost.
+   */
   close(timeoutMs: number): Promise<void>;
-  /** Lets go at once; what waits is lost. */
+  /** Releases the descriptor at once. Buffered lines are lost. */
   abandon(): void;
 }
 
@@ -91,7 +93,7 @@ export function createLogger(options: LoggerOptions): Logging {
         level: (label) => ({ level: label }),
         log: (fields) => withMirror(logger, fields),
       },
-      // What has been described already stays as it is.
+      // The result of `errorForLog` is no Error, and passes unchanged.
       serializers: {
         err: (error: unknown) => (error instanceof Error ? stdSerializers.err(error) : error),
       },

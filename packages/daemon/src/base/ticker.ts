@@ -1,9 +1,9 @@
 /** Milliseconds between ticks. The timer runs only while a log needs ticks. */
 export const TICK_MS = 100;
 
-/** Calls `tick` every {@link TICK_MS} for as long as it says that it is needed again. */
+/** Calls `tick` every {@link TICK_MS} until it returns false. */
 export class Ticker {
-  /** How late it was. */
+  /** How late the ticks ran. */
   readonly delays = new LoopDelays();
   readonly #tick: (nowMs: number) => boolean;
   #timer: NodeJS.Timeout | null = null;
@@ -13,7 +13,7 @@ export class Ticker {
     this.#tick = tick;
   }
 
-  /** Bound: logs are handed this. */
+  /** An arrow function, because logs get it as a callback. */
   readonly start = (): void => {
     if (this.#timer !== null || this.#paused) return;
     let dueMs = performance.now() + TICK_MS;
@@ -45,7 +45,7 @@ export class Ticker {
     return this.#paused;
   }
 
-  /** Out of turn. */
+  /** Runs one tick at once. */
   now(): void {
     if (!this.#tick(performance.now())) this.stop();
   }
@@ -72,7 +72,7 @@ export class LoopDelays {
     return this.#seconds;
   }
 
-  /** A timer that was due at `dueMs` runs now. */
+  /** Records that a timer which was due at `dueMs` ran at `nowMs`. */
   note(dueMs: number, nowMs: number): void {
     const seconds = Math.max(0, nowMs - dueMs) / 1000;
     const bound = BOUNDS_SECONDS.findIndex((each) => seconds <= each);
@@ -81,7 +81,7 @@ export class LoopDelays {
     this.#seconds += seconds;
   }
 
-  /** Looks once, with a timer of its own. */
+  /** Takes one sample, with a timer of its own. */
   measure(): Promise<void> {
     const dueMs = performance.now() + 1;
     return new Promise((resolve) => {

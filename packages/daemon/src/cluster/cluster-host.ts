@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { withTimeout } from '@dmlog/base';
 import type { JoinGroup } from '@dmlog/cluster';
-import { rehearse } from '@dmlog/cluster/internal';
+import { warmUpCluster } from '@dmlog/cluster/internal';
 import { type Dmsetup, dmsetup } from '@dmlog/device-mapper';
 import { groupNameOf } from '@dmlog/mirrors/internal';
-import { collectsAlone, lockFilePages } from '../base/io-path.js';
+import { hasSingleThreadedGc, lockFilePages } from '../base/io-path.js';
 import type { Logger } from '../base/logging.js';
 import { LEG_GRACE_SECONDS_DEFAULT, STATE_DIR } from '../config/schema.js';
 import { permitted } from '../devices/table-permits.js';
@@ -13,13 +13,13 @@ import { Reloader } from '../logs/reloader.js';
 import { lateCounts, latePairs } from '../requests/late-values.js';
 import { type ConfirmFenced, confirmationOf, Fencing } from './fencing/fencing.js';
 import { LegCoordinator } from './legs/leg-coordinator.js';
-import { type LegSite, withLabelledLegs } from './legs/node-devices.js';
+import { type NodeDevices, withLabelledLegs } from './legs/node-devices.js';
 import { OutdatedLogs } from './log-device-failover/outdated-logs.js';
 import { SharedStandby } from './log-device-failover/standby.js';
 import { ClusteredLogs } from './replicas/clustered-logs.js';
 import type { ClusterParts } from './replicas/parts.js';
 
-/** How long a daemon waits for corosync before it takes another daemon's place. */
+/** How long a daemon waits for corosync before it takes over from another daemon. */
 const PREPARE_MS_MAX = 1000;
 
 const LOCK_AFTER_MS = 10_000;
@@ -38,10 +38,10 @@ export interface ClusterAccess {
   readonly bootId?: string;
   /** Default: the program. */
   readonly dmsetup?: Dmsetup;
-  /** Asked unless fencing is off. Default: what the configuration names. */
+  /** Called unless fencing is off. Default: the method that the configuration names. */
   readonly confirmFenced?: ConfirmFenced;
-  /** `openLegSite()`. Absent: a dead leg is left to the operator. */
-  readonly legSite?: LegSite;
+  /** `openNodeDevices()`. Absent: a dead leg is left to the operator. */
+  readonly legSite?: NodeDevices;
   /** `listCorosyncNodes`. Absent, or without `legSite`: a failed log device is left to the operator. */
   readonly listNodes?: () => Promise<readonly number[]>;
 }
@@ -60,11 +60,11 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
       : new Reloader(permitted(access.dmsetup ?? dmsetup), logger, access.legSite?.lock);
   const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
   const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
-  // Requests of users come from no mirror.
+  // Requests of user processes come from no mirror, so there are no legs to manage.
   const tendsLegs = reloader !== null && config.deadLegs !== 'hold' && !config.unsafeAcceptUserRequests;
-  const site = tendsLegs ? (access.legSite ?? null) : null;
+  const devices = tendsLegs ? (access.legSite ?? null) : null;
   const logs = new ClusteredLogs({
-    joinGroup: keepingLibraries(access.joinGroup),
+    joinGroup: lockingLibraries(access.joinGroup),
     bootId: access.bootId ?? readFileSync(BOOT_ID, 'latin1').trim().replaceAll('-', ''),
     lazyClear: daemon.lazyClear,
     allocateImage,
@@ -75,20 +75,20 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     replyCount: lateCounts(send),
     onTickNeeded,
     onReloadNeeded: (host) => reloader?.want(host),
-    onReloadUrgent: (host) => reloader?.hurry(host),
-    onOutOfTouch: (uuid) => void daemon.stopDirectReads(uuid),
+    onReloadUrgent: (host) => reloader?.resetDelay(host),
+    onIsolated: (uuid) => void daemon.stopDirectReads(uuid),
     checkHotWrites: daemon.checkHotWrites,
     fencing,
     coordinatorOf: (host, logDevice, labelled) =>
-      site &&
+      devices &&
       new LegCoordinator({
         host,
         logDevice,
-        site: labelled === undefined ? site : withLabelledLegs(site, labelled),
+        devices: labelled === undefined ? devices : withLabelledLegs(devices, labelled),
         kept: state?.note?.(host.uuid, 'legs') ?? null,
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],
-        isReloading: () => reloader?.isAt(host) === true,
+        isReloading: () => reloader?.isReloading(host) === true,
         stopDirectReads: () => daemon.stopDirectReads(host.uuid),
         logger,
       }),
@@ -107,9 +107,9 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   };
   return {
     logs,
-    tendsLegs: site !== null,
+    tendsLegs: devices !== null,
     fencing,
-    // The table of an existing mirror may be exchanged at any time: the mirror waits for quorum already, or
+    // The table of an existing mirror may be reloaded at any time: the mirror waits for quorum already, or
     // goes on. Its writes may wait for this table, so a group that works is proof enough.
     check: (uuid) =>
       uuid !== undefined && logs.takesPart(uuid)
@@ -119,7 +119,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
       const { joinGroup } = access;
       if (joinGroup.prepare === undefined || uuids.length === 0) return;
       giveBack = joinGroup.prepare([...new Set(uuids.map(groupNameOf))]);
-      for (const kind of ['core', 'disk'] as const) tryOut(kind, logger);
+      for (const kind of ['core', 'disk'] as const) tryWarmUp(kind, logger);
       await withTimeout(giveBack, PREPARE_MS_MAX);
     },
     joining,
@@ -131,7 +131,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   };
 }
 
-/** A daemon that exchanges no tables has standbys too: it must not believe an outdated image either. */
+/** A daemon without failover has standbys too, because it must not trust an outdated image either. */
 function standbysOf(
   { legSite, listNodes }: ClusterAccess,
   { config, logger }: ClusterDaemon,
@@ -151,22 +151,22 @@ function standbysOf(
  * The first join loads corosync's libraries, after the pages of all others were locked. Their pages are
  * locked some time later, because requests may wait for the join.
  */
-function keepingLibraries(join: JoinGroup): JoinGroup {
-  if (!collectsAlone()) return join;
+function lockingLibraries(join: JoinGroup): JoinGroup {
+  if (!hasSingleThreadedGc()) return join;
   let kept = false;
-  const joinAndKeep: JoinGroup = async (name, handlers) => {
+  const joinAndLock: JoinGroup = async (name, handlers) => {
     const group = await join(name, handlers);
     if (!kept) setTimeout(lockFilePages, LOCK_AFTER_MS).unref();
     kept = true;
     return group;
   };
-  return Object.assign(joinAndKeep, join.prepare === undefined ? {} : { prepare: join.prepare });
+  return Object.assign(joinAndLock, join.prepare === undefined ? {} : { prepare: join.prepare });
 }
 
-function tryOut(kind: 'core' | 'disk', logger: Logger): void {
+function tryWarmUp(kind: 'core' | 'disk', logger: Logger): void {
   try {
-    rehearse(kind);
+    warmUpCluster(kind);
   } catch (error) {
-    logger.debug({ err: error }, 'a rehearsal failed');
+    logger.debug({ err: error }, 'a warm-up failed');
   }
 }

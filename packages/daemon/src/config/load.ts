@@ -23,15 +23,15 @@ import {
 
 const COMMAND_LINE = 'the command line';
 
-/** Says where `loadConfig` finds settings. */
+/** Where `loadConfig` finds settings. */
 export interface ConfigSources {
   /** TOML file. */
   readonly file?: string;
-  /** Without `file`: the directory whose `<program>.toml` is read, if it is there. Absent: no file is. */
+  /** Without `file`, `<program>.toml` in this directory is read if it exists. Absent: no file is read. */
   readonly directory?: string;
-  /** What the command line says; wins over the file. */
+  /** The options of the command line. They override the file. */
   readonly flags?: unknown;
-  /** The program's name, which its control socket bears. Default `singled`. */
+  /** The program's name, which also names its control socket. Default `singled`. */
   readonly program?: string;
 }
 
@@ -90,8 +90,8 @@ function defaultFile({ directory, program = 'singled' }: ConfigSources): string 
  * A flag that moves the runtime directory moves the socket, too. The socket in the file belongs to the
  * directory in the file.
  */
-function controlSocketOf(file: FileConfig, flags: Flags, beside: string): string {
-  return flags.runtimeDir === undefined ? (file.controlSocket ?? beside) : beside;
+function controlSocketOf(file: FileConfig, flags: Flags, defaultPath: string): string {
+  return flags.runtimeDir === undefined ? (file.controlSocket ?? defaultPath) : defaultPath;
 }
 
 function readConfigFile(path: string): FileConfig {
@@ -119,8 +119,8 @@ export function parseConfig(text: string, source: string): FileConfig {
     value = parseToml(text);
   } catch (cause) {
     const where = cause instanceof TomlError ? `${source}:${cause.line}:${cause.column}` : source;
-    const said = (errorText(cause).split('\n')[0] ?? '').replace('Invalid TOML document: ', '');
-    const what = said === 'invalid value' ? 'text stands in quotes: key = "value"' : said;
+    const message = (errorText(cause).split('\n')[0] ?? '').replace('Invalid TOML document: ', '');
+    const what = message === 'invalid value' ? 'text stands in quotes: key = "value"' : message;
     throw new ConfigError('ERR_CONFIG_SYNTAX', source, null, `${where}: ${what}`, { cause });
   }
   if (typeof value === 'object' && value !== null && 'unsafeAcceptUserRequests' in value) {

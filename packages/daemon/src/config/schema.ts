@@ -3,7 +3,7 @@ import * as z from 'zod';
 import { LOG_LEVELS, type LogLevel } from '../base/logging.js';
 import { parseHttpAddress } from './http-address.js';
 
-/** Everything a daemon can be told. Made by `loadConfig`; complete and checked. */
+/** All settings of a daemon, complete and validated. `loadConfig` makes it. */
 export interface DaemonConfig {
   /** Directory for state that a restarted daemon finds again; on a tmpfs. Absolute. */
   readonly runtimeDir: string;
@@ -23,13 +23,13 @@ export interface DaemonConfig {
   /** Receive buffer to force, in bytes. Default `RECEIVE_BUFFER_BYTES` of @dmlog/connector. */
   readonly receiveBufferBytes: number;
   readonly lazyClear: LazyClearConfig;
-  /** So many bytes of a mirror at most are marked ahead of sequential writes. Absent or 0: none. */
+  /** The most bytes of a mirror that are marked ahead of sequential writes. Absent or 0: none. */
   readonly markAheadBytes?: number;
   /** The most bytes a second that the daemon copies in the background of each mirror. Absent or 0: no limit. */
   readonly resyncRateMax?: number;
-  /** So many bytes of a mirror with direct writes may be hot. Absent or 0: none. */
+  /** The most bytes of a mirror with direct writes that may be hot. Absent or 0: none. */
   readonly hotBytesMax?: number;
-  /** Of clusterd only. */
+  /** Only clusterd uses this. */
   readonly cluster: ClusterConfig;
   /**
    * Absolute path of the directory that outlives a power cut. It records the stale legs of mirrors with a
@@ -50,7 +50,7 @@ export interface DaemonConfig {
 export interface LazyClearConfig {
   /** How long a cleared region stays dirty, in milliseconds; 0 is off. */
   readonly milliseconds: number;
-  /** Regions per log that may wait so at once. */
+  /** The most cleared regions of one log that stay dirty at a time. */
   readonly regionsMax: number;
 }
 
@@ -64,7 +64,9 @@ export interface ClusterConfig {
   readonly fencing?: FencingChoice;
   /** For `command`: a program that gets the node's id and the time of its loss, and confirms by exit code 0. */
   readonly fenceCommand?: string;
-  /** How long a leg stays out that some nodes reach and others do not. Absent: `LEG_GRACE_SECONDS_DEFAULT`. */
+  /**
+   * How long a leg that only some nodes reach stays out of the mirror. Absent: `LEG_GRACE_SECONDS_DEFAULT`.
+   */
   readonly legGraceSeconds?: number;
 }
 
@@ -94,14 +96,14 @@ export const STATE_DIR = '/var/lib/dmlog';
  */
 export const LAZY_CLEAR_MS_DEFAULT = 3000;
 export const LAZY_CLEAR_REGIONS_DEFAULT = 65_536;
-/** A crash costs so much more copying at most: about two seconds of a hard disk. */
+/** A crash costs at most this much extra copying: about two seconds of a hard disk. */
 export const MARK_AHEAD_BYTES_DEFAULT = 256 * 2 ** 20;
-/** A crash costs so much more comparing: about eight seconds of a hard disk. */
+/** A crash costs at most this much extra comparing: about eight seconds of a hard disk. */
 export const HOT_BYTES_DEFAULT = 2 ** 30;
 
 const absolutePath = z.string().regex(/^\/[^\0]*$/, 'must be an absolute path');
 
-/** Keys of the file; all optional. Bounds are for mistakes, not for taste. */
+/** The keys of the file, all optional. The bounds only catch mistakes, and are no recommendations. */
 export const FileSchema = z.strictObject({
   runtimeDir: absolutePath.optional(),
   controlSocket: absolutePath.optional(),
@@ -158,7 +160,7 @@ export const FileSchema = z.strictObject({
 });
 export type FileConfig = z.infer<typeof FileSchema>;
 
-/** The command line's: the file's keys flattened, and what only the command line may say. */
+/** The keys of the command line: some of the file's, flattened, and one that no file may set. */
 export const FlagSchema = z.strictObject({
   runtimeDir: FileSchema.shape.runtimeDir,
   controlSocket: FileSchema.shape.controlSocket,

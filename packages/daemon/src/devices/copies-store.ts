@@ -6,7 +6,7 @@ import { findLeg, mapperHoldersOf } from '@dmlog/block-device/internal';
 import type { LogCopyStatus } from '@dmlog/control/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { anchoredDevices, logAnchorLines, resumeCommand } from '@dmlog/device-mapper/internal';
-import { COPY_BLOCK_BYTES, CopyRoll, IMAGE_AT, ImageContent, LogCopies } from '@dmlog/legs/internal';
+import { COPY_BLOCK_BYTES, CopyTracker, IMAGE_AT, ImageContent, LogCopies } from '@dmlog/legs/internal';
 import { outdateHeader } from '@dmlog/log/internal';
 import {
   type CopyDevice,
@@ -21,13 +21,13 @@ import type { Logger } from '../base/logging.js';
 import type { Legs, LogDevices, OpenedStore } from './opened-store.js';
 
 /** Labels are read this often: an idle log would not notice a dead device, and other nodes change them. */
-const LOOK_MS = 2000;
+const POLL_MS = 2000;
 
 export interface CopiesStoreInit {
   /** `major:minor` of the anchor, and its device-mapper name. */
   readonly anchor: string;
   readonly anchorName: string;
-  /** What the labels share. */
+  /** The id that all labels of these log devices share. */
   readonly id: string;
   readonly legs: Legs;
   readonly tableOf: TableOf;
@@ -42,21 +42,21 @@ class CopiedLog implements LogDevices {
   users = 0;
   onLook: () => void = () => {};
   mayHaveSecond = (): boolean => true;
-  readonly roll = new CopyRoll();
+  readonly roll = new CopyTracker();
   readonly copies: LogCopies;
-  /** Resolves after the first look, or rejects if the anchor's table cannot be read. */
+  /** Resolves after the first poll, or rejects if the anchor's table cannot be read. */
   readonly ready: Promise<void>;
-  /** Of the longest image that a table has read or written. */
+  /** The size of the longest image that a table has read or written. */
   bytes = 0;
-  /** The devices that could be read at the last look, the current ones first. */
-  there: readonly CopyDevice[] = [];
+  /** The devices that could be read at the last poll, the current ones first. */
+  present: readonly CopyDevice[] = [];
   /** What was last known of each device. */
   #statuses = new Map<string, LogCopyStatus>();
   readonly #finder: LegFinder;
   readonly #init: CopiesStoreInit;
   #anchored: readonly string[] = [];
   #timer: NodeJS.Timeout | undefined;
-  #looks: Promise<void>;
+  #polls: Promise<void>;
 
   constructor(init: CopiesStoreInit) {
     const { id, anchor, tableOf, logger } = init;
@@ -84,8 +84,8 @@ class CopiedLog implements LogDevices {
       this.#anchored = lines;
       return this.#read([]);
     });
-    this.#looks = this.ready.catch(() => {});
-    this.#lookIn(0);
+    this.#polls = this.ready.catch(() => {});
+    this.#pollIn(0);
   }
 
   get statuses(): LogCopyStatus[] {
@@ -93,7 +93,9 @@ class CopiedLog implements LogDevices {
   }
 
   get numbers(): string[] {
-    return [...new Set([...anchoredDevices(this.#anchored), ...this.there.map((copy) => copy.deviceNumber)])];
+    return [
+      ...new Set([...anchoredDevices(this.#anchored), ...this.present.map((copy) => copy.deviceNumber)]),
+    ];
   }
 
   close(): void {
@@ -102,7 +104,7 @@ class CopiedLog implements LogDevices {
   }
 
   async #find(id: string): Promise<string | null> {
-    const known = this.there.find(({ label }) => label.leg === id);
+    const known = this.present.find(({ label }) => label.leg === id);
     return known?.deviceNumber ?? this.#finder.find(id, this.#statuses.get(id)?.deviceNumber ?? null);
   }
 
@@ -112,31 +114,31 @@ class CopiedLog implements LogDevices {
       { device: this.#statuses.get(id)?.name || id },
       `a log device does not take the log, which goes on with its other copies: ${errorText(error)}`,
     );
-    this.#lookIn(0);
+    this.#pollIn(0);
   }
 
-  /** Looks take turns, so a device that hangs gets one read. */
-  #lookIn(milliseconds: number): void {
+  /** Polls run one at a time, so a device that hangs gets only one read. */
+  #pollIn(milliseconds: number): void {
     clearTimeout(this.#timer);
-    const look = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       if (this.users === 0) return;
-      await this.#look().catch((error: unknown) =>
+      await this.#poll().catch((error: unknown) =>
         this.#init.logger?.warn(
           { device: this.#init.anchor, err: error },
-          'the log devices cannot be looked at',
+          'the log devices cannot be probed',
         ),
       );
-      if (this.users > 0) this.#lookIn(LOOK_MS);
+      if (this.users > 0) this.#pollIn(POLL_MS);
     };
     this.#timer = setTimeout(() => {
-      this.#looks = this.#looks.then(look);
+      this.#polls = this.#polls.then(poll);
     }, milliseconds).unref();
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     await this.#read([]);
-    const away = this.roll.ids.filter((id) => !this.there.some(({ label }) => label.leg === id));
-    const found = (await Promise.all(away.map((id) => this.#find(id)))).filter((number) => number !== null);
+    const absent = this.roll.ids.filter((id) => !this.present.some(({ label }) => label.leg === id));
+    const found = (await Promise.all(absent.map((id) => this.#find(id)))).filter((number) => number !== null);
     if (found.length > 0) await this.#read(found);
     await this.#holdDevices();
   }
@@ -148,7 +150,7 @@ class CopiedLog implements LogDevices {
       copies.map(({ deviceNumber }) => findLeg(deviceNumber).catch(() => null)),
     );
     const before = roll.settled;
-    roll.see(copies, performance.now());
+    roll.update(copies, performance.now());
     const statuses = roll.ids.map((id): LogCopyStatus => {
       const [last, state] = [this.#statuses.get(id), roll.stateOf(id)];
       const at = copies.findIndex(({ label }) => label.leg === id);
@@ -162,16 +164,18 @@ class CopiedLog implements LogDevices {
       statuses
         .filter(({ state }) => (state === 'current') === isCurrent)
         .flatMap(({ id }) => copies.filter(({ label }) => label.leg === id));
-    this.there = [...withState(true), ...withState(false)];
-    // The next write then begins with the devices as they are. A former writer lets go of them.
+    this.present = [...withState(true), ...withState(false)];
+    // The next write reopens the devices as they are now. A former writer releases them.
     if (roll.isDue || roll.settled !== before) void this.copies.close();
     if (this.users > 0) this.onLook();
   }
 
-  /** The anchor lets go of dead devices, so that they can be unplugged, and keeps others from being overwritten. */
+  /**
+   * The anchor releases dead devices, so that they can be unplugged. It holds the others against overwriting.
+   */
   async #holdDevices(): Promise<void> {
     const { anchorName, dmsetup } = this.#init;
-    const lines = logAnchorLines(this.there);
+    const lines = logAnchorLines(this.present);
     if (this.users === 0 || lines.length === 0 || lines.join() === this.#anchored.join()) return;
     await dmsetup(['load', anchorName], `${lines.join('\n')}\n`);
     await dmsetup(resumeCommand(anchorName));
@@ -202,11 +206,11 @@ export async function openCopiesStore(init: CopiesStoreInit): Promise<OpenedStor
     log.bytes = Math.max(log.bytes, target.byteLength);
     const { image, isSteady } = await log.copies.read();
     target.set(image.subarray(0, target.byteLength));
-    // A read must not write, as another node may be the writer. So the log is made to.
+    // A read must not write, as another node may be the writer. An outdated header makes the log write.
     if (!isSteady) outdateHeader(target);
   };
   const readHead = async (head: Uint8Array): Promise<void> => {
-    const [first] = log.there;
+    const [first] = log.present;
     if (first === undefined || log.roll.stateOf(first.label.leg) !== 'current') throw new Error('no copy');
     await withCopyDisk(first, (disk) => disk.read(head, IMAGE_AT), false);
   };
@@ -225,7 +229,7 @@ export async function openCopiesStore(init: CopiesStoreInit): Promise<OpenedStor
     legs,
     kernelName: anchor,
     held,
-    sizeBytes: Math.min(Number.MAX_SAFE_INTEGER, ...log.there.map(({ roomBytes }) => roomBytes)),
+    sizeBytes: Math.min(Number.MAX_SAFE_INTEGER, ...log.present.map(({ roomBytes }) => roomBytes)),
     logicalBlockBytes: COPY_BLOCK_BYTES,
     blockBytes: COPY_BLOCK_BYTES,
   };

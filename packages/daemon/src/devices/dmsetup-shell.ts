@@ -25,8 +25,8 @@ interface Answer {
  * mirror that waits for the daemon. The shell is small, and its waits do not block the daemon.
  */
 export class DmsetupShell {
-  /** Ends an answer on both outputs: nothing that dmsetup prints. */
-  readonly #mark = `end-${randomUUID()}`;
+  /** Ends each answer on both outputs. dmsetup never prints this text. */
+  readonly #endMarker = `end-${randomUUID()}`;
   #shell: Shell | null = null;
   #answer: Answer | null = null;
   #last: Promise<unknown> = Promise.resolve();
@@ -34,14 +34,14 @@ export class DmsetupShell {
   /** The shell and its commands inherit it, so the lock lasts until the last of them has ended. */
   #lock: number | null = null;
 
-  /** @param lockPath of shells that name the same file, one at a time runs commands. */
+  /** @param lockPath Of all shells that name this file, only one runs commands at a time. */
   constructor(lockPath: string | null = null) {
     this.#lockPath = lockPath;
   }
 
   /**
-   * False while another shell with the same lock, or a command that has outlived one, is there. True where the
-   * file or the addon cannot be opened.
+   * False while another shell holds the lock, or a command that has outlived its shell. True if the lock file
+   * or the addon cannot be opened.
    */
   isAlone(): boolean {
     this.prepare();
@@ -52,7 +52,7 @@ export class DmsetupShell {
     }
   }
 
-  /** Starts the shell, where it is not there. */
+  /** Starts the shell, unless it runs. */
   prepare(): void {
     if (this.#shell !== null) return;
     this.#closeLock();
@@ -69,11 +69,11 @@ export class DmsetupShell {
     shell.once('exit', (code, signal) => lose(`its shell ended (${signal ?? code})`));
     shell.stdin.on('error', () => {});
     // A command can outlive its shell. What it prints then is no answer to the next command.
-    const hear = (output: 'out' | 'error') => (text: string) => {
-      if (this.#shell === shell) this.#hear(output, text);
+    const receive = (output: 'out' | 'error') => (text: string) => {
+      if (this.#shell === shell) this.#receive(output, text);
     };
-    shell.stdout.setEncoding('utf8').on('data', hear('out'));
-    shell.stderr.setEncoding('utf8').on('data', hear('error'));
+    shell.stdout.setEncoding('utf8').on('data', receive('out'));
+    shell.stderr.setEncoding('utf8').on('data', receive('error'));
     // An orderly end of the daemon does not wait for a mirror.
     shell.unref();
     for (const stream of [shell.stdin, shell.stdout, shell.stderr])
@@ -81,7 +81,7 @@ export class DmsetupShell {
   }
 
   readonly run: Dmsetup = (args, input = '') => {
-    const answer = this.#last.then(() => this.#ask(args, input));
+    const answer = this.#last.then(() => this.#execute(args, input));
     this.#last = answer.catch(() => undefined);
     return answer;
   };
@@ -96,7 +96,7 @@ export class DmsetupShell {
     this.#lock = null;
   }
 
-  #ask(args: readonly string[], input: string): Promise<string> {
+  #execute(args: readonly string[], input: string): Promise<string> {
     if (!this.isAlone()) throw new Error(`dmsetup ${args.join(' ')}: an earlier command has not ended`);
     const shell = this.#shell as Shell;
     return new Promise((resolve, reject) => {
@@ -118,21 +118,21 @@ export class DmsetupShell {
       };
       this.#answer = answer;
       shell.stdin.write(
-        `${commandLine(args, input)}\nprintf '%s %s\\n' ${this.#mark} $?; echo ${this.#mark} >&2\n`,
+        `${commandLine(args, input)}\nprintf '%s %s\\n' ${this.#endMarker} $?; echo ${this.#endMarker} >&2\n`,
       );
     });
   }
 
-  #hear(output: 'out' | 'error', text: string): void {
+  #receive(output: 'out' | 'error', text: string): void {
     const answer = this.#answer;
     if (answer === null) return;
     answer[output] += text;
-    const [out, code] = answer.out.split(`${this.#mark} `);
-    const [error, end] = answer.error.split(`${this.#mark}\n`);
+    const [out, code] = answer.out.split(`${this.#endMarker} `);
+    const [error, end] = answer.error.split(`${this.#endMarker}\n`);
     if (out === undefined || code?.endsWith('\n') !== true || end === undefined) return;
     answer.out = out;
-    const said = (error ?? '').trim().split('\n').join('; ');
-    answer.end(Number(code) === 0 ? null : said || `ended with ${code.trim()}`);
+    const message = (error ?? '').trim().split('\n').join('; ');
+    answer.end(Number(code) === 0 ? null : message || `ended with ${code.trim()}`);
   }
 
   #end(problem: string): void {
@@ -148,7 +148,10 @@ function openLock(path: string | null): number | null {
   }
 }
 
-/** No here-document: some shells put those into files. A pipe costs a process, so one line goes without. */
+/**
+ * A here-document is avoided, as some shells write it to a file. A pipe costs a process, so a table of one
+ * line goes into `--table`.
+ */
 function commandLine(args: readonly string[], input: string): string {
   const table = args[0] === 'load' && /^.+\n$/.test(input) ? ['--table', input.trim()] : [];
   const command = ['dmsetup', ...withoutUdevWait(args), ...table].map(quoted).join(' ');
@@ -159,6 +162,6 @@ function commandLine(args: readonly string[], input: string): string {
 
 const quoted = (argument: string): string => `'${argument.replaceAll("'", "'\\''")}'`;
 
-/** Runs `dmsetup` as `dmsetup` of @dmlog/device-mapper does, for the daemon that the mirrors wait for. */
+/** Like `dmsetup` of @dmlog/device-mapper, but spawned from a thread, so that the daemon never blocks. */
 export const dmsetupOnThread: Dmsetup = (args, input = '') =>
   runOnThread('dmsetup', withoutUdevWait(args), input, DMSETUP_MS_MAX);

@@ -11,13 +11,7 @@ import {
 } from '@dmlog/block-device/internal';
 import { legsIn } from '@dmlog/device-mapper';
 import { logUuidOf } from '@dmlog/device-mapper/internal';
-import {
-  COPY_BLOCK_BYTES,
-  type EpochKeeper,
-  type Label,
-  LogCopies,
-  whyNotBehind,
-} from '@dmlog/legs/internal';
+import { COPY_BLOCK_BYTES, type EpochStore, type Label, LogCopies, whyNotBehind } from '@dmlog/legs/internal';
 import { readImageRecord } from '@dmlog/log';
 import { outdateHeader } from '@dmlog/log/internal';
 import { copiesAccess, LegFinder, type TableOf } from '@dmlog/mirrors/internal';
@@ -25,16 +19,19 @@ import type { Logger } from '../base/logging.js';
 import type { LabelledLegs, Legs, OpenedStore } from './opened-store.js';
 
 /** A witness device that has died is given up after this time, so that it cannot keep a leg from leaving. */
-const WITNESS_LOOK_MS = 10_000;
+const WITNESS_POLL_MS = 10_000;
 /** Longer than the search for the witness, which may meet another disk that hangs. */
 const WITNESS_READ_MS_MAX = 30_000;
 
-/** The kernel may write without its marks once a write of the log has failed. So that is tried again unasked. */
+/**
+ * After a failed write of the log the kernel may write without marks. So the write is retried after this
+ * time.
+ */
 const RETRY_MS = 1000;
 
-/** The disks among which a mirror's legs are. */
+/** Finds and opens the disks that may be legs of the mirror. */
 export interface LabelledDisks {
-  readonly finder: Pick<LegFinder, 'look' | 'find' | 'read' | 'labelOf'>;
+  readonly finder: Pick<LegFinder, 'probe' | 'find' | 'read' | 'labelOf'>;
   readonly access: typeof copiesAccess;
 }
 
@@ -42,13 +39,13 @@ export interface LabelledStoreInit {
   /** `major:minor` of the anchor. */
   readonly anchor: string;
   readonly mirror: string;
-  /** Found by the anchor, as for any log device. */
+  /** The legs are found through the anchor, as through any log device. */
   readonly legs: Legs;
   /** The mirror's line in its live table. Null: it has none. */
   readonly findLine: () => Promise<string | null>;
   readonly tableOf: TableOf;
   readonly logger?: Logger | undefined;
-  /** Default: those of this machine. */
+  /** Default: this machine's disks. */
   readonly disks?: LabelledDisks;
 }
 
@@ -93,14 +90,14 @@ class LabelledMirror implements LabelledLegs {
   }
 
   /** An unnamed device has failed. It must leave even if it works again: the record may take it for another leg. */
-  set onFailed(tell: LabelledLegs['onFailed']) {
+  set onFailed(notify: LabelledLegs['onFailed']) {
     const unnamed = [...this.unnamed];
-    this.#onFailed = tell;
+    this.#onFailed = notify;
     this.unnamed.clear();
-    for (const deviceNumber of unnamed) tell(deviceNumber);
+    for (const deviceNumber of unnamed) notify(deviceNumber);
   }
 
-  readonly look = (deviceNumber: string): Promise<NamedLeg> => this.#finder.look(deviceNumber);
+  readonly look = (deviceNumber: string): Promise<NamedLeg> => this.#finder.probe(deviceNumber);
 
   readonly find: LabelledLegs['find'] = async ({ identity, deviceNumber }) =>
     identity === null ? null : this.#finder.find(identity, deviceNumber);
@@ -116,8 +113,8 @@ class LabelledMirror implements LabelledLegs {
 
   readonly hasBetterFirst: LabelledLegs['hasBetterFirst'] = (legs) => this.copies.hasBetterFirst(legs);
 
-  keepEpochs(keeper: EpochKeeper): void {
-    this.copies.keeper ??= keeper;
+  keepEpochs(store: EpochStore): void {
+    this.copies.epochStore ??= store;
   }
 
   offsetOf(identity: string): number {
@@ -137,12 +134,12 @@ class LabelledMirror implements LabelledLegs {
   async survey(): Promise<SurveyedLeg[] | null> {
     const line = await this.#findLine();
     const unknown = { identity: null, sequence: null, name: '', isStandIn: false, isPulled: true };
-    const look = (deviceNumber: string): Promise<NamedLeg> =>
+    const probe = (deviceNumber: string): Promise<NamedLeg> =>
       this.look(deviceNumber).catch(() => {
         this.unnamed.add(deviceNumber);
         return { ...unknown, deviceNumber };
       });
-    return line === null ? null : surveyLine(line, look);
+    return line === null ? null : surveyLine(line, probe);
   }
 
   async write(
@@ -163,9 +160,9 @@ class LabelledMirror implements LabelledLegs {
     }
   }
 
-  /** Looks at the witness device from now on. */
+  /** Starts to poll the witness device. */
   watchWitness(): void {
-    if (this.#witnessTimer === undefined) this.#lookLater();
+    if (this.#witnessTimer === undefined) this.#pollLater();
   }
 
   close(): void {
@@ -174,13 +171,13 @@ class LabelledMirror implements LabelledLegs {
     void this.copies.close();
   }
 
-  #lookLater(): void {
+  #pollLater(): void {
     if (this.users === 0) return;
     this.#witnessTimer = setTimeout(async () => {
       const hasChanged = await this.copies.checkWitness((read) => withTimeout(read, WITNESS_READ_MS_MAX));
       if (hasChanged && this.users > 0) this.onWriteDue();
-      this.#lookLater();
-    }, WITNESS_LOOK_MS);
+      this.#pollLater();
+    }, WITNESS_POLL_MS);
     this.#witnessTimer.unref();
   }
 
@@ -241,7 +238,7 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
     if (image.byteLength !== target.byteLength)
       throw new Error('the table has another length than the labels');
     target.set(image);
-    // A read must not write, as another node may be the writer. So the log is made to.
+    // A read must not write, as another node may be the writer. An outdated header makes the log write.
     if (!isSteady) outdateHeader(target);
   };
   const { compare: _compare, ...others } = legs;

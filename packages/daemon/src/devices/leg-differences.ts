@@ -7,7 +7,7 @@ import { type LegIo, piecesOf, type Range } from '@dmlog/block-device/internal';
 export type ReadableLeg = Pick<LegIo, 'read' | 'close'>;
 
 const PIECE_BYTES = 256 << 10;
-/** Before each further read of sectors that differ. A write that takes longer counts as a difference. */
+/** The pauses before sectors that differ are read again. A write that takes longer counts as a difference. */
 const PAUSES_MS = [10, 200, 2000];
 
 /**

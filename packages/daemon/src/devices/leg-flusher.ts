@@ -63,11 +63,11 @@ export async function legsOf(deviceNumber: string, roots: SystemRoots = SYSTEM_R
   );
 }
 
-/** Failures of fsync that are not the device's: it was not asked. */
-const NOT_ASKED: readonly string[] = ['ENOMEM', 'EAGAIN', 'EINTR'];
+/** These errors of fsync arise before the request reaches the device. */
+const TRANSIENT_ERRORS: readonly string[] = ['ENOMEM', 'EAGAIN', 'EINTR'];
 
-/** Failures of open that are the device's own: when it comes back, its cache may have been lost. */
-const AWAY: readonly string[] = ['EIO', 'ENXIO', 'ENODEV', 'ENOMEDIUM'];
+/** These errors of open mean that the device is gone. When it returns, it may have lost its cache. */
+const DEVICE_GONE_ERRORS: readonly string[] = ['EIO', 'ENXIO', 'ENODEV', 'ENOMEDIUM'];
 
 interface Leg {
   readonly deviceNumber: string;
@@ -81,7 +81,7 @@ export class LegFlusher {
   readonly #roots: SystemRoots;
   readonly #control: Pick<MapperControl, 'device' | 'table'> | null;
   readonly #dmsetup: Dmsetup | null;
-  /** Of the live table, when it was last seen. */
+  /** The live table lacked `handle_errors` when it was last read. */
   #hidesFailures = false;
   #legs: Leg[] | null = null;
   #generation = 0;
@@ -90,8 +90,8 @@ export class LegFlusher {
   #closed = false;
 
   /**
-   * @param logDeviceNumber `major:minor` of the log device. @param control and `dmsetup` for {@link mirror};
-   *   null: device-mapper is not asked.
+   * @param logDeviceNumber `major:minor` of the log device.
+   * @param control serves {@link mirror}, as does `dmsetup`. Null: device-mapper is not queried.
    */
   constructor(
     logDeviceNumber: string,
@@ -106,12 +106,12 @@ export class LegFlusher {
   }
 
   /**
-   * What device-mapper says of the mirror. Null if there is no access to device-mapper, if no mirror holds
-   * the log device, or if the mirror is being removed.
+   * Queries device-mapper for the mirror's device. Null if there is no access to device-mapper, if no mirror
+   * holds the log device, or if the mirror is being removed.
    *
-   * @param withLetters for a table that hides failures. Not before RESUME was answered: the kernel asks the
-   *   log.
-   * @throws DeviceError `ERR_LEG_FLUSH`: it cannot be asked now.
+   * @param withLetters also read the health letters of a table that hides failures. Not before RESUME was
+   *   answered, because the kernel then sends a request to the log.
+   * @throws DeviceError `ERR_LEG_FLUSH` if the query fails.
    */
   async mirror(withLetters = false): Promise<MapperDevice | null> {
     if (this.#control === null) return null;
@@ -120,7 +120,7 @@ export class LegFlusher {
       if (holder === undefined) return null;
       const run = this.#dmsetup;
       this.#hidesFailures = run !== null && hidesFailures(await this.#control.table(holder));
-      // The letters first: the kernel raises the event before it sets them back.
+      // The letters are read first, because the kernel raises the event before it resets them.
       const letters =
         run !== null && withLetters && this.#hidesFailures
           ? { hasFailedLeg: await hasFailedLeg(run, holder) }
@@ -128,12 +128,12 @@ export class LegFlusher {
       return { ...(await this.#control.device(holder)), ...letters };
     } catch (cause) {
       // The mirror is being removed, which is what a last flush of the legs is for. Under `handle_errors` an
-      // fsync that had failed would still wait, and keep the mirror open.
+      // fsync that had failed would still be waiting, and would keep the mirror open.
       if (systemCode(cause) === 'ENXIO' && !this.#hidesFailures) return null;
       throw new DeviceError(
         'ERR_LEG_FLUSH',
         this.#logDevice,
-        `device-mapper does not tell of the mirror with log device ${this.#logDevice}: ${errorText(cause)}; cleared regions stay dirty on the log until it does`,
+        `device-mapper does not describe the mirror with log device ${this.#logDevice}: ${errorText(cause)}; cleared regions stay dirty on the log until it does`,
         { cause },
       );
     }
@@ -242,7 +242,7 @@ export class LegFlusher {
 
   #failure(leg: Leg, cause: unknown): DeviceError {
     return new DeviceError(
-      NOT_ASKED.includes(systemCode(cause)) ? 'ERR_LEG_FLUSH' : 'ERR_LEG_LOST_WRITES',
+      TRANSIENT_ERRORS.includes(systemCode(cause)) ? 'ERR_LEG_FLUSH' : 'ERR_LEG_LOST_WRITES',
       leg.path,
       `cannot flush leg ${leg.path} (${leg.deviceNumber}) of the mirror with log device ${this.#logDevice}: ${errorText(cause)}; ` +
         'cleared regions stay dirty on the log; look at the kernel log for that device',
@@ -270,7 +270,7 @@ async function openLeg(deviceNumber: string, logDevice: string, roots: SystemRoo
     // The device has left sysfs.
     if (cause instanceof DeviceError) throw cause;
     throw new DeviceError(
-      AWAY.includes(systemCode(cause)) ? 'ERR_LEG_LOST_WRITES' : 'ERR_LEG_FLUSH',
+      DEVICE_GONE_ERRORS.includes(systemCode(cause)) ? 'ERR_LEG_LOST_WRITES' : 'ERR_LEG_FLUSH',
       deviceNumber,
       `cannot open leg ${deviceNumber} of the mirror with log device ${logDevice}: ${errorText(cause)}; cleared regions stay dirty on the log`,
       { cause },

@@ -1,5 +1,5 @@
 /**
- * Speaks to device-mapper without starting a process: a fork in the I/O path may wait for memory
+ * Calls device-mapper without starting a process: a fork in the I/O path may wait for memory
  * that only this mirror can free.
  *
  * The daemon asks only what the kernel can do alone. That excludes the status of a mirror
@@ -10,7 +10,7 @@
  * `struct dm_ioctl` and `struct dm_target_spec`, include/uapi/linux/dm-ioctl.h; host byte order, which is
  * little endian wherever Node runs this.
  *
- * | dm_ioctl at | size | field        | note                                                          |
+ * | dm_ioctl at | size | field        | remark                                                        |
  * |           0 |   12 | version      | 4.0.0: all kernels of major version 4 accept it               |
  * |          12 |    4 | data_size    | of all that is passed in                                      |
  * |          16 |    4 | data_start   | out: where the targets begin                                  |
@@ -21,7 +21,7 @@
  * |          48 |  128 | name         | in and out                                                    |
  * |         176 |  129 | uuid         | in and out                                                    |
  *
- * | dm_target_spec at | size | field        | note                                  |
+ * | dm_target_spec at | size | field        | remark                                |
  * |                 0 |    8 | sector_start |                                       |
  * |                 8 |    8 | length       |                                       |
  * |                20 |    4 | next         | from the first target to the next one |
@@ -70,12 +70,15 @@ const FLAGS = {
   statusTable: 1 << 4,
   inactivePresent: 1 << 6,
   bufferFull: 1 << 8,
-  /** Nothing is written to disk for the sake of the answer. */
+  /** The query writes nothing to disk. */
   noFlush: 1 << 11,
   deferredRemove: 1 << 17,
 } as const;
 
-/** As a cookie: udev's rules act on the event (DM_UDEV_PRIMARY_SOURCE_FLAG), and nobody waits. */
+/**
+ * In a cookie, this makes udev's rules act on the event (DM_UDEV_PRIMARY_SOURCE_FLAG). No process waits for
+ * udev.
+ */
 const UDEV_COOKIE = 0x40 << 16;
 
 /** A mirror of nine legs fits into 1 KiB; a device may have many segments. */
@@ -85,11 +88,11 @@ const TABLE_BYTES_MAX = 1 << 20;
 /** A device-mapper device as a whole. */
 export interface MapperDevice {
   readonly name: string;
-  /** The device's own, not its log's. Empty or absent: it has none. */
+  /** The uuid of the device, not that of its log. Empty or absent: it has none. */
   readonly uuid?: string;
   /** Counts events: a leg failed, the mirror came into sync (first or again), or the device was renamed. */
   readonly events: number;
-  /** The letter of a leg says so. Absent: the letters were not looked at. */
+  /** A leg's health letter shows a failure. Absent: the letters were not read. */
   readonly hasFailedLeg?: boolean;
 }
 
@@ -112,7 +115,7 @@ export class MapperControl {
   readonly #fd: number;
   readonly #binding: IoctlBinding;
 
-  /** Throws where there is no such device, or no right to open it. */
+  /** Throws if the control device does not exist, or may not be opened. */
   constructor(binding: IoctlBinding, roots: SystemRoots = SYSTEM_ROOTS) {
     if (typeof binding.ioctl !== 'function') throw new Error('the addon is of an older version');
     this.#binding = binding;
@@ -121,20 +124,20 @@ export class MapperControl {
 
   /** Rejects with an Error whose `code` is an errno name: ENXIO where there is no such device. */
   async device(key: DeviceKey): Promise<MapperDevice> {
-    const question = encodeQuestion(key, HEAD_BYTES, 0);
-    await this.#ask(DEV_STATUS, question);
-    return decodeDevice(question);
+    const payload = encodeIoctl(key, HEAD_BYTES, 0);
+    await this.#ioctl(DEV_STATUS, payload);
+    return decodeDevice(payload);
   }
 
   /** The lines of the device's live table, as `dmsetup table` prints them. Rejects like {@link device}. */
   async table(deviceNumber: string): Promise<string[]> {
-    return (await this.#askTable(deviceNumber)).lines;
+    return (await this.#tableStatus(deviceNumber)).lines;
   }
 
   /** Null: there is no such device. */
   async inspect(key: DeviceKey): Promise<InspectedDevice | null> {
     try {
-      const { answer, lines } = await this.#askTable(key);
+      const { answer, lines } = await this.#tableStatus(key);
       const data = viewOf(answer);
       const flags = data.getUint32(AT.flags, true);
       return {
@@ -154,7 +157,7 @@ export class MapperControl {
   /** What `dmsetup status` prints. Only for a device without a userspace log. Empty: there is no such device. */
   async status(key: DeviceKey): Promise<string[]> {
     try {
-      return (await this.#askTable(key, FLAGS.noFlush)).lines;
+      return (await this.#tableStatus(key, FLAGS.noFlush)).lines;
     } catch (error) {
       if (systemCode(error) === 'ENXIO') return [];
       throw error;
@@ -163,18 +166,18 @@ export class MapperControl {
 
   /** As `dmsetup create`, for such a table as {@link load} takes. Only udev makes a node for the device. */
   async create(name: string, uuid: string, line: string): Promise<void> {
-    const question = encodeQuestion({ name }, HEAD_BYTES, 0);
-    question.set(Buffer.from(uuid, 'latin1'), AT.uuid);
-    await this.#ask(DEV_CREATE, question, `create ${name}`);
+    const payload = encodeIoctl({ name }, HEAD_BYTES, 0);
+    payload.set(Buffer.from(uuid, 'latin1'), AT.uuid);
+    await this.#ioctl(DEV_CREATE, payload, `create ${name}`);
     await this.load({ name }, line, false);
     await this.resume({ name });
   }
 
   /** As `dmsetup remove --deferred`. Only for a device that completes its I/O by itself. */
   removeDeferred(key: DeviceKey): Promise<void> {
-    return this.#ask(
+    return this.#ioctl(
       DEV_REMOVE,
-      withCookie(encodeQuestion(key, HEAD_BYTES, FLAGS.deferredRemove)),
+      withCookie(encodeIoctl(key, HEAD_BYTES, FLAGS.deferredRemove)),
       'remove a device',
     );
   }
@@ -183,32 +186,28 @@ export class MapperControl {
   load(key: DeviceKey, line: string, readOnly: boolean): Promise<void> {
     const [start = '', sectors = '', type = '', ...words] = line.trim().split(' ');
     const text = Buffer.from(`${words.join(' ')}\0`, 'latin1');
-    const question = encodeQuestion(
-      key,
-      HEAD_BYTES + TARGET_BYTES + text.length,
-      readOnly ? FLAGS.readOnly : 0,
-    );
-    const data = viewOf(question);
+    const payload = encodeIoctl(key, HEAD_BYTES + TARGET_BYTES + text.length, readOnly ? FLAGS.readOnly : 0);
+    const data = viewOf(payload);
     data.setUint32(AT.targetCount, 1, true);
     data.setBigUint64(HEAD_BYTES + TARGET_AT.start, BigInt(start), true);
     data.setBigUint64(HEAD_BYTES + TARGET_AT.sectors, BigInt(sectors), true);
-    question.set(Buffer.from(type, 'latin1'), HEAD_BYTES + TARGET_AT.type);
-    question.set(text, HEAD_BYTES + TARGET_BYTES);
-    return this.#ask(TABLE_LOAD, question, 'load a table');
+    payload.set(Buffer.from(type, 'latin1'), HEAD_BYTES + TARGET_AT.type);
+    payload.set(text, HEAD_BYTES + TARGET_BYTES);
+    return this.#ioctl(TABLE_LOAD, payload, 'load a table');
   }
 
   /** As `dmsetup resume`. Only for a suspended device without a userspace log: any other waits for its I/O. */
   resume(key: DeviceKey): Promise<void> {
-    return this.#ask(
+    return this.#ioctl(
       DEV_SUSPEND,
-      withCookie(encodeQuestion(key, HEAD_BYTES, FLAGS.noFlush)),
+      withCookie(encodeIoctl(key, HEAD_BYTES, FLAGS.noFlush)),
       'resume a device',
     );
   }
 
   /** Resolves with a descriptor that becomes readable at the next event of any device. */
   async armPoll(): Promise<number> {
-    await this.#ask(DEV_ARM_POLL, encodeQuestion({ name: '' }, HEAD_BYTES, 0), 'announce events');
+    await this.#ioctl(DEV_ARM_POLL, encodeIoctl({ name: '' }, HEAD_BYTES, 0), 'announce events');
     return this.#fd;
   }
 
@@ -216,13 +215,13 @@ export class MapperControl {
     fs.closeSync(this.#fd);
   }
 
-  async #askTable(
+  async #tableStatus(
     key: DeviceKey,
     flags: number = FLAGS.noFlush | FLAGS.statusTable,
   ): Promise<{ answer: Uint8Array; lines: string[] }> {
     for (let bytes = TABLE_BYTES; bytes <= TABLE_BYTES_MAX; bytes *= 4) {
-      const answer = encodeQuestion(key, bytes, flags);
-      await this.#ask(TABLE_STATUS, answer);
+      const answer = encodeIoctl(key, bytes, flags);
+      await this.#ioctl(TABLE_STATUS, answer);
       const lines = decodeLines(answer);
       if (lines !== null) return { answer, lines };
     }
@@ -230,9 +229,9 @@ export class MapperControl {
     throw new Error(`the table of ${device} has more than ${TABLE_BYTES_MAX} bytes`);
   }
 
-  #ask(request: number, question: Uint8Array, what = 'tell of a device'): Promise<void> {
+  #ioctl(request: number, payload: Uint8Array, what = 'describe a device'): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#binding.ioctl(this.#fd, request, question, (errno) => {
+      this.#binding.ioctl(this.#fd, request, payload, (errno) => {
         if (errno === 0) return resolve();
         const code = getSystemErrorName(-errno);
         reject(Object.assign(new Error(`device-mapper does not ${what}: ${code}`), { code }));
@@ -242,23 +241,23 @@ export class MapperControl {
 }
 
 /** `dev` as the kernel's huge_encode_dev() has it (include/linux/kdev_t.h). */
-function encodeQuestion(key: DeviceKey, bytes: number, flags: number): Uint8Array {
+function encodeIoctl(key: DeviceKey, bytes: number, flags: number): Uint8Array {
   const [major = 0, minor = 0] = typeof key === 'string' ? key.split(':').map(Number) : [];
-  const question = new Uint8Array(bytes);
-  if (typeof key !== 'string' && 'name' in key) question.set(Buffer.from(key.name, 'latin1'), AT.name);
-  else if (typeof key !== 'string') question.set(Buffer.from(key.uuid, 'latin1'), AT.uuid);
-  const data = new DataView(question.buffer);
+  const payload = new Uint8Array(bytes);
+  if (typeof key !== 'string' && 'name' in key) payload.set(Buffer.from(key.name, 'latin1'), AT.name);
+  else if (typeof key !== 'string') payload.set(Buffer.from(key.uuid, 'latin1'), AT.uuid);
+  const data = new DataView(payload.buffer);
   data.setUint32(AT.version, 4, true);
   data.setUint32(AT.dataSize, bytes, true);
   data.setUint32(AT.dataStart, HEAD_BYTES, true);
   data.setUint32(AT.flags, flags, true);
   data.setUint32(AT.dev, ((minor & 0xff) | (major << 8) | ((minor & ~0xff) << 12)) >>> 0, true);
-  return question;
+  return payload;
 }
 
-function withCookie(question: Uint8Array): Uint8Array {
-  viewOf(question).setUint32(AT.events, UDEV_COOKIE, true);
-  return question;
+function withCookie(payload: Uint8Array): Uint8Array {
+  viewOf(payload).setUint32(AT.events, UDEV_COOKIE, true);
+  return payload;
 }
 
 function viewOf(answer: Uint8Array): DataView {
@@ -274,7 +273,7 @@ export function decodeDevice(answer: Uint8Array): MapperDevice {
   };
 }
 
-/** Null where the answer had no room. Exported for tests. */
+/** Null if the buffer was too small. Exported for tests. */
 export function decodeLines(answer: Uint8Array): string[] | null {
   const data = viewOf(answer);
   if ((data.getUint32(AT.flags, true) & FLAGS.bufferFull) !== 0) return null;

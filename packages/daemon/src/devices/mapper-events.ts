@@ -17,8 +17,8 @@ export class MapperEvents {
   }
 
   /**
-   * Calls `onEvent` once soon, and then after each event of the device, until the result is called. Callers
-   * must poll slowly too: a kernel before Linux 4.13 announces no event.
+   * Calls `onEvent` once soon, and then after each event of the device, until the returned function is
+   * called. Callers must poll slowly too: a kernel before Linux 4.13 announces no event.
    */
   watch(key: DeviceKey, onEvent: () => void): () => void {
     let seen: number | undefined;

@@ -5,11 +5,11 @@ import type { MapperDevice } from './mapper-control.js';
 
 /**
  * Detects a leg failure that only the kernel saw, from the event count of the mirror's device. A leg that
- * fails an fsync through the mirror may have lost its cache. No request tells the log. The leg's letter in
+ * fails an fsync through the mirror may have lost its cache. No request notifies the log. The leg's letter in
  * `dmsetup status` returns to `A` after the next write. Only the event remains (dm-raid1.c: fail_mirror,
  * do_recovery).
  *
- * Without `handle_errors` the event comes with the next write only. Until then the letter tells.
+ * Without `handle_errors` the event comes with the next write only. Until then only the letter shows it.
  *
  * Pure: the state is two words, which the caller keeps. Zeros: nothing is known.
  *
@@ -37,7 +37,7 @@ export function judgeEvents(
   const { hasFailedLeg = false } = device;
   if (name === 0) return { words: encode(device, !isInSync), hasFailed: hasFailedLeg };
   let unexplained = (device.events - (word & EVENTS)) & EVENTS;
-  // A look that was overtaken by a later one.
+  // A later check has overtaken this one.
   if (unexplained > EVENTS / 2) return { words: seen, hasFailed: hasFailedLeg };
   if (unexplained > 0 && name !== sumOf(device)) unexplained--;
   const wasDue = word >>> 31 === 1;
@@ -46,7 +46,7 @@ export function judgeEvents(
   return { words: encode(device, wasDue && !hasSynced), hasFailed: hasFailedLeg || unexplained > 0 };
 }
 
-/** What a daemon says of a leg of which only an event tells. */
+/** The error for a leg failure that only an event shows. */
 export function legFailure({ name }: MapperDevice): Error {
   return new Error(`the kernel had a leg of ${name} fail (its log names the device)`);
 }
@@ -68,8 +68,8 @@ export function hidesFailures(table: readonly string[]): boolean {
 }
 
 /**
- * Whether the kernel says that a leg of this device has failed a write or a flush. Another process asks, as
- * the kernel needs this daemon for the answer.
+ * Whether a health letter shows that a leg of this device has failed a write or a flush. Another process runs
+ * the query, because the kernel needs this daemon for the answer.
  */
 export async function hasFailedLeg(run: Dmsetup, deviceNumber: string): Promise<boolean> {
   const [major = '', minor = ''] = deviceNumber.split(':');

@@ -14,8 +14,8 @@ export interface MirrorDevices {
   readonly hidesFailures: boolean;
 }
 
-/** A log may have no live table for long. All devices are searched for it once in so many looks. */
-const LOOKS_PER_SEARCH = 5;
+/** A log may have no live table for long. Only one in this many calls searches all devices for it. */
+const CALLS_PER_SEARCH = 5;
 
 const legsOf = (line: string): string[] => [...new Set(legsIn(line).map(({ device }) => device))];
 
@@ -25,7 +25,7 @@ export class MirrorTables {
   readonly #sysfsRoot: string;
   /** The number of each mirror's device. Null: the last search did not find it. */
   #devices = new Map<string, string | null>();
-  #looks = 0;
+  #calls = 0;
 
   constructor(read: ReadTable, sysfsRoot: string) {
     this.#read = read;
@@ -34,7 +34,7 @@ export class MirrorTables {
 
   /** By uuid. A log without a live table has no entry. */
   async find(uuids: readonly string[]): Promise<Map<string, MirrorDevices>> {
-    const isDue = this.#looks++ % LOOKS_PER_SEARCH === 0;
+    const isDue = this.#calls++ % CALLS_PER_SEARCH === 0;
     if (uuids.some((uuid) => !this.#devices.has(uuid) || (isDue && this.#devices.get(uuid) === null)))
       await this.#search(uuids);
     const found = new Map<string, MirrorDevices>();

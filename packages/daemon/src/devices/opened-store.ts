@@ -1,7 +1,7 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { LegComparison, LegReturn, NamedLeg, Places, SurveyedLeg } from '@dmlog/block-device/internal';
 import type { LogCopyStatus } from '@dmlog/control/internal';
-import type { CopyRoll, EpochKeeper } from '@dmlog/legs/internal';
+import type { CopyTracker, EpochStore } from '@dmlog/legs/internal';
 import type { FoundLeg, RecordedLeg } from '@dmlog/log';
 import { imageBytes, judgeHeader, type LogParameters, readHeader } from '@dmlog/log';
 import { Errno } from '@dmlog/protocol';
@@ -9,7 +9,7 @@ import type { Logger } from '../base/logging.js';
 import type { ReadableLeg } from './leg-differences.js';
 import type { MapperDevice } from './mapper-control.js';
 
-/** A device that was opened for a log, and what it is like. */
+/** An open log device and its properties. */
 export interface OpenedStore {
   readonly store: ImageStore;
   readonly legs: Legs;
@@ -17,9 +17,9 @@ export interface OpenedStore {
    * What CTR returns for the kernel to open and hold, or null where the kernel could not (a file, in tests).
    */
   readonly kernelName: string | null;
-  /** Whether a mirror holds the device in the kernel; null where that cannot be told. */
+  /** Whether a mirror holds the device in the kernel. Null: unknown. */
   readonly held: boolean | null;
-  /** That mirror, if it was looked up ahead of a hand-over. */
+  /** The mirror that holds the device, if it was looked up before a hand-over. */
   readonly holder?: MapperDevice;
   readonly sizeBytes: number;
   readonly logicalBlockBytes: number;
@@ -83,7 +83,10 @@ export interface ImageStore {
   readonly devices?: LogDevices;
   /** Reads the first `image.byteLength` bytes of the device. */
   readImage(image: Uint8Array, done: (error: Error | null) => void): void;
-  /** The same while the log is in use, to check that the device has what was written. Absent: no check. */
+  /**
+   * Like `readImage`, while the log is in use, to check that the device has what was written. Absent: no
+   * check.
+   */
   readAgain?(head: Uint8Array, done: (error: Error | null) => void): void;
   /**
    * Writes `count` (offset, length) pairs of `image` to the same offsets of the device; on stable media when
@@ -103,13 +106,15 @@ export interface ImageStore {
 
 /** The log devices of a bare mirror that has several. All its tables share this. */
 export interface LogDevices {
-  readonly roll: Pick<CopyRoll, 'isDue' | 'settled' | 'hear'>;
+  readonly roll: Pick<CopyTracker, 'isDue' | 'settled' | 'recordSettled'>;
   readonly statuses: LogCopyStatus[];
   /** `major:minor` of each. */
   readonly numbers: readonly string[];
-  /** Asked until a second device has joined: whether all nodes' tables name their anchor. */
+  /** Whether the tables of all nodes name the anchor. It is called until a second device has joined. */
   mayHaveSecond: () => boolean;
-  /** Called after each look at the devices. The table in use sets it, and writes the header if that is due. */
+  /**
+   * Called after each poll of the devices. The table in use sets it, and writes the header if that is due.
+   */
   onLook: () => void;
 }
 
@@ -117,21 +122,21 @@ export interface LogDevices {
 export interface LabelledLegs {
   /** Devices of the table whose labels could not be read, since the image was last read. */
   readonly unnamed?: ReadonlySet<string>;
-  /** Rejects if the device is gone, or not known to be a leg. */
+  /** Probes a device. Rejects if it is gone, or not known to be a leg. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** The number of the device with the leg's label, or null. Writes nothing. */
   readonly find: (leg: FoundLeg) => Promise<string | null>;
   /** Why a missing leg must not be taken back, or null. Rejects if a label cannot be read. */
   readonly whyNotLeg: (subject: LegReturn) => Promise<string | null>;
-  /** Only the first call counts. */
-  keepEpochs(keeper: EpochKeeper): void;
+  /** Sets the store of the mirror's epoch. Only the first call counts. */
+  keepEpochs(store: EpochStore): void;
   /** The legs of the live table. Null: there is none. */
   survey(): Promise<SurveyedLeg[] | null>;
   /** See `LogCopies.findSources`. Rejects if no current copy can be read. */
   findSources(): Promise<RecordedLeg[]>;
   /** See `LogCopies.hasBetterFirst`. */
   hasBetterFirst(legs: readonly (string | null)[]): boolean;
-  /** Of a leg that was looked at. */
+  /** The data offset in sectors of a leg that was probed. */
   offsetOf(identity: string): number;
   /**
    * The regions that were never written, as of the image's last read or write. Null: unknown, or one of the legs
@@ -147,11 +152,10 @@ export interface LabelledLegs {
 /** Flushes the volatile caches of a mirror's legs. */
 export interface Legs {
   flush(done: (error: Error | null) => void): void;
-  /** What device-mapper says of the mirror as a whole; null: nothing. Absent: it cannot be asked. */
+  /** Queries device-mapper for the mirror's device, which is null if there is none. Absent: no access. */
   mirror?(done: (error: Error | null, mirror: MapperDevice | null) => void, withLetters?: boolean): void;
   /**
-   * The legs of the live table with this log, in their order. Null: not known. Absent: they cannot be looked
-   * at.
+   * The legs of the live table with this log, in their order. Null: not known. Absent: they cannot be probed.
    */
   survey?(uuid: string): Promise<readonly SurveyedLeg[] | null>;
   /** Compares the legs in some places. Takes a tenth of a second, or a second if a leg does not answer. */
@@ -165,6 +169,6 @@ export interface Legs {
   close(): void;
 }
 
-/** {@link Legs.mirror}; null where that fails, or cannot be asked. */
+/** Calls {@link Legs.mirror}. Null if that fails, or is absent. */
 export const mirrorOf = (legs: Legs | null): Promise<MapperDevice | null> =>
   new Promise((resolve) => (legs?.mirror ? legs.mirror((_error, mirror) => resolve(mirror)) : resolve(null)));

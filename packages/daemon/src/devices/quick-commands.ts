@@ -18,22 +18,22 @@ async function dependenciesOf({ deviceNumber }: InspectedDevice): Promise<string
   const slaves = `${SYSTEM_ROOTS.sysfsRoot}/dev/block/${deviceNumber}/slaves`;
   const names = await listDirectory(slaves);
   const numbers = await Promise.all(names.map((name) => readAttribute(`${slaves}/${name}/dev`)));
-  // A pulled disk has no number there.
+  // A pulled disk has no number in sysfs.
   if (numbers.includes(null)) return null;
   return `${numbers.length} dependencies\t: ${numbers.map((one) => `(${one?.replace(':', ', ')})`).join(' ')}`;
 }
 
-/** What dmsetup prints, by its arguments before the device's name. Null: dmsetup has to be asked. */
+/** The output of dmsetup, by its arguments before the device's name. Null: dmsetup has to run. */
 const ANSWERS = new Map<string, (device: InspectedDevice) => Promise<string | null> | string | null>([
   ['info -c --noheadings -o attr', attributesOf],
   ['info -c --noheadings --separator : -o major,minor', ({ deviceNumber }) => deviceNumber],
-  // sysfs also lists the devices of a table that waits.
+  // sysfs also lists the devices of an inactive table.
   ['deps', (device) => (device.hasInactive === true ? null : dependenciesOf(device))],
 ]);
 
-/** Does some queries, and makes and removes stand-ins, in the place of `run`. */
+/** Wraps `run`. Some queries, and the creation and removal of stand-ins, become ioctls. */
 export function withQuickCommands(run: Dmsetup): Dmsetup {
-  /** dmsetup removes the others, as it may have made a node for them. */
+  /** The stand-ins that an ioctl made. dmsetup removes the others, as it may have made a node for them. */
   const ownStandIns = new Set<string>();
   return async (args, input) => {
     const control = mapperControl();

@@ -21,7 +21,7 @@ import { MapperControl, type MapperDevice } from './mapper-control.js';
 import type { AnchorKind, ImageStore, Legs, OpenedStore } from './opened-store.js';
 import { RefusedError } from './opened-store.js';
 
-/** `LogDevice` says so of regular files, which have no device number. */
+/** `LogDevice` reports this for a regular file, which has no device number. */
 const NO_DEVICE_NUMBER = '0:0';
 
 /** Larger units are not written: one mark costs one block (rule: only changes are written). */
@@ -30,24 +30,24 @@ const BLOCK_BYTES_MAX = 4096;
 export interface OpenStoreOptions {
   /** Accept a file as the log device: benches and tests, where no kernel will open it. It has no legs. */
   readonly allowRegularFile: boolean;
-  /** Device-mapper cannot be asked about mirrors, for this reason. Called once per process. */
+  /** Called once per process, with the reason, if there is no access to device-mapper. */
   readonly onBlind?: (error: unknown) => void;
   /** The table says `labelled` or `log_copies`. */
   readonly anchorOf?: AnchorKind | undefined;
-  /** For what happens to the copies of the log. */
+  /** Logs what happens to the copies of the log. */
   readonly logger?: Logger;
 }
 
 /**
- * One for the process. It is opened with the first log device, because no path may be opened once logs are in
- * use. Null: it cannot be had.
+ * The process has one control device. It is opened with the first log device, because no path may be opened
+ * once logs are in use. Null: it cannot be opened.
  */
 let control: MapperControl | null | undefined;
 
-/** Asks for the letters of legs. Its shell starts with the first question, and ends with this process. */
-const letters = new DmsetupShell();
-/** Reloads the anchors of log devices. That may wait for a device, and the letters must not. */
-const anchors = new DmsetupShell();
+/** Reads the health letters of legs. The shell starts with the first query, and ends with this process. */
+const statusShell = new DmsetupShell();
+/** Reloads the anchors of log devices. That may wait for a device, which the queries for letters must not. */
+const anchorShell = new DmsetupShell();
 
 export function mapperControl(onBlind?: (error: unknown) => void): MapperControl | null {
   if (control !== undefined) return control;
@@ -60,7 +60,7 @@ export function mapperControl(onBlind?: (error: unknown) => void): MapperControl
   return control;
 }
 
-/** Opens a log device and finds what a log has to know of it. Rejects with `DeviceError`. */
+/** Opens a log device, and reads its properties. Rejects with `DeviceError`. */
 export async function openStore(path: string, options: OpenStoreOptions): Promise<OpenedStore> {
   if (options.anchorOf !== undefined) return openAnchor(path, options);
   const device = await LogDevice.open(path, { writable: true, allowRegularFile: options.allowRegularFile });
@@ -69,7 +69,7 @@ export async function openStore(path: string, options: OpenStoreOptions): Promis
   const mapper = isFile ? null : mapperControl(options.onBlind);
   return {
     store: imageStore(device, isFile ? device.path : device.deviceNumber),
-    legs: isFile ? NO_LEGS : legs(new LegFlusher(device.deviceNumber, SYSTEM_ROOTS, mapper, letters.run)),
+    legs: isFile ? NO_LEGS : legs(new LegFlusher(device.deviceNumber, SYSTEM_ROOTS, mapper, statusShell.run)),
     kernelName: isFile ? null : device.deviceNumber,
     held: device.held,
     sizeBytes: device.sizeBytes,
@@ -91,28 +91,33 @@ async function openAnchor(
   const uuid = await attribute('uuid');
   const [mirror, id] = [anchoredMirror(uuid), anchoredLog(uuid)];
   const refusal = (why: string): RefusedError => new RefusedError(why, Errno.EINVAL);
-  const around = () => {
+  const common = () => {
     const mapper = mapperControl(onBlind);
     if (mapper === null)
       throw refusal('a log with copies needs /dev/mapper/control and the addon of this package');
-    const flusher = new LegFlusher(anchor, SYSTEM_ROOTS, mapper, letters.run);
+    const flusher = new LegFlusher(anchor, SYSTEM_ROOTS, mapper, statusShell.run);
     return { anchor, logger, legs: legs(flusher), tableOf: (number: string) => mapper.table(number) };
   };
   if (id !== null && kind === 'log_copies')
-    return openCopiesStore({ ...around(), id, anchorName: await attribute('name'), dmsetup: anchors.run });
+    return openCopiesStore({
+      ...common(),
+      id,
+      anchorName: await attribute('name'),
+      dmsetup: anchorShell.run,
+    });
   if (mirror === null || kind !== 'labelled')
     throw refusal(
       `${anchor} is no anchor of ${kind === 'labelled' ? 'a labelled mirror' : 'log devices'}: dmlogctl up makes those`,
     );
   return openLabelledStore({
-    ...{ ...around(), mirror },
+    ...{ ...common(), mirror },
     findLine: async () => (await findMirror(logUuidOf(mirror), anchor))?.lines[0] ?? null,
   });
 }
 
 /**
  * Finds the mirror that has this log and holds the device `below`, with its live table. Null if there is no
- * such mirror, or device-mapper cannot be asked.
+ * such mirror, or device-mapper cannot be queried.
  */
 export async function findMirror(
   uuid: string,

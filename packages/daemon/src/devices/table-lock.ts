@@ -1,7 +1,10 @@
 import { openTableLock, TABLE_LOCK_PATH, type TableLock, withTableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 
-/** Writes wait meanwhile. A command that has the lock for longer is stopped, or waits for these writes. */
+/**
+ * The longest wait for the lock. Writes wait meanwhile. A command that holds the lock for longer is stopped,
+ * or waits for these writes.
+ */
 const LOCK_MS_MAX = 20_000;
 
 /** All mirrors of this process share it, so none waits for another. */
@@ -17,7 +20,7 @@ export function withDaemonLock<Result>(
   const onLate = (): void =>
     logger.warn(
       { uuid },
-      `another process keeps its lock on ${TABLE_LOCK_PATH} (lslocks names it): the table is exchanged all the same`,
+      `another process keeps its lock on ${TABLE_LOCK_PATH} (lslocks names it): the table is reloaded all the same`,
     );
   return withTableLock(lock, { waitMs: LOCK_MS_MAX, onLate }, change);
 }

@@ -21,5 +21,5 @@ export function newPermit(): string {
 /** False if it is unknown, or was spent before. */
 export const spendPermit = (permit: string): boolean => unspent.delete(permit);
 
-/** For the tables that the daemon loads itself. */
+/** Wraps `run`, so that the tables that the daemon loads carry a permit. */
 export const permitted = (run: Dmsetup): Dmsetup => withPermits(run, newPermit);

@@ -4,19 +4,21 @@ import { nodePathsOf } from '@dmlog/block-device';
 import { parseMirrorLine } from '@dmlog/device-mapper';
 import { findMirror } from './store.js';
 
-/** A read of a suspended mirror waits for its resume. Nothing depends on it, so it is not waited for. */
+/**
+ * A read of a suspended mirror blocks until the resume. Nothing depends on the read, so the wait is bounded.
+ */
 const WAKE_MS_MAX = 2000;
 
 /**
- * Makes the kernel's worker of a mirror run once, by a read. Nothing else wakes it, and only the worker raises
- * the event that all is in sync, which `dmsetup wait` waits for (dm-raid1.c, do_recovery).
+ * Makes the kernel's worker of a mirror run once, by a read. Nothing else wakes it, and only the worker
+ * raises the event that all is in sync, which `dmsetup wait` waits for (dm-raid1.c, do_recovery).
  *
  * Another process reads (rule: never wait for the mirror). It starts as `sh`, which the daemon has in memory.
  * Never rejects.
  *
  * @param legs `major:minor` of each. Some may be gone.
  * @param sector of the mirror target, a multiple of 8.
- * @param isNeeded asked last: an open mirror cannot be removed, if only for a moment.
+ * @param isNeeded is called just before the read, because an open mirror cannot be removed.
  */
 export async function wakeMirror(
   uuid: string,

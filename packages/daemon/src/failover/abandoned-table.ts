@@ -1,8 +1,8 @@
 import { type Dmsetup, type LiveDevice, parseLines, withLegs } from '@dmlog/device-mapper';
 import { deviceOf } from './tables.js';
 
-/** A command that is at work resumes its table sooner. */
-const LEFT_MS = 2000;
+/** A running command resumes the table that it has loaded within this time. */
+const ABANDONED_MS = 2000;
 
 const withoutLegs = (lines: readonly string[]): string =>
   lines.map((line) => withLegs(line, [], false)).join('\n');
@@ -12,18 +12,18 @@ const withoutLegs = (lines: readonly string[]): string =>
  * holds its legs open, and keeps every other table out.
  */
 export class AbandonedTable {
-  /** The last look found no table that this class would clear. */
+  /** The last check found no table that this class would clear. */
   isRuledOut = false;
   #seen: { readonly text: string; readonly atMs: number } | null = null;
 
-  /** A table was seen that goes if it stays as it is. */
+  /** An inactive table was seen, and will be cleared unless it changes. */
   get isPending(): boolean {
     return this.#seen !== null;
   }
 
   /**
-   * Reads the mirror's device. `isUrgent`: writes wait, so any table goes. Otherwise a table stays that
-   * changes more than legs: it is an operator's.
+   * Reads the mirror's device, and clears an abandoned table. If `isUrgent`, writes wait, so any such table
+   * is cleared. Otherwise a table that changes more than the legs stays, because it is an operator's.
    */
   async deviceOf(run: Dmsetup, uuid: string, isUrgent: boolean): Promise<LiveDevice | null> {
     const device = await deviceOf(run, uuid);
@@ -41,7 +41,7 @@ export class AbandonedTable {
     this.isRuledOut = false;
     const text = lines.join('\n');
     if (this.#seen?.text !== text) this.#seen = { text, atMs: performance.now() };
-    if (performance.now() < this.#seen.atMs + LEFT_MS) return device;
+    if (performance.now() < this.#seen.atMs + ABANDONED_MS) return device;
     this.#seen = null;
     await run(['clear', device.name]);
     return deviceOf(run, uuid);

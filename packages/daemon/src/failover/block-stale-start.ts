@@ -21,7 +21,7 @@ interface RefusedStart {
    */
   readonly kind: 'removed' | 'in-use';
   readonly name: string;
-  /** Makes it anew, or gives it another table, with the right leg first or with another change. */
+  /** Creates the mirror again, or reloads its table. By default the new table has the right leg first. */
   readonly again: (change?: (lines: readonly string[]) => string[]) => Promise<void>;
 }
 
@@ -31,20 +31,20 @@ export interface DmsetupPair {
 }
 
 /**
- * Stops a mirror that must not begin, tells the operator, and puts it right if it can. False: the mirror was
- * not removed, as it is in use. Never rejects.
+ * Stops a mirror that must not start, logs why, and corrects its table if possible. False: the mirror was not
+ * removed, as it is in use. Never rejects.
  *
- * @param waits the caller looks for a complete leg that the table lacks.
- * @param leavesOpen the caller puts a mirror right that is in use.
+ * @param waits the caller searches for a complete leg that the table lacks.
+ * @param leavesOpen the caller corrects the table of a mirror that is in use.
  */
 export async function stopStart(
-  beside: DmsetupPair,
+  dmsetup: DmsetupPair,
   logger: Logger,
   { uuid, why, rightFirst, waits }: { uuid: string; why: string; rightFirst: number | null; waits?: boolean },
   leavesOpen = false,
 ): Promise<boolean> {
   try {
-    const refused = await refuseStart(beside, uuid, rightFirst);
+    const refused = await refuseStart(dmsetup, uuid, rightFirst);
     if (refused === null) return true;
     const { kind, again } = refused;
     const name = mirrorNameOf(refused.name);
@@ -61,20 +61,20 @@ export async function stopStart(
         ? 'it gets the same table with the right leg first'
         : `${meanwhile}to begin with what the first leg of a table has all the same, and lose the rest: dmlogctl mirror create ${name} --sync sync, that leg first`;
     logger.error({ uuid, mirror: name }, `${what}: ${why}; ${next}`);
-    // Not before RESUME was answered, which both wait for.
+    // The correction is deferred, because both creation and reload wait until RESUME is answered.
     if (rightFirst !== null && (kind === 'removed' || !leavesOpen))
-      setImmediate(() => void again().catch((error: unknown) => sayNotPutRight(logger, uuid, name, error)));
+      setImmediate(() => void again().catch((error: unknown) => logNotCorrected(logger, uuid, name, error)));
     return kind === 'removed';
   } catch (error) {
-    sayNotPutRight(logger, uuid, uuid, error);
+    logNotCorrected(logger, uuid, uuid, error);
     return false;
   }
 }
 
-function sayNotPutRight(logger: Logger, uuid: string, name: string, error: unknown): void {
+function logNotCorrected(logger: Logger, uuid: string, name: string, error: unknown): void {
   logger.error(
     { uuid, err: error },
-    `the table of ${name} could not be put right: ${errorText(error)}; do not use the mirror before it is: dmlogctl mirror create names the right leg first`,
+    `the table of ${name} could not be corrected: ${errorText(error)}; do not use the mirror before it is: dmlogctl mirror create names the right leg first`,
   );
 }
 
@@ -83,7 +83,7 @@ function sayNotPutRight(logger: Logger, uuid: string, name: string, error: unkno
  * that is not open, and refuses to open it from then on. So no stale data is ever read. Null: no device has
  * this log.
  *
- * @param ask for questions; must not wait for what `act` does, as that waits for RESUME.
+ * @param ask runs queries. It must not wait for `act`, whose commands wait for RESUME.
  */
 export async function refuseStart(
   { ask, act }: DmsetupPair,
@@ -99,12 +99,12 @@ export async function refuseStart(
     );
   const device = await readDevice(ask, name, found.lines);
   const mapperUuid = await mapperUuidOf(ask, name);
-  // Ends after RESUME was answered.
+  // The removal ends only after RESUME was answered.
   const removal = act(['remove', name]).then(
     () => true,
     () => false,
   );
-  const kind = (await isGoing(ask, name, removal)) ? 'removed' : 'in-use';
+  const kind = (await isBeingRemoved(ask, name, removal)) ? 'removed' : 'in-use';
   const again = async (change = reorder): Promise<void> => {
     if (!(await removal)) {
       await exchangeTable(act, await readDevice(ask, name), change);
@@ -117,8 +117,8 @@ export async function refuseStart(
   return { kind, name, again };
 }
 
-/** Whether the name is gone, which comes before the end of the removal. */
-async function isGoing(ask: Dmsetup, name: string, removal: Promise<boolean>): Promise<boolean> {
+/** Whether the device's name has disappeared, which happens before the removal ends. */
+async function isBeingRemoved(ask: Dmsetup, name: string, removal: Promise<boolean>): Promise<boolean> {
   let ended: boolean | null = null;
   void removal.then((isRemoved) => {
     ended = isRemoved;

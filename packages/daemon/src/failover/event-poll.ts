@@ -2,14 +2,14 @@ import { withTimeout } from '@dmlog/base';
 import type { MapperDevice } from '../devices/mapper-control.js';
 import { type EventWords, judgeEvents } from '../devices/mirror-events.js';
 
-/** Half of the second within which a mirror is to go on. */
+/** A mirror should continue within a second of a leg's failure. This is half of that. */
 export const POLL_MS = 500;
 /** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
-export const LOOK_MS_MAX = 200;
+export const EVENT_CHECK_MS_MAX = 200;
 
 interface Polled {
   readonly isLive: boolean;
-  /** The kernel may have heard that all is in sync. Until then each event is a failure. */
+  /** The kernel may have received a full sync count. Until then each event is a failure. */
   readonly mayKnowSync: boolean;
   failed(): void;
 }
@@ -19,13 +19,15 @@ interface Polled {
  * request. It only counts an event of the mirror's device (dm-raid1.c: fail_mirror, do_failures).
  */
 export class EventPoll {
-  /** An event told of a failure. The owner takes this back. */
+  /** An event showed a failure. The owner resets this. */
   hasFailed = false;
   readonly #mirror: Polled;
   #read: (() => Promise<MapperDevice>) | null = null;
-  #lastLook: Promise<void> = Promise.resolve();
-  /** All was in sync at the first look. An event until the next poll may only say that the kernel has noticed. */
-  #mayOweSyncEvent = false;
+  #lastCheck: Promise<void> = Promise.resolve();
+  /**
+   * All regions were in sync at the first check. So an event before the next poll may be just the sync event.
+   */
+  #maySyncEventFollow = false;
   #seen: EventWords = [0, 0];
   #state: 'new' | 'polling' | 'closed' = 'new';
 
@@ -38,7 +40,7 @@ export class EventPoll {
   }
 
   /**
-   * Resolves after the first look. Later calls do nothing. Never rejects.
+   * Resolves after the first check. Later calls do nothing. Never rejects.
    *
    * @param seen the events that were judged already, if that is known.
    */
@@ -50,9 +52,9 @@ export class EventPoll {
     if (this.#read !== null) await this.#poll();
   }
 
-  /** Resolves when all events until now are judged, or that takes too long. */
-  lookNow(): Promise<void> {
-    return withTimeout(this.#lookNext(), LOOK_MS_MAX);
+  /** Resolves when all events until now are judged, or after {@link EVENT_CHECK_MS_MAX}. */
+  checkNow(): Promise<void> {
+    return withTimeout(this.#queueCheck(), EVENT_CHECK_MS_MAX);
   }
 
   close(): void {
@@ -61,25 +63,25 @@ export class EventPoll {
 
   async #poll(): Promise<void> {
     const isFirst = this.#seen[1] === 0;
-    await this.#lookNext();
-    this.#mayOweSyncEvent &&= isFirst;
+    await this.#queueCheck();
+    this.#maySyncEventFollow &&= isFirst;
     if (this.#state !== 'closed') setTimeout(() => void this.#poll(), POLL_MS).unref();
   }
 
-  /** Looks take turns, so counts are judged in their order. */
-  #lookNext(): Promise<void> {
-    this.#lastLook = this.#lastLook.then(() => this.#look());
-    return this.#lastLook;
+  /** Checks run one at a time, so that event counts are judged in order. */
+  #queueCheck(): Promise<void> {
+    this.#lastCheck = this.#lastCheck.then(() => this.#check());
+    return this.#lastCheck;
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const device = this.isPolling ? await this.#read?.().catch(() => null) : null;
     if (device == null || this.#state === 'closed' || !this.#mirror.isLive) return;
     const { words, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.mayKnowSync);
-    if (this.#seen[1] === 0) this.#mayOweSyncEvent = this.#mirror.mayKnowSync;
+    if (this.#seen[1] === 0) this.#maySyncEventFollow = this.#mirror.mayKnowSync;
     this.#seen = words;
-    this.hasFailed ||= hasFailed && !this.#mayOweSyncEvent;
-    this.#mayOweSyncEvent &&= !hasFailed;
+    this.hasFailed ||= hasFailed && !this.#maySyncEventFollow;
+    this.#maySyncEventFollow &&= !hasFailed;
     if (hasFailed) this.#mirror.failed();
   }
 }

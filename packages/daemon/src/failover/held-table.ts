@@ -1,4 +1,4 @@
-/** What follows a table of a labelled mirror that has not begun, and so has taken no write. */
+/** Chooses the replacement for a held table of a labelled mirror. Such a table has taken no write. */
 
 import type { SurveyedLeg } from '@dmlog/block-device/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
@@ -7,7 +7,7 @@ import type { LabelledLegs } from '../devices/opened-store.js';
 
 type Place = Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>;
 
-/** The complete legs of the table before that `table` lacks. */
+/** The complete legs of the previous table that `table` lacks. */
 export const leavingLegs = (before: RecordedLegs, table: readonly Place[]): RecordedLeg[] =>
   before.devices
     .slice(0, before.inTable)
@@ -35,8 +35,8 @@ export function survivorsOfDrop(
 }
 
 /**
- * The table with a complete leg first that has the log. A leg that was to be replaced comes back if no other
- * will do. Null: there is none yet.
+ * The legs of the next table, beginning with a complete leg that has the log. A leg that was to be replaced
+ * returns if no other qualifies. Null: there is no such leg yet.
  */
 export async function withSourceFirst(
   table: readonly SurveyedLeg[],

@@ -4,7 +4,7 @@ import type { Dmsetup } from '@dmlog/device-mapper';
 import { isLvmUuid, mapperUuidOf, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
   describes,
-  LOOK_MS,
+  LEG_PROBE_MS,
   type LossPlan,
   legName,
   missingLegs,
@@ -27,9 +27,9 @@ import { byLabels, type LegSearch, SEARCH } from './leg-search.js';
 import { doubtDeadFirst, probeLegs, withProvenSurvivor } from './probe-legs.js';
 import {
   deviceOf,
-  exchangeLegs,
-  leaveLogDevice,
-  lookAtLegs,
+  dropLogDevice,
+  readLegHealth,
+  reloadWithLegs,
   surveyTable,
   waitsWithMissingLeg,
   withLogInMemory,
@@ -37,18 +37,18 @@ import {
 import type { WatchedMirror } from './watched-mirror.js';
 import { mayHoldWrites, planRightFirst, withUnreadLast } from './wrong-first.js';
 
-/** After an exchange that failed, the next attempt comes this much later. */
+/** The delay after a reload that failed. */
 export const RETRY_MS = 2000;
-/** The same after an exchange that met another one, which ends soon. */
+/** The delay after a reload that collided with another one, which ends soon. */
 const BUSY_MS = 100;
 
 interface FailoverParts {
   /**
    * Used while a mirror is being resumed. `ask` runs queries; `act` runs commands that block until RESUME is
-   * answered. Neither waits for the other, nor for the failover's exchanges.
+   * answered. Neither waits for the other, nor for the failover's reloads.
    */
-  readonly beside?: DmsetupPair;
-  /** Ended with the failover. */
+  readonly duringResume?: DmsetupPair;
+  /** The failover closes these when it is closed. */
   readonly shells?: readonly DmsetupShell[];
   readonly lock?: TableLock | undefined;
   /** Finds the mirror's device sooner than a list of all tables does. */
@@ -59,27 +59,26 @@ interface Watch {
   /** The log of the live table. */
   mirror: WatchedMirror;
   isBusy: boolean;
-  /** A leg may have failed since the last look. */
+  /** A leg may have failed since the last check. */
   isSuspect: boolean;
-  /** Since when. */
+  /** When the suspicion began. */
   suspectSince: number;
-  /** Called where all legs seem to work all the same. */
-  otherwise: (() => void) | null;
+  /** Called if all legs seem to work after all. */
+  onNoFailure: (() => void) | null;
   timer: NodeJS.Timeout | null;
   readonly returns: LegReturns;
   isStuck: boolean;
-  readonly left: AbandonedTable;
+  readonly abandoned: AbandonedTable;
 }
 
 /**
- * Exchanges tables to keep a mirror going when a leg dies, and to take the leg back when it works again.
- * @dmlog/legs decides; this class acts. It runs beside the answers to the kernel, and does
- * not block them.
+ * Reloads tables to keep a mirror running when a leg dies, and to take the leg back when it works again.
+ * @dmlog/legs decides; this class acts. It runs in the background, and never blocks an answer to the kernel.
  */
 export class LegFailover {
   readonly #shells: readonly DmsetupShell[];
   readonly #run: Dmsetup;
-  readonly #beside: DmsetupPair;
+  readonly #duringResume: DmsetupPair;
   readonly #lock: TableLock;
   readonly #findLive: FailoverParts['findLive'];
   readonly #logger: Logger;
@@ -91,31 +90,36 @@ export class LegFailover {
     run: Dmsetup,
     logger: Logger,
     search: LegSearch = SEARCH,
-    { beside = { ask: run, act: run }, shells = [], lock = NO_TABLE_LOCK, findLive }: FailoverParts = {},
+    {
+      duringResume = { ask: run, act: run },
+      shells = [],
+      lock = NO_TABLE_LOCK,
+      findLive,
+    }: FailoverParts = {},
   ) {
     this.#shells = shells;
     this.#lock = lock;
     this.#findLive = findLive;
     this.#run = run;
-    this.#beside = beside;
+    this.#duringResume = duringResume;
     this.#logger = logger;
     this.#search = search;
   }
 
-  /** A leg of the mirror may have failed. Cheap. Calls `otherwise` if the kernel shows no failed leg. */
-  suspect(mirror: WatchedMirror, otherwise: (() => void) | null = null): void {
+  /** A leg of the mirror may have failed. Cheap. Calls `onNoFailure` if the kernel shows no failed leg. */
+  suspect(mirror: WatchedMirror, onNoFailure: (() => void) | null = null): void {
     if (mirror.facts.isHeld) return;
     // A mirror cannot go on without its last leg.
-    const isFutile = (mirror.recorded?.inTable ?? 0) < 2 && mirror.hasLeftLog !== true;
-    if (this.#isClosed || isFutile) return otherwise?.();
+    const isFutile = (mirror.recorded?.inTable ?? 0) < 2 && mirror.hasDroppedLog !== true;
+    if (this.#isClosed || isFutile) return onNoFailure?.();
     const watch = this.#watchOf(mirror);
-    watch.otherwise = otherwise ?? watch.otherwise;
+    watch.onNoFailure = onNoFailure ?? watch.onNoFailure;
     if (!watch.isSuspect && !watch.isBusy) watch.suspectSince = performance.now();
     watch.isSuspect = true;
     this.#work(watch);
   }
 
-  /** The mirror has another table, or this process has found it again. */
+  /** The mirror has a new table, or this process has restored its log. */
   resumed(mirror: WatchedMirror): void {
     if (this.#isClosed) return;
     const { hasWrongFirst, former } = mirror.facts;
@@ -128,14 +132,14 @@ export class LegFailover {
       known.isStuck = false;
       // The suspicion concerned the previous table.
       known.isSuspect = false;
-      known.otherwise = null;
+      known.onNoFailure = null;
     }
-    if (missingLegs(mirror.recorded).length > 0) this.#later(this.#watchOf(mirror), LOOK_MS);
-    if (mirror.hasLeftLog === true) this.suspect(mirror);
+    if (missingLegs(mirror.recorded).length > 0) this.#later(this.#watchOf(mirror), LEG_PROBE_MS);
+    if (mirror.hasDroppedLog === true) this.suspect(mirror);
   }
 
   /**
-   * Finds out the legs of a mirror with a core log, and whether the mirror may begin with them. Resolves when
+   * Discovers the legs of a mirror with a core log, and whether the mirror may begin with them. Resolves when
    * RESUME may be answered; never rejects.
    *
    * @param start how the table begins. Null: it was in use before this process.
@@ -146,17 +150,17 @@ export class LegFailover {
     const isJudged = start === null && mirror.facts.hasWrongFirst;
     if (memory == null || memory.legs !== null || isJudged || this.#isClosed) return;
     try {
-      const found = await surveyTable(this.#beside.ask, uuid, this.#search.look);
-      if (found === null || isLvmUuid(await mapperUuidOf(this.#beside.ask, found.name))) return;
+      const found = await surveyTable(this.#duringResume.ask, uuid, this.#search.look);
+      if (found === null || isLvmUuid(await mapperUuidOf(this.#duringResume.ask, found.name))) return;
       mirror.facts.inherited = mirror.previousLegs ?? null;
       const before = memory.saved ?? mirror.previousLegs ?? null;
-      // The daemon before this one may have died between RESUME and its record.
+      // The previous daemon may have died between RESUME and its record.
       const recordsResync = start !== null || !(isWhole || mirror.beginsInSync === true);
       const subject = { ...subjectOf(found.legs, before), recordsResync };
       memory.identify(mirrorNameOf(found.name), subject.devices);
       const { saved } = memory;
       const plan = planStart(start === 'sync' || saved?.stamp !== undefined ? null : saved, subject, isWhole);
-      if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withhold?.();
+      if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withholdResync?.();
       if (plan.kind === 'refuse') return await this.refuse(mirror, plan.doubt);
       const dead = start === 'default' ? await doubtDeadFirst(mirror.previousLegs ?? null, subject) : null;
       if (dead !== null) return this.demote(mirror, dead);
@@ -170,7 +174,7 @@ export class LegFailover {
     } catch (error) {
       this.#logger.warn(
         { uuid, err: error },
-        'the legs of a mirror cannot be looked at: it does not go on by itself when one dies',
+        'the legs of a mirror cannot be probed: it does not go on by itself when one dies',
       );
     }
   }
@@ -181,32 +185,35 @@ export class LegFailover {
    */
   async askLiveLog(uuid: string, onResumed: () => void): Promise<void> {
     try {
-      const device = await deviceOf(this.#beside.ask, uuid);
+      const device = await deviceOf(this.#duringResume.ask, uuid);
       if (device === null || device.state === 'busy') return;
       onResumed();
-      await this.#beside.ask(['status', '--noflush', device.name]);
+      await this.#duringResume.ask(['status', '--noflush', device.name]);
     } catch (error) {
       this.#logger.warn(
         { uuid, err: error },
-        'a mirror cannot be looked at: its resync waits for its next I/O',
+        'a mirror cannot be queried: its resync waits for its next I/O',
       );
     }
   }
 
-  /** Flushes these legs, and returns the numbers of those that the kernel calls alive then. Works during a suspend. */
+  /**
+   * Flushes these legs, and returns the numbers of those that the kernel reports as alive afterwards. Works
+   * during a suspend.
+   */
   async soundLegs(uuid: string, legs: readonly RecordedLeg[]): Promise<string[]> {
-    const [device] = await Promise.all([deviceOf(this.#beside.ask, uuid), this.#search.flush(legs)]);
-    const seen = device === null ? [] : await lookAtLegs(this.#beside.ask, device, uuid);
+    const [device] = await Promise.all([deviceOf(this.#duringResume.ask, uuid), this.#search.flush(legs)]);
+    const seen = device === null ? [] : await readLegHealth(this.#duringResume.ask, device, uuid);
     const alive = seen.flatMap(({ deviceNumber, health }) => (health === 'A' ? deviceNumber : []));
     return alive.filter((number) => legs.some(({ deviceNumber }) => deviceNumber === number));
   }
 
-  /** All is in sync in a mirror whose log is in memory. */
+  /** Call it when a mirror with a core log has come into sync. */
   synced(mirror: WatchedMirror): void {
     const legs = mirror.recorded;
     if (this.#isClosed || legs === null || !mirror.isLive) return;
     if (!isCopying(legs)) return mirror.facts.recordWhole();
-    // What was copied may be in a cache.
+    // Copied data may still be in a volatile cache.
     this.#search.flush(legs.devices.slice(0, legs.inTable)).then(
       async () => {
         const isUnchanged = mirror.recorded === legs && mirror.memory?.isWriting !== true;
@@ -224,9 +231,12 @@ export class LegFailover {
    */
   async refuse(mirror: WatchedMirror, doubt: ImageDoubt): Promise<void> {
     const { reason: why, rightFirst = null } = doubt;
-    mirror.facts.recordWrongFirst(doubt, await mayHoldWrites(this.#beside.ask, this.#search, mirror, doubt));
+    mirror.facts.recordWrongFirst(
+      doubt,
+      await mayHoldWrites(this.#duringResume.ask, this.#search, mirror, doubt),
+    );
     const isRemoved = await stopStart(
-      this.#beside,
+      this.#duringResume,
       this.#logger,
       { uuid: mirror.uuid, why, rightFirst, waits: mirror.facts.isFirstStale },
       true,
@@ -244,7 +254,7 @@ export class LegFailover {
     this.resumed(mirror);
   }
 
-  /** The kernel has given the log up. */
+  /** The kernel has destroyed the log. */
   gone(mirror: WatchedMirror): void {
     const watch = this.#watches.get(mirror.uuid);
     if (watch?.mirror !== mirror || watch.isBusy) return;
@@ -252,7 +262,7 @@ export class LegFailover {
     this.#watches.delete(mirror.uuid);
   }
 
-  /** Nothing begins any more. */
+  /** No further reload begins. */
   close(): void {
     this.#isClosed = true;
     for (const shell of this.#shells) shell.close();
@@ -270,18 +280,18 @@ export class LegFailover {
       isBusy: false,
       isSuspect: false,
       suspectSince: 0,
-      otherwise: null,
+      onNoFailure: null,
       timer: null,
       returns: new LegReturns(byLabels(this.#search, mirror.labelled), this.#logger, mirror.uuid),
       isStuck: false,
-      left: new AbandonedTable(),
+      abandoned: new AbandonedTable(),
     };
     this.#watches.set(mirror.uuid, watch);
     return watch;
   }
 
   #later(watch: Watch, ms: number): void {
-    if (this.#isClosed || (watch.timer !== null && ms >= LOOK_MS)) return;
+    if (this.#isClosed || (watch.timer !== null && ms >= LEG_PROBE_MS)) return;
     if (watch.timer !== null) clearTimeout(watch.timer);
     watch.timer = setTimeout(() => {
       watch.timer = null;
@@ -298,20 +308,20 @@ export class LegFailover {
     const work = watch.mirror.facts.hasWrongFirst
       ? this.#reorder(watch)
       : isSuspect
-        ? this.#leaveDead(watch)
+        ? this.#dropDeadLegs(watch)
         : this.#takeBack(watch);
     work
       .catch((error: unknown) => {
         this.#logger.error(
           { uuid: watch.mirror.uuid, err: error },
-          `the table of a mirror with a failed device could not be exchanged: ${errorText(error)}; it is tried again`,
+          `the table of a mirror with a failed device could not be reloaded: ${errorText(error)}; it is tried again`,
         );
-        watch.left.isRuledOut = false;
+        watch.abandoned.isRuledOut = false;
         return RETRY_MS;
       })
       .then((nextMs) => {
         watch.isBusy = false;
-        // What could not be done now is still to be done.
+        // Work that was put off keeps its suspicion for the next attempt.
         if (nextMs !== null && isSuspect) watch.isSuspect = true;
         const { recorded: legs } = watch.mirror;
         if (nextMs !== null) this.#later(watch, nextMs);
@@ -319,35 +329,36 @@ export class LegFailover {
         else if (watch.mirror.facts.hasWrongFirst && watch.mirror.isLive) this.#later(watch, RETRY_MS);
         else if (
           legs !== null &&
-          (missingLegs(legs).length > 0 || (watch.left.isPending && watch.mirror.isLive))
+          (missingLegs(legs).length > 0 || (watch.abandoned.isPending && watch.mirror.isLive))
         )
-          this.#later(watch, LOOK_MS);
+          this.#later(watch, LEG_PROBE_MS);
       });
   }
 
-  /** Runs `exchange` under the lock. False: it was not done, or the mirror has another table by then. */
-  #inTurn(mirror: WatchedMirror, exchange: () => Promise<boolean>): Promise<boolean> {
-    return withDaemonLock(this.#lock, this.#logger, mirror.uuid, async () => mirror.isLive && exchange());
+  /** Runs `reload` under the table lock. False: it was not done, or the mirror has another table by then. */
+  #withLock(mirror: WatchedMirror, reload: () => Promise<boolean>): Promise<boolean> {
+    return withDaemonLock(this.#lock, this.#logger, mirror.uuid, async () => mirror.isLive && reload());
   }
 
   /** Replaces a table that has the wrong leg first. */
-  async #reorder({ mirror, left }: Watch): Promise<number | null> {
-    const exchange = mirror.isLive ? await planRightFirst(this.#run, this.#search, mirror) : null;
-    const found = exchange && (await left.deviceOf(this.#run, mirror.uuid, true));
-    if (exchange === null || found === null) return null;
-    return (await this.#inTurn(mirror, () => exchange(found))) ? null : BUSY_MS;
+  async #reorder({ mirror, abandoned }: Watch): Promise<number | null> {
+    const reload = mirror.isLive ? await planRightFirst(this.#run, this.#search, mirror) : null;
+    const found = reload && (await abandoned.deviceOf(this.#run, mirror.uuid, true));
+    if (reload === null || found === null) return null;
+    return (await this.#withLock(mirror, () => reload(found))) ? null : BUSY_MS;
   }
 
-  /** Goes on without legs that have failed. Returns when to look again; null: when something happens. */
-  async #leaveDead(watch: Watch): Promise<number | null> {
+  /** Drops the legs that have failed. Returns the delay until the next attempt, or null if none is needed. */
+  async #dropDeadLegs(watch: Watch): Promise<number | null> {
     const { mirror } = watch;
     const { recorded, uuid } = mirror;
     if (!mirror.isLive || recorded === null) return null;
     const below = mirror.logDevice ?? recorded.devices[0]?.deviceNumber ?? '';
     const found =
-      (await this.#findLive?.(this.#run, uuid, below)) ?? (await watch.left.deviceOf(this.#run, uuid, true));
+      (await this.#findLive?.(this.#run, uuid, below)) ??
+      (await watch.abandoned.deviceOf(this.#run, uuid, true));
     if (found === null) return null;
-    const seen = withFailed(await lookAtLegs(this.#run, found, uuid), mirror.failedLegs ?? []);
+    const seen = withFailed(await readLegHealth(this.#run, found, uuid), mirror.failedLegs ?? []);
     const planWithout = (failed: readonly string[]): LossPlan =>
       planLoss(withFailed(seen, failed), mirror.recorded ?? recorded, mirror.isInSync, seconds());
     let plan = planLoss(seen, recorded, mirror.isInSync, seconds());
@@ -369,20 +380,20 @@ export class LegFailover {
     if (watch.mirror !== mirror) return null;
     const name = mirrorNameOf(found.name);
     const about = { uuid, mirror: name };
-    const { otherwise } = watch;
-    watch.otherwise = null;
+    const { onNoFailure } = watch;
+    watch.onNoFailure = null;
     if (plan.kind !== 'leave') mirror.failuresRecorded();
     if (plan.kind !== 'leave' && !watch.isSuspect)
       mirror.lettersRead?.(seen.some(({ health }) => health === 'D'));
     if (plan.kind === 'none') {
       const legs = await withUnreadLast(this.#search, mirror, seen);
       if (legs !== null)
-        return (await this.#inTurn(mirror, () => exchangeLegs(this.#run, found, uuid, legs)))
+        return (await this.#withLock(mirror, () => reloadWithLegs(this.#run, found, uuid, legs)))
           ? null
           : BUSY_MS;
-      otherwise?.();
-      if (mirror.hasLeftLog !== true) return null;
-      return (await this.#inTurn(mirror, () => leaveLogDevice(this.#run, found, mirror))) ? null : BUSY_MS;
+      onNoFailure?.();
+      if (mirror.hasDroppedLog !== true) return null;
+      return (await this.#withLock(mirror, () => dropLogDevice(this.#run, found, mirror))) ? null : BUSY_MS;
     }
     const dead = namesOf(plan.dead);
     if (plan.kind === 'stuck') {
@@ -398,9 +409,9 @@ export class LegFailover {
     // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
     if (!(await mirror.record(plan.record))) return RETRY_MS;
     mirror.failuresRecorded();
-    const device = mirror.hasLeftLog === true ? withLogInMemory(found, uuid) : found;
+    const device = mirror.hasDroppedLog === true ? withLogInMemory(found, uuid) : found;
     const { legs } = plan;
-    if (!(await this.#inTurn(mirror, () => exchangeLegs(this.#run, device, uuid, legs)))) return BUSY_MS;
+    if (!(await this.#withLock(mirror, () => reloadWithLegs(this.#run, device, uuid, legs)))) return BUSY_MS;
     for (const leg of plan.dead) watch.returns.failed(leg);
     this.#logger.error(
       { ...about, dead, afterMs: Math.round(performance.now() - watch.suspectSince) },
@@ -409,35 +420,38 @@ export class LegFailover {
     return null;
   }
 
-  /** The load of an earlier daemon can end after this one has looked. Its table would hide the leg that it holds. */
-  async #mayHaveAbandoned({ left, mirror }: Watch, recorded: RecordedLegs): Promise<boolean> {
-    if (missingLegs(recorded).length === 0) return left.isPending;
-    if (!left.isRuledOut) return true;
+  /**
+   * An earlier daemon's load can end after this daemon has checked. The inactive table would hide a leg that
+   * it holds.
+   */
+  async #mayHaveAbandoned({ abandoned, mirror }: Watch, recorded: RecordedLegs): Promise<boolean> {
+    if (missingLegs(recorded).length === 0) return abandoned.isPending;
+    if (!abandoned.isRuledOut) return true;
     return (
       mirror.hasWaitingTable === true &&
       waitsWithMissingLeg(this.#run, mirror.uuid, recorded, this.#search.look)
     );
   }
 
-  /** Looks for legs that the mirror goes on without. */
+  /** Searches for missing legs, and takes back those that are due. */
   async #takeBack(watch: Watch): Promise<number | null> {
     const { mirror } = watch;
     const { recorded, uuid } = mirror;
     if (!mirror.isLive || recorded === null) return null;
-    if (await this.#mayHaveAbandoned(watch, recorded)) await watch.left.deviceOf(this.#run, uuid, false);
+    if (await this.#mayHaveAbandoned(watch, recorded)) await watch.abandoned.deviceOf(this.#run, uuid, false);
     if (missingLegs(recorded).length === 0) return null;
     const back = await watch.returns.due(mirror, recorded);
-    if (back.length === 0) return LOOK_MS;
+    if (back.length === 0) return LEG_PROBE_MS;
     // The next table copies from its first leg, and calls all others stale. That leg may have died unseen.
     const probed = await probeLegs(recorded, this.#search.flush);
-    if (probed.length === 0) return LOOK_MS;
+    if (probed.length === 0) return LEG_PROBE_MS;
     if (probed.some(({ health }) => health !== 'A')) watch.isSuspect = true;
-    const found = await watch.left.deviceOf(this.#run, uuid, false);
+    const found = await watch.abandoned.deviceOf(this.#run, uuid, false);
     if (found === null || watch.isSuspect || watch.mirror !== mirror) return null;
     const staying = stayingLegs(recorded);
-    const exchange = async () =>
-      !watch.isSuspect && exchangeLegs(this.#run, found, uuid, [...staying, ...back]);
-    if (!(await this.#inTurn(mirror, exchange))) return watch.isSuspect ? null : RETRY_MS;
+    const reload = async () =>
+      !watch.isSuspect && reloadWithLegs(this.#run, found, uuid, [...staying, ...back]);
+    if (!(await this.#withLock(mirror, reload))) return watch.isSuspect ? null : RETRY_MS;
     const name = mirrorNameOf(found.name);
     this.#logger.warn(
       { uuid, mirror: name, legs: namesOf(back) },
@@ -451,7 +465,7 @@ const seconds = (): number => Math.floor(Date.now() / 1000);
 
 const namesOf = (legs: readonly RecordedLeg[]): string => legs.map(legName).join(' and ');
 
-/** `dmsetup`: instead of the program. With an `openStore` the devices are not the system's, and are not tried. */
+/** `dmsetup` replaces the program. With `openStore` the devices are not the system's, and are not tested. */
 export function openLegFailover(
   {
     dmsetup,
@@ -468,12 +482,12 @@ export function openLegFailover(
 ): LegFailover {
   const search = legDevices ?? (openStore === undefined ? SEARCH : { ...SEARCH, fails: async () => false });
   if (dmsetup !== undefined) return new LegFailover(permitted(dmsetup), logger, search, { lock: tableLock });
-  const [shell, questions] = [new DmsetupShell(), new DmsetupShell()];
-  const beside = { ask: questions.run, act: permitted(dmsetupOnThread) };
+  const [shell, queryShell] = [new DmsetupShell(), new DmsetupShell()];
+  const duringResume = { ask: queryShell.run, act: permitted(dmsetupOnThread) };
   return new LegFailover(withQuickCommands(permitted(shell.run)), logger, search, {
-    beside,
+    duringResume,
     findLive: findLiveMirror,
-    shells: [shell, questions],
+    shells: [shell, queryShell],
     lock: DAEMON_TABLE_LOCK,
   });
 }

@@ -7,7 +7,7 @@ import type { LegSearch } from './leg-search.js';
 import { ReturnCheck } from './return-check.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
-/** Looks for the missing legs of one mirror, and says which of them may be taken back. */
+/** Searches for the missing legs of one mirror, and decides which may be taken back. */
 export class LegReturns {
   readonly #search: LegSearch;
   readonly #logger: Logger;
@@ -63,7 +63,7 @@ export class LegReturns {
   }
 }
 
-/** The legs of the table, with a complete one first. A drop that was broken off leaves a stale one there. */
+/** The legs of the table, with a complete one first. An interrupted drop leaves a stale leg first. */
 export function stayingLegs({ devices, inTable }: RecordedLegs): RecordedLeg[] {
   const legs = devices.slice(0, inTable);
   const first = legs.find(({ staleSince }) => staleSince === null);

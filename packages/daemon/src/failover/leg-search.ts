@@ -11,7 +11,7 @@ import {
 import type { RecordedLeg } from '@dmlog/log';
 import type { LabelledLegs } from '../devices/opened-store.js';
 
-/** Finds legs and tries them. */
+/** Finds legs, and tests them. */
 export interface LegSearch {
   /**
    * The number that the leg's device has now; null: it is not there, or does not work. Nothing is written to a
@@ -22,17 +22,20 @@ export interface LegSearch {
     boot: string | null,
     isLeg?: (deviceNumber: string) => Promise<boolean>,
   ) => Promise<string | null>;
-  /** The same for a leg that has to read only, and that direct reads may hold open. Absent: {@link find}. */
+  /**
+   * Like {@link find}, for a leg that only has to be readable, and that direct reads may hold open. Default:
+   * `find`.
+   */
   readonly locate?: (leg: RecordedLeg, boot: string | null) => Promise<string | null>;
-  /** Why a disk does not hold the mirror's data, or null. Absent: its identity is believed. */
+  /** Why a disk does not hold the mirror's data, or null. Absent: its identity is trusted. */
   readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
-  /** What there is to know of a device. */
+  /** Probes a device for its identity and name. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
-  /** Whether the leg fails a flush, or reads. Absent: it is believed to work. Never rejects. */
+  /** Whether the leg fails a flush, or reads. Absent: it is assumed to work. Never rejects. */
   readonly fails?: (leg: RecordedLeg) => Promise<boolean>;
-  /** Whether a disk that was found by its label takes writes. Default: the device is tried. */
+  /** Whether a disk that was found by its label takes writes. Default: the device is tested. */
   readonly isUsable?: typeof isUsable;
-  /** Empties the caches of these devices. */
+  /** Flushes the caches of these devices. */
   readonly flush: (legs: readonly RecordedLeg[]) => Promise<void>;
 }
 
@@ -45,7 +48,7 @@ export const SEARCH: LegSearch = {
   find: usable(findReadable),
 };
 
-/** Only what `locate` finds, and what takes writes. */
+/** Narrows `locate` to devices that take writes. */
 function usable(
   locate: (leg: RecordedLeg, boot: string | null) => Promise<string | null>,
   takesWrites = isUsable,
@@ -57,7 +60,7 @@ function usable(
   };
 }
 
-/** The same search for legs that are known by their labels, if they are. */
+/** Makes `search` identify legs by their labels, if the mirror has labels. */
 export const byLabels = (search: LegSearch, labelled: LabelledLegs | undefined): LegSearch =>
   labelled === undefined
     ? search

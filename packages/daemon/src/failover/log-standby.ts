@@ -16,7 +16,7 @@ export interface LogStandbyInit {
   readonly legs: Legs;
   readonly memory: MemoryLegs;
   /** Whether the mirror may go on without its log device. */
-  readonly mayLeave: () => boolean;
+  readonly mayDrop: () => boolean;
   readonly findName: () => Promise<string | null>;
   /** The log of the table that this one replaces, during RESUME. */
   readonly previous: () => Served | null;
@@ -24,18 +24,18 @@ export interface LogStandbyInit {
   /** The table lacks `handle_errors`: the kernel would write on after a failed FLUSH. */
   readonly acknowledgesFailed: () => boolean;
   /** The mirror needs a table without the log device. */
-  readonly onLeft: () => void;
+  readonly onDropped: () => void;
   readonly logger: Logger;
 }
 
 /**
- * Moves the record of a disk log between its device and the mirror's state file (rule: an outdated log is never
- * believed). When the device fails, the state file takes over before any FLUSH is answered. When a table brings a
- * device again, a new log is written there before the state file gives way to it.
+ * Moves the record of a disk log between its device and the mirror's state file (rule: an outdated log is
+ * never believed). When the device fails, the state file takes over before any FLUSH is answered. When a table
+ * brings a device again, a new log is written there before the state file gives way to it.
  */
 export class LogStandby {
   /** The log device is written no more. The log lives in memory until the next table. */
-  isLeft = false;
+  isDropped = false;
   /** The new log that the state file does not point to yet. */
   #renewal: ImageRenewal | null = null;
   readonly #init: LogStandbyInit;
@@ -48,21 +48,21 @@ export class LogStandby {
     return this.#renewal !== null;
   }
 
-  /** This process has found the log again. The last one may have left the device. */
+  /** Call it when this process has restored the log. The previous daemon may have dropped the log device. */
   restored(): void {
     const { memory } = this.#init;
     const { saved } = memory;
     if (saved === null || saved.stamp !== undefined) return;
     memory.legs = saved;
-    this.isLeft = true;
+    this.isDropped = true;
   }
 
-  /** A write has failed, or is part of a new log. Resolves to the error that the log is to get. */
+  /** Handles a write that has failed, or belongs to a new log. Resolves with the error that the log gets. */
   async settle(error: Error | null): Promise<Error | null> {
-    const { disk, memory, mayLeave, findName, isOpen, acknowledgesFailed, onLeft } = this.#init;
+    const { disk, memory, mayDrop, findName, isOpen, acknowledgesFailed, onDropped } = this.#init;
     if (error === null && (await this.#saveStamp())) return null;
     const legs = memory.legs ?? disk.legs;
-    if (legs === null || !(mayLeave() || this.isRenewing)) return error;
+    if (legs === null || !(mayDrop() || this.isRenewing)) return error;
     memory.identify(await findName(), legs.devices);
     let isSaved = false;
     await retry(async () => {
@@ -70,8 +70,8 @@ export class LogStandby {
       return isSaved || !(error === null || acknowledgesFailed());
     }, isOpen);
     if (!isSaved) return error;
-    this.#leave(error);
-    onLeft();
+    this.#dropDevice(error);
+    onDropped();
     return null;
   }
 
@@ -80,14 +80,14 @@ export class LogStandby {
     const { disk, memory } = this.#init;
     // The header is written last.
     if (this.#renewal === null || disk.runs[0] !== 0) return true;
-    if (!(await memory.leaveTo(this.#renewal.stamp, this.#renewal.legs))) return false;
+    if (!(await memory.delegateToImage(this.#renewal.stamp, this.#renewal.legs))) return false;
     this.#renewal = null;
     return true;
   }
 
-  #leave(error: Error | null): void {
+  #dropDevice(error: Error | null): void {
     const { uuid, memory, logger } = this.#init;
-    this.isLeft = true;
+    this.isDropped = true;
     this.#renewal = null;
     const name = memory.mirror ?? uuid;
     logger.error(
@@ -96,9 +96,9 @@ export class LogStandby {
     );
   }
 
-  /** Judges the table at its first RESUME. Null: the image speaks for itself. Never rejects. */
+  /** Judges the table at its first RESUME. Null: the image alone decides. Never rejects. */
   async judge(isRead: boolean): Promise<ImageSubject | null> {
-    const { uuid, disk, legs, memory, mayLeave, findName } = this.#init;
+    const { uuid, disk, legs, memory, mayDrop, findName } = this.#init;
     if (isRead && !memory.hasStale) return null;
     const found = await legs.survey?.(uuid).catch(() => null);
     if (found == null) return null;
@@ -106,12 +106,12 @@ export class LogStandby {
     memory.identify(await findName(), subject.devices);
     const { saved } = memory;
     const record = isRead ? readImageRecord(disk.image) : null;
-    if (saved === null && (isRead || !mayLeave())) return null;
+    if (saved === null && (isRead || !mayDrop())) return null;
     if (saved?.stamp !== undefined && !isOutdated(record, saved)) {
-      // The state file is found by the legs, so it follows them.
+      // The state file is found by its legs, so it must name the new ones.
       const plan = planStart(null, subject, true);
       const isNew = subject.legs.some((leg) => !saved.devices.some(({ identity }) => identity === leg));
-      if (isNew && plan.kind === 'begin') void memory.leaveTo(saved.stamp, plan.legs);
+      if (isNew && plan.kind === 'begin') void memory.delegateToImage(saved.stamp, plan.legs);
       return null;
     }
     if (disk.parameters.syncMode !== 'default') return this.#begin(null, subject, isRead);
@@ -133,7 +133,7 @@ export class LogStandby {
     if (plan.kind === 'refuse') return { ...subject, doubt: plan.doubt };
     await retry(() => memory.record(plan.legs, this.#device), isOpen);
     if (!isRead) {
-      this.#leave(null);
+      this.#dropDevice(null);
       return subject;
     }
     this.#renewal = { legs: plan.legs, stamp: randomInt(1, 2 ** 32), isInSync };

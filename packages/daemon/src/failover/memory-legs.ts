@@ -9,7 +9,7 @@ import type { Logger } from '../base/logging.js';
 import { type DaemonConfig, STATE_DIR } from '../config/schema.js';
 import { StateDirFiles, stateFileNameOf } from './state-dir.js';
 
-/** A daemon that exchanges no tables reads the state files too: it must not believe an outdated log either. */
+/** A daemon without failover reads the state files too, because it must not trust an outdated log either. */
 export function openLegsDirectory(
   config: DaemonConfig,
   hasFailover: boolean,
@@ -57,12 +57,12 @@ export class LegsDirectory {
 
   async #keep(before: SavedLegs | null, saved: SavedLegs): Promise<boolean> {
     const name = [...this.#all].find(([, found]) => found === before)?.[0] ?? this.#freeName(saved.uuid);
-    const isKept = isVital(saved) || isResyncKnown(saved);
+    const isKept = mustBeDurable(saved) || isResyncKnown(saved);
     try {
       if (isKept) await this.#files.write(name, saved);
       else if (before !== null) await this.#files.remove(name);
     } catch (error) {
-      const mayGoOn = before === null ? !isVital(saved) : covers(before, saved);
+      const mayGoOn = before === null ? !mustBeDurable(saved) : covers(before, saved);
       this.#logger[mayGoOn ? 'warn' : 'error'](
         { uuid: saved.uuid, err: error },
         `it cannot be saved which leg of a mirror lacks data${mayGoOn ? '' : ': writes to it wait'}; make stateDir writable`,
@@ -81,13 +81,13 @@ export class LegsDirectory {
 }
 
 /** A device has failed or is missing: no write may be acknowledged before the state file is on stable media. */
-const isVital = ({ devices, inTable, failedLog, stamp }: SavedLegs): boolean =>
+const mustBeDurable = ({ devices, inTable, failedLog, stamp }: SavedLegs): boolean =>
   failedLog !== undefined ||
   stamp !== undefined ||
   inTable === 1 ||
   devices.some(({ staleSince, isNew }) => staleSince !== null && !isNew);
 
-/** A leg is being copied, and the next boot could tell which. */
+/** A leg is being copied, and the next boot could identify it. */
 const isResyncKnown = ({ devices }: SavedLegs): boolean =>
   devices.some(({ isNew }) => isNew) && devices.every(({ identity }) => identity !== null);
 
@@ -116,12 +116,12 @@ export class MemoryLegs {
     this.#directory = directory;
   }
 
-  /** Some mirror has a state file. A table must be looked at before it is used, as it may be that mirror's. */
+  /** Some mirror has a state file. A table must be checked before it is used, as it may be that mirror's. */
   get hasStale(): boolean {
     return this.#directory.all.length > 0;
   }
 
-  /** Says which mirror this is, for a state file from a start with another uuid. */
+  /** Identifies the mirror, so that a state file from a start with another uuid is found. */
   identify(mirror: string | null, devices: MirrorKey['devices']): void {
     this.#of = { uuid: this.#table.uuid, mirror: mirror ?? undefined, devices };
   }
@@ -151,7 +151,7 @@ export class MemoryLegs {
   }
 
   /** Saves the stamp of the image that is the mirror's log from now on, and that records its legs. */
-  async leaveTo(stamp: number, legs: RecordedLegs): Promise<boolean> {
+  async delegateToImage(stamp: number, legs: RecordedLegs): Promise<boolean> {
     const isKept = await this.#change(legs, () => ({ stamp }));
     if (isKept) this.legs = null;
     return isKept;

@@ -26,8 +26,8 @@ export async function probeLegs(
 }
 
 /**
- * Tries the leg that a plan goes on with, and plans again without each that fails (rule: the survivor proves
- * that it works). Each round has one leg less.
+ * Tests the leg that a plan keeps. If it fails, plans again without it (rule: the survivor proves that it
+ * works). Each round has one leg less.
  */
 export async function withProvenSurvivor(
   plan: LossPlan,

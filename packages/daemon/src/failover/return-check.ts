@@ -6,7 +6,7 @@ import type { LegSearch } from './leg-search.js';
 /** A disk that stays in its place is compared again after this time. Each comparison reads many megabytes. */
 const VERDICT_MS = 60_000;
 
-/** Decides whether a disk with the identity of a missing leg may be taken back, and tells the operator if not. */
+/** Decides whether a disk with the identity of a missing leg may be taken back, and logs a refusal. */
 export class ReturnCheck {
   readonly #search: LegSearch;
   readonly #logger: Logger;
@@ -51,7 +51,7 @@ export class ReturnCheck {
     }
   }
 
-  /** The leg is away, or in the table again: the next disk with its identity is compared anew. */
+  /** The leg is absent, or in the table again. The next disk with its identity is compared anew. */
   forget(key: string): void {
     this.#verdicts.delete(key);
   }

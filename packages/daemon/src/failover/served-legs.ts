@@ -19,8 +19,7 @@ import type { LabelledLegs } from '../devices/opened-store.js';
 import { findEvents, mapperControl } from '../devices/store.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
-import { EventPoll, LOOK_MS_MAX } from './event-poll.js';
-import { HeldFailures } from './held-failures.js';
+import { EVENT_CHECK_MS_MAX, EventPoll } from './event-poll.js';
 import { survivorsOfDrop } from './held-table.js';
 import type { LegFailover } from './leg-failover.js';
 import type { LogStandby } from './log-standby.js';
@@ -38,7 +37,7 @@ export interface ServedLegsInit {
   readonly labelled?: LabelledLegs | undefined;
   /** Records stale legs while no log device does. Null: nothing does. */
   readonly memory: MemoryLegs | null;
-  /** Of a disk log. */
+  /** Null for a core log. */
   readonly standby: LogStandby | null;
   /** The log of the table that this one replaces, during RESUME. */
   readonly previous: () => Served | null;
@@ -55,7 +54,7 @@ export interface ServedLegsInit {
   readonly isServed: () => boolean;
   /** Runs `run` now, or after a hand-over that fails; never once the log is closed. */
   readonly whenServed: (run: () => void) => void;
-  /** Has the log do something, and performs what it asks for. */
+  /** Runs a step of the log, and performs its effects. */
   readonly step: (change: (effects: Effects) => boolean) => boolean;
 }
 
@@ -67,22 +66,30 @@ export class ServedLegs implements WatchedMirror {
   readonly survivors: SurvivorCheck;
   /** Null: the legs are left to the operator, or to LVM. */
   failover: LegFailover | null;
-  /** The kernel has had a full sync count, perhaps only for `dmsetup status`. Before that each event is a failure. */
-  hasToldAll: boolean;
+  /**
+   * The kernel has received a full sync count, perhaps only for `dmsetup status`. Before that each event is a
+   * failure.
+   */
+  hasReportedFullSync: boolean;
   unflushedLegs: readonly string[] = [];
   readonly #init: ServedLegsInit;
   readonly #core: CoreLog | null;
   readonly #disk: DiskLog | null;
   readonly #held: HeldFailures;
-  /** The kernel acknowledges a write that a leg failed, with no other table. True until that is known. */
+  /**
+   * The kernel acknowledges a write that a leg failed, without waiting for a reload. True while that is
+   * unknown.
+   */
   acknowledgesFailed = true;
   readonly #events = new EventPoll(this);
   /** The legs when the failover last had a failure on record. */
   #lastFailure: RecordedLegs | null = null;
-  /** Answers that all is in sync, less those to `dmsetup status`: its next request is STATUS_INFO. */
+  /**
+   * Counts the full sync counts sent, except those for `dmsetup status`, whose next request is STATUS_INFO.
+   */
   #fullCounts: number;
   #wasCountFull = false;
-  /** How a core log began. Null: before this process. */
+  /** The sync mode with which a core log began. Null: it began before this process. */
   #start: SyncMode | null = null;
   #hasLearnt = false;
   /**
@@ -90,11 +97,11 @@ export class ServedLegs implements WatchedMirror {
    * dropped, and their rebuild begins again when they are taken back.
    */
   readonly #wasFoundStopped: boolean;
-  /** The kernel's letters may tell of a failure that this process has not seen. */
+  /** The kernel's letters may show a failure that this process has not seen. */
   #areLettersDue: boolean;
-  /** With direct reads: the letters of this table have told of a failed write or flush. */
+  /** With direct reads: the letters of this table have shown a failed write or flush. */
   #hasDeadLetter = false;
-  /** Resolves when the mirror's events were looked at. Null: that is not under way. */
+  /** Resolves when the mirror's events were first checked. Null: that check is not under way. */
   #watching: Promise<void> | null = null;
   /** `major:minor` of legs that a repair has given up. */
   readonly #beyondRepair: string[] = [];
@@ -118,12 +125,13 @@ export class ServedLegs implements WatchedMirror {
       },
       again: (seq, port) => init.whenServed(() => init.reply(seq, port, Errno.EAGAIN)),
     });
-    // A core log has to ask for its letters after each restart, and its status would be one short meanwhile.
+    // A core log is exempt: its letters are read after each restart, and its sync count would be one short
+    // meanwhile.
     const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
     this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.hasDirectReads);
     this.#wasFoundStopped = init.labelled !== undefined && this.#disk?.needsTable === 'lost-writes';
-    this.hasToldAll = isFoundAgain && this.isInSync;
-    this.#fullCounts = Number(this.hasToldAll);
+    this.hasReportedFullSync = isFoundAgain && this.isInSync;
+    this.#fullCounts = Number(this.hasReportedFullSync);
   }
 
   get hasDirectReads(): boolean {
@@ -135,7 +143,7 @@ export class ServedLegs implements WatchedMirror {
   }
 
   get logDevice(): string | null {
-    return this.hasLeftLog ? null : this.#init.logDevice;
+    return this.hasDroppedLog ? null : this.#init.logDevice;
   }
 
   get labelled(): LabelledLegs | undefined {
@@ -155,13 +163,13 @@ export class ServedLegs implements WatchedMirror {
     return this.#init.log.parameters.syncMode === 'nosync';
   }
 
-  /** The kernel's worker may have heard that all is in sync. It raises an event then. */
+  /** The kernel's worker may have received a full sync count, upon which it raises an event. */
   get mayKnowSync(): boolean {
     return (this.#fullCounts > 0 || !this.#isWatched) && this.isInSync;
   }
 
   get recorded(): RecordedLegs | null {
-    // The record of a refused table is not of its legs.
+    // The record does not describe the legs of a refused table.
     if (this.#disk?.needsTable === 'first-leg') return null;
     return this.#init.memory?.legs ?? this.#disk?.legs ?? null;
   }
@@ -210,15 +218,15 @@ export class ServedLegs implements WatchedMirror {
     return this.#init.hasWaitingTable();
   }
 
-  /** The kernel's events or the daemon's own I/O say so. */
+  /** The kernel's events or the daemon's own I/O indicate a failed leg. */
   get mayHaveFailedLeg(): boolean {
     return (
       this.#events.hasFailed || this.#hasDeadLetter || this.facts.hasLostWrites || this.failedLegs.length > 0
     );
   }
 
-  get hasLeftLog(): boolean {
-    return this.#init.standby?.isLeft === true;
+  get hasDroppedLog(): boolean {
+    return this.#init.standby?.isDropped === true;
   }
 
   get hasEqualLegs(): boolean {
@@ -235,7 +243,7 @@ export class ServedLegs implements WatchedMirror {
     if (isLvmUuid(uuid) && !lacksLeg) this.failover = null;
   }
 
-  withhold(): void {
+  withholdResync(): void {
     if (this.#core !== null) this.#core.mayCopy = false;
   }
 
@@ -243,11 +251,11 @@ export class ServedLegs implements WatchedMirror {
     const disk = this.#disk;
     if (!this.isLive) return Promise.resolve(false);
     if (!hasOneComplete(this.recorded)) this.#lastFailure = null;
-    if (disk === null || this.hasLeftLog) return this.#init.memory?.record(legs) ?? Promise.resolve(false);
-    this.#tell(false);
+    if (disk === null || this.hasDroppedLog) return this.#init.memory?.record(legs) ?? Promise.resolve(false);
+    this.#resolveRecord(false);
     return new Promise((resolve) => {
       this.#onRecorded = resolve;
-      if (!this.#init.step((effects) => disk.recordLegs(legs, effects))) this.#tell(false);
+      if (!this.#init.step((effects) => disk.recordLegs(legs, effects))) this.#resolveRecord(false);
     });
   }
 
@@ -257,7 +265,7 @@ export class ServedLegs implements WatchedMirror {
     const { standby } = this.#init;
     const subject = (standby === null ? null : await standby.judge(isRead)) ?? (await check());
     if (subject === null) return null;
-    // The record decides whether a lone labelled leg starts, whoever looks after the legs.
+    // The record decides whether a lone labelled leg starts, also without failover.
     if (failover === null) return this.labelled === undefined ? subject : { ...subject, recordsResync: true };
     const { doubt } = subject;
     const { legs, sound } = this.facts.former;
@@ -275,14 +283,14 @@ export class ServedLegs implements WatchedMirror {
   written(): void {
     const disk = this.#disk;
     if (this.#onRecorded === null || disk?.hasRecordedLegs !== true) return;
-    if (!this.hasLeftLog) return this.#tell(true);
-    void this.record(disk.legs as RecordedLegs).then((isRecorded) => this.#tell(isRecorded));
+    if (!this.hasDroppedLog) return this.#resolveRecord(true);
+    void this.record(disk.legs as RecordedLegs).then((isRecorded) => this.#resolveRecord(isRecorded));
   }
 
-  #tell(isRecorded: boolean): void {
-    const tell = this.#onRecorded;
+  #resolveRecord(isRecorded: boolean): void {
+    const resolve = this.#onRecorded;
     this.#onRecorded = null;
-    tell?.(isRecorded);
+    resolve?.(isRecorded);
   }
 
   failuresRecorded(): void {
@@ -293,7 +301,7 @@ export class ServedLegs implements WatchedMirror {
   lettersRead(hasDead = false): void {
     this.#areLettersDue = false;
     this.#hasDeadLetter ||= hasDead && this.hasDirectReads;
-    // After a failed fsync the kernel writes on, to the first leg alone. A disk log finds that out by itself.
+    // After a failed fsync the kernel writes on, to the first leg alone. A disk log detects that by itself.
     if (this.#events.hasFailed && this.acknowledgesFailed && this.#disk === null)
       this.facts.recordLostWrites();
     this.#events.hasFailed = false;
@@ -320,8 +328,8 @@ export class ServedLegs implements WatchedMirror {
   }
 
   /**
-   * A table may begin with a leg whose label cannot be read. The record then takes it for any absent leg, and the
-   * daemon before this one may have ended before it dropped that leg.
+   * A table may begin with a leg whose label cannot be read. The record then takes it for any absent leg, and
+   * the previous daemon may have ended before it dropped that leg.
    */
   async failMisnamedLegs(): Promise<void> {
     const { labelled, recorded } = this;
@@ -358,7 +366,10 @@ export class ServedLegs implements WatchedMirror {
     void this.record(plan.record);
   }
 
-  /** A core log whose legs are left to the operator, or to LVM, has no other way to its mirror's events. */
+  /**
+   * Polls the events of a core log whose legs are left to the operator or to LVM. Nothing else would poll
+   * them.
+   */
   watchEvents(mirror: string): void {
     const mapper = this.#disk === null && this.recorded === null && this.isLive ? mapperControl() : null;
     if (mapper !== null) void this.#events.start(async () => () => mapper.device(mirror));
@@ -370,7 +381,10 @@ export class ServedLegs implements WatchedMirror {
     if (this.memory !== null && this.isInSync) this.failover?.synced(this);
   }
 
-  /** Direct reads and labels need a kernel that forgets no failure, too: it would write one leg alone after that. */
+  /**
+   * Whether sync counts and answers are guarded. Like the failover, direct reads and labels need the kernel
+   * to remember each failure. Otherwise it would write one leg alone.
+   */
   get #isWatched(): boolean {
     return (
       this.failover !== null ||
@@ -382,7 +396,7 @@ export class ServedLegs implements WatchedMirror {
   /** The log has served a request; its answer may have to wait. */
   served(view: FrameView, port: number, effects: Effects): void {
     if (this.#isWatched) this.facts.guard(view.type, effects);
-    if (view.type === RequestType.GET_SYNC_COUNT) return this.#counts(view.seq, port, effects);
+    if (view.type === RequestType.GET_SYNC_COUNT) return this.#answerSyncCount(view.seq, port, effects);
     if (view.type === RequestType.STATUS_INFO && this.#wasCountFull) {
       this.#wasCountFull = false;
       this.#fullCounts--;
@@ -399,37 +413,40 @@ export class ServedLegs implements WatchedMirror {
 
   /**
    * After a failed fsync the kernel asks whether all is in sync. If so, it forgets which leg failed
-   * (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the failover knows the leg.
-   * The kernel would also go on to write one leg alone, which direct reads cannot allow under this table.
+   * (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the failover knows the
+   * leg. The kernel would also go on to write one leg alone, which direct reads cannot allow under this
+   * table.
    *
-   * Beside a stand-in the count is always short. Such a table lacks `handle_errors`, so after that reset the
+   * With a stand-in the count is always short. Such a table lacks `handle_errors`, so after that reset the
    * kernel would acknowledge a write or fsync that its only leg has just failed.
    */
-  #counts(seq: number, port: number, effects: Effects): void {
+  #answerSyncCount(seq: number, port: number, effects: Effects): void {
     const { log, reply, replyCount, isServed, whenServed } = this.#init;
     const { regionCount } = log.parameters;
     this.#wasCountFull = false;
     if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount) return;
-    if (!this.#isWatched) return void this.#told(regionCount);
+    if (!this.#isWatched) return void this.#recordCount(regionCount);
     if (this.recorded?.inTable === 1) return effects.value(regionCount - 1);
     // After a restart, a lone leg that has failed has taken the record with it.
     if (this.labelled !== undefined && this.recorded === null) return effects.value(regionCount - 1);
     const watching = this.#areLettersDue ? this.#watching : null;
-    if (watching === null && !this.#events.isPolling) return void this.#told(regionCount);
+    if (watching === null && !this.#events.isPolling) return void this.#recordCount(regionCount);
     effects.later();
-    void (watching === null ? this.#events.lookNow() : withTimeout(watching, LOOK_MS_MAX)).then(() => {
-      const most =
-        regionCount - (this.#events.hasFailed || this.#areLettersDue || this.#hasDeadLetter ? 1 : 0);
-      if (isServed()) replyCount(seq, port, this.#told(Math.min(most, log.summary().inSyncCount)));
-      else whenServed(() => reply(seq, port, Errno.EAGAIN));
-    });
+    void (watching === null ? this.#events.checkNow() : withTimeout(watching, EVENT_CHECK_MS_MAX)).then(
+      () => {
+        const most =
+          regionCount - (this.#events.hasFailed || this.#areLettersDue || this.#hasDeadLetter ? 1 : 0);
+        if (isServed()) replyCount(seq, port, this.#recordCount(Math.min(most, log.summary().inSyncCount)));
+        else whenServed(() => reply(seq, port, Errno.EAGAIN));
+      },
+    );
   }
 
-  /** Notes an answer to GET_SYNC_COUNT, and returns it. */
-  #told(count: number): number {
+  /** Records an answer to GET_SYNC_COUNT, and returns it. */
+  #recordCount(count: number): number {
     this.#wasCountFull = count === this.#init.log.parameters.regionCount;
     if (this.#wasCountFull) this.#fullCounts++;
-    this.hasToldAll ||= this.#wasCountFull;
+    this.hasReportedFullSync ||= this.#wasCountFull;
     return count;
   }
 
@@ -443,22 +460,25 @@ export class ServedLegs implements WatchedMirror {
   #resumes(seq: number, port: number, effects: Effects): void {
     if (this.memory === null) return;
     const { log, reply, whenServed } = this.#init;
-    // The daemon before this one may have died between its verdict and the removal of the mirror.
+    // The previous daemon may have died between its verdict and the removal of the mirror.
     if (this.#start === null && this.facts.hasWrongFirst) this.#learning = null;
-    // The `sync` of a table that was in use overrules nothing.
+    // After a reconnect the table was in use already, so its `sync` is ignored.
     this.#start = log.summary().needsTable === 'reconnected' ? 'default' : log.parameters.syncMode;
     if (!this.memory.hasStale && this.previousLegs === null) return;
     effects.later();
     void this.learn().then(() => whenServed(() => reply(seq, port, 0)));
   }
 
-  /** Finds out the legs of a core log: once for a table, though the kernel repeats RESUME after 15 s. */
+  /**
+   * Discovers the legs of a core log. That happens once per table, though the kernel repeats RESUME after 15
+   * s.
+   */
   learn(): Promise<void> {
     this.#learning ??= this.failover?.learn(this, this.#start) ?? Promise.resolve();
     return this.#learning;
   }
 
-  /** The kernel has a table with this log, or this process has found it again. */
+  /** The kernel has resumed a table with this log, or this process has restored the log. */
   resumed(findAcknowledges: () => Promise<boolean> | undefined): void {
     if (!this.#isWatched || !this.isLive) return;
     const disk = this.#disk;
@@ -483,13 +503,13 @@ export class ServedLegs implements WatchedMirror {
       return this.#held.answer();
     }
     await this.#events.start(() => findEvents(this.uuid, below), this.#disk?.notes);
-    // A leg may have failed before the first look. A disk log has counted events since its RESUME, but
-    // the daemon before this one may have ended between a failure and the next table.
+    // A leg may have failed before the first check. A disk log has counted events since its RESUME, but the
+    // previous daemon may have ended between a failure and the next table.
     const isLeftOver =
       this.#disk?.needsTable === 'lost-writes' || (recorded !== null && isCopying(recorded) && this.isInSync);
     if (!this.isLive) return;
     const isSuspect = this.memory !== null || isLeftOver || this.#events.hasFailed;
-    // Without failover nobody reads the letters.
+    // Without failover the letters are never read.
     this.#areLettersDue &&= this.failover === null ? this.#disk?.needsTable === 'lost-writes' : isSuspect;
     if (isSuspect) this.survivors.giveUp();
     if (isSuspect) this.failed();
@@ -500,7 +520,7 @@ export class ServedLegs implements WatchedMirror {
   }
 
   close(): void {
-    this.#tell(false);
+    this.#resolveRecord(false);
     this.#held.drop();
     this.#events.close();
   }
@@ -508,3 +528,38 @@ export class ServedLegs implements WatchedMirror {
 
 const hasOneComplete = (legs: RecordedLegs | null): boolean =>
   legs?.devices.filter(({ staleSince }) => staleSince === null).length === 1;
+
+/** The kernel repeats a request after 15 s, and nothing is written to the mirror meanwhile. */
+const HELD_MS_MAX = 5000;
+
+/**
+ * Holds back answers to SET_REGION_SYNC 0. Without `handle_errors` the kernel acknowledges a write that a leg
+ * failed as soon as it has this answer. The log device must first record which leg lacks the write.
+ */
+class HeldFailures {
+  readonly #reply: LateReply;
+  #held: { readonly seq: number; readonly port: number }[] = [];
+  #timer: NodeJS.Timeout | null = null;
+
+  constructor(reply: LateReply) {
+    this.#reply = reply;
+  }
+
+  hold(seq: number, port: number): void {
+    this.#held.push({ seq, port });
+    this.#timer ??= setTimeout(() => this.answer(), HELD_MS_MAX);
+  }
+
+  answer(): void {
+    const held = this.#held;
+    this.drop();
+    for (const { seq, port } of held) this.#reply(seq, port, 0);
+  }
+
+  /** Leaves the held requests to the next daemon. The kernel repeats them. */
+  drop(): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer = null;
+    this.#held = [];
+  }
+}

@@ -34,7 +34,7 @@ export class StateDirFiles {
     this.#logger = logger;
   }
 
-  /** What all files hold, by their names. */
+  /** The contents of all state files, by file name. */
   read(): Map<string, SavedLegs> {
     const all = new Map<string, SavedLegs>();
     for (const directory of new Set([this.#path, this.#early])) {
@@ -69,7 +69,7 @@ export class StateDirFiles {
   }
 
   async #directory(): Promise<string> {
-    // At a boot /var looks like a part of the root file system.
+    // Early in a boot /var is not mounted, and seems to be part of the root file system.
     if (await exists(this.#early)) return this.#early;
     return (await fileSystemOf(this.#path)) === (await fileSystemOf(this.#early)) ? this.#path : this.#early;
   }

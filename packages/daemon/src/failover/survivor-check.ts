@@ -31,12 +31,12 @@ export class SurvivorCheck {
     return this.#isVoid ? [] : (this.#sound ?? []);
   }
 
-  /** A leg may lack writes, and no letter would tell which. */
+  /** A leg may lack writes, and no letter would show which. */
   giveUp(): void {
     this.#isVoid = true;
   }
 
-  /** The same table is written again, so an earlier check says nothing. */
+  /** The same table is resumed and takes writes again, so an earlier check is void. */
   resumes(): void {
     if (this.#checking !== null) this.giveUp();
   }

@@ -1,11 +1,11 @@
 /**
- * What the daemon knows of a table's legs and no record says. The log's notes keep it for the next daemon.
- * Their first word is free while the second is 0 (`EventWords`): in a core log, and in a refused disk log.
+ * Facts about a table's legs that no record holds. They reach the next daemon in the first of the log's two
+ * `notes` words. That word is free while the second is 0 (`EventWords`): in a core log, and in a refused disk
+ * log.
  */
 import { type CoreLog, type Effects, type RecordedLegs, ReplyKind } from '@dmlog/log';
 import type { ImageDoubt } from '@dmlog/log/internal';
 import { Errno, RequestType } from '@dmlog/protocol';
-import { WriteGate } from './write-gate.js';
 
 const RIGHT_FIRST = 0xff;
 const HOLDS_WRITES = 0x100;
@@ -14,7 +14,7 @@ const LOST_WRITES = 0x400;
 const STALE_FIRST = 0x800;
 const HELD = 0x1000;
 
-/** What a labelled table knows of the last one that took writes. */
+/** What a labelled table knows of the last table that took writes. */
 export interface FormerTable {
   readonly legs: RecordedLegs | null;
   /** See `Served.soundLegs`. */
@@ -26,18 +26,24 @@ export interface FormerTable {
 export class TableFacts {
   /** The complete legs that a table with a stale first leg lacks. Not kept for the next daemon. */
   absent: ImageDoubt['absent'];
-  /** The legs of the table before one that must be replaced. They hold for the next. Not kept either. */
+  /**
+   * If this table must be replaced: the legs of the previous table, for the next one. Not kept for the next
+   * daemon.
+   */
   inherited: RecordedLegs | null = null;
-  /** Device numbers of legs that have failed a read, until the read path takes them. Not kept either. */
+  /**
+   * Device numbers of legs that have failed a read, until the read path takes them. Not kept for the next
+   * daemon.
+   */
   readonly unread: string[] = [];
-  /** Not kept either. */
+  /** Not kept for the next daemon. */
   former: FormerTable = { legs: null, sound: [] };
   readonly #gate: WriteGate | null;
   readonly #log: CoreLog | null;
-  /** A copy: {@link guard} reads it for every request. */
+  /** Caches the log's word, because {@link guard} reads it for every request. */
   #word: number;
 
-  /** `log` is new or restored. Null: a log type that keeps no notes. */
+  /** `log` is new or restored. Null: the log type keeps no such words. */
   constructor(log: CoreLog | null) {
     this.#log = log;
     this.#gate = log?.parameters.labelled === true ? new WriteGate() : null;
@@ -49,7 +55,7 @@ export class TableFacts {
     this.#log?.note([word, 0]);
   }
 
-  /** The leg, from 0, that has to be the first instead of the table's; or null. */
+  /** The index of the leg that has to be first instead of the table's first leg, or null. */
   get rightFirst(): number | null {
     return this.#word & RIGHT_FIRST || null;
   }
@@ -74,7 +80,7 @@ export class TableFacts {
     return (this.#word & WAS_WHOLE) !== 0;
   }
 
-  /** A leg of this core log's table has failed a flush, and nothing tells which. Only another table helps. */
+  /** A leg of this core log's table has failed a flush, and it is unknown which. Only a reload helps. */
   get hasLostWrites(): boolean {
     return (this.#word & LOST_WRITES) !== 0;
   }
@@ -119,5 +125,29 @@ export class TableFacts {
     if (type === RequestType.IN_SYNC) effects.value((this.#word & HOLDS_WRITES) === 0 ? 0 : 1);
     else if (type === RequestType.GET_RESYNC_WORK) effects.pair(0, 0);
     else if (type === RequestType.FLUSH) effects.fail(Errno.EIO);
+  }
+}
+
+/** The kernel asks about a waiting write four times a second at most. So a suspend waits for up to a second. */
+const QUERIES_OF_A_SUSPEND = 3;
+
+/**
+ * Keeps the writes of a table waiting while its reads go to the first leg. A failed FLUSH cannot do that: it
+ * holds only writes to regions that are called in sync, and the kernel reads those from any leg.
+ *
+ * The gate answers that another node recovers the region. A suspend waits for such writes, so it has to open
+ * then. PRESUSPEND may find no daemon. But a kernel that suspends no longer asks for resync work in each
+ * round.
+ */
+class WriteGate {
+  #queries = 0;
+
+  /** Changes the log's answer. False: the table is being suspended, and the gate has opened. */
+  holds(type: number, effects: Effects): boolean {
+    if (type === RequestType.GET_RESYNC_WORK) this.#queries = 0;
+    if (type !== RequestType.IS_REMOTE_RECOVERING) return true;
+    if (++this.#queries >= QUERIES_OF_A_SUSPEND) return false;
+    effects.pair(1, 0);
+    return true;
   }
 }

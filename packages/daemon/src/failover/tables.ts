@@ -1,4 +1,4 @@
-/** What dmsetup is asked and told about the legs of a mirror. */
+/** Queries and reloads the legs of a mirror through dmsetup. */
 
 import { type NamedLeg, type SurveyedLeg, subjectOf, surveyLine } from '@dmlog/block-device/internal';
 import {
@@ -25,35 +25,35 @@ export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice |
   return device === undefined ? null : readDevice(run, device.name, device.lines);
 }
 
-/** The name and the legs of the mirror with this log. Asks nothing that waits for a RESUME. */
+/** The name and the legs of the mirror with this log. Runs no query that waits for a RESUME. */
 export async function surveyTable(
   ask: Dmsetup,
   uuid: string,
-  look: (deviceNumber: string) => Promise<NamedLeg>,
+  probe: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<{ name: string; legs: SurveyedLeg[] } | null> {
   const [found] = devicesOf(uuid, await allTables(ask));
   if (found === undefined) return null;
   const line = found.lines[lineOf(found.lines, uuid)] ?? '';
-  return { name: found.name, legs: await surveyLine(line, look) };
+  return { name: found.name, legs: await surveyLine(line, probe) };
 }
 
-/** Whether a table waits in the mirror's device that has a leg which the live table lacks. */
+/** Whether the device has an inactive table with a leg that the live table lacks. */
 export async function waitsWithMissingLeg(
   run: Dmsetup,
   uuid: string,
   recorded: RecordedLegs,
-  look: (deviceNumber: string) => Promise<NamedLeg>,
+  probe: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<boolean> {
   const device = await deviceOf(run, uuid);
   if (device?.state !== 'waiting') return false;
   const lines = parseLines(await run(['table', '--inactive', device.name]));
-  const { devices, boot } = subjectOf(await surveyLine(lines[lineOf(lines, uuid)] ?? '', look), recorded);
+  const { devices, boot } = subjectOf(await surveyLine(lines[lineOf(lines, uuid)] ?? '', probe), recorded);
   const matched = matchLegs(recorded, devices, boot);
   return missingLegs(recorded).some((leg) => matched.includes(leg));
 }
 
-/** The legs of the live table, in its order. */
-export async function lookAtLegs(
+/** The legs of the live table with their health letters, in the table's order. */
+export async function readLegHealth(
   run: Dmsetup,
   { name, lines }: LiveDevice,
   uuid: string,
@@ -66,7 +66,7 @@ export async function lookAtLegs(
 }
 
 /** Gives the mirror a table with these legs. False if another process is changing the device. */
-export async function exchangeLegs(
+export async function reloadWithLegs(
   run: Dmsetup,
   device: LiveDevice,
   uuid: string,
@@ -91,45 +91,45 @@ export async function exchangeLegs(
   return isDone;
 }
 
-/** Gives the mirror its table with the real leg `first` in front. False as of {@link exchangeLegs}. */
+/**
+ * Gives the mirror its table with the real leg `first` in front. Returns false like {@link reloadWithLegs}.
+ */
 export async function putFirst(
   run: Dmsetup,
   device: LiveDevice,
   uuid: string,
   first: number,
-  look: (deviceNumber: string) => Promise<NamedLeg>,
+  probe: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<boolean> {
-  const legs = await realLegs(device, uuid, look);
+  const legs = await realLegs(device, uuid, probe);
   const others = legs.filter((_, i) => i !== first);
-  return exchangeLegs(run, device, uuid, [legs[first] as SurveyedLeg, ...others]);
+  return reloadWithLegs(run, device, uuid, [legs[first] as SurveyedLeg, ...others]);
 }
 
-/** Gives the mirror its table with one more leg, in front. False as of {@link exchangeLegs}. */
+/** Gives the mirror its table with one more leg, in front. Returns false like {@link reloadWithLegs}. */
 export async function putBack(
   run: Dmsetup,
   device: LiveDevice,
   uuid: string,
   first: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>,
-  look: (deviceNumber: string) => Promise<NamedLeg>,
+  probe: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<boolean> {
-  const legs = await realLegs(device, uuid, look);
-  return exchangeLegs(run, device, uuid, [first, ...legs].slice(0, RECORD_LEGS_MAX));
+  const legs = await realLegs(device, uuid, probe);
+  return reloadWithLegs(run, device, uuid, [first, ...legs].slice(0, RECORD_LEGS_MAX));
 }
 
 async function realLegs(
   { lines }: LiveDevice,
   uuid: string,
-  look: (deviceNumber: string) => Promise<NamedLeg>,
+  probe: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<SurveyedLeg[]> {
-  const found = await surveyLine(lines[lineOf(lines, uuid)] ?? '', look);
+  const found = await surveyLine(lines[lineOf(lines, uuid)] ?? '', probe);
   return found.filter(({ isStandIn }) => isStandIn !== true);
 }
 
 /** Which of a device's lines is the mirror with the log of this uuid; −1: none. */
 export const lineOf = (lines: readonly string[], uuid: string): number =>
   lines.findIndex((line) => parseMirrorLine(line)?.log.uuid === uuid);
-
-/* Takes a failed log device out of a mirror's table: no later table and no later daemon could open it. */
 
 /** The device as it would be with this log in memory. */
 export function withLogInMemory(
@@ -144,8 +144,11 @@ export function withLogInMemory(
   };
 }
 
-/** Gives the mirror a core log. Equal legs are not copied. False if another process is changing the device. */
-export async function leaveLogDevice(
+/**
+ * Takes a failed log device out of the table, as no later table or daemon could open it. The mirror gets a
+ * core log. Equal legs are not copied. False if another process is changing the device.
+ */
+export async function dropLogDevice(
   run: Dmsetup,
   device: LiveDevice,
   mirror: { readonly uuid: string; readonly hasEqualLegs?: boolean },

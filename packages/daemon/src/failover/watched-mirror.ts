@@ -3,11 +3,11 @@ import type { LabelledLegs } from '../devices/opened-store.js';
 import type { MemoryLegs } from './memory-legs.js';
 import type { TableFacts } from './table-facts.js';
 
-/** A mirror whose log says which legs lack data. */
+/** A mirror as the failover sees it. Its log records which legs are stale. */
 export interface WatchedMirror {
   readonly uuid: string;
   readonly sectors: number;
-  /** `major:minor` of the device whose image says which regions are dirty; null: none does. */
+  /** `major:minor` of the device whose image records which regions are dirty; null: none does. */
   readonly logDevice: string | null;
   /** Absent: the legs have no labels. */
   readonly labelled?: LabelledLegs | undefined;
@@ -16,7 +16,7 @@ export interface WatchedMirror {
   readonly isInSync: boolean;
   /** The table says `nosync`. */
   readonly beginsInSync?: boolean;
-  /** What the log says of the legs; null: nothing. */
+  /** The log's record of the legs, or null. */
   readonly recorded: RecordedLegs | null;
   /** During the first RESUME: the legs of the table that this one replaces. */
   readonly previousLegs?: RecordedLegs | null;
@@ -25,19 +25,22 @@ export interface WatchedMirror {
   /** The record of the legs, if the log is a core log. */
   readonly memory?: MemoryLegs | null;
   /** The log device has failed, and the table still names it. */
-  readonly hasLeftLog?: boolean;
+  readonly hasDroppedLog?: boolean;
   /** The legs are equal, but for writes that the kernel holds or has under way. Absent: unknown. */
   readonly hasEqualLegs?: boolean;
   /** The table lacks `handle_errors`. The failover sets this for a core log. */
   acknowledgesFailed?: boolean;
   /** `major:minor` of legs that have to leave the table, whatever the kernel's letters say. */
   readonly failedLegs?: readonly string[];
-  /** Those that have failed a flush by the daemon. They leave if the mirror can do without them. */
+  /** The legs that have failed a flush by the daemon. They are dropped if the mirror can do without them. */
   readonly unflushedLegs?: readonly string[];
   readonly facts: TableFacts;
-  /** A core log must hand out no resync work. */
-  withhold?(): void;
-  /** Resolves when that is on stable media; false where it cannot be. */
+  /** Makes a core log hand out no resync work. */
+  withholdResync?(): void;
+  /**
+   * Records the legs. Resolves with true once the record is on stable media, or with false if it cannot be
+   * written.
+   */
   record(legs: RecordedLegs): Promise<boolean>;
   /** The record of the failed legs is on stable media, or cannot be written. The kernel may go on. */
   failuresRecorded(): void;

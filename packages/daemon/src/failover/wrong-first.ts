@@ -1,4 +1,4 @@
-/** What is done for an open mirror whose table has a stale or failing leg first. */
+/** Corrects an open mirror whose table has a stale or failing leg first. */
 
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import { planLoss, type SeenLeg } from '@dmlog/legs/internal';
@@ -7,7 +7,7 @@ import type { ImageDoubt } from '@dmlog/log/internal';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import { byLabels, type LegSearch } from './leg-search.js';
 import { isReadable } from './probe-legs.js';
-import { exchangeLegs, putBack, putFirst, surveyTable } from './tables.js';
+import { putBack, putFirst, reloadWithLegs, surveyTable } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 /** Whether writes can be held without sending reads to a second stale leg (`TableFacts.guard`). Never rejects. */
@@ -24,7 +24,7 @@ export async function mayHoldWrites(
   return first === undefined || (await isReadable(first)) !== false;
 }
 
-/** What gives the mirror a table with a complete leg first. Null: no such leg is there. */
+/** Returns the reload that puts a complete leg first. Null: no such leg is present. */
 export async function planRightFirst(
   run: Dmsetup,
   search: LegSearch,
@@ -36,7 +36,7 @@ export async function planRightFirst(
     const legs =
       survivorsOfDrop(table, former.legs, former.sound) ??
       (facts.isHeld ? await withSourceFirst(table, labelled) : null);
-    if (legs !== null) return (device) => exchangeLegs(run, device, uuid, legs);
+    if (legs !== null) return (device) => reloadWithLegs(run, device, uuid, legs);
     if (facts.isHeld) return null;
   }
   // A restart has lost the absent legs. The RESUME of the same table names them again.
@@ -52,8 +52,9 @@ export async function planRightFirst(
 }
 
 /**
- * The order for a table that has those legs last which only failed a read. A disk log takes the event of that
- * read for lost writes, so direct reads and their repairs need another table. Null: none is needed, or helps.
+ * Reorders the legs so that those which only failed a read come last. A disk log takes the event of that read
+ * for lost writes, so direct reads and their repairs need a reload. Null: no reload is needed, or none would
+ * help.
  */
 export async function withUnreadLast(
   search: LegSearch,

@@ -6,7 +6,7 @@ import { type MirrorDevices, MirrorTables, type ReadTable } from '../devices/mir
 import type { Served } from '../requests/served.js';
 import { nextStalls, type Stalls, whyGone, whyHanging } from './judge.js';
 
-/** A resync stands still if no region has come into sync for so long. */
+/** A resync counts as stalled if no region has come into sync for so long. */
 export const RESYNC_STALL_MS = 30_000;
 
 /** What is needed of a log. */
@@ -31,7 +31,7 @@ function placesOf(mirror: MirrorDevices | undefined, logDevice: string | null): 
   ];
 }
 
-/** Those of these legs and log devices that are gone now. One look cannot tell whether a device hangs. */
+/** Those of these legs and log devices that are gone now. One sample cannot show whether a device hangs. */
 export async function goneDevices(
   places: readonly Pick<DeviceFault, 'role' | 'device'>[],
   sysfsRoot: string,
@@ -46,7 +46,7 @@ export async function goneDevices(
   return faults;
 }
 
-/** Notices legs and log devices that are gone or hang, and resyncs that stand still. It changes nothing. */
+/** Notices legs and log devices that are gone or hang, and stalled resyncs. It changes nothing. */
 export class DeviceWatch {
   readonly #tables: MirrorTables;
   readonly #sysfsRoot: string;
@@ -65,13 +65,13 @@ export class DeviceWatch {
     this.#read = read;
   }
 
-  /** As of the last look. */
+  /** As of the last poll. */
   healthOf(served: WatchedLog): LogHealth {
     return this.#health.get(served) ?? {};
   }
 
   /** @param nowMs a monotonic clock. */
-  async look(all: readonly WatchedLog[], nowMs: number): Promise<void> {
+  async poll(all: readonly WatchedLog[], nowMs: number): Promise<void> {
     const logs = all.filter(({ log }) => log.summary().state !== 'constructed');
     const tables = await this.#tables.find(logs.map(({ name }) => name.uuid));
     for (const served of logs) {

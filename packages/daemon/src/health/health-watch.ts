@@ -7,13 +7,13 @@ import { readAttributes } from '../devices/read-attributes.js';
 import { mapperControl } from '../devices/store.js';
 import { DeviceWatch, type LogHealth, type WatchedLog } from './device-watch.js';
 
-/** The pause between two looks. */
-const LOOK_MS = 2000;
-/** With many mirrors the pause is longer, so that looking takes little of the daemon's time. */
+/** The pause between two polls. */
+const POLL_MS = 2000;
+/** With many mirrors the pause is longer, so that polling takes little of the daemon's time. */
 const PAUSE_MS_PER_MIRROR = 50;
 
 /**
- * Looks for trouble that no request of the kernel tells of. All reads run on the thread pool. No device is
+ * Polls for faults that no request of the kernel reveals. All reads run on the thread pool. No device is
  * opened, nothing is written, and no process is started.
  */
 export class HealthWatch {
@@ -35,7 +35,7 @@ export class HealthWatch {
 
   /** Declarations have a loop of their own, because the disk that holds them may hang. */
   start(): void {
-    this.#repeat('legs and log devices', () => this.#devices.look(this.#logs(), performance.now()));
+    this.#repeat('legs and log devices', () => this.#devices.poll(this.#logs(), performance.now()));
     this.#repeat('declared mirrors', async () => {
       this.#declared = await this.#declarations.look();
     });
@@ -53,19 +53,19 @@ export class HealthWatch {
     return this.#declared?.length ? { declaredMirrors: this.#declared } : {};
   }
 
-  #repeat(subject: string, look: () => Promise<void>): void {
+  #repeat(subject: string, poll: () => Promise<void>): void {
     let hasFailed = false;
     const next = async (): Promise<void> => {
       if (this.#isClosed) return;
       try {
-        await look();
+        await poll();
         hasFailed = false;
       } catch (error) {
         if (!hasFailed) this.#logger.warn({ err: error }, `the ${subject} cannot be watched`);
         hasFailed = true;
       }
-      setTimeout(next, Math.max(LOOK_MS, this.#logs().length * PAUSE_MS_PER_MIRROR)).unref();
+      setTimeout(next, Math.max(POLL_MS, this.#logs().length * PAUSE_MS_PER_MIRROR)).unref();
     };
-    setTimeout(next, LOOK_MS).unref();
+    setTimeout(next, POLL_MS).unref();
   }
 }

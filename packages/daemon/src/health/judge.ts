@@ -1,4 +1,4 @@
-/** Tells from samples whether a device is gone or hangs. Pure. */
+/** Decides from samples whether a device is gone or hangs. Pure. */
 import type { DeviceSample, Traffic } from '@dmlog/block-device/internal';
 
 /** A device hangs if it has completed nothing for so long. That is less than the timeout of a SCSI command. */
@@ -6,7 +6,7 @@ export const HANG_MS = 10_000;
 
 /** States of SCSI devices (scsi_sysfs.c), NVMe controllers (nvme/host/sysfs.c) and {@link DeviceSample}. */
 const GONE = ['removed', 'offline', 'transport-offline', 'cancel', 'deleted', 'dead', 'deleting'];
-/** Requests wait before such a device, and are not counted as in flight. */
+/** Requests queue above a device in these states, and are not counted as in flight. */
 const HOLDING = ['suspended', 'blocked', 'quiesce', 'connecting', 'resetting'];
 
 /** A device may serve reads while its writes hang, so each direction is judged alone. */
@@ -15,7 +15,7 @@ const DIRECTIONS = ['reads', 'writes'] as const;
 /** What has not advanced, by device name and direction: its latest counts, and since when it waits. */
 export type Stalls = ReadonlyMap<string, { readonly traffic: Traffic; readonly sinceMs: number }>;
 
-/** The stalls after another look at all devices. */
+/** The stalls after another sample of all devices. */
 export function nextStalls(before: Stalls, samples: readonly DeviceSample[], nowMs: number): Stalls {
   const withBelow = (sample: DeviceSample): DeviceSample[] => [sample, ...sample.below.flatMap(withBelow)];
   const stalls = new Map<string, { traffic: Traffic; sinceMs: number }>();

@@ -5,16 +5,19 @@ import { mergeRuns, type RegionRun, type RegionRuns } from '@dmlog/log/internal'
 export const WINDOW_MS = 250;
 /** The limit is split into this many extents at least, and fewer than twice as many. */
 const EXTENTS_MIN = 64;
-/** Extents whose marks are counted at once. Writes that touch more are scattered. */
+/** The most extents whose marks are counted at once. A workload that touches more counts as scattered. */
 const COUNTED_MAX = 4096;
 /** An extent is a candidate if it was written in two of the three windows before. A stream has left it by then. */
 const CANDIDATE_HISTORIES: readonly number[] = [0b011, 0b101, 0b110, 0b111];
-/** Each change holds writes for a moment. So it has to save this many marks in a window, and this part of all. */
+/**
+ * Each change holds writes for a moment. So it has to save this many marks in a window, and this share of all
+ * marks.
+ */
 const GAIN_MIN = 4;
 const GAIN_SHARE_MIN = 1 / 8;
 /** Hot extents give way to others no sooner than this after the last change. */
 const EVICTION_WINDOWS = 12;
-/** All extents cool if they got fewer writes than this in so many windows. */
+/** All extents cool if they got fewer writes than this in {@link IDLE_WINDOWS} windows. */
 const IDLE_WRITES = 8;
 const IDLE_WINDOWS = 12;
 
@@ -38,7 +41,7 @@ type Candidate = readonly [extent: number, usage: Usage];
  */
 export class BusyExtents {
   readonly regionCount: number;
-  /** So many regions may be hot. */
+  /** The most regions that may be hot. */
   readonly regionsMax: number;
   readonly #extentRegions: number;
   readonly #extentsMax: number;
@@ -91,7 +94,9 @@ export class BusyExtents {
     return [extent * this.#extentRegions, Math.min(this.regionCount, (extent + 1) * this.#extentRegions)];
   }
 
-  /** Takes over what is hot. False: it was chosen under another limit, and does not fit this one. */
+  /**
+   * Adopts the regions that are hot. False: they were chosen under another limit, and do not fit this one.
+   */
   #adopt(hot: RegionRuns): boolean {
     const size = this.#extentRegions;
     const extents = new Set<number>();

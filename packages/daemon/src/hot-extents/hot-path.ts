@@ -17,9 +17,9 @@ import type { Served } from '../requests/served.js';
 import { BusyExtents, WINDOW_MS } from './busy-extents.js';
 import { HotState } from './hot-state.js';
 
-/** Between two looks while marks are on their way to stable media. */
+/** The poll interval while marks are on their way to stable media. */
 const WARMING_MS = 10;
-/** After a table that failed. */
+/** The delay after a reload that failed. */
 const RETRY_MS = 1000;
 
 /** A shell whose `isAlone` is false while a command of an earlier daemon may still come. */
@@ -41,21 +41,21 @@ export interface HotPathInit {
   };
   /** The logs of the mirror's tables. */
   readonly tables: () => readonly Served[];
-  /** So many regions of this size may be hot. */
+  /** The most regions of this size that may be hot. */
   readonly hotRegionsMax: (regionBytes: number) => number;
   readonly onTickNeeded: () => void;
-  /** A table for routes was exchanged, or a hot write may have failed. */
-  readonly onLookDue: () => void;
+  /** The routing device was reloaded, or a hot write may have failed. */
+  readonly onPollDue: () => void;
   readonly logger: Logger;
 }
 
-/** What one look has found. */
-export interface HotLook {
-  /** The device for routes. Null: there is none. */
+/** The result of one poll. */
+export interface HotSample {
+  /** The routing device. Null: there is none. */
   readonly routes: InspectedDevice | null;
   /** No command for it was under way. */
   readonly isAtRest: boolean;
-  /** Legs that have failed a hot write. Null: the device for reads is gone, and its letters with it. */
+  /** Legs that have failed a hot write. Null: the read device is gone, and its letters with it. */
   readonly failed: readonly string[] | null;
   readonly writeCount: number;
 }
@@ -66,9 +66,9 @@ export interface InnerPair {
 }
 
 /**
- * Performs the steps of {@link HotState} for one mirror. The read path owns the device for reads, and calls this
- * class at each of its looks. Commands run in a shell of their own: they wait for hot writes that a mirror
- * holds, and those wait for the read path.
+ * Performs the steps of {@link HotState} for one mirror. The read path owns the read device, and calls this
+ * class at each poll. Commands run in a shell of their own: they wait for hot writes that a mirror holds, and
+ * those wait for the read path.
  */
 export class HotPath {
   readonly #init: HotPathInit;
@@ -77,18 +77,18 @@ export class HotPath {
   #shell: Shell | null = null;
   #busy: BusyExtents | null = null;
   #window = { endMs: 0, writeCount: 0 };
-  /** As of the last look. */
+  /** The routed regions at the last poll. */
   #routed: RegionRuns = [];
   #obstacle: string | null = null;
   #hasRoutes = true;
   #areTraitsDue = true;
-  /** The device for routes takes other kinds of requests than the mirror. Without a write cache it drops FUA. */
+  /** The routing device takes other kinds of requests than the mirror. Without a write cache it drops FUA. */
   #hasOtherTraits = false;
-  /** The log that was told of the failure that the device for reads shows. */
-  #told: { readonly served: Served; readonly needsLetters: boolean } | null = null;
-  /** Ends the watch of the device for reads. Undefined: nothing is hot. */
+  /** The log that was notified of the failure that the read device shows. */
+  #reported: { readonly served: Served; readonly needsLetters: boolean } | null = null;
+  /** Ends the watch of the read device. Undefined: nothing is hot. */
   #unwatch: (() => void) | undefined;
-  #isExchanging = false;
+  #isReloading = false;
   #isSettled = false;
   #isClosed = false;
   #failure: { readonly text: string; readonly untilMs: number } | null = null;
@@ -105,21 +105,21 @@ export class HotPath {
   }
 
   /**
-   * A leg has failed a hot write, and is about to be dropped. The device for reads keeps its table until then:
-   * it holds that write, and its letters are all that tells the next daemon which leg it was.
+   * A leg has failed a hot write, and is about to be dropped. The read device keeps its table until then: it
+   * holds that write, and its letters are all that tells the next daemon which leg it was.
    */
   get needsLetters(): boolean {
-    return this.#told?.needsLetters === true && this.#told.served.log.state === 'live';
+    return this.#reported?.needsLetters === true && this.#reported.served.log.state === 'live';
   }
 
-  /** Its live table had hot extents at the last look. */
+  /** The routing device's live table had hot extents at the last poll. */
   get isRouted(): boolean {
     return this.#routed.length > 0;
   }
 
-  /** The device for routes has the length and the traits of the mirror. */
+  /** The routing device has the length and the traits of the mirror. */
   get isSettled(): boolean {
-    return this.#isSettled && !this.#areTraitsDue && !this.#isExchanging;
+    return this.#isSettled && !this.#areTraitsDue && !this.#isReloading;
   }
 
   statusOf({ parameters }: Served): HotStatus {
@@ -130,25 +130,25 @@ export class HotPath {
   }
 
   /** Counts the marks of a request. */
-  heard(view: FrameView): void {
+  countMarks(view: FrameView): void {
     const busy = this.#busy;
     if (busy === null || (view.type !== RequestType.MARK_REGION && view.type !== RequestType.FLUSH)) return;
     for (let i = 0; i < view.regionCount; i++) busy.marked(view.region(i));
   }
 
-  /** The mirror is suspended or resumed, and the device for reads is not open. */
+  /** The mirror is suspended or resumed, and the read device is not open. */
   tableChanges(): void {
     this.#state.giveUp();
     this.#areTraitsDue = true;
     this.#keep([]);
   }
 
-  /** Call it after the device for reads was inspected: the letters of a suspended table are final. */
-  async look({ reads, writes }: InnerPair): Promise<HotLook> {
+  /** Call it after the read device was inspected: the letters of a suspended table are final. */
+  async sample({ reads, writes }: InnerPair): Promise<HotSample> {
     const { mapper, tables, uuid } = this.#init;
     const isWanted = tables().some(({ hot }) => hot !== undefined);
     if (isWanted && !this.#isClosed) this.#shell ??= mapper.openShell(uuid, 'routes');
-    const isAtRest = !this.#isExchanging && !this.#isClosed && this.#shell?.isAlone() === true;
+    const isAtRest = !this.#isReloading && !this.#isClosed && this.#shell?.isAlone() === true;
     const routes = isWanted || this.#hasRoutes ? await mapper.inspect(this.#keys.routes) : null;
     this.#hasRoutes = routes !== null;
     if (routes !== null && !this.#isClosed) this.#shell ??= mapper.openShell(uuid, 'routes');
@@ -172,45 +172,45 @@ export class HotPath {
     return { routes, isAtRest, failed, writeCount };
   }
 
-  /** The legs that have failed a hot write under the live table of the device for reads. Null: it is gone. */
+  /** The legs that have failed a hot write under the live table of the read device. Null: it is gone. */
   async failedLegs(): Promise<string[] | null> {
     const [line] = await this.#init.mapper.status(this.#keys.reads);
     if (line === undefined) return null;
     return (parseMirrorStatus(line)?.legs ?? []).filter(hasLostWrites).map(({ device }) => device);
   }
 
-  /** Tells the live log of them. A log of a later table is not told again. */
-  tell(failed: readonly string[]): void {
-    const served = this.#told?.served ?? this.#live;
+  /** Reports these legs to the live log. The log of a later table does not get the same report. */
+  reportFailed(failed: readonly string[]): void {
+    const served = this.#reported?.served ?? this.#live;
     if (failed.length === 0 || served?.log.state !== 'live') return;
-    this.#told = { served, needsLetters: served.hot?.legsFailed(failed) === true };
+    this.#reported = { served, needsLetters: served.hot?.legsFailed(failed) === true };
   }
 
-  /** Takes in what a look has found. `reads`: whether the device for reads lets writes reach legs. */
-  saw(look: HotLook, { writes }: InnerPair, reads: 'open' | 'closed' | 'unknown'): void {
-    const failed = look.failed ?? [];
-    if (look.failed === null && this.#state.mayBeHot) this.#live?.hot?.outcomeUnknown();
-    if (failed.length === 0) this.#told = null;
-    this.tell(failed);
+  /** Applies the result of a poll. `reads`: whether the read device lets writes reach the legs. */
+  observe(sample: HotSample, { writes }: InnerPair, reads: 'open' | 'closed' | 'unknown'): void {
+    const failed = sample.failed ?? [];
+    if (sample.failed === null && this.#state.mayBeHot) this.#live?.hot?.outcomeUnknown();
+    if (failed.length === 0) this.#reported = null;
+    this.reportFailed(failed);
     const regionSectors = (this.#live ?? this.#init.tables()[0])?.parameters.regionSizeSectors ?? 1;
     this.#routed = mergeRuns(
-      hotRangesOf(look.routes?.lines ?? [], writes?.deviceNumber ?? '').map(([from, to]) => [
+      hotRangesOf(sample.routes?.lines ?? [], writes?.deviceNumber ?? '').map(([from, to]) => [
         Math.floor(from / regionSectors),
         Math.ceil(to / regionSectors),
       ]),
     );
-    this.#state.saw(look.isAtRest ? this.#routed : null, reads);
+    this.#state.observe(sample.isAtRest ? this.#routed : null, reads);
     this.#watch(this.isRouted && !this.#isClosed);
   }
 
   /**
-   * Takes the next step. Returns when to look again.
+   * Takes the next step. Returns the delay until the next poll.
    *
-   * @param readsObstacle why the device for reads cannot take hot writes, or null.
+   * @param readsObstacle why the read device cannot take hot writes, or null.
    */
-  advance(look: HotLook, { reads, writes }: InnerPair, readsObstacle: string | null): number {
+  advance(sample: HotSample, { reads, writes }: InnerPair, readsObstacle: string | null): number {
     const live = this.#live;
-    const { routes } = look;
+    const { routes } = sample;
     if (live === undefined || reads === null || writes === null) return Number.POSITIVE_INFINITY;
     const { parameters, hot } = live;
     const regionsMax = this.#init.hotRegionsMax(parameters.regionSizeSectors * SECTOR_BYTES);
@@ -221,8 +221,9 @@ export class HotPath {
     if (this.#obstacle !== null) this.#busy = null;
     else if (this.#busy?.regionsMax !== regionsMax || this.#busy.regionCount !== parameters.regionCount)
       this.#busy = new BusyExtents(parameters.regionCount, regionsMax);
-    // While a leg is being dropped no write moves, and commands for routes would only delay that.
-    const isReady = look.isAtRest && !this.needsLetters && performance.now() >= (this.#failure?.untilMs ?? 0);
+    // While a leg is being dropped no write moves, and commands for the routing device would only delay that.
+    const isReady =
+      sample.isAtRest && !this.needsLetters && performance.now() >= (this.#failure?.untilMs ?? 0);
     if (isReady) this.#failure = null;
     this.#isSettled = isReady && routes !== null && !this.#hasOtherTraits && !isOutdated(routes, parameters);
     const { keep, route } = this.#state.step({
@@ -230,14 +231,14 @@ export class HotPath {
       isOutdated: routes !== null && !this.#isSettled,
       isAllowed: this.#obstacle === null,
       isDurable: hot?.isDurable === true,
-      chosen: isReady && !this.#state.isWarming ? this.#choose(look.writeCount) : null,
+      chosen: isReady && !this.#state.isWarming ? this.#choose(sample.writeCount) : null,
     });
     if (keep !== null) this.#keep(keep);
     if (route !== null && routes !== null) {
       const { regionSizeSectors: size, targetSectors } = parameters;
       const devices = { reads: reads.deviceNumber, writes: writes.deviceNumber };
       const hotSectors = route.map(([from, to]) => [from * size, to * size] as const);
-      void this.#exchange(routes, routesLines(targetSectors, devices, hotSectors));
+      void this.#reload(routes, routesLines(targetSectors, devices, hotSectors));
     }
     if (this.#state.isWarming) return WARMING_MS;
     return this.#state.isCold && this.#busy?.isWritten !== true ? Number.POSITIVE_INFINITY : WINDOW_MS;
@@ -256,7 +257,7 @@ export class HotPath {
   #watch(isWanted: boolean): void {
     if (!isWanted) this.#unwatch?.();
     this.#unwatch = isWanted
-      ? (this.#unwatch ?? this.#init.mapper.watch?.(this.#keys.reads, this.#init.onLookDue))
+      ? (this.#unwatch ?? this.#init.mapper.watch?.(this.#keys.reads, this.#init.onPollDue))
       : undefined;
   }
 
@@ -277,11 +278,11 @@ export class HotPath {
     }
   }
 
-  /** The resume waits for the writes under way, and exchanges the table in one step. */
-  async #exchange(routes: InspectedDevice, lines: readonly string[]): Promise<void> {
-    const { uuid, logger, onLookDue } = this.#init;
+  /** The resume waits for the writes under way, and switches the table in one step. */
+  async #reload(routes: InspectedDevice, lines: readonly string[]): Promise<void> {
+    const { uuid, logger, onPollDue } = this.#init;
     const { run } = this.#shell as Shell;
-    this.#isExchanging = true;
+    this.#isReloading = true;
     this.#hasOtherTraits = false;
     try {
       await run(loadCommand(routes), `${lines.join('\n')}\n`);
@@ -294,12 +295,14 @@ export class HotPath {
       // A mirror that is removed takes its inner devices along.
       logger[this.#live === undefined ? 'debug' : 'warn']({ uuid, err: error }, `${text}; it is tried again`);
     }
-    this.#isExchanging = false;
-    onLookDue();
+    this.#isReloading = false;
+    onPollDue();
   }
 }
 
-/** It has another length than the mirror, or a table waits in it that nobody keeps marks for. */
+/**
+ * The routing device has another length than the mirror, or an inactive table for which no marks are kept.
+ */
 function isOutdated({ lines, hasInactive }: InspectedDevice, { targetSectors }: LogParameters): boolean {
   const [from, length] = (lines.at(-1) ?? '').split(' ');
   return hasInactive === true || Number(from) + Number(length) !== targetSectors;

@@ -1,11 +1,11 @@
 /** Orders the steps by which extents become hot and cold (rule: hot means durably dirty). Pure. */
 import { areSameRuns, mergeRuns, type RegionRuns } from '@dmlog/log/internal';
 
-/** What the daemon has found at one look. */
-export interface HotSight {
-  /** The regions that the device for routes sends past the log. Null: a command may still change them. */
+/** What the daemon has found at one poll. */
+export interface HotObservation {
+  /** The regions that the routing device sends past the log. Null: a command may still change them. */
   readonly routed: RegionRuns | null;
-  /** That device needs a table anyway. */
+  /** The routing device needs a reload anyway. */
   readonly isOutdated: boolean;
   /** The legs and the log allow hot extents. */
   readonly isAllowed: boolean;
@@ -18,39 +18,39 @@ export interface HotSight {
 export interface HotStep {
   /** The regions that the log has to keep dirty. Null: the same as before. Do this first. */
   readonly keep: RegionRuns | null;
-  /** The hot regions of the next table for routes. Null: no table is due. */
+  /** The hot regions of the next routing table. Null: no table is due. */
   readonly route: RegionRuns | null;
 }
 
 /**
- * A hot write passes two devices: the one for routes, and the one for reads. It bypasses the log only while
+ * A hot write passes two devices: the routing device, and the read device. It bypasses the log only while
  * the latter is *open*, that is, live with a table of legs.
  *
- * Invariant: while the device for reads is open, the log keeps every routed region durably dirty.
+ * Invariant: while the read device is open, the log keeps every routed region durably dirty.
  *
  * - Heating: the log marks the regions, the marks become durable, and then they are routed.
- * - Cooling: the table for routes is exchanged, which waits for the writes under way. Then the log lets go.
- * - Before the mirror's table changes, the device for reads is closed, and the log lets go at once. That device
+ * - Cooling: the routing table is reloaded, which waits for the writes under way. Then the log lets go.
+ * - Before the mirror's table changes, the read device is closed, and the log lets go at once. That device
  *   opens again only when nothing is routed.
  */
 export class HotState {
-  /** Whether the log keeps the routed regions. `unknown`: the device for reads was not seen yet. */
+  /** Whether the log keeps the routed regions. `unknown`: the read device was not seen yet. */
   #marks: 'unknown' | 'kept' | 'given-up' = 'unknown';
   /** The next routes, while their marks are on the way. */
   #warming: RegionRuns | null = null;
   #isCold = false;
 
-  /** Nothing is routed, and no command is under way. So the device for reads may get any table. */
+  /** Nothing is routed, and no command is under way. So the read device may get any table. */
   get isCold(): boolean {
     return this.#isCold;
   }
 
-  /** The device for reads may get another table of the same legs. */
+  /** The read device may get another table of the same legs. */
   get areMarksKept(): boolean {
     return this.#marks === 'kept';
   }
 
-  /** Writes may have passed the log since the letters of the device for reads were last read. */
+  /** Writes may have passed the log since the letters of the read device were last read. */
   get mayBeHot(): boolean {
     return !this.#isCold && this.#marks !== 'given-up';
   }
@@ -59,21 +59,24 @@ export class HotState {
     return this.#warming !== null;
   }
 
-  /** A look has found this, at rest. What an earlier daemon has left open has its marks. */
-  saw(routed: RegionRuns | null, reads: 'open' | 'closed' | 'unknown'): void {
+  /**
+   * Records what a poll has found while no command ran. Routes that an earlier daemon left open have their
+   * marks.
+   */
+  observe(routed: RegionRuns | null, reads: 'open' | 'closed' | 'unknown'): void {
     this.#isCold = routed?.length === 0;
     if (this.#isCold) this.#marks = 'kept';
     else if (this.#marks === 'unknown' && reads !== 'unknown')
       this.#marks = reads === 'open' ? 'kept' : 'given-up';
   }
 
-  /** The device for reads is closed, and the log is to keep nothing from now on. */
+  /** The read device is closed, and the log is to keep nothing from now on. */
   giveUp(): void {
     this.#marks = 'given-up';
     this.#warming = null;
   }
 
-  step({ routed, isOutdated, isAllowed, isDurable, chosen }: HotSight): HotStep {
+  step({ routed, isOutdated, isAllowed, isDurable, chosen }: HotObservation): HotStep {
     if (this.#marks === 'unknown') return { keep: null, route: null };
     const isKept = this.#marks === 'kept';
     if (routed === null) return { keep: isKept ? null : [], route: null };

@@ -24,8 +24,8 @@ export class LocalWrites implements DirectWrites {
   }
 
   obstacle(): string | null {
-    const { failover, hasLeftLog, recorded, isInSync } = this.#init.mirror;
-    if (this.#disk === null || hasLeftLog) return 'its log is in memory';
+    const { failover, hasDroppedLog, recorded, isInSync } = this.#init.mirror;
+    if (this.#disk === null || hasDroppedLog) return 'its log is in memory';
     if (failover === null) return 'deadLegs or cluster.reload leave its legs to you';
     if (this.#disk.isLazyClearOff) return 'lazy clear is off';
     if (recorded === null) return 'its legs are not known yet';
@@ -61,7 +61,7 @@ export class LocalWrites implements DirectWrites {
     const failed = deviceNumbers.filter((number) => legs?.includes(number) !== false);
     // The table has lost these legs already.
     if (failed.length === 0) return false;
-    // First: once the log distrusts, a stale leg counts as failed, though the failover has not heard of it.
+    // First: once the log distrusts, a stale leg counts as failed, though the failover has not learned of it.
     const unreported = failed.filter((one) => !mirror.failedLegs.includes(one));
     // Such a leg may have lost its cache, too (rule: a failed flush is not forgotten).
     this.#disk?.distrust(0, 0);

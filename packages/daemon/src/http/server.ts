@@ -15,14 +15,14 @@ import type { PageStatus } from './page-status.js';
 
 /** Connections at once: a browser opens six. */
 export const HTTP_CONNECTIONS_MAX = 32;
-/** Pages that are told of events at once. */
+/** The most pages that receive events at once. */
 export const EVENT_CLIENTS_MAX = 16;
 /** The delay before a busy port is tried again. The previous daemon may still hold it. */
 export const LISTEN_RETRY_MS = 1000;
 
 export interface HttpOptions {
   readonly address: HttpAddress;
-  /** Whose page it is, for its title. Default: the name of this machine. */
+  /** The host name for the page's title. Default: the name of this machine. */
   readonly host?: string;
   readonly status: () => DaemonStatus;
   /** Prometheus text. */

@@ -10,11 +10,11 @@ import type { LogKind } from './log-factory.js';
 /** What clustered logs use of their daemon. */
 export interface ClusterDaemon {
   readonly config: DaemonConfig;
-  /** For a log that is made now. */
+  /** The present settings, for a new log. */
   readonly lazyClear: () => LazyClearOptions;
   readonly logger: Logger;
   readonly allocateImage: (bytes: number) => Uint8Array;
-  /** What outlives this process; null: nothing does. */
+  /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   readonly reply: LateReply;
   /** Asks for the repetition of a request that was left unanswered. */
@@ -48,17 +48,17 @@ export interface ClusterService {
    */
   readonly check: (uuid?: string) => Promise<void>;
   /**
-   * Connects to corosync for the groups of these logs, and rehearses a join, so that the joins themselves are
-   * short. Waits for a second at most, and never rejects.
+   * Connects to corosync for the groups of these logs, and warms up the code of a join, so that the joins
+   * themselves are short. Waits for a second at most, and never rejects.
    */
   prepare(uuids: readonly string[]): Promise<void>;
   /** All groups are being joined. Closes the connections that no log took. */
   joining(): void;
-  /** No reload begins any more. The logs are closed one by one. */
+  /** No further reload begins. The logs are closed one by one. */
   close(): void;
   /**
-   * Like {@link close}, and resolves when this process is out of all groups, which see a daemon's death. All
-   * logs are paused before.
+   * Like {@link close}, and resolves when this process has left all groups. They see that as a daemon's
+   * death. Pause all logs first.
    */
   leave(): Promise<void>;
 }

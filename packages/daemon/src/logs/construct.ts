@@ -21,7 +21,7 @@ export interface LogConstructorInit {
   readonly restorer: LogRestorer;
   /** The logs that are served. */
   readonly logs: LogRegistry<Served>;
-  /** What outlives this process. Null: nothing does. */
+  /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   readonly cluster: Pick<ClusterService, 'check'> | null;
   readonly send: (bytes: Uint8Array, port: number) => void;
@@ -137,7 +137,7 @@ export class LogConstructor implements Constructor {
     return opened;
   }
 
-  /** The state file of a new log. Null: the next daemon will not find the log. */
+  /** Creates the state file of a new log. Null: the next daemon will not find the log. */
   #keep(
     { name, opened, blockBytes, reconnected }: Omit<LogInit, 'file'>,
     constructorText: string,
@@ -177,16 +177,16 @@ function errnoOf(error: unknown): number {
   return typeof errno === 'number' && errno !== 0 ? Math.abs(errno) : Errno.EIO;
 }
 
-/** Whether the kernel reconnects to this very log: it repeats what it said at the first CTR. */
-function isSame(served: Served, told: LogParameters): boolean {
+/** Whether the kernel reconnects to this very log: it repeats the arguments of its first CTR. */
+function isSame(served: Served, given: LogParameters): boolean {
   const { targetSectors, argumentText } = served.parameters;
-  return told.targetSectors === targetSectors && told.argumentText === argumentText;
+  return given.targetSectors === targetSectors && given.argumentText === argumentText;
 }
 
-/** So many are kept. */
+/** The most refusals that are kept. */
 export const REFUSALS_MAX = 16;
 
-/** The last logs that were refused. dmsetup tells its user no more than "Invalid argument". */
+/** The last logs that were refused. dmsetup prints no more than "Invalid argument". */
 export class RecentRefusals {
   readonly #refusals: Refusal[] = [];
 

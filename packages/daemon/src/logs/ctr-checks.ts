@@ -84,7 +84,7 @@ export async function refuseMoved(
   );
 }
 
-/** Else its DTR was lost. */
+/** Whether a mirror holds the device. If none does, the DTR of its log was lost. */
 async function isHeld(device: string, openStore: CtrContext['openStore']): Promise<boolean> {
   try {
     const opened = await openStore(device);

@@ -13,12 +13,12 @@ import { checkImage } from './image-check.js';
 import type { InterruptedFlush } from './interrupted-flush.js';
 
 /**
- * `missed`: the legs could not be asked, and nothing is lost by that. `lost`: a leg may have lost what was
- * written to it.
+ * `missed`: the legs could not be flushed or checked, and nothing is lost by that. `lost`: a leg may have
+ * lost what was written to it.
  */
 export type LegsOutcome = 'flushed' | 'missed' | 'lost';
 
-type LookEnd = (error: Error | null, mirror: MapperDevice | null) => void;
+type CheckDone = (error: Error | null, mirror: MapperDevice | null) => void;
 
 /** A table of a log, with the devices that were opened for it. */
 export interface IoTable {
@@ -26,7 +26,7 @@ export interface IoTable {
   readonly store: ImageStore | null;
   readonly legs: Legs | null;
   readonly counters: ServedCounters;
-  /** An error if a leg has failed in the kernel's hands since the last look, or null. */
+  /** An error if the kernel has seen a leg fail since the last check, or null. */
   failureOf(mirror: MapperDevice): Error | null;
 }
 
@@ -40,11 +40,11 @@ export interface ImageRuns {
 }
 
 export interface ImageRead {
-  /** The line that says what follows where the log device cannot be read. */
+  /** The log message for a log device that cannot be read. */
   readonly cannotRead: string;
   /** Called with the mirror before the image is read. */
   readonly onMirror?: (mirror: MapperDevice) => void;
-  /** The log whose image it has to be; null: that is not to be found out. */
+  /** Returns the parameters of the log that the image must describe. Null: the legs are not checked. */
   readonly subjectOf?: () => LogParameters | null;
   /** Finds the subject in place of `check`, which it may call. The log waits for it. Never rejects. */
   readonly judge?:
@@ -58,20 +58,20 @@ export interface DeviceIoInit {
   readonly device: string | null;
   /** The table that is in use. Null: none is left. */
   readonly table: () => IoTable | null;
-  /** It is known, and was said, that a leg may have lost writes. */
+  /** Whether a possible loss of writes is known already, and was logged. */
   readonly knowsOfLoss: () => boolean;
-  /** The line that says what follows where the log device cannot be written. */
+  /** The log message for a log device that cannot be written. */
   readonly cannotWrite: string;
-  /** What follows where a leg may have lost writes, and what to do. */
+  /** The consequence of lost writes, and the advice, for the log message. */
   readonly afterLoss: () => string;
   /**
-   * Called when a leg may have lost writes. Call `say` to log the loss if no keeper handles the leg. Default:
-   * it is logged at once.
+   * Called when a leg may have lost writes. Call `logLoss` if no failover handles the leg. Default: the loss
+   * is logged at once.
    */
-  readonly onLoss?: (say: () => void) => void;
-  /** The daemon deals with such a leg, so the operator is told to do nothing. Default: false. */
-  readonly isTended?: () => boolean;
-  /** Called for each flush of the legs that fails, before the log hears of it. */
+  readonly onLoss?: (logLoss: () => void) => void;
+  /** The daemon handles such a leg, so the message gives the operator no advice. Default: false. */
+  readonly hasFailover?: () => boolean;
+  /** Called for each flush of the legs that fails, before the log learns of it. */
   readonly onFailedFlush?: (failure: Error) => void;
   /** Resolves when the log knows of each leg that has failed a hot write. Absent or null: there are none. */
   readonly checkHotWrites?: (() => Promise<void> | null) | undefined;
@@ -89,7 +89,7 @@ export interface DeviceIoInit {
  */
 export class DeviceIo {
   readonly #init: DeviceIoInit;
-  /** What was due since {@link pause}. Null: not paused. */
+  /** The work that has become due since {@link pause}. Null: not paused. */
   #due: (() => void)[] | null = null;
   #writes = 0;
   #reads = 0;
@@ -98,8 +98,8 @@ export class DeviceIo {
   #closed = false;
   #writeFails = false;
   #legsFail = false;
-  #isLooking = false;
-  #looksAgain = false;
+  #isChecking = false;
+  #checksAgain = false;
 
   constructor(init: DeviceIoInit) {
     this.#init = init;
@@ -135,7 +135,7 @@ export class DeviceIo {
     for (const run of due) run();
   }
 
-  /** The log is not this process's any more: ends of I/O are not heard. */
+  /** This process no longer serves the log. Results of I/O are ignored from now on. */
   close(): void {
     this.#closed = true;
     this.#init.interrupted?.close();
@@ -156,7 +156,7 @@ export class DeviceIo {
         this.#recordWriteEnd(error);
         done(error === null ? 0 : Errno.EIO);
       };
-      if (standby?.isLeft) return void setImmediate(end, null);
+      if (standby?.isDropped) return void setImmediate(end, null);
       const table = this.#init.table();
       const found = find();
       if (found === null || table === null || table.store === null) return noTable(end);
@@ -217,7 +217,7 @@ export class DeviceIo {
       this.#flushes++;
       this.#init.interrupted?.keep(true);
       const table = this.#init.table();
-      const end: LookEnd = (error, mirror) => {
+      const end: CheckDone = (error, mirror) => {
         this.#flushes--;
         this.#report(table, error, mirror, done);
         for (const check of this.#afterFlush.splice(0)) check();
@@ -242,7 +242,7 @@ export class DeviceIo {
       this.whenServing(() => {
         const table = this.#init.table();
         // The events of the next table would look like failures of this one.
-        const end: LookEnd = (error, mirror) =>
+        const end: CheckDone = (error, mirror) =>
           this.#report(table, error, this.#init.table() === table ? mirror : null, done);
         if (table?.legs == null) setImmediate(() => end(null, null));
         else this.#findFailure(table.legs, end, isForOthers);
@@ -252,13 +252,13 @@ export class DeviceIo {
   }
 
   /** A leg reports a failure only once. An earlier daemon, an fsync or a hot write may have met it first. */
-  #findFailure(legs: Legs, end: LookEnd, isForOthers = false): void {
+  #findFailure(legs: Legs, end: CheckDone, isForOthers = false): void {
     const { interrupted } = this.#init;
-    const seen: LookEnd = (error, mirror) => this.#afterHotWrites((missed) => end(error ?? missed, mirror));
-    const look = (): void => (legs.mirror === undefined ? seen(null, null) : legs.mirror(seen, true));
-    if (interrupted?.isDue !== true || legs.open === undefined) return look();
-    if (isForOthers && !interrupted.wasOwn) return look();
-    void interrupted.compare(legs).then((error) => (error === null ? look() : end(error, null)));
+    const seen: CheckDone = (error, mirror) => this.#afterHotWrites((missed) => end(error ?? missed, mirror));
+    const check = (): void => (legs.mirror === undefined ? seen(null, null) : legs.mirror(seen, true));
+    if (interrupted?.isDue !== true || legs.open === undefined) return check();
+    if (isForOthers && !interrupted.wasOwn) return check();
+    void interrupted.compare(legs).then((error) => (error === null ? check() : end(error, null)));
   }
 
   #report(
@@ -278,21 +278,21 @@ export class DeviceIo {
 
   /**
    * Checks, without a flush, whether the kernel has seen a leg fail. `done` gets the failure, or null. It is
-   * not called if device-mapper does not tell.
+   * not called if device-mapper does not answer.
    */
-  lookAtLegs(done: (failure: Error | null) => void): void {
+  checkEvents(done: (failure: Error | null) => void): void {
     this.whenServing(() => {
       const table = this.#init.table();
       if (table?.legs?.mirror === undefined) return;
-      // What a look that is under way may miss is looked for again.
-      this.#looksAgain = this.#isLooking;
-      if (this.#isLooking) return;
-      this.#isLooking = true;
+      // A check that is under way may miss the failure, so another follows it.
+      this.#checksAgain = this.#isChecking;
+      if (this.#isChecking) return;
+      this.#isChecking = true;
       const end = (error: Error | null, mirror: MapperDevice | null): void => {
-        this.#isLooking = false;
+        this.#isChecking = false;
         if (this.#closed) return;
         if (error === null && mirror !== null && this.#init.table() === table) done(table.failureOf(mirror));
-        if (this.#looksAgain) this.lookAtLegs(done);
+        if (this.#checksAgain) this.checkEvents(done);
       };
       table.legs.mirror(
         (error, mirror) => this.#afterHotWrites((missed) => end(error ?? missed, mirror)),
@@ -320,10 +320,10 @@ export class DeviceIo {
     );
   }
 
-  /** Says that a leg may have lost writes. */
-  sayLost(failure: Error): void {
-    const { uuid, logger, afterLoss, isTended } = this.#init;
-    const next = isTended?.()
+  /** Logs that a leg may have lost writes. */
+  logLostWrites(failure: Error): void {
+    const { uuid, logger, afterLoss, hasFailover } = this.#init;
+    const next = hasFailover?.()
       ? 'The mirror gets another table, and what is in doubt is copied'
       : `${afterLoss()}. The first leg of the table is copied to the others: where that is the one which failed, load a table that names another leg first`;
     logger.error({ uuid, err: failure }, `A LEG MAY HAVE LOST WRITES: ${errorText(failure)}. ${next}`);
@@ -347,7 +347,7 @@ export class DeviceIo {
     this.#writeFails = error !== null;
   }
 
-  /** Whose image it is that was read. Never rejects. */
+  /** Checks which legs the image describes. Never rejects. */
   async #check(image: Uint8Array, parameters: LogParameters, legs: Legs): Promise<ImageSubject | null> {
     const { uuid, logger } = this.#init;
     try {
@@ -358,7 +358,7 @@ export class DeviceIo {
         ),
       );
     } catch (error) {
-      logger.warn({ uuid, err: error }, 'the legs cannot be looked at: the log is believed as it is');
+      logger.warn({ uuid, err: error }, 'the legs cannot be probed: the log is trusted as it is');
       return null;
     }
   }
@@ -373,10 +373,10 @@ export class DeviceIo {
     this.#init.onFailedFlush?.(failure);
     if (mayHaveLostWrites(failure)) {
       const isNew = isFirst || !this.#init.knowsOfLoss();
-      const say = (): void => {
-        if (isNew) this.sayLost(failure);
+      const logLoss = (): void => {
+        if (isNew) this.logLostWrites(failure);
       };
-      (this.#init.onLoss ?? ((now) => now()))(say);
+      (this.#init.onLoss ?? ((now) => now()))(logLoss);
       return 'lost';
     }
     if (isFirst) {

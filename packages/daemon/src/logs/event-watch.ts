@@ -8,16 +8,16 @@ interface Watched {
   readonly legs: Legs | null;
   /** The events that the log has judged. Null: it is not live, not in sync, or knows of a failure. */
   readonly judged: () => EventWords | null;
-  /** No check can be begun now. */
+  /** No check can begin now. */
   readonly isBusy: () => boolean;
-  /** Has the log judge the events. The watch only suspects. */
+  /** Makes the log judge the events. The watch itself only raises a suspicion. */
   readonly check: () => void;
 }
 
 /**
  * Finds a failed fsync when no flush of the legs is due (rule: a failed flush is not forgotten). The kernel
- * clears no region after such a failure, so lazy clear may never flush again. The only request that tells is
- * a GET_SYNC_COUNT to a log that is in sync (dm-raid1.c: do_failures, do_recovery).
+ * clears no region after such a failure, so lazy clear may never flush again. The only request that hints at
+ * it is a GET_SYNC_COUNT to a log that is in sync (dm-raid1.c: do_failures, do_recovery).
  */
 export class EventWatch {
   readonly #watched: Watched;
@@ -28,12 +28,12 @@ export class EventWatch {
     this.#watched = watched;
   }
 
-  /** The kernel has asked for the sync count, or may have asked the daemon before this one. */
-  lookSoon(): void {
+  /** The kernel has asked for the sync count, or may have asked the previous daemon. */
+  checkSoon(): void {
     if (this.#timer !== null || this.#judged === null) return;
     this.#timer = setTimeout(() => {
       this.#timer = null;
-      if (this.#judged !== null) this.#look();
+      if (this.#judged !== null) this.#check();
     }, DELAY_MS).unref();
   }
 
@@ -47,13 +47,13 @@ export class EventWatch {
     return this.#closed || legs?.mirror === undefined ? null : judged();
   }
 
-  /** Without the legs' letters: reading them makes the kernel ask for the sync count again. */
-  #look(): void {
+  /** The legs' letters are not read, because that makes the kernel ask for the sync count again. */
+  #check(): void {
     const { legs, isBusy, check } = this.#watched;
     legs?.mirror?.((_error, mirror) => {
       const judged = this.#judged;
       if (mirror === null || judged === null || !judgeEvents(judged, mirror, true).hasFailed) return;
-      if (isBusy()) this.lookSoon();
+      if (isBusy()) this.checkSoon();
       else check();
     });
   }

@@ -19,9 +19,9 @@ import {
 } from '@dmlog/log/internal';
 import type { Legs } from '../devices/opened-store.js';
 
-/** Where the legs are compared: more would not be read in time on a disk that turns. */
+/** The number of places at which legs are compared. A rotating disk would not read more in time. */
 const PLACES = 32;
-/** Bytes of the bitmap that are looked through for each place. */
+/** Bytes of the bitmap that are searched for each place. */
 const SEARCH_BYTES = 4096;
 
 /**
@@ -51,7 +51,7 @@ export async function checkImage(
     parameters.syncMode === 'default' ? orderLegs(readImageRecord(image), devices, subject.boot) : null;
   if (order !== null && order.order?.[0] !== 0)
     return { ...subject, doubt: doubtStaleFirst(devices, order, readImageRecord(image)) };
-  // Nothing is there to be compared with.
+  // A single leg cannot be compared with anything.
   if (devices.length === 1 && verdict.kind === 'unsure') return subject;
   if (verdict.kind === 'same')
     return { ...subject, doubt: await doubtIdentities(image, parameters, found, legs) };
@@ -77,8 +77,8 @@ function doubtOf(held: LegComparison, [first]: readonly SurveyedLeg[]): ImageDou
 
 /**
  * Another disk can have the identity of a leg. So legs are compared unless the last table had these very
- * devices. The image is not believed if a leg is empty, or if a leg that was missing differs. Other differences
- * are left to scrub: nothing tells which leg is right.
+ * devices. The image is not trusted if a leg is empty, or if a leg that was missing differs. Other
+ * differences are left to scrub: nothing shows which leg is right.
  */
 async function doubtIdentities(
   image: Uint8Array,
@@ -121,7 +121,7 @@ export function placesToCompare(
   const sectors = new Set([0]);
   for (let i = 0; i < PLACES && perRegion > 0; i++) {
     const region = nextClean(image, Math.floor((i * regionCount) / PLACES), regionCount);
-    // Not always the same place in a region: data lie in patterns.
+    // The place within the region varies, because data is laid out in patterns.
     const sector = region * regionSizeSectors + ((i * 7919) % perRegion) * placeSectors;
     if (region >= 0 && sector + placeSectors <= targetSectors) sectors.add(sector);
   }

@@ -22,7 +22,10 @@ export interface InterruptedFlushInit {
   readonly parameters: LogParameters;
   /** Outlives the process. */
   readonly kept: { isFlushUnconfirmed: boolean };
-  /** Null: they are not known now. `ofAllNodes` false: what only other nodes have written is left out. */
+  /**
+   * Null: the regions are not known now. Without `ofAllNodes`, regions that only other nodes wrote are left
+   * out.
+   */
   readonly regions: (ofAllNodes: boolean) => LogRegions | null;
 }
 
@@ -60,7 +63,7 @@ export class InterruptedFlush {
     return this.#suspects !== null;
   }
 
-  /** Call it before a flush begins, and after the log has heard of its failure. */
+  /** Call it before a flush begins, and after the log has learned of its failure. */
   keep(isFlushing: boolean): void {
     if (!this.#isClosed) this.#init.kept.isFlushUnconfirmed = isFlushing || this.isDue;
   }
@@ -80,7 +83,7 @@ export class InterruptedFlush {
    * that the flush may have had, or null. Never rejects.
    */
   compare(legs: Legs): Promise<Error | null> {
-    // One that is under way may have begun before a suspect's copy ended.
+    // A comparison that is under way may have begun before a suspect's copy ended.
     if (this.#running !== null) return this.#running.then((error) => error ?? this.compare(legs));
     this.#running = this.#openAndCompare(legs).finally(() => {
       this.#running = null;
@@ -130,7 +133,7 @@ export class InterruptedFlush {
 const notYet = (why: string): Error =>
   new DeviceError('ERR_LEG_FLUSH', '', `the legs cannot be compared yet: ${why}`);
 
-/** It names no leg: any of them may be the one that lost writes. */
+/** The error names no leg, because any of them may have lost writes. */
 function lost(what: string): Error {
   const message = `a daemon or node ended before it reported its last flush, and the legs ${what}`;
   return new LostWritesError([], new DeviceError('ERR_LEG_LOST_WRITES', '', message));

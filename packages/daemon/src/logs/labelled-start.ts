@@ -67,7 +67,7 @@ export class LabelledStart {
     await withTimeout(Promise.allSettled(leaving.map((leg) => flush([leg]))), LEAVING_FLUSH_MS_MAX);
   }
 
-  /** In the place of {@link DiskLog.imageRead}. */
+  /** Wraps {@link DiskLog.imageRead}. */
   imageRead(errno: number, effects: Effects, subject: ImageSubject | null): string | null {
     const mayHold = this.#mayHold && subject?.hasStandIn !== true;
     const obstacle = mayHold ? this.#obstacleOf(errno, subject) : null;
@@ -87,7 +87,7 @@ export class LabelledStart {
     return null;
   }
 
-  /** In the place of {@link DiskLog.written}. */
+  /** Wraps {@link DiskLog.written}. */
   written(errno: number, effects: Effects): void {
     if (errno !== 0 && this.#mayHold) this.#fail('its log cannot be written', effects);
     this.#disk.written(errno, effects);
@@ -96,8 +96,8 @@ export class LabelledStart {
 
   #obstacleOf(errno: number, subject: ImageSubject | null): string | null {
     if (errno !== 0) return 'its log cannot be read';
-    // As during the removal of the device. The record would go on describing the table before.
-    if (subject === null) return 'its legs cannot be looked at';
+    // This happens during the removal of the device. The record would go on describing the previous table.
+    if (subject === null) return 'its legs cannot be probed';
     const { doubt, legs } = subject;
     const { facts, failover, labelled } = this.#mirror;
     if (doubt?.copies === false) return facts.hasWrongFirst ? null : doubt.reason;
@@ -105,7 +105,7 @@ export class LabelledStart {
     const first = facts.former.legs?.devices.find(({ identity }) => identity === legs[0]);
     if (this.#disk.parameters.syncMode === 'sync' && first?.staleSince != null)
       return 'its first leg has become stale';
-    // Its record would call the working legs stale.
+    // With a failed first leg, the table's record would call the working legs stale.
     return failover !== null && labelled?.hasBetterFirst(legs) === true ? 'its first leg has failed' : null;
   }
 

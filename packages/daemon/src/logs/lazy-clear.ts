@@ -1,6 +1,6 @@
 import type { DirtyLog, LazyClearOptions } from '@dmlog/log';
 
-/** What disk logs and clustered logs have. */
+/** The lazy clear of a disk log or a clustered log. */
 interface LazyLog {
   setLazyClear(options: LazyClearOptions): void;
   readonly lazyCount: number;

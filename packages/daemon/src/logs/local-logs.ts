@@ -1,3 +1,5 @@
+import { parseJson } from '@dmlog/base';
+import type { EpochStore } from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
@@ -14,8 +16,8 @@ import type { LegsDirectory } from '../failover/memory-legs.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
+import type { RuntimeRecord } from '../state/runtime-record.js';
 import type { RuntimeState } from '../state/runtime-state.js';
-import { keptEpoch } from './kept-epoch.js';
 import type { FoundLogInit, LogInit, LogKind } from './log-factory.js';
 import { type KeptLog, ServedLog } from './served-log.js';
 
@@ -27,13 +29,13 @@ export type MakeLog = (parameters: LogParameters, reconnected: boolean, home: Me
 /** Log types of your own, by the name that a table gives. */
 export type LogTypes = ReadonlyMap<string, MakeLog>;
 
-/** Rehearsals per log: enough to have the code compiled. */
-const REHEARSAL_TIMES = 2;
+/** Warm-up runs per log: enough to have the code compiled. */
+const WARM_UP_RUNS = 2;
 
 export interface LocalLogsInit {
   /** Log types besides those of @dmlog/log, by their name in the table line. */
   readonly logTypes: LogTypes;
-  /** For a log that is made now. */
+  /** The present settings, for a new log. */
   readonly lazyClear: () => LazyClearOptions;
   readonly allocateImage: (bytes: number) => Uint8Array;
   readonly reply: LateReply;
@@ -43,11 +45,11 @@ export interface LocalLogsInit {
   readonly again: (seq: number, port: number) => void;
   /** Called for a log whose mirror needs another table. */
   readonly onTableNeeded: (served: ServedLog) => void;
-  /** Exchanges tables when a leg dies. Null: that is left to the operator. */
+  /** Reloads tables when a leg dies. Null: that is left to the operator. */
   readonly failover: LegFailover | null;
-  /** Where it is noted which legs lack data, of logs in memory; null: nowhere. */
+  /** Records the stale legs of logs in memory. Null: nothing does. */
   readonly legsDirectory: LegsDirectory | null;
-  /** What outlives this process. Null: nothing does. */
+  /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   /** The logs of all tables with a uuid. */
   readonly tablesOf: (uuid: string) => readonly Served[];
@@ -79,7 +81,7 @@ export class LocalLogs implements LogKind {
 
   rehearse(init: FoundLogInit, bytesMax: number): void {
     if (init.parameters.device !== null && init.opened === null) return;
-    for (let time = 0; time < REHEARSAL_TIMES; time++) {
+    for (let time = 0; time < WARM_UP_RUNS; time++) {
       const memory = init.file.copy(bytesMax);
       if (memory === null) return;
       const log = this.#log({ ...init, reconnected: false }, null);
@@ -112,7 +114,7 @@ export class LocalLogs implements LogKind {
     const labelled = opened?.store.labelled;
     const record = labelled && this.#init.state?.note?.(uuid, 'epoch');
     if (labelled === undefined || record === undefined) return file;
-    labelled.keepEpochs(keptEpoch(record, isRestored));
+    labelled.keepEpochs(openEpochStore(record, isRestored));
     return {
       discard: () => {
         if (this.#init.tablesOf(uuid).every((table) => table.log === log)) record.write(null);
@@ -136,7 +138,7 @@ export class LocalLogs implements LogKind {
       findName,
       onTableNeeded,
       failover,
-      // The copies on the legs need no note, and no log in memory stands in for them.
+      // The copies on the legs need no state file, and no log in memory stands in for them.
       memoryLegs: log.parameters.labelled
         ? null
         : (legsDirectory?.of(name.uuid, log.parameters.targetSectors) ?? null),
@@ -144,4 +146,22 @@ export class LocalLogs implements LogKind {
       checkHotWrites: () => this.#init.checkHotWrites(name.uuid),
     });
   }
+}
+
+import * as z from 'zod';
+
+const StoredEpoch = z.object({ epoch: z.number(), settled: z.number(), tags: z.array(z.string()) });
+
+/**
+ * Saves a labelled mirror's epoch for the next daemon (rule: a restart forgets nothing), which may reach only
+ * a leg that was dropped a moment ago, and no witness.
+ *
+ * @param isRestored false for a new table: its start may have been forced from an older leg.
+ */
+function openEpochStore(record: RuntimeRecord, isRestored: boolean): EpochStore {
+  return {
+    reached: isRestored ? parseJson(StoredEpoch, record.read() ?? '') : null,
+    keep: ({ epoch, settled, tags }) =>
+      record.write({ epoch, settled, tags: tags.slice(0, epoch - settled + 1) }),
+  };
 }

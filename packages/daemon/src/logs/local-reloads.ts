@@ -11,31 +11,31 @@ import type { ServedLog } from './served-log.js';
 export class LocalReloads {
   readonly #logger: Logger;
   readonly #reloader: Reloader | null;
-  readonly #told = new WeakSet<ServedLog>();
+  readonly #warned = new WeakSet<ServedLog>();
 
   constructor(run: Dmsetup | null, logger: Logger, lock?: TableLock) {
     this.#logger = logger;
     this.#reloader = run === null ? null : new Reloader(run, logger, lock);
   }
 
-  /** Bound: logs are handed this. */
+  /** An arrow function, because logs get it as a callback. */
   readonly want = (served: ServedLog): void => {
     this.#reloader?.want(served);
-    if (this.#told.has(served) || served.log.summary().needsTable !== 'reconnected') return;
-    this.#told.add(served);
+    if (this.#warned.has(served) || served.log.summary().needsTable !== 'reconnected') return;
+    this.#warned.add(served);
     const { uuid } = served;
     const { regionCount, inSyncCount } = served.log.summary();
     const next =
       this.#reloader === null
-        ? `exchange the table: dmlogctl refresh ${uuid}`
-        : 'the table is exchanged now, and then they are copied';
+        ? `reload the table: dmlogctl refresh ${uuid}`
+        : 'the table is reloaded now, and then they are copied';
     this.#logger.error(
       { uuid, device: served.device, regions: regionCount, outOfSync: regionCount - inSyncCount },
       `THE STATE OF A LOG IN USE IS GONE: ${regionCount - inSyncCount} of ${regionCount} regions are not known to be in sync, the kernel copies none of them, and writes to them go to the first leg alone; ${next}`,
     );
   };
 
-  /** No reload begins any more. */
+  /** No further reload begins. */
   close(): void {
     this.#reloader?.close();
   }

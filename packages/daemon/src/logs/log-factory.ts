@@ -47,7 +47,9 @@ export class LogFactory {
     });
   }
 
-  /** Requests are answered now. Names of mirrors are looked up from here on: they are for people only. */
+  /**
+   * Requests are answered now. Names of mirrors are looked up only from now on, as they are just for display.
+   */
   begun(): void {
     this.#begin();
   }
@@ -95,7 +97,7 @@ export class LogFactory {
     }
   }
 
-  /** The same, without a look at the logs that are served: for a daemon that serves none yet. */
+  /** Like {@link open}, without the checks against served logs. For a daemon that serves none yet. */
   async openUnshared(parameters: LogParameters, reconnected: boolean): Promise<OpenedStore> {
     const device = parameters.device as string;
     const anchorOf = parameters.labelled ? 'labelled' : parameters.logCopies && 'log_copies';
@@ -104,7 +106,7 @@ export class LogFactory {
       if (opened.store.labelled !== undefined) return opened;
       const needed = imageBytes(parameters.regionCount, opened.logicalBlockBytes);
       requireSize(device, opened.sizeBytes, needed, `${parameters.regionCount} regions need`);
-      // The labels of log devices have vouched for their format.
+      // Labelled log devices are exempt: their labels prove the format.
       if (anchorOf === undefined && (parameters.syncMode === 'default' || reconnected))
         await refuseForeignImage(parameters, opened, this.#init);
       return opened;
@@ -115,7 +117,7 @@ export class LogFactory {
   }
 }
 
-/** What tells one table's log from all others. */
+/** A key that is unique to one table's log. */
 export function keyOf({ uuid, luidLow, luidHigh }: LogName): string {
   return `${uuid} ${luidHigh}:${luidLow}`;
 }
@@ -142,21 +144,21 @@ export interface LogInit {
   readonly findName: () => Promise<string | null>;
 }
 
-/** The same where an earlier daemon left the state. */
+/** A {@link LogInit} with the state that an earlier daemon left. */
 export interface FoundLogInit extends LogInit {
   readonly file: StateFile;
 }
 
-/** How logs come to be: those of this machine (`LocalLogs`), and those of a cluster (`ClusteredLogs`). */
+/** Makes and restores logs of one kind: local (`LocalLogs`) or clustered (`ClusteredLogs`). */
 export interface LogKind {
   /** Makes the log that a CTR asks for. */
   make(init: LogInit): Served;
   /** Makes a log as an earlier daemon left it, or says why its state cannot be used. */
   restore(init: FoundLogInit): Served | string;
   /**
-   * Runs {@link restore} on a copy of the state, and discards the result. Code takes twenty times as long on
-   * its first run, and requests would wait for it. Skips state larger than `bytesMax`. May throw, because the
-   * old daemon still changes the state.
+   * Warms up the code: runs {@link restore} on a copy of the state, and discards the result. Code takes
+   * twenty times as long on its first run, and requests would wait for it. Skips state larger than
+   * `bytesMax`. May throw, because the old daemon still changes the state.
    */
   rehearse(init: FoundLogInit, bytesMax: number): void;
 }

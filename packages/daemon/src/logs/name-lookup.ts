@@ -2,7 +2,7 @@ import type { Logger } from '../base/logging.js';
 
 /** A mirror's device-mapper name, looked up in the background; for people only. */
 export class NameLookup {
-  /** The last one that was found. */
+  /** The last name that was found. */
   name: string | null = null;
   readonly #uuid: string;
   readonly #find: () => Promise<string | null>;
@@ -14,8 +14,8 @@ export class NameLookup {
     this.#logger = logger;
   }
 
-  /** A failed one changes nothing. */
-  look(): void {
+  /** Starts a lookup. A failure changes nothing. */
+  lookUp(): void {
     this.#find().then(
       (name) => {
         this.name = name ?? this.name;

@@ -24,10 +24,10 @@ export function holdCopies(logs: LogRegistry<Served>, isHeld: boolean): void {
 }
 
 /**
- * Holds the copies. Resolves when no log waits for a flush or a copy of its legs, with true; or with false
- * after {@link LEGS_MS_MAX}.
+ * Holds the copies, and waits until no log has a flush or a copy of its legs under way. Resolves with false
+ * if that takes longer than {@link LEGS_MS_MAX}.
  */
-export function legsAnswer(logs: LogRegistry<Served>): Promise<boolean> {
+export function drainLegIo(logs: LogRegistry<Served>): Promise<boolean> {
   holdCopies(logs, true);
   return waitUntil(
     () => !isFlushing(logs) && !some(logs, ({ copier }) => copier?.isBusy === true),

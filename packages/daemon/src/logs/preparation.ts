@@ -5,15 +5,15 @@ import type { LogIdentity } from '../state/format.js';
 import type { StateFile } from '../state/state-file.js';
 import type { LogFactory } from './log-factory.js';
 
-/** Logs that are rehearsed, and how large their state may be. */
-const REHEARSALS_MAX = 4;
-const REHEARSAL_BYTES_MAX = 16 << 20;
+/** The most logs that are used for the warm-up, and how large their state may be. */
+const WARM_UP_LOGS_MAX = 4;
+const WARM_UP_BYTES_MAX = 16 << 20;
 
 /** The work that a new daemon can do while the old daemon still serves the logs. It changes nothing. */
 export class Preparation {
   readonly #factory: LogFactory;
   readonly #logger: Logger;
-  /** Log devices that were opened, by what the log's state file says. */
+  /** The log devices that were opened, by the identity in their log's state file. */
   readonly #opened = new Map<string, OpenedStore>();
 
   constructor(factory: LogFactory, logger: Logger) {
@@ -29,11 +29,11 @@ export class Preparation {
   }
 
   /** Runs the code that will restore these logs. */
-  rehearse(files: readonly StateFile[]): void {
-    for (const file of files.slice(0, REHEARSALS_MAX)) this.#rehearse(file);
+  warmUp(files: readonly StateFile[]): void {
+    for (const file of files.slice(0, WARM_UP_LOGS_MAX)) this.#warmUp(file);
   }
 
-  /** The device of a log, if it was opened. It is the caller's now. */
+  /** Returns the device of a log, if it was opened. The caller owns it from now on. */
   take(identity: LogIdentity): OpenedStore | null {
     const key = JSON.stringify(identity);
     const opened = this.#opened.get(key) ?? null;
@@ -51,22 +51,22 @@ export class Preparation {
     const parameters = this.#factory.parse(identity.constructorText);
     if (parameters.device === null) return;
     const opened = await this.#factory.openUnshared({ ...parameters, device: identity.device }, true);
-    // If no mirror holds the device, its log is being made or was given up. Look at it later, once its state
-    // is certain.
+    // If no mirror holds the device, its log is being made or was destroyed. Open it later, once its state is
+    // certain.
     if (opened.held === false) return closeStore(opened);
     this.#opened.set(JSON.stringify(identity), await withHolder(opened));
   }
 
-  #rehearse(file: StateFile): void {
+  #warmUp(file: StateFile): void {
     const { identity } = file;
     try {
       const parameters = this.#factory.parse(identity.constructorText);
       const opened = this.#opened.get(JSON.stringify(identity)) ?? null;
       const parts = this.#factory.partsOf(identity, parameters, opened, identity.reconnected);
-      this.#factory.kindOf(parameters).rehearse({ ...parts, file }, REHEARSAL_BYTES_MAX);
+      this.#factory.kindOf(parameters).rehearse({ ...parts, file }, WARM_UP_BYTES_MAX);
     } catch (error) {
       // The file changed while it was copied. Real damage shows when the log is restored.
-      this.#logger.debug({ uuid: identity.uuid, err: error }, 'a rehearsal failed');
+      this.#logger.debug({ uuid: identity.uuid, err: error }, 'a warm-up failed');
     }
   }
 }

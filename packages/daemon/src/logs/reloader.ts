@@ -13,7 +13,7 @@ export const RELOAD_DELAY_MS = 1000;
 /** After a reload that failed, or could not be made, the next attempt comes this much later. */
 export const RELOAD_RETRY_MS = 30_000;
 
-const AT_WORK =
+const IS_BUSY =
   'is suspended, or a different table waits in it (dmsetup info), so another command is at work on it, or broke off (dmsetup resume, dmsetup clear)';
 const AGAIN = `regions in doubt stay dirty until it is, and it is tried again in ${RELOAD_RETRY_MS / 1000} s`;
 
@@ -53,20 +53,20 @@ export class Reloader {
     this.#logger = logger;
   }
 
-  /** This node's table of the log is to be reloaded. Cheap. */
+  /** Schedules a reload of this node's table of the log. Cheap. */
   want(host: Reloadable): void {
     if (this.#wanted.has(host) || this.#closed) return;
     this.#wanted.add(host);
     this.#schedule();
   }
 
-  /** There is a new reason for a reload: an earlier one does not put it off. */
-  hurry(host: Reloadable): void {
+  /** There is a new reason for a reload, so an earlier attempt does not delay the next. */
+  resetDelay(host: Reloadable): void {
     this.#notBefore.delete(host);
   }
 
   /** Whether this log's table is being reloaded. */
-  isAt(host: Reloadable): boolean {
+  isReloading(host: Reloadable): boolean {
     return this.#current === host;
   }
 
@@ -91,7 +91,7 @@ export class Reloader {
   async #reloadAll(): Promise<void> {
     for (const host of [...this.#wanted]) {
       if (!isTurnOf(host)) {
-        // Whatever changes that comes with a message of the group, which asks again.
+        // The turn changes only with a message of the group, upon which the host asks again.
         this.#wanted.delete(host);
         continue;
       }
@@ -116,7 +116,7 @@ export class Reloader {
         const about = { uuid, mirror: mirrorNameOf(name) };
         if (outcome === 'reloaded') this.#logger.info(about, 'table reloaded');
         else if (outcome === 'at-work')
-          this.#logger.warn(about, `table not reloaded: ${name} ${AT_WORK}; ${AGAIN}`);
+          this.#logger.warn(about, `table not reloaded: ${name} ${IS_BUSY}; ${AGAIN}`);
       }
       const failed = mirrors.find(({ outcome }) => outcome === 'failed');
       if (failed !== undefined) throw failed.error;
@@ -129,5 +129,5 @@ export class Reloader {
   }
 }
 
-/** Whether this node's table is to be reloaded, and no participant's before it. */
+/** Whether this node's table needs a reload, and no other node comes first. */
 const isTurnOf = (host: Reloadable): boolean => host.wantsReload && host.waitsForTurn !== true;

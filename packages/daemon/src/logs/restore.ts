@@ -17,13 +17,13 @@ export interface LogRestorerInit {
   /** What outlives this process. Null: nothing does, and no log is found. */
   readonly state: RuntimeState | null;
   readonly cluster: Pick<ClusterService, 'logs' | 'prepare'> | null;
-  /** Called for each log that was found again: it may want ticks. */
+  /** Called for each restored log, which may want ticks. */
   readonly onRestored: (served: Served) => void;
   readonly logger: Logger;
 }
 
 /**
- * Finds the logs again that the previous daemon served, each exactly as it was (rule: a restart forgets
+ * Restores the logs that the previous daemon served, each exactly as it was (rule: a restart forgets
  * nothing).
  */
 export class LogRestorer {
@@ -31,7 +31,7 @@ export class LogRestorer {
   readonly #preparation: Preparation;
   /** State files that {@link restoreAll} has not begun with, by log name. */
   readonly #queued = new Map<string, StateFile>();
-  /** Logs that are being found again, by name. */
+  /** The logs that are being restored, by name. */
   readonly #underWay = new Map<string, Promise<void>>();
   /** Uuids, by log name, of the previous daemon's logs that are not served, or not yet. */
   readonly #unserved = new Map<string, string>();
@@ -52,7 +52,7 @@ export class LogRestorer {
       this.#init.cluster?.prepare(clustered.map(({ identity: { uuid } }) => uuid)),
       this.#preparation.open(files),
     ]);
-    this.#preparation.rehearse(files);
+    this.#preparation.warmUp(files);
   }
 
   /**
@@ -70,7 +70,7 @@ export class LogRestorer {
     this.#preparation.close();
   }
 
-  /** Tries once more to find this log, whose device may be there by now. Never rejects. */
+  /** Tries once more to restore this log, whose device may be there by now. Never rejects. */
   async restoreNamed(name: LogName): Promise<void> {
     const pending = this.pending(name);
     if (pending !== null) return pending;
@@ -78,14 +78,14 @@ export class LogRestorer {
     if (file !== null) await this.#restoreOnce(file);
   }
 
-  /** Resolves when this log is not being found again, or not any more. */
+  /** Resolves when no attempt to restore this log is pending. */
   async settled(name: LogName): Promise<void> {
     await this.pending(name);
   }
 
   /**
-   * The end of the attempt to find this log, or null if none is due. A log that is asked for leaves the queue,
-   * so it does not wait for the devices of others. The promise never rejects.
+   * Resolves when the attempt to restore this log has ended. Null if no attempt is due. A log that is asked
+   * for leaves the queue, so it does not wait for the devices of others. The promise never rejects.
    */
   pending(name: LogName): Promise<void> | null {
     const key = keyOf(name);
@@ -153,7 +153,8 @@ export class LogRestorer {
     const { uuid, luidLow, luidHigh, reconnected } = identity;
     const name: LogName = { uuid, luidLow, luidHigh };
     const parameters = factory.parse(identity.constructorText);
-    // By number, where the device has one: the kernel holds it, while a path may lead elsewhere by now.
+    // The device is opened by number, if it has one. The kernel holds that device, while a path may lead
+    // elsewhere by now.
     const opened =
       this.#preparation.take(identity) ??
       (await factory.open(
@@ -167,12 +168,12 @@ export class LogRestorer {
     if (typeof served === 'string') {
       file.discard();
       closeStore(opened);
-      return this.#sayNotUsed(file, served);
+      return this.#warnNotUsed(file, served);
     }
     // While no daemon ran, a DTR failed once and was not repeated.
     if (opened?.held === false && served.log.state !== 'constructed') {
       served.discard();
-      return this.#sayNotUsed(file, 'no mirror holds its device any more');
+      return this.#warnNotUsed(file, 'no mirror holds its device any more');
     }
     await served.restoreImage?.(opened?.holder);
     logs.add(name, served)?.close();
@@ -184,7 +185,7 @@ export class LogRestorer {
     this.#init.onRestored(served);
   }
 
-  #sayNotUsed({ identity, path }: StateFile, problem: string): void {
+  #warnNotUsed({ identity, path }: StateFile, problem: string): void {
     this.#init.logger.warn({ uuid: identity.uuid, path, problem }, stateNotUsed(problem));
   }
 }

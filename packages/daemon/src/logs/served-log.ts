@@ -1,4 +1,4 @@
-import { disbelief } from '@dmlog/legs/internal';
+import { untrustedImageMessage } from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
@@ -22,7 +22,7 @@ import { ServedLegs } from '../failover/served-legs.js';
 import { LocalWrites } from '../hot-extents/local-writes.js';
 import { LocalReads } from '../read-path/local-reads.js';
 import type { LateValues } from '../requests/late-values.js';
-import { Unanswered } from '../requests/owed-requests.js';
+import { Unanswered } from '../requests/pending-requests.js';
 import { type LateReply, newServedCounters, type Served } from '../requests/served.js';
 import type { Copier, CopierParts } from '../resync/copier.js';
 import { LocalResync } from '../resync/local-resync.js';
@@ -35,7 +35,7 @@ import { NameLookup } from './name-lookup.js';
 
 /** Keeps a log's state for the next daemon. */
 export interface KeptLog {
-  /** The log is gone: there is nothing to find again. */
+  /** Removes the state, because the log is gone. */
   discard(): void;
 }
 
@@ -52,11 +52,11 @@ interface ServedLogInit {
   /** Asks for the repetition of a request that was left unanswered. */
   again?: (seq: number, port: number) => void;
   logger: Logger;
-  /** Looks the mirror's name up; asked at each RESUME. */
+  /** Looks the mirror's name up. Called at each RESUME. */
   findName?: () => Promise<string | null>;
   /** Called if the mirror needs another table: at each RESUME, and when a restored log becomes ready. */
   onTableNeeded?: (served: ServedLog) => void;
-  /** Exchanges the table when a leg dies. Null: that is left to the operator. */
+  /** Reloads the table when a leg dies. Null: that is left to the operator. */
   failover?: LegFailover | null;
   /** Records stale legs while no log device does. */
   memoryLegs?: MemoryLegs | null;
@@ -88,7 +88,7 @@ export class ServedLog implements Served, IoTable {
   readonly #unanswered: Unanswered;
   readonly #logger: Logger;
   readonly #lookup: NameLookup;
-  /** For the ends of I/O; requests bring their own. */
+  /** The effects of steps outside of requests. A request brings its own. */
   readonly #effects = new Effects();
   readonly #onTableNeeded: (served: ServedLog) => void;
   readonly #mirrorLegs: ServedLegs;
@@ -176,11 +176,12 @@ export class ServedLog implements Served, IoTable {
       table: () => this,
       knowsOfLoss: () => this.#disk?.needsTable === 'lost-writes',
       cannotWrite:
-        'log device cannot be written: the kernel is told so at every FLUSH and holds or fails writes to this mirror; repair the device, then exchange the table: dmlogctl refresh',
+        'log device cannot be written: the kernel is told so at every FLUSH and holds or fails writes to this mirror; repair the device, then reload the table: dmlogctl refresh',
       afterLoss: () =>
-        `Regions written since stay dirty until another table has copied them, whatever the next flush says. Repair the leg, then exchange the table: dmlogctl refresh ${this.dmName ?? this.uuid}`,
+        `Regions written since stay dirty until another table has copied them, whatever the next flush says. Repair the leg, then reload the table: dmlogctl refresh ${this.dmName ?? this.uuid}`,
       onFailedFlush: (failure) => this.#mirrorLegs.flushFailed(failure),
-      onLoss: (say) => (this.#failover === null ? say() : this.#failover.suspect(this.#mirrorLegs, say)),
+      onLoss: (logLoss) =>
+        this.#failover === null ? logLoss() : this.#failover.suspect(this.#mirrorLegs, logLoss),
       checkHotWrites: this.hot && init.checkHotWrites,
       interrupted: this.#disk && interruptedFlushOf(this.#disk, init.name.uuid),
       standby: this.#standby,
@@ -238,7 +239,7 @@ export class ServedLog implements Served, IoTable {
     return this.name.uuid;
   }
 
-  /** Whether another table of this mirror would do good at once. A leg that failed is repaired first. */
+  /** Whether a reload would help at once. A leg that has failed must be repaired first. */
   get wantsReload(): boolean {
     return (
       this.log.state === 'live' &&
@@ -287,12 +288,12 @@ export class ServedLog implements Served, IoTable {
       this.#unanswered.add(view.seq, port);
       return effects.later();
     }
-    this.#drain?.hears(view);
+    this.#drain?.observe(view);
     if (this.copier?.isActive === true && this.copier.takes(view, port, effects)) return;
     if (view.type === RequestType.RESUME) {
       if (this.#resync?.resumes(view.seq, port, effects) === 'later') return;
       this.#resumes();
-    } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.lookSoon();
+    } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.checkSoon();
     else if (view.type === RequestType.POSTSUSPEND && this.#mirrorLegs.defersSuspend(view.seq, port, effects))
       return;
     this.log.request(view, port, effects);
@@ -341,7 +342,7 @@ export class ServedLog implements Served, IoTable {
 
   restoreImage(holder?: MapperDevice): Promise<void> {
     const disk = this.#disk;
-    this.#lookup.look();
+    this.#lookup.lookUp();
     this.#resync?.restored();
     if (!disk?.needsImage) {
       this.#inspectTable();
@@ -371,7 +372,7 @@ export class ServedLog implements Served, IoTable {
     return this.#step((effects) => (this.#disk as DiskLog).giveUpImage(effects));
   }
 
-  /** Has the log do something outside of a request, and performs what it asks for. */
+  /** Runs a step of the log outside of a request, and performs its effects. */
   #step<Result>(change: (effects: Effects) => Result): Result {
     this.#effects.reset();
     const result = change(this.#effects);
@@ -387,12 +388,12 @@ export class ServedLog implements Served, IoTable {
       legs,
       disk: this.#disk,
       memory: this.#memory,
-      mayLeave: () => this.#failover !== null,
+      mayDrop: () => this.#failover !== null,
       findName: async () => (await findName?.().catch(() => null)) ?? this.dmName,
       previous: () => this.#previous(),
       isOpen: () => !this.#closed,
       acknowledgesFailed: () => this.#mirrorLegs.acknowledgesFailed,
-      onLeft: () => this.legFailed(),
+      onDropped: () => this.legFailed(),
       logger: this.#logger,
     });
   }
@@ -417,7 +418,7 @@ export class ServedLog implements Served, IoTable {
 
   #resumes(): void {
     this.#mirrorLegs.survivors.resumes();
-    this.#lookup.look();
+    this.#lookup.lookUp();
     setImmediate(() => this.#inspectTable());
   }
 
@@ -444,7 +445,7 @@ export class ServedLog implements Served, IoTable {
       labelled.onFailed = (deviceNumber) => this.#mirrorLegs.failLeg(deviceNumber);
       labelled.onWriteDue = () => this.#writeRecordAgain();
     }
-    this.#events?.lookSoon();
+    this.#events?.checkSoon();
     this.#mirrorLegs.resumed(() =>
       this.legs === null ? undefined : acknowledgesFailed(this.legs, this.uuid),
     );
@@ -458,13 +459,13 @@ export class ServedLog implements Served, IoTable {
     this.#step((effects) => (legs === null ? disk?.writeMarks(effects) : disk?.recordLegs(legs, effects)));
   }
 
-  /** An error if a leg has failed in the kernel's hands since the last look, or null. */
+  /** An error if the kernel has seen a leg fail since the last check, or null. */
   failureOf(mirror: MapperDevice): Error | null {
     const disk = this.#disk as DiskLog;
-    const { hasToldAll, isInSync, facts } = this.#mirrorLegs;
-    // Its notes hold the facts.
+    const { hasReportedFullSync, isInSync, facts } = this.#mirrorLegs;
+    // A held log's words hold its `TableFacts`, not an event count.
     if (facts.isHeld) return null;
-    const { words, hasFailed } = judgeEvents(disk.notes, mirror, hasToldAll && isInSync);
+    const { words, hasFailed } = judgeEvents(disk.notes, mirror, hasReportedFullSync && isInSync);
     disk.note(words);
     // A log device that fails makes an event, too.
     return hasFailed && !disk.hasFailedFlush ? legFailure(mirror) : null;
@@ -475,7 +476,7 @@ export class ServedLog implements Served, IoTable {
     this.#io.write(
       () => disk,
       (errno) => {
-        // A FLUSH waits for this: no closure, as `#step` would need.
+        // A FLUSH waits for this, so it avoids the closure that `#step` would need.
         this.#effects.reset();
         (this.#start ?? disk).written(errno, this.#effects);
         this.#perform(this.#effects);
@@ -542,7 +543,7 @@ export class ServedLog implements Served, IoTable {
       const { notBelieved: reason, needsTable } = disk.summary();
       // The failover reports a wrong first leg.
       if (reason != null && (this.#failover === null || subject?.doubt?.rightFirst === undefined))
-        this.#logger.error({ ...about, reason }, disbelief(reason, needsTable === 'first-leg'));
+        this.#logger.error({ ...about, reason }, untrustedImageMessage(reason, needsTable === 'first-leg'));
       this.#logger.info(
         { ...about, inSync: disk.inSyncCount, regions: disk.regionCount },
         'log resumed from its image',

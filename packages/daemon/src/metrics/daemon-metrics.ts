@@ -1,4 +1,5 @@
-import { performance } from 'node:perf_hooks';
+import { PerformanceObserver, performance } from 'node:perf_hooks';
+import { getHeapStatistics } from 'node:v8';
 import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/control';
 import { knowsRegions } from '@dmlog/control/internal';
 import type { Operable } from '../admin/operable.js';
@@ -209,7 +210,7 @@ function healthDetails(metrics: Metrics, take: () => DaemonStatus): void {
   );
 }
 
-/** Of each clustered log: its nodes, and what the group's messages were. */
+/** The nodes and the group's counters of each clustered log. */
 function clusterDetails(metrics: Metrics, take: () => DaemonStatus): void {
   const clustered = () =>
     take().logs.flatMap((log) => (log.cluster === undefined ? [] : [{ log, cluster: log.cluster }]));
@@ -252,4 +253,36 @@ function addLoopDelayMetric(metrics: Metrics, delays: LoopDelays): void {
     delays.boundsSeconds,
     () => [{ labels: {}, buckets: delays.buckets, sum: delays.sumSeconds }],
   );
+}
+
+/** Totals of garbage collection since the observer was made. */
+export interface PauseTotals {
+  readonly collections: number;
+  readonly seconds: number;
+  readonly longestSeconds: number;
+  close(): void;
+}
+
+/** Observes garbage collections. It costs some microseconds after each, and nothing in between. */
+export function observePauses(): PauseTotals {
+  const totals = { collections: 0, seconds: 0, longestSeconds: 0, close: () => observer.disconnect() };
+  const observer = new PerformanceObserver((list) => {
+    for (const { duration } of list.getEntries()) {
+      totals.collections++;
+      totals.seconds += duration / 1000;
+      totals.longestSeconds = Math.max(totals.longestSeconds, duration / 1000);
+    }
+  });
+  observer.observe({ entryTypes: ['gc'] });
+  return totals;
+}
+
+/** Adds the metrics of garbage collection and of the heap's size. */
+export function addMemoryMetrics(metrics: Metrics, pauses: PauseTotals): void {
+  metrics.gauge('dmlog_heap_total_bytes', 'Heap of the engine, taken from the system.', () => {
+    return getHeapStatistics().total_heap_size;
+  });
+  metrics.counter('dmlog_gc_total', 'Garbage collections.', () => pauses.collections);
+  metrics.counter('dmlog_gc_pause_seconds_total', 'Time stopped by them.', () => pauses.seconds);
+  metrics.gauge('dmlog_gc_pause_longest_seconds', 'The longest of them.', () => pauses.longestSeconds);
 }

@@ -15,8 +15,8 @@ export type ReadSamples = () => readonly Sample[];
  * scrape.
  *
  * prom-client's default metrics are left out: they start an event loop monitor and a garbage collection
- * observer, which wake the process for nothing while it serves requests in microseconds. What they would tell
- * is in daemon-metrics.ts and memory.ts.
+ * observer, which wake the process for nothing while it serves requests in microseconds. Their equivalents
+ * are in daemon-metrics.ts.
  */
 export class Metrics {
   readonly #registry = new Registry();

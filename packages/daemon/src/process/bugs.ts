@@ -12,9 +12,9 @@ export interface BugSource {
 }
 
 export interface BugWatch {
-  /** From now on a bug stops `daemon`, which says which logs then wait. */
+  /** From now on a bug stops `daemon`, which logs the mirrors that then wait. */
   arm(daemon: RunningDaemon): void;
-  /** The exit code of a daemon that ended with `exitCode`: that of a bug, where one ended it. */
+  /** Returns `exitCode`, or the exit code for a bug if one has ended the daemon. */
   exitCode(exitCode: number): number;
   dispose(): void;
 }

@@ -3,11 +3,11 @@ import type { ControlServer } from '../admin/control-server.js';
 import { poolIsBusy } from '../base/end-process.js';
 import { acquireInstanceLock, type InstanceLock, type InstanceLockOptions } from './instance-lock.js';
 
-/** How long the lock of a daemon that dies while it is succeeded may still be held. */
+/** How long a daemon that dies during a hand-over may still hold the lock. */
 const DYING_MS_MAX = 5000;
 const DYING_POLL_MS = 5;
 
-/** What one daemon of a host has at a time: the lock, and the name of the control socket. */
+/** What only one daemon of a host may own at a time: the lock, and the path of the control socket. */
 export class InstanceClaim {
   readonly #options: InstanceLockOptions;
   readonly #control: ControlServer;
@@ -23,7 +23,7 @@ export class InstanceClaim {
     this.#lock = await acquireInstanceLock(this.#options);
   }
 
-  /** The same where the holder has said that it lets go, or is gone. */
+  /** Like {@link take}, but waits for a holder that has announced its end, or has died. */
   async takeFromDying(): Promise<void> {
     const until = performance.now() + DYING_MS_MAX;
     for (;;) {
@@ -42,7 +42,7 @@ export class InstanceClaim {
     return this.#control.check();
   }
 
-  /** The same where the holder serves on, and may listen at that very path. */
+  /** Like {@link checkControl}, while the old daemon still serves, and may listen at that path. */
   checkControlPath(): void {
     this.#control.checkPath();
   }
@@ -56,7 +56,7 @@ export class InstanceClaim {
     else await this.release();
   }
 
-  /** Frees both, for a daemon that has been given the logs. Safe to call twice. */
+  /** Frees the socket and the lock for the successor. Safe to call twice. */
   async release(): Promise<void> {
     await this.#control.close();
     const lock = this.#lock;

@@ -11,7 +11,7 @@ const REFERENCE_DAEMONS: readonly string[] = ['cmirrord', 'clogd'];
 /** The process names of dmlog's daemons. They take a lock, but a container may have a separate lock file. */
 const OWN_DAEMONS: readonly string[] = ['singled', 'clusterd'];
 /** How often a running daemon checks for a second daemon. */
-export const RIVAL_LOOK_MS = 15_000;
+export const OTHER_DAEMON_POLL_MS = 15_000;
 
 /** Another process that receives the kernel's requests. */
 export interface Listener {
@@ -55,7 +55,7 @@ export function otherListeners(procRoot = '/proc'): Listener[] {
   return [...found, ...guessed];
 }
 
-/** None where there is no such process, or no longer. */
+/** Empty if the process does not exist. */
 function listener(procRoot: string, pid: number, inode: string): Listener[] {
   const directory = join(procRoot, String(pid));
   try {
@@ -68,7 +68,7 @@ function listener(procRoot: string, pid: number, inode: string): Listener[] {
 }
 
 /** The listener that is known to answer the kernel, too, or null. Only root's processes can answer. */
-export function rivalOf(listeners: readonly Listener[]): Listener | null {
+export function otherDaemonOf(listeners: readonly Listener[]): Listener | null {
   const known = [...REFERENCE_DAEMONS, ...OWN_DAEMONS];
   return listeners.find(({ program, uid }) => uid === 0 && known.includes(program)) ?? null;
 }
@@ -83,11 +83,11 @@ export function describeListener({ program, pid }: Listener): string {
  */
 export function watchForOtherDaemons(
   logger: Logger,
-  look: () => readonly Listener[] = otherListeners,
+  findListeners: () => readonly Listener[] = otherListeners,
 ): () => void {
   let known: number | null = null;
   const timer = setInterval(() => {
-    const otherDaemon = rivalOf(look());
+    const otherDaemon = otherDaemonOf(findListeners());
     if (otherDaemon !== null && otherDaemon.pid !== known) {
       logger.error(
         { rival: otherDaemon.pid },
@@ -95,7 +95,7 @@ export function watchForOtherDaemons(
       );
     }
     known = otherDaemon?.pid ?? null;
-  }, RIVAL_LOOK_MS);
+  }, OTHER_DAEMON_POLL_MS);
   timer.unref();
   return () => clearInterval(timer);
 }
@@ -106,7 +106,7 @@ function processes(procRoot: string): number[] {
     .map(Number);
 }
 
-/** Inodes of the sockets that a process has open; none where it has ended or this process may not look. */
+/** Inodes of the sockets that a process has open; none where it has ended or its descriptors are hidden. */
 function socketsOf(directory: string): string[] {
   try {
     return readdirSync(join(directory, 'fd')).flatMap((fd) => {

@@ -1,11 +1,11 @@
 import { readFileSync, readlinkSync, statSync } from 'node:fs';
 import { LifecycleError } from '../base/errors.js';
-import { describeListener, otherListeners, rivalOf } from './other-daemons.js';
+import { describeListener, otherDaemonOf, otherListeners } from './other-daemons.js';
 
 /** Bits of the effective capability set, include/uapi/linux/capability.h. */
 const CAPABILITIES = { CAP_NET_ADMIN: 12, CAP_SYS_ADMIN: 21 } as const;
 
-/** Where the kernel tells of itself; tests bring their own. */
+/** Where /proc and /sys are. Tests bring their own. */
 export interface PreflightRoots {
   readonly procRoot: string;
   readonly sysfsRoot: string;
@@ -14,11 +14,11 @@ export interface PreflightRoots {
 const SYSTEM: PreflightRoots = { procRoot: '/proc', sysfsRoot: '/sys' };
 
 /**
- * Looks whether the kernel will listen to this process, before anything is opened. Without these checks a
+ * Checks that the kernel will listen to this process, before anything is opened. Without these checks a
  * daemon without rights looks healthy: it may join the group and receive, but the kernel drops its replies
- * without a word (drivers/md/dm-log-userspace-transfer.c, `cn_ulog_callback`).
+ * silently (drivers/md/dm-log-userspace-transfer.c, `cn_ulog_callback`).
  *
- * Returns warnings: things that may be put right while the daemon runs.
+ * Returns warnings: things that may be corrected while the daemon runs.
  *
  * @throws LifecycleError `ERR_NO_RIGHTS` naming the capabilities that are missing; `ERR_ALREADY_RUNNING`
  *   where the reference daemon serves, or a dmlog daemon that uses another lock.
@@ -32,7 +32,7 @@ export function preflight(roots: PreflightRoots = SYSTEM): string[] {
     );
   }
   const listeners = otherListeners(roots.procRoot);
-  const otherDaemon = rivalOf(listeners);
+  const otherDaemon = otherDaemonOf(listeners);
   if (otherDaemon !== null) {
     throw new LifecycleError(
       'ERR_ALREADY_RUNNING',
@@ -52,7 +52,7 @@ export function preflight(roots: PreflightRoots = SYSTEM): string[] {
   }
   if (!inInitialNetworkNamespace(roots)) {
     warnings.push(
-      'this is not the network namespace of process 1: the kernel speaks in the initial one only, so it may never be heard here',
+      'this is not the network namespace of process 1: the kernel sends its requests only in the initial one, so they may never arrive here',
     );
   }
   return warnings;
@@ -67,7 +67,7 @@ function missingCapabilities(roots: PreflightRoots): string[] {
   return Object.entries(CAPABILITIES).flatMap(([name, bit]) => ((bits >>> bit) & 1 ? [] : [name]));
 }
 
-/** True also where it cannot be told: only root may read the links of process 1. */
+/** Also true if it is unknown: only root may read the links of process 1. */
 function inInitialNetworkNamespace(roots: PreflightRoots): boolean {
   try {
     return readlinkSync(`${roots.procRoot}/self/ns/net`) === readlinkSync(`${roots.procRoot}/1/ns/net`);

@@ -2,11 +2,12 @@ import { errorText, sleep, systemCode } from '@dmlog/base';
 import { type ControlMethod, ControlServer } from '../admin/control-server.js';
 import { operatorMethods } from '../admin/methods.js';
 import { LifecycleError } from '../base/errors.js';
-import { described, ExitCode, exitCodeOf } from '../base/exit-codes.js';
+import { ExitCode, errorForLog, exitCodeOf } from '../base/exit-codes.js';
 import type { Logger } from '../base/logging.js';
+import { parseHttpAddress } from '../config/http-address.js';
 import type { DaemonConfig } from '../config/schema.js';
-import { daemonMetrics } from '../metrics/daemon-metrics.js';
-import { addMemoryMetrics, observePauses } from '../metrics/memory.js';
+import { HttpServer } from '../http/server.js';
+import { addMemoryMetrics, daemonMetrics, observePauses } from '../metrics/daemon-metrics.js';
 import type { Metrics } from '../metrics/metrics.js';
 import { inheritedPredecessor, type Predecessor } from '../upgrade/predecessor.js';
 import { PriorityBoost } from '../upgrade/priority-boost.js';
@@ -17,7 +18,6 @@ import type { InstanceLockOptions } from './instance-lock.js';
 import { watchForOtherDaemons } from './other-daemons.js';
 import { preflight } from './preflight.js';
 import { ensureRuntimeDir } from './runtime-dir.js';
-import { serveHttp } from './serve-http.js';
 import { openServiceManager, type ServiceManager } from './service-manager.js';
 import { onStopSignals, type SignalSource } from './signals.js';
 import { handOverSwitch } from './upgrade-trigger.js';
@@ -26,9 +26,9 @@ import { handOverSwitch } from './upgrade-trigger.js';
  * How long a daemon under a service manager waits for another one to end. Shorter than a stop may take
  * (`TimeoutStopSec=`).
  */
-const PLACE_MS_MAX = 10_000;
-/** It looks again so soon at first, and more and more seldom: a look costs some milliseconds. */
-const PLACE_POLL_MS = { first: 50, most: 1000 } as const;
+const CLAIM_MS_MAX = 10_000;
+/** The interval of the retries grows from `first` to `most`, because each costs some milliseconds. */
+const CLAIM_POLL_MS = { first: 50, most: 1000 } as const;
 
 /** What `runDaemon` needs to run a daemon until it is stopped. */
 export interface RunOptions {
@@ -45,7 +45,7 @@ export interface RunOptions {
    * themselves.
    */
   readonly bugs?: BugSource;
-  /** Looks whether the kernel will listen, throws or returns warnings. Default `preflight`. */
+  /** Checks that the kernel will listen. Throws, or returns warnings. Default `preflight`. */
   readonly preflight?: () => string[];
   /** Default: the host's one lock. Tests take one of their own. */
   readonly lock?: InstanceLockOptions;
@@ -63,7 +63,7 @@ export interface RunOptions {
 /**
  * Runs a daemon in the foreground until it ends, and resolves with its exit code. Never rejects.
  *
- * The order is: preflight, lock, runtime directory, a look at the control socket, serve, control socket. So
+ * The order is: preflight, lock, runtime directory, a check of the control socket, serve, control socket. So
  * the control socket exists only when the daemon can answer. A successor serves before it takes lock and
  * control socket, because requests wait meanwhile.
  */
@@ -76,20 +76,20 @@ export async function runDaemon(options: RunOptions): Promise<number> {
   try {
     const manager = options.serviceManager ?? openServiceManager(logger);
     const predecessor = options.predecessor === undefined ? inheritedPredecessor() : options.predecessor;
-    const look = options.preflight ?? preflight;
+    const check = options.preflight ?? preflight;
     const methods: Record<string, ControlMethod> = {};
     const control = new ControlServer({ path: config.controlSocket, logger, methods });
-    const place = new InstanceClaim(options.lock ?? {}, control);
-    cleanUps.push(() => place.leave());
-    const warnings = predecessor === null ? await takePlace(place, look, manager, logger) : look();
+    const claim = new InstanceClaim(options.lock ?? {}, control);
+    cleanUps.push(() => claim.leave());
+    const warnings = predecessor === null ? await claimInstance(claim, check, manager, logger) : check();
     for (const warning of warnings) logger.warn(warning);
     await useRuntimeDir(options);
     if (predecessor === null) {
-      await place.checkControl();
+      await claim.checkControl();
     } else {
       // The new daemon must meet any obstacle now, while the old daemon still serves.
       refuseOtherState(predecessor, config);
-      place.checkControlPath();
+      claim.checkControlPath();
     }
     if (config.unsafeAcceptUserRequests) {
       logger.warn(
@@ -109,7 +109,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
         operatorMethods(running.operable, () => running.status()),
       );
     }
-    if (predecessor !== null) await orStop(running, () => place.takeFromDying());
+    if (predecessor !== null) await orStop(running, () => claim.takeFromDying());
     await orStop(running, () => listen(control, logger));
     options.onServing?.();
     await manager.ready(running.handOver?.descriptor ?? null);
@@ -119,7 +119,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     logger.info({ controlSocket: config.controlSocket, transport }, 'serving dirty logs');
     cleanUps.push(watchForOtherDaemons(logger));
     stopping.arm(running, manager);
-    handingOver.arm({ daemon: running, manager, place, runtimeDir: config.runtimeDir });
+    handingOver.arm({ daemon: running, manager, claim, runtimeDir: config.runtimeDir });
     const exitCode = bugs.exitCode(await running.closed);
     await handingOver.settled();
     // The next daemon must not inherit a dead socket.
@@ -127,7 +127,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     return exitCode;
   } catch (error) {
     const exitCode = exitCodeOf(error);
-    logger.fatal({ err: described(error), exitCode }, `cannot go on: ${errorText(error)}`);
+    logger.fatal({ err: errorForLog(error), exitCode }, `cannot go on: ${errorText(error)}`);
     return exitCode;
   } finally {
     for (const cleanUp of cleanUps.reverse()) await cleanUp();
@@ -135,33 +135,33 @@ export async function runDaemon(options: RunOptions): Promise<number> {
 }
 
 /**
- * Refuses to serve beside another daemon. Under a service manager it waits first, because the other daemon
- * may be about to end. Returns what `look` warns of.
+ * Takes the lock, and refuses to serve while another daemon does. Under a service manager it waits first,
+ * because the other daemon may be about to end. Returns the warnings of `check`.
  */
-async function takePlace(
-  place: InstanceClaim,
-  look: () => string[],
+async function claimInstance(
+  claim: InstanceClaim,
+  check: () => string[],
   manager: ServiceManager,
   logger: Logger,
 ): Promise<string[]> {
-  const until = performance.now() + (manager.isThere ? PLACE_MS_MAX : 0);
-  let pollMs: number = PLACE_POLL_MS.first;
-  for (let told = false; ; told = true) {
+  const until = performance.now() + (manager.isThere ? CLAIM_MS_MAX : 0);
+  let pollMs: number = CLAIM_POLL_MS.first;
+  for (let hasLogged = false; ; hasLogged = true) {
     try {
-      const warnings = look();
-      await place.take();
+      const warnings = check();
+      await claim.take();
       return warnings;
     } catch (error) {
       if (systemCode(error) !== 'ERR_ALREADY_RUNNING' || performance.now() >= until) throw error;
-      if (!told) {
+      if (!hasLogged) {
         logger.error(
           { err: error },
-          `waiting for the place, ${PLACE_MS_MAX / 1000} s at most: ${errorText(error)}`,
+          `waiting for the other daemon to end, ${CLAIM_MS_MAX / 1000} s at most: ${errorText(error)}`,
         );
         await manager.waiting('waiting for another log daemon to end');
       }
       await sleep(pollMs);
-      pollMs = Math.min(1.5 * pollMs, PLACE_POLL_MS.most);
+      pollMs = Math.min(1.5 * pollMs, CLAIM_POLL_MS.most);
     }
   }
 }
@@ -199,7 +199,7 @@ function startOf(predecessor: Predecessor | null, manager: ServiceManager, logge
   };
 }
 
-/** Disks wait for this daemon already: that it cannot be asked is no reason to end it. */
+/** Mirrors depend on this daemon already, so a missing control socket does not end it. */
 async function listen(control: ControlServer, logger: Logger): Promise<void> {
   try {
     await control.listen();
@@ -212,7 +212,9 @@ async function listen(control: ControlServer, logger: Logger): Promise<void> {
   }
 }
 
-/** A daemon that does not have the place for itself is not left behind. */
+/**
+ * Stops the daemon if `step` fails: a daemon without the lock or the control socket must not keep serving.
+ */
 async function orStop(daemon: RunningDaemon, step: () => Promise<void>): Promise<void> {
   try {
     await step();
@@ -222,7 +224,10 @@ async function orStop(daemon: RunningDaemon, step: () => Promise<void>): Promise
   }
 }
 
-/** Elsewhere it would find no log: core logs would be copied in full, disk logs be dirty as a whole. */
+/**
+ * With another runtime directory the new daemon would find no log. Core logs would be copied in full, and
+ * disk logs would be dirty as a whole.
+ */
 function refuseOtherState({ runtimeDir }: Predecessor, config: DaemonConfig): void {
   if (runtimeDir === null || runtimeDir === config.runtimeDir) return;
   throw new LifecycleError(
@@ -293,4 +298,29 @@ function metricsOnDemand(
     }
     return metrics.text();
   };
+}
+
+/**
+ * Serves the status page and `metrics` (Prometheus text) at `address`, if there is one. Returns a function
+ * that stops the server. Never rejects, because mirrors matter more than the page: a failure to listen is
+ * logged and retried.
+ */
+export async function serveHttp(
+  daemon: RunningDaemon,
+  metrics: () => Promise<string>,
+  address: string | undefined,
+  logger: Logger,
+): Promise<() => Promise<void>> {
+  const parsed = address === undefined ? null : parseHttpAddress(address);
+  if (parsed === null) return async () => {};
+  const { operable = null } = daemon;
+  const server = new HttpServer({
+    address: parsed,
+    status: () => daemon.status(),
+    metrics,
+    operable,
+    logger,
+  });
+  await server.open();
+  return () => server.close();
 }

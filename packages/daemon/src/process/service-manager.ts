@@ -44,12 +44,12 @@ export class ServiceManager {
     this.storedDescriptor = storedDescriptor(environment, pid);
     if (this.#address !== null && notify === null) {
       logger.error(
-        'the service manager cannot be told anything, for the addon of @dmlog/connector does not load: it will take this daemon for one that does not start; build the addon, or set Type=exec',
+        'the service manager cannot be notified, as the addon of @dmlog/connector does not load: it will take this daemon for one that does not start; build the addon, or set Type=exec',
       );
     }
   }
 
-  /** Whether there is one. */
+  /** Whether a service manager has started this process. */
   get isThere(): boolean {
     return this.#address !== null;
   }
@@ -61,35 +61,35 @@ export class ServiceManager {
   async ready(descriptor: number | null): Promise<void> {
     if (descriptor !== null) {
       // Without FDPOLL=0 it would drop a socket whose buffer overflowed once: to epoll that is an error.
-      await this.#tell(`FDSTORE=1\nFDNAME=${STORED_NAME}\nFDPOLL=0`, descriptor);
+      await this.#send(`FDSTORE=1\nFDNAME=${STORED_NAME}\nFDPOLL=0`, descriptor);
     }
     // The watchdog's timer runs on when the main process changes. It may be about to expire.
-    await this.#tell(`READY=1\nMAINPID=${process.pid}\nWATCHDOG=1\nSTATUS=answering the kernel`);
+    await this.#send(`READY=1\nMAINPID=${process.pid}\nWATCHDOG=1\nSTATUS=answering the kernel`);
     if (this.#watchdogMs === null || this.#watchdog !== null) return;
     // Fed from the event loop, which is what must not hang. sd_watchdog_enabled(3) recommends half the time.
-    this.#watchdog = setInterval(() => void this.#tell('WATCHDOG=1'), this.#watchdogMs / 2);
+    this.#watchdog = setInterval(() => void this.#send('WATCHDOG=1'), this.#watchdogMs / 2);
     this.#watchdog.unref();
   }
 
   /** The stored socket is of no use any more. */
   forgetDescriptor(): Promise<void> {
-    return this.#tell(`FDSTOREREMOVE=1\nFDNAME=${STORED_NAME}`);
+    return this.#send(`FDSTOREREMOVE=1\nFDNAME=${STORED_NAME}`);
   }
 
   /** Makes `pid` the service's main process. The manager then ignores the exit of the old daemon. */
   handedTo(pid: number): Promise<void> {
     this.#stopWatchdog();
-    return this.#tell(`MAINPID=${pid}`);
+    return this.#send(`MAINPID=${pid}`);
   }
 
-  /** The start goes on later. */
+  /** Reports why the start is delayed. */
   waiting(status: string): Promise<void> {
-    return this.#tell(`STATUS=${status}`);
+    return this.#send(`STATUS=${status}`);
   }
 
   stopping(status: string): Promise<void> {
     this.#stopWatchdog();
-    return this.#tell(`STOPPING=1\nSTATUS=${status}`);
+    return this.#send(`STOPPING=1\nSTATUS=${status}`);
   }
 
   #stopWatchdog(): void {
@@ -97,7 +97,7 @@ export class ServiceManager {
     this.#watchdog = null;
   }
 
-  async #tell(text: string, descriptor = -1): Promise<void> {
+  async #send(text: string, descriptor = -1): Promise<void> {
     if (this.#address === null || this.#notify === null) return;
     let errno = 0;
     for (let attempt = 0; attempt < NOTIFY_TRIES_MAX; attempt++) {
@@ -114,7 +114,7 @@ export function openServiceManager(logger: Logger): ServiceManager {
   try {
     notify = loadBinding().notify;
   } catch {
-    // Said by the constructor, where it matters.
+    // The constructor logs this if there is a service manager.
   }
   return new ServiceManager(notify, logger);
 }

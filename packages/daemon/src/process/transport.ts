@@ -5,7 +5,7 @@ import {
   type TransportFault,
   type TransportOptions,
 } from '@dmlog/connector';
-import { collectsAlone, scarceBelowKib, scarcityProblem } from '../base/io-path.js';
+import { hasSingleThreadedGc, scarceBelowKib, scarcityProblem } from '../base/io-path.js';
 import type { Logger } from '../base/logging.js';
 import type { DaemonConfig } from '../config/schema.js';
 import type { ServeStart } from '../upgrade/running-daemon.js';
@@ -31,7 +31,7 @@ export function openRequestTransport(init: RequestTransportInit): Transport {
     acceptUserRequests: unsafeAcceptUserRequests,
     ...(pollMicroseconds === undefined ? {} : { pollMicroseconds }),
     onFault: (fault) => {
-      tellFault(fault, logger);
+      logFault(fault, logger);
       if (fault.kind === 'socket') onDead();
     },
   };
@@ -39,7 +39,7 @@ export function openRequestTransport(init: RequestTransportInit): Transport {
   return guardMemory(openOrReplace(config, logger, options, onUnusable), logger);
 }
 
-/** `onUnusable`: a socket that was left here may be replaced by a new one. */
+/** With `onUnusable`, an inherited socket that does not work is replaced by a new one. */
 function openOrReplace(
   config: DaemonConfig,
   logger: Logger,
@@ -67,9 +67,12 @@ function openChosen(config: DaemonConfig, logger: Logger, options: TransportOpti
   });
 }
 
-/** Serves where memory is used up, too. Not at a prompt: see `becomeIoFlusher`. */
+/**
+ * Keeps the transport serving when memory runs out. That needs the re-execution of `becomeIoFlusher`, which a
+ * start from a shell skips.
+ */
 function guardMemory(transport: Transport, logger: Logger): Transport {
-  if (!collectsAlone()) return transport;
+  if (!hasSingleThreadedGc()) return transport;
   const problem = scarcityProblem(transport.guardMemory?.(scarceBelowKib()) ?? 0);
   if (problem !== null) {
     logger.warn(
@@ -80,7 +83,7 @@ function guardMemory(transport: Transport, logger: Logger): Transport {
   return transport;
 }
 
-function tellFault({ kind, error }: TransportFault, logger: Logger): void {
+function logFault({ kind, error }: TransportFault, logger: Logger): void {
   if (kind === 'socket') {
     logger.fatal(
       { err: error },

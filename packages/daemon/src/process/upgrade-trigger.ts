@@ -9,8 +9,8 @@ import { HAND_OVER_SIGNAL, type SignalSource } from './signals.js';
 export interface HandedOver {
   readonly daemon: RunningDaemon;
   readonly manager: ServiceManager;
-  readonly place: InstanceClaim;
-  /** Where the state of its logs is: the next daemon must look there, too. */
+  readonly claim: InstanceClaim;
+  /** The runtime directory. The next daemon must use the same. */
   readonly runtimeDir: string;
 }
 
@@ -26,9 +26,9 @@ export interface HandOverSwitch {
 }
 
 /**
- * Hands the daemon's place to another process at SIGHUP. Signals during a hand-over are ignored. It listens
- * from the very start, because the signal would otherwise end the process, which a service manager takes for
- * an orderly end.
+ * Hands over to another process at SIGHUP. Signals during a hand-over are ignored. It listens from the very
+ * start, because the signal would otherwise end the process, which a service manager takes for an orderly
+ * end.
  */
 export function handOverSwitch(logger: Logger, signals: SignalSource = process): HandOverSwitch {
   const stop = new AbortController();
@@ -64,7 +64,7 @@ export function handOverSwitch(logger: Logger, signals: SignalSource = process):
 }
 
 async function giveWay(
-  { daemon, manager, place, runtimeDir }: HandedOver,
+  { daemon, manager, claim, runtimeDir }: HandedOver,
   logger: Logger,
   signal: AbortSignal,
 ): Promise<void> {
@@ -77,9 +77,9 @@ async function giveWay(
   }
   const release = async (pid: number | null): Promise<void> => {
     await handOver.release(pid === null);
-    // Before the next daemon can say anything to the manager, which hears the main process only.
+    // This comes first, because the manager accepts notifications only from the main process.
     if (pid !== null) await manager.handedTo(pid);
-    await place.release();
+    await claim.release();
   };
   logger.info('SIGHUP: starting the next daemon, which takes the place of this one');
   await giveWayToSuccessor({ handOver, runtimeDir, logger, release, signal });

@@ -4,7 +4,7 @@ import { CONFIG_DIR } from '@dmlog/control/internal';
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import { endProcess } from '../base/end-process.js';
 import { EXIT_CODE_TEXTS, ExitCode, exitCodeOf } from '../base/exit-codes.js';
-import { settleInIoPath } from '../base/io-path.js';
+import { hardenForIoPath } from '../base/io-path.js';
 import { createLogger, LOG_LEVELS } from '../base/logging.js';
 import { loadConfig } from '../config/load.js';
 import { type DaemonConfig, DEAD_LEGS_CHOICES, TRANSPORT_CHOICES } from '../config/schema.js';
@@ -18,7 +18,7 @@ const LOG_CLOSE_MS = 2000;
 /** The same bound when the operator asks for an immediate end. */
 const LAST_LINE_MS = 200;
 
-/** What tells one daemon's program from the other's. */
+/** What distinguishes one daemon's program from another. */
 export interface Program {
   /** As it is called: `singled`. Names the control socket and the log lines, too. */
   readonly name: string;
@@ -128,7 +128,7 @@ function commandLine({ name, description, version }: CommandEnvironment): Comman
     .option('--http <address>', 'serve a status page and metrics at 127.0.0.1:<port> or on a unix socket')
     .option(
       '--poll-microseconds <n>',
-      'look so long for the next request, and for a message of ours, before sleeping; 0 is off',
+      'poll this long for the next request, and for the delivery of an own cluster message, before sleeping; 0 is off',
       wholeNumber,
     )
     .addOption(new Option('--transport <name>', 'how to talk to the kernel').choices([...TRANSPORT_CHOICES]))
@@ -187,12 +187,12 @@ async function run(flags: RunFlags, environment: CommandEnvironment): Promise<nu
     config,
     ...(environment.prepare === undefined
       ? {}
-      : { onServing: () => settleInIoPath(logging.logger, flusherProblem) }),
+      : { onServing: () => hardenForIoPath(logging.logger, flusherProblem) }),
     logger: logging.logger,
     serve: environment.serve,
     ...(environment.prepare === undefined ? {} : { bugs: process }),
     endNow: (code) => {
-      // The last line says which logs wait: worth a moment.
+      // The last line names the logs that wait, which is worth a short delay.
       void logging.close(LAST_LINE_MS).then(() => endProcess(code, 0));
     },
   });
@@ -201,14 +201,14 @@ async function run(flags: RunFlags, environment: CommandEnvironment): Promise<nu
 }
 
 /**
- * Sets the name that ps and `rivalOf` see. process.title would overwrite argv[0], which tells a shutdown to
- * spare the process.
+ * Sets the name that ps and `otherDaemonOf` see. process.title would overwrite argv[0], which makes a
+ * shutdown spare the process.
  */
 function nameProcess(name: string): void {
   try {
     writeFileSync('/proc/self/comm', name);
   } catch {
-    // It is called node, then.
+    // The process keeps the name node.
   }
 }
 

@@ -4,7 +4,7 @@ import { endProcess } from '../base/end-process.js';
 import { becomeIoFlusher } from '../base/io-path.js';
 import { type Program, runCommand } from './command.js';
 
-/** As a shell tells of a filter whose reader has gone: 128 + SIGPIPE. */
+/** The exit status of a filter whose reader has gone: 128 + SIGPIPE. */
 const READER_GONE = 141;
 
 /**
@@ -57,7 +57,7 @@ export const THREAD_POOL_THREADS = '64';
  *
  * Must run before the pool is first used, because its size is read then, once. *That is why the program is
  * CommonJS*: Node reads an ES module's own file through the pool, so its first statement already comes too
- * late (measured on Node 20: 4 threads stay 4).
+ * late (seen on Node 20).
  */
 export function sizeThreadPool(environment: NodeJS.ProcessEnv = process.env): void {
   environment['UV_THREADPOOL_SIZE'] ??= THREAD_POOL_THREADS;

@@ -44,14 +44,14 @@ const placeOf = (blocks: readonly Range[]): string =>
 
 /**
  * Finds the bad sectors of a leg that has failed a read, and has them rewritten from another leg. The kernel
- * does not tell which sector failed, so the whole leg is read.
+ * does not report which sector failed, so the whole leg is read.
  */
 export class LegRepair {
   isRunning = false;
   readonly #init: LegRepairInit;
   readonly #pace = new Pace();
   #name: string;
-  /** The search goes round the leg from here, and has so many bytes left. Infinity: all. */
+  /** The search wraps around the leg from this position, with `#bytesLeft` to go. Infinity: the whole leg. */
   #position = 0;
   #bytesLeft = 0;
   /** Unreadable blocks by their position, and those of them that no other leg can read. */
@@ -93,7 +93,7 @@ export class LegRepair {
     const { logger, uuid } = this.#init;
     const buffer = alignedBuffer(BUFFER_BYTES_MAX);
     this.#name = this.#mirror()?.leg.name || this.#name;
-    this.#say('warn', 'has failed a read. Reads go to another leg, and the daemon looks for bad sectors');
+    this.#log('warn', 'has failed a read. Reads go to another leg, and the daemon looks for bad sectors');
     while (!this.#isClosed && (this.#bytesLeft > 0 || this.#bad.size > 0)) {
       const waitMs = await this.#step(buffer).catch((error: unknown) => {
         logger.debug({ uuid, err: error }, `a repair has to wait: ${errorText(error)}`);
@@ -125,7 +125,7 @@ export class LegRepair {
     if (this.#bytesLeft === Number.POSITIVE_INFINITY) {
       this.#bytesLeft = mirror.bytes;
       if (!(await mapper.mayUse([mirror.leg, ...mirror.sources]))) {
-        this.#say('warn', 'is not searched: a leg was pulled, or lies on a mirror of this daemon');
+        this.#log('warn', 'is not searched: a leg was pulled, or lies on a mirror of this daemon');
         return this.#end();
       }
     }
@@ -172,12 +172,12 @@ export class LegRepair {
       return this.#drop(mirror, 'cannot read sectors that were rewritten');
     this.#repairedSectors += sectorsIn(written);
     if (written.length > 0)
-      this.#say(
+      this.#log(
         'warn',
         `could not read ${placeOf(written)}. They were rewritten: look at that disk's health`,
       );
     if (lost.length > this.#lost.length)
-      this.#say('error', `CANNOT READ ${placeOf(lost)}, nor can another leg. Write them anew, from a backup`);
+      this.#log('error', `CANNOT READ ${placeOf(lost)}, nor can another leg. Write them anew, from a backup`);
     this.#lost = lost;
     this.#bad.clear();
     for (const block of bad) if (!written.includes(block)) this.#bad.set(block.from, block);
@@ -187,7 +187,7 @@ export class LegRepair {
   }
 
   #drop({ reads, leg }: Mirror, why: string): number {
-    this.#say('error', `${why}: it is dropped if another leg works`);
+    this.#log('error', `${why}: it is dropped if another leg works`);
     reads.dropLeg(leg.deviceNumber);
     return this.#end();
   }
@@ -200,7 +200,7 @@ export class LegRepair {
     return 0;
   }
 
-  #say(level: 'warn' | 'error', what: string): void {
+  #log(level: 'warn' | 'error', what: string): void {
     this.#init.logger[level]({ uuid: this.#init.uuid, leg: this.#name }, `leg ${this.#name} ${what}`);
   }
 }
@@ -235,12 +235,15 @@ export class Repairs {
     repair.begin();
   }
 
-  /** Takes over the legs that have failed a read through this table of the mirror. */
-  hear({ reads }: Served): void {
+  /** Collects the legs that have failed a read through this table of the mirror. */
+  collectUnread({ reads }: Served): void {
     for (const leg of reads?.takeUnreadLegs() ?? []) this.#due.add(leg);
   }
 
-  /** Such a leg is copied to first. Its search begins when it is one of several `complete` legs again. */
+  /**
+   * A leg that failed a read is resynced first. Its search begins when it is one of several `complete` legs
+   * again.
+   */
   beginDue(complete: readonly LegPlace[]): void {
     if (complete.length < 2) return;
     for (const { deviceNumber } of complete) if (this.#due.delete(deviceNumber)) this.begin(deviceNumber);

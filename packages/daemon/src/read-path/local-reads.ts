@@ -5,7 +5,7 @@ import type { DirectReads, ReadVerdict, Rewrite, ServedCounters } from '../reque
 import type { Copier } from '../resync/copier.js';
 import { regionsOf, unsure, verdictOf } from './verdict.js';
 
-/** What the log of one machine's mirror tells its read path, and does for it. */
+/** Serves the read path of a local mirror with what its log knows. */
 export class LocalReads implements DirectReads {
   readonly #log: DirtyLog;
   readonly #mirror: ServedLegs;
@@ -55,7 +55,7 @@ export class LocalReads implements DirectReads {
         const data = buffer.subarray(0, block.length);
         await withoutRequests(async () => {
           await from?.read(data, block.from);
-          // The block then stays unreadable, which tells the caller.
+          // After a failed write the block stays unreadable, which the caller notices.
           await to?.write(data, block.from).catch(() => {});
         });
         written.push(block);

@@ -23,7 +23,7 @@ interface InnerDevices {
  * resume whether it has a write cache, and drops every flush if it has none. So a new leg with a cache needs
  * a reload of the outer device.
  *
- * The reload waits for writes that the mirror holds. False: somebody has suspended the device.
+ * The reload waits for writes that the mirror holds. False: another program has suspended the device.
  */
 export async function followMirror(
   mapper: ReadDevices,

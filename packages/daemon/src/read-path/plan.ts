@@ -5,7 +5,7 @@ import { indirectLine, readsLine } from '@dmlog/device-mapper/internal';
 import type { InspectedDevice } from '../devices/mapper-control.js';
 import type { ReadVerdict } from '../requests/served.js';
 
-/** What the read path is to be. `line` is the table of its device. */
+/** The wanted state of the read path. `line` is the table of the read device. */
 export type WantedPath =
   | { readonly path: 'closed' }
   | { readonly path: 'indirect'; readonly line: string; readonly why: string }
@@ -46,7 +46,9 @@ export function wantedPath(
   return { path: 'direct', line: readsLine(sectors, tableLegs), legs };
 }
 
-/** Whether a table of these legs may follow that of `reads` while extents are hot: it has the same ones. */
+/**
+ * Whether the table of `reads` has exactly these legs. Only such a table may follow it while extents are hot.
+ */
 export function hasLegs({ lines }: InspectedDevice, legs: readonly LegPlace[]): boolean {
   const [, , target, device = '', offset] = (lines[0] ?? '').split(' ');
   const live = target === 'linear' ? [{ device, offsetSectors: Number(offset) }] : legsIn(lines[0] ?? '');
@@ -66,24 +68,29 @@ export function pathOf(reads: InspectedDevice | null, writes: InspectedDevice | 
 /**
  * The next step toward `wanted`; null: none is needed.
  *
- * An indirect path is suspended before it gets another table. That suspend waits for reads in the mirror, which
- * may wait for the mirror's next table. An exchange in one step would then bring the legs of the old table.
+ * An indirect path is suspended before it gets another table. That suspend waits for reads in the mirror,
+ * which may wait for the mirror's next table. A reload in one step would then bring the legs of the old
+ * table.
  *
- * So is a path that may take hot writes. Its next table forgets which legs have failed them.
+ * A path that may take hot writes is suspended first, too. Its next table forgets which legs have failed
+ * them.
  */
 export function nextStep(
   reads: InspectedDevice | null,
   writes: InspectedDevice | null,
   wanted: WantedPath,
-  { isSpent = false, mayBeHot = false }: { readonly isSpent?: boolean; readonly mayBeHot?: boolean } = {},
-): 'suspend' | 'exchange' | null {
+  {
+    hasFailedRead = false,
+    mayBeHot = false,
+  }: { readonly hasFailedRead?: boolean; readonly mayBeHot?: boolean } = {},
+): 'suspend' | 'reload' | null {
   const path = pathOf(reads, writes);
   if (reads === null) return null;
   if (wanted.path === 'closed') return path === 'direct' ? 'suspend' : null;
-  if (path !== 'closed' && reads.lines[0] === wanted.line && !(isSpent && wanted.path === 'direct'))
+  if (path !== 'closed' && reads.lines[0] === wanted.line && !(hasFailedRead && wanted.path === 'direct'))
     return null;
   if (path === 'direct' && mayBeHot) return 'suspend';
-  return path === 'indirect' ? 'suspend' : 'exchange';
+  return path === 'indirect' ? 'suspend' : 'reload';
 }
 
 /** Of `legs` in the mirror's order, those that a previous daemon has put behind others in the table `reads`. */

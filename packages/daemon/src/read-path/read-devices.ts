@@ -16,18 +16,18 @@ export interface ReadDevices {
   inspect(key: DeviceKey): Promise<InspectedDevice | null>;
   /** The status lines of a device without a userspace log, in the same way. Empty: there is no such device. */
   status(key: DeviceKey): Promise<readonly string[]>;
-  /** Calls `onEvent` soon after each event of the device, until the result is called. */
+  /** Calls `onEvent` soon after each event of the device, until the returned function is called. */
   watch?(key: DeviceKey, onEvent: () => void): () => void;
   /** Writes that the device has ended. */
   writeCount(deviceNumber: string): Promise<number>;
   /**
-   * For the commands of one inner device of the log `uuid`. They wait for those of no other. `isAlone` is false
-   * while a command of an earlier daemon may still come.
+   * Opens a shell for one inner device of the log `uuid`, so that its commands wait for no other device.
+   * `isAlone` is false while a command of an earlier daemon may still run.
    */
   openShell(uuid: string, role: InnerRole): Pick<DmsetupShell, 'run' | 'isAlone' | 'close'>;
   /** For a command that may wait for the mirror's writes. */
   readonly actAlone: Dmsetup;
-  /** Keeps dmlogctl from exchanging a table meanwhile. */
+  /** Keeps dmlogctl from reloading a table meanwhile. */
   readonly lock: TableLock;
   /** Equal for two devices that take the same kinds of requests. */
   queueTraits(deviceNumber: string): Promise<string>;
@@ -35,7 +35,7 @@ export interface ReadDevices {
   mayUse(legs: readonly { readonly deviceNumber: string }[]): Promise<boolean>;
 }
 
-/** This machine. Null: device-mapper cannot be asked without a process. */
+/** This machine's devices. Null if device-mapper cannot be queried without a process. */
 export function openReadDevices(runtimeDir: string): ReadDevices | null {
   const control = mapperControl();
   if (control === null) return null;
@@ -58,7 +58,7 @@ export function openReadDevices(runtimeDir: string): ReadDevices | null {
 }
 
 /**
- * Loads the device for reads, and ends its suspend, without a process. All I/O may wait for these two steps, and
+ * Loads the read device, and ends its suspend, without a process. All I/O may wait for these two steps, and
  * neither waits for any. The shell's lock lasts until they have ended.
  */
 function readsShell(shell: DmsetupShell, control: MapperControl): ReturnType<ReadDevices['openShell']> {

@@ -12,11 +12,11 @@ import { followMirror } from './outer-device.js';
 import { CLOSED, demotedIn, hasLegs, nextStep, pathOf, type WantedPath, wantedPath } from './plan.js';
 import type { ReadDevices } from './read-devices.js';
 
-/** Between two looks at the devices. */
-const LOOK_MS = 500;
-/** The same for a while after a RESUME, as reads wait or are slow until the log knows its legs. */
-const EAGER_LOOK_MS = 20;
-const EAGER_LOOKS = 250;
+/** The interval at which the devices are polled. */
+const POLL_MS = 500;
+/** The interval for a while after a RESUME, as reads wait or are slow until the log knows its legs. */
+const EAGER_POLL_MS = 20;
+const EAGER_POLLS = 250;
 /** A table that the kernel has refused, as when it names a pulled disk, is loaded again after this time. */
 const REFUSED_MS = 30_000;
 
@@ -38,8 +38,8 @@ export interface ReadPathInit extends Pick<HotPathInit, 'hotRegionsMax' | 'onTic
 /**
  * Keeps the device for one mirror's reads as `plan.ts` wants it (rule: reads come from complete legs).
  *
- * Legs change with the mirror's table only, whoever loads it. So the log hears of a suspend or a resume only
- * when no read reaches a leg directly. The path opens again when the log is live and knows its legs.
+ * Legs change with the mirror's table only, whoever loads it. So the log gets a suspend or a resume only when
+ * no read reaches a leg directly. The path opens again when the log is live and knows its legs.
  */
 export class ReadPath {
   readonly #init: ReadPathInit;
@@ -47,7 +47,7 @@ export class ReadPath {
   readonly #keys: { readonly uuid: string }[];
   readonly #repairs: Repairs;
   readonly #hot: HotPath;
-  /** As of the last look, or of the command under way. Only this class makes a path direct. */
+  /** As of the last poll, or of the command under way. Only this class makes a path direct. */
   #path: WantedPath['path'] | 'unknown' = 'unknown';
   #wanted: WantedPath = CLOSED;
   /** Logs that are about to get a suspend or a resume. */
@@ -55,24 +55,24 @@ export class ReadPath {
   #whenNotDirect: (() => void)[] = [];
   /** Requests that wait for the end of a rewrite. Null: none is under way. */
   #afterRewrite: (() => void)[] | null = null;
-  /** The event count of the device for reads when its letters were read last. Null: they never were. */
+  /** The event count of the read device when its letters were read last. Null: they never were. */
   #events: number | null = null;
   /** A leg has failed a read under the live table. The kernel does not read it again before the next one. */
-  #isSpent = false;
+  #hasFailedRead = false;
   /** The direct table that could not be loaded. Reads take the indirect path meanwhile. */
   #refused: { readonly line: string; readonly untilMs: number } | null = null;
   #outer: 'due' | 'following' | 'current' = 'due';
   #isMirrorSuspended = true;
-  #eagerLooks = 0;
+  #eagerPolls = 0;
   #lastProblem = '';
   #timer: NodeJS.Timeout | null = null;
-  #isExchanging = false;
+  #isReloading = false;
   #isClosed = false;
 
   constructor(init: ReadPathInit) {
     this.#init = init;
     this.#shell = init.mapper.openShell(init.uuid, 'reads');
-    this.#hot = new HotPath({ ...init, onLookDue: () => this.#hurry() });
+    this.#hot = new HotPath({ ...init, onPollDue: () => this.#pollNow() });
     this.#keys = (['reads', 'writes'] as const).map((role) => ({ uuid: innerUuid(init.uuid, role) }));
     this.#repairs = new Repairs({
       ...init,
@@ -80,23 +80,24 @@ export class ReadPath {
       live: () => (this.#isMirrorSuspended ? null : (this.#live[0] ?? null)),
       withoutRequests: (work) => this.#withoutRequests(work),
     });
-    // Not at once: a clustered log that is found again knows its legs only when it has joined its group.
-    this.#lookIn(LOOK_MS);
+    // The first poll waits, because a restored clustered log knows its legs only when it has joined its
+    // group.
+    this.#pollIn(POLL_MS);
   }
 
   /** A command or a write is under way that must not end after the next daemon has begun. */
   get isBusy(): boolean {
-    return this.#isExchanging || this.#afterRewrite !== null;
+    return this.#isReloading || this.#afterRewrite !== null;
   }
 
   /** Reads go to legs, and none is under way in the mirror. */
   get isDirect(): boolean {
-    return this.#path === 'direct' && this.#wanted.path === 'direct' && !this.#isExchanging;
+    return this.#path === 'direct' && this.#wanted.path === 'direct' && !this.#isReloading;
   }
 
   get status(): ReadsStatus {
     const wanted = this.#wanted;
-    const path = this.#isExchanging ? 'changing' : this.#path;
+    const path = this.#isReloading ? 'changing' : this.#path;
     return {
       path,
       legs: path === 'direct' && wanted.path === 'direct' ? wanted.legs.map(({ name }) => name) : [],
@@ -110,13 +111,13 @@ export class ReadPath {
     return this.#hot.statusOf(served);
   }
 
-  /** Tells the log of legs that have failed a hot write. Rejects if that cannot be found out now. */
+  /** Reports the legs that have failed a hot write to the log. Rejects if they cannot be determined now. */
   async checkHotWrites(): Promise<void> {
     const failed = (await this.#hot.failedLegs()) ?? [];
     if (failed.length === 0) return;
     if (this.#isClosed || this.#init.isPaused()) throw new Error('another daemon takes over');
-    this.#hot.tell(failed);
-    this.#hurry();
+    this.#hot.reportFailed(failed);
+    this.#pollNow();
   }
 
   /** True: the log must not see this request yet. The kernel is made to repeat it. */
@@ -126,9 +127,9 @@ export class ReadPath {
       this.#afterRewrite.push(this.#again(view.seq, port));
       return true;
     }
-    this.#hot.heard(view);
+    this.#hot.countMarks(view);
     if (type !== RequestType.POSTSUSPEND && type !== RequestType.RESUME) return false;
-    this.#repairs.hear(served);
+    this.#repairs.collectUnread(served);
     const { state } = served.log;
     // A kernel that reconnects resumes a live log.
     const isChange = type === RequestType.POSTSUSPEND || (state !== 'live' && state !== 'resuming');
@@ -143,10 +144,10 @@ export class ReadPath {
     if (type === RequestType.RESUME) {
       // The repetition of a suspend may have been lost.
       if (isChange) this.#changing.clear();
-      this.#eagerLooks = EAGER_LOOKS;
+      this.#eagerPolls = EAGER_POLLS;
       this.#refused = null;
       this.#outer = 'due';
-      this.#hurry();
+      this.#pollNow();
     }
     return false;
   }
@@ -154,7 +155,7 @@ export class ReadPath {
   /** Resolves when no read reaches a leg directly. The log's verdict must keep it so. */
   notDirect(): Promise<void> {
     if (!this.#mayBeDirect) return Promise.resolve();
-    this.#hurry();
+    this.#pollNow();
     return new Promise((resolve) => this.#whenNotDirect.push(resolve));
   }
 
@@ -188,61 +189,61 @@ export class ReadPath {
     });
   }
 
-  /** A look that is under way is followed by another at once if anything waits for it. */
-  #hurry(): void {
-    if (this.#timer !== null) this.#lookIn(0);
+  /** Polls at once. A poll that is under way is followed by another at once if anything waits for it. */
+  #pollNow(): void {
+    if (this.#timer !== null) this.#pollIn(0);
   }
 
-  #lookIn(ms: number): void {
+  #pollIn(ms: number): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
-    const look = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       this.#timer = null;
-      const nextMs = await this.#look().catch((error: unknown) => this.#failed(error));
-      if (!this.#isClosed) this.#lookIn(nextMs);
+      const nextMs = await this.#poll().catch((error: unknown) => this.#failed(error));
+      if (!this.#isClosed) this.#pollIn(nextMs);
     };
-    this.#timer = setTimeout(look, ms).unref();
+    this.#timer = setTimeout(poll, ms).unref();
   }
 
-  /** Takes one step, if one is needed. Returns when to look again. */
-  async #look(): Promise<number> {
+  /** Takes one step, if one is needed. Returns the delay until the next poll. */
+  async #poll(): Promise<number> {
     const { mapper, tables, isPaused, onEnded } = this.#init;
     const isAlone = this.#shell.isAlone();
     const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => mapper.inspect(key)));
-    const seen = await this.#hot.look({ reads, writes });
-    if (this.#isClosed || isPaused()) return EAGER_LOOK_MS;
+    const sample = await this.#hot.sample({ reads, writes });
+    if (this.#isClosed || isPaused()) return EAGER_POLL_MS;
     this.#isMirrorSuspended = writes?.isSuspended !== false;
     const path = pathOf(reads, writes);
     // An earlier daemon's command may yet resume a suspended device. An indirect path it can only suspend.
     this.#path = isAlone || path === 'indirect' ? path : 'unknown';
     const gate = this.#path === 'direct' ? 'open' : this.#path === 'unknown' ? 'unknown' : 'closed';
-    this.#hot.saw(seen, { reads, writes }, gate);
+    this.#hot.observe(sample, { reads, writes }, gate);
     if (!this.#mayBeDirect) for (const resolve of this.#whenNotDirect.splice(0)) resolve();
-    if (!isAlone) return EAGER_LOOK_MS;
+    if (!isAlone) return EAGER_POLL_MS;
     const wanted = this.#plan(reads, writes);
     this.#wanted = wanted;
     const step = nextStep(reads, writes, wanted, {
-      isSpent: this.#isSpent,
+      hasFailedRead: this.#hasFailedRead,
       mayBeHot: !this.#hot.state.isCold,
     });
     if (reads !== null && step !== null) {
       if (step === 'suspend') await this.#shell.run(['suspend', '--noflush', '--nolockfs', reads.name]);
-      else await this.#exchange(reads, wanted);
+      else await this.#reload(reads, wanted);
       return 0;
     }
     this.#lastProblem = '';
-    const hotMs = this.#hot.advance(seen, { reads, writes }, this.#hotObstacle(writes));
+    const hotMs = this.#hot.advance(sample, { reads, writes }, this.#hotObstacle(writes));
     if (tables().length === 0) onEnded();
     if (reads !== null && writes !== null && wanted.path !== 'closed') {
-      if (seen.routes === null || this.#hot.isSettled) this.#tendOuter(reads, writes, seen.routes);
+      if (sample.routes === null || this.#hot.isSettled) this.#updateOuter(reads, writes, sample.routes);
       if (wanted.path === 'direct') {
-        this.#eagerLooks = 0;
+        this.#eagerPolls = 0;
         if (wanted.legs.length > 1 && reads.events !== this.#events) return this.#readLetters(reads);
       }
     }
-    return this.#eagerLooks-- > 0 ? Math.min(hotMs, EAGER_LOOK_MS) : Math.min(hotMs, LOOK_MS);
+    return this.#eagerPolls-- > 0 ? Math.min(hotMs, EAGER_POLL_MS) : Math.min(hotMs, POLL_MS);
   }
 
-  /** Why the device for reads, which is as it is wanted, cannot take hot writes; or null. */
+  /** Why the read device, which is as it is wanted, cannot take hot writes; or null. */
   #hotObstacle(writes: InspectedDevice | null): string | null {
     const wanted = this.#wanted;
     if (wanted.path !== 'direct') return wanted.path === 'indirect' ? wanted.why : 'its table is changing';
@@ -258,7 +259,7 @@ export class ReadPath {
     // The order of the legs is all that the previous daemon has left of its repairs.
     if (this.#events === null && this.#path === 'direct' && reads !== null && verdict?.kind === 'legs')
       for (const leg of demotedIn(reads, verdict.legs)) this.#repairs.begin(leg);
-    for (const served of this.#live) this.#repairs.hear(served);
+    for (const served of this.#live) this.#repairs.collectUnread(served);
     if (verdict?.kind === 'legs') this.#repairs.beginDue(verdict.legs);
     const wanted = wantedPath(verdicts, writes, this.#repairs.legs);
     const { isCold, areMarksKept } = this.#hot.state;
@@ -277,11 +278,11 @@ export class ReadPath {
     return wantedPath([{ kind: 'unsure', why: 'the kernel has refused a table of its legs' }], writes, []);
   }
 
-  async #exchange(reads: InspectedDevice, wanted: WantedPath): Promise<void> {
+  async #reload(reads: InspectedDevice, wanted: WantedPath): Promise<void> {
     if (wanted.path === 'closed') return;
     if (wanted.path === 'direct') this.#path = 'direct';
     this.#events ??= reads.events;
-    this.#isExchanging = true;
+    this.#isReloading = true;
     try {
       await this.#shell.run(loadCommand(reads), `${wanted.line}\n`).catch((error: unknown) => {
         if (wanted.path === 'direct')
@@ -289,9 +290,9 @@ export class ReadPath {
         throw error;
       });
       await this.#shell.run(resumeCommand(reads.name));
-      this.#isSpent = false;
+      this.#hasFailedRead = false;
     } finally {
-      this.#isExchanging = false;
+      this.#isReloading = false;
     }
   }
 
@@ -300,12 +301,12 @@ export class ReadPath {
     this.#events = reads.events;
     const failed = (status?.legs ?? []).filter((leg) => leg.health !== 'A' && !hasLostWrites(leg));
     for (const { device } of failed) this.#repairs.begin(device);
-    this.#isSpent = failed.length > 0;
+    this.#hasFailedRead = failed.length > 0;
     return 0;
   }
 
-  /** Runs beside the looks: it may wait for writes, which wait for this class. */
-  #tendOuter(reads: InspectedDevice, writes: InspectedDevice, routes: InspectedDevice | null): void {
+  /** Runs in the background, because it may wait for writes, which wait for the polls. */
+  #updateOuter(reads: InspectedDevice, writes: InspectedDevice, routes: InspectedDevice | null): void {
     if (this.#outer !== 'due') return;
     const { mapper, uuid, logger } = this.#init;
     this.#outer = 'following';
@@ -326,6 +327,6 @@ export class ReadPath {
       `the read path of a mirror cannot be changed: ${problem}; it is tried again`,
     );
     this.#lastProblem = problem;
-    return isNew || this.#whenNotDirect.length > 0 ? EAGER_LOOK_MS * 5 : LOOK_MS;
+    return isNew || this.#whenNotDirect.length > 0 ? EAGER_POLL_MS * 5 : POLL_MS;
   }
 }

@@ -31,7 +31,7 @@ export class ReadPaths {
     return [...this.#paths.values()].some(({ isBusy }) => isBusy);
   }
 
-  /** Call it before a log with direct reads is made or found again. @throws RefusedError */
+  /** Call it before a log with direct reads is made or restored. @throws RefusedError */
   requireReadAccess(): ReadDevices {
     this.#mapper ??= this.#init.openReadAccess();
     if (this.#mapper !== null) return this.#mapper;
@@ -41,7 +41,7 @@ export class ReadPaths {
     );
   }
 
-  /** A log is served that an earlier daemon has left. */
+  /** Call it when a log of an earlier daemon was restored. */
   restored(served: Served): void {
     if (served.reads !== undefined) this.#pathOf(served.name.uuid);
   }

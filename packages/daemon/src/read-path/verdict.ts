@@ -7,7 +7,7 @@ import type { ReadVerdict } from '../requests/served.js';
 
 export const unsure = (why: string): ReadVerdict => ({ kind: 'unsure', why });
 
-/** The verdict for a record that holds. `doubt`: why a second leg may miss writes all the same, or null. */
+/** The verdict for a valid record. `doubt` says why a second leg may miss writes all the same, or is null. */
 export function verdictOf({ devices, inTable }: RecordedLegs, doubt: string | null): ReadVerdict {
   const complete = devices.slice(0, inTable).filter(({ staleSince }) => staleSince === null);
   const legs = complete.flatMap(({ deviceNumber, name, offsetSectors }) =>

@@ -20,7 +20,7 @@ import type { Served } from './served.js';
 const REQUEST_TYPES = 18;
 
 /**
- * So many refused requests are logged, then one in {@link REFUSED_LOGGED_EVERY}: a flood must not fill the
+ * This many refused requests are logged, then one in {@link REFUSED_LOGGED_EVERY}: a flood must not fill the
  * journal.
  */
 const REFUSED_LOGGED_FIRST = 10;
@@ -32,7 +32,9 @@ export interface Constructor {
   construct(frame: Uint8Array, port: number, found: Served | null): void;
 }
 
-/** Sees the requests of mirrors with direct reads first. True: it has the kernel repeat the request later. */
+/**
+ * Gets the requests of mirrors with direct reads first. True: it makes the kernel repeat the request later.
+ */
 type Defers = (served: Served, view: FrameView, port: number) => boolean;
 
 /** Plain counters, read by metrics and status; never reset. */
@@ -62,9 +64,9 @@ export class Dispatcher {
   readonly #arena: Uint8Array;
   readonly #view: FrameView;
   readonly #effects = new Effects();
-  /** Logs that were asked what only a table in use asks, when they were not resumed. */
+  /** Logs that were not resumed, and got a request that only a table in use sends. */
   readonly #used = new WeakSet<Served>();
-  /** Requests that were decoded and refused, for the log. */
+  /** Counts the refused requests, to limit the log lines. */
   #refused = 0;
   #lastText = '';
   #lastTextBytes: Uint8Array = new Uint8Array(1);
@@ -84,10 +86,10 @@ export class Dispatcher {
     logger: Logger;
     /** Called when a log wants ticks; often. */
     onTickNeeded: () => void;
-    /** The end of the attempt to find this log of the previous daemon, or null if none is due. */
+    /** Resolves when the attempt to restore this log has ended. Null if no attempt is due. */
     restoring?: (name: LogName) => Promise<void> | null;
     defers?: Defers;
-    /** `[0]` is told the sequence number of each request of the kernel. */
+    /** `[0]` is set to the sequence number of each request of the kernel. */
     lastSeq?: Uint32Array;
     transport?: Pick<Transport, 'repeatReply'>;
   }) {
@@ -108,7 +110,9 @@ export class Dispatcher {
     this.#answersCtr = constructs;
   }
 
-  /** Answers an earlier request that returns nothing. Bound: logs are handed this. */
+  /**
+   * Answers an earlier request that returns nothing. An arrow function, because logs get it as a callback.
+   */
   readonly replyLate = (seq: number, port: number, errno: number): void => {
     encodeAckInto(this.#ack, 0, seq, errno);
     this.#send(this.#ack, port);
@@ -128,7 +132,7 @@ export class Dispatcher {
     if (type === RequestType.RESUME && served.device !== null) {
       const verdict = settleImage(this.logs, served, this.#used.has(served));
       if (verdict !== ImageVerdict.OURS)
-        return verdict === ImageVerdict.ANOTHERS ? view.replyAck(0) : NO_REPLY;
+        return verdict === ImageVerdict.OTHER_TABLE ? view.replyAck(0) : NO_REPLY;
     }
     const effects = this.#effects;
     effects.reset();
@@ -136,7 +140,7 @@ export class Dispatcher {
     if (type === RequestType.IN_SYNC && effects.reply === ReplyKind.VALUE && effects.first === 1)
       this.#reads.add(served);
     else this.#reads.end();
-    // A clustered log answers it later.
+    // A clustered log answers SET_REGION_SYNC later.
     const isTaken = effects.reply === ReplyKind.ACK || effects.reply === ReplyKind.LATER;
     if (type === RequestType.SET_REGION_SYNC && isTaken && !view.inSync()) this.#legFailed(served);
     if (effects.reply === ReplyKind.UNKNOWN) this.#used.add(served);
@@ -162,7 +166,7 @@ export class Dispatcher {
       case ReplyKind.TEXT:
         return view.replyBytes(this.#textBytes(effects.text));
       default:
-        return this.#silence(view, type);
+        return this.#leaveUnanswered(view, type);
     }
   }
 
@@ -177,16 +181,19 @@ export class Dispatcher {
     return this.#lastTextBytes;
   }
 
-  /** The kernel is the first to know. One line for each table: more follow where a leg is gone. */
+  /**
+   * The kernel reports a failed leg. Only a table's first report is logged, as a leg that is gone causes
+   * many.
+   */
   #legFailed(served: Served): void {
     const { counters, name, dmName, recordedLegs } = served;
-    // The kernel has only met what stands in for a missing leg.
+    // The write has only failed on the stand-in of a missing leg.
     if (recordedLegs?.inTable === 1) return;
-    const isSeenTo = served.legFailed?.() === true;
-    if (++counters.legFailures > 1 || isSeenTo) return;
+    const isHandled = served.legFailed?.() === true;
+    if (++counters.legFailures > 1 || isHandled) return;
     this.#logger.error(
       { uuid: name.uuid, mirror: dmName, region: this.#view.region(0) },
-      `a leg failed: a region could not be written or copied to all of them, and is out of sync. Writes that met the failure wait in the kernel (handle_errors) until the table is exchanged. dmsetup status marks the leg with D; repair it, then: dmlogctl recover ${dmName ?? name.uuid}. In a mirror of LVM, dmeventd or lvconvert --repair drops the leg`,
+      `a leg failed: a region could not be written or copied to all of them, and is out of sync. Writes that met the failure wait in the kernel (handle_errors) until the table is reloaded. dmsetup status marks the leg with D; repair it, then: dmlogctl recover ${dmName ?? name.uuid}. In a mirror of LVM, dmeventd or lvconvert --repair drops the leg`,
     );
   }
 
@@ -199,7 +206,7 @@ export class Dispatcher {
   /**
    * No true answer is known. An error would be taken for "not in sync" (rule: silence, not a wrong answer).
    */
-  #silence(view: FrameView, type: number): number {
+  #leaveUnanswered(view: FrameView, type: number): number {
     this.counters.silent++;
     this.#logRefusal(view, type, null);
     return NO_REPLY;
@@ -212,7 +219,7 @@ export class Dispatcher {
       { uuid: view.uuidText(), request: requestTypeName(type), errno, regions, refused: this.#refused },
       errno === null
         ? 'request left unanswered, because no answer would be true: the kernel repeats it, and the I/O that asked waits'
-        : "request refused, and the kernel told so: what it was for fails there, and the kernel's log says what; where no line before this one says why, please report it",
+        : "request refused with an error: the operation that needed it fails, and the kernel's log names it; if no line before this one says why, please report it",
     );
   }
 

@@ -13,16 +13,16 @@ const OFFSETS = {
   type: 188,
   region: 196,
 } as const;
-/** Behind the headers of netlink and connector, and the luid. */
+/** The uuid follows the headers of netlink and connector, and the luid. */
 const UUID_OFFSET = 44;
 
-/** A field of the datagram at `offset`. Whatever the bytes: what lies past their end counts as 0. */
+/** Reads a field of the datagram at `offset`. Bytes past the end of `bytes` count as 0. */
 export function u32(bytes: Uint8Array, offset: number, field: keyof typeof OFFSETS): number {
   return u32At(bytes, offset + OFFSETS[field]);
 }
 
 function u32At(bytes: Uint8Array, at: number): number {
-  // Past the end there is nothing, which counts as 0 in these operations.
+  // An index past the end gives undefined, which these operators treat as 0.
   return (
     ((bytes[at] as number) |
       ((bytes[at + 1] as number) << 8) |

@@ -1,15 +1,15 @@
 import type { LogRegistry } from '@dmlog/log';
 import type { Served } from './served.js';
 
-/** Whose image it is when a log is resumed. */
+/** Which log owns the image when a log is resumed. */
 export const ImageVerdict = {
-  /** The resumed log's. */
+  /** The resumed log owns the image. */
   OURS: 0,
   /**
    * Another table's log owns the image. The resumed log belongs to a table that is not in use yet, or not any
    * more, and must leave the image alone.
    */
-  ANOTHERS: 1,
+  OTHER_TABLE: 1,
   /** The image is not free yet: a write of the other log is under way. The kernel is to ask again. */
   LATER: 2,
 } as const;
@@ -20,13 +20,13 @@ export type ImageVerdict = (typeof ImageVerdict)[keyof typeof ImageVerdict];
  *
  * Two tables of one uuid share a log device, and the kernel suspends one before it resumes the other. But it
  * does not repeat a POSTSUSPEND that finds no daemon, so a restarted daemon may take both logs for live. The
- * log that was resumed later is right then, because a table that was exchanged is never resumed again.
+ * log that was resumed later owns the image then, because a table that was replaced is never resumed again.
  *
- * RESUME alone does not tell that the tables were exchanged. A table that is only loaded asks for the sync
- * count (wakeup_mirrord() at the end of mirror_ctr()). If no daemon hears that, the kernel reconnects and
- * resumes its log, while the other table is in use. But a loaded table never asks of regions. So, if another
- * log seems live, a first RESUME counts only when its log `isUsed`: it was asked of regions. The kernel is
- * told that the log is unknown, and resumes it once more.
+ * RESUME alone does not prove a reload. A table that is only loaded asks for the sync count (wakeup_mirrord()
+ * at the end of mirror_ctr()). If no daemon receives that, the kernel reconnects and resumes its log, while
+ * the other table is in use. But a loaded table never sends a request about regions. So, if another log seems
+ * live, a first RESUME counts only when its log `isUsed`: it has got such a request. The kernel gets the
+ * answer that the log is unknown, and resumes it once more.
  */
 export function settleImage(logs: LogRegistry<Served>, resumed: Served, isUsed: boolean): ImageVerdict {
   const isFirst = resumed.log.state === 'constructed';
@@ -38,7 +38,7 @@ export function settleImage(logs: LogRegistry<Served>, resumed: Served, isUsed: 
       other.log.state !== 'live'
     )
       continue;
-    if (!isFirst || !isUsed) return ImageVerdict.ANOTHERS;
+    if (!isFirst || !isUsed) return ImageVerdict.OTHER_TABLE;
     if (!other.giveUpImage()) return ImageVerdict.LATER;
   }
   return ImageVerdict.OURS;

@@ -18,7 +18,7 @@ export class ReadRuns {
     this.#requests = requests;
   }
 
-  /** The log is answering that a region is in sync. */
+  /** Call it when a log answers that a region is in sync. */
   add(served: Served): void {
     if (served !== this.#served) {
       this.#served = served;
@@ -28,7 +28,7 @@ export class ReadRuns {
       this.#transport.repeatReply?.(served.parameters.regionCount, this.#count);
   }
 
-  /** A log is answering anything else. */
+  /** Call it when a log gives any other answer. */
   end(): void {
     this.#served = null;
   }

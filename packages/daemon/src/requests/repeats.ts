@@ -8,13 +8,13 @@ const REPEAT_MS_MIN = 14_000;
 /** A request that comes later is a new request: the kernel never repeats so late. */
 const REPEAT_MS_MAX = 20_000;
 
-/** Requests that are remembered; of more, some are forgotten. A power of two. */
+/** The most requests that are remembered. A power of two. */
 const SLOTS = 4096;
 
 /**
- * Tells a repeated request, which has a new number, from a new one: it has the same log, type and first
- * region as one that was left unanswered 15 s ago. Repeats of requests that the daemon never saw, or answered
- * in vain, cannot be told.
+ * Detects repeated requests. A repeat has a new sequence number, but the same log, type and first region as a
+ * request that was left unanswered 15 s ago. A repeat is not detected if the daemon never saw the original,
+ * or its answer was lost.
  */
 export class Repeats {
   readonly #keys = new Uint32Array(SLOTS);
@@ -35,14 +35,14 @@ export class Repeats {
     this.#sinceMs[slot] = nowMs;
   }
 
-  /** It has been answered. */
+  /** The request with this key was answered. */
   answered(key: number): void {
     const slot = key & (SLOTS - 1);
     if (this.#keys[slot] === key) this.#sinceMs[slot] = Number.NEGATIVE_INFINITY;
   }
 }
 
-/** What stays the same when the request at `offset` is repeated, as 32 bits. */
+/** A 32-bit hash of the fields that stay the same when the request at `offset` is repeated. */
 export function repeatKey(bytes: Uint8Array, offset: number): number {
   let key = u32(bytes, offset, 'type') & 0xff;
   for (const field of ['luidLow', 'luidHigh', 'region'] as const) {

@@ -4,18 +4,18 @@ import { Repeats, repeatKey } from './repeats.js';
 import { LatencyHistograms } from './statistics.js';
 
 /**
- * One in so many of the requests answered in place is timed, because the clock costs as much as serving one.
- * The number is a prime: the kernel asks in rounds of 4 and 6, and each type has to get its turn.
+ * One in this many of the requests answered in place is timed, because the clock costs as much as serving
+ * one. The number is a prime: the kernel asks in rounds of 4 and 6, and each type has to get its turn.
  */
 export const TIMED_EVERY = 61;
 
-/** So many late answers are timed at once. Of more, the older ones are forgotten. A power of two. */
+/** The most late answers that are timed at once. Beyond that the older ones are forgotten. A power of two. */
 const PENDING_SLOTS = 4096;
 
-/** Requests of a tap whose replies it waits for at most. */
+/** The most requests whose replies a tap waits for. */
 const AWAITED_MAX = 4096;
 
-/** One datagram on its way. The bytes are the receiver's. */
+/** A copy of one datagram. The receiver owns the bytes. */
 export interface TappedFrame {
   /** Microseconds since the tap was opened. */
   readonly us: number;
@@ -60,7 +60,7 @@ export class RequestObserver {
     return this.#repeats.count;
   }
 
-  /** `transport`, observed. For one transport only. */
+  /** Wraps `transport` with this observer. Call it only once. */
   observe(transport: Transport): Transport {
     this.#arena = transport.arena;
     const { name, arena, port, receiveBufferBytes, handOver } = transport;
@@ -83,7 +83,7 @@ export class RequestObserver {
     };
   }
 
-  /** Shows what passes from now on; returns what ends it. */
+  /** Passes frames to `onFrame` from now on. Returns a function that ends the tap. */
   tap(options: TapOptions): () => void {
     const tap: Tap = { ...options, openedAt: performance.now(), awaited: new Set() };
     this.#taps.add(tap);
@@ -129,7 +129,7 @@ export class RequestObserver {
     return reply;
   }
 
-  /** `reply`: answered later, or never. */
+  /** `reply` is REPLY_LATER or NO_REPLY. */
   #unanswered(offset: number, reply: number): void {
     const now = performance.now();
     const key = repeatKey(this.#arena, offset);

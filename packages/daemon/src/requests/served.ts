@@ -8,9 +8,9 @@ import type { MapperDevice } from '../devices/mapper-control.js';
 /** Where a log's late replies go. */
 export type LateReply = (seq: number, port: number, errno: number) => void;
 
-/** What failed once the kernel remembers for as long as the table lives. */
+/** The kernel remembers a failure for the life of the table, so this message asks for a reload. */
 export const WRITTEN_AGAIN =
-  'log device can be written again; writes that the kernel holds since it failed (handle_errors) go on when the table is exchanged: dmlogctl refresh';
+  'log device can be written again; writes that the kernel holds since it failed (handle_errors) go on when the table is reloaded: dmlogctl refresh';
 
 /** Totals of one log since CTR. */
 export interface ServedCounters {
@@ -36,7 +36,7 @@ export function newServedCounters(): ServedCounters {
   };
 }
 
-/** What the rest of the daemon knows of the copies that it makes for one table. */
+/** The daemon's copier for one table, as the rest of the daemon sees it. */
 export interface ServedCopier {
   /** A leg is being read or written. */
   readonly isBusy: boolean;
@@ -46,7 +46,7 @@ export interface ServedCopier {
   readonly isFinishing: boolean;
   /** Why the copies have stopped, or null. */
   readonly failure: string | null;
-  /** While it is held no copy begins, as another process is about to take over. */
+  /** No copy begins while the copier is held, as another process is about to take over. */
   hold(isHeld: boolean): void;
   /**
    * The table is not in use any more. True: copies are under way, and the kernel is made to repeat this
@@ -82,9 +82,9 @@ export interface DirectReads {
   /** Device numbers of legs that work, and have failed a read through the mirror since the last call. */
   takeUnreadLegs(): readonly string[];
   verdict(): ReadVerdict;
-  /** Resolves with the blocks that were given to the leg. The others have to wait. */
+  /** Resolves with the blocks that were written to the leg. The others have to wait. */
   rewrite(job: Rewrite): Promise<Range[]>;
-  /** Has the mirror go on without this leg, if another one works. */
+  /** Drops this leg from the mirror, if another leg works. */
   dropLeg(deviceNumber: string): void;
 }
 
@@ -93,18 +93,18 @@ export interface DirectWrites {
   /** Why no extent may be hot now, or null. */
   obstacle(): string | null;
   /**
-   * Keeps these regions dirty. Those that an earlier call has named, and this one does not, have no write
-   * under way past the log. A log that is found again keeps all that is dirty until the first call.
+   * Keeps these regions dirty. A region that an earlier call named, and this one omits, has no hot write
+   * under way. A restored log keeps all that is dirty until the first call.
    */
   keepHot(runs: RegionRuns): void;
   /** The regions of the last {@link keepHot} would be known as dirty after a crash. */
   readonly isDurable: boolean;
   /**
-   * These legs have failed a write past the log. It is called again and again. True: the next daemon would not
-   * know of that without the kernel's letters.
+   * Reports legs that have failed a hot write, and is called repeatedly. True: the next daemon would learn of
+   * the failure only from the kernel's letters.
    */
   legsFailed(deviceNumbers: readonly string[]): boolean;
-  /** Whether the last writes past the log have failed cannot be known. What is dirty stays so. */
+  /** It cannot be known whether the last hot writes have failed. Dirty regions stay dirty. */
   outcomeUnknown(): void;
 }
 
@@ -122,7 +122,10 @@ export interface SharedLegChange {
 export const LEGS_BY_HAND =
   'that takes a clustered-disk log, and the defaults of deadLegs and cluster.reload';
 
-/** What an operator can see and do of a log that nodes share. Changes resolve with null, or with why not. */
+/**
+ * What an operator can see and do of a log that nodes share. A change resolves with null, or with the reason
+ * for its failure.
+ */
 export interface SharedLog {
   status(): ClusterStatus;
   /** Regions that a missing leg lacks. Only the image knows them. */
@@ -136,9 +139,9 @@ export interface SharedLog {
 export interface Served {
   readonly name: LogName;
   readonly log: DirtyLog;
-  /** Of a log that has several devices. */
+  /** Present if the log has several devices. */
   readonly logCopies?: LogStatus['logCopies'];
-  /** What its table says. */
+  /** The log's arguments in the table. */
   readonly parameters: LogParameters;
   readonly counters: ServedCounters;
   /** `major:minor` of the log device, or null. */
@@ -159,9 +162,9 @@ export interface Served {
   readonly hot?: DirectWrites | undefined;
   /** Whether a flush of the legs is under way. Absent: none. */
   readonly flushing?: boolean;
-  /** Whether requests were left unanswered that are to be repeated when there is an answer. Absent: none. */
+  /** Whether unanswered requests wait to be repeated once the log can answer. Absent: none. */
   readonly owes?: boolean;
-  /** If the log calls one region in sync now, it calls all so, and need not see the questions. */
+  /** If the log reports one region as in sync now, all are, and it need not see further IN_SYNC requests. */
   readonly isAllInSync?: boolean;
   /** Serves a request. `effects` holds the reply; all I/O that it asks for has begun when this returns. */
   request(view: FrameView, port: number, effects: Effects): void;
@@ -170,17 +173,22 @@ export interface Served {
    * Absent: it is read later. Never rejects.
    */
   restoreImage?(holder?: MapperDevice): Promise<void>;
-  /** The kernel has repeated its CTR, and says RESUME next: that table may be in use or not. */
+  /** The kernel has repeated its CTR, and sends RESUME next. The table may or may not be in use. */
   reconnects?(): void;
-  /** What its log device says of the legs. Absent or null: nothing. */
+  /** The legs as the log device records them. Absent or null: there is no record. */
   readonly recordedLegs?: RecordedLegs | null;
-  /** Of a table that was not let begin: the legs of the table before it. */
+  /** If this table was refused at its RESUME: the legs of the previous table. */
   readonly inheritedLegs?: RecordedLegs | null;
-  /** Of a table that has ended with the drop of a leg: `major:minor` of those that were seen to have all writes. */
+  /**
+   * If this table ended with the drop of a leg: `major:minor` of the legs that were proven to have all
+   * writes.
+   */
   readonly soundLegs?: readonly string[];
   /** The legs may differ until the next table, and the log does not know it. */
   readonly hasLostWrites?: boolean;
-  /** Its table lacks `handle_errors`, so only events of the device `mirror` (`major:minor`) tell of lost writes. */
+  /**
+   * The table lacks `handle_errors`, so only events of the device `mirror` (`major:minor`) show lost writes.
+   */
   watchEvents?(mirror: string): void;
   /** The log device that the mirror goes on without. */
   readonly failedLog?: SavedLegs['failedLog'];
@@ -191,20 +199,22 @@ export interface Served {
   legFailed?(): boolean;
   tick(nowMs: number): void;
   /**
-   * Regions `from..to-1` are to be copied by the next table. False: it copies everything anyway.
-   * Absent: this log cannot be told.
+   * Regions `from..to-1` are to be copied by the next table. False: it copies everything anyway. Absent: the
+   * log does not support this.
    */
   distrust?(from: number, to: number): boolean;
   /**
-   * No I/O begins until {@link resume}, because another process may be about to take over. What is due
-   * meanwhile happens then.
+   * No I/O begins until {@link resume}, because another process may be about to take over. I/O that becomes
+   * due meanwhile begins at the resume.
    */
   pause(): void;
   resume(): void;
-  /** Closes the devices. I/O that is under way ends unheard. The kept state stays for the next process. */
+  /**
+   * Closes the devices. Results of I/O under way are ignored. The runtime state stays for the next process.
+   */
   close(): void;
   /** Closes a log that the kernel does not have any more, and forgets its state. */
   discard(): void;
-  /** Another log was resumed on this log's device. False: that log must not read the image yet. */
+  /** Another log was resumed on this log's device. False: the other log must not read the image yet. */
   giveUpImage(): boolean;
 }

@@ -25,7 +25,7 @@ export class LatencyHistograms {
   readonly #counts = new Float64Array(TYPES * LATENCY_BUCKETS);
   readonly #sumsMs = new Float64Array(TYPES);
 
-  /** Notes a request of `type` (1 … 17) that took `ms` milliseconds. Allocates nothing. */
+  /** Records a request of `type` (1 … 17) that took `ms` milliseconds. Allocates nothing. */
   note(type: number, ms: number): void {
     const micros = Math.min(Math.ceil(ms * 1000), 0x7fffffff);
     const bucket = micros <= 1 ? 0 : Math.min(32 - Math.clz32(micros - 1), LATENCY_BUCKETS - 1);
@@ -44,7 +44,7 @@ export class LatencyHistograms {
   }
 }
 
-/** Request types that were asked at all. */
+/** The totals of each request type that has occurred. */
 export function requestTotals({
   counters,
   observer,

@@ -13,12 +13,12 @@ import {
 import { type CoreLog, DiskLog, Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
-import type { LegTraffic } from '../devices/leg-traffic.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, ServedCopier } from '../requests/served.js';
 import type { CopyLimits } from './copy-limits.js';
 import { CopyReport } from './copy-report.js';
 import { CopyRuns, type OpenLegs, type Run } from './copy-runs.js';
+import type { LegTraffic } from './write-drain.js';
 
 /** What the copiers of one daemon share. */
 export interface CopierParts {
@@ -44,7 +44,7 @@ export interface CopierInit extends Omit<CopierParts, 'openLegs'> {
   readonly isServed: () => boolean;
   /** Runs `run` now, or after a hand-over that fails. */
   readonly whenServed: (run: () => void) => void;
-  /** Has the log do something, and performs what it asks for. */
+  /** Runs a step of the log, and performs its effects. */
   readonly step: (change: (effects: Effects) => void) => void;
   readonly onCopied: () => void;
   /** Has the kernel read this region, so that it asks for work. Never rejects. */
@@ -57,10 +57,10 @@ export interface CopierInit extends Omit<CopierParts, 'openLegs'> {
   readonly logger: Logger;
 }
 
-/** In the place of a region: the kernel asks for resync work. */
+/** Stands in the place of a region number for a GET_RESYNC_WORK request. */
 const WORK = -1;
 
-interface Question {
+interface Query {
   readonly seq: number;
   readonly port: number;
   readonly region: number;
@@ -70,11 +70,11 @@ interface Question {
  * Copies the regions of a local mirror that are out of sync, in the kernel's place (rule: every write goes to
  * every leg).
  *
- * The kernel asks IN_SYNC before it reads or writes a region, and is never told "no": it would write one leg
- * alone. For a region that is out of sync the answer comes at once where `mayAnswerEarly` allows, and otherwise
- * when the region is copied. Copies and writes never meet: a marked region is skipped, and the mark of a region
- * waits for its copy under way. After a failure the copier gives up for the rest of the table's life: see
- * `ResyncMode`.
+ * The kernel asks IN_SYNC before it reads or writes a region, and never gets a "no": it would write one leg
+ * alone. For a region that is out of sync the answer comes at once where `mayAnswerEarly` allows, and
+ * otherwise when the region is copied. Copies and writes never meet: a marked region is skipped, and the mark
+ * of a region waits for its copy under way. After a failure the copier gives up for the rest of the table's
+ * life: see `ResyncMode`.
  */
 export class Copier implements ServedCopier {
   readonly #init: CopierInit;
@@ -89,16 +89,16 @@ export class Copier implements ServedCopier {
    */
   #inUse: 'yes' | 'if-asked' | 'unknown' = 'unknown';
   /**
-   * The last region of the resync, if it is copied and the log was not told yet. The kernel is to be the first
-   * to see a full count: whoever waits for the end then finds the mirror closed again.
+   * The last region of the resync, if it is copied and not yet reported to the log. The kernel must be the
+   * first to see a full count, so that a program that waits for the end finds the mirror closed again.
    */
   #last: number | null = null;
-  /** Since the last copy has ended. The kernel then asks for the count, too. */
+  /** The kernel has asked for work since the last copy ended. It then asks for the sync count, too. */
   #hasAskedForWork = false;
-  #questions: Question[] = [];
+  #queries: Query[] = [];
   #whenIdle: (() => void)[] = [];
   /** Marks that wait for a copy. */
-  #heldMarks: Omit<Question, 'region'>[] = [];
+  #heldMarks: Omit<Query, 'region'>[] = [];
   /** The previous daemon has answered early, and only it knew which of those regions are being written. */
   readonly #areMarksUnknown: boolean;
   #isHeld = false;
@@ -176,7 +176,7 @@ export class Copier implements ServedCopier {
         // The kernel asks only about a region without writes, also if it has lost that region's CLEAR.
         this.#runs.written.delete(region);
         const isOutOfSync = log.state === 'live' && region < log.regionCount && !log.isInSync(region);
-        return isOutOfSync && this.#ask({ seq: view.seq, port, region }, effects);
+        return isOutOfSync && this.#handleQuery({ seq: view.seq, port, region }, effects);
       }
       case RequestType.MARK_REGION:
       case RequestType.FLUSH:
@@ -193,13 +193,13 @@ export class Copier implements ServedCopier {
         // The kernel asks this only between a resume and the next suspend.
         this.#inUse = 'yes';
         this.#hasAskedForWork = true;
-        return this.#ask({ seq: view.seq, port, region: WORK }, effects);
+        return this.#handleQuery({ seq: view.seq, port, region: WORK }, effects);
       case RequestType.STATUS_INFO:
         if (this.#inUse === 'if-asked') this.#inUse = 'yes';
         this.#advance();
         return false;
       case RequestType.SET_REGION_SYNC:
-        // The kernel keeps that region as out of sync, and may write it without a question.
+        // The kernel keeps that region as out of sync, and may write it without a request.
         if (!view.inSync()) this.#giveUp();
         this.#advance();
         return false;
@@ -223,7 +223,7 @@ export class Copier implements ServedCopier {
   stop(): void {
     this.#inUse = 'unknown';
     this.#finish();
-    for (const { seq, port } of this.#questions.splice(0)) this.#init.reply(seq, port, Errno.EAGAIN);
+    for (const { seq, port } of this.#queries.splice(0)) this.#init.reply(seq, port, Errno.EAGAIN);
     this.#repeatMarks();
     this.#closeLegs();
   }
@@ -246,7 +246,10 @@ export class Copier implements ServedCopier {
     this.#closeLegs();
   }
 
-  /** Notes the regions that a request marks. True: one is being copied, and the request is repeated after that. */
+  /**
+   * Records the regions that a request marks. True: one is being copied, and the request is repeated after
+   * that.
+   */
   #holdsMarks(view: FrameView, port: number, effects: Effects): boolean {
     const { log } = this.#init;
     let isHeld = false;
@@ -275,12 +278,12 @@ export class Copier implements ServedCopier {
     return true;
   }
 
-  #ask(question: Question, effects: Effects): boolean {
+  #handleQuery(query: Query, effects: Effects): boolean {
     this.#finish();
     this.#review();
-    const isTaken = question.region !== WORK || this.isActive;
-    if (isTaken && !this.#answer(question.region, effects)) {
-      this.#questions.push(question);
+    const isTaken = query.region !== WORK || this.isActive;
+    if (isTaken && !this.#answer(query.region, effects)) {
+      this.#queries.push(query);
       effects.later();
     }
     this.#advance();
@@ -303,7 +306,7 @@ export class Copier implements ServedCopier {
     return true;
   }
 
-  /** Does all that has become possible. */
+  /** Answers the requests and begins the copies that have become possible. */
   #advance(): void {
     const { log, isServed, reply, replyValue, replyWork } = this.#init;
     if (this.#isClosed || !isServed()) return;
@@ -311,21 +314,21 @@ export class Copier implements ServedCopier {
     if (log.state !== 'live') return this.#closeLegs();
     this.#review();
     const effects = this.#effects;
-    for (const question of this.#questions.splice(0)) {
-      const { seq, port, region } = question;
-      if (!this.#answer(region, effects)) this.#questions.push(question);
+    for (const query of this.#queries.splice(0)) {
+      const { seq, port, region } = query;
+      if (!this.#answer(region, effects)) this.#queries.push(query);
       else if (region !== WORK) replyValue(seq, port, effects.first);
       else if (this.isActive) replyWork(seq, port, 0, 0);
       // The log answers the repetition.
       else reply(seq, port, Errno.EAGAIN);
     }
-    const isWanted = isDaemonCopying(this.#state) && (this.#inUse === 'yes' || this.#questions.length > 0);
+    const isWanted = isDaemonCopying(this.#state) && (this.#inUse === 'yes' || this.#queries.length > 0);
     if (!isWanted) return this.#closeLegs();
     const legs = this.#legs;
     if (legs === 'closed') void this.#open();
     if (typeof legs === 'string' || this.#isHeld || this.#last !== null) return;
-    for (const { region } of this.#questions) this.#runs.beginUrgent(region, legs);
-    if (this.#inUse !== 'yes' || this.#questions.length > 0) return;
+    for (const { region } of this.#queries) this.#runs.beginUrgent(region, legs);
+    if (this.#inUse !== 'yes' || this.#queries.length > 0) return;
     if (!this.#areMarksUnknown) this.#runs.beginBackground(legs);
     if (this.needsTable) this.#init.onTableNeeded();
   }
@@ -374,27 +377,27 @@ export class Copier implements ServedCopier {
     if (this.#isClosed || failure?.kind === 'aborted') return this.#closeLegs();
     if (log.state === 'live' && failure === null) {
       const isLast = log.inSyncCount + to - from === log.regionCount && this.#inUse === 'yes';
-      const isWithheld = isLast && this.#questions.length === 0;
-      this.#tell(from, isWithheld ? to - 1 : to);
+      const isWithheld = isLast && this.#queries.length === 0;
+      this.#reportCopied(from, isWithheld ? to - 1 : to);
       if (isWithheld) this.#last = to - 1;
       this.#hasAskedForWork = false;
       const isNeeded = (): boolean => !this.#isClosed && !this.#hasAskedForWork;
       if (isLast) void wakeKernel(to - 1, isNeeded).then(() => whenServed(() => this.#finish()));
     } else if (log.state === 'live' && failure !== null) {
-      // In this order: a daemon that follows must not give the kernel work while a leg is failing.
+      // The sequence matters: the next daemon must not give the kernel work while a leg is failing.
       log.copyFailed();
       this.plan(withoutCopier(this.#state, failure.kind === 'write' ? failure.places : []));
       this.#report.failed(failure);
       onFailed();
-      // If the source is dead, the kernel has to meet that: it then holds writes, and does not fail them. The
-      // read avoids this run, where there may be just a bad sector.
+      // If the source is dead, the kernel has to see that itself: it then holds writes, and does not fail
+      // them. The read avoids this run, where there may be just a bad sector.
       if (failure.kind === 'read') void wakeKernel(from > 0 ? 0 : log.regionCount - 1, () => !this.#isClosed);
     }
     whenServed(() => this.#repeatMarks());
     this.#advance();
   }
 
-  #tell(from: number, to: number): void {
+  #reportCopied(from: number, to: number): void {
     const { log, step, onCopied } = this.#init;
     step((effects) => {
       for (let region = from; region < to; region++) log.copied(region, effects);
@@ -406,11 +409,11 @@ export class Copier implements ServedCopier {
     const last = this.#last;
     if (last === null) return;
     this.#last = null;
-    if (this.#init.log.state === 'live') this.#tell(last, last + 1);
+    if (this.#init.log.state === 'live') this.#reportCopied(last, last + 1);
     this.#advance();
   }
 
-  /** An open leg could not be removed after its table. */
+  /** Closes the legs, because an open leg could not be removed after its table. */
   #closeLegs(): void {
     const legs = this.#legs;
     if (typeof legs === 'string' || !this.#runs.isIdle) return;

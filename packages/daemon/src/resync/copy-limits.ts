@@ -4,7 +4,7 @@ import { readResyncThrottle } from '@dmlog/block-device/internal';
 /** What the copiers of all mirrors share. */
 export class CopyLimits {
   readonly slots = new CopySlots();
-  /** Of each mirror's background copies. 0: no limit. */
+  /** The limit for each mirror's background copies. 0: no limit. */
   readonly bytesPerSecond: () => number;
   #percent = 100;
   #readAtMs = Number.NEGATIVE_INFINITY;
@@ -29,7 +29,7 @@ export class CopyLimits {
 export const BUFFER_BYTES_MAX = 2 ** 20;
 /** Copies of all mirrors that may be under way. Each holds a buffer, and threads of the pool. */
 const SLOTS = 16;
-/** So many of them are kept for regions that the kernel waits for. */
+/** This many slots are reserved for regions that the kernel waits for. */
 const URGENT_SLOTS = 8;
 
 /** Bounds the copies of a daemon, and so their memory. */
@@ -40,8 +40,8 @@ export class CopySlots {
   #taken = 0;
 
   /**
-   * A buffer for a copy of `bytes`, which may be shorter than that. Null: all slots are taken, and `onFree` is
-   * called once when a slot was given back.
+   * Takes a slot for a copy of `bytes`, and returns its buffer, which may be shorter. Null: all slots are
+   * taken, and `onFree` is called once when a slot is returned.
    */
   take(bytes: number, isUrgent: boolean, onFree: () => void): Uint8Array | null {
     if (this.#taken >= (isUrgent ? SLOTS : SLOTS - URGENT_SLOTS)) {
@@ -68,35 +68,35 @@ export class CopySlots {
 /** A limit that an operator has raised takes effect after this time at the latest. */
 export const PAUSE_MS_MAX = 1000;
 
-/** Keeps the background copies of one mirror within their limits. The caller brings the time. */
+/** Keeps the background copies of one mirror within their limits. The caller supplies the time. */
 export class Pace {
-  /** What was copied, and the limit has not allowed yet. */
-  #owedBytes = 0;
+  /** The bytes that were copied ahead of the limit. */
+  #excessBytes = 0;
   #atMs = 0;
-  #restsUntilMs = 0;
+  #idleUntilMs = 0;
 
   /** How long to wait before asking again; 0: a copy may begin. `bytesPerSecond` 0: no limit. */
   waitMs(nowMs: number, bytesPerSecond: number): number {
-    const allowed = bytesPerSecond === 0 ? this.#owedBytes : ((nowMs - this.#atMs) * bytesPerSecond) / 1000;
-    this.#owedBytes = Math.max(0, this.#owedBytes - allowed);
+    const allowed = bytesPerSecond === 0 ? this.#excessBytes : ((nowMs - this.#atMs) * bytesPerSecond) / 1000;
+    this.#excessBytes = Math.max(0, this.#excessBytes - allowed);
     this.#atMs = nowMs;
-    const owedMs = this.#owedBytes === 0 ? 0 : (this.#owedBytes * 1000) / bytesPerSecond;
-    return Math.ceil(Math.min(PAUSE_MS_MAX, Math.max(owedMs, this.#restsUntilMs - nowMs)));
+    const excessMs = this.#excessBytes === 0 ? 0 : (this.#excessBytes * 1000) / bytesPerSecond;
+    return Math.ceil(Math.min(PAUSE_MS_MAX, Math.max(excessMs, this.#idleUntilMs - nowMs)));
   }
 
-  /** A copy begins, right after {@link waitMs} has said 0. */
+  /** A copy begins, right after {@link waitMs} has returned 0. */
   began(bytes: number): void {
-    this.#owedBytes += bytes;
+    this.#excessBytes += bytes;
   }
 
   /** A copy has ended that a read or write waited for. The next is likely to follow, and comes first. */
   endedUrgent(beganMs: number, nowMs: number): void {
-    this.#restsUntilMs = Math.max(this.#restsUntilMs, nowMs + Math.min(PAUSE_MS_MAX, nowMs - beganMs));
+    this.#idleUntilMs = Math.max(this.#idleUntilMs, nowMs + Math.min(PAUSE_MS_MAX, nowMs - beganMs));
   }
 
   /** A background copy has ended. Copies may take `percent` of the time. */
   ended(beganMs: number, nowMs: number, percent: number): void {
-    const restMs = (nowMs - beganMs) * (100 / Math.max(1, Math.min(100, percent)) - 1);
-    this.#restsUntilMs = Math.max(this.#restsUntilMs, nowMs + Math.min(PAUSE_MS_MAX, restMs));
+    const idleMs = (nowMs - beganMs) * (100 / Math.max(1, Math.min(100, percent)) - 1);
+    this.#idleUntilMs = Math.max(this.#idleUntilMs, nowMs + Math.min(PAUSE_MS_MAX, idleMs));
   }
 }

@@ -11,7 +11,7 @@ const nameOf = ({ place }: LegIo): string => place.name || place.deviceNumber;
 const sectorsOf = ({ from, length }: Range): string =>
   `sectors ${from / SECTOR_BYTES} to ${(from + length) / SECTOR_BYTES - 1} of the mirror`;
 
-/** What operators are told of one table's copies. */
+/** Logs the failures and repairs of one table's copies. */
 export class CopyReport {
   /** Why the copies have stopped, or null. */
   failure: string | null = null;
@@ -42,14 +42,14 @@ export class CopyReport {
       );
   }
 
-  /** `error` null: the table is of a kind that the kernel copies. */
+  /** `error` is null if the table is of a kind that only the kernel copies. */
   notOpened(error: unknown, isHalted: boolean): void {
     if (isHalted) this.#stop(`the legs cannot be opened${error === null ? '' : ` (${errorText(error)})`}`);
     else if (error !== null)
       this.#logger.warn({ uuid: this.#uuid, err: error }, 'the legs cannot be opened: the kernel copies');
   }
 
-  /** Only the first failure counts: the other copies under way mostly meet the same. */
+  /** Only the first failure counts: the other copies under way mostly meet the same one. */
   #stop(why: string): void {
     if (this.failure !== null) return;
     this.failure = why;

@@ -58,7 +58,7 @@ export class CopyRuns {
     return false;
   }
 
-  /** Copies a region that the kernel waits for, whatever the limits of speed say. */
+  /** Copies a region that the kernel waits for, regardless of the rate limits. */
   beginUrgent(region: number, legs: OpenLegs): void {
     if (this.#isDue(region)) this.#begin({ from: region, to: region + 1 }, legs, true);
   }
@@ -88,7 +88,7 @@ export class CopyRuns {
     );
   }
 
-  /** −1: there is none from `start` on. */
+  /** The first region from `start` on that can be copied now, or −1. */
   #firstDue(start: number): number {
     const { log } = this.#init;
     let region = log.nextOutOfSync(start);

@@ -69,7 +69,9 @@ export class LocalResync {
     });
   }
 
-  /** The log is about to see a RESUME. `later`: it must not yet, and `effects` has the answer. */
+  /**
+   * Call it before the log sees a RESUME. `later`: the log must not see it yet, and `effects` has the answer.
+   */
   resumes(seq: number, port: number, effects: Effects): 'now' | 'later' {
     const { mirror, otherTables } = this.#init;
     if (this.#log.state !== 'constructed') return 'now';
@@ -79,7 +81,7 @@ export class LocalResync {
     return 'now';
   }
 
-  /** Plans for a disk log, and returns what its record has to say. Never rejects. */
+  /** Plans the resync of a disk log, and returns the subject that its record must describe. Never rejects. */
   async plan(disk: DiskLog, isRead: boolean, subject: ImageSubject | null): Promise<ImageSubject | null> {
     if (subject === null || subject.doubt?.copies === false || !(await this.#mayCopy())) {
       this.copier.plan(BY_KERNEL);
@@ -97,7 +99,10 @@ export class LocalResync {
     return { ...subject, tracksLegs: true, recordsResync: state.mode !== ResyncMode.RESYNC };
   }
 
-  /** This process has found the log again. An idle kernel would not tell that its table is still in use. */
+  /**
+   * Call it when this process has restored the log. An idle kernel would not show that its table is still in
+   * use.
+   */
   restored(): void {
     const { mirror, uuid } = this.#init;
     if (this.copier.nextRegion !== null)
@@ -110,7 +115,10 @@ export class LocalResync {
     return this.#init.mirror.failover !== null && log.needsTable === null && suitsCopier(log.parameters);
   }
 
-  /** Of a disk log. Under `handle_errors` no write is acknowledged that a leg has failed. */
+  /**
+   * Whether the daemon may copy for a disk log. Under `handle_errors` no write is acknowledged that a leg has
+   * failed.
+   */
   async #mayCopy(): Promise<boolean> {
     const { legs, uuid } = this.#init;
     if (!this.#isWanted || legs?.mayWrite === undefined) return false;

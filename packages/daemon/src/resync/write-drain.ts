@@ -1,10 +1,12 @@
 import { sleep } from '@dmlog/base';
+import { SYSTEM_ROOTS, writeCountOf, writesInFlightOf } from '@dmlog/block-device/internal';
 import { CoreLog, type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
-import type { LegTraffic } from '../devices/leg-traffic.js';
+import { MirrorTables } from '../devices/mirror-tables.js';
+import { mapperControl } from '../devices/store.js';
 import type { LateValues } from '../requests/late-values.js';
 
-/** Beyond so many regions, all count as written. */
+/** Beyond this many regions, all count as written. */
 const WRITTEN_MAX = 16_384;
 const POLL_MS = 2;
 /** The mirror's I/O waits meanwhile. */
@@ -24,21 +26,21 @@ export interface WriteDrainInit {
 }
 
 /**
- * Gives the kernel a region to copy only when no write to it is under way (rule: no resync under a write). If an
- * fsync fails before such a write ends, the kernel never begins the copy, and every suspend waits for it until a
- * reboot (dm-region-hash.c, dm_rh_dec).
+ * Gives the kernel a region to copy only when no write to it is under way (rule: no resync under a write). If
+ * an fsync fails before such a write ends, the kernel never begins the copy, and every suspend waits for it
+ * until a reboot (dm-region-hash.c, dm_rh_dec).
  *
- * The kernel tells of no write to a region that is out of sync. But its worker begins none while it waits for
+ * The kernel reports no write to a region that is out of sync. But its worker begins none while it waits for
  * this answer, so the legs run idle.
  */
 export class WriteDrain {
   readonly #init: WriteDrainInit;
   /** Regions that the kernel may write without a request. Null: all. */
   #written: Set<number> | null;
-  /** Null for a log of another type. It does not tell which regions are in sync. */
+  /** Null for a log of another type. It does not report which regions are in sync. */
   readonly #core: CoreLog | null;
   #legs: readonly string[] = [];
-  /** A leg has kept its writes for too long. It is not waited for again until it was idle. */
+  /** A leg's writes did not end in time. The drain does not wait for it again until it has been idle. */
   #isStuck = false;
 
   constructor(init: WriteDrainInit) {
@@ -49,7 +51,7 @@ export class WriteDrain {
   }
 
   /** Call it for each request, before the log sees it. */
-  hears(view: FrameView): void {
+  observe(view: FrameView): void {
     const { type } = view;
     if (type === RequestType.IN_SYNC) {
       const core = this.#core;
@@ -89,19 +91,41 @@ export class WriteDrain {
     return (await Promise.all(this.#legs.map((leg) => this.#drainLeg(traffic, leg)))).every(Boolean);
   }
 
-  /** A leg must be idle at two looks: dm-crypt counts a write only once it is encrypted. */
+  /** A leg must be idle in two samples: dm-crypt counts a write only once it is encrypted. */
   async #drainLeg(traffic: LegTraffic, leg: string): Promise<boolean> {
-    const look = () => Promise.all([traffic.writesInFlight(leg), traffic.writesEnded(leg)]);
+    const sample = () => Promise.all([traffic.writesInFlight(leg), traffic.writesEnded(leg)]);
     const beganMs = performance.now();
-    let [inFlight, ended] = await look();
+    let [inFlight, ended] = await sample();
     if (inFlight > 0 && this.#isStuck) return false;
     const ownEnd = ended + inFlight;
     for (let waitedMs = 0; waitedMs < WAIT_MS_MAX; waitedMs = performance.now() - beganMs) {
       const idleAt = inFlight === 0 ? ended : null;
       await sleep(POLL_MS, { ref: false });
-      [inFlight, ended] = await look();
+      [inFlight, ended] = await sample();
       if (inFlight === 0 ? ended === idleAt : waitedMs >= SHARED_MS && ended > ownEnd) return true;
     }
     return inFlight === 0;
   }
+}
+
+/** The writes on the legs of mirrors, as the kernel counts them. Nothing here waits for a disk. */
+export interface LegTraffic {
+  /** `major:minor` of each leg in the live table with this log. Empty: there is no such table. */
+  legsOf(uuid: string): Promise<readonly string[]>;
+  writesInFlight(deviceNumber: string): Promise<number>;
+  writesEnded(deviceNumber: string): Promise<number>;
+}
+
+/** This machine's counters. Null without access to device-mapper. */
+export function legTraffic(): LegTraffic | null {
+  const control = mapperControl();
+  if (control === null) return null;
+  return {
+    legsOf: async (uuid) => {
+      const tables = new MirrorTables((device) => control.table(device), SYSTEM_ROOTS.sysfsRoot);
+      return (await tables.find([uuid])).get(uuid)?.legs ?? [];
+    },
+    writesInFlight: writesInFlightOf,
+    writesEnded: writeCountOf,
+  };
 }

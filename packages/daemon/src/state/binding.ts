@@ -10,14 +10,14 @@ export interface MappingBinding {
    * is allocated. Throws an Error whose `code` is an errno name: ENOSPC if the file system is full.
    */
   map(fd: number, bytes: number): ArrayBuffer;
-  /** Gives the memory of {@link map} back; every view of it has length 0 then. Twice is once. */
+  /** Unmaps the memory of {@link map}. Every view of it then has length 0. Safe to call twice. */
   unmap(memory: ArrayBuffer): void;
 }
 
 type Addon = MappingBinding & IoctlBinding & WatchBinding;
 
 const ADDON = 'dmlog_mapping.node';
-/** It is searched for once. A search blocks on the file system, and fails while the package is upgraded. */
+/** The addon is searched for once. A search blocks on the file system, and fails during a package upgrade. */
 let own: Addon | undefined;
 
 /**
@@ -54,7 +54,7 @@ function findAddon(roots: readonly string[]): Addon {
   throw new Error(`no addon for ${target}: ${failures.join('; ')}; build it: node native/build.mjs`);
 }
 
-/** What is needed of the addon: one ioctl on the thread pool, `done` called with 0 or a positive errno. */
+/** Runs one ioctl on the thread pool, and calls `done` with 0 or a positive errno. */
 export interface IoctlBinding {
   ioctl(fd: number, request: number, bytes: Uint8Array, done: (errno: number) => void): void;
 }

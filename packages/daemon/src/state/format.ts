@@ -1,7 +1,7 @@
 /**
  * The runtime state of one log as a file. Pure: bytes to values and back.
  *
- * | offset | size | field    | type   | note                                                        |
+ * | offset | size | field    | type   | remark                                                      |
  * |      0 |    8 | magic    | char[] | "DMLOGST" and a NUL                                         |
  * |      8 |    4 | version  | u32    | {@link STATE_VERSION}, of identity, control and body        |
  * |     12 |    4 | length   | u32    | bytes of the identity                                       |
@@ -20,7 +20,7 @@ import { CONTROL_BYTES } from '@dmlog/log/internal';
 import * as z from 'zod';
 
 export const STATE_VERSION = 1;
-/** Identity and control: a page, so that the body begins on one. */
+/** Identity and control fill one page, so that the body is page-aligned. */
 export const HEAD_BYTES = 4096;
 export const IDENTITY_AREA_BYTES = HEAD_BYTES - CONTROL_BYTES;
 
@@ -29,16 +29,16 @@ const AT = { version: 8, length: 12, crc: 16, identity: 20 } as const;
 
 const Word = z.number().int().min(0).max(0xffff_ffff);
 
-/** Which log a file is of. Strict: another version's fields mean another version number. */
+/** Identifies the log of a state file. Strict: other fields need another version number. */
 const LogIdentitySchema = z.strictObject({
-  /** /proc/sys/kernel/random/boot_id: a luid, and what the kernel knows of a log, end with the boot. */
+  /** /proc/sys/kernel/random/boot_id. A luid, and the kernel's state of a log, are valid for one boot. */
   bootId: z.string(),
   uuid: z.string(),
   luidLow: Word,
   luidHigh: Word,
   /** CTR's payload: target length, type and arguments. */
   constructorText: z.string(),
-  /** The log was made at a reconnect, without state: its arguments and image are not all believed. */
+  /** The log was made at a reconnect, without state. Its arguments and its image are only partly trusted. */
   reconnected: z.boolean(),
   /** `major:minor` of the log device (a path for a file); null for core logs. */
   device: z.string().nullable(),
@@ -52,7 +52,9 @@ export type DecodedIdentity =
   | {
       readonly identity: null;
       readonly problem: string;
-      /** Its version, where that alone is the problem: the daemon that wrote it can read it. */
+      /**
+       * The file's version, if that is the only problem. The daemon that wrote the file can still read it.
+       */
       readonly otherVersion?: number;
     };
 
@@ -76,7 +78,7 @@ export function encodeIdentity(identity: LogIdentity): Uint8Array {
   return area;
 }
 
-/** Reads what {@link encodeIdentity} wrote; `problem` says why it cannot be believed. Never throws. */
+/** Reads what {@link encodeIdentity} wrote; `problem` says why it cannot be trusted. Never throws. */
 export function decodeIdentity(bytes: Uint8Array): DecodedIdentity {
   const refuse = (problem: string) => ({ identity: null, problem }) as const;
   if (bytes.byteLength < IDENTITY_AREA_BYTES) return refuse('it is cut');

@@ -14,13 +14,13 @@ export class RuntimeRecord {
     this.#logger = logger;
   }
 
-  /** Null: there is none of this boot. */
+  /** Null if there is no record from this boot. */
   read(): string | null {
     try {
       const text = readLimitedFile(this.#path, { kind: 'a record of the runtime state' }).toString();
       return text.startsWith(this.#head) ? text.slice(this.#head.length) : null;
     } catch (error) {
-      this.#complain(error);
+      this.#logFailure(error);
       return null;
     }
   }
@@ -32,11 +32,11 @@ export class RuntimeRecord {
       if (value === null) return unlinkSync(path);
       replaceRuntimeFile(path, new TextEncoder().encode(this.#head + JSON.stringify(value)));
     } catch (error) {
-      this.#complain(error);
+      this.#logFailure(error);
     }
   }
 
-  #complain(error: unknown): void {
+  #logFailure(error: unknown): void {
     if (systemCode(error) === 'ENOENT') return;
     this.#logger.error(
       { path: this.#path, err: error },
@@ -45,7 +45,7 @@ export class RuntimeRecord {
   }
 }
 
-/** No process finds half of the file. It is not synced, as it ends with the boot. */
+/** Replaces a file atomically. It is not synced, as it need not survive a reboot. */
 export function replaceRuntimeFile(path: string, bytes: Uint8Array): void {
   writeFileSync(`${path}.new`, bytes, { mode: 0o600 });
   renameSync(`${path}.new`, path);

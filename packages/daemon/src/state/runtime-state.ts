@@ -22,21 +22,21 @@ import {
   type LogIdentity,
   STATE_VERSION,
 } from './format.js';
-import { OwedAnswers } from './owed-answers.js';
+import { PendingSeqs } from './pending-seqs.js';
 import { RuntimeRecord, replaceRuntimeFile } from './runtime-record.js';
 import { StateFile } from './state-file.js';
 
 const DIRECTORY = 'state';
 const SUFFIX = '.log';
-/** What the tables of one clustered log share. */
+/** The suffix of the state that all tables of one clustered log share. */
 const SHARED_SUFFIX = '.replica';
-/** Shared memory: the number of the last request that the daemon saw (u32), and {@link OwedAnswers}. */
+/** Shared memory: the number of the last request that the daemon saw (u32), and {@link PendingSeqs}. */
 const LAST_SEQ = 'last-seq';
 const LAST_SEQ_BYTES = 4096;
 const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 
 export interface RuntimeStateOptions {
-  /** Exists, and belongs to this user. */
+  /** The directory must exist, and belong to this user. */
   readonly runtimeDir: string;
   readonly logger: Logger;
   /** Default: the addon. */
@@ -50,12 +50,14 @@ export interface RuntimeStateOptions {
  * Synchronous, because the files are on a tmpfs, and only CTR, the first RESUME and DTR use them.
  */
 export class RuntimeState {
-  /** `[0]`: the last request of the kernel that was seen. Shared memory; written at each request. */
+  /**
+   * `[0]` is the sequence number of the kernel's last request. It is shared memory, written at each request.
+   */
   readonly lastSeq: Uint32Array;
   /** The number of the last request that the previous daemon saw, or null. */
   readonly foundSeq: number | null;
   /** The kernel's requests that still lack an answer. */
-  readonly owed: OwedAnswers;
+  readonly owed: PendingSeqs;
   readonly #directory: string;
   readonly #bootId: string;
   readonly #binding: MappingBinding;
@@ -78,7 +80,7 @@ export class RuntimeState {
     } finally {
       closeSync(fd);
     }
-    this.owed = new OwedAnswers(this.lastSeq.subarray(1));
+    this.owed = new PendingSeqs(this.lastSeq.subarray(1));
     this.foundSeq = this.lastSeq[0] === 0 ? null : (this.lastSeq[0] as number);
   }
 
@@ -91,7 +93,7 @@ export class RuntimeState {
     if (names.length > LOGS_MAX) {
       this.#logger.error(
         { files: names.length, directory: this.#directory },
-        `of the states of logs only ${LOGS_MAX} are looked at: of the others core logs copy everything, disk logs are dirty as a whole until their mirrors are suspended and resumed; files of mirrors that are gone can be removed`,
+        `only ${LOGS_MAX} logs are restored. Among the others, core logs copy everything, disk logs are dirty as a whole until their mirrors are suspended and resumed; files of mirrors that are gone can be removed`,
       );
     }
     return names.slice(0, LOGS_MAX).flatMap((name) => {
@@ -123,12 +125,14 @@ export class RuntimeState {
     });
   }
 
-  /** The state of the log of this name, if there is one to be believed. */
+  /** The state of the log with this name. Null if there is none, or it cannot be trusted. */
   find(name: LogName): StateFile | null {
     return this.#read(this.#pathOf(name));
   }
 
-  /** A new log, in place of one of the same name. Throws where the file cannot be written. */
+  /**
+   * Creates the state of a new log, and replaces any of the same name. Throws if the file cannot be written.
+   */
   create(identity: Omit<LogIdentity, 'bootId'>): StateFile {
     return this.#create(this.#pathOf(identity), identity);
   }
@@ -159,7 +163,10 @@ export class RuntimeState {
     }
   }
 
-  /** What a log keeps about `topic`, for all its tables. A program's own state may lack this. */
+  /**
+   * The record that all tables of a log share for `topic`. A program's own `RuntimeState` may lack this
+   * method.
+   */
   note?(uuid: string, topic: 'epoch' | 'fencing' | 'legs'): RuntimeRecord {
     return new RuntimeRecord(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
   }
@@ -238,7 +245,7 @@ function readHead(path: string): Uint8Array | null {
   }
 }
 
-/** Tells the operator the consequence: the log begins anew when the kernel reconnects. */
+/** The warning for a discarded state. It names the consequence: the log begins anew at the reconnect. */
 export function stateNotUsed(problem: string): string {
   return `the state of a log is not used: ${problem}; if its mirror is live, the kernel reconnects by itself, a core log then copies everything, and a disk log is dirty as a whole until its mirror is suspended and resumed`;
 }

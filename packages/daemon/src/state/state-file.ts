@@ -25,13 +25,13 @@ export class StateFile {
   }
 
   /**
-   * Memory for a new log (a `MemoryHome`). If there is none to be had, this returns null and
-   * removes the file: a file that says less than the kernel was told is worse than no file. Bound, because
-   * logs are handed this.
+   * Allocates the memory of a new log (a `MemoryHome`). On failure it returns null and removes the file: a
+   * file that lags behind the answers to the kernel is worse than no file. An arrow function, because logs
+   * get it as a callback.
    */
   readonly allocate = (bodyBytes: number): LogMemory | null => {
     try {
-      // Whatever an earlier attempt left goes first: the body must be all zero.
+      // The file is truncated first, because the body must be all zero.
       return this.#map(HEAD_BYTES + bodyBytes, true);
     } catch (error) {
       this.#logger.error(
@@ -43,7 +43,7 @@ export class StateFile {
     }
   };
 
-  /** What the last process left, or why it cannot be read. */
+  /** Maps the state that the previous process left. Returns the reason if that fails. */
   load(): LogMemory | string {
     try {
       return this.#map(null, false);
@@ -53,19 +53,19 @@ export class StateFile {
   }
 
   /**
-   * A copy of the present state, to be rehearsed on; another process may be changing it. Null if there is
-   * more than `bytesMax`, or nothing.
+   * A copy of the present state, for a warm-up. Another process may be changing the file. Null if the file
+   * exceeds `bytesMax`, or has no body.
    */
   copy(bytesMax: number): LogMemory | null {
     if (statSync(this.path).size > bytesMax) return null;
-    const bytes = new Uint8Array(readLimitedFile(this.path, { kind: 'a rehearsal', bytesMax }));
+    const bytes = new Uint8Array(readLimitedFile(this.path, { kind: 'the state for a warm-up', bytesMax }));
     if (bytes.byteLength <= HEAD_BYTES) return null;
     return { control: bytes.slice(IDENTITY_AREA_BYTES, HEAD_BYTES), body: bytes.slice(HEAD_BYTES) };
   }
 
   /**
-   * The log is gone, or its state must not be believed. The log must not be asked any more, because its
-   * memory is given back.
+   * Removes the state of a log that is gone, or whose state cannot be trusted. The log must get no further
+   * request, because its memory is unmapped.
    */
   discard(): void {
     if (this.#memory !== null) this.#binding.unmap(this.#memory);
@@ -77,7 +77,7 @@ export class StateFile {
     }
   }
 
-  /** `bytes` null: as long as the file is. */
+  /** If `bytes` is null, the whole file is mapped. */
   #map(bytes: number | null, emptied: boolean): LogMemory {
     const fd = openSync(this.path, 'r+');
     try {

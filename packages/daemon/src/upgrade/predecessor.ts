@@ -1,15 +1,20 @@
 import { LifecycleError } from '../base/errors.js';
-import { type HandOverChannel, HandOverSession, PLACE_VARIABLE, SUCCESSOR_VARIABLE } from './protocol.js';
+import {
+  type HandOverChannel,
+  HandOverSession,
+  RUNTIME_DIR_VARIABLE,
+  SUCCESSOR_VARIABLE,
+} from './protocol.js';
 import type { PreviousDaemon } from './running-daemon.js';
 
 /** The old daemon, which started this process as its successor. */
 export interface Predecessor {
   /** The connector socket. */
   readonly descriptor: number;
-  /** Where the state of its logs is; null: it does not say. */
+  /** The old daemon's runtime directory. Null: it did not pass one. */
   readonly runtimeDir: string | null;
   /**
-   * Says that this process is ready, and resolves when logs and socket are its own.
+   * Announces that this process is ready, and resolves when it owns the logs and the socket.
    *
    * @throws LifecycleError `ERR_HANDOVER`: the predecessor serves on.
    */
@@ -27,23 +32,23 @@ export function inheritedPredecessor(
   environment: NodeJS.ProcessEnv = process.env,
 ): Predecessor | null {
   const given = environment[SUCCESSOR_VARIABLE];
-  const runtimeDir = environment[PLACE_VARIABLE] ?? null;
+  const runtimeDir = environment[RUNTIME_DIR_VARIABLE] ?? null;
   delete environment[SUCCESSOR_VARIABLE];
-  delete environment[PLACE_VARIABLE];
+  delete environment[RUNTIME_DIR_VARIABLE];
   if (given === undefined || !/^[0-9]{1,4}$/.test(given) || channel.connected !== true) return null;
-  const talk = new HandOverSession(channel);
+  const session = new HandOverSession(channel);
   return {
     descriptor: Number(given),
     runtimeDir,
     takeOver: async () => {
       try {
-        return await takeOver(talk);
+        return await takeOver(session);
       } catch (error) {
-        talk.end();
+        session.end();
         throw error;
       }
     },
-    serving: () => talk.end(),
+    serving: () => session.end(),
   };
 }
 
@@ -51,20 +56,23 @@ export function inheritedPredecessor(
  * If the old daemon dies meanwhile, it leaves what a kill -9 leaves: its lock is free, and some requests may
  * be unanswered.
  */
-async function takeOver(talk: HandOverSession): Promise<PreviousDaemon> {
-  await talk.say({ dmlog: 'ready' });
+async function takeOver(session: HandOverSession): Promise<PreviousDaemon> {
+  await session.send({ dmlog: 'ready' });
   let owed = true;
   let pausedAtMs: number | null = null;
   for (;;) {
-    const heard = await talk.next();
-    if (heard === null) return { owed: true, pausedAtMs };
-    if (heard.dmlog === 'released') return { owed, pausedAtMs };
-    if (heard.dmlog !== 'yours') {
-      const why = heard.reason ?? `it said ${heard.dmlog}`;
+    const received = await session.next();
+    if (received === null) return { owed: true, pausedAtMs };
+    if (received.dmlog === 'released') return { owed, pausedAtMs };
+    if (received.dmlog !== 'yours') {
+      const why = received.reason ?? `it sent ${received.dmlog}`;
       throw new LifecycleError('ERR_HANDOVER', `the daemon before this one serves on: ${why}`);
     }
-    owed = heard.owed !== false;
-    pausedAtMs = heard.pausedAtMs ?? null;
-    await talk.say({ dmlog: 'taken', ...(heard.offer === undefined ? {} : { offer: heard.offer }) });
+    owed = received.owed !== false;
+    pausedAtMs = received.pausedAtMs ?? null;
+    await session.send({
+      dmlog: 'taken',
+      ...(received.offer === undefined ? {} : { offer: received.offer }),
+    });
   }
 }

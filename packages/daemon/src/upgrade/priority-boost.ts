@@ -22,7 +22,7 @@ export class PriorityBoost {
       this.#system.setPriority(os.constants.priority.PRIORITY_HIGHEST);
       this.#before = before;
     } catch {
-      // As said.
+      // The process lacks the right to raise its priority.
     }
   }
 

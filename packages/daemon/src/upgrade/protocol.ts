@@ -1,9 +1,9 @@
 /**
- * How one daemon gives its place to the next while requests wait in the open socket. The daemon that serves
+ * How one daemon hands over to the next while requests wait in the open socket. The daemon that serves
  * starts the next one (SIGHUP, `systemctl reload`), which inherits the socket as a descriptor and a channel
  * to talk:
  *
- * | from | step       | what holds when it is said                                                    |
+ * | from | step       | what holds when it is sent                                                    |
  * |------|------------|-------------------------------------------------------------------------------|
  * | new  | `ready`    | Code and configuration are loaded, log devices open, corosync connected.      |
  * |      |            | The socket is adopted, but not read.                                          |
@@ -26,8 +26,8 @@ import * as z from 'zod';
 
 /** In the environment of the next daemon: the number of the descriptor that it inherits. */
 export const SUCCESSOR_VARIABLE = 'DMLOG_SUCCESSOR';
-/** Beside it: the runtime directory of the daemon whose place is taken. */
-export const PLACE_VARIABLE = 'DMLOG_SUCCESSOR_RUNTIME_DIR';
+/** Also in that environment: the runtime directory of the old daemon. */
+export const RUNTIME_DIR_VARIABLE = 'DMLOG_SUCCESSOR_RUNTIME_DIR';
 /** The first descriptor after standard error. */
 export const SUCCESSOR_DESCRIPTOR = 3;
 
@@ -59,10 +59,10 @@ export interface HandOverChannel {
   disconnect?(): void;
 }
 
-/** The conversation as a sequence of steps. Steps that arrive early are queued. */
+/** The messages of a hand-over as a sequence of steps. Steps that arrive early are queued. */
 export class HandOverSession {
   readonly #channel: HandOverChannel;
-  readonly #heard: (HandOverMessage | null)[] = [];
+  readonly #received: (HandOverMessage | null)[] = [];
   readonly #onMessage = (message: unknown): void => {
     const parsed = HandOverMessage.safeParse(message);
     if (parsed.success) this.#push(parsed.data);
@@ -81,8 +81,8 @@ export class HandOverSession {
    * before the step has come.
    */
   next(milliseconds?: number): Promise<HandOverMessage | null> {
-    const heard = this.#heard.shift();
-    if (heard !== undefined) return Promise.resolve(heard);
+    const received = this.#received.shift();
+    if (received !== undefined) return Promise.resolve(received);
     return new Promise((resolve) => {
       let timer: NodeJS.Timeout | undefined;
       const settle = (message: HandOverMessage | null): void => {
@@ -95,8 +95,8 @@ export class HandOverSession {
     });
   }
 
-  /** Resolves when the message is on its way; an end that is gone is heard of by `next`. */
-  say(message: HandOverMessage): Promise<void> {
+  /** Resolves when the message is on its way. If the other daemon is gone, `next` reports that. */
+  send(message: HandOverMessage): Promise<void> {
     return new Promise((resolve) => {
       if (this.#channel.connected !== true || this.#channel.send === undefined) resolve();
       else this.#channel.send(message, undefined, undefined, () => resolve());
@@ -111,6 +111,6 @@ export class HandOverSession {
 
   #push(message: HandOverMessage | null): void {
     if (this.#wanted !== null) this.#wanted(message);
-    else this.#heard.push(message);
+    else this.#received.push(message);
   }
 }

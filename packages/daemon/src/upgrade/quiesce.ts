@@ -3,8 +3,8 @@ import type { SocketHandOver } from '@dmlog/connector';
 import type { LogRegistry } from '@dmlog/log';
 import { poolIsBusy } from '../base/end-process.js';
 import type { Ticker } from '../base/ticker.js';
-import { holdCopies, isFlushing, isWriting, legsAnswer } from '../logs/pending-io.js';
-import type { OwedRequests } from '../requests/owed-requests.js';
+import { drainLegIo, holdCopies, isFlushing, isWriting } from '../logs/pending-io.js';
+import type { PendingRequests } from '../requests/pending-requests.js';
 import type { Served } from '../requests/served.js';
 import type { PriorityBoost } from './priority-boost.js';
 import type { DaemonHandOver, PreviousDaemon } from './running-daemon.js';
@@ -15,10 +15,10 @@ const PAUSE_MS_MAX = 100;
 export interface QuiesceInit {
   readonly socket: SocketHandOver;
   readonly logs: LogRegistry<Served>;
-  readonly owed: OwedRequests;
+  readonly pending: PendingRequests;
   readonly ticker: Ticker;
   readonly readPaths: { readonly isBusy: boolean };
-  readonly haste: PriorityBoost | undefined;
+  readonly boost: PriorityBoost | undefined;
   /** The daemon is stopping, so it hands nothing over. */
   readonly isStopping: () => boolean;
   /** Resolves when this process is out of all groups. */
@@ -26,7 +26,7 @@ export interface QuiesceInit {
   readonly release: DaemonHandOver['release'];
 }
 
-/** Gives the place of a daemon that serves to another process. */
+/** Pauses a serving daemon, so that another process can take over. */
 export class Quiesce implements DaemonHandOver {
   readonly descriptor: number;
   readonly release: DaemonHandOver['release'];
@@ -39,35 +39,35 @@ export class Quiesce implements DaemonHandOver {
   }
 
   async pause(): Promise<PreviousDaemon | null> {
-    const { socket, logs, owed, ticker, readPaths, haste, isStopping } = this.#init;
+    const { socket, logs, pending, ticker, readPaths, boost, isStopping } = this.#init;
     if (isStopping()) return null;
     // Requests are answered meanwhile.
-    const haveLegsAnswered = await legsAnswer(logs);
+    const isLegIoDrained = await drainLegIo(logs);
     if (isStopping()) return null;
     ticker.pause();
-    haste?.begin();
+    boost?.begin();
     const pausedAtMs = monotonicMs();
     socket.pause();
     // The end of a write may have begun another flush.
-    const isBusy = () => isWriting(logs) || readPaths.isBusy || (haveLegsAnswered && isFlushing(logs));
-    await waitUntil(() => owed.count <= 0 && !isBusy(), PAUSE_MS_MAX);
+    const isBusy = () => isWriting(logs) || readPaths.isBusy || (isLegIoDrained && isFlushing(logs));
+    await waitUntil(() => pending.count <= 0 && !isBusy(), PAUSE_MS_MAX);
     // A write of this process must not reach the device after one of the next. A missing answer does no harm,
     // as the kernel is asked to repeat its request. But a CTR that waits for a device counts as a write: both
     // processes would make the log.
-    if (isBusy() || (owed.count > 0 && poolIsBusy()) || isStopping()) return null;
-    let isOwing = owed.count !== 0;
+    if (isBusy() || (pending.count > 0 && poolIsBusy()) || isStopping()) return null;
+    let hasPending = pending.count !== 0;
     for (const [, served] of logs.entries()) {
-      // Nothing is written here from now on, whatever a flush or a group brings about.
+      // This process writes nothing from now on, even if a flush ends or a group sends a message.
       served.pause();
-      isOwing ||= served.owes === true;
+      hasPending ||= served.owes === true;
     }
-    return { owed: isOwing, pausedAtMs };
+    return { owed: hasPending, pausedAtMs };
   }
 
   resume(): void {
-    const { socket, logs, ticker, haste, isStopping } = this.#init;
+    const { socket, logs, ticker, boost, isStopping } = this.#init;
     if (isStopping()) return;
-    haste?.end();
+    boost?.end();
     for (const [, served] of logs.entries()) served.resume();
     holdCopies(logs, false);
     socket.resume();
@@ -78,7 +78,7 @@ export class Quiesce implements DaemonHandOver {
     try {
       await this.#init.leaveGroups();
     } finally {
-      this.#init.haste?.end();
+      this.#init.boost?.end();
     }
   }
 }

@@ -8,7 +8,7 @@ import type { PriorityBoost } from './priority-boost.js';
 export interface RunningDaemon {
   /** A snapshot; allocates, so not for the hot path. */
   status(): DaemonStatus;
-  /** What operators may look at and change. A daemon without it can only be asked for its status. */
+  /** What operators may inspect and change. A daemon without it can only be asked for its status. */
   readonly operable?: Operable;
   /** Resolves with the exit code when the daemon has ended, whether it was asked to or not. Never rejects. */
   readonly closed: Promise<number>;
@@ -22,7 +22,7 @@ export interface RunningDaemon {
    * should wait for this. Never rejects.
    */
   readonly joined?: Promise<void>;
-  /** How its place is given to another process; null where its socket cannot be. */
+  /** Null if the transport cannot pass its socket to another process. */
   readonly handOver: DaemonHandOver | null;
 }
 
@@ -38,7 +38,9 @@ export interface DaemonHandOver {
   pause(): Promise<PreviousDaemon | null>;
   /** Serves again. Nothing is lost meanwhile. */
   resume(): void;
-  /** For good: resolves when another process may serve the logs. After `pause` only. */
+  /**
+   * Gives up the logs for good, and resolves when another process may serve them. Call it only after `pause`.
+   */
   letGo(): Promise<void>;
   /**
    * Does the rest after {@link letGo}: closes devices and socket, and ends. The next daemon does not wait for
@@ -47,13 +49,13 @@ export interface DaemonHandOver {
   release(abandoned?: boolean): Promise<void>;
 }
 
-/** What a daemon leaves to the one that takes its place. */
+/** What a daemon passes to its successor. */
 export interface PreviousDaemon {
   /** Requests were read and not answered. */
   readonly owed: boolean;
   /**
    * When it stopped reading requests, in milliseconds of CLOCK_MONOTONIC, which all processes share. Null: it
-   * died before it could say.
+   * died before it could report that.
    */
   readonly pausedAtMs: number | null;
 }
@@ -64,16 +66,16 @@ export interface PreviousDaemon {
 export interface ServeStart {
   /** The socket; null: open one. */
   readonly descriptor: number | null;
-  /** The socket cannot be used, and one was opened instead. Absent: then the start fails. */
+  /** Called if the socket cannot be used, and a new one is opened instead. Absent: the start fails then. */
   readonly onUnusable?: (error: unknown) => void;
   /**
-   * Asks the old daemon for its place. Resolves when this process may touch the logs. To be called when all
+   * Asks the old daemon to hand over. Resolves when this process may touch the logs. To be called when all
    * preparations are done.
    */
   readonly takeOver?: () => Promise<PreviousDaemon>;
   /** Called as soon as requests are answered, those of clustered logs too (after a second at most). */
   readonly onServing?: () => void;
-  /** Absent: all is done at the priority that the process has. */
+  /** Raises the priority during the hand-over. Absent: the priority stays as it is. */
   readonly haste?: PriorityBoost;
 }
 

@@ -1,12 +1,17 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { monotonicMs, sleep, withTimeout } from '@dmlog/base';
 import type { Logger } from '../base/logging.js';
-import { HandOverSession, PLACE_VARIABLE, SUCCESSOR_DESCRIPTOR, SUCCESSOR_VARIABLE } from './protocol.js';
+import {
+  HandOverSession,
+  RUNTIME_DIR_VARIABLE,
+  SUCCESSOR_DESCRIPTOR,
+  SUCCESSOR_VARIABLE,
+} from './protocol.js';
 import type { DaemonHandOver } from './running-daemon.js';
 
 /** How long the next daemon may take to get ready. The old daemon serves meanwhile. */
 export const SUCCESSOR_START_MS_MAX = 60_000;
-/** How long it may take to say that it goes on. Requests wait meanwhile. */
+/** How long the next daemon may take to accept an offer. Requests wait meanwhile. */
 export const SUCCESSOR_TAKES_MS_MAX = 150;
 /** How long the old daemon delays its end until the new daemon answers. Both would need the processor. */
 export const SUCCESSOR_SERVES_MS_MAX = 2000;
@@ -34,7 +39,7 @@ export interface SuccessorOptions {
   readonly start?: (descriptor: number, runtimeDir: string) => ChildProcess;
   readonly startMsMax?: number;
   /**
-   * Aborted when this daemon ends by itself. The next one is then ended, too, unless it has the place
+   * Aborted when this daemon ends by itself. The next one is then ended, too, unless it has taken over
    * already.
    */
   readonly signal?: AbortSignal;
@@ -57,24 +62,24 @@ export async function giveWayToSuccessor(options: SuccessorOptions): Promise<boo
     child.once('exit', () => resolve());
     child.once('error', () => resolve());
   });
-  const talk = new HandOverSession(child);
+  const session = new HandOverSession(child);
   let released = false;
   const abort = (): void => {
     if (!released) child.kill('SIGKILL');
   };
   options.signal?.addEventListener('abort', abort);
-  const problem = await negotiate(options, { child, talk, ended }, () => {
+  const problem = await negotiate(options, { child, session, ended }, () => {
     released = true;
   });
   options.signal?.removeEventListener('abort', abort);
   if (problem === null) {
-    talk.end();
+    session.end();
     child.unref();
     return true;
   }
   child.kill('SIGKILL');
   await ended;
-  talk.end();
+  session.end();
   // Only now is it certain that no other daemon answers.
   options.handOver.resume();
   logger.error(
@@ -84,17 +89,17 @@ export async function giveWayToSuccessor(options: SuccessorOptions): Promise<boo
   return false;
 }
 
-/** Null when the place is released, or what went wrong; this daemon may be paused then. */
+/** Null when the hand-over is done. Otherwise returns the problem, and this daemon may be paused. */
 async function negotiate(
   { handOver, logger, release, startMsMax, signal }: SuccessorOptions,
-  { child, talk, ended }: { child: ChildProcess; talk: HandOverSession; ended: Promise<void> },
+  { child, session, ended }: { child: ChildProcess; session: HandOverSession; ended: Promise<void> },
   commit: () => void,
 ): Promise<string | null> {
-  const ready = await talk.next(startMsMax ?? SUCCESSOR_START_MS_MAX);
+  const ready = await session.next(startMsMax ?? SUCCESSOR_START_MS_MAX);
   if (ready?.dmlog !== 'ready') return 'the next daemon did not start (its own log lines say why)';
-  const pausedAt = await offerUntilTaken(handOver, talk, signal);
+  const pausedAt = await offerUntilTaken(handOver, session, signal);
   if (typeof pausedAt === 'string') {
-    await talk.say({ dmlog: 'refused', reason: pausedAt });
+    await session.send({ dmlog: 'refused', reason: pausedAt });
     return pausedAt;
   }
   commit();
@@ -102,10 +107,10 @@ async function negotiate(
     logger.error({ err: error }, 'not everything could be let go of: this process ends, which does the rest');
   };
   await handOver.letGo().catch(failed);
-  await talk.say({ dmlog: 'released' });
+  await session.send({ dmlog: 'released' });
   const pausedMs = Math.round(monotonicMs() - pausedAt);
-  // It ends the channel when it answers; so does its death.
-  await talk.next(SUCCESSOR_SERVES_MS_MAX);
+  // The next daemon closes the channel when it answers requests. Its death closes the channel, too.
+  await session.next(SUCCESSOR_SERVES_MS_MAX);
   const isDead = await withTimeout(
     ended.then(() => true),
     DEATH_MS_MAX,
@@ -120,12 +125,12 @@ async function negotiate(
 }
 
 /**
- * Pauses and offers the place until the next daemon takes an offer in time, and serves in between. Returns
- * when this daemon was paused ({@link monotonicMs}), or why there is no hand-over.
+ * Pauses and offers the hand-over until the next daemon takes an offer in time, and serves in between.
+ * Returns when this daemon was paused ({@link monotonicMs}), or why there is no hand-over.
  */
 async function offerUntilTaken(
   handOver: DaemonHandOver,
-  talk: HandOverSession,
+  session: HandOverSession,
   signal: AbortSignal | undefined,
 ): Promise<number | string> {
   let late = 0;
@@ -138,8 +143,8 @@ async function offerUntilTaken(
     if (signal?.aborted === true) return 'this daemon is stopped';
     const paused = await handOver.pause();
     if (paused === null) continue;
-    await talk.say({ dmlog: 'yours', offer, ...paused });
-    if (await isTaken(talk, offer)) return paused.pausedAtMs ?? monotonicMs();
+    await session.send({ dmlog: 'yours', offer, ...paused });
+    if (await isTaken(session, offer)) return paused.pausedAtMs ?? monotonicMs();
     late++;
   }
   return late === 0
@@ -148,12 +153,12 @@ async function offerUntilTaken(
 }
 
 /** Answers to earlier offers, which came too late, are passed over. */
-async function isTaken(talk: HandOverSession, offer: number): Promise<boolean> {
+async function isTaken(session: HandOverSession, offer: number): Promise<boolean> {
   const until = performance.now() + SUCCESSOR_TAKES_MS_MAX;
   for (;;) {
-    const heard = await talk.next(Math.max(0, until - performance.now()));
-    if (heard === null) return false;
-    if (heard.dmlog === 'taken' && heard.offer === offer) return true;
+    const received = await session.next(Math.max(0, until - performance.now()));
+    if (received === null) return false;
+    if (received.dmlog === 'taken' && received.offer === offer) return true;
   }
 }
 
@@ -168,7 +173,7 @@ function startSuccessor(descriptor: number, runtimeDir: string): ChildProcess {
     env: {
       ...environment,
       [SUCCESSOR_VARIABLE]: String(SUCCESSOR_DESCRIPTOR),
-      [PLACE_VARIABLE]: runtimeDir,
+      [RUNTIME_DIR_VARIABLE]: runtimeDir,
     },
     stdio: ['ignore', 'inherit', 'inherit', descriptor, 'ipc'],
   });

@@ -4,7 +4,7 @@
  */
 import * as z from 'zod';
 
-/** What each node tells the others. */
+/** The note that each node sends to the others. */
 export const CheckNote = z.object({
   /** This node has flushed the legs, and asks the others to check theirs. Each request has a new number. */
   asks: z.number().nullable(),

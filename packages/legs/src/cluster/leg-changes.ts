@@ -1,4 +1,7 @@
-/** Which legs a clustered mirror gets next, from what its nodes report. Pure. A string says why it gets none. */
+/**
+ * Which legs a clustered mirror gets next, from what its nodes report. Pure. A result that is a string is the
+ * reason for a refusal.
+ */
 
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import {
@@ -14,17 +17,20 @@ import {
 const has = (legs: readonly SharedLeg[], identity: string | null): boolean =>
   legs.some((leg) => leg.identity === identity);
 
-/** Undefined: the node has not tried since the legs changed. */
+/** Whether the node can reach the leg. Undefined: the node has not tried since the legs changed. */
 export const reachOf = (report: Report, legs: SharedLegs, { identity }: SharedLeg): boolean | undefined =>
   report.key === keyOf(legs) ? report.reaches[identity] : undefined;
 
-/** With a leg first that has all data; null if there is none. */
+/** The same legs, with a complete one first. Null if none is complete. */
 function completeFirst(used: readonly SharedLeg[]): SharedLeg[] | null {
   const first = used.find(({ staleSince }) => staleSince === null);
   return first === undefined ? null : [first, ...used.filter((leg) => leg !== first)];
 }
 
-/** Kernels may write some region on the first leg alone. `now`: seconds since 1970. */
+/**
+ * Records all legs but the first as stale, because kernels may write some region to the first leg alone.
+ * `now`: seconds since 1970.
+ */
 export function withFirstAhead(legs: SharedLegs, now: number): SharedLegs {
   const used = legs.used.map((leg, i) =>
     i > 0 && leg.staleSince === null ? { ...leg, staleSince: now, isNew: true } : leg,
@@ -146,10 +152,10 @@ export const canSpare = ({ used }: SharedLegs, failed: readonly string[]): boole
   completeFirst(used.filter(({ identity }) => !failed.includes(identity))) !== null;
 
 /**
- * Which of a node's failed legs it reports. If the mirror cannot spare them all, those that were pulled go:
- * they have lost their cache, and the others may not have.
+ * The failed legs that a node reports. If the mirror cannot spare them all, the node reports only those that
+ * were pulled: they have lost their cache, and the others may not have.
  */
-export function blamed(
+export function failedToReport(
   legs: SharedLegs,
   failed: readonly string[],
   pulled: readonly string[],
@@ -183,28 +189,32 @@ export function losesFirst(directive: Directive | null, reports: readonly Report
   return dueToDrop(directive.legs, reports)[0] === directive.legs.used[0];
 }
 
-/* Whether the first leg may get writes that the others lack. It cannot be dropped then. Pure. */
-
+/** What decides whether the first leg may get writes that the others lack. It cannot be dropped then. */
 export interface AheadFacts {
   /** Counts of regions in the shared state. */
   readonly givenUp: number;
   readonly work: number;
-  readonly order: Directive | null;
+  readonly directive: Directive | null;
   readonly reports: readonly Report[];
-  /** The record may be outdated, or this node's kernel was answered by a daemon that followed no orders. */
+  /**
+   * The record may be outdated, or this node's kernel was answered by a daemon that followed no directives.
+   */
   readonly isUnsure: boolean;
 }
 
 /** Kernels can write given-up regions on all legs: each leg has all data, and each daemon does the same. */
-export function mayWriteAll({ order, reports, isUnsure }: AheadFacts): boolean {
-  if (order?.legs == null || order.off !== null || isUnsure) return false;
-  return !isCopying(order.legs) && reports.every(({ isAhead }) => isAhead === false);
+export function mayWriteAll({ directive, reports, isUnsure }: AheadFacts): boolean {
+  if (directive?.legs == null || directive.off !== null || isUnsure) return false;
+  return !isCopying(directive.legs) && reports.every(({ isAhead }) => isAhead === false);
 }
 
-/** A first leg that is ahead stays so until all is in sync. Without an order no kernel is let write it alone. */
+/**
+ * A first leg that is ahead stays so until all is in sync. Without a directive no kernel may write to it
+ * alone.
+ */
 export function isFirstAhead(wasAhead: boolean, facts: AheadFacts): boolean {
-  const { givenUp, work, order, reports } = facts;
+  const { givenUp, work, directive, reports } = facts;
   if (givenUp + work === 0) return false;
   if (wasAhead || reports.some(({ isAhead }) => isAhead === true)) return true;
-  return givenUp > 0 && order !== null && !mayWriteAll(facts);
+  return givenUp > 0 && directive !== null && !mayWriteAll(facts);
 }

@@ -1,16 +1,14 @@
-/**
- * How all nodes agree to do without the image, and to believe it again (docs/internals/failover.md). Pure.
- */
+/** How all nodes agree to do without the image, and to trust it again (docs/internals/failover.md). Pure. */
 import * as z from 'zod';
 import { SharedLegs } from './shared-legs.js';
 
-/** What each node says. */
+/** The note that each node sends. */
 export const OutageVote = z.object({
   /**
-   * Only the writer says this. `current`: the image lacks nothing. `agreeing`, `memory`, `held`: it fails.
+   * Only the writer sets this. `current`: the image lacks nothing. `agreeing`, `memory`, `held`: it fails.
    */
   image: z.enum(['current', 'agreeing', 'memory', 'held']).nullable(),
-  /** The identity of its log device. Empty: unknown. */
+  /** The identity of the sender's log device. Empty: unknown. */
   device: z.string(),
   /** Why writes are `held`. */
   why: z.string().nullable(),
@@ -18,11 +16,11 @@ export const OutageVote = z.object({
   offers: z.string().nullable(),
   /** Those legs, for a daemon that has just started. */
   legs: SharedLegs.nullable(),
-  /** Its file is on stable media, and stays until all nodes have granted its removal. */
+  /** The sender's state file is on stable media, and stays until all nodes have granted its removal. */
   promises: z.boolean(),
-  /** It wants to remove its file. Each request has a new name. */
+  /** The sender wants to remove its state file. Each request has a new name. */
   asks: z.string().nullable(),
-  /** Requests that it has heard while it relied on no promise. */
+  /** Requests that the sender has received while it relied on no promise. */
   grants: z.array(z.string()),
 });
 export type OutageVote = z.infer<typeof OutageVote>;
@@ -43,8 +41,8 @@ export interface OutageView {
   /** All nodes that could ever start the mirror. Null: unknown. */
   readonly nodes: readonly number[] | null;
   readonly writer: number;
-  /** The latest word of each member. */
-  readonly words: ReadonlyMap<number, OutageVote>;
+  /** The latest vote of each member. */
+  readonly votes: ReadonlyMap<number, OutageVote>;
   /** The key of the mirror's legs. Null: they are unknown, or may be changing. */
   readonly key: string | null;
   /** `written`: by this process, and no removal has begun since. */
@@ -52,7 +50,7 @@ export interface OutageView {
 }
 
 export interface OutageStep {
-  readonly word: Omit<OutageVote, 'image' | 'device' | 'why' | 'legs'>;
+  readonly vote: Omit<OutageVote, 'image' | 'device' | 'why' | 'legs'>;
   /** What to do with this node's file. */
   readonly task: 'write' | 'remove' | null;
   /** Why this node must not do without the image. Null: it may. */
@@ -64,7 +62,7 @@ export const isLogFailing = (vote: OutageVote | undefined): boolean =>
 
 /**
  * One node's part. Invariant: while any node is sealed, every node has its file. A node is sealed only by the
- * latest word of each node, so after a grant only by a newer promise. That needs no order among senders.
+ * latest vote of each node, so after a grant only by a newer promise. That needs no order among senders.
  */
 export class OutageAgreement {
   readonly #newName: () => string;
@@ -83,11 +81,11 @@ export class OutageAgreement {
   }
 
   step(view: OutageView): OutageStep {
-    const { nodes, words, key, file } = view;
-    const heard = [...words.values()];
+    const { nodes, votes, key, file } = view;
+    const received = [...votes.values()];
     const all = (test: (vote: OutageVote) => boolean): boolean =>
-      nodes?.every((nodeId) => words.has(nodeId) && test(words.get(nodeId) as OutageVote)) === true;
-    const ofWriter = words.get(view.writer);
+      nodes?.every((nodeId) => votes.has(nodeId) && test(votes.get(nodeId) as OutageVote)) === true;
+    const ofWriter = votes.get(view.writer);
     const isCurrent = ofWriter?.image === 'current';
     this.#isNeeded = isLogFailing(ofWriter) || (this.#isNeeded && !isCurrent);
 
@@ -98,27 +96,27 @@ export class OutageAgreement {
 
     this.#request = isCurrent && file !== 'none' ? (this.#request ?? this.#newName()) : null;
     const asks = this.#request;
-    const grants = this.#isNeeded ? [] : heard.flatMap((vote) => vote.asks ?? []);
-    const step = { word: { offers, promises, asks, grants }, obstacle: this.#obstacle(view) };
-    // The writer speaks of its own log device, and a table may name another one.
-    const isOneDevice = new Set(heard.flatMap(({ device }) => device || [])).size <= 1;
+    const grants = this.#isNeeded ? [] : received.flatMap((vote) => vote.asks ?? []);
+    const step = { vote: { offers, promises, asks, grants }, obstacle: this.#obstacle(view) };
+    // The writer reports on its own log device, and a table may name another one.
+    const isOneDevice = new Set(received.flatMap(({ device }) => device || [])).size <= 1;
     if (asks !== null && isOneDevice && all((vote) => vote.grants.includes(asks)))
       return { ...step, task: 'remove' };
     // Where a node never takes part, a file could never be removed.
-    const isOfUse = heard.some((vote) => vote.promises) || all((vote) => vote.offers === offers);
+    const isOfUse = received.some((vote) => vote.promises) || all((vote) => vote.offers === offers);
     return { ...step, task: offers !== null && !promises && isOfUse ? 'write' : null };
   }
 
-  #obstacle({ nodes, words, key }: OutageView): string | null {
+  #obstacle({ nodes, votes, key }: OutageView): string | null {
     if (key === null) return 'the legs are changing or unknown, or clusterd does not look after them';
-    for (const [nodeId, { offers }] of words)
+    for (const [nodeId, { offers }] of votes)
       if (offers !== null && offers !== key) return `node ${nodeId} knows of other legs`;
     if (this.#sealed !== null) return null;
     if (nodes === null) return 'corosync-cmapctl does not tell which nodes the cluster has';
-    const away = nodes.find((nodeId) => words.get(nodeId)?.offers == null);
+    const away = nodes.find((nodeId) => votes.get(nodeId)?.offers == null);
     if (away !== undefined)
       return `node ${away} would believe the outdated log: it is off, has not started the mirror, or its clusterd is older or does not look after legs`;
-    const late = nodes.filter((nodeId) => words.get(nodeId)?.promises !== true);
+    const late = nodes.filter((nodeId) => votes.get(nodeId)?.promises !== true);
     return `node ${late.join(', ')} has not saved in its stateDir that the log is outdated`;
   }
 }

@@ -1,5 +1,6 @@
 /**
- * What the nodes of a mirror tell each other about its legs: docs/internals/failover.md. Legs go by identity.
+ * What the nodes of a mirror send each other about its legs: docs/internals/failover.md. Legs are named by
+ * identity.
  */
 
 import type { RecordedLegs } from '@dmlog/log';
@@ -36,7 +37,7 @@ const LegChangeRequest = z.object({
 });
 export type LegChangeRequest = z.infer<typeof LegChangeRequest>;
 
-/** What each node says. */
+/** What each node sends. */
 const Report = z.object({
   /** The {@link keyOf} the legs that {@link reaches} was found out for. */
   key: z.string(),
@@ -53,9 +54,9 @@ const Report = z.object({
   halted: z.string().nullable(),
   /** Why clusterd leaves this node's table alone. */
   foreign: z.string().nullable(),
-  /** The key is part of the messages between nodes. */
+  /** The operator's pending change request. The name of this field is part of the messages between nodes. */
   wish: LegChangeRequest.nullable(),
-  /** It knows requests for a first leg. Older daemons do not say so. */
+  /** The sender understands {@link LegChangeRequest.first}. Absent: an older daemon. */
   reorders: z.boolean().optional(),
   /**
    * Kernels may have written the first leg alone. Absent: an older daemon, which lets them whenever it can.
@@ -64,9 +65,9 @@ const Report = z.object({
 });
 export type Report = z.infer<typeof Report>;
 
-/** What the writer of the image says. */
+/** What the writer of the image sends. */
 const Directive = z.object({
-  /** It counts in the ring of this number only. */
+  /** The directive is valid only in the ring with this number. */
   ring: Count,
   /** As the log device has them. Null: unknown, or a leg has no identity. */
   legs: SharedLegs.nullable(),
@@ -86,14 +87,14 @@ export const LegsNote = z.object({ report: Report, order: Directive.nullable() }
 /** Equal for legs that make the same table. */
 export const keyOf = ({ used }: SharedLegs): string => used.map(({ identity }) => identity).join();
 
-/** The key of the legs that each table must have. Null: none are ordered. */
+/** The key of the legs that each table must have. Null: no directive prescribes any. */
 export const directiveKey = (directive: Directive | null): string | null =>
   directive?.legs == null || directive.off !== null ? null : keyOf(directive.legs);
 
 export const namesOf = (legs: readonly SharedLeg[]): string =>
   legs.map(({ name, identity }) => name || identity).join(' and ');
 
-/** Null unless each leg has an identity of its own: nodes could not tell which disk is meant. */
+/** Null unless each leg has an identity of its own: nodes could not know which disk is meant. */
 export function sharedOf(record: RecordedLegs | null): SharedLegs | null {
   if (record === null || record.inTable === 0) return null;
   const legs = record.devices.flatMap(({ identity, name, offsetSectors, staleSince, isNew }) =>

@@ -14,7 +14,7 @@ export type ClusterClaim = Pick<Label, 'cluster' | 'clusterNodes'>;
 
 const digestOf = (node: string): number => crc32(new TextEncoder().encode(node)) || 1;
 
-/** What the labels say of a mirror of this cluster. */
+/** What the labels of this cluster's mirrors record. */
 export const claimOf = ({ name, nodes }: Cluster): Required<ClusterClaim> => ({
   cluster: clusterInLabel(name),
   clusterNodes: nodes.slice(0, CLUSTER_NODES_MAX).map(digestOf),

@@ -1,8 +1,7 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, readHeader, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, IMAGE_MAGIC } from '@dmlog/log/internal';
-import type { Allocate, RawDisk } from './labelled-disk.js';
-import { allEnded, CopiesError } from './labelled-disk.js';
+import { type Allocate, allEnded, CopiesError, type RawDisk } from './labelled-disk.js';
 import {
   COPY_BLOCK_BYTES,
   copyBytesOf,
@@ -21,8 +20,8 @@ export interface Piece {
 }
 
 /**
- * Whether a region that a write of the log makes dirty is so for a write to come. If not, the log only doubts it,
- * as it doubts all regions after it has lost its state.
+ * For a region that a write of the log makes dirty: true if the kernel is about to write it. False if it is
+ * only in doubt, as all regions are after the log has lost its state.
  */
 export type IsMarked = (region: number) => boolean;
 
@@ -70,7 +69,7 @@ export class CopyContent {
     return readImageRecord(this.image) as ImageRecord;
   }
 
-  /** All of it. */
+  /** The whole content. */
   get pieces(): Piece[] {
     const { byteLength } = this.image;
     return [this.#writtenPiece(0, byteLength), this.#imagePiece(0, byteLength)];
@@ -90,8 +89,9 @@ export class CopyContent {
   /**
    * Takes in the other copies of the same epoch, and returns what makes all of them equal to this one.
    *
-   * Copies differ only by a write that was never acknowledged. Where they do, the one that claims more wins. The
-   * log then writes what it needs again, and never relies on a mark that one copy lacks.
+   * Copies differ only by a write that was never acknowledged. Where they do, the copy that shows more as
+   * clean or complete wins. The log then writes what it needs again, and never relies on a mark that one copy
+   * lacks.
    */
   merge(others: readonly CopyContent[]): Piece[] {
     const pieces: Piece[] = [];

@@ -1,4 +1,4 @@
-/** How labels follow each other, and what one says of another (rule: a copy leaves by an epoch). Pure. */
+/** How labels follow each other, and how two labels compare (rule: a copy leaves by an epoch). Pure. */
 
 import { KEPT_TAGS_MAX, type Label, LISTED_LEGS_MAX, type ListedLeg, TAGS_MAX } from './label.js';
 
@@ -21,7 +21,10 @@ export function covers(label: Label, other: Epoch): boolean {
   return tag !== undefined && tag === tagOf(other, other.settled);
 }
 
-/** `other` is from an earlier time than its leg has reached, or too old to tell. The log does not know what it lacks. */
+/**
+ * `other` is from an earlier time than its leg has reached, or too old to compare. The log does not know what
+ * it lacks.
+ */
 export function isOldCopy(label: Label, other: Label): boolean {
   const reached = label.legs.find(({ id }) => id === other.leg)?.epoch ?? 0;
   const isUnknown = other.epoch > 0 && isOutOfReach(label, other) && !isKept(label, other);
@@ -40,8 +43,8 @@ export const absentOf = ({ legs }: Label, present: readonly string[]): string[] 
   legs.flatMap(({ id, state }) => (state === 'out' || present.includes(id) ? [] : id));
 
 /**
- * Whether the mirror can have gone on after `label`. `overtaken`: the witness says that it has. `unproven`:
- * nothing tells. Null: it has not.
+ * Whether the mirror can have gone on after `label`. `overtaken`: the witness shows that it has. `unproven`:
+ * there is no proof either way. Null: it has not.
  *
  * @param witness the label that `label.witness` has. Null: it cannot be read.
  */
@@ -112,7 +115,10 @@ export function settle(label: Label): Label {
 
 /** The labels of one mirror's legs, sorted by what may be done with their disks. */
 export interface SortedLabels<Disk> {
-  /** Its history has all the others'. Null: there is no usable disk, or they have gone on apart. */
+  /**
+   * The disk whose history includes that of all others. Null: there is no usable disk, or the histories have
+   * diverged.
+   */
   readonly newest: Disk | null;
   /** One for each leg. */
   readonly usable: readonly Disk[];

@@ -82,7 +82,7 @@ const OLD_DATA = 2;
 const NAME = /^[\w#+:=@][\w#+\-.:=@]*$/;
 const STATES = ['out', 'member', 'leaving'] as const;
 
-/** What a label says of one leg's copy of the log. */
+/** What a label records of one leg's copy of the log. */
 export interface ListedLeg {
   readonly id: string;
   /** A member has every acknowledged write of the log. So has a leaving leg, until the epoch is settled. */
@@ -94,7 +94,7 @@ export interface ListedLeg {
 /** Ids and tags are hexadecimal. */
 export interface Label extends Layout {
   readonly mirror: string;
-  /** Of this disk. */
+  /** The id of this disk. */
   readonly leg: string;
   readonly name: string;
   readonly isClustered: boolean;
@@ -110,7 +110,9 @@ export interface Label extends Layout {
   /** Tags that have left {@link tags}, of the last epochs of legs that are out. The newest first. */
   readonly keptTags?: readonly { readonly epoch: number; readonly tag: string }[];
   readonly legs: readonly ListedLeg[];
-  /** Hears of each leg that leaves: {@link witnessDevice}, or the machine that keeps a file. */
+  /**
+   * The witness, which records each leg that leaves: {@link witnessDevice}, or the machine that keeps a file.
+   */
   readonly witness: string | null;
   /** The first epoch of that witness. */
   readonly witnessSince: number;
@@ -129,7 +131,7 @@ export type LabelReading =
   | { readonly kind: 'damaged' }
   | { readonly kind: 'newer'; readonly version: number };
 
-/** What a disk's slots say. Null: that slot cannot be read. Never throws. */
+/** Decodes a disk's slots. A slot is null if it cannot be read. Never throws. */
 export function readLabel(slots: readonly (Uint8Array | null)[]): LabelReading {
   const readings = slots.map((bytes, slot) => (bytes === null ? null : decodeSlot(bytes, slot)));
   const whole = readings.filter((reading) => reading?.kind === 'label');

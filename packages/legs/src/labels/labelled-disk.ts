@@ -19,7 +19,7 @@ export async function allEnded(transfers: readonly Promise<unknown>[]): Promise<
 
 /** A disk, or the file of a witness. Positions and lengths are whole pages. A transfer that is not whole rejects. */
 export interface RawDisk {
-  /** For people. */
+  /** For messages. */
   readonly name: string;
   read(target: Uint8Array, position: number): Promise<void>;
   /** On stable media when it resolves. */
@@ -65,7 +65,7 @@ export class LabelledDisk {
     return null;
   }
 
-  /** Writes the other slot. What is this disk's own stays as it is. */
+  /** Writes the other slot. The fields that belong to this disk are not taken from `next`. */
   async write(next: Label): Promise<void> {
     const { leg, hasOldData, sequence } = this.label;
     const label = { ...next, leg, hasOldData, sequence: sequence + 1 };

@@ -61,7 +61,10 @@ export function isLayout(layout: Layout): boolean {
   );
 }
 
-/** The layout of the largest mirror that disks of this size can hold. It is no {@link isLayout} if they are tiny. */
+/**
+ * The layout of the largest mirror that disks of this size can hold. It fails {@link isLayout} if they are
+ * tiny.
+ */
 export function layoutFor(diskBytes: number): Layout {
   const sectors = Math.floor(diskBytes / SECTOR_BYTES);
   let regionSectors = REGION_SECTORS_DEFAULT;

@@ -50,8 +50,8 @@ export interface CopiesAccess {
 }
 
 /** Carries the newest epoch from one process to the next. */
-export interface EpochKeeper {
-  /** By an earlier process. Legs that are behind it are not believed. */
+export interface EpochStore {
+  /** The epoch that an earlier process reached. Legs that are behind it are not trusted. */
   readonly reached: Epoch | null;
   keep(epoch: Epoch): void;
 }
@@ -59,7 +59,7 @@ export interface EpochKeeper {
 export interface EpochChange {
   readonly owner?: Label['owner'];
   readonly claim?: ClusterClaim;
-  /** Legs leave even if the witness cannot be told. */
+  /** Legs leave even if the witness cannot be written. */
   readonly isForced?: boolean;
   /**
    * The mirror may have gone on without these copies. A leg whose copy is out takes data until its table ends, so
@@ -94,23 +94,23 @@ interface Session {
 /**
  * The log of a labelled mirror: one image, with a copy on each leg that its record has in the table.
  *
- * A write ends when every member of a settled epoch has it. So each member alone has a log that can be believed
- * (rule: a copy leaves by an epoch). Calls take turns.
+ * A write ends when every member of a settled epoch has it. So each member alone has a log that can be
+ * trusted (rule: a copy leaves by an epoch). Calls run one at a time.
  */
 export class LogCopies {
-  keeper: EpochKeeper | null = null;
+  epochStore: EpochStore | null = null;
   readonly #access: CopiesAccess;
   #session: Session | null = null;
-  /** Outlives a session: no later one may go back behind it. */
+  /** The newest label seen so far. It outlives a session: no later session may begin with an older label. */
   #known: Label | null;
   #hasBegunEpoch = false;
-  /** Whether the witness device could be read at the last look. Null: there was none. */
+  /** Whether the witness device could be read at the last probe. Null: there was none. */
   #wasWitnessThere: boolean | null = null;
   #isWitnessToChange = false;
   #last: Promise<unknown> = Promise.resolve();
   #zeros: Uint8Array | null = null;
 
-  /** `known`: a label that was seen before. Legs that are behind it are not believed. */
+  /** `known`: a label that was seen before. Legs that are behind it are not trusted. */
   constructor(access: CopiesAccess, known: Label | null = null) {
     this.#access = access;
     this.#known = known;
@@ -130,7 +130,7 @@ export class LogCopies {
 
   /** Reads the disks anew, and writes nothing. */
   read(): Promise<ReadLog> {
-    return this.#inTurn(true, async (session) => {
+    return this.#enqueue(true, async (session) => {
       const { label, content, repairs } = session;
       this.#isWitnessToChange ||= await this.#hasFileAgain(label);
       const isSteady = repairs.length === 0 && !this.#needsEpoch(session);
@@ -156,10 +156,10 @@ export class LogCopies {
     count: number,
     isMarked: IsMarked = () => true,
   ): Promise<void> {
-    return this.#inTurn(false, async (session) => {
+    return this.#enqueue(false, async (session) => {
       await this.#repair(session);
       const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
-      if (runs[0] === 0) await this.#follow(session);
+      if (runs[0] === 0) await this.#updateWanted(session);
       // First: a region that any copy calls written is never zeroed again, whatever ends this write.
       if (fresh.length > 0) await this.#onEach(session, session.copies, (copy) => this.#zero(copy, fresh));
       if (fresh.length > 0) await this.#markFirst(session, pieces);
@@ -174,7 +174,7 @@ export class LogCopies {
    * legs stale. `now`: seconds since 1970.
    */
   async doubtAll(first: string, now: number): Promise<void> {
-    const { label, content } = await this.#inTurn(false, async (session) => session);
+    const { label, content } = await this.#enqueue(false, async (session) => session);
     const { image, record } = content;
     if (label.isClustered) throw new CopiesError('the log began while its copies could not be read');
     const next = this.#access.allocate(image.byteLength);
@@ -200,18 +200,18 @@ export class LogCopies {
 
   /**
    * Reads the witness device, and holds up no other call. True: it has gone or come back, and the next write
-   * changes the witness. A dead one can only be given up while no leg is leaving. Never rejects.
+   * changes the witness. A dead witness can only be given up while no leg is leaving. Never rejects.
    *
-   * @param inTime ends the wait for a device that hangs, with undefined.
+   * @param withDeadline ends the wait for a device that hangs, with undefined.
    */
   async checkWitness(
-    inTime: (read: Promise<Label | null>) => Promise<Label | null | undefined> = (read) => read,
+    withDeadline: (read: Promise<Label | null>) => Promise<Label | null | undefined> = (read) => read,
   ): Promise<boolean> {
     const label = this.#session?.label;
     if (label === undefined || label.witnessDevice === null) return false;
-    const isThere = (await inTime(this.witnessOf({ ...label, witness: label.witnessDevice }))) != null;
+    const isThere = (await withDeadline(this.witnessOf({ ...label, witness: label.witnessDevice }))) != null;
     const isUsed = (this.#session?.label ?? label).witness === label.witnessDevice;
-    // One that can be read and not written is tried once.
+    // A witness that can be read but not written is tried once.
     this.#isWitnessToChange = isUsed
       ? !isThere
       : isThere && (this.#isWitnessToChange || this.#wasWitnessThere !== true);
@@ -221,7 +221,7 @@ export class LogCopies {
 
   /** Begins an epoch. Clones from before it are old copies afterwards. */
   beginEpoch(change: EpochChange): Promise<Label> {
-    return this.#inTurn(false, async (session) => {
+    return this.#enqueue(false, async (session) => {
       await this.#repair(session);
       if (change.mayBeOutdated === true) await this.#dirtyAll(session);
       await this.#change(session, change);
@@ -236,9 +236,9 @@ export class LogCopies {
     return closed;
   }
 
-  #inTurn<Result>(isAnew: boolean, work: (session: Session) => Promise<Result>): Promise<Result> {
+  #enqueue<Result>(rereads: boolean, work: (session: Session) => Promise<Result>): Promise<Result> {
     const result = this.#last.then(async () => {
-      if (isAnew) await this.#end();
+      if (rereads) await this.#end();
       this.#session ??= await this.#load();
       return work(this.#session);
     });
@@ -261,7 +261,7 @@ export class LogCopies {
         throw new CopiesError(
           usable.every(({ label }) => label.epoch === 0)
             ? 'no leg has a label that can be read'
-            : 'the legs have gone on apart',
+            : 'the legs have diverged',
         );
       const { label } = newest;
       await this.#requireCurrent(label, usable.map(idOf));
@@ -279,7 +279,7 @@ export class LogCopies {
       const repairs = content.merge(others);
       if (content instanceof CopyContent && hasEmptyLeg(label, content.record))
         repairs.push(...content.doubtWritten());
-      this.#reach(label);
+      this.#recordEpoch(label);
       const wanted = this.#access.wanted?.(label) ?? wantedOf(content.record);
       return { label, content, copies, repairs, wanted, failed: new Map() };
     } catch (error) {
@@ -309,20 +309,20 @@ export class LogCopies {
     return disk && LabelledDisk.of(disk, this.#access.mirror, this.#access.allocate);
   }
 
-  #reach(label: Label): void {
+  #recordEpoch(label: Label): void {
     this.#known = label;
-    this.keeper?.keep(label);
+    this.epochStore?.keep(label);
   }
 
   async #requireCurrent(label: Label, present: readonly string[]): Promise<void> {
-    const reached = this.#known ?? this.keeper?.reached ?? null;
+    const reached = this.#known ?? this.epochStore?.reached ?? null;
     const isBehind = reached !== null && !covers(label, reached);
-    const asks = !isBehind && this.#isInUse && absentOf(label, present).length > 0;
-    if (isBehind || (asks && doubtOf(label, present, await this.witnessOf(label)) === 'overtaken'))
+    const needsWitness = !isBehind && this.#isInUse && absentOf(label, present).length > 0;
+    if (isBehind || (needsWitness && doubtOf(label, present, await this.witnessOf(label)) === 'overtaken'))
       throw new CopiesError('the legs that can be read have an outdated copy of the log');
   }
 
-  /** A command that starts a mirror has asked the witness itself, and may overrule it. */
+  /** A command that starts a mirror has checked the witness itself, and may overrule it. */
   get #isInUse(): boolean {
     return this.#access.onFailed !== undefined;
   }
@@ -369,20 +369,20 @@ export class LogCopies {
   }
 
   /** The record may have changed. A leg that it does not want is not written any more. */
-  async #follow(session: Session): Promise<void> {
+  async #updateWanted(session: Session): Promise<void> {
     const wanted = this.#access.wanted?.(session.label) ?? wantedOf(session.content.record);
     session.wanted = wanted;
     for (const id of session.failed.keys()) if (!wanted.includes(id)) session.failed.delete(id);
-    await this.#letGo(session, (copy) => !wanted.includes(idOf(copy)));
+    await this.#dropCopies(session, (copy) => !wanted.includes(idOf(copy)));
   }
 
-  async #letGo(session: Session, isOut: (copy: LabelledDisk) => boolean): Promise<void> {
+  async #dropCopies(session: Session, isOut: (copy: LabelledDisk) => boolean): Promise<void> {
     const out = session.copies.filter(isOut);
     session.copies = session.copies.filter((copy) => !out.includes(copy));
     await closeAll(out);
   }
 
-  /** Works on these copies side by side. False if one has failed: it is out then. */
+  /** Works on these copies in parallel. Returns false if one has failed: that copy is dropped. */
   async #onEach(
     session: Session,
     copies: readonly LabelledDisk[],
@@ -395,7 +395,7 @@ export class LogCopies {
         session.failed.set(idOf(copy), error);
       });
     await Promise.all(copies.map(attempt));
-    if (hasFailed) await this.#letGo(session, (copy) => session.failed.has(idOf(copy)));
+    if (hasFailed) await this.#dropCopies(session, (copy) => session.failed.has(idOf(copy)));
     return !hasFailed;
   }
 
@@ -418,13 +418,13 @@ export class LogCopies {
 
   /** Makes the copies that work the members of a settled epoch. Each round that fails has one copy less. */
   async #change(session: Session, change: EpochChange): Promise<void> {
-    await this.#follow(session);
+    await this.#updateWanted(session);
     if (session.copies.length === 0) session.failed.clear();
     await this.#join(session);
     const former = absentOf(session.label, []);
     const joiners = session.copies.filter((copy) => !former.includes(idOf(copy)));
     for (let isSettled = false; !isSettled; ) {
-      // Joiners alone would go on without a member that has never heard of them, and may start by itself.
+      // Joiners alone would go on without a member whose label does not list them, and may start by itself.
       if (session.copies.every((copy) => joiners.includes(copy))) throw noCopy(session);
       const areLegs = this.#access.wanted === undefined;
       if (areLegs && this.#isInUse && hasOnlyStale(session)) throw noCopy(session);
@@ -471,7 +471,8 @@ export class LogCopies {
       }
       return true;
     };
-    // A leg that leaves believes the witness that it has heard of last. After an unsettled change that may be any.
+    // A leg that leaves trusts the last witness that its own label names. After an unsettled change that may
+    // be any witness.
     const { witness: known, witnessSince, settled } = session.label;
     const witnesses = leaves ? [known] : this.#witnessesFor(session.label);
     const earlier = leaves && witnessSince > settled ? this.#witnessesFor(session.label) : [];
@@ -480,16 +481,16 @@ export class LogCopies {
       const hasFailedBefore = witness !== null && known === null && witnessSince > 1;
       if (hasFailedBefore && !(await this.#canOpen(session.label, witness))) continue;
       if (!(await begin(witness))) return false;
-      if (witness === null || (await this.#tell(witness, session.label))) break;
-      if (leaves && !isForced) throw untold(session.label);
+      if (witness === null || (await this.#writeWitness(witness, session.label))) break;
+      if (leaves && !isForced) throw unwritableWitness(session.label);
     }
     for (const witness of earlier)
-      if (!(await this.#tell(witness, session.label)) && !isForced)
-        throw untold({ ...session.label, witness });
+      if (!(await this.#writeWitness(witness, session.label)) && !isForced)
+        throw unwritableWitness({ ...session.label, witness });
     const label = settle(session.label);
     session.label = label;
     if (!(await this.#onEach(session, session.copies, (copy) => copy.write(label)))) return false;
-    this.#reach(label);
+    this.#recordEpoch(label);
     return true;
   }
 
@@ -505,13 +506,13 @@ export class LogCopies {
     return disk !== null;
   }
 
-  /** The best first. */
+  /** The possible witnesses, the best first. */
   #witnessesFor({ witnessDevice, isClustered }: Label): string[] {
     return [witnessDevice ?? [], isClustered ? [] : this.#access.machine].flat();
   }
 
-  /** Whether the witness has the label now. */
-  async #tell(id: string, label: Label): Promise<boolean> {
+  /** Writes the label to the witness. Returns whether that succeeded. */
+  async #writeWitness(id: string, label: Label): Promise<boolean> {
     const { allocate } = this.#access;
     const witness = await this.#labelled(await this.#openWitness(label, id));
     // A device without the label is not the witness. A file without it is new.
@@ -554,8 +555,8 @@ function hasItsMembers({ label, copies, wanted, failed }: Session): boolean {
 const isComplete = ({ staleSince }: RecordedLeg): boolean => staleSince === null;
 
 /**
- * The write that adds a leg was broken off, so its record may have met the clean bits of before. A cluster dirties
- * the regions in an earlier write.
+ * Whether the write that adds a leg was interrupted, so that its record may be paired with the earlier clean
+ * bits. A cluster dirties the regions in an earlier write.
  */
 const hasEmptyLeg = ({ legs, isClustered }: Label, { devices }: ImageRecord): boolean =>
   !isClustered && devices.some((leg) => !isComplete(leg) && !legs.some(({ id }) => id === leg.identity));
@@ -565,7 +566,7 @@ const sourcesOf = ({ content, copies }: Session): RecordedLeg[] =>
     (leg) => isComplete(leg) && copies.some((copy) => idOf(copy) === leg.identity),
   );
 
-/** Such copies have no data to go on with, and an epoch of theirs would part the labels. */
+/** Copies on stale legs have no data to go on with, and an epoch of theirs would make the labels diverge. */
 const hasOnlyStale = (session: Session): boolean =>
   session.content.record.devices.some(isComplete) && sourcesOf(session).length === 0;
 
@@ -576,9 +577,9 @@ function noCopy({ failed }: Session): CopiesError {
   });
 }
 
-function untold({ witness, witnessDevice }: Label): CopiesError {
+function unwritableWitness({ witness, witnessDevice }: Label): CopiesError {
   const what = witness === witnessDevice ? 'the witness device' : 'the file of the witness';
   return new CopiesError(
-    `a leg has to leave, and ${what} cannot be written: it would go on vouching for that leg`,
+    `a leg has to leave, and ${what} cannot be written: it would still show that leg as current`,
   );
 }

@@ -23,7 +23,7 @@ export type LabelledStart =
       readonly legs: readonly string[];
       /** No leg has all data, so the first is copied to the others. */
       readonly copiesAll: boolean;
-      /** Only the operator's word lets the mirror begin. */
+      /** The mirror begins only because the operator forces it. */
       readonly isOverruled: boolean;
     }
   | { readonly kind: 'owned'; readonly owner: string }
@@ -43,10 +43,11 @@ export function planLabelledStart(
     return { kind: doubt === 'unproven' ? doubt : 'stale', absent: absentOf(label, present) };
   // In a cluster a missing leg comes back on all nodes at once.
   const candidates = record.devices.slice(0, isClustered ? record.inTable : undefined);
-  const there = candidates.filter(({ identity }) => present.includes(identity ?? ''));
-  const complete = there.find(({ staleSince }) => staleSince === null);
+  const available = candidates.filter(({ identity }) => present.includes(identity ?? ''));
+  const complete = available.find(({ staleSince }) => staleSince === null);
   const first =
-    complete ?? (isForced ? (there.find(({ identity }) => identity === label.leg) ?? there[0]) : undefined);
+    complete ??
+    (isForced ? (available.find(({ identity }) => identity === label.leg) ?? available[0]) : undefined);
   if (first === undefined) {
     const absent = record.devices.flatMap(({ identity, staleSince }) =>
       staleSince === null ? (identity ?? []) : [],
@@ -55,7 +56,7 @@ export function planLabelledStart(
   }
   return {
     kind: 'start',
-    legs: [first, ...there.filter((leg) => leg !== first)].map(({ identity }) => identity as string),
+    legs: [first, ...available.filter((leg) => leg !== first)].map(({ identity }) => identity as string),
     copiesAll: complete === undefined,
     isOverruled: doubt !== null || complete === undefined,
   };

@@ -32,7 +32,7 @@ const TAIL_BYTES = 4 * COPY_BLOCK_BYTES;
 export const roomOn = (sizeBytes: number): number => 2 ** Math.floor(Math.log2(sizeBytes)) - TAIL_BYTES;
 
 /**
- * The log devices that the operator wants. Any node may write it, as it never decides which copy is believed.
+ * The log devices that the operator wants. Any node may write it, as it never decides which copy is trusted.
  *
  * | offset | size | field    | note                          |
  * |      0 |    8 | magic    | "DMLGCOPY"                    |
@@ -71,7 +71,7 @@ export class CopyDisk implements RawDisk {
   /**
    * Null: the device has no copy. Rejects if it cannot be read. The caller closes `disk` in both cases.
    *
-   * @param mayBePlain it counts with a plain header, if its label is the first of all.
+   * @param mayBePlain accepts a device with a plain header, if its label is of epoch 1.
    */
   static async on(
     disk: RawDisk,
@@ -100,7 +100,7 @@ export class CopyDisk implements RawDisk {
 
   async write(source: Uint8Array, position: number): Promise<void> {
     const at = this.#placeOf(position, source);
-    // Before any epoch: from then on this copy can become outdated, and no older daemon may believe it.
+    // Before any epoch: from then on this copy can become outdated, and no older daemon may trust it.
     if (this.#isPlain && at > 0) {
       await this.#disk.read(this.#head, 0);
       await this.#writeHead();

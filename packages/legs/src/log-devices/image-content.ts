@@ -7,8 +7,7 @@ import {
   recordFault,
 } from '@dmlog/log';
 import { type CopyChange, type LogContent, mergeImageBlock, type Piece } from '../labels/copy-content.js';
-import type { Allocate, RawDisk } from '../labels/labelled-disk.js';
-import { CopiesError } from '../labels/labelled-disk.js';
+import { type Allocate, CopiesError, type RawDisk } from '../labels/labelled-disk.js';
 import { COPY_BLOCK_BYTES, IMAGE_AT } from '../labels/layout.js';
 
 const NO_RECORD: ImageRecord = {

@@ -1,10 +1,10 @@
 import { adoptBits } from '../image.js';
 import { readImageRecord } from '../image-record.js';
 import {
-  believeOwn,
   changeLegs,
   describeImage,
   type ImageSubject,
+  keepTrustedRegions,
   stopTrackingLegs,
 } from '../image-subject.js';
 import type { DiskCore } from './disk-core.js';
@@ -22,21 +22,21 @@ export function adoptImage(
   if (refusal !== null) return refusal;
   if (subject?.renewal !== undefined) core.clean.fill(subject.renewal.isInSync);
   else if (mode === 'default' && !reconnected)
-    core.doubts.notBelieved = believeOwn(image, parameters, subject, core.clean);
+    core.doubts.untrustedReason = keepTrustedRegions(image, parameters, subject, core.clean);
   if (subject?.unwritten !== undefined) core.clean.or(subject.unwritten);
   core.inSync.copyFrom(core.clean);
   if (reconnected) {
     core.doubts.marksUnknown = true;
     core.clean.fill(false);
   }
-  // The kernel's log, and older daemons, do not say how an image began.
+  // The kernel's log, and older daemons, do not record whether an image began with `nosync`.
   const isOld = mode === 'default' && core.inSync.count > 0;
-  const isBelieved = mode === 'default' && core.doubts.notBelieved === null;
+  const isTrusted = mode === 'default' && core.doubts.untrustedReason === null;
   const isWhole = core.isAllInSync;
   // A kernel that has reconnected writes dirty regions to its first leg alone.
   const isNewRecord = reconnected
     ? [stopTrackingLegs(image), recordResync(core, subject)].includes(true)
-    : describeImage(image, parameters, subject, { isOld, isBelieved, isWhole });
+    : describeImage(image, parameters, subject, { isOld, isBelieved: isTrusted, isWhole });
   core.awaitsRecord = isNewRecord && (subject?.recordsResync === true || subject?.tracksLegs === true);
   const record = readImageRecord(image);
   core.doubts.legMissing = record !== null && record.devices.length > record.inTable;

@@ -14,7 +14,7 @@ export class DiskCore {
   readonly shadow: ShadowImage;
   lazy = new LazyClears(new RegionBitmap(0), new RegionBitmap(0));
   /**
-   * Time of the last tick. It stands still while no ticks are needed, so that times are set in ticks only.
+   * Time of the last tick. It does not advance while no ticks are needed, so deadlines are set only in ticks.
    */
   nowMs = 0;
   /**
@@ -25,8 +25,8 @@ export class DiskCore {
   /** POSTSUSPEND has come and is not answered yet: see `Drain`. */
   draining = false;
   /**
-   * RESUME waits for the write of a record that a keeper of legs relies on. The next process would find the
-   * old record, so it has to begin the RESUME anew.
+   * RESUME waits for the write of a record that leg failover relies on. The next process would find the old
+   * record, so it has to begin the RESUME anew.
    */
   awaitsRecord = false;
   /** The log's own bitmaps, once it has taken them. */
@@ -54,7 +54,7 @@ export class DiskCore {
   /** The legs may differ in every dirty region. None becomes clean before another table has copied it. */
   loseWrites(): void {
     this.doubts.writesLost = true;
-    // Before the regions are let go: the next daemon would release those that it finds held.
+    // Commit before the held regions are dropped: the next daemon would release those that it finds held.
     this.commit();
     this.lazy.removeAll();
   }

@@ -3,11 +3,11 @@ const KEPT_MARKS_UNKNOWN = 1;
 const KEPT_REFUSED = 2;
 const KEPT_FLUSH_FAILED = 4;
 const KEPT_WRITES_LOST = 8;
-const KEPT_WITHHELD = 16;
+const KEPT_FIRST_LEG_UNTRUSTED = 16;
 const KEPT_LEG_MISSING = 32;
 const KEPT_ONE_LEG = 64;
 const KEPT_FLUSH_UNCONFIRMED = 128;
-const KEPT_COLD = 256;
+const KEPT_NO_HOT_WRITES = 256;
 const KEPT_HOT_UNCONFIRMED = 512;
 
 /** The reasons for which a disk log distrusts its marks, its log device or its legs. */
@@ -28,14 +28,14 @@ export class Doubts {
    */
   flushFailed = false;
   /**
-   * A leg failed a flush, and may have lost earlier writes. A later flush that succeeds does not tell (rule:
+   * A leg failed a flush, and may have lost earlier writes. A later flush that succeeds proves nothing (rule:
    * a failed flush is not forgotten). What is dirty stays so until another table has copied it, as in the
    * kernel's own log (`flush_failed`, dm-log.c).
    */
   writesLost = false;
   /** The first leg may be the one without the data: nothing is copied from it. */
-  withheld = false;
-  notBelieved: string | null = null;
+  firstLegUntrusted = false;
+  untrustedReason: string | null = null;
   /**
    * The mirror goes on without a leg that is to come back. The dirty regions are what that leg lacks, so
    * nothing becomes clean before the next table.
@@ -45,8 +45,11 @@ export class Doubts {
   oneLeg = false;
   /** See `DiskLog.isFlushUnconfirmed`. */
   flushUnconfirmed = false;
-  /** No write can have passed a log with direct writes unchecked. False also if an older daemon has served it. */
-  cold = false;
+  /**
+   * The log has direct writes, and no write can have bypassed it unchecked. False also if an older daemon has
+   * served the log.
+   */
+  noHotWrites = false;
   /** {@link writesLost} was set because the outcome of hot writes is unknown, and not for a failure. */
   hotUnconfirmed = false;
 
@@ -57,11 +60,11 @@ export class Doubts {
       (this.refused ? KEPT_REFUSED : 0) |
       (this.flushFailed ? KEPT_FLUSH_FAILED : 0) |
       (this.writesLost ? KEPT_WRITES_LOST : 0) |
-      (this.withheld ? KEPT_WITHHELD : 0) |
+      (this.firstLegUntrusted ? KEPT_FIRST_LEG_UNTRUSTED : 0) |
       (this.legMissing ? KEPT_LEG_MISSING : 0) |
       (this.oneLeg ? KEPT_ONE_LEG : 0) |
       (this.flushUnconfirmed ? KEPT_FLUSH_UNCONFIRMED : 0) |
-      (this.cold ? KEPT_COLD : 0) |
+      (this.noHotWrites ? KEPT_NO_HOT_WRITES : 0) |
       (this.hotUnconfirmed ? KEPT_HOT_UNCONFIRMED : 0)
     );
   }
@@ -75,18 +78,18 @@ export class Doubts {
     this.refused = (flags & KEPT_REFUSED) !== 0;
     this.flushFailed = (flags & KEPT_FLUSH_FAILED) !== 0;
     this.writesLost = (flags & KEPT_WRITES_LOST) !== 0;
-    this.withheld = (flags & KEPT_WITHHELD) !== 0;
+    this.firstLegUntrusted = (flags & KEPT_FIRST_LEG_UNTRUSTED) !== 0;
     this.legMissing = (flags & KEPT_LEG_MISSING) !== 0;
     this.oneLeg = (flags & KEPT_ONE_LEG) !== 0;
     this.flushUnconfirmed = (flags & KEPT_FLUSH_UNCONFIRMED) !== 0;
-    this.cold = (flags & KEPT_COLD) !== 0;
+    this.noHotWrites = (flags & KEPT_NO_HOT_WRITES) !== 0;
     this.hotUnconfirmed = (flags & KEPT_HOT_UNCONFIRMED) !== 0;
     if (this.refused) this.deviceStatus = 'D';
   }
 
   /** No region is copied before the next table. For `writesLost` see the rule: no resync after a failure. */
   get forbidsCopies(): boolean {
-    return this.withheld || this.oneLeg || this.writesLost;
+    return this.firstLegUntrusted || this.oneLeg || this.writesLost;
   }
 
   /** Nothing becomes clean any more before the next table. */

@@ -10,7 +10,7 @@ import type { LegRecord } from './leg-record.js';
  */
 export class ImageWrites {
   /**
-   * Blocks that were given to the device, and whose write has not ended well: their content on the device is
+   * Blocks that were given to the device, and whose write has not succeeded: their content on the device is
    * unknown. In kept memory, as a restarted daemon must write them again before it answers a FLUSH. Empty
    * before RESUME.
    */

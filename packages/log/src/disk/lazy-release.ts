@@ -15,7 +15,7 @@ export class LazyRelease {
   /** The flush of the legs under way was begun after POSTSUSPEND. */
   #drainFlushing = false;
   /** All was in sync when the flush of the legs under way was begun. */
-  #flushingWhole = false;
+  #flushingAllInSync = false;
   /** The legs are to be flushed again at once. */
   #isFlushDue = false;
   readonly #core: DiskCore;
@@ -87,11 +87,11 @@ export class LazyRelease {
       core.lazy.release(region);
       core.shadow.cleaned(region);
     }
-    if (this.#drainFlushing && core.doubts.marksUnknown && !core.doubts.staysDirty) this.#believeInSync();
-    if (this.#flushingWhole) this.#legRecord.endCopy();
+    if (this.#drainFlushing && core.doubts.marksUnknown && !core.doubts.staysDirty) this.#cleanAllInSync();
+    if (this.#flushingAllInSync) this.#legRecord.endCopy();
   }
 
-  /** The flush of the legs has ended, well or not. */
+  /** The flush of the legs has ended, with or without success. */
   flushEnded(): void {
     this.#core.lazy.releasing = false;
     this.#drainFlushing = false;
@@ -137,7 +137,7 @@ export class LazyRelease {
 
   #flushLegs(effects: Effects): void {
     const core = this.#core;
-    this.#flushingWhole = core.isAllInSync;
+    this.#flushingAllInSync = core.isAllInSync;
     if (core.lazy.oldCount === 0) core.lazy.age();
     core.lazy.releasing = true;
     effects.flushLegs = true;
@@ -145,9 +145,9 @@ export class LazyRelease {
 
   /**
    * The mirror is suspended, and the legs were flushed since. So every region in sync is clean, even if its
-   * mark was never heard.
+   * mark was never received.
    */
-  #believeInSync(): void {
+  #cleanAllInSync(): void {
     const core = this.#core;
     // These were cleared since the flush began: the last CLEAR of a mirror comes after its POSTSUSPEND.
     core.lazy.removeAll();

@@ -10,10 +10,10 @@ const HEAD_BYTES = 512;
  * first).
  */
 export class LegRecord {
-  /** What the image is to say of the legs, from its next write on; null: what it says. */
+  /** The legs that the next write puts into the record. Null: no change is pending. */
   #newLegs: RecordedLegs | null = null;
   #writingLegs = false;
-  /** The daemon asks for the record many times a second. */
+  /** A cache: the daemon reads the record many times a second. */
   #parsed: { readonly head: Uint8Array; readonly legs: RecordedLegs | null } | null = null;
   readonly #core: DiskCore;
 
@@ -21,7 +21,7 @@ export class LegRecord {
     this.#core = core;
   }
 
-  /** What the image says of the legs, or is about to say; null: nothing. */
+  /** The legs as the image records them, including a pending change. Null: it has no record. */
   get legs(): RecordedLegs | null {
     if (this.#newLegs !== null || this.#core.log.state === 'constructed') return this.#newLegs;
     const head = this.#core.shadow.image.subarray(0, HEAD_BYTES);
@@ -50,7 +50,10 @@ export class LegRecord {
     this.#writingLegs = true;
   }
 
-  /** If a leg may have lost writes, the record must say that it does not know which. True: a write is due. */
+  /**
+   * If a leg may have lost writes, the record must stop claiming that it tracks the legs. Returns true if a
+   * write is due.
+   */
   recordLostWrites(): boolean {
     const record = this.#core.doubts.writesLost ? readImageRecord(this.#core.shadow.image) : null;
     if (record?.tracksLegs !== true) return false;

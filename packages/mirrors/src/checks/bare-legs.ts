@@ -1,6 +1,6 @@
 /**
  * A leg that is in use while its mirror is down (mounted, or held by LVM, md or dm-crypt) is written without
- * the log. The start that finds this sees to it that no later start believes the log.
+ * the log. The start that finds this makes sure that no later start trusts the log.
  */
 
 import { hostname } from 'node:os';
@@ -17,21 +17,21 @@ import { distrustLog } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { hasMirror, linesOf } from '../tables/live-table.js';
 import { clusteredUuid } from '../tables/log-group.js';
-import { type Knowledge, recordFaultOf, recordOn } from './known-legs.js';
-import { contentOn, signaturesOf } from './leg-likeness.js';
+import { type MirrorRecords, recordFaultOf, recordOn } from './known-legs.js';
+import { contentOn, signaturesOf } from './leg-comparison.js';
 
 /** Programs that probe a device claim it for a moment, dmlogctl among them. */
-const SECOND_LOOK_MS = 300;
+const REPROBE_MS = 300;
 
 /** A mirror that is about to be started. */
-export interface Start extends Knowledge {
+export interface Start extends MirrorRecords {
   readonly name: string;
-  /** Of its log, if that was chosen. */
+  /** The log's uuid, if the operator has chosen it. */
   readonly uuid?: string | undefined;
   /** In the order in which they were named; null: missing. */
   readonly legs: readonly (TypedDevice | null)[];
   readonly log: TypedDevice | null;
-  /** It is to have a log device, which may be missing. */
+  /** The mirror is configured with a log device, which may be missing. */
   readonly hasLog: boolean;
   readonly isClustered: boolean;
   /** A declaration names the legs. Otherwise they were typed, and only the log shows that they are legs. */
@@ -41,6 +41,7 @@ export interface Start extends Knowledge {
 
 /** An entry of the file `<mirror>.bare-legs`, which has one in JSON on each line. */
 interface BareLeg {
+  /** The path that named the leg. */
   readonly word: string;
   readonly identity: string | null;
   /** For the operator: what was found, and when. */
@@ -54,7 +55,7 @@ const useOf = ({ word, holders }: TypedDevice): string =>
   `${word} is in use ${holders.length > 0 ? `by ${holders.join(', ')}` : 'as a mounted file system, swap or through a partition'}`;
 
 /**
- * Refuses a start if one of the mirror's legs is in use by something else, and makes that known to the next
+ * Refuses a start if one of the mirror's legs is in use by something else, and records that for the next
  * start. Devices that were never legs of this mirror are left to the other checks.
  *
  * @throws CommandFailure
@@ -71,7 +72,7 @@ export async function refuseBareLegs(start: Start, environment: MirrorEnvironmen
     ? 'Free it'
     : await distrust(start, bare, environment).catch(
         (cause: Error) =>
-          `THAT COULD NOT BE NOTED (${cause.message}), so the next start would take the legs for equal. ${choice(start)}`,
+          `THAT COULD NOT BE RECORDED (${cause.message}), so the next start would assume that the legs are equal. ${chooseLegAdvice(start)}`,
       );
   throw new CommandFailure(ExitCode.SYSTEM, `${found}. ${then}`);
 }
@@ -87,18 +88,18 @@ async function isBare(leg: TypedDevice, environment: MirrorEnvironment): Promise
     if (lines === null || (lines.length > 0 && !hasMirror(lines))) return true;
   }
   if (leg.holders.length > 0 || leg.isClaimed !== true) return false;
-  await delay(SECOND_LOOK_MS);
+  await delay(REPROBE_MS);
   return (await probeLeg(leg.number, environment)).isClaimed === true;
 }
 
-/** Returns what the operator has to do. */
+/** Makes sure that the next start does not trust the log. Returns what the operator has to do. */
 async function distrust(
   start: Start,
   bare: readonly TypedDevice[],
   environment: MirrorEnvironment,
 ): Promise<string> {
   const { record, log, legs, saved, isClustered, hasLog } = start;
-  const wins = `Free it, and start the mirror again: ${bare[0]?.word} is then copied whole to the other legs`;
+  const wins = `Free it, and start the mirror again: ${bare[0]?.word} is then copied in full to the other legs`;
   const hasNoLog = !hasLog || (log !== null && !contentOn(log).isLog);
   // Such a start copies the first leg to the others anyway.
   if (hasNoLog && !isClustered && saved === null && bare.every((leg) => leg === legs[0])) return wins;
@@ -106,12 +107,13 @@ async function distrust(
   const isLogFree =
     !isClustered || (await environment.isLogServed?.(start.uuid ?? clusteredUuid(start.name))) === false;
   // Also if no node serves the log: a clusterd that is just restarting would write over the image again.
-  const obstacle = isClustered ? await tellAllNodes(start, bare, environment) : null;
+  const obstacle = isClustered ? await recordOnLogDevice(start, bare, environment) : null;
   if (record === null || log === null || !isLogFree) {
-    if (isClustered && obstacle === null) return `No node starts it until a leg is chosen. ${choice(start)}`;
-    await remember(start, bare, environment);
-    if (obstacle === null) return choice(start);
-    return `The other nodes do not know of this, because ${obstacle}. Only this node refuses to start it, so choose a leg here. ${choice(start)}`;
+    if (isClustered && obstacle === null)
+      return `No node starts it until a leg is chosen. ${chooseLegAdvice(start)}`;
+    await recordInFile(start, bare, environment);
+    if (obstacle === null) return chooseLegAdvice(start);
+    return `The other nodes do not know of this, because ${obstacle}. Only this node refuses to start it, so choose a leg here. ${chooseLegAdvice(start)}`;
   }
   // In a cluster no leg wins: another node could start to copy from it while it is still in use here.
   const identities = isClustered ? [] : bare.map(({ leg }) => leg?.identity ?? null);
@@ -120,12 +122,12 @@ async function distrust(
   if (next.devices.some(({ staleSince }) => staleSince === null)) return wins;
   // The log device refuses the next start. The file only adds the reason, and / may be read-only. In a
   // cluster it would outlast a choice that is made on another node.
-  if (!isClustered) await remember(start, bare, environment).catch(() => {});
-  return choice(start);
+  if (!isClustered) await recordInFile(start, bare, environment).catch(() => {});
+  return chooseLegAdvice(start);
 }
 
 /** Writes the findings behind the image. Returns why that cannot be done, or null. */
-async function tellAllNodes(
+async function recordOnLogDevice(
   start: Start,
   bare: readonly TypedDevice[],
   environment: MirrorEnvironment,
@@ -138,7 +140,7 @@ async function tellAllNodes(
   const findings = bare.map((leg) => findingOf(start, leg, ` on ${hostname()}`));
   return withLog(log, true, environment, (device) => addFindings(device, findings)).then(
     () => null,
-    (error: unknown) => `the log device ${log.word} cannot take the finding (${errorText(error)})`,
+    (error: unknown) => `the log device ${log.word} cannot be updated (${errorText(error)})`,
   );
 }
 
@@ -161,7 +163,7 @@ function findingOf({ known }: Start, leg: TypedDevice, where = ''): string {
   return `${useOf(leg).replace(' is in ', ' was in ')}${where}${then} at ${new Date().toISOString()}`;
 }
 
-async function remember(start: Start, bare: readonly TypedDevice[], environment: MirrorEnvironment) {
+async function recordInFile(start: Start, bare: readonly TypedDevice[], environment: MirrorEnvironment) {
   const { name } = start;
   const before = await bareLegsOf(name, environment);
   const added = bare
@@ -178,8 +180,8 @@ async function remember(start: Start, bare: readonly TypedDevice[], environment:
 const isEntryOf = ({ word, identity }: BareLeg, device: TypedDevice): boolean =>
   word === device.word || (identity !== null && identity === device.leg?.identity);
 
-/** How the operator says which leg is right. */
-export function choice({
+/** Advice on how to choose the leg that has the right data. */
+export function chooseLegAdvice({
   name,
   isClustered,
   isDeclared,
@@ -190,7 +192,7 @@ export function choice({
   return `dmlog cannot know which leg is right. Save what you need from each (mount -o ro), and free them${isClustered ? '; take the mirror down on all nodes' : ''}. Then have one leg copied over the others: ${command}`;
 }
 
-/** The legs that earlier starts found in use, as long as nobody has chosen a leg. @throws CommandFailure */
+/** The legs that earlier starts found in use, until the operator chooses a leg. @throws CommandFailure */
 export async function bareLegsOf(name: string, environment: MirrorEnvironment): Promise<BareLeg[]> {
   const path = fileOf(name, environment);
   try {
@@ -209,7 +211,7 @@ export async function bareLegsOf(name: string, environment: MirrorEnvironment): 
   }
 }
 
-/** What starts on any node have written behind the image, as long as nobody has chosen a leg. */
+/** The findings that starts on any node have written behind the image, until the operator chooses a leg. */
 export async function sharedFindingsOf(
   { log, isClustered }: Pick<Start, 'log' | 'isClustered'>,
   environment: MirrorEnvironment,
@@ -221,12 +223,12 @@ export async function sharedFindingsOf(
 }
 
 /**
- * @throws CommandFailure if an earlier start found one of these legs in use, and nobody has chosen since; or if
- *   the record that would tell of it is damaged.
+ * @throws CommandFailure if an earlier start found one of these legs in use, and no leg was chosen since; or
+ *   if the record that would show that is damaged.
  */
-export async function requireChoice(start: Start, environment: MirrorEnvironment): Promise<void> {
+export async function requireChosenLeg(start: Start, environment: MirrorEnvironment): Promise<void> {
   const entries = await bareLegsOf(start.name, environment);
-  // A leg that is missing may be the one.
+  // A missing leg may be the leg that an entry names.
   const its = entries.filter((entry) => start.legs.some((leg) => leg === null || isEntryOf(entry, leg)));
   const shared = (await sharedFindingsOf(start, environment)).flatMap(({ findings }) => findings);
   const all = [...its.map(({ finding }) => finding), ...shared];
@@ -235,7 +237,7 @@ export async function requireChoice(start: Start, environment: MirrorEnvironment
   if (all.length === 0) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${start.name} was not started: its legs may differ, as ${all.join(', and ')}. ${choice(start)}`,
+    `${start.name} was not started: its legs may differ, as ${all.join(', and ')}. ${chooseLegAdvice(start)}`,
   );
 }
 
@@ -256,8 +258,8 @@ export async function distrustUnservedLog(
   await (environment.distrustLog ?? distrustLog)(log.number, next);
 }
 
-/** One leg is being copied over the others, which settles the findings that were `seen` before. */
-export const forgetSharedFindings = (
+/** Call it once a leg is being copied over the others: that settles the findings that were `seen` before. */
+export const clearSharedFindings = (
   log: TypedDevice,
   seen: readonly FindingsBlock[],
   environment: MirrorEnvironment,
@@ -267,8 +269,8 @@ export const forgetSharedFindings = (
     throw new CommandFailure(ExitCode.SYSTEM, message, { cause });
   });
 
-/** One leg is being copied over the others. */
-export async function forgetBareLegs(name: string, environment: MirrorEnvironment): Promise<void> {
+/** Call it once a leg is being copied over the others. */
+export async function clearBareLegs(name: string, environment: MirrorEnvironment): Promise<void> {
   if (await hasBareLegs(name, environment)) await removeFile(fileOf(name, environment));
 }
 

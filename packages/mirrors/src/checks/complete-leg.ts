@@ -5,7 +5,7 @@ import type { RecordedLegs } from '@dmlog/log';
 import { orderLegs, withNewLegs } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { TypedDevice } from '../devices/block-device.js';
-import type { Knowledge } from './known-legs.js';
+import type { MirrorRecords } from './known-legs.js';
 
 /**
  * Orders the legs so that the first has all data. The kernel copies from the first leg, and a leg that was
@@ -15,7 +15,7 @@ import type { Knowledge } from './known-legs.js';
  */
 export function completeLegFirst(
   typed: readonly TypedDevice[],
-  { record, saved, hasLogMoved }: Knowledge,
+  { record, saved, hasLogMoved }: MirrorRecords,
 ): readonly TypedDevice[] {
   if (hasLogMoved) throw unsafeStart(OUTDATED_LOG);
   // A resync from a dead leg would make the healthy ones stale.
@@ -39,5 +39,5 @@ export const hasNoCompleteLeg = (known: RecordedLegs | null): boolean =>
 export const unsafeStart = (why: string): CommandFailure =>
   new CommandFailure(
     ExitCode.NO_INPUT,
-    `${why}. Nothing was made. Bring that disk back; or, to begin with what the first --leg has and lose the rest for good, add --sync sync`,
+    `${why}. Nothing was made. Bring that disk back; or, to start with the data on the first --leg and lose the rest for good, add --sync sync`,
   );

@@ -9,22 +9,22 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { liveAnchor } from '../log-copies/anchor.js';
 import { readMirror } from '../tables/live-table.js';
 import { type DeclaredLog, findLog } from './declared-logs.js';
-import { type Knowledge, type KnownLegs, knowledgeOf } from './known-legs.js';
+import { type KnownLegs, type MirrorRecords, recordsOf } from './known-legs.js';
 
-/** What the names of a declaration lead to now. */
-export interface DeclaredDevices extends Knowledge, DeclaredLog {
+/** The devices that the paths of a declaration lead to now. */
+export interface DeclaredDevices extends MirrorRecords, DeclaredLog {
   /** The legs that the mirror has, wherever they are; null: that leg is missing. */
   readonly legs: readonly (TypedDevice | null)[];
   /** What the names themselves lead to. */
   readonly named: readonly (TypedDevice | null)[];
-  /** Names that lead nowhere, but for a log device that is known to have failed. */
+  /** Paths that lead to no device, except that of a log device which is known to have failed. */
   readonly missing: readonly string[];
   /** Names that lead to a disk which the log does not know. */
-  readonly strangers: readonly string[];
+  readonly unknownDisks: readonly string[];
 }
 
 /**
- * Looks at the devices of a declared mirror.
+ * Probes the devices of a declared mirror.
  *
  * @throws CommandFailure if the log device is in use by something else.
  */
@@ -35,15 +35,15 @@ export async function findDeclared(
   const { name, uuid, legs: paths, clustered } = declaration;
   const named: (TypedDevice | null)[] = [];
   for (const path of paths) named.push(await orMissing(probeLeg(path, environment)));
-  const know = (log: TypedDevice | null): Promise<Knowledge> =>
-    knowledgeOf({ name, uuid }, named, log, environment);
+  const recordsWith = (log: TypedDevice | null): Promise<MirrorRecords> =>
+    recordsOf({ name, uuid }, named, log, environment);
   const isValid = async (log: TypedDevice): Promise<boolean> => {
-    const { saved, hasLogMoved } = await know(log);
+    const { saved, hasLogMoved } = await recordsWith(log);
     return saved === null && !hasLogMoved;
   };
   const found = await findLog(declaration, isValid, environment);
-  const knowledge = await know(found.log);
-  const { known: record, saved } = knowledge;
+  const records = await recordsWith(found.log);
+  const { known: record, saved } = records;
   const declared = named.map((device) => device?.leg ?? null);
   const mayBeElsewhere = record !== null && named.some((device) => !isKnown(device, record));
   const others = mayBeElsewhere ? await allDevicesOf(environment) : [];
@@ -55,24 +55,24 @@ export async function findDeclared(
     if (own !== null && (own.leg === undefined || leg === own.leg)) legs.push(own);
     else legs.push(leg === null ? null : await orMissing(probeLeg(leg.deviceNumber ?? '', environment)));
   }
-  const isStranger = (_: string, i: number): boolean => chosen.strangers.some((leg) => leg === named[i]?.leg);
+  const isUnknown = (_: string, i: number): boolean => chosen.strangers.some((leg) => leg === named[i]?.leg);
   return {
     legs,
     named,
     ...found,
-    ...knowledge,
+    ...records,
     missing: [
       ...paths.filter((_, i) => legs[i] === null),
       ...(saved?.failedLog === undefined ? found.missingLogs : []),
     ],
-    strangers: paths.filter(isStranger),
+    unknownDisks: paths.filter(isUnknown),
   };
 }
 
 const isKnown = (device: TypedDevice | null, record: KnownLegs): boolean =>
   device?.leg !== undefined && matchOf(record, device.leg, currentBoot()) === 'certain';
 
-/** Every block device, as logs know them. */
+/** Every block device, with the identity that a record of legs would have. */
 export async function allDevicesOf({ allDevices }: MirrorEnvironment): Promise<readonly NamedLeg[]> {
   if (allDevices !== undefined) return allDevices();
   const numbers = await readdir(`${SYSTEM_ROOTS.sysfsRoot}/dev/block`);
@@ -80,7 +80,7 @@ export async function allDevicesOf({ allDevices }: MirrorEnvironment): Promise<r
   return found.filter((leg) => leg !== null);
 }
 
-/** A mirror that was made without a declaration, as one would say it. */
+/** The declaration that would describe a live mirror which has none. */
 export async function liveDeclaration(name: string, environment: MirrorEnvironment): Promise<Declaration> {
   const { lines } = await readMirror(name, environment);
   const mirror = parseMirrorLine(lines[0] ?? '');

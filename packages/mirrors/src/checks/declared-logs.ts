@@ -1,22 +1,22 @@
 /** Which of a mirror's declared log devices has its log. */
 
 import { type Declaration, logsOf } from '../declarations/schema.js';
-import { lookAtDevice, orMissing, type TypedDevice } from '../devices/block-device.js';
+import { orMissing, probeDevice, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { liveAnchor } from '../log-copies/anchor.js';
 import { type CopyDevice, readCopies, readCopy } from '../log-copies/copy-devices.js';
 import { CopySet } from '../log-copies/copy-set.js';
 import { clusteredUuid } from '../tables/log-group.js';
-import { contentOn } from './leg-likeness.js';
+import { contentOn } from './leg-comparison.js';
 
 export interface DeclaredLog {
-  /** Of several, one with a current copy. Null: none is declared, can be read, or can be believed. */
+  /** With several log devices, a device with a current copy. Null: none is declared, readable, or trusted. */
   readonly log: TypedDevice | null;
   /** Present if that log has copies. */
   readonly copies: CopySet | null;
-  /** Why no device that is there can be believed. */
+  /** Why none of the present devices can be trusted. */
   readonly logDoubt: string | null;
-  /** The names that lead to no device that can be read, if the log may be on one of them. */
+  /** The paths that lead to no readable device, if the log may be on one of them. */
   readonly missingLogs: readonly string[];
 }
 
@@ -32,17 +32,17 @@ export async function findLog(
   environment: MirrorEnvironment,
 ): Promise<DeclaredLog> {
   const paths = logsOf(declaration);
-  const look = async (path: string): Promise<TypedDevice | null> => {
-    const device = await orMissing((environment.lookAtDevice ?? lookAtDevice)(path));
+  const probe = async (path: string): Promise<TypedDevice | null> => {
+    const device = await orMissing(probeDevice(path, environment));
     return device?.content === 'unreadable' ? null : device;
   };
-  const named = await Promise.all(paths.map(look));
+  const named = await Promise.all(paths.map(probe));
   const absent = paths.filter((_, i) => named[i] === null);
   const there = named.filter((device) => device !== null);
   const ofSet = async (copies: CopySet): Promise<Candidate> => {
     const number = copies.current[0]?.deviceNumber;
     const log = there.find((device) => device.number === number);
-    return { log: log ?? (number === undefined ? null : await look(number)), copies };
+    return { log: log ?? (number === undefined ? null : await probe(number)), copies };
   };
   const without = (logDoubt: string | null): DeclaredLog => ({
     ...{ log: null, copies: null, logDoubt, missingLogs: absent },
@@ -60,16 +60,15 @@ export async function findLog(
     ...(await Promise.all((await setsOn(copies, environment)).map(ofSet))),
   ];
   if (all.length === 0) {
-    if (copies.length > 0)
-      return without('none of the log devices that are there has a whole copy of its log');
-    // A blank device begins a new log, but not beside one that may have the old.
+    if (copies.length > 0) return without('none of the available log devices has a complete copy of its log');
+    // A blank device gets a new log, unless a missing device may have the old log.
     return { ...without(null), log: absent.length === 0 ? (there[0] ?? null) : null };
   }
   const valid: Candidate[] = [];
   for (const one of all.length > 1 ? all : [])
     if (one.log === null || (await isValid(one.log))) valid.push(one);
   if (valid.length > 1)
-    return without('its log devices hold different logs: wipe those that are not its own');
+    return without('its log devices hold different logs: wipe those that do not belong to it');
   const chosen = valid[0] ?? (all[0] as Candidate);
   const doubt = chosen.copies && (await doubtOf(declaration, chosen.copies, environment));
   if (doubt !== null || chosen.log === null) return without(doubt);
@@ -94,7 +93,7 @@ async function doubtOf(
   // The witness of one machine knows nothing of what a cluster does.
   if (copies.label !== null && copies.label.isClustered !== clustered)
     return `its log devices were labelled for a mirror that is ${clustered ? 'not ' : ''}clustered`;
-  // The group has the log, and tells this node which copies are outdated.
+  // The group has the log, and reports to this node which copies are outdated.
   if (clustered && copies.current.length > 0 && (await isLogServed?.(uuid)) === true) return null;
   return copies.doubt();
 }

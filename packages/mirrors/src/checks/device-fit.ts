@@ -3,7 +3,7 @@
 import { SECTOR_BYTES } from '@dmlog/base';
 import { type CommandFailure, refusal } from '../common/failure.js';
 import type { TypedDevice } from '../devices/block-device.js';
-import { haveSameSignature, signaturesOf } from './leg-likeness.js';
+import { haveSameSignature, signaturesOf } from './leg-comparison.js';
 
 /** The logical sector size of a mirror is the largest of its legs. */
 export const sectorBytesOf = (legs: readonly (TypedDevice | null)[]): number =>
@@ -15,10 +15,10 @@ export const writeProtection = ({ word }: TypedDevice): string =>
 /** With a write-protected leg, dmsetup makes the whole mirror read-only. @throws CommandFailure */
 export function requireWritable(device: TypedDevice): void {
   if (device.isReadOnly === true)
-    throw refusal(`${writeProtection(device)}: lift that, or name another device`);
+    throw refusal(`${writeProtection(device)}: make it writable, or name another device`);
 }
 
-/** What a live mirror asks of a new leg. */
+/** What a live mirror requires of a new leg. */
 export interface MirrorShape {
   readonly name: string;
   readonly lengthSectors: number;
@@ -30,7 +30,7 @@ export function requireRoom(device: TypedDevice, { name, lengthSectors }: Mirror
   requireWritable(device);
   const bytes = lengthSectors * SECTOR_BYTES;
   if (device.sizeBytes < bytes)
-    throw refusal(`${device.word} has ${device.sizeBytes} bytes, too few for ${name} with ${bytes}`);
+    throw refusal(`${device.word} has ${device.sizeBytes} bytes, and ${name} needs ${bytes}`);
 }
 
 /** @throws CommandFailure if the device cannot become a leg of the live mirror. */
@@ -42,18 +42,18 @@ export function requireFit(device: TypedDevice, mirror: MirrorShape): void {
 function requireSectors(device: TypedDevice, sectorBytes: number, owner: string): void {
   if (sectorBytesOf([device]) <= sectorBytes) return;
   throw refusal(
-    `${device.word} has logical sectors of ${device.sectorBytes} bytes, and ${owner} of ${sectorBytes}: the mirror would get the larger ones, and what is on it could become unusable. Name a disk with sectors of ${sectorBytes} bytes (lsblk -o NAME,LOG-SEC)`,
+    `${device.word} has logical sectors of ${device.sectorBytes} bytes, but ${owner} uses ${sectorBytes}: the mirror's sector size would grow, which can make its data unusable. Name a disk with sectors of ${sectorBytes} bytes (lsblk -o NAME,LOG-SEC)`,
   );
 }
 
-/** The two may be paths to one disk. If not, the log could not say which of them lacks data. */
-export function twinsRefusal(one: TypedDevice, other: TypedDevice): CommandFailure {
+/** The two may be paths to one disk. If not, the log could not record which of them lacks data. */
+export function sameIdRefusal(one: TypedDevice, other: TypedDevice): CommandFailure {
   return refusal(
     `${one.word} and ${other.word} have the same WWID, so dmlog cannot tell them apart. If they are two paths to one disk, name the multipath device. If an enclosure gives all disks one id, use logical volumes, or partitions that begin at different sectors`,
   );
 }
 
-export const areTwins = (one: TypedDevice, other: TypedDevice): boolean =>
+export const haveSameId = (one: TypedDevice, other: TypedDevice): boolean =>
   one.number !== other.number && one.leg?.identity != null && one.leg.identity === other.leg?.identity;
 
 /** A mirror that is to be made. */
@@ -80,12 +80,12 @@ export function requireDataKept(mirror: NewMirror): void {
   requireLength(first, mirror, mirror.hasSize || fresh.length === 0);
 }
 
-/** @param isLengthMeant data of unknown size is taken to fit. */
+/** @param isLengthMeant data of unknown size is assumed to fit. */
 function requireLength(first: TypedDevice, { legs, lengthSectors }: NewMirror, isLengthMeant: boolean): void {
   const bytes = lengthSectors * SECTOR_BYTES;
   if (bytes >= first.sizeBytes) return;
   const short = legs.find(({ sizeBytes }) => sizeBytes < bytes + SECTOR_BYTES);
-  const cut = `the mirror would have only ${bytes}${short === undefined ? '' : `, as ${short.word} has`}`;
+  const cut = `the mirror would have only ${bytes}${short === undefined ? '' : `, the size of ${short.word}`}`;
   for (const { what, extentBytes } of signaturesOf(first)) {
     if (extentBytes !== undefined && extentBytes > bytes)
       throw refusal(
@@ -93,7 +93,7 @@ function requireLength(first: TypedDevice, { legs, lengthSectors }: NewMirror, i
       );
     if (extentBytes === undefined && !isLengthMeant)
       throw refusal(
-        `${first.word} holds ${what} that may fill all its ${first.sizeBytes} bytes, and ${cut}. Name a larger leg; or, if nothing lies behind that, give --size ${lengthSectors}s`,
+        `${first.word} holds ${what} that may fill all its ${first.sizeBytes} bytes, and ${cut}. Name a larger leg; or, if no data lies beyond that, give --size ${lengthSectors}s`,
       );
   }
 }

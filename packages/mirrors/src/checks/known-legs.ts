@@ -8,8 +8,8 @@ export interface KnownLegs extends RecordedLegs {
   readonly targetSectors?: number | undefined;
 }
 
-/** What the log device and the daemon's state file say of a mirror. */
-export interface Knowledge {
+/** What the log device and the daemon's state file record about a mirror. */
+export interface MirrorRecords {
   /** The record on the log device, unless it is outdated. */
   readonly record: ImageRecord | null;
   /** The state file of a mirror whose log is in memory. */
@@ -28,8 +28,9 @@ export const recordFaultOf = (log: TypedDevice | null, saved: SavedLegs | null):
   saved === null && typeof log?.content === 'object' ? (log.content.recordFault ?? null) : null;
 
 /**
- * The state file of a mirror whose present legs have all been replaced. Its outdated record would call them complete.
- * Only a missing leg could show that a file with the mirror's name and a failed log is another mirror's.
+ * The state file of a mirror whose present legs have all been replaced. Their outdated record would call them
+ * complete. A file with the mirror's name and a failed log is assumed to be this mirror's: only a missing leg
+ * could disprove that.
  */
 function fileOfMissingLegs(
   files: readonly SavedLegs[],
@@ -40,12 +41,12 @@ function fileOfMissingLegs(
   return findSavedLegs(named, { devices }) ?? named.find(({ failedLog }) => failedLog !== undefined) ?? null;
 }
 
-export async function knowledgeOf(
+export async function recordsOf(
   { name, uuid }: { readonly name: string; readonly uuid?: string | undefined },
   legs: readonly (TypedDevice | null)[],
   log: TypedDevice | null,
   { legNotes }: MirrorEnvironment,
-): Promise<Knowledge> {
+): Promise<MirrorRecords> {
   const record = recordOn(log);
   const devices = legs.flatMap((device) => device?.leg ?? []);
   const files = (await legNotes?.()) ?? [];

@@ -1,16 +1,13 @@
+/** Checks the arguments for a new mirror before anything is written. Pure. */
+
 import type { MirrorLine } from '@dmlog/device-mapper';
 import { LOG_ARGUMENT_BYTES_MAX, logArguments } from '@dmlog/device-mapper/internal';
-import { CommandFailure, ExitCode } from '../common/failure.js';
+import { CommandFailure, creationRefusal, ExitCode } from '../common/failure.js';
 import { inUse, type TypedDevice } from '../devices/block-device.js';
-import { contentOn, haveSameSignature, type Likeness, signaturesOf } from './leg-likeness.js';
-
-/** What was typed for a mirror, judged before anything is written. All of it is pure. */
+import { contentOn, haveSameSignature, type LegComparison, signaturesOf } from './leg-comparison.js';
 
 /** DM_UUID_LEN without its NUL (linux/dm-ioctl.h). */
 const UUID_BYTES_MAX = 128;
-
-const refusal = (message: string): CommandFailure =>
-  new CommandFailure(ExitCode.USAGE, `${message}; nothing was made`);
 
 /**
  * Checks a word for a table. The kernel splits tables at spaces and treats a backslash as an escape.
@@ -18,16 +15,19 @@ const refusal = (message: string): CommandFailure =>
  * @throws CommandFailure
  */
 export function requireTableArgument(argument: string, what: string): void {
-  if (argument === '') throw refusal(`${what} is empty: is a variable of your script not set?`);
+  if (argument === '') throw creationRefusal(`${what} is empty: is a variable in your script unset?`);
   if (/[\s\\\0]/.test(argument))
-    throw refusal(`${what} ${JSON.stringify(argument)}: spaces and backslashes cannot stand in a table`);
+    throw creationRefusal(
+      `${what} ${JSON.stringify(argument)}: a table cannot contain spaces or backslashes`,
+    );
 }
 
 /** @throws CommandFailure */
 export function requireUuid(uuid: string): void {
   requireTableArgument(uuid, '--uuid');
   const bytes = Buffer.byteLength(uuid);
-  if (bytes > UUID_BYTES_MAX) throw refusal(`--uuid has ${bytes} bytes, the kernel takes ${UUID_BYTES_MAX}`);
+  if (bytes > UUID_BYTES_MAX)
+    throw creationRefusal(`--uuid has ${bytes} bytes, the kernel allows ${UUID_BYTES_MAX}`);
 }
 
 /**
@@ -39,7 +39,7 @@ export function requireShortArguments(line: Pick<MirrorLine, 'lengthSectors' | '
   const text = logArguments(line);
   const bytes = Buffer.byteLength(text);
   if (bytes <= LOG_ARGUMENT_BYTES_MAX) return;
-  throw refusal(
+  throw creationRefusal(
     `the log's arguments have ${bytes} bytes, the kernel can send ${LOG_ARGUMENT_BYTES_MAX}: name the log device by a shorter path, or by its number (lsblk -o NAME,MAJ:MIN)`,
   );
 }
@@ -49,14 +49,16 @@ export interface MirrorDevices {
   /** The first one holds the data. */
   readonly legs: readonly TypedDevice[];
   readonly log: TypedDevice | null;
-  /** What each further leg is to the first one. Absent: only their signatures tell. */
-  readonly likeness?: ReadonlyMap<TypedDevice, Likeness>;
+  /** How each further leg compares with the first leg. Absent: only signatures are compared. */
+  readonly comparisons?: ReadonlyMap<TypedDevice, LegComparison>;
   /** The log names all these legs. */
   readonly wereLegs?: boolean;
 }
 
-/** One device, or one below the other, in two places: no flag allows that. @throws CommandFailure */
-export function requireApart({ legs, log }: MirrorDevices, roles: readonly string[] = []): void {
+/**
+ * @throws CommandFailure if a device has two roles, or lies on another of the devices. No flag allows that.
+ */
+export function requireNoOverlap({ legs, log }: MirrorDevices, roles: readonly string[] = []): void {
   const all = [
     ...legs.map((device, i) => ({ device, role: roles[i] ?? `leg ${i + 1}` })),
     ...(log === null ? [] : [{ device: log, role: 'the log' }]),
@@ -65,10 +67,12 @@ export function requireApart({ legs, log }: MirrorDevices, roles: readonly strin
     for (const other of all.slice(i + 1)) {
       const places = `${one.role} (${one.device.word}) and ${other.role} (${other.device.word})`;
       if (one.device.number === other.device.number)
-        throw refusal(`${places} are the same device, ${one.device.number}: each needs one of its own`);
+        throw creationRefusal(
+          `${places} are the same device, ${one.device.number}: each needs its own device`,
+        );
       const isShared =
         one.device.below.includes(other.device.number) || other.device.below.includes(one.device.number);
-      if (isShared) throw refusal(`${places} overlap: one lies on the other`);
+      if (isShared) throw creationRefusal(`${places} overlap: one lies on the other`);
     }
   }
 }
@@ -82,9 +86,9 @@ const namesOf = (device: TypedDevice | null | undefined): string[] => [
  * Whether this leg is a copy of the first leg, as the legs of an earlier mirror are. A failing leg counts as
  * a copy: the mirror has to come up without it, and nothing can be copied from it.
  */
-function isCopy({ legs: [first], likeness, wereLegs }: MirrorDevices, leg: TypedDevice): boolean {
+function isCopy({ legs: [first], comparisons, wereLegs }: MirrorDevices, leg: TypedDevice): boolean {
   if (first === undefined || first.content === 'unreadable' || leg.content === 'unreadable') return true;
-  const found = likeness?.get(leg) ?? 'unknown';
+  const found = comparisons?.get(leg) ?? 'unknown';
   if (found !== 'unknown') return found === 'copy';
   if (haveSameSignature(first, leg)) return true;
   // After a crash the legs may differ at their ends. Then only the log vouches for a format without an id.
@@ -94,38 +98,40 @@ function isCopy({ legs: [first], likeness, wereLegs }: MirrorDevices, leg: Typed
   );
 }
 
-/** Finds a leg that is no copy of the first leg. Null if there is none, or if nothing tells. */
+/**
+ * Finds a leg that is not a copy of the first leg. Null if there is none, or if that cannot be determined.
+ */
 function legThatDiffers(devices: MirrorDevices): TypedDevice | null {
   const [first, ...others] = devices.legs;
-  const tells = (leg: TypedDevice): boolean =>
+  const isComparable = (leg: TypedDevice): boolean =>
     signaturesOf(first).length + signaturesOf(leg).length > 0 ||
-    (devices.likeness?.get(leg) ?? 'unknown') !== 'unknown';
-  return others.find((leg) => tells(leg) && !isCopy(devices, leg)) ?? null;
+    (devices.comparisons?.get(leg) ?? 'unknown') !== 'unknown';
+  return others.find((leg) => isComparable(leg) && !isCopy(devices, leg)) ?? null;
 }
 
 /**
- * Finds a leg that is no copy of the first leg, although the image may call them equal. Such an image was
+ * Finds a leg that is not a copy of the first leg, although the image may call them equal. Such an image was
  * written for other legs.
  */
-export const legThatLogMistakes = (devices: MirrorDevices): TypedDevice | null =>
+export const legWronglyInSync = (devices: MirrorDevices): TypedDevice | null =>
   holdsLog(devices.log) ? legThatDiffers(devices) : null;
 
 /**
  * Checks the claim of `nosync`.
  *
- * @throws CommandFailure if a leg is visibly no copy. The kernel would never copy it.
+ * @throws CommandFailure if a leg is visibly not a copy. The kernel would never copy it.
  */
 export function requireCopies(devices: MirrorDevices): void {
   const leg = legThatDiffers(devices);
   if (leg === null) return;
-  throw refusal(
-    `leg ${leg.word} is no copy of the first leg, and with --sync nosync it would never become one: leave that out, or give --force`,
+  throw creationRefusal(
+    `leg ${leg.word} is not a copy of the first leg, and with --sync nosync it would never become one: leave that out, or give --force`,
   );
 }
 
 /** What a mirror would destroy on its devices, one sentence each. Empty: nothing. */
 function whatIsLost(devices: MirrorDevices): string[] {
-  const { legs, log, likeness } = devices;
+  const { legs, log, comparisons } = devices;
   const [first, ...others] = legs;
   const lost = [...legs, ...(log === null ? [] : [log])].flatMap(({ word, holders }) =>
     holders.length === 0 ? [] : [`${word} is in use by ${holders.join(', ')}`],
@@ -135,11 +141,11 @@ function whatIsLost(devices: MirrorDevices): string[] {
     if (holdsLog(leg) && !holdsLog(first))
       lost.push(`leg ${leg.word} holds a dirty log: the first leg would be copied over it`);
     const names = namesOf(leg);
-    const found = likeness?.get(leg);
+    const found = comparisons?.get(leg);
     if (names.length === 0 && (found === 'other' || found === 'reference-blank')) names.push('data');
     if (names.length > 0)
       lost.push(
-        `leg ${leg.word} holds ${names.join(' and ')}, and not that of the first leg, which would be copied over it`,
+        `leg ${leg.word} holds ${names.join(' and ')} that the first leg does not have: the first leg would be copied over it`,
       );
   }
   const names = namesOf(log);
@@ -148,13 +154,15 @@ function whatIsLost(devices: MirrorDevices): string[] {
   return lost;
 }
 
-/** @param isDeclared `up` asks, which has no flag to overwrite foreign data. @throws CommandFailure */
+/**
+ * @param isDeclared the caller is `up`, which has no flag to overwrite foreign data. @throws CommandFailure
+ */
 export function requireNothingLost(devices: MirrorDevices, isDeclared: boolean): void {
   const lost = whatIsLost(devices);
-  const way = isDeclared
-    ? 'Unplug a disk that is no leg, or correct the declaration. To overwrite it, make the mirror once with dmlogctl mirror create … --sync sync --force'
-    : '--force goes on all the same';
-  if (lost.length > 0) throw refusal(`${lost.join('; ')}. Look at it with lsblk -f. ${way}`);
+  const advice = isDeclared
+    ? 'Unplug the disk if it is not a leg, or correct the declaration. To overwrite it, make the mirror once with dmlogctl mirror create … --sync sync --force'
+    : '--force continues anyway';
+  if (lost.length > 0) throw creationRefusal(`${lost.join('; ')}. Check it with lsblk -f. ${advice}`);
 }
 
 /**
@@ -164,15 +172,15 @@ export function requireNothingLost(devices: MirrorDevices, isDeclared: boolean):
  */
 export function requireEmpty(device: TypedDevice, name: string): void {
   const { word, holders, content } = device;
-  if (holders.length > 0) throw refusal(`${word} is in use by ${holders.join(', ')}`);
+  if (holders.length > 0) throw creationRefusal(`${word} is in use by ${holders.join(', ')}`);
   if (device.isClaimed === true) throw inUse(device);
-  if (content === 'unreadable') throw refusal(`${word} cannot be read: name a device that works`);
+  if (content === 'unreadable') throw creationRefusal(`${word} cannot be read: name a device that works`);
   if (content === 'forbidden')
     throw new CommandFailure(ExitCode.NO_RIGHTS, `you may not read ${word}: run this as root`);
   const names = namesOf(device);
   if (holdsLog(device)) names.push('a dirty log');
   if (names.length > 0)
-    throw refusal(
-      `${word} holds ${names.join(' and ')}, and the data of ${name} would be copied over it. Look at it with lsblk -f; --force goes on all the same`,
+    throw creationRefusal(
+      `${word} holds ${names.join(' and ')}, and the data of ${name} would be copied over it. Check it with lsblk -f; --force continues anyway`,
     );
 }

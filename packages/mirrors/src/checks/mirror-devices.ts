@@ -1,24 +1,24 @@
-/** Looks at the devices of a mirror that is to be made, and refuses those that would lose data. */
+/** Probes the devices of a mirror that is to be made, and refuses those that would lose data. */
 
 import { currentBoot } from '@dmlog/block-device/internal';
 import { LOG_IN_MEMORY } from '@dmlog/control/internal';
 import { matchOf } from '@dmlog/legs';
 import { UNREADABLE_LOG } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { inUse, lookAtDevice, probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { inUse, probeDevice, probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { FindingsBlock } from '../devices/log-findings.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import type { Anchored } from '../log-copies/anchor.js';
-import { refuseBareLegs, requireChoice, sharedFindingsOf } from './bare-legs.js';
+import { refuseBareLegs, requireChosenLeg, sharedFindingsOf } from './bare-legs.js';
 import { completeLegFirst, unsafeStart } from './complete-leg.js';
-import { areTwins, requireWritable, twinsRefusal } from './device-fit.js';
-import { type KnownLegs, knowledgeOf } from './known-legs.js';
-import { contentOn, type Likeness, likenessOf } from './leg-likeness.js';
+import { haveSameId, requireWritable, sameIdRefusal } from './device-fit.js';
+import { type KnownLegs, recordsOf } from './known-legs.js';
+import { compareLeg, contentOn, type LegComparison } from './leg-comparison.js';
 import {
-  legThatLogMistakes,
+  legWronglyInSync,
   type MirrorDevices,
-  requireApart,
   requireCopies,
+  requireNoOverlap,
   requireNothingLost,
 } from './mirror-checks.js';
 import { sharedLegs } from './shared-start.js';
@@ -45,11 +45,11 @@ export interface DeviceFlags {
 }
 
 export interface CheckedDevices extends MirrorDevices {
-  /** What the log says of the mirror, if it was made of these legs before. */
+  /** The recorded legs of the mirror, if it was made of these legs before. */
   readonly before: KnownLegs | null;
   /** The log device is known to have failed. */
   readonly hasLogFailed: boolean;
-  /** A leg that the log takes for a copy of the first one, and that is none. */
+  /** A leg that the log calls a copy of the first leg, although it is not. */
   readonly mistaken: TypedDevice | null;
   /** The legs are those that the log device of a clustered mirror names. */
   readonly isShared: boolean;
@@ -68,56 +68,56 @@ export async function checkedDevices(
   const isClustered = flags.clustered === true;
   const legs: TypedDevice[] = [];
   for (const path of flags.leg) legs.push(await probeLeg(path, environment));
-  const { saved } = await knowledgeOf(mirror, legs, null, environment);
+  const { saved } = await recordsOf(mirror, legs, null, environment);
   const hasLogFailed = saved?.failedLog !== undefined && !isClustered;
-  const log = await probeLogDevice(flags, hasLogFailed, environment.lookAtDevice ?? lookAtDevice);
+  const log = await probeLogDevice(flags, hasLogFailed, (path) => probeDevice(path, environment));
   if (contentOn(log).isCopy === true && flags.logCopies === undefined)
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${flags.log} has one of several copies of a log, which may be outdated: declare them as logs, and use dmlogctl up. To begin a new log, first zero the first block of each of them; nothing was made`,
+      `${flags.log} holds one of several copies of a log, which may be outdated: declare them as logs, and use dmlogctl up. To begin a new log, first zero the first block of each of them; nothing was made`,
     );
-  const knowledge = await knowledgeOf(mirror, legs, log, environment);
+  const records = await recordsOf(mirror, legs, log, environment);
   const typed = { legs, log };
-  requireApart(typed);
+  requireNoOverlap(typed);
   const start = {
-    ...{ ...mirror, ...typed, ...knowledge, isClustered, hasLog: flags.log !== undefined },
+    ...{ ...mirror, ...typed, ...records, isClustered, hasLog: flags.log !== undefined },
     ...{ isDeclared: flags.isDeclared === true, isDryRun: flags.dryRun === true },
   };
   // `--force` accepts a leg that another device-mapper device holds.
   if (flags.force !== true || legs.some(({ isClaimed }) => isClaimed === true))
     await refuseBareLegs(start, environment);
   for (const leg of legs) if (leg.isClaimed === true) throw inUse(leg);
-  if (flags.sync !== 'sync') await requireChoice(start, environment);
+  if (flags.sync !== 'sync') await requireChosenLeg(start, environment);
   const findings = flags.sync === 'sync' ? await sharedFindingsOf(start, environment) : [];
   const all = log === null ? legs : [...legs, log];
   for (const device of all) requireWritable(device);
-  requireOwnIds(all, knowledge.known);
+  requireDistinctIds(all, records.known);
   const lacksLeg = flags.lacksLeg === true || legs.length === 1;
   const shared = isClustered && flags.sync === undefined ? sharedLegs(typed, lacksLeg) : null;
   const ordered =
-    shared ?? (flags.sync !== undefined || isClustered ? legs : completeLegFirst(legs, knowledge));
+    shared ?? (flags.sync !== undefined || isClustered ? legs : completeLegFirst(legs, records));
   if (shared === null && ordered[0] !== legs[0])
     error(`dmlogctl: ${ordered[0]?.word} comes first: the other legs lack data\n`);
-  tellUnread(typed, flags, environment);
-  const isCompared = flags.sync === undefined && knowledge.record !== null;
-  const before = isOf(knowledge.known, ordered) ? knowledge.known : null;
+  reportUnreadable(typed, flags, environment);
+  const isCompared = flags.sync === undefined && records.record !== null;
+  const before = isOf(records.known, ordered) ? records.known : null;
   const devices = {
     legs: ordered,
     log,
     wereLegs: before !== null,
-    likeness: await likenessOfLegs(ordered, isCompared ? log : null, environment),
+    comparisons: await compareLegs(ordered, isCompared ? log : null, environment),
   };
   if (flags.force !== true) {
     requireNothingLost(devices, flags.isDeclared === true);
     if (flags.sync === 'nosync') requireCopies(devices);
   }
   if (log === null && flags.log !== undefined)
-    error(`dmlogctl: ${name} begins without its log device: ${LOG_IN_MEMORY}\n`);
+    error(`dmlogctl: ${name} starts without its log device: ${LOG_IN_MEMORY}\n`);
   // Its holder may have written a leg that `--force` accepts.
-  const isHeld = knowledge.record !== null && legs.some(({ holders }) => holders.length > 0);
+  const isHeld = records.record !== null && legs.some(({ holders }) => holders.length > 0);
   const mistaken =
-    legThatLogMistakes(devices) ??
-    unrecordedLeg(ordered, knowledge.record) ??
+    legWronglyInSync(devices) ??
+    unrecordedLeg(ordered, records.record) ??
     (isHeld ? (ordered[1] ?? null) : null);
   return { ...devices, before, hasLogFailed, mistaken, findings, isShared: shared !== null };
 }
@@ -141,31 +141,31 @@ function unrecordedLeg(
   return others.find((device) => device.leg?.identity === null && !isIn(record, device)) ?? null;
 }
 
-/** A mirror that was made of twins before still starts. @throws CommandFailure */
-function requireOwnIds(devices: readonly TypedDevice[], known: KnownLegs | null): void {
+/** A mirror that was made earlier of disks with the same id still starts. @throws CommandFailure */
+function requireDistinctIds(devices: readonly TypedDevice[], known: KnownLegs | null): void {
   for (const [i, one] of devices.entries()) {
-    const other = devices.slice(i + 1).find((device) => areTwins(one, device));
+    const other = devices.slice(i + 1).find((device) => haveSameId(one, device));
     if (other === undefined) continue;
     const legsOfId = known?.legs.filter((identity) => identity === one.leg?.identity).length ?? 0;
     const isLog = typeof other.content === 'object' && other.content.record !== undefined;
-    if (legsOfId < (isLog ? 1 : 2)) throw twinsRefusal(one, other);
+    if (legsOfId < (isLog ? 1 : 2)) throw sameIdRefusal(one, other);
   }
 }
 
-async function likenessOfLegs(
+async function compareLegs(
   [first, ...others]: readonly TypedDevice[],
   log: TypedDevice | null,
   environment: MirrorEnvironment,
-): Promise<Map<TypedDevice, Likeness>> {
-  const likeness = new Map<TypedDevice, Likeness>();
-  if (first === undefined) return likeness;
+): Promise<Map<TypedDevice, LegComparison>> {
+  const comparisons = new Map<TypedDevice, LegComparison>();
+  if (first === undefined) return comparisons;
   for (const leg of others)
-    likeness.set(leg, leg === first ? 'copy' : await likenessOf(first, leg, log, environment));
-  return likeness;
+    comparisons.set(leg, leg === first ? 'copy' : await compareLeg(first, leg, log, environment));
+  return comparisons;
 }
 
 /** @throws CommandFailure if the user may not read a device. */
-function tellUnread(
+function reportUnreadable(
   { legs, log }: MirrorDevices,
   { dryRun }: DeviceFlags,
   { error }: MirrorEnvironment,
@@ -173,12 +173,12 @@ function tellUnread(
   const all = log === null ? legs : [...legs, log];
   const unread = all.filter(({ content }) => content === 'forbidden').map(({ word }) => word);
   if (unread.length > 0) {
-    const what = `you may not read ${unread.join(', ')}, so nobody knows what would be overwritten`;
+    const what = `you may not read ${unread.join(', ')}, so dmlogctl cannot check what would be overwritten`;
     if (dryRun !== true) throw new CommandFailure(ExitCode.NO_RIGHTS, `${what}: run this as root`);
-    error(`dmlogctl: ${what}: as root, this command would look\n`);
+    error(`dmlogctl: ${what}: run this as root to check\n`);
   }
   for (const device of all) {
-    const then = device === log ? 'nothing is taken to be in sync' : 'the mirror begins without it';
+    const then = device === log ? 'all regions are treated as out of sync' : 'the mirror starts without it';
     if (device.content === 'unreadable') error(`dmlogctl: ${device.word} cannot be read: ${then}\n`);
   }
 }
@@ -187,11 +187,11 @@ function tellUnread(
 async function probeLogDevice(
   { log: path, sync, clustered }: DeviceFlags,
   hasFailed: boolean,
-  look: (path: string) => Promise<TypedDevice>,
+  probe: (path: string) => Promise<TypedDevice>,
 ): Promise<TypedDevice | null> {
   if (path === undefined) return null;
-  if (clustered === true) return look(path);
-  const log = path === MISSING ? null : await (hasFailed ? look(path).catch(() => null) : look(path));
+  if (clustered === true) return probe(path);
+  const log = path === MISSING ? null : await (hasFailed ? probe(path).catch(() => null) : probe(path));
   if (log !== null && log.content !== 'unreadable' && !(hasFailed && log.isReadOnly === true)) return log;
   if (hasFailed) return null;
   if (sync === undefined) throw unsafeStart(UNREADABLE_LOG);

@@ -6,8 +6,8 @@ import { refusal } from '../common/failure.js';
 import { inUse, probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { isLeftToMultipath, liesOnMirror, tablesBy, tryLabelOf } from '../labels/scan.js';
-import { areTwins, requireWritable, sectorBytesOf, twinsRefusal } from './device-fit.js';
-import { requireApart, requireEmpty } from './mirror-checks.js';
+import { haveSameId, requireWritable, sameIdRefusal, sectorBytesOf } from './device-fit.js';
+import { requireEmpty, requireNoOverlap } from './mirror-checks.js';
 
 /** The logical sector size of a live mirror with these legs. */
 export async function liveSectorBytes(
@@ -24,12 +24,12 @@ export async function liveSectorBytes(
  * @param staying the legs that stay, and the log device.
  * @throws CommandFailure if a new leg is in use, overlaps another device of the mirror, or has its id.
  */
-export function requireNewLegsApart(added: readonly TypedDevice[], staying: readonly TypedDevice[]): void {
+export function requireNewLegsDistinct(added: readonly TypedDevice[], staying: readonly TypedDevice[]): void {
   for (const [i, leg] of added.entries()) {
     if (leg.isClaimed === true) throw inUse(leg);
     for (const other of [...staying, ...added.slice(i + 1)]) {
-      requireApart({ legs: [other, leg], log: null }, ['a device of the mirror', 'the new leg']);
-      if (areTwins(other, leg)) throw twinsRefusal(other, leg);
+      requireNoOverlap({ legs: [other, leg], log: null }, ['a device of the mirror', 'the new leg']);
+      if (haveSameId(other, leg)) throw sameIdRefusal(other, leg);
     }
   }
 }
@@ -58,5 +58,5 @@ export async function requireLabelFit(
       `${word} is a path that multipath claims, or udev has not seen it yet: name its multipath device`,
     );
   if (await liesOnMirror(number, tablesBy(environment.dmsetup)))
-    throw refusal(`${word} lies on a mirror of dmlog, where no label is looked for: name another disk`);
+    throw refusal(`${word} lies on a mirror of dmlog, which is not scanned for labels: name another disk`);
 }

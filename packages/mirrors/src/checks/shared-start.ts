@@ -1,4 +1,4 @@
-/** How a clustered mirror begins: with the legs that its log device names, as on all other nodes. */
+/** How a clustered mirror starts: with the legs that its log device names, as on all other nodes. */
 
 import { sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
@@ -12,6 +12,7 @@ import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { hasMirror, linesOf, logHolderOf } from '../tables/live-table.js';
 import { unsafeStart } from './complete-leg.js';
+import { recordOn } from './known-legs.js';
 import type { MirrorDevices } from './mirror-checks.js';
 
 /** clusterd makes a mirror again within this time, if its table had other legs than the group's. */
@@ -19,7 +20,7 @@ const REMADE_MS_MAX = 5000;
 const JOINED_MS_MAX = 60_000;
 const POLL_MS = 200;
 
-/** Whether all nodes can tell the recorded legs apart. */
+/** Whether all nodes can identify each recorded leg. */
 export const namesEachLeg = (record: ImageRecord | null): record is ImageRecord =>
   record !== null && record.legs.length > 0 && !record.legs.includes(null);
 
@@ -31,7 +32,7 @@ export const namesEachLeg = (record: ImageRecord | null): record is ImageRecord 
  * @throws CommandFailure if no leg has all data.
  */
 export function sharedLegs({ legs, log }: MirrorDevices, lacksLeg: boolean): TypedDevice[] | null {
-  const record = typeof log?.content === 'object' ? (log.content.record ?? null) : null;
+  const record = recordOn(log);
   if (!namesEachLeg(record) || legs.some(({ leg }) => !record.legs.includes(leg?.identity ?? null)))
     return null;
   if (!lacksLeg && legs.length < record.legs.length) return null;
@@ -48,12 +49,12 @@ export function sharedLegs({ legs, log }: MirrorDevices, lacksLeg: boolean): Typ
     : ordered;
 }
 
-/** @throws CommandFailure unless the daemon keeps a table without some leg away from nodes that use it. */
-export async function requireGuard(name: string, connection: Connection): Promise<void> {
+/** @throws CommandFailure unless the daemon refuses a table that lacks a leg which other nodes use. */
+export async function requireSharedLegSupport(name: string, connection: Connection): Promise<void> {
   if ((await connection.status()).status.tendsSharedLegs === true) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name} was not started: it lacks a leg, and this daemon does not look after the legs of clustered mirrors (deadLegs, cluster.reload). Bring the leg back`,
+    `${name} was not started: it lacks a leg, and this daemon does not manage the legs of clustered mirrors (deadLegs, cluster.reload). Bring the leg back`,
   );
 }
 
@@ -79,7 +80,7 @@ export async function requireUnserved(
   uuid: string,
   { isLogServed }: MirrorEnvironment,
 ): Promise<void> {
-  if ((await isLogServed?.(uuid)) === true) throw notFounder(name, 'another node has it');
+  if ((await isLogServed?.(uuid)) === true) throw notFounder(name, 'another node has it up');
 }
 
 /**
@@ -100,7 +101,7 @@ export async function requireFounder(
     await environment.dmsetup(['remove', '--retry', await logHolderOf(name, environment)]);
   throw notFounder(
     name,
-    others === null ? 'its log has not joined the cluster' : `node ${others.join(', ')} has it`,
+    others === null ? 'its log has not joined the cluster' : `node ${others.join(', ')} has it up`,
   );
 }
 
@@ -112,7 +113,10 @@ async function comesUp(name: string, environment: MirrorEnvironment): Promise<bo
   return false;
 }
 
-/** Null: the log does not take part in time. clusterd may be making the mirror again, with the group's legs. */
+/**
+ * The other nodes that serve the log. Null: this node has not joined in time. clusterd may be making the
+ * mirror again, with the group's legs.
+ */
 export async function otherMembers(
   uuid: string,
   connection: Connection,

@@ -1,4 +1,4 @@
-/** Which of the devices that were found for a declared mirror it may begin with, and which comes first. */
+/** Decides with which of the found devices a declared mirror may start, and which comes first. */
 
 import { currentBoot } from '@dmlog/block-device/internal';
 import { type LegMatch, matchOf } from '@dmlog/legs';
@@ -8,9 +8,9 @@ import { probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { allDevicesOf, type DeclaredDevices } from './declared-legs.js';
 import { writeProtection } from './device-fit.js';
-import { contentOn, haveSameSignature, isFalseReturn, likenessOf, signaturesOf } from './leg-likeness.js';
+import { compareLeg, contentOn, hasLegIdOnly, haveSameSignature, signaturesOf } from './leg-comparison.js';
 
-/** Takes devices for missing that have a leg's id, and cannot be that leg. Says so on standard error. */
+/** Treats a device as missing if it has a leg's id, but cannot be that leg. Warns on standard error. */
 export async function withoutUnfitLegs(
   { name, legs: paths }: Declaration,
   found: DeclaredDevices,
@@ -35,13 +35,13 @@ async function unfitLegs(
   const there = legs.filter((leg) => leg !== null);
   if (known === null) return unfit;
   const isNamed = (leg: TypedDevice): boolean => named.includes(leg);
-  const disown = (device: TypedDevice): void => {
+  const reject = (device: TypedDevice): void => {
     const path = isNamed(device) ? device.word : `${device.leg?.name} (${device.number})`;
-    // Only its name says that a disk without an id is a leg. It is copied whole, or refused.
+    // Only its path shows that a disk without an id is a leg. Such a disk is copied in full, or refused.
     if (device.leg?.identity == null) return;
     unfit.set(
       device,
-      `${path} has the id of a leg of ${name}, but not its data, and is left alone; if it is to be a leg: dmlogctl leg replace ${name} <old> <new>`,
+      `${path} has the id of a leg of ${name}, but not its data, and is left alone; to make it a leg: dmlogctl leg replace ${name} <old> <new>`,
     );
   };
   const complete = known.devices
@@ -54,19 +54,19 @@ async function unfitLegs(
     if (
       source !== undefined &&
       typeof leg.content === 'object' &&
-      (await isFalseReturn(source, leg, log, environment))
+      (await hasLegIdOnly(source, leg, log, environment))
     )
-      disown(leg);
+      reject(leg);
   const left = there.filter((leg) => !unfit.has(leg));
   const reference = left.find(isNamed) ?? left[0];
   if (reference === undefined) return unfit;
   for (const leg of left.filter((other) => other !== reference)) {
-    const likeness = await likenessOf(reference, leg, log, environment);
-    const isForeign = likeness === 'other' || (likeness === 'unknown' && signaturesOf(leg).length > 0);
-    if (likeness === 'reference-blank') disown(reference);
-    else if (likeness === 'blank' || (isForeign && isNamed(reference) && !isNamed(leg))) disown(leg);
+    const comparison = await compareLeg(reference, leg, log, environment);
+    const isForeign = comparison === 'other' || (comparison === 'unknown' && signaturesOf(leg).length > 0);
+    if (comparison === 'reference-blank') reject(reference);
+    else if (comparison === 'blank' || (isForeign && isNamed(reference) && !isNamed(leg))) reject(leg);
   }
-  if (there.length === 1 && !isNamed(reference) && isZeros(reference)) disown(reference);
+  if (there.length === 1 && !isNamed(reference) && isZeros(reference)) reject(reference);
   for (const leg of there)
     if (leg.isReadOnly === true) unfit.set(leg, `${writeProtection(leg)}, and cannot be a leg of ${name}`);
   return unfit;
@@ -80,8 +80,9 @@ const isZeros = (device: TypedDevice): boolean =>
 const MATCHES: readonly LegMatch[] = ['certain', 'by-name', 'none'];
 
 /**
- * The legs that are there, those that the log knows best first. If some leg is stale, the record of stale
- * legs decides instead. The nodes of a cluster have other names for a disk, and must agree on the order.
+ * The legs that are there, with the best matches of the record first. If some leg is stale, the record of
+ * stale legs decides instead. The nodes of a cluster have other names for a disk, and must agree on the
+ * order.
  */
 export function knownLegsFirst({ clustered }: Declaration, { legs, known }: DeclaredDevices): TypedDevice[] {
   const there = legs.filter((leg) => leg !== null);
@@ -93,7 +94,7 @@ export function knownLegsFirst({ clustered }: Declaration, { legs, known }: Decl
 }
 
 /**
- * Says why none of the devices may come first, if the log knows none of them. Disks without an id may all
+ * Explains why none of the devices may come first, if the log knows none of them. Disks without an id may all
  * have new names after a boot. They are accepted if all are there, and no copy of them has a recorded name.
  */
 export async function whyNoLegIsKnown(
@@ -105,7 +106,7 @@ export async function whyNoLegIsKnown(
   if (known === null || known.devices.length === 0 || first === undefined) return null;
   if (there.some(({ leg }) => leg === undefined || matchOf(known, leg, currentBoot()) !== 'none'))
     return null;
-  const why = `the log is of the legs ${known.devices.map(({ name }) => name).join(' and ')}, and does not know ${there.map(({ word }) => word).join(' or ')}`;
+  const why = `the log belongs to the legs ${known.devices.map(({ name }) => name).join(' and ')}, and does not know ${there.map(({ word }) => word).join(' or ')}`;
   if (there.length < legs.length) return why;
   for (const device of await allDevicesOf(environment)) {
     if (matchOf(known, device, currentBoot()) === 'none') continue;
@@ -129,7 +130,7 @@ export async function chosenSource(
   const source = found.legs.find((leg) => leg?.number === number);
   if (source == null) {
     const legs = found.legs.flatMap((leg) => leg?.word ?? []);
-    throw refusal(`${path} is none of its legs that are there (${legs.join(', ') || 'none'})`);
+    throw refusal(`${path} is not one of its available legs (${legs.join(', ') || 'none'})`);
   }
   if (content === 'unreadable') throw refusal(`${path} cannot be read`);
   if (clustered !== true) return source;

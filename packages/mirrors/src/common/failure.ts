@@ -7,7 +7,7 @@ export const ExitCode = {
    */
   FOUND: 1,
   USAGE: 64,
-  /** The file or device is no log image, no trace, no declaration. EX_DATAERR. */
+  /** The file or device is not a log image, a trace or a declaration. EX_DATAERR. */
   DATA: 65,
   /** There is no such file, device, log or mirror. EX_NOINPUT. */
   NO_INPUT: 66,
@@ -70,5 +70,9 @@ export function exitCodeFor(error: unknown): number {
 }
 
 /** A request that is turned down before its first change. */
-export const refusal = (message: string): CommandFailure =>
-  new CommandFailure(ExitCode.USAGE, `${message}; nothing was changed`);
+export const refusal = (message: string, exitCode: ExitCode = ExitCode.USAGE): CommandFailure =>
+  new CommandFailure(exitCode, `${message}; nothing was changed`);
+
+/** The same for a request to make a mirror. */
+export const creationRefusal = (message: string): CommandFailure =>
+  new CommandFailure(ExitCode.USAGE, `${message}; nothing was made`);

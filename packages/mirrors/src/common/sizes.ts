@@ -12,7 +12,7 @@ const BARE_BYTES_MIN = 64 * 1024;
  * `512K`, `1.5G`, `2.00m`, `64 MiB`: in binary units, as lsblk and lvs print them; `1024s`: sectors of
  * 512 bytes; `524288`: bytes.
  *
- * @throws CommandFailure where it is no size, or a small number without a unit.
+ * @throws CommandFailure if the text is not a size, or is a small number without a unit.
  */
 export function parseBytes(text: string, what: string): number {
   const [, digits, unit = ''] =
@@ -24,7 +24,7 @@ export function parseBytes(text: string, what: string): number {
   if (/^\s*[<>]/.test(text)) {
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${what} ${JSON.stringify(text)}: lvs has rounded it; lvs --units b prints the size itself`,
+      `${what} ${JSON.stringify(text)}: lvs has rounded it; lvs --units b prints the exact size`,
     );
   }
   if (digits === undefined || (shift === undefined && !isWhole)) {
@@ -39,7 +39,7 @@ export function parseBytes(text: string, what: string): number {
     const bytes = count % 1024 === 0 ? `${count / 1024}K` : `${count}B`;
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${what} ${text}: sectors, as tables have it, or bytes? Write ${count}s (${(count * SECTOR_BYTES) / 1024} KiB) or ${bytes}`,
+      `${what} ${text}: is that sectors or bytes? Write ${count}s (${(count * SECTOR_BYTES) / 1024} KiB) or ${bytes}`,
     );
   }
   return count;

@@ -4,7 +4,7 @@ import { mapperDirectories, readAttribute } from '@dmlog/block-device/internal';
 import type { DeclaredMirror } from '@dmlog/control';
 import { DECLARATION_SUFFIX, parseDeclaration } from './schema.js';
 
-/** Tells which declared mirrors are up. Reads files and sysfs only, and parses a file once per change. */
+/** Finds out which declared mirrors are up. Reads files and sysfs only, and parses a file once per change. */
 export class DeclaredMirrors {
   readonly #directory: string;
   readonly #sysfsRoot: string;
@@ -37,7 +37,7 @@ export class DeclaredMirrors {
         await this.#search();
         isUp = await this.#isUp(name);
       }
-      // A file that cannot be read gives its mirror no right to be down.
+      // A mirror whose file cannot be read is expected to be up.
       found.push({ name, isUp, atBoot: await this.#startsAtBoot(name).catch(() => true) });
     }
     return found;

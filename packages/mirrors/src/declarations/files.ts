@@ -38,7 +38,7 @@ export async function declaredNames(directory: string): Promise<string[]> {
     .map((file) => file.slice(0, -DECLARATION_SUFFIX.length));
 }
 
-/** Gives a declared mirror other legs or other log devices. `taken` is no spare any more. */
+/** Gives a declared mirror other legs or other log devices. `taken` is removed from the spares. */
 export async function redeclare(
   directory: string,
   name: string,
@@ -63,14 +63,14 @@ export async function redeclare(
   await writeDeclaration(directory, name, text);
 }
 
-/** @throws DeclarationError if the text is no declaration. */
+/** @throws DeclarationError if the text is not a declaration. */
 export async function writeDeclaration(directory: string, name: string, text: string): Promise<void> {
   const path = fileOf(directory, name);
   parseDeclaration(text, path);
   await writeWhole(path, text);
 }
 
-/** `taken` has become a leg of a labelled mirror. */
+/** Removes `taken` from the spares: it has become a leg of a labelled mirror. */
 export async function dropSpare(directory: string, name: string, taken: string): Promise<void> {
   const [path, text] = [fileOf(directory, name), await textOf(directory, name)];
   const { spares = [] } = parseDeclaration(text, path);
@@ -78,3 +78,36 @@ export async function dropSpare(directory: string, name: string, taken: string):
   if (left.length < spares.length)
     await writeDeclaration(directory, name, withDeclared(text, path, 'spares', left));
 }
+
+/** A file of the mirrors' directory. A boot has to deal with broken files too. */
+export interface DeclaredMirror {
+  readonly name: string;
+  /** Null: the file is broken, and `up` says why. */
+  readonly declaration: Declaration | null;
+  /**
+   * Legs, log devices and spares: a power cut may come between the copy to a spare and its declaration as a
+   * leg. Of a broken file: each device outside of comments.
+   */
+  readonly devices: readonly string[];
+}
+
+/** A broken file counts too: its unit fails with the reason. */
+export const startsAtBoot = ({ declaration }: DeclaredMirror): boolean => declaration?.atBoot !== false;
+
+export async function declaredMirrors(directory: string): Promise<DeclaredMirror[]> {
+  const mirrors: DeclaredMirror[] = [];
+  for (const name of await declaredNames(directory)) {
+    const declaration = await readDeclaration(directory, name).catch(() => null);
+    const devices =
+      declaration === null
+        ? devicesIn(await textOf(directory, name).catch(() => ''))
+        : [declaration.legs, declaration.log, declaration.logs, declaration.spares].flatMap(
+            (paths) => paths ?? [],
+          );
+    mirrors.push({ name, declaration, devices });
+  }
+  return mirrors;
+}
+
+const devicesIn = (text: string): string[] =>
+  text.replace(/(^|\s)#.*/g, '').match(/\/dev\/[\w#+\-.:=@/]+/g) ?? [];

@@ -20,14 +20,14 @@ const device = z
     'that names a file system, which all legs have: write "/dev/disk/by-id/…" or "/dev/disk/by-partuuid/…"',
   );
 
-/** A name that the kernel gives anew at each boot. */
+/** Whether the kernel assigns this name again at each boot. */
 export const isKernelName = (argument: string): boolean =>
   /^\/dev\/(sd|hd|vd|xvd|nvme|mmcblk)[^/]*$/.test(argument);
 
 const spares = z.array(
   device.refine(
     (argument) => !isKernelName(argument),
-    'a spare is overwritten unasked, and this name may be another disk\'s after a boot: write "/dev/disk/by-id/…"',
+    'a spare is overwritten without asking, and this name may belong to another disk after a reboot: write "/dev/disk/by-id/…"',
   ),
 );
 const size = z.union([z.string(), z.number().int().min(1)]).transform(String);
@@ -38,12 +38,12 @@ const Keys = z.strictObject({
     .array(device)
     .min(2, 'a mirror has at least two legs: write legs = ["/dev/disk/by-id/…", "/dev/disk/by-id/…"]')
     .max(LEGS_MAX, `a mirror has at most ${LEGS_MAX} legs`)
-    .refine((legs) => new Set(legs).size === legs.length, 'a leg stands here twice'),
+    .refine((legs) => new Set(legs).size === legs.length, 'a leg is listed twice'),
   log: device.optional(),
   logs: z
     .array(device)
     .min(1, 'write logs = ["/dev/disk/by-id/…", "/dev/disk/by-id/…"]')
-    .refine((logs) => new Set(logs).size === logs.length, 'a device stands here twice')
+    .refine((logs) => new Set(logs).size === logs.length, 'a device is listed twice')
     .optional(),
   labelled: z.boolean().optional(),
   uuid: z
@@ -64,10 +64,10 @@ const Keys = z.strictObject({
 });
 
 const byLabels = z
-  .undefined({ error: 'the labels of a labelled mirror say that: remove this key' })
+  .undefined({ error: 'a labelled mirror takes this from its labels: remove this key' })
   .optional();
 
-/** Those of a labelled mirror, whose disks say all that the uuid does not. */
+/** The keys of a labelled mirror. Its legs, log and sizes come from the labels. */
 const LabelledKeys = Keys.extend({
   uuid: z.string().regex(/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/, 'write what dmlogctl examine shows'),
   ...{
@@ -114,7 +114,10 @@ const EXAMPLES = {
   atBoot: 'false',
 } satisfies Record<keyof z.infer<typeof Keys>, string>;
 
-/** A mirror as a file of `/etc/dmlog/mirrors.d` declares it. Sizes are as they were typed. A labelled one lists no legs. */
+/**
+ * A mirror as a file of `/etc/dmlog/mirrors.d` declares it. Sizes are as they were typed. A labelled mirror
+ * lists no legs.
+ */
 export interface Declaration extends z.infer<typeof Keys> {
   /** The device's name, taken from the file's name. */
   readonly name: string;
@@ -157,7 +160,7 @@ export function parseDeclaration(text: string, source: string): Declaration {
   const line = lineOf(text, key);
   if (unknown !== undefined) {
     const known = Object.keys(Keys.shape).join(', ');
-    throw new DeclarationError(source, line, `unknown key \`${unknown}\`; known are ${known}`);
+    throw new DeclarationError(source, line, `unknown key \`${unknown}\`; the keys are ${known}`);
   }
   const example = `write ${key} = ${EXAMPLES[key as keyof typeof EXAMPLES] ?? '…'}`;
   if (line === null) throw new DeclarationError(source, null, `\`${key}\` is missing: ${example}`);
@@ -168,17 +171,19 @@ export function parseDeclaration(text: string, source: string): Declaration {
   throw new DeclarationError(source, line, `\`${key}\`: ${what}`);
 }
 
-/** The mirror's name, by that of its file. @throws DeclarationError where no device can be called so. */
+/**
+ * The mirror's name, taken from its file's name. @throws DeclarationError if no device can have that name.
+ */
 export function declaredName(source: string): string {
   const file = source.slice(source.lastIndexOf('/') + 1);
   const name = file.endsWith(DECLARATION_SUFFIX) ? file.slice(0, -DECLARATION_SUFFIX.length) : file;
-  // What device-mapper takes as it is (libdm/libdm-common.c, _is_whitelisted_char), and a unit's name can
-  // hold.
+  // These characters are not mangled by device-mapper (libdm/libdm-common.c, _is_whitelisted_char), and are
+  // valid in a unit's name.
   if (/^[\w#+\-.:=@]{1,127}$/.test(name) && !/^(\.+$|-|control$)/.test(name)) return name;
   throw new DeclarationError(
     source,
     null,
-    `the file is named after the mirror, and ${JSON.stringify(name)} can be no mirror's name: letters, digits and #+-.:=@_ can, but no - comes first`,
+    `the file is named after the mirror, and ${JSON.stringify(name)} is not a valid mirror name: use letters, digits and #+-.:=@_, and do not start with -`,
   );
 }
 
@@ -234,7 +239,7 @@ export function withDeclared(
   );
 }
 
-/** Behind the array that begins at `from`. Brackets in strings and comments are none; −1: it does not end. */
+/** The index after the array that begins at `from`, or −1. Brackets in strings and comments do not count. */
 function endOfArray(text: string, from: number): number {
   const token = /"(?:\\.|[^"\\\n])*"|'[^'\n]*'|#[^\n]*|\]/g;
   token.lastIndex = from + 1;

@@ -1,12 +1,28 @@
+import { createHash } from 'node:crypto';
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
-import { blockFacts, type Content, deviceNumberOf, nodePathsOf } from '@dmlog/block-device';
-import { findLeg, type NamedLeg, SYSTEM_ROOTS } from '@dmlog/block-device/internal';
+import {
+  blkidSignatures,
+  blockFacts,
+  type Content,
+  deviceNumberOf,
+  nodePathsOf,
+  type Signature,
+} from '@dmlog/block-device';
+import {
+  contentOf,
+  findLeg,
+  HEAD_BYTES,
+  type NamedLeg,
+  SYSTEM_ROOTS,
+  TAIL_BYTES,
+  unknownContent,
+} from '@dmlog/block-device/internal';
 import { isNumber, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { examine } from './device-content.js';
+import type { ImageSource } from './image-source.js';
 import { openDevice } from './image-source.js';
 
-/** A block device that a person named, as it was before anything is written to it. */
+/** A block device that the operator has named, as it was before anything is written to it. */
 export interface TypedDevice {
   /** As it was typed: a path, or `major:minor`. */
   readonly word: string;
@@ -17,13 +33,13 @@ export interface TypedDevice {
   readonly sectorBytes?: number;
   /** It is write-protected. */
   readonly isReadOnly?: boolean;
-  /** Something other than device-mapper has it, such as a file system. Its content was not read. */
+  /** Something other than device-mapper has claimed it, such as a file system. Its content was not read. */
   readonly isClaimed?: boolean;
   /** Devices that hold it, by their device-mapper names where they have one. */
   readonly holders: readonly string[];
   /** Numbers of the devices that it lies on, down to the disks; of a partition, its disk, too. */
   readonly below: readonly string[];
-  /** As the log of a mirror knows it. */
+  /** Its identity, as a record of legs has it. */
   readonly leg?: NamedLeg;
   /** `forbidden`: this user may not read it. `unreadable`: it fails, as a dead leg at a boot does. */
   readonly content: Content | 'forbidden' | 'unreadable';
@@ -35,34 +51,39 @@ export interface TypedDevice {
 const LAYERS_MAX = 16;
 
 /**
- * Examines a block device.
+ * Probes a block device of this machine.
  *
  * @throws CommandFailure if it does not exist, or has a user other than device-mapper.
  */
-export async function lookAtDevice(path: string): Promise<TypedDevice> {
+export async function probeSystemDevice(path: string): Promise<TypedDevice> {
   const device = await describe(path);
   if (device.isClaimed === true) throw inUse(device);
   return device;
 }
 
-/** As {@link lookAtDevice}, but a device that is in use is described, too. */
-export function probeLeg(
+type Prober = { readonly lookAtDevice?: typeof probeSystemDevice };
+
+/** Probes a device with the environment's function, or else with {@link probeSystemDevice}. */
+export const probeDevice = (
   path: string,
-  { lookAtDevice: look = lookAtDevice }: { readonly lookAtDevice?: typeof lookAtDevice },
-): Promise<TypedDevice> {
-  return look(path).catch(
+  { lookAtDevice = probeSystemDevice }: Prober,
+): Promise<TypedDevice> => lookAtDevice(path);
+
+/** As {@link probeDevice}, but a device that is in use is described, too. */
+export function probeLeg(path: string, environment: Prober): Promise<TypedDevice> {
+  return probeDevice(path, environment).catch(
     (error: { readonly claimed?: TypedDevice }) => error.claimed ?? Promise.reject(error),
   );
 }
 
 /** Null where the device does not exist. */
-export const orMissing = (looked: Promise<TypedDevice>): Promise<TypedDevice | null> =>
-  looked.catch((error: unknown) => {
+export const orMissing = (probed: Promise<TypedDevice>): Promise<TypedDevice | null> =>
+  probed.catch((error: unknown) => {
     if (error instanceof CommandFailure && error.exitCode === ExitCode.NO_INPUT) return null;
     throw error;
   });
 
-/** The refusal of a device that something other than device-mapper has. */
+/** The refusal of a device that something other than device-mapper has claimed. */
 export function inUse(device: TypedDevice): CommandFailure {
   const { word } = device;
   const message = `${word} is in use, as a mounted file system, swap, md or through a partition (lsblk ${word}): nothing was made; free it, or name another device`;
@@ -109,6 +130,8 @@ export async function numberOf(path: string): Promise<string> {
   );
 }
 
+export const numberOrNull = (path: string): Promise<string | null> => numberOf(path).catch(() => null);
+
 async function devicesBelow(directory: string, layer = 0): Promise<Set<string>> {
   const found = new Set<string>();
   if (layer > LAYERS_MAX) return found;
@@ -124,7 +147,7 @@ async function devicesBelow(directory: string, layer = 0): Promise<Set<string>> 
   return found;
 }
 
-/** Past the page cache: another node may have written the device since it was read here. */
+/** Bypasses the page cache: another node may have written the device since it was read here. */
 async function readContent(number: string): Promise<TypedDevice['content'] | 'claimed'> {
   const source = await openDevice(number).catch((error: unknown) => {
     const { code, cause } = error as { code?: unknown; cause?: { code?: unknown } };
@@ -155,4 +178,43 @@ const textOf = (path: string): Promise<string | null> =>
   readFile(path, 'utf8').then(
     (text) => text.trim(),
     () => null,
+  );
+
+/** blkid reads no further from either end of a device. The last header of LUKS2 is at 4 MiB. */
+const PROBED_BYTES = (4 << 20) + 65_536;
+
+/**
+ * Finds out what a device holds: by the magic numbers that dmlog knows, then by blkid.
+ *
+ * @param path of the same device or file, for blkid.
+ * @throws if the first or the last bytes cannot be read.
+ */
+export async function examine(source: ImageSource, path: string): Promise<Content> {
+  const { head, tail } = await endsOf(source, HEAD_BYTES, TAIL_BYTES);
+  const known = contentOf({ sizeBytes: source.sizeBytes, sectorBytes: source.blockBytes, head, tail });
+  if (known.isLog) return known;
+  const isZeros = [head, tail].every((bytes) => bytes.every((byte) => byte === 0));
+  const digest = isZeros ? {} : { digest: createHash('sha256').update(head).update(tail).digest('hex') };
+  if (known.signatures.some(({ id }) => id !== '')) return { ...known, ...digest };
+  const signatures = [...known.signatures, ...(await blkidSignatures(path))];
+  return {
+    ...known,
+    ...digest,
+    signatures: signatures.length > 0 ? signatures : await unreadableContent(source),
+  };
+}
+
+async function endsOf(source: ImageSource, headBytes: number, tailBytes: number) {
+  const whole = source.sizeBytes - (source.sizeBytes % source.blockBytes);
+  const length = Math.min(tailBytes, whole);
+  return {
+    head: await source.read(Math.min(headBytes, whole)),
+    tail: await source.read(length, whole - length),
+  };
+}
+
+const unreadableContent = (source: ImageSource): Promise<Signature[]> =>
+  endsOf(source, PROBED_BYTES, PROBED_BYTES).then(
+    () => [],
+    () => [unknownContent('a part of it cannot be read')],
   );

@@ -5,8 +5,6 @@ import { alignedBuffer, LogDevice } from '@dmlog/block-device';
 import { BITMAP_OFFSET, HEADER_BYTES } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 
-/** The smallest unit that a disk loses. */
-
 /**
  * A block device or a file with an image on it. Positions and lengths of writes are multiples of
  * {@link blockBytes}.
@@ -24,7 +22,7 @@ export interface ImageSource {
 }
 
 /**
- * Opens a block device (past the page cache, so that what a live log has written is seen) or a file.
+ * Opens a block device (bypassing the page cache, so that what a live log has written is seen) or a file.
  *
  * @throws DeviceError; errors of the file system.
  */
@@ -61,13 +59,13 @@ export async function openSource(path: string, { writable }: { writable: boolean
   return onFile(path, fd, found.size);
 }
 
-/** Opens a block device, by path or `major:minor`, for I/O past the page cache. @throws DeviceError */
+/** Opens a block device, by path or `major:minor`, for direct I/O. @throws DeviceError */
 export async function openDevice(device: string, { writable } = { writable: false }): Promise<ImageSource> {
   return onDevice(await LogDevice.open(device, { writable }));
 }
 
-/** Reads whole blocks; one that cannot be read is zeros, and its position is added to `unreadable`. */
-export async function readWhatCan(
+/** Reads whole blocks. An unreadable block reads as zeros, and its position is added to `unreadable`. */
+export async function readSkippingBadBlocks(
   source: ImageSource,
   position: number,
   length: number,
@@ -84,8 +82,8 @@ export async function readWhatCan(
     }
     const half = Math.ceil(length / source.blockBytes / 2) * source.blockBytes;
     const bytes = new Uint8Array(length);
-    bytes.set(await readWhatCan(source, position, half, unreadable), 0);
-    bytes.set(await readWhatCan(source, position + half, length - half, unreadable), half);
+    bytes.set(await readSkippingBadBlocks(source, position, half, unreadable), 0);
+    bytes.set(await readSkippingBadBlocks(source, position + half, length - half, unreadable), half);
     return bytes;
   }
 }
@@ -141,6 +139,6 @@ function onDevice(device: LogDevice): ImageSource {
 function tooShort(path: string, bytes: number): CommandFailure {
   return new CommandFailure(
     ExitCode.DATA,
-    `${path} has ${bytes} bytes: too few for a log (header of ${HEADER_BYTES} bytes, bitmap from byte ${BITMAP_OFFSET})`,
+    `${path} has ${bytes} bytes: too small for a log (header of ${HEADER_BYTES} bytes, bitmap from byte ${BITMAP_OFFSET})`,
   );
 }

@@ -13,7 +13,7 @@ export interface Sample {
   readonly leg: Uint8Array;
 }
 
-/** So many places are spread over the mirror, and as many lie at its start, where most data begins. */
+/** This many samples are spread over the mirror, and as many lie at its start, where most data begins. */
 const PLACES = 32;
 const PLACE_SECTORS = 128;
 

@@ -1,8 +1,8 @@
 /**
- * Tells all nodes that a leg was used without its mirror, while the image may belong to another node. The
- * findings are in a block of the log device, behind the image. Neither the daemons nor the kernel use it.
+ * Records for all nodes that a leg was used without its mirror, while the image may belong to another node.
+ * The findings are in a block of the log device, behind the image. Neither the daemons nor the kernel use it.
  *
- * | offset | size | field   | type  | note                           |
+ * | offset | size | field   | type  | content                         |
  * |      0 |    8 | magic   | bytes | "DMLGBARE"                     |
  * |      8 |    4 | crc     | u32   | CRC-32 of bytes 12…4095        |
  * |     12 |    2 | version | u16   | 1                              |
@@ -10,7 +10,7 @@
  * |     16 |    … | text    | UTF-8 | a finding on each line         |
  *
  * The block ends at the largest power of two that the device reaches, which leaves the image room to grow.
- * Readers look before each power of two, so they also find the block after the device has grown.
+ * Readers check before each power of two, so they also find the block after the device has grown.
  */
 
 import { crc32 } from '@dmlog/bitmap';
@@ -82,7 +82,7 @@ async function positionsOn(device: ReadableDevice): Promise<number[]> {
 async function blockAt(device: ReadableDevice, position: number): Promise<FindingsBlock> {
   const bytes = await device.read(BLOCK_BYTES, position).catch(() => null);
   const doubt = (what: string): string[] => [
-    `the block at byte ${position} of the log device, which tells of legs that were used without the mirror, ${what}`,
+    `the block at byte ${position} of the log device, which records legs that were used without the mirror, ${what}`,
   ];
   if (bytes === null) return { position, findings: doubt('cannot be read'), isUnreadable: true };
   const findings = decode(Buffer.from(bytes)) ?? doubt('is damaged or of a newer version');

@@ -30,13 +30,13 @@ const onDevice: OpenLog = async (device) => {
   };
 };
 
-/** Has the log on a device that no mirror uses say this of its mirror. On stable media when it resolves. */
+/** Writes the record into the log on a device that no mirror uses. On stable media when it resolves. */
 export async function writeRecord(device: string, record: ImageRecord, open = onDevice): Promise<void> {
   const log = await open(device);
   try {
     const head = alignedBuffer(HEAD_BYTES);
     await log.readHead(head, HEAD_BYTES);
-    if (readImageRecord(head) === null) throw new Error(`${device} has another log by now`);
+    if (readImageRecord(head) === null) throw new Error(`${device} now holds a different log`);
     writeImageRecord(head, record);
     await log.writeHead(head, HEAD_BYTES);
   } finally {
@@ -55,7 +55,7 @@ export async function distrustLog(device: string, record: ImageRecord, open = on
     const bytes = imageBytes(record.regionCount, block);
     const image = alignedBuffer(bytes);
     await log.readHead(image, Math.max(block, BITMAP_OFFSET));
-    if (readImageRecord(image) === null) throw new Error(`${device} has another log by now`);
+    if (readImageRecord(image) === null) throw new Error(`${device} now holds a different log`);
     // Regions beyond the header's count are dirty, whatever their bits are.
     const regionCount = Math.min(readHeader(image).regionCount, record.regionCount);
     writeImageRecord(image, record);
@@ -70,7 +70,7 @@ export async function distrustLog(device: string, record: ImageRecord, open = on
   }
 }
 
-/** The device has no log afterwards. */
+/** Erases the log's header, so that the device holds no log. */
 export async function blankLog(device: string): Promise<void> {
   const log = await onDevice(device);
   await log.writeHead(alignedBuffer(HEAD_BYTES), HEAD_BYTES).finally(() => log.close());

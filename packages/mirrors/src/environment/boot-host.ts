@@ -1,4 +1,6 @@
 import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { namesIn } from '@dmlog/base';
 
 export interface ProgramResult {
   readonly isOk: boolean;
@@ -13,12 +15,12 @@ export interface BootHost {
   readonly run: (program: string, args: readonly string[]) => Promise<ProgramResult>;
 }
 
-/** udev may have a backlog, and no command waits for it without an end. */
+/** udev may have a backlog, and no command may wait for it for ever. */
 const PROGRAM_MS_MAX = 60_000;
 /** udev's properties of some ten thousand devices. */
 const OUTPUT_BYTES_MAX = 64 << 20;
 /** cron's PATH lacks the sbin directories. */
-export const PROGRAM_DIRECTORIES = ['/usr/sbin', '/usr/bin', '/sbin', '/bin'];
+const PROGRAM_DIRECTORIES = ['/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 
 export const THIS_HOST: BootHost = {
   root: '',
@@ -31,3 +33,36 @@ export const THIS_HOST: BootHost = {
       );
     }),
 };
+
+/** The rules of packaging/udev. */
+export const UDEV_RULES = '63-zz-dmlog.rules';
+
+/**
+ * The effective path of a file that udev or systemd reads, such as `udev/rules.d/…`. Null: it is not
+ * installed.
+ */
+export function installedPath({ root }: BootHost, path: string): string | null {
+  const paths = ['/etc', '/run', '/usr/local/lib', '/usr/lib', '/lib'].map((top) => `${top}/${path}`);
+  return paths.find((candidate) => existsSync(`${root}${candidate}`)) ?? null;
+}
+
+export const hasProgram = ({ root }: BootHost, name: string): boolean =>
+  PROGRAM_DIRECTORIES.some((directory) => existsSync(`${root}${directory}/${name}`));
+
+export const hasUdevRules = (host: BootHost): boolean =>
+  installedPath(host, `udev/rules.d/${UDEV_RULES}`) !== null;
+
+/** The socket is there from just before udev's start. */
+export const runsUdev = ({ root }: BootHost): boolean => existsSync(`${root}/run/udev/control`);
+
+/** See sd_booted(3). */
+export const runsSystemd = ({ root }: BootHost): boolean => existsSync(`${root}/run/systemd/system`);
+
+/** clusterd where a unit wants it, else singled. */
+export function enabledDaemon({ root }: BootHost): 'singled' | 'clusterd' {
+  const units = `${root}/etc/systemd/system`;
+  const wanted = namesIn(units).flatMap((name) =>
+    name.endsWith('.wants') ? namesIn(`${units}/${name}`) : [],
+  );
+  return wanted.includes('clusterd.service') ? 'clusterd' : 'singled';
+}

@@ -1,8 +1,12 @@
 import type { Connection } from '@dmlog/control';
+import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { mangledName, withPermits } from '@dmlog/device-mapper/internal';
 import * as z from 'zod';
 import type { MirrorEnvironment } from './environment.js';
+
+/** How long a client waits for clusterd to change legs: longer than clusterd itself waits. */
+export const LEG_CHANGE_TIMEOUT_MS = LEG_CHANGE_MS_MAX + 5000;
 
 /** A mirror that is still written does not become clean. */
 const COOLING_MS_MAX = 4000;
@@ -30,8 +34,46 @@ export const askingPermits = (run: Dmsetup, connect: () => Connection): Dmsetup 
       .request('permit')
       .then(
         (answer) => Answer.parse(answer).permit,
-        // An older daemon goes by the table lock.
+        // An older daemon relies on the table lock.
         (error: { code?: unknown }) =>
           error.code === 'ERR_CONTROL_UNKNOWN_METHOD' ? null : Promise.reject(error),
       ),
   );
+
+/**
+ * One entry of `refusals` in the daemon's status: a log that it did not make. Older daemons have no such
+ * field.
+ */
+interface Refusal {
+  readonly time: string;
+  readonly uuid: string;
+  readonly message: string;
+}
+
+function isRefusal(entry: unknown): entry is Refusal {
+  const { time, uuid, message } = (entry ?? {}) as Partial<Record<keyof Refusal, unknown>>;
+  return typeof time === 'string' && typeof uuid === 'string' && typeof message === 'string';
+}
+
+/**
+ * Explains why the daemon refused a log with one of these uuids since `sinceMs` (wall clock), or that no
+ * daemon runs. Null if the daemon gives no reason. Never rejects, because it only explains another failure.
+ */
+export async function refusalOf(
+  connection: Connection,
+  uuids: readonly string[],
+  sinceMs: number,
+): Promise<string | null> {
+  try {
+    const { refusals } = ((await connection.request('status')) ?? {}) as { refusals?: unknown };
+    if (!Array.isArray(refusals)) return null;
+    const its = refusals
+      .filter(isRefusal)
+      .filter(({ time, uuid }) => uuids.includes(uuid) && Date.parse(time) >= sinceMs);
+    const last = its.at(-1);
+    return last === undefined ? null : `${connection.program} refused the log: ${last.message}`;
+  } catch (error) {
+    if ((error as { code?: unknown }).code !== 'ERR_CONTROL_NOT_RUNNING') return null;
+    return `no log daemon is running at ${connection.path}: start singled or clusterd, then try again (--runtime-dir if it uses another directory)`;
+  }
+}

@@ -28,8 +28,8 @@ export interface MirrorEnvironment {
   /** Size in bytes of the block device at this path. */
   readonly deviceBytes: (path: string) => Promise<number>;
   /**
-   * Looks at a device that a new mirror is to have. Without it `mirror create` cannot tell what it would
-   * overwrite, and does not ask.
+   * Probes a device that a new mirror is to have. Without it `mirror create` cannot know what it would
+   * overwrite, and does not check.
    */
   readonly lookAtDevice?: (path: string) => Promise<TypedDevice>;
   /** The daemons' own check of a disk that has the id of a missing leg. Absent: it is not made. */
@@ -42,11 +42,11 @@ export interface MirrorEnvironment {
   readonly openLegReader?: (leg: ReadLegPlace) => Promise<LegReader>;
   /** Where mirrors are declared; default: /etc/dmlog/mirrors.d. */
   readonly mirrorsDirectory?: string;
-  /** Where a scrub notes how far it has come. Absent: each starts at the beginning. */
+  /** Where a scrub saves its progress. Absent: each starts at the beginning. */
   readonly scrubDirectory?: string;
   /** All block devices; default: those of sysfs. */
   readonly allDevices?: () => Promise<readonly NamedLeg[]>;
-  /** Has the log on an unused device say this of its mirror; default: writes it there. */
+  /** Writes a record into the log on an unused device; default: writes to the real device. */
   readonly writeRecord?: (device: string, record: ImageRecord) => Promise<void>;
   /** The same, and makes all regions dirty. */
   readonly distrustLog?: (device: string, record: ImageRecord) => Promise<void>;
@@ -61,16 +61,16 @@ export interface MirrorEnvironment {
     reference: string,
     leg: string,
   ) => Promise<Sample[]>;
-  /** What the daemon has noted of mirrors; default: it is asked. */
+  /** The daemon's state files; default: the daemon is asked for them. */
   readonly legNotes?: () => Promise<readonly SavedLegs[]>;
   /** Has the daemon cool and clean this mirror's hot extents, if it has any and can. Never rejects. */
   readonly coolExtents?: (name: string) => Promise<void>;
   /** The machine's udev and boot settings; absent: they are neither read nor changed. */
   readonly host?: BootHost;
   readonly sysfsRoot: string;
-  /** Ends what goes on until it is interrupted. */
+  /** Interrupts commands that wait or run without an end. */
   readonly signal: AbortSignal;
-  /** Null: no person watches, so no progress is shown. */
+  /** Null: there is no terminal, so no progress is shown. */
   readonly terminal: object | null;
   /** What standard output is printed on; null or absent where it is a file or a pipe. */
   readonly display?: Display | null;

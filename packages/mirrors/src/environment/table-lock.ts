@@ -1,11 +1,12 @@
 /**
- * Keeps the exchanges of tables by the daemon and by dmlogctl apart. A table that was planned before another
- * exchange, and loaded after it, could bring a stale leg back.
+ * Serialises the reloads of tables by the daemon and by dmlogctl. A table that was planned before another
+ * reload, and loaded after it, could bring a stale leg back.
  */
 import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
 import { sleep } from '@dmlog/base';
 import { loadBinding } from '@dmlog/connector';
+import { CommandFailure, ExitCode } from '../common/failure.js';
 
 /** Only a user who may change tables can open this, and so lock it. */
 export const TABLE_LOCK_PATH = '/dev/mapper/control';
@@ -14,7 +15,7 @@ const POLL_MS = 10;
 /** Tries to take the lock, and returns the function that releases it. Null: another process has it. */
 export type TableLock = () => (() => void) | null;
 
-/** For a process that is alone with its tables. */
+/** For a process whose tables no other process changes. */
 export const NO_TABLE_LOCK: TableLock = () => () => {};
 
 /**
@@ -62,4 +63,25 @@ export async function withTableLock<Result>(
   } finally {
     release?.();
   }
+}
+
+/** A reload waits for the I/O under way, and a dying disk may take half a minute to fail it. */
+const LOCK_MS_MAX = 60_000;
+
+/**
+ * Runs `work` while the daemon reloads no table. `work` reads the table that it changes. It must be short:
+ * a mirror whose leg dies meanwhile waits for it.
+ */
+export function withLockedTables<Result>(
+  { tableLock }: { readonly tableLock?: TableLock },
+  work: () => Promise<Result>,
+): Promise<Result> {
+  return tableLock === undefined ? work() : withTableLock(tableLock, { waitMs: LOCK_MS_MAX, onLate }, work);
+}
+
+function onLate(): never {
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `another process has been changing tables for ${LOCK_MS_MAX / 1000} s: lslocks names it, by its lock on ${TABLE_LOCK_PATH}. Try again when it has ended`,
+  );
 }

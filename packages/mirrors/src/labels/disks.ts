@@ -6,15 +6,20 @@ import { type FileHandle, mkdir, open } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { textIn } from '@dmlog/base';
+import type { RegionBitmap } from '@dmlog/bitmap';
 import { alignedBuffer } from '@dmlog/block-device';
 import { openDirectDisk } from '@dmlog/block-device/internal';
+import { formatMirrorLine, legsIn, type MirrorLine } from '@dmlog/device-mapper';
+import { labelledMirrorOf } from '@dmlog/device-mapper/internal';
 import {
   type CopiesAccess,
   ID_BYTES,
   type Label,
   type LabelReading,
+  LogCopies,
   labelOn,
   type RawDisk,
+  type ReadLog,
   TAG_BYTES,
 } from '@dmlog/legs/internal';
 
@@ -27,7 +32,7 @@ const WITNESS_FILE_BYTES = 65_536;
 export const newId = (): string => randomBytes(ID_BYTES).toString('hex');
 export const newTag = (): string => randomBytes(TAG_BYTES).toString('hex');
 
-/** This machine as labels name it. The id is a digest: machine-id(5) is not to be shown. */
+/** This machine as labels name it. The id is a digest: machine-id(5) must stay confidential. */
 export function thisOwner(): NonNullable<Label['owner']> {
   const text = textIn('/etc/machine-id');
   const digest = createHash('sha256').update(`dmlog ${text || hostname()}`);
@@ -82,7 +87,7 @@ export interface AccessedDevices {
   readonly legs: () => Promise<readonly string[]>;
   /** `major:minor` of the leg or witness with this id. */
   readonly find: (id: string) => Promise<string | null>;
-  /** udev looks at a disk anew when a writer closes it. */
+  /** udev probes a disk again when a writer closes it. */
   readonly isWritable: boolean;
 }
 
@@ -98,4 +103,16 @@ export function copiesAccess(mirror: string, { legs, find, isWritable }: Accesse
     allocate: alignedBuffer,
     newTag,
   };
+}
+
+/** Reads label, record and written regions from the legs of a labelled mirror that is up. */
+export async function readLiveLog(line: MirrorLine): Promise<ReadLog & { readonly written: RegionBitmap }> {
+  const numbers = new Set(legsIn(formatMirrorLine(line)).map(({ device }) => device));
+  const devices = { legs: async () => [...numbers], find: async () => null, isWritable: false };
+  const copies = new LogCopies(copiesAccess(labelledMirrorOf(line.log.uuid ?? ''), devices));
+  try {
+    return { ...(await copies.read()), written: copies.written as RegionBitmap };
+  } finally {
+    await copies.close();
+  }
 }

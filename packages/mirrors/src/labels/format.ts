@@ -19,7 +19,7 @@ import { newId, newTag } from './disks.js';
 
 const MIB = 1 << 20;
 export const WITNESS_BYTES_MIN = MIB;
-/** blkid looks no further into a device. */
+/** blkid reads no further into a device. */
 const PROBED_BYTES = 5 * MIB;
 const SAMPLES = 64;
 const SAMPLE_BYTES = 65_536;
@@ -37,7 +37,7 @@ async function withDisk<Result>(
 
 /**
  * Zeroes the places where the disk, or the mirror on it, could show a signature. Returns whether the disk holds
- * anything else, as far as samples tell.
+ * anything else, judging by samples.
  */
 export function wipeDisk({ number, sizeBytes }: Disk, label: Label): Promise<boolean> {
   const start = label.dataOffsetSectors * SECTOR_BYTES;
@@ -82,7 +82,7 @@ export function labelDisk(
   return withDisk(number, (disk) => labelOpenDisk(disk, Math.floor(sizeBytes / sectorBytes), label, content));
 }
 
-/** The same for an open disk with so many sectors of its own size. */
+/** The same for an open disk. `sectors` is its size in its own logical sectors. */
 export async function labelOpenDisk(
   disk: RawDisk,
   sectors: number,

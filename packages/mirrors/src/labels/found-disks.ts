@@ -15,7 +15,7 @@ export interface FoundDisk extends BlockDevice {
 
 export interface Scan {
   readonly disks: readonly FoundDisk[];
-  /** A sentence for each disk whose label is damaged or newer. Nothing tells which mirror it belongs to. */
+  /** A sentence for each disk whose label is damaged or newer. Its mirror is unknown. */
   readonly unusable: readonly string[];
 }
 
@@ -46,7 +46,7 @@ export class MirrorDisks {
   readonly all: readonly FoundDisk[];
   /** One for each leg that is there. */
   readonly legs: readonly FoundDisk[];
-  /** Its label has the history of all {@link legs}. Null: there is none, or they have gone on apart. */
+  /** Its label has the history of all {@link legs}. Null: there is none, or their histories have diverged. */
   readonly newest: FoundDisk | null;
   readonly witness: FoundDisk | null;
   readonly #mirror: string;
@@ -69,7 +69,7 @@ export class MirrorDisks {
     return this.newest === null && this.legs.some(({ label }) => label.epoch > 0);
   }
 
-  /** Lends the copies of the log on these legs. */
+  /** Calls `use` with the copies of the log on these legs, and closes them afterwards. */
   async withCopies<Result>(
     { legs = this.legs, isWritable }: { readonly legs?: readonly FoundDisk[]; readonly isWritable: boolean },
     use: (copies: LogCopies) => Promise<Result>,
@@ -87,11 +87,11 @@ export class MirrorDisks {
     return use(copies).finally(() => copies.close());
   }
 
-  /** The disks that have a label of the mirror and are no leg of it, each with what it is. */
-  strangers(record: ImageRecord | null): Map<FoundDisk, string> {
+  /** The disks that have a label of the mirror but are not its legs, each with a description. */
+  nonMembers(record: ImageRecord | null): Map<FoundDisk, string> {
     const found = new Map<FoundDisk, string>();
     const isLeg = ({ label }: FoundDisk): boolean => record?.legs.includes(label.leg) !== false;
-    for (const disk of this.#old) found.set(disk, 'a copy of a leg from an earlier time');
+    for (const disk of this.#old) found.set(disk, 'an old copy of a leg');
     for (const disk of this.#twins) found.set(disk, this.#twinText(disk));
     for (const disk of this.all)
       if (!isWitness(disk.label) && !isLeg(disk))

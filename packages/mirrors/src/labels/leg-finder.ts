@@ -8,7 +8,7 @@ import { liesOnMirror, type TableOf, topDevices, tryLabelOf } from './scan.js';
 /** A device that could not be read is tried again after this time. */
 const RETRY_MS = 10_000;
 
-interface Sighting {
+interface CachedLabel {
   readonly sequence: number | null;
   readonly label: Label;
   /** The mirror has used this very device. */
@@ -16,50 +16,52 @@ interface Sighting {
 }
 
 /**
- * Tells a daemon which disks are the legs of one labelled mirror. It remembers labels, as a dead disk cannot be
- * asked. It reads any other disk once for each leg that is sought.
+ * Finds the legs of one labelled mirror for a daemon. It caches labels, because a dead disk cannot be read.
+ * It reads any other disk once for each leg that is sought.
  */
 export class LegFinder {
   readonly #mirror: string;
   readonly #tableOf: TableOf;
-  readonly #onTwins: (names: readonly string[]) => void;
+  readonly #onDuplicates: (names: readonly string[]) => void;
   readonly #readLabel: typeof readLabelOf;
   /** By device number. */
-  readonly #seen = new Map<string, Sighting>();
-  /** By the id that is sought: devices that are not it, and until when that holds. */
+  readonly #seen = new Map<string, CachedLabel>();
+  /** By the id that is sought: devices that do not have it, and until when that holds. */
   readonly #ruledOut = new Map<string, Map<string, number>>();
-  #twins = '';
+  #duplicates = '';
 
   constructor(
     mirror: string,
     tableOf: TableOf,
-    onTwins: (names: readonly string[]) => void,
+    onDuplicates: (names: readonly string[]) => void,
     readLabel = readLabelOf,
   ) {
     this.#readLabel = readLabel;
     this.#mirror = mirror;
     this.#tableOf = tableOf;
-    this.#onTwins = onTwins;
+    this.#onDuplicates = onDuplicates;
   }
 
   /** The device with its leg's id as its identity. Rejects if it is gone, or not known to be a leg. */
-  async look(deviceNumber: string): Promise<NamedLeg> {
+  async probe(deviceNumber: string): Promise<NamedLeg> {
     const device = await findLeg(deviceNumber);
     if (device.isStandIn) return device;
-    // Nobody gives another label to a disk that is in a table.
+    // The label of a disk does not change while it is in a table.
     const isInTable = (await holdersOf(deviceNumber)).length > 0;
-    const known = (): Sighting | null => {
+    const known = (): CachedLabel | null => {
       const seen = this.#seen.get(deviceNumber);
       return seen?.sequence === device.sequence ? seen : null;
     };
     if (!isInTable || known() === null) await this.read(deviceNumber);
     const seen = known();
-    if (seen === null) throw new Error(`${device.name} has no label of this mirror that can be read`);
+    if (seen === null) throw new Error(`${device.name} has no readable label of this mirror`);
     if (isInTable) this.#seen.set(deviceNumber, { ...seen, wasInTable: true });
     return { ...device, identity: seen.label.leg };
   }
 
-  /** The label as the disk has it now. Null: it cannot be read. `other`: it is no disk of this mirror. */
+  /**
+   * The label as the disk has it now. Null: it cannot be read. `other`: it does not belong to this mirror.
+   */
   async read(deviceNumber: string): Promise<Label | 'other' | null> {
     const device = await findLeg(deviceNumber).catch(() => null);
     const reading =
@@ -88,8 +90,8 @@ export class LegFinder {
     const hasIt = (found: Label | 'other' | null): boolean => typeof found === 'object' && found?.leg === id;
     const tried = new Set<string>();
     // The mirror may have used two devices that lead to this disk. The table has the one of the hint.
-    const sightings = [...this.#seen].sort(([a], [b]) => Number(b === hint) - Number(a === hint));
-    for (const [deviceNumber, { label, sequence, wasInTable }] of sightings) {
+    const cached = [...this.#seen].sort(([a], [b]) => Number(b === hint) - Number(a === hint));
+    for (const [deviceNumber, { label, sequence, wasInTable }] of cached) {
       if (label.leg !== id || !wasInTable) continue;
       if ((await findLeg(deviceNumber).catch(() => null))?.sequence !== sequence) continue;
       if (hasIt(await this.read(deviceNumber))) return deviceNumber;
@@ -97,20 +99,20 @@ export class LegFinder {
     }
     const before = this.#ruledOut.get(id);
     const ruledOut = new Map<string, number>();
-    const bearers: { deviceNumber: string; name: string }[] = [];
+    const matches: { deviceNumber: string; name: string }[] = [];
     await forEachLimited(await topDevices(), async ({ deviceNumber, sequence, name }) => {
       const key = `${deviceNumber} ${sequence}`;
       const untilMs = deviceNumber === hint ? 0 : (before?.get(key) ?? 0);
       if (tried.has(deviceNumber) || performance.now() < untilMs) return void ruledOut.set(key, untilMs);
       const found = (await liesOnMirror(deviceNumber, this.#tableOf)) ? null : await this.read(deviceNumber);
-      if (hasIt(found)) bearers.push({ deviceNumber, name });
+      if (hasIt(found)) matches.push({ deviceNumber, name });
       // Without a sequence number another disk may get the same key.
       else ruledOut.set(key, found === null || sequence === null ? performance.now() + RETRY_MS : Infinity);
     });
     this.#ruledOut.set(id, ruledOut);
-    const names = bearers.map(({ name }) => name).sort();
-    if (names.length > 1 && names.join() !== this.#twins) this.#onTwins(names);
-    if (names.length > 1) this.#twins = names.join();
-    return bearers.length === 1 ? (bearers[0]?.deviceNumber ?? null) : null;
+    const names = matches.map(({ name }) => name).sort();
+    if (names.length > 1 && names.join() !== this.#duplicates) this.#onDuplicates(names);
+    if (names.length > 1) this.#duplicates = names.join();
+    return matches.length === 1 ? (matches[0]?.deviceNumber ?? null) : null;
   }
 }

@@ -1,4 +1,4 @@
-/** The cluster that this node is in, as corosync tells it. */
+/** The cluster that this node is in, as corosync reports it. */
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -28,7 +28,7 @@ async function ownCluster({ clusterName }: MirrorEnvironment): Promise<Cluster> 
     (cause: unknown) => {
       throw new CommandFailure(
         ExitCode.NOT_DONE,
-        `corosync does not tell which cluster this node is in: ${errorText(cause).trim()}`,
+        `corosync does not report which cluster this node is in: ${errorText(cause).trim()}`,
         { cause },
       );
     },

@@ -1,4 +1,4 @@
-/** Looks for labels on the block devices of this machine. */
+/** Scans for labels on the block devices of this machine. */
 
 import { readdir, stat } from 'node:fs/promises';
 import { timeoutsByKey } from '@dmlog/base';
@@ -27,8 +27,8 @@ export interface BlockDevice extends NamedLeg {
 }
 
 /**
- * Whether multipath claims the device as a path, or may yet. Its udev rule says so before the multipath device is
- * there, and md goes by the same word.
+ * Whether multipath claims the device as a path, or may yet. Its udev rule marks a path before the multipath
+ * device is there, and md uses the same mark.
  */
 export async function isLeftToMultipath(deviceNumber: string): Promise<boolean> {
   const record = await readAttribute(`${UDEV}/data/b${deviceNumber}`).catch(() => null);
@@ -38,7 +38,7 @@ export async function isLeftToMultipath(deviceNumber: string): Promise<boolean> 
       () => true,
       () => false,
     );
-  // udev has not seen it yet. Virtual devices are no paths.
+  // udev has not seen it yet. Virtual devices are never paths.
   for (const path of [MULTIPATH_WWIDS, `${UDEV}/control`]) if (!(await exists(path))) return false;
   return (
     !(await exists(`${BLOCK_DEVICES}/${deviceNumber}/dm`)) &&
@@ -46,7 +46,7 @@ export async function isLeftToMultipath(deviceNumber: string): Promise<boolean> 
   );
 }
 
-/** The devices that nothing is built on. A path of a multipath device is none of them. */
+/** The devices that nothing is built on. Paths of a multipath device are left out. */
 export async function topDevices(): Promise<BlockDevice[]> {
   const found = await Promise.all(
     (await readdir(BLOCK_DEVICES)).map(async (deviceNumber) => {
@@ -63,7 +63,7 @@ export async function topDevices(): Promise<BlockDevice[]> {
   return found.flat().sort((a, b) => a.name.localeCompare(b.name));
 }
 
-/** Whether I/O of the device may wait for a daemon of dmlog. What cannot be told counts as yes. */
+/** Whether I/O of the device may wait for a daemon of dmlog. True if that cannot be determined. */
 export async function liesOnMirror(deviceNumber: string, tableOf: TableOf, layer = 0): Promise<boolean> {
   try {
     for (const below of await stackedDevicesOf(deviceNumber))
@@ -81,7 +81,7 @@ export async function liesOnMirror(deviceNumber: string, tableOf: TableOf, layer
   }
 }
 
-/** A daemon looks for disks again and again. A disk that hangs would get all its threads. */
+/** A daemon scans for disks repeatedly. Without this limit a hanging disk would block all its threads. */
 const readInTime = timeoutsByKey(READ_MS_MAX);
 
 /** Null: the device fails, does not answer in time, or has not answered an earlier read yet. */

@@ -11,12 +11,12 @@ import {
 } from '@dmlog/device-mapper/internal';
 import { commandLine, shellQuote } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { deviceLinesOf, mapperDirectoryOf } from '../tables/live-table.js';
+import { deviceLinesOf, mapperDirectoryOf, numberCommand } from '../tables/live-table.js';
 import type { CopyDevice } from './copy-devices.js';
 
 export interface Anchored {
   readonly id: string;
-  /** A current one first. */
+  /** A device with a current copy comes first. */
   readonly devices: readonly Pick<CopyDevice, 'deviceNumber' | 'roomBytes'>[];
 }
 
@@ -41,15 +41,14 @@ const createCommand = (name: string, id: string): string[] => [
   ...['create', logAnchorName(name), '--uuid', logAnchorUuid(id)],
 ];
 
-/** Returns its number. */
+/** Returns the anchor's `major:minor`. */
 export async function makeLogAnchor(
   name: string,
   { id, devices }: Anchored,
   { dmsetup }: MirrorEnvironment,
 ): Promise<string> {
   await dmsetup(createCommand(name, id), `${logAnchorLines(devices).join('\n')}\n`);
-  const columns = ['-c', '--noheadings', '--separator', ':', '-o', 'major,minor'];
-  return (await dmsetup(['info', ...columns, logAnchorName(name)])).trim();
+  return (await dmsetup(numberCommand(logAnchorName(name)))).trim();
 }
 
 /** What a dry run prints in the place of {@link makeLogAnchor}. */

@@ -46,7 +46,7 @@ export async function readCopies(id: string, numbers: readonly string[]): Promis
   return found.filter((copy): copy is CopyDevice => copy?.label.mirror === id);
 }
 
-/** Lends a device whose label is, or is to be, behind `roomBytes`. */
+/** Calls `use` with a device whose label is, or will be, behind `roomBytes`, and closes it afterwards. */
 export async function withCopyDisk(
   { deviceNumber, roomBytes }: Pick<CopyDevice, 'deviceNumber' | 'roomBytes'>,
   use: (disk: CopyDisk) => Promise<void>,
@@ -56,9 +56,9 @@ export async function withCopyDisk(
   await use(disk).finally(() => disk.close());
 }
 
-/** Looks for the log devices of one log among all that nothing is built on. */
-export const copyFinder = (id: string, tableOf: TableOf, onTwins: (names: readonly string[]) => void) =>
-  new LegFinder(id, tableOf, onTwins, async (deviceNumber) => {
+/** Searches for the log devices of one log among all that nothing is built on. */
+export const copyFinder = (id: string, tableOf: TableOf, onDuplicates: (names: readonly string[]) => void) =>
+  new LegFinder(id, tableOf, onDuplicates, async (deviceNumber) => {
     const copy = await readCopy(deviceNumber);
     return copy === null ? { kind: 'none' } : { kind: 'label', label: copy.label, slot: 0 };
   });
@@ -68,7 +68,7 @@ export interface LogDevices extends Required<Pick<CopiesAccess, 'contentOn'>> {
   readonly numbers: () => readonly string[];
   readonly find: (id: string) => Promise<string | null>;
   readonly wanted: (label: Label) => readonly string[];
-  /** A device that joins gets it, if its own is older. */
+  /** A joining device gets this roster, if its own is older. */
   readonly roster: () => Roster | null;
   readonly isWritable: boolean;
 }
@@ -93,7 +93,7 @@ export function logDevicesAccess(id: string, devices: LogDevices): CopiesAccess 
     openLegs: async () => (await Promise.all(numbers().map(open))).filter((disk) => disk !== null),
     open: async (copy) => {
       const disk = await open(await find(copy).catch(() => null));
-      // A device that fails this fails the log, too.
+      // A device that fails this write will also fail the write of the log.
       if (disk !== null) await giveRoster(disk).catch(() => {});
       return disk;
     },

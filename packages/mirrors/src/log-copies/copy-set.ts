@@ -22,11 +22,11 @@ import { type CopyDevice, copyFinder, logDevicesAccess, readCopies } from './cop
 
 export class CopySet {
   readonly id: string;
-  /** The newest. Null: no device has had the log, or they have gone on apart. */
+  /** The newest label. Null: no device has had the log, or their histories have diverged. */
   readonly label: Label | null;
   /** The members that are there. Each has all of the log, unless there is a {@link doubt}. */
   readonly current: readonly CopyDevice[];
-  /** Those, then the others of the roster. */
+  /** The current devices, then the others of the roster. */
   readonly devices: readonly CopyDevice[];
   readonly roster: Roster;
   /** Some device has had the log. */
@@ -49,7 +49,7 @@ export class CopySet {
     this.devices = [...this.current, ...others];
   }
 
-  /** Begins with these devices, and looks on all others for members that are not among them. */
+  /** Begins with these devices, and searches all others for members that are not among them. */
   static async find(
     id: string,
     first: readonly CopyDevice[],
@@ -81,18 +81,19 @@ export class CopySet {
   /** Why no log may be founded on {@link current}, or null (rule: a lone leg needs a witness). */
   async doubt(): Promise<string | null> {
     const { label } = this;
-    if (label === null) return 'its log devices have gone on apart, or two have the same label';
+    if (label === null) return 'its log devices have diverged, or two have the same label';
     const copies = this.#open(false);
     const witness = await copies.witnessOf(label).finally(() => copies.close());
     const doubt = doubtOf(label, this.devices.map(idOf), witness);
     if (doubt === 'overtaken' || this.current.length === 0)
-      return 'the log devices that are there have an outdated copy of its log';
-    return (
-      doubt && 'one of its log devices is missing, and nothing tells whether the log went on there alone'
-    );
+      return 'the available log devices have an outdated copy of its log';
+    return doubt && 'one of its log devices is missing, and may have a newer log than the others';
   }
 
-  /** Makes this machine the witness, and earlier clones old. Never rejects: the daemon meets a failure again. */
+  /**
+   * Makes this machine the witness, and outdates earlier clones. Never rejects: the daemon will handle the
+   * same failure.
+   */
   async beginEpoch(): Promise<void> {
     const copies = this.#open(true);
     await copies.beginEpoch({}).catch(() => {});
@@ -100,7 +101,7 @@ export class CopySet {
   }
 
   /** The same environment for a start, whose changes of the log go to all copies. */
-  around(environment: MirrorEnvironment): MirrorEnvironment {
+  wrapEnvironment(environment: MirrorEnvironment): MirrorEnvironment {
     const { openLogDevice } = environment;
     const numbers = this.devices.map(({ deviceNumber }) => deviceNumber);
     const openAll = (open: NonNullable<typeof openLogDevice>, options: { writable: boolean }) =>

@@ -28,9 +28,9 @@ import { orderLegs } from '@dmlog/log/internal';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
 import { requireFit, requireRoom } from '../checks/device-fit.js';
 import type { KnownLegs } from '../checks/known-legs.js';
-import { isFalseReturn, likenessOf } from '../checks/leg-likeness.js';
+import { compareLeg, hasLegIdOnly } from '../checks/leg-comparison.js';
 import { requireEmpty } from '../checks/mirror-checks.js';
-import { liveSectorBytes, requireNewLegsApart } from '../checks/new-legs.js';
+import { liveSectorBytes, requireNewLegsDistinct } from '../checks/new-legs.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
@@ -39,19 +39,19 @@ import type { Declaration } from '../declarations/schema.js';
 import { isKernelName } from '../declarations/schema.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { requireDirectable, switchDirectReads, untilGrown } from '../tables/direct-reads.js';
+import { withLockedTables } from '../environment/table-lock.js';
+import { requireDirectReadsPossible, switchDirectReads, untilGrown } from '../tables/direct-reads.js';
 import { areWritesSwitched, switchDirectWrites } from '../tables/direct-writes.js';
 import { requireBare } from '../tables/labelled-tables.js';
 import { nodeOfNumber } from '../tables/live-mirrors.js';
 import { isUp, mirrorLinesOf, readMirror } from '../tables/live-table.js';
-import { withLockedTables } from '../tables/locked-tables.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
-import { atWork } from './attach.js';
+import { deviceBusy } from './attach.js';
 import { adjustLogs } from './change-logs.js';
 import { adjustLog } from './replace-log.js';
-import { type DeclaredFlags, eachDeclared, finishBrokenOff, leaveDown, start } from './up.js';
+import { type DeclaredFlags, eachDeclared, finishInterruptedSwitch, leaveDown, start } from './up.js';
 
-/** `adjust`: brings live mirrors to what their declarations say, and makes those that are not there. */
+/** `adjust`: makes live mirrors match their declarations, and starts those that are down. */
 export function adjust(
   names: readonly string[],
   flags: DeclaredFlags,
@@ -60,7 +60,7 @@ export function adjust(
 ): Promise<number> {
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
-    await finishBrokenOff(name, flags, environment);
+    await finishInterruptedSwitch(name, flags, environment);
     if (!(await isUp(name, environment)))
       return declaration.atBoot === false
         ? leaveDown(name, environment)
@@ -108,11 +108,11 @@ async function adjustReads(
     const [line = ''] = device.lines;
     const mirror = parseMirrorLine(line);
     if (mirror === null || isAsDeclared(mirror)) return [];
-    if (device.state !== 'live') throw atWork(device.name);
+    if (device.state !== 'live') throw deviceBusy(device.name);
     const lacksLeg = legsIn(line).some(
       (leg) => nodeOfNumber(environment.sysfsRoot, leg.device) === standInPath(name),
     );
-    if (directReads) requireDirectable(name, mirror, lacksLeg);
+    if (directReads) requireDirectReadsPossible(name, mirror, lacksLeg);
     await switchDirectReads(name, device, environment, dryRun);
     return dryRun ? [] : [`direct reads are ${directReads ? 'on' : 'off'}`];
   });
@@ -132,14 +132,14 @@ async function adjustWrites(
   return withLockedTables(environment, async () => {
     const device = await readMirror(name, environment);
     if (isAsDeclared(device.lines)) return [];
-    if (device.state === 'busy') throw atWork(device.name);
+    if (device.state === 'busy') throw deviceBusy(device.name);
     await switchDirectWrites(name, device, directWrites, environment, dryRun);
     return dryRun ? [] : [`direct writes are ${directWrites ? 'on' : 'off'}`];
   });
 }
 
 /**
- * Exchanges the table of a live mirror for one with the declared legs and length. Returns what changed.
+ * Reloads a live mirror with the declared legs and length. Returns what changed.
  *
  * @param typed names that the operator has just typed. They mean the devices that they lead to now.
  */
@@ -153,20 +153,23 @@ export async function adjustLive(
   const device = await readMirror(name, environment);
   const mirror = device.lines.length === 1 ? parseMirrorLine(device.lines[0] as string) : null;
   if (mirror === null)
-    throw new CommandFailure(ExitCode.USAGE, `${name} has several segments, which no declaration has`);
+    throw new CommandFailure(
+      ExitCode.USAGE,
+      `${name} has several segments, which a declaration cannot describe`,
+    );
   const found = await findDeclared(declaration, environment);
   requireSameLog(declaration, found, mirror.log);
   const live = legsIn(device.lines[0] as string);
   const plan = await planLegs(declaration, found, { live, typed }, environment);
   const lengthSectors = lengthOf(declaration, Number(mirror.lengthSectors));
   const changes = [
-    ...plan.added.map(({ word }) => `${word} is a leg now, and is copied whole`),
-    ...plan.returned.map(({ word }) => `${word} is a leg again, and gets what it lacks`),
+    ...plan.added.map(({ word }) => `${word} is now a leg, and gets a full resync`),
+    ...plan.returned.map(({ word }) => `${word} is a leg again, and gets the writes that it missed`),
     ...plan.removed
       .map(({ device: number }) => nodeOfNumber(environment.sysfsRoot, number) ?? number)
       .filter((leg) => leg !== standInPath(name))
-      .map((leg) => `${leg} is no leg any more`),
-    ...plan.forgotten.map((leg) => `${leg} is not waited for any more, and the first leg is copied whole`),
+      .map((leg) => `${leg} is no longer a leg`),
+    ...plan.forgotten.map((leg) => `${leg} is no longer expected back, and the first leg is copied in full`),
     ...(lengthSectors === Number(mirror.lengthSectors)
       ? []
       : [`it has ${lengthSectors} sectors instead of ${mirror.lengthSectors}`]),
@@ -187,9 +190,9 @@ export async function adjustLive(
   for (const leg of plan.returned) requireRoom(leg, shape);
   for (const leg of plan.added) requireFit(leg, shape);
   const staying = [...plan.kept.map((leg) => leg.found), ...(found.log === null ? [] : [found.log])];
-  requireNewLegsApart([...plan.returned, ...plan.added], staying);
+  requireNewLegsDistinct([...plan.returned, ...plan.added], staying);
   if (flags.force !== true) for (const leg of plan.added) requireEmpty(leg, name);
-  // Whatever the log says of the others: a new leg has nothing. Only a new log forgets a missing leg.
+  // A new leg needs a full resync, whatever the log has. Only a new log forgets a missing leg.
   const args =
     plan.added.length + plan.forgotten.length === 0 ? mirror.log.args : [...mirror.log.args, 'sync'];
   const line = formatMirrorLine({
@@ -204,13 +207,13 @@ export async function adjustLive(
     environment.out(loadLine(device, await next()) + commandLine(resumeCommand(device.name)));
     return [];
   }
-  await withLockedTables(environment, () => exchangeUnchanged(device, next, environment));
+  await withLockedTables(environment, () => reloadIfUnchanged(device, next, environment));
   if (device.name !== name) await untilGrown(name, lengthSectors, environment);
   return changes;
 }
 
 /** @throws CommandFailure where the mirror has another table than the one that `next` was planned for. */
-async function exchangeUnchanged(
+async function reloadIfUnchanged(
   { name, lines }: LiveDevice,
   next: ChangeLines,
   { dmsetup }: MirrorEnvironment,
@@ -219,18 +222,18 @@ async function exchangeUnchanged(
   if (now.state !== 'busy' && now.lines.join() !== lines.join())
     throw new CommandFailure(
       ExitCode.NOT_DONE,
-      `${name} has got another table meanwhile: see dmlogctl status, then try again; nothing was changed`,
+      `${name} was reloaded by something else in the meantime: see dmlogctl status, then try again; nothing was changed`,
     );
   if (await exchangeTable(dmsetup, now, next)) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name} is suspended, or another table waits in it (dmsetup info ${shellQuote(name)}): somebody is at work on it; nothing was changed`,
+    `${name} is suspended, or has an inactive table (dmsetup info ${shellQuote(name)}): another command may be changing it; nothing was changed`,
   );
 }
 
 /**
- * @throws CommandFailure where the log would be another one: no exchange of tables does that without a copy
- *   of everything.
+ * @throws CommandFailure if the declaration describes another log. A reload could change that only with a
+ *   full resync.
  */
 function requireSameLog(
   { name, log, logs, uuid, regionSize }: Declaration,
@@ -252,7 +255,7 @@ function requireSameLog(
   if (changed.length === 0) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name}: ${changed.join(' and ')} cannot change while the mirror is there. Nothing was changed; unmount it, then: dmlogctl down ${name} && dmlogctl up ${name}`,
+    `${name}: ${changed.join(' and ')} cannot change while the mirror is up. Nothing was changed; unmount it, then: dmlogctl down ${name} && dmlogctl up ${name}`,
   );
 }
 
@@ -261,14 +264,14 @@ function lengthOf({ name, size }: Declaration, liveSectors: number): number {
   if (wanted >= liveSectors) return wanted;
   throw new CommandFailure(
     ExitCode.USAGE,
-    `${name} has ${liveSectors} sectors, and ${wanted} are declared: what is behind them would be cut off; nothing was changed`,
+    `${name} has ${liveSectors} sectors, and ${wanted} are declared: the data beyond that would be cut off; nothing was changed`,
   );
 }
 
 interface LegsPlan {
   readonly kept: readonly (TableLeg & { readonly found: TypedDevice })[];
   readonly added: readonly TypedDevice[];
-  /** The log knows them and what they lack, and they hold the rest. */
+  /** Legs that come back. The log has the regions that they lack, and they hold the rest. */
   readonly returned: readonly TypedDevice[];
   readonly removed: readonly TableLeg[];
   /** Names of missing legs that are not declared any more. */
@@ -283,7 +286,7 @@ async function planLegs(
 ): Promise<LegsPlan> {
   const wanted = paths.flatMap((path, i) => {
     const [named, known] = [found.named[i], found.legs[i]];
-    // For a name that changes at each boot, the disk that the log knows by its id counts, wherever it is.
+    // If the path may change at each boot, the disk with the recorded id is used, wherever it is.
     const isByRecord = isKernelName(path) && !typed.includes(path) && known?.leg?.identity != null;
     return (isByRecord ? known : (named ?? known)) ?? [];
   });
@@ -294,8 +297,8 @@ async function planLegs(
   for (const device of wanted) {
     if (isLive(device) || source === undefined || device.leg === undefined || !knows(found.known, device.leg))
       continue;
-    const isCopy = (await likenessOf(source, device, found.log, environment)) === 'copy';
-    if (isCopy && !(await isFalseReturn(source, device, found.log, environment))) returned.push(device);
+    const isCopy = (await compareLeg(source, device, found.log, environment)) === 'copy';
+    if (isCopy && !(await hasLegIdOnly(source, device, found.log, environment))) returned.push(device);
   }
   // No disk is overwritten only because it has the id of a leg.
   const declared = wanted.filter((leg) => isLive(leg) || returned.includes(leg) || found.named.includes(leg));
@@ -321,8 +324,8 @@ async function planLegs(
 }
 
 /**
- * Whether the log says what this very device lacks. One that nothing identifies is known by its number,
- * for one boot; a new disk must never be taken for an old one, as it would not be copied whole.
+ * Whether the log tracks what this very device lacks. A device without an id is known by its number, for one
+ * boot. A new disk must never be mistaken for an old disk, because it would not get a full resync.
  */
 function knows(record: KnownLegs | null, { identity, deviceNumber, sequence }: FoundLeg): boolean {
   if (record === null) return false;
@@ -340,7 +343,7 @@ async function sourcesOf(name: string, { dmsetup }: MirrorEnvironment): Promise<
   const [line = ''] = parseLines(await dmsetup(['status', '--noflush', name]));
   const status = parseMirrorStatus(line);
   if (status === null)
-    throw new CommandFailure(ExitCode.SYSTEM, `the kernel does not tell how the legs of ${name} are`);
+    throw new CommandFailure(ExitCode.SYSTEM, `the kernel does not report the state of the legs of ${name}`);
   const legs = status.inSync < status.regions ? status.legs.slice(0, 1) : status.legs;
   return legs.flatMap(({ device, health }) => (health === 'A' ? device : []));
 }

@@ -17,10 +17,10 @@ import { requireUuid } from '../checks/mirror-checks.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { withLockedTables } from '../environment/table-lock.js';
 import { requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
-import { withLockedTables } from '../tables/locked-tables.js';
-import { type DryRun, explained, type NewLogs } from './create.js';
+import { type DryRun, type NewLogs, withReason } from './create.js';
 
 export interface AttachFlags extends DryRun {
   readonly uuid?: string;
@@ -65,7 +65,7 @@ export function handOverMirror(name: string, flags: DryRun, environment: MirrorE
     if (type === 'core' || type === 'disk') return { kind: type, args };
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${name} has a log of type ${type}: the kernel has no clustered logs; make it a local one first, on one node, with the mirror removed on all others`,
+      `${name} has a log of type ${type}: the kernel has no clustered logs; make it a local mirror first, on one node, with the mirror removed on all others`,
     );
   };
   return withLockedTables(environment, () =>
@@ -74,16 +74,16 @@ export function handOverMirror(name: string, flags: DryRun, environment: MirrorE
 }
 
 interface Move {
-  /** Whose the logs become. */
+  /** Who keeps the logs afterwards. */
   readonly of: 'daemon' | 'kernel';
-  /** Null: the log is there already. */
+  /** Returns null for a log that needs no move. */
   readonly move: (log: TableLog) => TableLog | null;
   readonly made?: NewLogs;
 }
 
 /**
  * Gives the mirrors of a live device other logs, and keeps the rest of the table. Kernel and daemon share the
- * image format of a disk log, so the kernel exchanges those tables in one step. A core log's state is lost.
+ * image format of a disk log, so the kernel reloads those tables in one step. A core log's state is lost.
  * The device is therefore suspended, and the new log starts in sync only if the old log was fully in sync.
  */
 async function moveLogs(
@@ -114,22 +114,22 @@ async function moveLogs(
     return formatMirrorLine({ ...mirror, log });
   });
   if (moved.every((line, i) => line === device.lines[i]))
-    throw new CommandFailure(ExitCode.USAGE, `${name} has a log of the ${of} already`);
-  if (device.state === 'busy') throw atWork(name);
+    throw new CommandFailure(ExitCode.USAGE, `${name} already uses the ${of}'s log`);
+  if (device.state === 'busy') throw deviceBusy(name);
   const next = await completeLegsFirst(dmsetup, name, moved);
   const hasMemory = next.some((line) => isInMemory(parseMirrorLine(line)));
   const sinceMs = Date.now();
   const failure = async (error: unknown): Promise<CommandFailure> =>
-    error instanceof CommandFailure ? error : explained(error as Error, sinceMs, made);
+    error instanceof CommandFailure ? error : withReason(error as Error, sinceMs, made);
   if (hasMemory) {
-    if (device.state !== 'live') throw atWork(name);
-    await exchangeSuspended(device, next, flags, environment, failure);
+    if (device.state !== 'live') throw deviceBusy(name);
+    await reloadSuspended(device, next, flags, environment, failure);
   } else if (flags.dryRun === true) out(loadLine(device, next) + commandLine(resumeCommand(name)));
   else {
     const isDone = await exchangeTable(dmsetup, device, () => next).catch(async (error: unknown) => {
       throw keptTable(name, await failure(error));
     });
-    if (!isDone) throw atWork(name);
+    if (!isDone) throw deviceBusy(name);
   }
   return ExitCode.OK;
 }
@@ -137,7 +137,7 @@ async function moveLogs(
 const isInMemory = (mirror: MirrorLine | null): boolean =>
   mirror !== null && (mirror.log.type ?? mirror.log.kind) === 'core';
 
-async function exchangeSuspended(
+async function reloadSuspended(
   device: LiveDevice,
   lines: readonly string[],
   flags: DryRun,
@@ -145,25 +145,26 @@ async function exchangeSuspended(
   failure: (error: unknown) => Promise<CommandFailure>,
 ): Promise<void> {
   const { name } = device;
-  // What the kernel holds since a leg failed goes to the next table, instead of ending with an I/O error.
+  // Writes that the kernel holds after a leg failure pass to the next table, instead of ending with an I/O
+  // error.
   const suspend = ['suspend', '--noflush', name];
   if (flags.dryRun === true) {
-    const { next, warnings } = withWhatIsInSync(name, lines, await dmsetup(['status', name]));
+    const { next, warnings } = withNosyncIfInSync(name, lines, await dmsetup(['status', name]));
     out(warnings + commandLine(suspend) + loadLine(device, next) + commandLine(resumeCommand(name)));
     return;
   }
   await dmsetup(suspend);
   try {
-    const { next, warnings } = withWhatIsInSync(name, lines, await dmsetup(['status', name]));
+    const { next, warnings } = withNosyncIfInSync(name, lines, await dmsetup(['status', name]));
     out(warnings);
     await dmsetup(loadCommand(device), `${next.join('\n')}\n`);
     await dmsetup(resumeCommand(name));
   } catch (error) {
-    // Whatever failed, the mirror must not stay suspended: with the table that it has.
+    // Whatever failed, the mirror must not stay suspended. It resumes with its old table.
     await dmsetup(resumeCommand(name)).catch((cause: unknown) => {
       throw new CommandFailure(
         ExitCode.SYSTEM,
-        `${(error as Error).message}; then ${(cause as Error).message}: ${name} IS SUSPENDED, and all its I/O waits. Nothing is lost; \`${commandLine(['resume', name]).trim()}\` lets it go on`,
+        `${(error as Error).message}; then ${(cause as Error).message}: ${name} IS SUSPENDED, and all its I/O waits. Nothing is lost; \`${commandLine(['resume', name]).trim()}\` resumes it`,
         { cause },
       );
     });
@@ -171,8 +172,8 @@ async function exchangeSuspended(
   }
 }
 
-/** Logs in memory begin in sync where everything is, as the status of the suspended device says. */
-function withWhatIsInSync(
+/** Adds `nosync` to each core log whose mirror is fully in sync by the status of the suspended device. */
+function withNosyncIfInSync(
   name: string,
   lines: readonly string[],
   status: string,
@@ -186,7 +187,7 @@ function withWhatIsInSync(
     if (its === undefined || its === null) {
       throw new CommandFailure(
         ExitCode.SYSTEM,
-        `dmsetup status says ${JSON.stringify(status.trim())}, which is no mirror's`,
+        `dmsetup status says ${JSON.stringify(status.trim())}, which is not the status of a mirror`,
       );
     }
     const letters = its.legs.map(({ health }) => health).join('');
@@ -198,15 +199,15 @@ function withWhatIsInSync(
   return { next, warnings };
 }
 
-export function atWork(name: string): CommandFailure {
+export function deviceBusy(name: string): CommandFailure {
   return new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name} is suspended, or another table waits in it (dmsetup info ${shellQuote(name)}): somebody is at work on it, or a command broke off. Nothing was changed; \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops what waits`,
+    `${name} is suspended, or has an inactive table (dmsetup info ${shellQuote(name)}): another command is changing it, or was interrupted. Nothing was changed; \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops the inactive table`,
   );
 }
 
-/** The same failure, with what has become of the mirror. */
+/** The same failure, with the state that the mirror is left in. */
 function keptTable(name: string, cause: CommandFailure): CommandFailure {
-  const message = `${cause.message}; ${name} goes on with the table that it had, and where another waits in it (dmsetup info), \`${commandLine(['clear', name]).trim()}\` drops that`;
+  const message = `${cause.message}; ${name} keeps its old table. If it also has an inactive table (dmsetup info), \`${commandLine(['clear', name]).trim()}\` drops that`;
   return new CommandFailure(cause.exitCode, message, { cause });
 }

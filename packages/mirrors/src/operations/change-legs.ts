@@ -13,11 +13,11 @@ import {
   redeclare,
 } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
-import { lookAtDevice, type TypedDevice } from '../devices/block-device.js';
+import { probeDevice, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { isUp, readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
-import { followDeclarations } from '../udev/hide.js';
+import { updateUdevRules } from '../udev/hide.js';
 import { adjustLive } from './adjust.js';
 import type { DryRun } from './create.js';
 import { changeLabelledLegs } from './labelled-legs.js';
@@ -33,7 +33,7 @@ export interface LegFlags extends DryRun {
   readonly timeout: number;
 }
 
-/** What becomes of the legs of a mirror: either may be absent. */
+/** A change of legs: the leg to remove, the leg to add, or both. */
 export interface LegChange {
   readonly old?: string;
   readonly new?: string;
@@ -63,7 +63,7 @@ export async function changeLegs(
   if (line !== null && isLabelled(line.log)) {
     const onAdded = async (): Promise<void> => {
       if (isDeclared && change.new !== undefined) await dropSpare(directory, name, change.new);
-      await followDeclarations(environment);
+      await updateUdevRules(environment);
     };
     return changeLabelledLegs({ name, line, flags, connect: connection, environment }, change, onAdded);
   }
@@ -72,10 +72,10 @@ export async function changeLegs(
   const isShared = log !== undefined && isClustered(log);
   const legs = isShared
     ? await changeSharedLegs(before, uuid, { ...change, ...flags }, connection, environment)
-    : await changeOwnLegs(before, change, flags, environment);
+    : await changeLocalLegs(before, change, flags, environment);
   if (flags.dryRun === true) return ExitCode.OK;
   if (isDeclared) await redeclare(directory, name, { legs }, change.new);
-  await followDeclarations(environment);
+  await updateUdevRules(environment);
   if (isShared)
     environment.out(
       `${name}: all nodes have changed the legs${isDeclared ? `; copy ${fileOf(directory, name)} to the others` : ''}\n`,
@@ -85,7 +85,7 @@ export async function changeLegs(
 }
 
 /** For a mirror of this machine alone. Returns the legs to declare. */
-async function changeOwnLegs(
+async function changeLocalLegs(
   before: Declaration,
   change: LegChange,
   flags: LegFlags,
@@ -98,25 +98,25 @@ async function changeOwnLegs(
   return legs;
 }
 
-/** @throws CommandFailure where the old leg is none, or too few would be left. */
+/** @throws CommandFailure if the old device is not a leg, or too few legs would be left. */
 async function legsAfter(
   { name, legs }: Declaration,
   change: LegChange,
   environment: MirrorEnvironment,
 ): Promise<string[]> {
-  const look = environment.lookAtDevice ?? lookAtDevice;
-  const orNull = (path: string): Promise<TypedDevice | null> => look(path).catch(() => null);
+  const orNull = (path: string): Promise<TypedDevice | null> =>
+    probeDevice(path, environment).catch(() => null);
   const devices = await Promise.all(legs.map(orNull));
   const numbers = devices.map((device) => device?.number ?? null);
   let added: string | null = null;
   let placeOfNew = -1;
   if (change.new !== undefined) {
-    const { number } = await look(change.new);
+    const { number } = await probeDevice(change.new, environment);
     placeOfNew = numbers.indexOf(number);
     const isTypedNumber = !change.new.startsWith('/');
     added = isTypedNumber ? change.new : ((await lastingName(change.new, number)) ?? change.new);
   }
-  // A mirror that is not declared has this in the place of a leg that died.
+  // An undeclared mirror has a stand-in in the place of a dead leg.
   const standIn = devices.findIndex((device) => device?.leg?.isStandIn === true);
   let at = -1;
   if (change.old !== undefined) {
@@ -128,13 +128,13 @@ async function legsAfter(
     if (at < 0) {
       throw new CommandFailure(
         ExitCode.USAGE,
-        `${change.old} is no leg of ${name}: its legs are ${legs.join(', ')}; nothing was changed`,
+        `${change.old} is not a leg of ${name}: its legs are ${legs.join(', ')}; nothing was changed`,
       );
     }
     if (placeOfNew >= 0 && placeOfNew !== at)
       throw new CommandFailure(
         ExitCode.USAGE,
-        `${change.new} is a leg of ${name} already; nothing was changed. To go on without ${change.old}: dmlogctl leg remove ${name} ${change.old}`,
+        `${change.new} is a leg of ${name} already; nothing was changed. To continue without ${change.old}: dmlogctl leg remove ${name} ${change.old}`,
       );
   }
   const next = legs.filter((_, i) => i !== at && i !== standIn);
@@ -144,6 +144,6 @@ async function legsAfter(
   if (next.length >= 2) return next;
   throw new CommandFailure(
     ExitCode.USAGE,
-    `${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>; a leg that died needs no command until then`,
+    `${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>; a dead leg does not have to be removed first`,
   );
 }

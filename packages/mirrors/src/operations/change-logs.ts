@@ -13,13 +13,13 @@ import {
   redeclare,
 } from '../declarations/files.js';
 import { type Declaration, logsOf } from '../declarations/schema.js';
-import { lookAtDevice, numberOf, orMissing } from '../devices/block-device.js';
+import { numberOrNull, orMissing, probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import type { CopySet } from '../log-copies/copy-set.js';
 import { requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
-import { followDeclarations } from '../udev/hide.js';
+import { updateUdevRules } from '../udev/hide.js';
 import { idIn, type LiveLog, liveCopies, planAdd, removeCopy, requireOtherCopy } from './log-devices.js';
 import { type LogFlags, replaceLog } from './replace-log.js';
 
@@ -55,7 +55,7 @@ export async function changeLog(
   if (flags.remove === true) await remove(log, declaration, copies, path, flags);
   else await add(log, declaration, copies, path, flags);
   if (flags.dryRun === true) return ExitCode.OK;
-  await followDeclarations(environment);
+  await updateUdevRules(environment);
   if (declaration.clustered === true)
     environment.out(`${name}: copy ${fileOf(directory, name)} to the other nodes\n`);
   return ExitCode.OK;
@@ -69,24 +69,24 @@ async function add(
   flags: ChangeFlags,
 ): Promise<void> {
   const { name, environment } = log;
-  const device = await (environment.lookAtDevice ?? lookAtDevice)(path);
+  const device = await probeDevice(path, environment);
   const known = await idIn(copies, device.number);
   const [old] = flags.add === true ? [] : (copies?.missing ?? []).filter((id) => id !== known);
   if (known !== null && copies?.missing.includes(known) === true)
     throw refusal(
-      `${path} is a log device of ${name} already, and fails. To try it anew: --remove, then --add`,
+      `${path} is a log device of ${name} already, and is failing. To try it again: --remove, then --add`,
     );
   if (flags.add !== true && old === undefined)
-    throw refusal(`all log devices of ${name} work. For one more give --add`);
+    throw refusal(`all log devices of ${name} work. To add another, give --add`);
   const step = known === null ? await planAdd(log, device, flags.force === true) : null;
   if (flags.dryRun === true)
     return environment.out(`# the daemon would keep a copy of the log of ${name} on ${path}\n`);
   const paths = logsOf(declaration);
   const isDeclared = (await Promise.all(paths.map(numberOrNull))).includes(device.number);
-  const lasting =
+  const persistent =
     (await lastingName(path, device.number)) ??
     (path.startsWith('/dev/') ? path : `/dev/block/${device.number}`);
-  const logs = isDeclared ? paths : [...paths, lasting];
+  const logs = isDeclared ? paths : [...paths, persistent];
   // The file comes first: a start has to wait for the new device as soon as that may have the only copy.
   await declare(log, logs, path);
   await step?.();
@@ -110,7 +110,7 @@ async function remove(
   const id = named ?? (path === MISSING ? copies.missing[0] : paths.includes(path) ? dead[0] : undefined);
   if (id === undefined)
     throw refusal(
-      `${path} is no log device of ${name}. For one that is gone, write its declared name, or "${MISSING}"`,
+      `${path} is not a log device of ${name}. For a device that is gone, write its declared name, or "${MISSING}"`,
     );
   requireOtherCopy(name, copies, id);
   if (dryRun === true)
@@ -120,10 +120,10 @@ async function remove(
     paths.filter((other) => other !== path),
     id,
   );
-  environment.out(`${name}: ${path} has no copy of its log any more\n`);
+  environment.out(`${name}: ${path} no longer has a copy of its log\n`);
 }
 
-/** Removes a device, and declares those that stay: by these words, as far as they name them. */
+/** Removes a device, and declares the remaining devices, by these paths where possible. */
 async function drop(log: LiveLog, paths: readonly string[], id: string): Promise<void> {
   await removeCopy(log, id);
   const copies = (await liveCopies(log)) as CopySet;
@@ -138,8 +138,6 @@ async function drop(log: LiveLog, paths: readonly string[], id: string): Promise
 
 const declare = ({ name, environment }: LiveLog, logs: readonly string[], taken?: string): Promise<void> =>
   redeclare(environment.mirrorsDirectory ?? MIRRORS_DIRECTORY, name, { logs }, taken);
-
-const numberOrNull = (path: string): Promise<string | null> => numberOf(path).catch(() => null);
 
 async function idAt(copies: CopySet | null, path: string): Promise<string | null> {
   const number = await numberOrNull(path);
@@ -160,15 +158,15 @@ export async function adjustLogs(
   let copies = await liveCopies(log);
   if (copies === null && (only === undefined || !numbers.includes(only))) return [];
   const changes: string[] = [];
-  const tell = (text: string): void =>
+  const report = (text: string): void =>
     dryRun ? environment.out(`# ${name}: ${text}\n`) : void changes.push(text);
   for (const [i, path] of logs.entries()) {
     if (numbers[i] === only || (await idAt(copies, path)) !== null) continue;
-    const device = await orMissing((environment.lookAtDevice ?? lookAtDevice)(path));
+    const device = await orMissing(probeDevice(path, environment));
     if (device === null || device.content === 'unreadable') continue;
     const step = await planAdd(log, device, force);
     if (!dryRun) await step();
-    tell(`its log has a copy on ${path}`);
+    report(`its log has a copy on ${path}`);
     copies = await liveCopies(log);
   }
   const ids = await Promise.all(logs.map((path) => idAt(copies, path)));
@@ -176,7 +174,7 @@ export async function adjustLogs(
   for (const id of ids.includes(null) ? [] : (copies?.roster.ids ?? [])) {
     if (ids.includes(id)) continue;
     if (!dryRun) await removeCopy(log, id);
-    tell('a log device that is not declared has no copy any more');
+    report('a log device that is not declared was removed');
   }
   return changes;
 }

@@ -21,15 +21,15 @@ import { declaredNames, fileOf, MIRRORS_DIRECTORY, textOf, writeDeclaration } fr
 import { formatDeclaration, parseDeclaration } from '../declarations/schema.js';
 import { numberOf } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { withLockedTables } from '../environment/table-lock.js';
 import { copiesAccess, thisOwner } from '../labels/disks.js';
 import { unlabelDisk } from '../labels/format.js';
 import { labelledLine, makeAnchor, removeAnchor, requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf, readMirror } from '../tables/live-table.js';
-import { withLockedTables } from '../tables/locked-tables.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
-import { followDeclarations } from '../udev/hide.js';
+import { updateUdevRules } from '../udev/hide.js';
 import { switchDirectPaths } from './adjust.js';
-import { atWork } from './attach.js';
+import { deviceBusy } from './attach.js';
 import {
   declarationOf,
   type LabelledFlags,
@@ -82,7 +82,7 @@ export async function convertMirror(
     throw new CommandFailure(ExitCode.NOT_DONE, message, { cause });
   }
   await switchDirectPaths(name, true, environment);
-  await followDeclarations(environment);
+  await updateUdevRules(environment);
   environment.out(
     `${name} is labelled now. Its old legs and log device are free, and hold old data: wipe them\n`,
   );
@@ -100,9 +100,8 @@ async function convertible(
   const line = parseMirrorLine(text);
   if (line === null || more.length > 0) throw refusal(`${name} has several segments`);
   if (line.log.kind !== 'userspace')
-    throw refusal(`${name} has a log of the kernel: dmlogctl mirror attach ${name}`);
-  if (isClustered(line.log))
-    throw refusal(`${name} is clustered, and only a mirror of one machine is converted`);
+    throw refusal(`${name} uses the kernel's log: dmlogctl mirror attach ${name}`);
+  if (isClustered(line.log)) throw refusal(`${name} is clustered, and only local mirrors can be converted`);
   if (acknowledgesWithout(line)) throw refusal(`${name} lacks a leg, or handle_errors`);
   const legs = legsIn(text).map(({ device }) => device);
   if (legs.length + paths.length > RECORD_LEGS_MAX)
@@ -122,17 +121,17 @@ async function addLegs(
   environment: MirrorEnvironment,
 ): Promise<void> {
   const device = await readMirror(name, environment);
-  await requireWhole(device, environment);
+  await requireAllInSync(device, environment);
   const [text = ''] = device.lines;
   const line = parseMirrorLine(text) as MirrorLine;
   const added = numbers.map((number) => ({ device: number, offsetSectors: layout.dataOffsetSectors }));
   const copied = formatMirrorLine({ ...line, log: { ...line.log, args: [...line.log.args, 'sync'] } });
   const next = withLegs(copied, [...legsIn(text), ...added], true);
-  if (!(await exchangeTable(environment.dmsetup, device, () => [next]))) throw atWork(device.name);
+  if (!(await exchangeTable(environment.dmsetup, device, () => [next]))) throw deviceBusy(device.name);
 }
 
 /** @throws CommandFailure unless all legs, and these among them, are alive and have all data. */
-async function requireWhole(
+async function requireAllInSync(
   { name }: LiveDevice,
   { dmsetup }: MirrorEnvironment,
   numbers: readonly string[] = [],
@@ -141,10 +140,10 @@ async function requireWhole(
   const isAlive = status?.legs.every(({ health }) => health === 'A') === true;
   const hasAll = numbers.every((number) => status?.legs.some(({ device }) => device === number));
   if (isAlive && hasAll && status.inSync === status.regions) return;
-  throw new CommandFailure(ExitCode.NOT_DONE, 'a leg has failed meanwhile: see dmlogctl status');
+  throw new CommandFailure(ExitCode.NOT_DONE, 'a leg has failed in the meantime: see dmlogctl status');
 }
 
-/** The declaration decides which disks a boot takes. So no write comes between it and the new table. */
+/** The declaration decides which disks a boot takes. So no write may come between it and the new table. */
 async function switchOver(
   device: LiveDevice,
   wiped: WipedDisks,
@@ -152,7 +151,7 @@ async function switchOver(
 ): Promise<void> {
   const { name } = device;
   const { dmsetup, mirrorsDirectory: directory = MIRRORS_DIRECTORY } = environment;
-  if (device.state !== 'live') throw atWork(name);
+  if (device.state !== 'live') throw deviceBusy(name);
   const numbers = wiped.legs.map(({ device: { number } }) => number);
   const before = (await declaredNames(directory)).includes(name) ? await textOf(directory, name) : null;
   const { atBoot, waitSeconds, spares, spareAfterSeconds } =
@@ -167,7 +166,7 @@ async function switchOver(
   );
   try {
     await dmsetup(['suspend', '--noflush', '--nolockfs', name]);
-    await requireWhole(device, environment, numbers);
+    await requireAllInSync(device, environment, numbers);
     await flushDevices(numbers.map((deviceNumber) => ({ deviceNumber })));
     await labelNewDisks(wiped, 'full');
     await beginFirstEpoch(wiped.label, numbers, wiped.witness?.device.number ?? null);

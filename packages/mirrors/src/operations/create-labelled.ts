@@ -1,16 +1,16 @@
 import { formatBytes, SECTOR_BYTES } from '@dmlog/base';
 import type { Connection } from '@dmlog/control';
-import { answering } from '@dmlog/control/internal';
+import { waitForDaemon } from '@dmlog/control/internal';
 import { logUuidOf } from '@dmlog/device-mapper/internal';
 import { type ClusterClaim, isLayout, type Label, type Layout, layoutFor } from '@dmlog/legs/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
-import { requireApart } from '../checks/mirror-checks.js';
+import { requireNoOverlap } from '../checks/mirror-checks.js';
 import { requireLabelFit } from '../checks/new-legs.js';
-import { CommandFailure, ExitCode } from '../common/failure.js';
+import { CommandFailure, creationRefusal, ExitCode } from '../common/failure.js';
 import { parseBytes } from '../common/sizes.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, writeDeclaration } from '../declarations/files.js';
 import { type Declaration, formatDeclaration } from '../declarations/schema.js';
-import { lookAtDevice, type TypedDevice } from '../devices/block-device.js';
+import { probeDevice, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { newId, readLabelOf } from '../labels/disks.js';
 import {
@@ -23,21 +23,18 @@ import {
 } from '../labels/format.js';
 import { ownClaim } from '../labels/own-cluster.js';
 import { linesOf } from '../tables/live-table.js';
-import { followDeclarations } from '../udev/hide.js';
+import { updateUdevRules } from '../udev/hide.js';
 import { startLabelled } from './start-labelled.js';
 
 /** The options of `dmlogctl create`. */
 export interface LabelledFlags {
   readonly clustered?: boolean;
   readonly size?: string;
-  /** A small device that tells whether a lone leg has all data. */
+  /** A small device that records whether a lone leg has all data. */
   readonly witness?: string;
   /** Overwrite what is on the disks. */
   readonly force?: boolean;
 }
-
-const refusal = (message: string): CommandFailure =>
-  new CommandFailure(ExitCode.USAGE, `${message}; nothing was made`);
 
 /** `create`: labels the disks, declares their mirror, and starts it. */
 export async function createLabelled(
@@ -49,12 +46,12 @@ export async function createLabelled(
 ): Promise<number> {
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
   if ((await declaredNames(directory)).includes(name))
-    throw refusal(`${name} is declared already, in ${fileOf(directory, name)}: choose another name`);
+    throw creationRefusal(`${name} is declared already, in ${fileOf(directory, name)}: choose another name`);
   if ((await linesOf(name, environment)) !== null)
-    throw refusal(`there is a device ${name} already (dmsetup ls)`);
+    throw creationRefusal(`there is a device ${name} already (dmsetup ls)`);
   const disks = await probeNewDisks(name, paths, flags, environment);
   const layout = layoutOf(disks.legs, flags.size);
-  await requireDaemon(await answering(connect, 0, environment.signal), flags.clustered === true);
+  await requireDaemon(await waitForDaemon(connect, 0, environment.signal), flags.clustered === true);
   const wiped = await wipeNewDisks(
     name,
     disks,
@@ -71,11 +68,10 @@ export async function createLabelled(
     const message = `${cause.message}. The disks are labelled, and ${name} is declared: dmlogctl up ${name} tries again`;
     throw new CommandFailure(ExitCode.NOT_DONE, message, { cause });
   });
-  await followDeclarations(environment);
+  await updateUdevRules(environment);
   const size = formatBytes(layout.lengthSectors * SECTOR_BYTES);
   environment.out(`/dev/mapper/${name} is ready: ${size} on ${paths.join(' and ')}\n`);
-  if (copiesAll)
-    environment.out('the disks held other data, so the first is copied to the others meanwhile\n');
+  if (copiesAll) environment.out('the disks held other data, so the first is being copied to the others\n');
   if (label.isClustered) environment.out(`on each other node: dmlogctl import ${name}\n`);
   return ExitCode.OK;
 }
@@ -94,9 +90,13 @@ export const declarationOf = (name: string, { mirror, isClustered }: Label): Dec
 export async function requireDaemon(connection: Connection, isClustered: boolean): Promise<void> {
   const { status } = await connection.status();
   if (status.labelVersion === undefined)
-    throw refusal(`the daemon is of version ${status.version}, and knows no labelled mirrors: upgrade it`);
+    throw creationRefusal(
+      `the daemon has version ${status.version}, and does not support labelled mirrors: upgrade it`,
+    );
   if (isClustered && status.tendsSharedLegs !== true)
-    throw refusal('a clustered mirror needs clusterd, with deadLegs and cluster.reload at their defaults');
+    throw creationRefusal(
+      'a clustered mirror needs clusterd, with deadLegs and cluster.reload at their defaults',
+    );
 }
 
 export interface NewDisks {
@@ -111,16 +111,16 @@ export async function probeNewDisks(
   flags: LabelledFlags,
   environment: MirrorEnvironment,
 ): Promise<NewDisks> {
-  if (paths.length < 2 || paths.length > RECORD_LEGS_MAX) throw refusal(`name 2 to ${RECORD_LEGS_MAX} disks`);
-  const look = environment.lookAtDevice ?? lookAtDevice;
+  if (paths.length < 2 || paths.length > RECORD_LEGS_MAX)
+    throw creationRefusal(`name 2 to ${RECORD_LEGS_MAX} disks`);
   const legs: TypedDevice[] = [];
-  for (const path of paths) legs.push(await look(path));
-  const witness = flags.witness === undefined ? null : await look(flags.witness);
+  for (const path of paths) legs.push(await probeDevice(path, environment));
+  const witness = flags.witness === undefined ? null : await probeDevice(flags.witness, environment);
   const all = witness === null ? legs : [...legs, witness];
-  requireApart({ legs: all, log: null }, [...legs.map((_, i) => `disk ${i + 1}`), 'the witness']);
+  requireNoOverlap({ legs: all, log: null }, [...legs.map((_, i) => `disk ${i + 1}`), 'the witness']);
   for (const device of all) await requireLabelFit(device, { name, force: flags.force === true }, environment);
   if (witness !== null && witness.sizeBytes < WITNESS_BYTES_MIN)
-    throw refusal(`${witness.word} has ${witness.sizeBytes} bytes, and a witness needs 1 MiB`);
+    throw creationRefusal(`${witness.word} has ${witness.sizeBytes} bytes, and a witness needs 1 MiB`);
   return { legs, witness };
 }
 
@@ -129,16 +129,16 @@ export function layoutOf(legs: readonly TypedDevice[], size: string | undefined)
   const [smallest] = [...legs].sort((a, b) => a.sizeBytes - b.sizeBytes) as [TypedDevice];
   const most = layoutFor(smallest.sizeBytes);
   if (!isLayout(most))
-    throw refusal(`${smallest.word} has ${smallest.sizeBytes} bytes, and a leg needs 6 MiB`);
+    throw creationRefusal(`${smallest.word} has ${smallest.sizeBytes} bytes, and a leg needs 6 MiB`);
   if (size === undefined) return most;
   const layout = { ...most, lengthSectors: parseBytes(size, '--size') / SECTOR_BYTES };
   if (layout.lengthSectors > most.lengthSectors)
-    throw refusal(
-      `${smallest.word} has room for ${most.lengthSectors * SECTOR_BYTES} bytes beside its label, and the mirror is to have ${layout.lengthSectors * SECTOR_BYTES}`,
+    throw creationRefusal(
+      `${smallest.word} has room for ${most.lengthSectors * SECTOR_BYTES} bytes after its label, and the mirror is to have ${layout.lengthSectors * SECTOR_BYTES}`,
     );
   if (isLayout(layout)) return layout;
-  throw refusal(
-    `the size ${size} has to be a multiple of 4K, and ${formatBytes(most.regionSectors * SECTOR_BYTES)} at least`,
+  throw creationRefusal(
+    `the size ${size} has to be a multiple of 4K, and at least ${formatBytes(most.regionSectors * SECTOR_BYTES)}`,
   );
 }
 
@@ -178,7 +178,7 @@ export async function wipeNewDisks(
   };
 }
 
-/** @throws CommandFailure if two of the disks are one. */
+/** @throws CommandFailure if two of the paths lead to the same disk. */
 export async function labelNewDisks(
   { label, legs, witness }: WipedDisks,
   state: 'empty' | 'full' | 'unequal',
@@ -192,7 +192,7 @@ export async function labelNewDisks(
     const other = all.find((one) => reading.kind === 'label' && one.own.leg === reading.label.leg);
     if (other?.own === own) continue;
     for (const disk of all) await unlabelDisk(disk.device.number);
-    throw refusal(
+    throw creationRefusal(
       other === undefined
         ? `${device.word} does not keep what is written to it`
         : `${device.word} and ${other.device.word} are two paths to one disk: name its multipath device, and another disk`,

@@ -15,21 +15,22 @@ import {
   withLogDevice,
 } from '@dmlog/device-mapper/internal';
 import { absentOf } from '@dmlog/legs/internal';
-import {
-  distrustUnservedLog,
-  forgetBareLegs,
-  forgetSharedFindings,
-  hasBareLegs,
-} from '../checks/bare-legs.js';
+import { clearBareLegs, clearSharedFindings, distrustUnservedLog, hasBareLegs } from '../checks/bare-legs.js';
 import { requireDataKept } from '../checks/device-fit.js';
 import { recordFaultOf } from '../checks/known-legs.js';
 import { requireShortArguments, requireTableArgument, requireUuid } from '../checks/mirror-checks.js';
 import { type CheckedDevices, checkedDevices, type DeviceFlags, MISSING } from '../checks/mirror-devices.js';
-import { requireAdmitted, requireFounder, requireGuard, requireUnserved } from '../checks/shared-start.js';
+import {
+  requireAdmitted,
+  requireFounder,
+  requireSharedLegSupport,
+  requireUnserved,
+} from '../checks/shared-start.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { TypedDevice } from '../devices/block-device.js';
+import { refusalOf } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { thisOwner } from '../labels/disks.js';
 import { MirrorDisks, scanDisks } from '../labels/found-disks.js';
@@ -39,15 +40,14 @@ import {
   createInner,
   innerDirectories,
   removeInner,
-  requireDirectable,
+  requireDirectReadsPossible,
 } from '../tables/direct-reads.js';
 import { anchoredAs, removeAnchor } from '../tables/labelled-tables.js';
 import { deviceLinesOf, dmsetupExitCode, isUp, mirrorLinesOf } from '../tables/live-table.js';
 import { clusteredUuid } from '../tables/log-group.js';
-import { refusalOf } from '../tables/refused-logs.js';
 import { mappedPartitions, remapPartitions } from '../udev/partitions.js';
 
-/** What the kernel's tools choose. */
+/** The default of the kernel's tools. */
 export const REGION_SIZE_DEFAULT = '512K';
 
 export interface DryRun {
@@ -66,9 +66,7 @@ export interface CreateFlags extends DryRun, DeviceFlags {
   readonly isSourceChosen?: boolean;
 }
 
-export { MISSING };
-
-/** `mirror create`: the table that current LVM can no longer make. */
+/** `mirror create`: makes a mirror with a userspace log, which current LVM cannot do. */
 export async function createMirror(
   name: string,
   typed: CreateFlags,
@@ -79,7 +77,7 @@ export async function createMirror(
     throw new CommandFailure(ExitCode.USAGE, 'a mirror has at least two legs: give --leg twice');
   const flags = { ...typed, leg: typed.leg.filter((leg) => leg !== MISSING) };
   if (flags.leg.length < typed.leg.length && !(flags.leg.length === 1 && typed.leg.length === 2))
-    throw new CommandFailure(ExitCode.USAGE, `"${MISSING}" takes the place of one of two legs`);
+    throw new CommandFailure(ExitCode.USAGE, `"${MISSING}" can only replace one of two legs`);
   if (flags.directWrites === true && flags.log === undefined)
     throw new CommandFailure(ExitCode.USAGE, `for direct writes ${name} needs a log device: give --log`);
   if (flags.uuid !== undefined) requireUuid(flags.uuid);
@@ -107,7 +105,7 @@ export async function createMirror(
     rest: [
       String(Math.max(2, devices.legs.length)),
       ...devices.legs.flatMap((leg) => [leg.word, '0']),
-      // Every write fails on the missing one.
+      // Every write to the stand-in fails, so that table must not have handle_errors.
       ...(isAlone ? [standInPath(mangledName(name)), '0'] : flags.handleErrors ? ['1', 'handle_errors'] : []),
     ],
   };
@@ -118,7 +116,7 @@ export async function createMirror(
   );
   const made = parseMirrorLine(table) ?? line;
   requireShortArguments(made);
-  if (isDirect) requireDirectable(name, line, isAlone);
+  if (isDirect) requireDirectReadsPossible(name, line, isAlone);
   if (isDirect && (await deviceLinesOf(name, environment)) !== null)
     throw new CommandFailure(ExitCode.SYSTEM, `there is a device ${name} already (dmsetup ls)`);
   const command = (anchor: string | null): string[] => [
@@ -136,7 +134,7 @@ export async function createMirror(
     return ExitCode.OK;
   }
   const repeatsLeg = new Set(devices.legs.map(({ word }) => word)).size < devices.legs.length;
-  if (checked?.isShared === true && repeatsLeg) await requireGuard(name, connection());
+  if (checked?.isShared === true && repeatsLeg) await requireSharedLegSupport(name, connection());
   const { log: logDevice = null, findings = [] } = checked ?? {};
   const settlesFindings = logDevice !== null && findings.length > 0;
   const mustFound =
@@ -161,11 +159,11 @@ export async function createMirror(
   if (checked?.isShared === true) await requireAdmitted(name, environment);
   if (mustFound) await requireFounder(name, log.uuid ?? '', connection(), environment);
   if (isDirect) await buildOuter(name, made, environment);
-  if (flags.sync === 'sync') await forgetBareLegs(name, environment);
-  if (settlesFindings) await forgetSharedFindings(logDevice, findings, environment);
+  if (flags.sync === 'sync') await clearBareLegs(name, environment);
+  if (settlesFindings) await clearSharedFindings(logDevice, findings, environment);
   if (mistaken !== undefined)
     environment.out(
-      `${mistaken} is no copy of the first leg, whatever the log says: all regions are copied\n`,
+      `${mistaken} is not a copy of the first leg, although the log says so: all regions are copied\n`,
     );
   return ExitCode.OK;
 }
@@ -173,7 +171,7 @@ export async function createMirror(
 function regionSectorsOf(text: string): number {
   const sectors = parseBytes(text, '--region-size') / SECTOR_BYTES;
   if (Number.isInteger(Math.log2(sectors)) && sectors >= 2) return sectors;
-  throw new CommandFailure(ExitCode.USAGE, `--region-size ${text}: a power of two of at least 1K`);
+  throw new CommandFailure(ExitCode.USAGE, `--region-size ${text}: give a power of two of at least 1K`);
 }
 
 /** A device's word in the table, and its size where that is known. */
@@ -185,21 +183,21 @@ interface Place {
 interface Places {
   readonly legs: readonly Place[];
   readonly log: Place | null;
-  /** Absent: the devices cannot be looked at. */
+  /** Absent: the devices cannot be probed. */
   readonly checked?: CheckedDevices;
 }
 
 async function probe(name: string, flags: CreateFlags, environment: MirrorEnvironment): Promise<Places> {
-  const isBlind = environment.lookAtDevice === undefined;
-  for (const path of flags.leg) if (path === '' || isBlind) requireTableArgument(path, '--leg');
-  if (flags.log !== undefined && (flags.log === '' || isBlind)) requireTableArgument(flags.log, '--log');
-  if (isBlind)
+  const cannotProbe = environment.lookAtDevice === undefined;
+  for (const path of flags.leg) if (path === '' || cannotProbe) requireTableArgument(path, '--leg');
+  if (flags.log !== undefined && (flags.log === '' || cannotProbe)) requireTableArgument(flags.log, '--log');
+  if (cannotProbe)
     return {
       legs: flags.leg.map((path) => ({ word: path })),
       log: flags.log === undefined ? null : { word: flags.log },
     };
   const checked = await checkedDevices(name, flags, environment);
-  // The daemon finds the stand-in dead, and notes that the mirror's log is outdated.
+  // The daemon finds the stand-in dead, and records that the mirror's log is outdated.
   const standIn = flags.log === MISSING && !checked.hasLogFailed ? { word: logStandIn(name) } : null;
   return {
     legs: checked.legs.map(placeOf),
@@ -294,7 +292,7 @@ export async function takeDown(
   return isThere;
 }
 
-/** Once a mirror is removed, its anchor goes, and its labels say that no machine has it. */
+/** After a mirror's removal: removes its anchor, and clears the owner in its labels. */
 async function releaseDisks(name: string, environment: MirrorEnvironment): Promise<void> {
   await dropLogAnchor(name, environment);
   const mirror = anchoredAs(name, environment);
@@ -311,7 +309,7 @@ async function releaseDisks(name: string, environment: MirrorEnvironment): Promi
     })
     .catch((error: unknown) =>
       environment.error(
-        `dmlogctl: the labels of ${name} still say that this machine has it: ${errorText(error)}\n`,
+        `dmlogctl: the labels of ${name} still say that it is up on this machine: ${errorText(error)}\n`,
       ),
     );
 }
@@ -322,7 +320,7 @@ export interface NewLogs {
   readonly uuids: readonly string[];
 }
 
-/** Runs dmsetup; where it fails, the daemon's reason stands in the message. */
+/** Runs dmsetup. If it fails, the message includes the daemon's reason. */
 async function change(
   { dmsetup }: MirrorEnvironment,
   args: readonly string[],
@@ -332,12 +330,12 @@ async function change(
   try {
     await dmsetup(args);
   } catch (cause) {
-    throw await explained(cause as Error, sinceMs, logs);
+    throw await withReason(cause as Error, sinceMs, logs);
   }
 }
 
 /** Adds the reason to a failure of dmsetup, if the reason can be found. */
-export async function explained(cause: Error, sinceMs: number, logs?: NewLogs): Promise<CommandFailure> {
+export async function withReason(cause: Error, sinceMs: number, logs?: NewLogs): Promise<CommandFailure> {
   return new CommandFailure(dmsetupExitCode(cause), await explanation(cause.message, sinceMs, logs), {
     cause,
   });
@@ -346,10 +344,10 @@ export async function explained(cause: Error, sinceMs: number, logs?: NewLogs): 
 async function explanation(message: string, sinceMs: number, logs?: NewLogs): Promise<string> {
   if (/resource busy/i.test(message)) {
     return /create ioctl/.test(message)
-      ? `${message}; there is a device of this name already (dmsetup ls)`
+      ? `${message}; a device with this name already exists (dmsetup ls)`
       : `${message}; it is in use: unmount it, or stop what has it open (lsof)`;
   }
   const reason = logs === undefined ? null : await refusalOf(logs.connection(), logs.uuids, sinceMs);
   if (reason === null) return `${message}; the kernel's log (dmesg) and the daemon's say why`;
-  return `${reason}. dmsetup said: ${message} (dmesg has the kernel's words)`;
+  return `${reason}. dmsetup said: ${message} (see dmesg for the kernel's message)`;
 }

@@ -8,7 +8,7 @@ import { thisOwner, witnessFileOf } from '../labels/disks.js';
 import { unlabelDisk } from '../labels/format.js';
 import { MirrorDisks, pathsOf, scanDisks } from '../labels/found-disks.js';
 import { whyForeign } from '../labels/own-cluster.js';
-import { followDeclarations } from '../udev/hide.js';
+import { updateUdevRules } from '../udev/hide.js';
 import { takeDown } from './create.js';
 
 const refusal = (message: string): CommandFailure =>
@@ -24,7 +24,7 @@ export async function requireLabelled(
   if (labelled === true && uuid !== undefined) return uuid;
   throw new CommandFailure(
     ExitCode.USAGE,
-    `${name} has no labels. To take it away: dmlogctl down ${name}, and remove ${fileOf(directory, name)}; nothing was changed`,
+    `${name} has no labels. To remove it: dmlogctl down ${name}, and remove ${fileOf(directory, name)}; nothing was changed`,
   );
 }
 
@@ -42,13 +42,13 @@ export async function destroyLabelled(name: string, environment: MirrorEnvironme
   if (foreign !== null) throw refusal(`${name} was not destroyed: ${foreign}`);
   if (disks.legs.some(({ label }) => label.isClustered)) await requireDownEverywhere(name, uuid, environment);
   const read = await disks.withCopies({ isWritable: false }, (copies) => copies.read()).catch(() => null);
-  const strangers = disks.strangers(read?.record ?? null);
-  const own = disks.all.filter((disk) => !strangers.has(disk));
+  const nonMembers = disks.nonMembers(read?.record ?? null);
+  const own = disks.all.filter((disk) => !nonMembers.has(disk));
   for (const { deviceNumber } of own) await unlabelDisk(deviceNumber);
   await rm(witnessFileOf(mirror), { force: true });
   await removeFile(fileOf(environment.mirrorsDirectory ?? MIRRORS_DIRECTORY, name));
-  await followDeclarations(environment);
-  for (const [{ path }, what] of strangers)
+  await updateUdevRules(environment);
+  for (const [{ path }, what] of nonMembers)
     environment.error(`dmlogctl: ${path} is left alone: it is ${what}\n`);
   environment.out(`${name} is gone${own.length === 0 ? '' : `, and so are the labels of ${pathsOf(own)}`}\n`);
   return ExitCode.OK;
@@ -62,5 +62,5 @@ async function requireDownEverywhere(
   const isServed = (await isLogServed?.(uuid)) ?? null;
   if (isServed === true) throw refusal(`another node has ${name} up: take it down on all nodes first`);
   if (isServed === null)
-    throw refusal(`corosync does not tell whether another node has ${name} up: it needs quorum`);
+    throw refusal(`corosync cannot report whether another node has ${name} up: it needs quorum`);
 }

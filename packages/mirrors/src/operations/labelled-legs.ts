@@ -1,6 +1,5 @@
 import { formatBytes } from '@dmlog/base';
 import type { Connection, LegStatus, LogStatus } from '@dmlog/control';
-import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import {
   exchangeTable,
   formatMirrorLine,
@@ -15,23 +14,21 @@ import { covers, type Label, legBytesOf } from '@dmlog/legs/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireFit } from '../checks/device-fit.js';
 import { liveSectorBytes, requireLabelFit } from '../checks/new-legs.js';
-import { CommandFailure, ExitCode } from '../common/failure.js';
-import { lookAtDevice, numberOf, type TypedDevice } from '../devices/block-device.js';
+import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
+import { numberOf, probeDevice, type TypedDevice } from '../devices/block-device.js';
+import { LEG_CHANGE_TIMEOUT_MS } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { newId } from '../labels/disks.js';
+import { withLockedTables } from '../environment/table-lock.js';
+import { newId, readLiveLog } from '../labels/disks.js';
 import { labelDisk, newLegLabel, wipeDisk } from '../labels/format.js';
-import { readLiveLog } from '../labels/live-labels.js';
 import { tryLabelOf } from '../labels/scan.js';
 import { readMirror } from '../tables/live-table.js';
-import { withLockedTables } from '../tables/locked-tables.js';
-import { atWork } from './attach.js';
+import { deviceBusy } from './attach.js';
 import type { LegChange, LegFlags } from './change-legs.js';
 import { waitInSync } from './wait.js';
 
-const ANSWER_MS_MAX = LEG_CHANGE_MS_MAX + 5000;
-
 /** A labelled mirror that is up. */
-interface Subject {
+interface LabelledMirror {
   readonly name: string;
   readonly line: MirrorLine;
   readonly flags: LegFlags;
@@ -39,23 +36,19 @@ interface Subject {
   readonly environment: MirrorEnvironment;
 }
 
-const refusal = (message: string, exitCode: ExitCode = ExitCode.USAGE): CommandFailure =>
-  new CommandFailure(exitCode, `${message}; nothing was changed`);
-
 /**
  * `leg replace|add|remove` of a labelled mirror.
  *
  * @param onAdded is called once the new disk is a leg.
  */
 export async function changeLabelledLegs(
-  subject: Subject,
+  mirror: LabelledMirror,
   change: LegChange,
   onAdded: () => Promise<void>,
 ): Promise<number> {
-  const { name, line, flags, connect, environment } = subject;
-  const legs = await legsOf(subject);
-  const device =
-    change.new === undefined ? null : await (environment.lookAtDevice ?? lookAtDevice)(change.new);
+  const { name, line, flags, connect, environment } = mirror;
+  const legs = await legsOf(mirror);
+  const device = change.new === undefined ? null : await probeDevice(change.new, environment);
   const isLeg = legs.some(
     ({ deviceNumber, state }) => state !== 'missing' && deviceNumber === device?.number,
   );
@@ -65,31 +58,31 @@ export async function changeLabelledLegs(
   const count = legs.length + (device === null || isLeg ? 0 : 1) - (old === null ? 0 : 1);
   if (count < 2)
     throw refusal(`${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>`);
-  if (count > RECORD_LEGS_MAX) throw refusal(`a mirror has ${RECORD_LEGS_MAX} legs at most`);
-  const label = device === null || isLeg ? null : await fitLabel(subject, device, change.old);
+  if (count > RECORD_LEGS_MAX) throw refusal(`a mirror has at most ${RECORD_LEGS_MAX} legs`);
+  const label = device === null || isLeg ? null : await fitLabel(mirror, device, change.old);
   if (flags.dryRun === true) {
     environment.out(`# dmlog would change the legs of ${name}\n`);
     return ExitCode.OK;
   }
   if (device !== null && label !== null) {
     await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
-    await exchange(subject, device, old);
-    environment.out(`${name}: ${device.word} is a leg now, and gets what was ever written\n`);
-  } else if (old !== null) await exchange(subject, null, old);
+    await applyChange(mirror, device, old);
+    environment.out(`${name}: ${device.word} is now a leg, and gets all data that was ever written\n`);
+  } else if (old !== null) await applyChange(mirror, null, old);
   await onAdded();
-  if (old !== null) environment.out(`${name}: ${old.name} is no leg any more\n`);
+  if (old !== null) environment.out(`${name}: ${old.name} is no longer a leg\n`);
   if (device === null || !flags.wait) return ExitCode.OK;
   return waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
 }
 
-async function liveLogOf({ line, connect }: Subject): Promise<LogStatus | undefined> {
+async function liveLogOf({ line, connect }: LabelledMirror): Promise<LogStatus | undefined> {
   const { logs } = (await connect().status()).status;
   return logs.find(({ uuid, state }) => uuid === line.log.uuid && state === 'live');
 }
 
-async function legsOf(subject: Subject): Promise<readonly LegStatus[]> {
-  const { name, line } = subject;
-  const log = await liveLogOf(subject);
+async function legsOf(mirror: LabelledMirror): Promise<readonly LegStatus[]> {
+  const { name, line } = mirror;
+  const log = await liveLogOf(mirror);
   // The disks may not have this record: a leg that it has dropped may still be needed, or start alone.
   if (log?.deviceStatus === 'D' && !isClustered(line.log))
     throw refusal(
@@ -102,8 +95,8 @@ async function legsOf(subject: Subject): Promise<readonly LegStatus[]> {
 }
 
 /**
- * The leg that a path, a name in the status, or an id means. A word that leads to no leg means the one that is
- * missing. Null: it was replaced already, by an earlier call.
+ * The leg that a path, a name in the status, or an id means. An argument that leads to no leg means the one
+ * that is missing. Null: it was replaced already, by an earlier call.
  */
 async function oldLeg(
   name: string,
@@ -123,12 +116,12 @@ async function oldLeg(
     [...missing, ...legs].find((leg) => leg.name === path) ??
     (missing.length === 1 ? missing[0] : undefined);
   if (found !== undefined || hasNew) return found ?? null;
-  throw refusal(`${path} is no leg of ${name}: its legs are ${legs.map((leg) => leg.name).join(', ')}`);
+  throw refusal(`${path} is not a leg of ${name}: its legs are ${legs.map((leg) => leg.name).join(', ')}`);
 }
 
 /** The label that the new leg is to get. @throws CommandFailure if the disk cannot be one. */
 async function fitLabel(
-  { name, line, flags, environment }: Subject,
+  { name, line, flags, environment }: LabelledMirror,
   device: TypedDevice,
   old?: string,
 ): Promise<Label> {
@@ -148,26 +141,30 @@ async function fitLabel(
   return newLegLabel(label, newId(), false);
 }
 
-async function exchange(subject: Subject, added: TypedDevice | null, old: LegStatus | null): Promise<void> {
-  const { line, flags, connect, environment } = subject;
-  if (!isClustered(line.log)) return withLockedTables(environment, () => exchangeOwn(subject, added, old));
+async function applyChange(
+  mirror: LabelledMirror,
+  added: TypedDevice | null,
+  old: LegStatus | null,
+): Promise<void> {
+  const { line, flags, connect, environment } = mirror;
+  if (!isClustered(line.log)) return withLockedTables(environment, () => reloadLocal(mirror, added, old));
   const params = {
     log: line.log.uuid,
     ...(added === null ? {} : { add: added.number }),
     ...(old === null ? {} : { remove: old.identity }),
     loseWrites: flags.loseWrites === true,
   };
-  await connect().request('legs', params, ANSWER_MS_MAX);
+  await connect().request('legs', params, LEG_CHANGE_TIMEOUT_MS);
 }
 
-async function exchangeOwn(
-  subject: Subject,
+async function reloadLocal(
+  mirror: LabelledMirror,
   added: TypedDevice | null,
   old: LegStatus | null,
 ): Promise<void> {
-  const { name, environment } = subject;
+  const { name, environment } = mirror;
   const device = await readMirror(name, environment);
-  const legs = await legsOf(subject);
+  const legs = await legsOf(mirror);
   const [text = ''] = device.lines;
   const letters =
     parseMirrorStatus(await environment.dmsetup(['status', '--noflush', device.name]))?.legs ?? [];
@@ -187,22 +184,22 @@ async function exchangeOwn(
     ...kept.filter((leg) => leg !== first),
     ...(added === null ? [] : [{ ...first, device: added.number }]),
   ];
-  if (places.length < 2) throw refusal(`${name} would have one leg that works`, ExitCode.NOT_DONE);
-  // Only a new log forgets a leg that lacks data, and has a new one get all that was written.
+  if (places.length < 2) throw refusal(`${name} would have only one working leg`, ExitCode.NOT_DONE);
+  // Only a new log forgets a stale leg, and copies all written regions to a new leg.
   const isNew =
     added !== null || legs.find(({ identity }) => identity === old?.identity)?.state !== 'complete';
   const line = parseMirrorLine(text) as MirrorLine;
   const args = isNew ? [...line.log.args, 'sync'] : line.log.args;
   const next = withLegs(formatMirrorLine({ ...line, log: { ...line.log, args } }), places, true);
-  if (!(await exchangeTable(environment.dmsetup, device, () => [next]))) throw atWork(device.name);
-  await requireBegun(subject);
+  if (!(await exchangeTable(environment.dmsetup, device, () => [next]))) throw deviceBusy(device.name);
+  await requireRecorded(mirror);
 }
 
 /** The operator must not take the old leg away while it may be the only one with the data. */
-async function requireBegun(subject: Subject): Promise<void> {
-  if ((await liveLogOf(subject))?.deviceStatus === 'A') return;
+async function requireRecorded(mirror: LabelledMirror): Promise<void> {
+  if ((await liveLogOf(mirror))?.deviceStatus === 'A') return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `the change of legs of ${subject.name} is not on record: keep all disks, and see dmlogctl status`,
+    `the change of legs of ${mirror.name} was not recorded: keep all disks, and see dmlogctl status`,
   );
 }

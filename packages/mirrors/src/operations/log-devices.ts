@@ -23,22 +23,22 @@ import {
   settle,
 } from '@dmlog/legs/internal';
 import { imageBytes } from '@dmlog/log';
-import { areTwins, twinsRefusal } from '../checks/device-fit.js';
-import { requireApart } from '../checks/mirror-checks.js';
+import { haveSameId, sameIdRefusal } from '../checks/device-fit.js';
+import { requireNoOverlap } from '../checks/mirror-checks.js';
 import { requireLabelFit } from '../checks/new-legs.js';
 import { otherMembers } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
 import { probeLeg, type TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { withLockedTables } from '../environment/table-lock.js';
 import { newId, newTag } from '../labels/disks.js';
 import { dropLogAnchor, liveAnchor, makeLogAnchor } from '../log-copies/anchor.js';
 import { readCopies, readCopy, withCopyDisk } from '../log-copies/copy-devices.js';
 import { CopySet, idOf } from '../log-copies/copy-set.js';
 import { readMirror } from '../tables/live-table.js';
-import { withLockedTables } from '../tables/locked-tables.js';
-import { atWork } from './attach.js';
+import { deviceBusy } from './attach.js';
 
-/** The daemons look every two seconds. A disk that has to spin up takes longer. */
+/** The daemons poll every two seconds. A disk that has to spin up takes longer. */
 const TAKEN_MS_MAX = 40_000;
 const POLL_MS = 200;
 
@@ -76,11 +76,10 @@ export async function planAdd(
   const line = parseMirrorLine(text);
   const first = line?.log.kind === 'userspace' && more.length === 0 ? logDeviceOf(line.log) : null;
   if (line === null || first === null)
-    throw refusal(
-      `${name} is no mirror of one segment with a log of the daemon on a device (dmlogctl status)`,
-    );
+    throw refusal(`${name} is not a single-segment mirror with a disk log of the daemon (dmlogctl status)`);
   const { status } = await connect().status();
-  if (status.copiesLogs !== true) throw refusal('this daemon keeps no copies of a log: upgrade it');
+  if (status.copiesLogs !== true)
+    throw refusal('this daemon does not support several log devices: upgrade it');
   const copies = await liveCopies(log);
   if (copies?.current.length === 0)
     throw refusal(`no log device of ${name} has a current copy that can be read here`);
@@ -93,8 +92,8 @@ export async function planAdd(
   const legs = await probe(legsIn(text).map(({ device }) => device));
   const logs = await probe(copies?.devices.map(({ deviceNumber }) => deviceNumber) ?? [first]);
   for (const other of [...legs, ...logs]) {
-    requireApart({ legs: [other], log: added }, [legs.includes(other) ? 'a leg' : 'a log device']);
-    if (areTwins(other, added)) throw twinsRefusal(other, added);
+    requireNoOverlap({ legs: [other], log: added }, [legs.includes(other) ? 'a leg' : 'a log device']);
+    if (haveSameId(other, added)) throw sameIdRefusal(other, added);
   }
   await requireLabelFit(added, { name, force: force || (await hadCopy(name, added)) }, environment);
   requireRoom(name, line, added);
@@ -125,7 +124,7 @@ async function requireAlone({ name, connect, environment }: LiveLog, { log }: Mi
   const who = others === null ? 'its log has not joined the cluster' : `node ${others.join(', ')} has it up`;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name} gets its second log device only while no other node has it, and ${who}; nothing was changed`,
+    `${name} can get its second log device only while it is down on all other nodes, but ${who}; nothing was changed`,
   );
 }
 
@@ -144,7 +143,7 @@ async function addSecond(
     const device = await readMirror(name, environment);
     const now = parseMirrorLine(device.lines[0] ?? '');
     if (device.state !== 'live' || now === null || logDeviceOf(now.log) !== own.number)
-      throw atWork(device.name);
+      throw deviceBusy(device.name);
     const first = settle(nextEpoch({ ...blank, leg: ownId }, [ownId], null, newTag()));
     await withCopyDisk(placeOf(own), (disk) => disk.format(first, roster));
     await withCopyDisk(placeOf(added), (disk) => disk.format(blank, roster));
@@ -153,7 +152,7 @@ async function addSecond(
     const next = formatMirrorLine({ ...now, log: { ...now.log, args: [...now.log.args, LOG_COPIES] } });
     try {
       if (!(await exchangeTable(environment.dmsetup, device, () => [withLogDevice(next, anchor)])))
-        throw atWork(device.name);
+        throw deviceBusy(device.name);
     } finally {
       await dropLogAnchor(name, environment);
     }
@@ -183,14 +182,14 @@ export async function removeCopy(log: LiveLog, id: string): Promise<void> {
   );
   await until(
     log,
-    'the daemon that writes the log has not let go of the device yet',
+    'the daemon that writes the log has not released the device yet',
     ({ label, devices }, held) => {
       return label !== null && !absentOf(label, []).includes(id) && held.length === devices.length;
     },
   );
 }
 
-/** @throws CommandFailure unless the log does without the device with this id. */
+/** @throws CommandFailure unless the log can do without the device with this id. */
 export function requireOtherCopy(name: string, { current }: CopySet, id: string): void {
   if (current.every((copy) => idOf(copy) === id))
     throw refusal(`no other device has a current copy of the log of ${name}`);
@@ -204,7 +203,7 @@ function changeRoster(
   return withLockedTables(log.environment, async () => {
     const copies = await liveCopies(log);
     if (copies === null || copies.current.length === 0)
-      throw refusal(`${log.name} has lost its log devices meanwhile`);
+      throw refusal(`${log.name} has lost its log devices in the meantime`);
     const roster = { sequence: copies.roster.sequence + 1, ids: change(copies.roster.ids) };
     await prepare(copies, roster);
     const writes = await Promise.allSettled(
@@ -233,10 +232,7 @@ async function until(
     if (isDone(new CopySet(id, await readCopies(id, numbers)), numbers)) return;
     await sleep(POLL_MS, { signal });
   }
-  throw new CommandFailure(
-    ExitCode.NOT_DONE,
-    `${name}: ${otherwise}. It goes on trying: see dmlogctl status`,
-  );
+  throw new CommandFailure(ExitCode.NOT_DONE, `${name}: ${otherwise}. It keeps trying: see dmlogctl status`);
 }
 
 const placeOf = ({ number, sizeBytes }: TypedDevice) => ({

@@ -7,12 +7,12 @@ import { ExitCode } from '../common/failure.js';
 import { declaredNames, MIRRORS_DIRECTORY, readDeclaration } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
 import { logsOf, SPARE_AFTER_SECONDS_DEFAULT } from '../declarations/schema.js';
-import { lookAtDevice } from '../devices/block-device.js';
+import { probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { changeLegs } from './change-legs.js';
 import { adjustLogs, changeLog } from './change-logs.js';
 
-const LOOK_MS = 2000;
+const POLL_MS = 2000;
 
 /**
  * `monitor`: gives spares to declared mirrors, and gives them their log devices back. It is a process of its
@@ -24,10 +24,10 @@ export async function monitor(
   environment: MirrorEnvironment,
 ): Promise<number> {
   const watcher = new Monitor(connect, environment);
-  if (once === true) return (await watcher.look()) ? ExitCode.OK : ExitCode.NOT_DONE;
+  if (once === true) return (await watcher.poll()) ? ExitCode.OK : ExitCode.NOT_DONE;
   while (!environment.signal.aborted) {
-    await watcher.look();
-    await sleep(LOOK_MS, { signal: environment.signal });
+    await watcher.poll();
+    await sleep(POLL_MS, { signal: environment.signal });
   }
   return ExitCode.OK;
 }
@@ -47,25 +47,25 @@ class Monitor {
   }
 
   /** Does what is due. False if something failed. A problem that lasts is printed once. */
-  async look(): Promise<boolean> {
-    const said = this.#problems;
+  async poll(): Promise<boolean> {
+    const reported = this.#problems;
     this.#problems = new Set();
-    await this.#attempt('the mirrors cannot be looked at', async () => {
+    await this.#attempt('the mirrors cannot be checked', async () => {
       const directory = this.#environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
       const { logs } = (await this.#connect().status()).status;
       for (const name of await declaredNames(directory)) {
         const log = logs.find(({ dmName, state }) => dmName === name && state === 'live');
         // In a cluster one node acts for all.
         if (log === undefined || log.cluster?.writer !== log.cluster?.nodeId) continue;
-        await this.#attempt(name, async () => this.#tend(await readDeclaration(directory, name), log));
+        await this.#attempt(name, async () => this.#checkMirror(await readDeclaration(directory, name), log));
       }
     });
     for (const problem of this.#problems)
-      if (!said.has(problem)) this.#environment.error(`dmlogctl: ${problem}\n`);
+      if (!reported.has(problem)) this.#environment.error(`dmlogctl: ${problem}\n`);
     return this.#problems.size === 0;
   }
 
-  async #tend(declaration: Declaration, log: LogStatus): Promise<void> {
+  async #checkMirror(declaration: Declaration, log: LogStatus): Promise<void> {
     const { name, spares = [], spareAfterSeconds = SPARE_AFTER_SECONDS_DEFAULT } = declaration;
     // The log comes first: a copy goes on after a power cut only with a log device.
     if (log.failedLog !== undefined && log.logDevice === null) await this.#findLog(declaration);
@@ -113,7 +113,7 @@ class Monitor {
     );
   }
 
-  /** Also completes a change of legs that a power cut kept from the declaration. */
+  /** Also completes a change of legs that a power cut has interrupted before it was declared. */
   async #takeSpare(declaration: Declaration, isDue: boolean): Promise<void> {
     const { name, legs, spares = [] } = declaration;
     const live = (await liveDeclaration(name, this.#environment)).legs;
@@ -136,7 +136,7 @@ class Monitor {
   }
 
   #probe(path: string) {
-    return (this.#environment.lookAtDevice ?? lookAtDevice)(path).catch(() => null);
+    return probeDevice(path, this.#environment).catch(() => null);
   }
 
   async #attempt(what: string, act: () => Promise<unknown>): Promise<boolean> {

@@ -23,8 +23,8 @@ import type { DryRun } from './create.js';
 import { refresh } from './refresh.js';
 
 const POLL_MS = 500;
-/** The legs' letters cost processes, and a copy may take hours. */
-const LOOKS_PER_LEG_LOOK = 10;
+/** Reading the legs' health from the kernel starts processes, and a copy may take hours. */
+const POLLS_PER_LEG_CHECK = 10;
 
 /**
  * `recover`: reloads mirrors that have a failed leg, or out-of-sync regions that no kernel will recover. Then
@@ -39,7 +39,7 @@ export async function recover(
   const { dmsetup, out, signal } = environment;
   const { logs } = (await connection.status()).status;
   const named = names.length === 0 ? logs : await namedLogs(logs, names, dmsetup);
-  // Another table of the same legs would not bring them back.
+  // A reload with the same legs would not bring missing legs back.
   const without = named.filter((log) => missingOf(log).length > 0);
   const chosen = named.filter((log) => !without.includes(log) || hasTwoLocalLegs(log));
   for (const log of chosen) requireQuorum(log);
@@ -60,13 +60,14 @@ export async function recover(
   // The kernel retries held writes at once. A leg that fails them again has its letter by the next poll.
   if (broken.length > 0) await sleep(POLL_MS, { signal });
   let again: readonly MirrorView[] = [];
-  for (let look = 0; ; look++) {
-    if (signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: what was reloaded goes on');
+  for (let poll = 0; ; poll++) {
+    if (signal.aborted)
+      throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the resync of reloaded mirrors continues');
     const unfinished = (await connection.status()).status.logs.filter(
       (log) => uuids.has(log.uuid) && (!knowsRegions(log) || isResyncing(log) || inDoubt(log) > 0),
     );
     const isLate = performance.now() > until;
-    if (look % LOOKS_PER_LEG_LOOK === 0 || unfinished.length === 0 || isLate) again = await failing();
+    if (poll % POLLS_PER_LEG_CHECK === 0 || unfinished.length === 0 || isLate) again = await failing();
     const left = unfinished.filter((log) => !again.some(({ uuid }) => uuid === log.uuid));
     requireResyncs(left);
     if (left.length === 0 || isLate) {
@@ -103,7 +104,7 @@ function requireLegs(logs: readonly LogStatus[]): void {
   const [first] = logs;
   if (first === undefined) return;
   const what = logs.map(
-    (log) => `${nameOf(log)} goes on without ${missingOf(log).map(sinceWhen).join(' and ')}`,
+    (log) => `${nameOf(log)} has been running without ${missingOf(log).map(sinceWhen).join(' and ')}`,
   );
   throw new CommandFailure(
     ExitCode.NOT_DONE,
@@ -119,7 +120,7 @@ function requireDone(failing: readonly MirrorView[], left: readonly LogStatus[],
   if (left.length > 0) {
     const what = left.map(
       (log) =>
-        `${nameOf(log)}: ${knowsRegions(log) ? `${log.inSyncCount} of ${log.regionCount} in sync` : 'this node does not take part in it'}`,
+        `${nameOf(log)}: ${knowsRegions(log) ? `${log.inSyncCount} of ${log.regionCount} in sync` : 'this node has not joined its group'}`,
     );
     problems.push(`not in sync after ${timeout} s: ${what.join('; ')}`);
   }

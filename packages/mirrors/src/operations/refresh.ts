@@ -22,15 +22,15 @@ import {
 } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
+import { refusalOf } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { withLockedTables } from '../tables/locked-tables.js';
+import { withLockedTables } from '../environment/table-lock.js';
 import { namedLogs, requireQuorum } from '../tables/named-logs.js';
-import { refusalOf } from '../tables/refused-logs.js';
 import { withPluggedLegs } from '../tables/replugged-legs.js';
 import type { DryRun } from './create.js';
 
 const PLUGGED =
-  ', with disks that were pulled and plugged again. If they lost power, writes since the last fsync may be gone: unmount the file system, and check it';
+  ', with disks that were unplugged and plugged in again. If they lost power, writes since the last fsync may be gone: unmount the file system, and check it';
 
 export interface RefreshFlags extends DryRun {
   readonly all?: boolean;
@@ -52,7 +52,7 @@ export async function refresh(
   const uuids = [...new Set(chosen.map(({ uuid }) => uuid))];
   const plugged = new Set<string>();
   const change: ChangeLines = async (lines, name) => {
-    const ordered = await soundLegFirst(
+    const ordered = await healthyLegFirst(
       name,
       await completeLegsFirst(dmsetup, name, lines),
       connection,
@@ -80,10 +80,11 @@ export async function refresh(
 }
 
 /**
- * The next table copies from its first leg, and a leg that has failed may have lost its cache. Nobody can reorder
- * the legs of a labelled mirror by hand. The letters tell what the kernel has met, and the record what the daemon has.
+ * The next table copies from its first leg, and a leg that has failed may have lost its cache. The operator
+ * cannot reorder the legs of a labelled mirror by hand. The letters show the failures that the kernel has
+ * seen, and the record those that the daemon has seen.
  */
-async function soundLegFirst(
+async function healthyLegFirst(
   name: string,
   lines: readonly string[],
   connection: Connection,
@@ -115,7 +116,7 @@ function requireAll(uuids: readonly string[], devices: readonly Reload[], refusa
     if (outcome === 'failed') return [`${what} was not reloaded: ${error?.message}`];
     if (outcome === 'reloaded') return [];
     return [
-      `${what} is suspended, or a different table waits in it (dmsetup info ${shellQuote(name)}), so it was left as it is: somebody is at work on it, or a command broke off. Then \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops what waits; try again after that`,
+      `${what} is suspended, or has a different inactive table (dmsetup info ${shellQuote(name)}), so it was left as it is: another command is changing it, or was interrupted. If it was, \`${commandLine(resumeCommand(name)).trim()}\` makes it live, \`${commandLine(['clear', name]).trim()}\` drops the inactive table; try again after that`,
     ];
   });
   if (refusal !== null) problems.push(refusal);

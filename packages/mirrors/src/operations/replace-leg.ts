@@ -3,7 +3,7 @@ import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { liveDeclaration } from '../checks/declared-legs.js';
 import { shellQuote } from '../common/shell-line.js';
 import { declaredNames, MIRRORS_DIRECTORY } from '../declarations/files.js';
-import { lookAtDevice } from '../devices/block-device.js';
+import { probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { namedLogs } from '../tables/named-logs.js';
@@ -51,10 +51,16 @@ async function stayingLeg(
   name: string,
   { old, next }: { readonly old: string; readonly next: string },
   connect: () => Connection,
-  { lookAtDevice: look = lookAtDevice, dmsetup }: MirrorEnvironment,
+  environment: MirrorEnvironment,
 ): Promise<{ readonly uuid: string; readonly number: string } | null> {
-  const [{ number }, added, { status }] = await Promise.all([look(old), look(next), connect().status()]);
-  const log = (await namedLogs(status.logs, [name], dmsetup)).find(({ state }) => state === 'live');
+  const [{ number }, added, { status }] = await Promise.all([
+    probeDevice(old, environment),
+    probeDevice(next, environment),
+    connect().status(),
+  ]);
+  const log = (await namedLogs(status.logs, [name], environment.dmsetup)).find(
+    ({ state }) => state === 'live',
+  );
   const legs = log?.legs ?? [];
   const has = (device: string): boolean => legs.some(({ deviceNumber }) => deviceNumber === device);
   const isFaulty = log?.deviceFaults?.some(({ role }) => role === 'leg') === true;

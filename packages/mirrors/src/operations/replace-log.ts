@@ -6,10 +6,10 @@ import { resumeCommand, withLogOn } from '@dmlog/device-mapper/internal';
 import { imageBytes } from '@dmlog/log';
 import { findSavedLegs, type SavedLegs } from '@dmlog/log/internal';
 import { findDeclared, liveDeclaration } from '../checks/declared-legs.js';
-import { areTwins, requireWritable, twinsRefusal } from '../checks/device-fit.js';
+import { haveSameId, requireWritable, sameIdRefusal } from '../checks/device-fit.js';
 import { recordOn } from '../checks/known-legs.js';
-import { contentOn } from '../checks/leg-likeness.js';
-import { requireApart, requireEmpty } from '../checks/mirror-checks.js';
+import { contentOn } from '../checks/leg-comparison.js';
+import { requireEmpty, requireNoOverlap } from '../checks/mirror-checks.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, loadLine } from '../common/shell-line.js';
 import {
@@ -21,14 +21,14 @@ import {
   writeDeclaration,
 } from '../declarations/files.js';
 import { type Declaration, logsOf } from '../declarations/schema.js';
-import { lookAtDevice, orMissing, type TypedDevice } from '../devices/block-device.js';
+import { orMissing, probeDevice, type TypedDevice } from '../devices/block-device.js';
 import { blankLog } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { withLockedTables } from '../environment/table-lock.js';
 import { dropLogAnchor } from '../log-copies/anchor.js';
 import { readMirror } from '../tables/live-table.js';
-import { withLockedTables } from '../tables/locked-tables.js';
-import { followDeclarations } from '../udev/hide.js';
-import { atWork } from './attach.js';
+import { updateUdevRules } from '../udev/hide.js';
+import { deviceBusy } from './attach.js';
 import type { DryRun } from './create.js';
 import { hadCopy } from './log-devices.js';
 
@@ -48,17 +48,17 @@ export async function replaceLog(
   environment: MirrorEnvironment,
 ): Promise<number> {
   if (flags.dryRun !== true) await dropLogAnchor(name, environment);
-  const log = await (environment.lookAtDevice ?? lookAtDevice)(path);
+  const log = await probeDevice(path, environment);
   const move = await planMove(name, log, flags, environment);
   const directory = environment.mirrorsDirectory ?? MIRRORS_DIRECTORY;
   const isRedeclared = flags.dryRun !== true && (await declaredNames(directory)).includes(name);
   const before = isRedeclared ? await textOf(directory, name) : null;
   // The file comes first: once the log is on the new device, a boot with the old one is refused.
   if (isRedeclared) {
-    const lasting = (await lastingName(path, log.number)) ?? path;
+    const persistent = (await lastingName(path, log.number)) ?? path;
     const { logs } = await readDeclaration(directory, name);
     const change =
-      logs === undefined ? { log: lasting } : { logs: await logsWith(logs, log, lasting, environment) };
+      logs === undefined ? { log: persistent } : { logs: await logsWith(logs, log, persistent, environment) };
     await redeclare(directory, name, change, path);
   }
   try {
@@ -67,7 +67,7 @@ export async function replaceLog(
     if (before !== null) await writeDeclaration(directory, name, before);
     throw error;
   }
-  if (isRedeclared) await followDeclarations(environment);
+  if (isRedeclared) await updateUdevRules(environment);
   return ExitCode.OK;
 }
 
@@ -75,13 +75,13 @@ export async function replaceLog(
 async function logsWith(
   logs: readonly string[],
   { number }: TypedDevice,
-  lasting: string,
-  { lookAtDevice: look = lookAtDevice }: MirrorEnvironment,
+  persistent: string,
+  environment: MirrorEnvironment,
 ): Promise<readonly string[]> {
-  const found = await Promise.all(logs.map((path) => look(path).catch(() => null)));
+  const found = await Promise.all(logs.map((path) => probeDevice(path, environment).catch(() => null)));
   if (found.some((device) => device?.number === number)) return logs;
   const dead = found.findIndex((device) => typeof device?.content !== 'object');
-  return [lasting, ...logs.filter((_, i) => i !== dead)];
+  return [persistent, ...logs.filter((_, i) => i !== dead)];
 }
 
 /** Takes a declared log device, if the mirror goes on without one. Returns what changed. */
@@ -96,14 +96,14 @@ export async function adjustLog(
   if (saved?.failedLog === undefined || paths.length === 0) return [];
   if (flags.dryRun !== true) await dropLogAnchor(name, environment);
   for (const path of paths) {
-    const log = await orMissing((environment.lookAtDevice ?? lookAtDevice)(path));
+    const log = await orMissing(probeDevice(path, environment));
     if (log !== null && log.content !== 'unreadable')
       return (await planMove(name, log, flags, environment))();
   }
   return [`its log stays in memory, as ${paths.join(' and ')} is missing or cannot be read`];
 }
 
-/** Checks everything, and returns the step that exchanges the table. @throws CommandFailure */
+/** Checks everything, and returns the step that reloads the table. @throws CommandFailure */
 async function planMove(
   name: string,
   log: TypedDevice,
@@ -118,12 +118,12 @@ async function planMove(
   if (saved?.failedLog === undefined || mirror?.log.type !== 'core' || more.length > 0)
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${name} is no mirror of one segment whose log device has failed (dmlogctl status); nothing was changed`,
+      `${name} is not a single-segment mirror whose log device has failed (dmlogctl status); nothing was changed`,
     );
   const legs = named.filter((leg) => leg !== null);
-  requireApart({ legs, log });
+  requireNoOverlap({ legs, log });
   requireWritable(log);
-  for (const leg of legs) if (areTwins(leg, log)) throw twinsRefusal(leg, log);
+  for (const leg of legs) if (haveSameId(leg, log)) throw sameIdRefusal(leg, log);
   const isOldCopy = log.holders.length === 0 && (await hadCopy(name, log));
   if (flags.force !== true && !isOldCopy && !isOwnLog(log, saved)) requireEmpty(log, name);
   const needed = imageBytes(
@@ -143,11 +143,11 @@ async function planMove(
     // The daemon would refuse the header of a copy. The state file has made all copies outdated.
     if (contentOn(log).isCopy === true) await blankLog(log.number);
     // The daemon may have changed the legs meanwhile.
-    const exchange = async (): Promise<boolean> =>
+    const reload = async (): Promise<boolean> =>
       exchangeTable(dmsetup, await readDevice(dmsetup, device.name), (lines) =>
         lines.map((one) => withLogOn(one, log.number)),
       );
-    if (!(await withLockedTables(environment, exchange))) throw atWork(device.name);
+    if (!(await withLockedTables(environment, reload))) throw deviceBusy(device.name);
     return [`its log is on ${log.word} now`];
   };
 }

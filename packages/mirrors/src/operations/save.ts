@@ -5,10 +5,10 @@ import { MISSING } from '../checks/mirror-devices.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, writeDeclaration } from '../declarations/files.js';
 import { type Declaration, formatDeclaration } from '../declarations/schema.js';
-import { lookAtDevice } from '../devices/block-device.js';
+import { probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
-import { followDeclarations } from '../udev/hide.js';
+import { updateUdevRules } from '../udev/hide.js';
 import { type CreateFlags, createMirror } from './create.js';
 
 export interface SaveFlags extends CreateFlags {
@@ -28,7 +28,7 @@ export async function createAndSave(
   if (isSaved && (await declaredNames(directory)).includes(name)) {
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${name} is declared already, in ${fileOf(directory, name)}: dmlogctl up ${name} makes it; nothing was made`,
+      `${name} is declared already, in ${fileOf(directory, name)}: dmlogctl up ${name} starts it; nothing was made`,
     );
   }
   if (isSaved && [...flags.leg, flags.log].includes(MISSING)) {
@@ -42,33 +42,33 @@ export async function createAndSave(
   const declaration = await declarationOf(name, flags, environment);
   await writeDeclaration(directory, name, formatDeclaration(declaration));
   environment.out(`${name} is declared in ${fileOf(directory, name)}\n`);
-  await followDeclarations(environment);
+  await updateUdevRules(environment);
   return ExitCode.OK;
 }
 
-/** The mirror that was just made, by names that last, and with the length and uuid that it has. */
+/** The mirror that was just made, with persistent device names, and with the length and uuid that it has. */
 async function declarationOf(
   name: string,
   { leg, log, regionSize, clustered, integratedFlush, directReads, directWrites }: CreateFlags,
   environment: MirrorEnvironment,
 ): Promise<Declaration> {
-  const lasting = async (path: string): Promise<string> => {
-    const { number } = await (environment.lookAtDevice ?? lookAtDevice)(path);
+  const persistent = async (path: string): Promise<string> => {
+    const { number } = await probeDevice(path, environment);
     const found = await lastingName(path, number);
     if (found === null)
       environment.error(
-        `dmlogctl: nothing names ${path} for good: after the next boot another disk may be called so. A partition has a name that stays (/dev/disk/by-partuuid), and so has a logical volume\n`,
+        `dmlogctl: ${path} has no persistent name: after a reboot this path may lead to another disk. Partitions (/dev/disk/by-partuuid) and logical volumes have persistent names\n`,
       );
     return found ?? (path.startsWith('/dev/') ? path : `/dev/block/${number}`);
   };
   const [line = ''] = await mirrorLinesOf(name, environment);
   const made = parseMirrorLine(line);
   const legs: string[] = [];
-  for (const path of leg) legs.push(await lasting(path));
+  for (const path of leg) legs.push(await persistent(path));
   return {
     name,
     legs,
-    ...(log === undefined ? {} : { log: await lasting(log) }),
+    ...(log === undefined ? {} : { log: await persistent(log) }),
     ...(made?.log.uuid === undefined ? {} : { uuid: made.log.uuid }),
     ...(made === null ? {} : { size: `${made.lengthSectors}s` }),
     regionSize,

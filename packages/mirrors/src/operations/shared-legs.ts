@@ -1,21 +1,19 @@
 import { lastingName } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
-import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import { legsIn } from '@dmlog/device-mapper';
 import type { ImageRecord } from '@dmlog/log';
 import { findDeclared } from '../checks/declared-legs.js';
 import { requireFit, requireRoom, sectorBytesOf } from '../checks/device-fit.js';
-import { isFalseReturn, likenessOf, signaturesOf } from '../checks/leg-likeness.js';
+import { compareLeg, hasLegIdOnly, signaturesOf } from '../checks/leg-comparison.js';
 import { requireEmpty } from '../checks/mirror-checks.js';
-import { requireNewLegsApart } from '../checks/new-legs.js';
+import { requireNewLegsDistinct } from '../checks/new-legs.js';
 import { namesEachLeg } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
-import { lookAtDevice, probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { probeDevice, probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { LEG_CHANGE_TIMEOUT_MS } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
-
-const ANSWER_MS_MAX = LEG_CHANGE_MS_MAX + 5000;
 
 interface SharedChange {
   readonly old?: string;
@@ -34,20 +32,19 @@ export async function changeSharedLegs(
   environment: MirrorEnvironment,
 ): Promise<string[]> {
   const { name } = declaration;
-  const look = environment.lookAtDevice ?? lookAtDevice;
   const { record, log, legs: found } = await findDeclared(declaration, environment);
   if (!namesEachLeg(record))
     throw new CommandFailure(
       ExitCode.USAGE,
       `${name} is clustered, and no log device names its legs by WWID or device-mapper uuid: take it down everywhere, change its declaration, and bring it up again; nothing was changed`,
     );
-  const added = change.new === undefined ? null : await look(change.new);
-  const old = change.old === undefined ? null : await look(change.old).catch(() => null);
+  const added = change.new === undefined ? null : await probeDevice(change.new, environment);
+  const old = change.old === undefined ? null : await probeDevice(change.old, environment).catch(() => null);
   const remove = change.old === undefined ? null : identityToRemove(record, old, added);
   if (remove === undefined)
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${change.old} is no leg of ${name}: its legs are ${record.devices.map((leg) => leg.name).join(', ')}; nothing was changed`,
+      `${change.old} is not a leg of ${name}: its legs are ${record.devices.map((leg) => leg.name).join(', ')}; nothing was changed`,
     );
   const mirror = { name, record, log, force: change.force };
   const isNew = added !== null && (await checkNewLeg(added, mirror, environment)) === 'same-id';
@@ -58,9 +55,8 @@ export async function changeSharedLegs(
     ...(isNew ? { isNew } : {}),
     loseWrites: change.loseWrites === true,
   };
-  if (change.dryRun === true)
-    environment.out(`# clusterd would exchange the tables of ${name} on all nodes\n`);
-  else await connect().request('legs', params, ANSWER_MS_MAX);
+  if (change.dryRun === true) environment.out(`# clusterd would reload the tables of ${name} on all nodes\n`);
+  else await connect().request('legs', params, LEG_CHANGE_TIMEOUT_MS);
   const stays = declaration.legs.filter((path, i) => {
     const isOld = path === change.old || (remove !== null && found[i]?.leg?.identity === remove);
     return !isOld && (added === null || found[i]?.number !== added.number);
@@ -88,26 +84,26 @@ async function checkNewLeg(
   const table = legsIn((await mirrorLinesOf(name, environment))[0] ?? '');
   // The same command again.
   if (table.some(({ device }) => device === added.number)) return 'known';
-  const looked = await Promise.all(
+  const probed = await Promise.all(
     table.map(({ device }) => probeLeg(device, environment).catch(() => null)),
   );
-  const live = looked.filter((leg) => leg !== null);
+  const live = probed.filter((leg) => leg !== null);
   const shape = { name, lengthSectors: record.targetSectors, sectorBytes: sectorBytesOf(live) };
   // All nodes find a leg by its id, so the leg that leaves counts, too.
-  requireNewLegsApart([added], log === null ? live : [...live, log]);
+  requireNewLegsDistinct([added], log === null ? live : [...live, log]);
   const [source] = live;
-  const isSameId = source !== undefined && (await isFalseReturn(source, added, log, environment));
+  const isSameId = source !== undefined && (await hasLegIdOnly(source, added, log, environment));
   if (isSameId || !isRecorded(record, added)) {
     requireFit(added, shape);
     if (force !== true) requireEmpty(added, name);
     return isSameId ? 'same-id' : 'new';
   }
   requireRoom(added, shape);
-  const likeness = source === undefined ? 'unknown' : await likenessOf(source, added, log, environment);
-  if (likeness === 'copy' || (likeness === 'unknown' && signaturesOf(added).length === 0)) return 'known';
+  const comparison = source === undefined ? 'unknown' : await compareLeg(source, added, log, environment);
+  if (comparison === 'copy' || (comparison === 'unknown' && signaturesOf(added).length === 0)) return 'known';
   throw new CommandFailure(
     ExitCode.USAGE,
-    `${added.word} has the id of a leg of ${name}, but not its data, and would not be copied whole. Name a disk with another id, or a partition of this one; nothing was changed`,
+    `${added.word} has the id of a leg of ${name}, but not its data, and would not get a full resync. Name a disk with another id, or a partition of this one; nothing was changed`,
   );
 }
 

@@ -1,7 +1,7 @@
 import { sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
-import { answering } from '@dmlog/control/internal';
+import { waitForDaemon } from '@dmlog/control/internal';
 import { hasDirectReads, labelledMirrorOf } from '@dmlog/device-mapper/internal';
 import { recordWithout } from '@dmlog/legs';
 import {
@@ -14,7 +14,12 @@ import {
   whyNotBehind,
 } from '@dmlog/legs/internal';
 import { type ImageRecord, writeImageRecord } from '@dmlog/log';
-import { requireAdmitted, requireFounder, requireGuard, requireUnserved } from '../checks/shared-start.js';
+import {
+  requireAdmitted,
+  requireFounder,
+  requireSharedLegSupport,
+  requireUnserved,
+} from '../checks/shared-start.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { type Declaration, WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
 import { numberOf } from '../devices/block-device.js';
@@ -25,7 +30,7 @@ import { type FoundDisk, MirrorDisks, pathsOf, scanDisks } from '../labels/found
 import { ownClaim, whyForeign } from '../labels/own-cluster.js';
 import { buildOuter } from '../tables/direct-reads.js';
 import { makeLabelledMirror } from '../tables/labelled-tables.js';
-import { explained } from './create.js';
+import { withReason } from './create.js';
 
 const POLL_MS = 1000;
 
@@ -59,24 +64,24 @@ export async function startLabelled(
 ): Promise<void> {
   const { name, uuid = '' } = declaration;
   const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
-  if (flags.dryRun !== true) await answering(connect, seconds, environment.signal);
-  const found = await whenThere(declaration, flags, seconds, environment);
+  if (flags.dryRun !== true) await waitForDaemon(connect, seconds, environment.signal);
+  const found = await waitForDevices(declaration, flags, seconds, environment);
   const { disks, facts } = found;
   for (const sentence of found.unusable) environment.error(`dmlogctl: ${sentence}, and is left alone\n`);
-  for (const [{ path }, what] of flags.from === undefined ? disks.strangers(facts?.record ?? null) : [])
+  for (const [{ path }, what] of flags.from === undefined ? disks.nonMembers(facts?.record ?? null) : [])
     environment.error(`dmlogctl: ${path} is left alone: it is ${what}\n`);
   if (facts === null) throw notStarted(name, noFacts(name, disks, seconds));
   if (facts.label.isClustered !== (declaration.clustered === true))
     throw notStarted(
       name,
-      `by its labels it is ${facts.label.isClustered ? '' : 'not '}clustered: declare it so`,
+      `its labels say that it is ${facts.label.isClustered ? '' : 'not '}clustered: correct the declaration`,
     );
   const isForced = flags.force === true || flags.from !== undefined;
   const takesOver = isForced || flags.takeOver === true;
   const mismatch = await whyForeign(facts.label, environment);
   if (mismatch !== null && facts.isServed)
     environment.error(
-      `dmlogctl: this cluster no longer fits the labels of ${name}. Once it is down on all nodes, it needs: dmlogctl up ${name} --take-over\n`,
+      `dmlogctl: this cluster no longer matches the labels of ${name}. Once it is down on all nodes, it needs: dmlogctl up ${name} --take-over\n`,
     );
   const foreign = facts.isServed ? null : mismatch;
   if (foreign !== null && !takesOver)
@@ -91,10 +96,10 @@ export async function startLabelled(
   );
   const without = away.map((leg) => leg.name).join(' and ');
   if (flags.dryRun === true)
-    return environment.out(`# ${name} would begin with ${pathsOf([...legs, ...others])}\n`);
+    return environment.out(`# ${name} would start with ${pathsOf([...legs, ...others])}\n`);
   const { isClustered } = facts.label;
   if (isClustered && copiesAll) await requireUnserved(name, uuid, environment);
-  if (isClustered && away.length > 0) await requireGuard(name, connect());
+  if (isClustered && away.length > 0) await requireSharedLegSupport(name, connect());
   // Other nodes may be writing the labels. clusterd begins the epoch of an ordinary start.
   const moves = foreign === null ? {} : { claim: await ownClaim(environment) };
   if (!isClustered || plan.isOverruled || copiesAll || foreign !== null)
@@ -115,33 +120,33 @@ export async function startLabelled(
       await disks
         .withCopies({ isWritable: true }, (copies) => copies.beginEpoch({ owner: null }))
         .catch(() => {});
-    throw await explained(cause, sinceMs, { connection: connect, uuids: [uuid] });
+    throw await withReason(cause, sinceMs, { connection: connect, uuids: [uuid] });
   });
   if (isClustered) await requireAdmitted(name, environment);
   if (isClustered && copiesAll) await requireFounder(name, uuid, connect(), environment);
   if (hasDirectReads(line.log)) await buildOuter(name, line, environment);
   if (away.length > 0 && !copiesAll)
-    environment.error(`dmlogctl: ${name} begins without ${without}, and takes it back when it is there\n`);
+    environment.error(`dmlogctl: ${name} starts without ${without}, and takes it back when it reappears\n`);
   if (copiesAll && numbers.length === 1)
     environment.error(`dmlogctl: ${name} has one leg: dmlogctl leg add ${name} <disk>\n`);
 }
 
-/** The disks, as soon as all members are there, or the time is over. */
-async function whenThere(
+/** Surveys the disks until all members are present, or the time is over. */
+async function waitForDevices(
   declaration: Declaration,
   flags: StartFlags,
   seconds: number,
   environment: MirrorEnvironment,
 ): Promise<Survey> {
   const until = performance.now() + seconds * 1000;
-  for (let look = 0; ; look++) {
+  for (let poll = 0; ; poll++) {
     const found = await survey(declaration, flags, environment);
     const { facts, disks } = found;
     const isWhole = facts !== null && absentOf(facts.label, facts.present).length === 0;
     const isOver = performance.now() >= until || environment.signal.aborted;
     if (isWhole || isOver || disks.isSplit || flags.from !== undefined) return found;
-    if (look === 0)
-      environment.error(`dmlogctl: ${declaration.name} waits for its disks, ${seconds} s at most\n`);
+    if (poll === 0)
+      environment.error(`dmlogctl: ${declaration.name} is waiting up to ${seconds} s for its disks\n`);
     await sleep(POLL_MS, { signal: environment.signal });
   }
 }
@@ -171,7 +176,7 @@ async function chosen(name: string, disks: MirrorDisks, path: string): Promise<F
   if (source !== undefined) return source;
   throw new CommandFailure(
     ExitCode.USAGE,
-    `${name} was not started: ${path} is none of its legs that are there (${pathsOf(sources) || 'none'})`,
+    `${name} was not started: ${path} is not one of its available legs (${pathsOf(sources) || 'none'})`,
   );
 }
 
@@ -184,7 +189,7 @@ function othersOf({ disks, legs: [source] }: Survey, { label, record }: StartFac
   );
 }
 
-/** From now on the legs that are away lack what is written. The disks and the witness say so before the start. */
+/** Records on the disks and the witness, before the start, that the absent legs become stale. */
 function beginEpoch(
   { disks, legs: known }: Survey,
   legs: readonly FoundDisk[],
@@ -224,12 +229,12 @@ function withReturning(
 }
 
 function noFacts(name: string, disks: MirrorDisks, seconds: number): string {
-  const choice = `dmlogctl up ${name} --from <disk>`;
+  const command = `dmlogctl up ${name} --from <disk>`;
   if (disks.isSplit)
-    return `${pathsOf(disks.legs)} were used apart, and each may have data that the other lacks. To keep what one has, and lose the rest: ${choice}`;
+    return `${pathsOf(disks.legs)} were used separately, and each may have data that the other lacks. To keep the data of one disk, and lose the rest: ${command}`;
   if (disks.all.some((disk) => disk !== disks.witness))
-    return `no disk can be taken for a leg. Unplug the clones, or choose one: ${choice}`;
-  return `no disk with its label is there after ${seconds} s`;
+    return `no disk can be identified as a leg. Unplug the clones, or choose one: ${command}`;
+  return `no disk with its label has appeared after ${seconds} s`;
 }
 
 function refusalText(
@@ -240,11 +245,11 @@ function refusalText(
 ): string {
   const force = `dmlogctl up ${name} --force`;
   if (plan.kind === 'owned')
-    return `the machine ${plan.owner} has it up. Take it down there. If that machine is off for certain: dmlogctl up ${name} --take-over`;
+    return `the machine ${plan.owner} has it up. Take it down there. If you are sure that it is powered off: dmlogctl up ${name} --take-over`;
   const there = pathsOf(legs);
   const names = plan.absent.map((id) => record.devices.find(({ identity }) => identity === id)?.name ?? id);
   const away = names.length === 0 ? 'another disk' : `the leg that was ${names.join(' and ')}`;
   if (plan.kind === 'unproven')
-    return `${away} is missing, and no witness tells whether the mirror went on there without ${there}. Bring that disk back. To begin all the same: ${force}`;
-  return `${there} lacks data that only ${away} has. Bring that disk back. To begin with what is there, and lose the rest: ${force}`;
+    return `${away} is missing, and no witness shows whether the mirror ran on it without ${there}. Bring that disk back. To start anyway: ${force}`;
+  return `${there} lacks data that only ${away} has. Bring that disk back. To start with the available legs, and lose the rest: ${force}`;
 }

@@ -1,11 +1,11 @@
 import { errorText, sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
-import { answering } from '@dmlog/control/internal';
+import { waitForDaemon } from '@dmlog/control/internal';
 import { recordWithout, staleReason } from '@dmlog/legs';
 import { OUTDATED_LOG } from '@dmlog/legs/internal';
 import { orderLegs } from '@dmlog/log/internal';
-import { choice, refuseBareLegs, requireChoice } from '../checks/bare-legs.js';
+import { chooseLegAdvice, refuseBareLegs, requireChosenLeg } from '../checks/bare-legs.js';
 import { hasNoCompleteLeg, NO_COMPLETE_LEG } from '../checks/complete-leg.js';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
 import { MISSING } from '../checks/mirror-devices.js';
@@ -18,11 +18,11 @@ import { logsOf, WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import { writeRecord } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { withLockedTables } from '../environment/table-lock.js';
 import { dropLogAnchor } from '../log-copies/anchor.js';
 import { finishSwitch, innerDirectories } from '../tables/direct-reads.js';
 import { isUp } from '../tables/live-table.js';
-import { withLockedTables } from '../tables/locked-tables.js';
-import { followDeclarations } from '../udev/hide.js';
+import { updateUdevRules } from '../udev/hide.js';
 import { adjustLogs } from './change-logs.js';
 import { type CreateFlags, createMirror, type DryRun, REGION_SIZE_DEFAULT, takeDown } from './create.js';
 import { startLabelled } from './start-labelled.js';
@@ -31,7 +31,7 @@ const POLL_MS = 500;
 
 export interface DeclaredFlags extends DryRun {
   readonly all?: boolean;
-  /** Seconds that devices which are missing get; default: as declared. */
+  /** Seconds to wait for missing devices; default: as declared. */
   readonly wait?: number;
   /** Begin with the legs that are there, even if they may be stale. */
   readonly force?: boolean;
@@ -42,8 +42,8 @@ export interface DeclaredFlags extends DryRun {
 }
 
 /**
- * Does something to each mirror that is named, or to all that are declared. One that fails does not keep the
- * others from it.
+ * Runs `act` for each named mirror, or for all declared mirrors. A failure for one mirror does not stop the
+ * others.
  */
 export async function eachDeclared(
   names: readonly string[],
@@ -65,7 +65,7 @@ export async function eachDeclared(
       exitCode = exitCodeFor(error);
     }
   }
-  if (dryRun !== true) await followDeclarations(environment);
+  if (dryRun !== true) await updateUdevRules(environment);
   return exitCode;
 }
 
@@ -83,7 +83,7 @@ export function up(
     );
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
-    await finishBrokenOff(name, flags, environment);
+    await finishInterruptedSwitch(name, flags, environment);
     const isThere = await isUp(name, environment);
     if (isThere && flags.from !== undefined)
       throw new CommandFailure(
@@ -97,14 +97,16 @@ export function up(
 }
 
 /** See {@link finishSwitch}. */
-export async function finishBrokenOff(
+export async function finishInterruptedSwitch(
   name: string,
   { dryRun }: DryRun,
   environment: MirrorEnvironment,
 ): Promise<void> {
   if (dryRun === true || innerDirectories(name, environment).length === 0) return;
   if (await withLockedTables(environment, () => finishSwitch(name, environment)))
-    environment.out(`${name}: a command had left its devices half made, and they are in order now\n`);
+    environment.out(
+      `${name}: an interrupted command had left its devices half made; they are repaired now\n`,
+    );
 }
 
 /** A mirror with `atBoot = false` may be in use on another node: only `up` with its name starts it. */
@@ -119,13 +121,13 @@ export function down(
   environment: MirrorEnvironment,
 ): Promise<number> {
   return eachDeclared(names, flags, environment, async (name, directory) => {
-    // A name without a file is a mistake of typing.
+    // A name without a file is a typing mistake.
     await readDeclaration(directory, name);
     if (!(await takeDown(name, flags, environment))) environment.out(`${name} is down\n`);
   });
 }
 
-/** Makes a declared mirror; without the legs that do not come in time. */
+/** Starts a declared mirror, without the legs that do not appear in time. */
 export async function start(
   declaration: Declaration,
   flags: DeclaredFlags,
@@ -137,21 +139,21 @@ export async function start(
   const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
   if (flags.dryRun !== true) {
     // The daemon may know more of the legs than the log device does.
-    await answering(connect, seconds, environment.signal);
+    await waitForDaemon(connect, seconds, environment.signal);
     await dropLogAnchor(name, environment);
   }
-  const seen = await whenThere(declaration, seconds, environment);
+  const seen = await waitForDevices(declaration, seconds, environment);
   await startWith(
     declaration,
     seen,
     { ...flags, wait: seconds },
     connect,
-    seen.copies?.around(environment) ?? environment,
+    seen.copies?.wrapEnvironment(environment) ?? environment,
   );
   if (flags.dryRun === true) return;
   if (seen.copies?.lacksMember === true)
     environment.error(
-      `dmlogctl: ${name} begins without one of its log devices, and takes it back when it is there\n`,
+      `dmlogctl: ${name} starts without one of its log devices, and takes it back when it reappears\n`,
     );
   // Once there are copies their roster counts: another node may have changed it since this file was written.
   if (seen.copies === null)
@@ -169,9 +171,9 @@ async function startWith(
 ): Promise<void> {
   const { name } = declaration;
   const { error } = environment;
-  for (const path of seen.strangers)
+  for (const path of seen.unknownDisks)
     error(
-      `dmlogctl: ${path} is another disk than ${name} had, and is left alone; if it is to be a leg: dmlogctl adjust ${name}\n`,
+      `dmlogctl: ${path} is not the disk that ${name} had before, and is left alone; to make it a leg: dmlogctl adjust ${name}\n`,
     );
   const begun = {
     ...{ ...seen, name, hasLog: logsOf(declaration).length > 0, isClustered: declaration.clustered === true },
@@ -182,7 +184,7 @@ async function startWith(
   const source =
     flags.from === undefined ? null : await chosenSource(declaration, found, flags.from, environment);
   if (source === null) {
-    await requireChoice(begun, environment);
+    await requireChosenLeg(begun, environment);
     requireStart(declaration, found, flags, flags.wait);
     const why = flags.force === true || begun.isClustered ? null : await whyNoLegIsKnown(found, environment);
     if (why !== null)
@@ -196,7 +198,7 @@ async function startWith(
   const away = declaration.legs.filter((_, i) => found.legs[i] === null);
   const wanted = wantedMirror(declaration, found, legs, flags);
   if (flags.dryRun === true) {
-    if (away.length > 0) error(`dmlogctl: ${name} would begin without ${away.join(' and ')}\n`);
+    if (away.length > 0) error(`dmlogctl: ${name} would start without ${away.join(' and ')}\n`);
     await createMirror(name, wanted, connect, environment);
     return;
   }
@@ -209,8 +211,8 @@ async function startWith(
   const then =
     found.known === null || source !== null
       ? `: when it is back, dmlogctl adjust ${name}`
-      : ', and takes it back when it is there';
-  error(`dmlogctl: ${name} begins without ${away.join(' and ')}${then}\n`);
+      : ', and takes it back when it reappears';
+  error(`dmlogctl: ${name} starts without ${away.join(' and ')}${then}\n`);
 }
 
 function wantedMirror(
@@ -226,7 +228,7 @@ function wantedMirror(
   // The length that the mirror had: a leg that is missing may be the smallest.
   const length = size ?? (record?.targetSectors === undefined ? undefined : `${record.targetSectors}s`);
   return {
-    // The kernel wants two.
+    // The kernel needs two legs.
     leg: there.length === 1 ? [...there, MISSING] : there,
     regionSize: regionSize ?? REGION_SIZE_DEFAULT,
     handleErrors: true,
@@ -248,20 +250,20 @@ function wantedMirror(
   };
 }
 
-/** The devices, as soon as all are there, or the time is over. */
-async function whenThere(
+/** Probes the devices until all are present, or the time is over. */
+async function waitForDevices(
   declaration: Declaration,
   seconds: number,
   environment: MirrorEnvironment,
 ): Promise<DeclaredDevices> {
   const until = performance.now() + seconds * 1000;
-  for (let look = 0; ; look++) {
+  for (let poll = 0; ; poll++) {
     const found = await findDeclared(declaration, environment);
     const { missing } = found;
     if (missing.length === 0 || performance.now() >= until || environment.signal.aborted) return found;
-    if (look === 0)
+    if (poll === 0)
       environment.error(
-        `dmlogctl: ${declaration.name} waits for ${missing.join(' and ')}, ${seconds} s at most\n`,
+        `dmlogctl: ${declaration.name} is waiting up to ${seconds} s for ${missing.join(' and ')}\n`,
       );
     await sleep(POLL_MS, { signal: environment.signal });
   }
@@ -277,10 +279,10 @@ function requireStart(
   const { missing } = found;
   const refuse = (why: string): never => {
     const what =
-      missing.length === 0 ? 'no leg is there' : `${missing.join(' and ')} is missing after ${seconds} s`;
+      missing.length === 0 ? 'no leg is available' : `${missing.join(' and ')} is missing after ${seconds} s`;
     throw new CommandFailure(ExitCode.NOT_DONE, `${name} was not started: ${what}${why}`);
   };
-  const forced = `To copy the first declared leg that is there to the others, and lose what only they have: dmlogctl up ${name} --force`;
+  const forced = `To copy the first available declared leg to the others, and lose what only they have: dmlogctl up ${name} --force`;
   const isForced = force === true && clustered !== true;
   if (found.hasLogMoved && !isForced)
     throw new CommandFailure(
@@ -298,13 +300,13 @@ function requireStart(
       `${name} was not started: ${found.logDoubt}. Bring back ${found.missingLogs.join(' and ') || 'the device that has its log'}. ${otherwise}`,
     );
   if (needsLog && found.missingLogs.length > 0)
-    refuse(`, and only the log device tells which leg has all data. Bring it back. ${otherwise}`);
+    refuse(`, and only the log device records which leg has all data. Bring it back. ${otherwise}`);
   if (found.legs.every((leg) => leg === null)) refuse('');
   const isWhole = found.legs.every((leg) => leg !== null);
   if (hasNoCompleteLeg(found.known) && force !== true)
     throw new CommandFailure(
       ExitCode.NOT_DONE,
-      `${name} was not started: ${NO_COMPLETE_LEG}. ${choice({ name, isClustered: clustered === true, isDeclared: true })}`,
+      `${name} was not started: ${NO_COMPLETE_LEG}. ${chooseLegAdvice({ name, isClustered: clustered === true, isDeclared: true })}`,
     );
   if (clustered === true) {
     if (!isWhole && !namesEachLeg(found.record))
@@ -317,17 +319,17 @@ function requireStart(
   if (order.order === null) {
     throw new CommandFailure(
       ExitCode.NOT_DONE,
-      `${name} was not started: ${staleReason(known, order)}. Bring that disk back. To begin with what is there, and lose the rest for good: dmlogctl up ${name} --force`,
+      `${name} was not started: ${staleReason(known, order)}. Bring that disk back. To start with the available legs, and lose the rest for good: dmlogctl up ${name} --force`,
     );
   }
   if (found.known !== null || isWhole) return;
   const there = legs.filter((_, i) => found.legs[i] !== null).join(' and ');
   refuse(
-    `, and nothing tells whether ${there} has all data. Bring the leg back. To begin all the same: dmlogctl up ${name} --force`,
+    `, and it is not known whether ${there} has all data. Bring the leg back. To start anyway: dmlogctl up ${name} --force`,
   );
 }
 
-/** From now on the missing legs lack what is written: that is on the log device before the mirror begins. */
+/** Records on the log device, before the mirror starts, that the missing legs become stale. */
 async function recordMissing(
   { record, log }: DeclaredDevices,
   legs: readonly TypedDevice[],

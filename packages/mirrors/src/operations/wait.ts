@@ -14,13 +14,13 @@ import {
 import { namedLogs, requireResyncs } from '../tables/named-logs.js';
 
 const POLL_MS = 500;
-/** The legs' letters cost processes, and a copy may take hours. */
-const LOOKS_PER_LEG_LOOK = 10;
-/** A leg that fails stops the copy until the daemon has dropped it. That gets so many looks. */
-const FAILOVER_LOOKS = 60;
+/** Reading the legs' health from the kernel starts processes, and a copy may take hours. */
+const POLLS_PER_LEG_CHECK = 10;
+/** A failing leg stops the copy until the daemon has dropped it. The failover may take this many polls. */
+const FAILOVER_POLLS = 60;
 
 /**
- * `wait`: until all regions of the mirrors are in sync. Ends early where that cannot come by itself.
+ * `wait`: waits until all regions of the mirrors are in sync. Ends early if that cannot happen by itself.
  *
  * `leaving`: `major:minor` of a leg that is being replaced, and may fail meanwhile. The others must
  * also be on record as complete, which takes a flush.
@@ -37,14 +37,14 @@ export async function waitInSync(
   const uuids = new Set(chosen.map(({ uuid }) => uuid));
   const until = performance.now() + timeout * 1000;
   const line = new ProgressLine(out, display);
-  let stoppedLooks = 0;
+  let stoppedPolls = 0;
   try {
-    for (let look = 0; ; look++) {
+    for (let poll = 0; ; poll++) {
       const all = (await connection.status()).status.logs;
       const logs = all.filter(({ uuid }) => uuids.has(uuid));
       requireAll(uuids, logs);
       const waiting = logs.filter((log) => !isInSync(log, leaving));
-      if (look % LOOKS_PER_LEG_LOOK === 0 || waiting.length === 0) {
+      if (poll % POLLS_PER_LEG_CHECK === 0 || waiting.length === 0) {
         const mirrors = await mirrorsOf(environment, all, uuids, waiting.length === 0);
         requireLegs(
           mirrors.map((mirror) => ({
@@ -54,8 +54,8 @@ export async function waitInSync(
         );
       }
       if (waiting.length === 0) break;
-      stoppedLooks = waiting.some(({ copyFailure }) => copyFailure !== undefined) ? stoppedLooks + 1 : 0;
-      if (leaving === undefined || stoppedLooks > FAILOVER_LOOKS) requireResyncs(waiting);
+      stoppedPolls = waiting.some(({ copyFailure }) => copyFailure !== undefined) ? stoppedPolls + 1 : 0;
+      if (leaving === undefined || stoppedPolls > FAILOVER_POLLS) requireResyncs(waiting);
       const what = waiting.map(stateOf).join('; ');
       if (signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, `interrupted: ${what}`);
       if (performance.now() > until)
@@ -93,10 +93,14 @@ function stateOf(log: LogStatus): string {
  */
 function idleAdvice(waiting: readonly LogStatus[]): string {
   const idle = waiting.find((log) => log.state === 'live' && log.recovering === null);
-  return idle === undefined ? '' : `; where nothing is copied: dmlogctl recover ${shellQuote(nameOf(idle))}`;
+  return idle === undefined
+    ? ''
+    : `; if the resync does not advance: dmlogctl recover ${shellQuote(nameOf(idle))}`;
 }
 
-/** While regions are copied, the log's own words will do. `isLast`: the kernel has to confirm the result. */
+/**
+ * While regions are copied, the log's own status is enough. `isLast`: the kernel has to confirm the result.
+ */
 async function mirrorsOf(
   environment: MirrorEnvironment,
   logs: readonly LogStatus[],
@@ -121,10 +125,13 @@ function requireLegs(mirrors: readonly MirrorView[]): void {
 function requireAll(uuids: ReadonlySet<string>, logs: readonly LogStatus[]): void {
   const gone = [...uuids].filter((uuid) => !logs.some((log) => log.uuid === uuid));
   if (gone.length > 0)
-    throw new CommandFailure(ExitCode.NO_INPUT, `removed meanwhile: ${gone.map(shellQuote).join(', ')}`);
+    throw new CommandFailure(
+      ExitCode.NO_INPUT,
+      `removed in the meantime: ${gone.map(shellQuote).join(', ')}`,
+    );
 }
 
-/** One line on a terminal that says how far it is; nothing in a pipe. */
+/** One line on a terminal that shows the progress; nothing in a pipe. */
 class ProgressLine {
   readonly #out: (text: string) => void;
   readonly #display: Display | null;

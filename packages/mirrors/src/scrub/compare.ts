@@ -5,16 +5,16 @@ import { crc32, RegionBitmap } from '@dmlog/bitmap';
 const PIECE_SECTORS = 2048;
 /** Legs are compared in pages: what the kernel writes at once lies in few of them. */
 const BLOCK_BYTES = 4096;
-/** So many differences are collected before they are looked at again: a pause serves all of them. */
+/** This many differences are collected before they are rechecked, so that one pause serves all of them. */
 const SUSPECTS_MAX = 64;
-/** Between two looks at one place. A write reaches all legs within milliseconds. */
+/** Between two comparisons of one place. A write reaches all legs within milliseconds. */
 const PAUSE_MS = 500;
 /**
- * After so many looks at a place in a region that is written all the time, what never changed meanwhile is a
+ * In a region that is written all the time, a block that differs unchanged in this many comparisons is a real
  * difference.
  */
-const LOOKS_MAX = 40;
-/** After so many unreadable blocks a leg is not read block by block any more: it needs a replacement. */
+const COMPARISONS_MAX = 40;
+/** After this many unreadable blocks a leg is not read block by block any more: it needs a replacement. */
 const BAD_BLOCKS_MAX = 1024;
 
 /**
@@ -23,7 +23,7 @@ const BAD_BLOCKS_MAX = 1024;
  */
 export type RegionState = 'quiet' | 'written' | 'out-of-sync';
 
-/** Says what `scrub` compares, and how fast. */
+/** What `scrub` compares, and how fast. */
 export interface ScrubInit {
   readonly lengthSectors: number;
   readonly regionSectors: number;
@@ -37,11 +37,11 @@ export interface ScrubInit {
   readonly fromSector?: number;
 }
 
-/** What a scrub does outside; tests give their own. */
+/** The I/O of a scrub. Tests replace it. */
 export interface ScrubIo {
   /**
-   * Sectors of one leg, counted from the mirror's beginning, past all caches. The bytes are the leg's until
-   * its next read. Null: they cannot be read.
+   * Sectors of one leg, counted from the mirror's beginning, bypassing all caches. The bytes are valid until
+   * the leg's next read. Null: they cannot be read.
    */
   read(leg: number, sector: number, sectors: number): Promise<Uint8Array | null>;
   regionState(region: number): Promise<RegionState>;
@@ -66,7 +66,8 @@ export interface ScrubReport {
   /** Regions that the log itself calls out of sync: they were not judged. */
   readonly outOfSync: RegionBitmap;
   /**
-   * Regions that differed at every look, but were being written all the time. The scrub cannot judge them.
+   * Regions that differed in every comparison, but were being written all the time. The scrub cannot judge
+   * them.
    */
   readonly undecided: RegionBitmap;
   /** All was compared. */
@@ -83,18 +84,19 @@ interface Place {
 /** A place in which the legs held different bytes. */
 interface Suspect extends Place {
   /**
-   * Blocks that differed at every look, by their place here, with a checksum of what all legs held;
+   * Blocks that differed in every comparison, by their place here, with a checksum of what all legs held;
    * {@link CHANGED} where that was not always the same.
    */
   blocks: Map<number, number>;
-  looks: number;
+  comparisons: number;
 }
 
 const CHANGED = -1;
 
 /**
  * Compares the legs of a mirror that may be in use. A write reaches the legs one after the other, so a
- * difference counts only where it was seen twice and the log called the region quiet around the second look.
+ * difference counts only where it was seen twice and the log called the region quiet around the second
+ * comparison.
  */
 export async function scrub(init: ScrubInit, io: ScrubIo): Promise<ScrubReport> {
   return new Scrub(init, io).run();
@@ -143,9 +145,10 @@ class Scrub {
         const aheadMs = (compared * SECTOR_BYTES * 1000) / bytesPerSecond - (io.now() - beganMs);
         if (aheadMs > 0) await io.pause(aheadMs);
       }
-      if (this.#suspects.filter(({ looks }) => looks === 1).length >= SUSPECTS_MAX) await this.#lookAgain();
+      if (this.#suspects.filter(({ comparisons }) => comparisons === 1).length >= SUSPECTS_MAX)
+        await this.#recheck();
     }
-    while (this.#suspects.length > 0 && !io.isOver()) await this.#lookAgain();
+    while (this.#suspects.length > 0 && !io.isOver()) await this.#recheck();
     for (const { region } of this.#suspects) this.#undecided.set(region);
     const mendable = this.#mendable();
     for (const { regions } of this.#unreadable.values())
@@ -226,7 +229,7 @@ class Scrub {
     return bytes;
   }
 
-  /** Notes each piece that differs, none of them in two regions. */
+  /** Records each piece that differs. No piece spans two regions. */
   async #suspect(from: number, count: number, pieceSectors: number): Promise<void> {
     for (let sector = from; sector < from + count; sector += pieceSectors) {
       const region = Math.floor(sector / this.#init.regionSectors);
@@ -234,11 +237,11 @@ class Scrub {
       const sectors = Math.min(pieceSectors, from + count - sector);
       const place = { sector, sectors, region };
       const blocks = await this.#compare(place);
-      if (blocks !== null && blocks.size > 0) this.#suspects.push({ ...place, blocks, looks: 1 });
+      if (blocks !== null && blocks.size > 0) this.#suspects.push({ ...place, blocks, comparisons: 1 });
     }
   }
 
-  async #lookAgain(): Promise<void> {
+  async #recheck(): Promise<void> {
     await this.#io.pause(PAUSE_MS);
     const left: Suspect[] = [];
     for (const suspect of this.#suspects) {
@@ -248,7 +251,7 @@ class Scrub {
     this.#suspects = left;
   }
 
-  /** Looks at a suspect once more; true where it has been judged. */
+  /** Compares a suspect again. True if it has been judged. */
   async #isSettled(suspect: Suspect): Promise<boolean> {
     const { region } = suspect;
     const before = await this.#io.regionState(region);
@@ -258,13 +261,13 @@ class Scrub {
     }
     const now = await this.#compare(suspect);
     if (now === null) return true;
-    // What was equal once is no difference: it was on its way.
+    // A block that was equal once is not a difference: a write was in flight.
     for (const [at, sum] of suspect.blocks) {
       const found = now.get(at);
       if (found === undefined) suspect.blocks.delete(at);
       else if (found !== sum) suspect.blocks.set(at, CHANGED);
     }
-    suspect.looks++;
+    suspect.comparisons++;
     if (suspect.blocks.size === 0) return true;
     const after = await this.#io.regionState(region);
     if (after === 'out-of-sync') {
@@ -275,7 +278,7 @@ class Scrub {
       this.#different.set(region);
       return true;
     }
-    if (suspect.looks < LOOKS_MAX) return false;
+    if (suspect.comparisons < COMPARISONS_MAX) return false;
     const isSteady = [...suspect.blocks.values()].some((sum) => sum !== CHANGED);
     (isSteady ? this.#different : this.#undecided).set(region);
     return true;

@@ -2,16 +2,16 @@ import { errorText, sleep } from '@dmlog/base';
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { ReadLegPlace } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
-import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import type { MirrorLine } from '@dmlog/device-mapper';
 import { exchangeTable, legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { withLegFirst } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { shellQuote } from '../common/shell-line.js';
-import { lookAtDevice } from '../devices/block-device.js';
+import { probeDevice } from '../devices/block-device.js';
+import { LEG_CHANGE_TIMEOUT_MS } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { withLockedTables } from '../environment/table-lock.js';
 import { readMirror } from '../tables/live-table.js';
-import { withLockedTables } from '../tables/locked-tables.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { requireResyncs } from '../tables/named-logs.js';
 import type { ScrubReport } from './compare.js';
@@ -20,25 +20,24 @@ const POLL_MS = 500;
 /** What the daemon takes in one request. */
 const RUNS_PER_REQUEST = 1024;
 const REGIONS_PER_REQUEST = 1 << 20;
-/** The group gets a word for each region. */
+/** The message to the group has a 32-bit word for each region. */
 const SHARED_REGIONS_PER_REQUEST = 1 << 16;
-const SHARED_MS_MAX = LEG_CHANGE_MS_MAX + 5000;
 
 /**
- * `major:minor` of the leg that a person named, by path or number. @throws CommandFailure where it is no leg
- * of each mirror, or the mirror is clustered without a log device.
+ * `major:minor` of the leg that the operator has named, by path or number. @throws CommandFailure if it is
+ * not a leg of each mirror, or the mirror is clustered without a log device.
  */
 export async function legNamed(
   argument: string,
   mirrors: readonly ScrubbedMirror[],
   environment: MirrorEnvironment,
 ): Promise<string> {
-  const { number } = await (environment.lookAtDevice ?? lookAtDevice)(argument);
+  const { number } = await probeDevice(argument, environment);
   for (const { name, legs, logType } of mirrors) {
     if (!legs.some((leg) => leg.number === number)) {
       throw new CommandFailure(
         ExitCode.USAGE,
-        `${argument} (${number}) is no leg of ${name}: its legs are ${legs.map((leg) => leg.number).join(', ')}; nothing was changed`,
+        `${argument} (${number}) is not a leg of ${name}: its legs are ${legs.map((leg) => leg.number).join(', ')}; nothing was changed`,
       );
     }
     // LVM's next table has its own first leg again, also in the middle of the copy.
@@ -74,20 +73,20 @@ export async function copyFrom(
     );
   }
   if (live.cluster !== undefined) {
-    // clusterd exchanges the tables of all nodes.
-    await connection.request('legs', { log: uuid, first: leg }, SHARED_MS_MAX);
+    // clusterd reloads the tables of all nodes.
+    await connection.request('legs', { log: uuid, first: leg }, LEG_CHANGE_TIMEOUT_MS);
     for (const runs of requestsFor(regions, SHARED_REGIONS_PER_REQUEST))
-      await connection.request('distrust', { log: uuid, regions: runs, source: leg }, SHARED_MS_MAX);
+      await connection.request('distrust', { log: uuid, regions: runs, source: leg }, LEG_CHANGE_TIMEOUT_MS);
     return untilCopied(uuid, connection, environment);
   }
-  const exchange = () => withLockedTables(environment, () => putFirst(leg, name, uuid, environment));
-  // An earlier copy of this command may have changed the order.
+  const reload = () => withLockedTables(environment, () => putFirst(leg, name, uuid, environment));
+  // An earlier run of this command may have changed the order.
   const { lines } = await readMirror(name, environment);
   const [first] = legsIn(lines.find((line) => parseMirrorLine(line)?.log.uuid === uuid) ?? '');
-  if (first?.device !== leg) await exchange();
+  if (first?.device !== leg) await reload();
   for (const runs of requestsFor(regions)) await connection.request('distrust', { log: uuid, regions: runs });
   // The same order of legs: the new table's log copies what is dirty.
-  await exchange();
+  await reload();
   return untilCopied(uuid, connection, environment);
 }
 
@@ -95,7 +94,7 @@ export async function copyFrom(
  * Copies the regions in which only unreadable blocks differ, from a leg that can be read. Those that are equal
  * then leave the report's differences. Returns their count.
  */
-export async function mend(
+export async function rewriteUnreadable(
   mirror: ScrubbedMirror,
   { mendable, different }: ScrubReport,
   compare: (regions: RegionBitmap) => Promise<ScrubReport>,
@@ -126,7 +125,7 @@ async function untilCopied(
 ): Promise<void> {
   for (;;) {
     if (environment.signal.aborted)
-      throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the copy goes on');
+      throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the copy continues');
     const { logs } = (await connection.status()).status;
     const log = logs.find((one) => one.uuid === uuid && one.state === 'live');
     if (log !== undefined && log.inSyncCount === log.regionCount) return;
@@ -171,13 +170,13 @@ async function putFirst(
       const legArguments = mirror.rest.slice(1, 1 + 2 * Number(mirror.rest[0]));
       const at = legArguments.findIndex((argument, i) => i % 2 === 0 && argument === leg);
       if (at >= 0) return withLegFirst(line, at / 2);
-      throw new CommandFailure(ExitCode.NOT_DONE, `${leg} is no leg of ${name} any more`);
+      throw new CommandFailure(ExitCode.NOT_DONE, `${leg} is no longer a leg of ${name}`);
     }),
   );
   if (isDone) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${name} is suspended, or another table waits in it (dmsetup info ${shellQuote(device.name)}): somebody is at work on it; nothing was copied`,
+    `${name} is suspended, or has an inactive table (dmsetup info ${shellQuote(device.name)}): another command may be changing it; nothing was copied`,
   );
 }
 
@@ -188,7 +187,7 @@ export interface ScrubbedMirror {
   readonly lengthSectors: number;
   readonly regionSectors: number;
   readonly legs: readonly ReadLegPlace[];
-  /** In the daemon's words: `disk`, `clustered-core`. */
+  /** As the table names it: `disk`, `clustered-core`. */
   readonly logType: string;
   /** Its line, if it is labelled. */
   readonly labelled?: MirrorLine;

@@ -9,13 +9,13 @@ import { RUNS_SHOWN, runsOf, runsText } from '../common/runs.js';
 import { shellQuote } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { readLiveLog } from '../labels/live-labels.js';
-import { Bookmark } from './bookmark.js';
+import { readLiveLog } from '../labels/disks.js';
+import { Checkpoint } from './checkpoint.js';
 import { type RegionState, type ScrubReport, scrub } from './compare.js';
-import { copyFrom, legNamed, mend, type ScrubbedMirror } from './repair.js';
+import { copyFrom, legNamed, rewriteUnreadable, type ScrubbedMirror } from './repair.js';
 
 export const SCRUB_RATE_DEFAULT = '50M';
-/** A line that changes on a terminal does so this often. */
+/** How often the progress line on a terminal is updated. */
 const PROGRESS_MS = 500;
 
 export interface ScrubFlags {
@@ -43,29 +43,31 @@ export async function scrubMirror(
   for (const mirror of mirrors) {
     // The legs of a labelled mirror may differ where nothing was ever written.
     const written = mirror.labelled && (await readLiveLog(mirror.labelled)).written;
-    const say = (text: string): void => void (flags.json === true || environment.out(text));
-    const bookmark = new Bookmark(
+    const print = (text: string): void => void (flags.json === true || environment.out(text));
+    const checkpoint = new Checkpoint(
       environment.scrubDirectory,
       mirror,
       flags.restart === true || source !== null,
     );
-    const percent = Math.floor((100 * bookmark.start) / mirror.lengthSectors);
-    if (bookmark.start > 0) say(`${mirror.name}: goes on at ${percent} %, where the last scrub stopped\n`);
-    const compare = (regions?: RegionBitmap, from?: Bookmark): Promise<ScrubReport> =>
+    const percent = Math.floor((100 * checkpoint.start) / mirror.lengthSectors);
+    if (checkpoint.start > 0)
+      print(`${mirror.name}: resumes at ${percent} %, where the last scrub stopped\n`);
+    const compare = (regions?: RegionBitmap, from?: Checkpoint): Promise<ScrubReport> =>
       scrubOne(mirror, bytesPerSecond, connection, environment, regions, from);
-    let report = await compare(written, bookmark);
-    await bookmark.close(report.isComplete);
+    let report = await compare(written, checkpoint);
+    await checkpoint.close(report.isComplete);
     let repaired: RegionBitmap | null = null;
     let mendedCount = 0;
     if (source !== null && report.isComplete && report.different.count > 0) {
-      say(textOf(mirror, report));
+      print(textOf(mirror, report));
       repaired = report.different;
       await copyFrom(source, mirror, repaired, connection, environment);
       report = await compare(repaired);
-    } else if (report.isComplete) mendedCount = await mend(mirror, report, compare, connection, environment);
-    if (mendedCount > 0) say(mendedText(mirror, report, mendedCount));
-    say(textOf(mirror, report, repaired));
-    reports.push({ ...reportOf(mirror, report, repaired), fromSector: bookmark.start, mendedCount });
+    } else if (report.isComplete)
+      mendedCount = await rewriteUnreadable(mirror, report, compare, connection, environment);
+    if (mendedCount > 0) print(mendedText(mirror, report, mendedCount));
+    print(textOf(mirror, report, repaired));
+    reports.push({ ...reportOf(mirror, report, repaired), fromSector: checkpoint.start, mendedCount });
     exitCode = worse(exitCode, scrubExitCode(report));
   }
   if (flags.json === true) environment.out(`${JSON.stringify({ mirrors: reports }, null, 2)}\n`);
@@ -74,7 +76,7 @@ export async function scrubMirror(
 
 function mendedText({ name, legs }: ScrubbedMirror, { unreadable }: ScrubReport, count: number): string {
   const disks = unreadable.map((leg) => `leg ${legs[leg]?.number}`).join(' and ');
-  return `${name}: unreadable sectors in ${count} of its regions were rewritten: look at the health of ${disks}\n`;
+  return `${name}: unreadable sectors in ${count} of its regions were rewritten: check the health of ${disks}\n`;
 }
 
 function rateOf(text: string): number | null {
@@ -106,7 +108,7 @@ function scrubbedMirror({ name, line, status }: LiveMirror): ScrubbedMirror {
   if (uuid === undefined) {
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${name} has a log of the kernel's own, which tells nobody what is being written: dmlogctl mirror attach ${path} moves it to the daemon's`,
+      `${name} uses the kernel's own log, which does not show what is being written: dmlogctl mirror attach ${path} moves it to the daemon's`,
     );
   }
   const failed = (status?.legs ?? []).filter(({ health }) => health !== 'A');
@@ -114,7 +116,7 @@ function scrubbedMirror({ name, line, status }: LiveMirror): ScrubbedMirror {
     const what = failed.map(({ device, health }) => `${device} is ${health}`).join(', ');
     throw new CommandFailure(
       ExitCode.NOT_DONE,
-      `${name} has a failed leg (${what}), which differs for sure: dmlogctl status says what to do; scrub it when all legs are alive`,
+      `${name} has a failed leg (${what}), which is certain to differ: dmlogctl status says what to do; scrub it when all legs are alive`,
     );
   }
   const [count = '0', ...paths] = line.rest;
@@ -138,15 +140,15 @@ async function scrubOne(
   connection: Connection,
   { signal, terminal, error, openLegReader = openLeg }: MirrorEnvironment,
   regions?: RegionBitmap,
-  bookmark?: Bookmark,
+  checkpoint?: Checkpoint,
 ): Promise<ScrubReport> {
   const readers: LegReader[] = [];
-  const fromSector = bookmark?.start ?? 0;
+  const fromSector = checkpoint?.start ?? 0;
   const total =
     regions === undefined ? mirror.lengthSectors - fromSector : regions.count * mirror.regionSectors;
   let shownMs = 0;
   const show = (sectors: number, equalUntil: number): void => {
-    bookmark?.advance(equalUntil);
+    checkpoint?.advance(equalUntil);
     if (terminal === null || performance.now() - shownMs < PROGRESS_MS) return;
     shownMs = performance.now();
     error(`\r${mirror.name}: ${Math.floor((100 * sectors) / total)} % compared `);
@@ -181,7 +183,7 @@ function scrubExitCode({ different, outOfSync, undecided, isComplete }: ScrubRep
   return isComplete && outOfSync.count + undecided.count === 0 ? ExitCode.OK : ExitCode.NOT_DONE;
 }
 
-/** A difference says more than something that was not done. */
+/** A difference outranks an incomplete scrub. */
 const worse = (one: number, other: number): number =>
   one === ExitCode.FOUND || other === ExitCode.OK ? one : other;
 
@@ -206,11 +208,11 @@ function textOf(mirror: ScrubbedMirror, report: ScrubReport, repaired: RegionBit
   }
   if (outOfSync.count > 0)
     lines.push(
-      `${regions(outOfSync)} are out of sync, as the log knows: not judged; dmlogctl recover ${name} copies them`,
+      `${regions(outOfSync)} are known to be out of sync, and were not compared; dmlogctl recover ${name} copies them`,
     );
   if (isComplete && undecided.count > 0)
     lines.push(
-      `${regions(undecided)} were written all the time: not judged${runsText(undecided, true)}; try again when there is less to do`,
+      `${regions(undecided)} were being written all the time, and could not be compared${runsText(undecided, true)}; try again under less load`,
     );
   if (!isComplete) lines.push('interrupted: the rest was not compared');
   if (lines.length === 0)

@@ -1,6 +1,6 @@
 /**
- * Builds and removes the three devices of a mirror with direct reads. Reads begin on the way through the
- * mirror. The daemon alone sends them to legs.
+ * Builds and removes the three devices of a mirror with direct reads. At first reads pass through the mirror.
+ * Only the daemon sends them to legs.
  */
 
 import { existsSync } from 'node:fs';
@@ -33,7 +33,7 @@ import {
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, tableLine } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { deviceLinesOf, hasMirror, mapperDirectoryOf } from './live-table.js';
+import { deviceLinesOf, hasMirror, mapperDirectoryOf, numberCommand } from './live-table.js';
 
 export const SLOW_READS = 'read a page at a time, many times slower than from a disk';
 
@@ -57,8 +57,7 @@ export function builderOf({ dmsetup, out }: MirrorEnvironment, isDryRun: boolean
     };
   return {
     run: (args, table = []) => dmsetup(args, table.map((line) => `${line}\n`).join('')),
-    placeOf: async (name) =>
-      (await dmsetup(['info', '-c', '--noheadings', '--separator', ':', '-o', 'major,minor', name])).trim(),
+    placeOf: async (name) => (await dmsetup(numberCommand(name))).trim(),
   };
 }
 
@@ -68,7 +67,7 @@ export function createInner(name: string, role: InnerRole, { log }: MirrorLine):
 }
 
 /** @throws CommandFailure if the daemon could never send the reads of this mirror to its legs. */
-export function requireDirectable(name: string, mirror: MirrorLine, lacksLeg: boolean): void {
+export function requireDirectReadsPossible(name: string, mirror: MirrorLine, lacksLeg: boolean): void {
   const lack =
     acknowledgesWithout(mirror) && !lacksLeg
       ? 'handle_errors'
@@ -103,11 +102,11 @@ export async function buildOuter(
       ? outerLine(sectors, inner.reads, writes)
       : routedOuterLine(sectors, inner, await placeOf(routes));
   await make(name, ['create', name, '--table', outer]);
-  await run(followOuter(name, routes === null ? ['reads', 'writes'] : ROLES));
+  await run(deferredRemoval(name, routes === null ? ['reads', 'writes'] : ROLES));
 }
 
 /** Has the kernel remove the inner devices as soon as no table has them. */
-export const followOuter = (name: string, roles: readonly InnerRole[]): string[] => [
+export const deferredRemoval = (name: string, roles: readonly InnerRole[]): string[] => [
   'remove',
   '--deferred',
   ...roles.map((role) => innerName(name, role)),
@@ -117,7 +116,7 @@ export const followOuter = (name: string, roles: readonly InnerRole[]): string[]
 export const innerDirectories = (name: string, { sysfsRoot }: MirrorEnvironment): string[] =>
   ROLES.flatMap((role) => mapperDirectoryOf(innerName(name, role), sysfsRoot) ?? []);
 
-/** Removes the inner devices once the outer one has let them go. `directories`: from before that. */
+/** Removes the inner devices after the outer device. `directories` were listed before its removal. */
 export async function removeInner(
   name: string,
   directories: readonly string[],
@@ -145,7 +144,7 @@ function isOtherDevice(directory: string, name: string, environment: MirrorEnvir
 export function untilGrown(name: string, sectors: number, environment: MirrorEnvironment): Promise<void> {
   return waitFor(
     async () => (await deviceLinesOf(name, environment))?.[0]?.startsWith(`0 ${sectors} `) === true,
-    `${name} has not got its new length yet: see dmlogctl doctor`,
+    `${name} does not have its new size yet: see dmlogctl doctor`,
     environment,
   );
 }
@@ -205,7 +204,7 @@ async function switchOn(
   await run(loadCommand({ name, readOnly }), [
     outerLine(sectors, await placeOf(reads), await placeOf(writes)),
   ]);
-  await run(followOuter(name, ['reads', 'writes']));
+  await run(deferredRemoval(name, ['reads', 'writes']));
   await run([...resumeCommand(name), writes]);
 }
 
@@ -222,8 +221,8 @@ async function switchOff(
 }
 
 /**
- * Completes or undoes what a command has left that was ended while it built or switched the devices. True if
- * there was such a thing. Call it under the table lock.
+ * Completes or undoes the work of a command that was interrupted while it built or switched the devices. True
+ * if there was such work. Call it under the table lock.
  */
 export async function finishSwitch(name: string, environment: MirrorEnvironment): Promise<boolean> {
   const { dmsetup } = environment;

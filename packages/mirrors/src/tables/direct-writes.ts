@@ -15,13 +15,13 @@ import {
   withDirectWrites,
 } from '@dmlog/device-mapper/internal';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { builderOf, createInner, followOuter, waitFor } from './direct-reads.js';
+import { builderOf, createInner, deferredRemoval, waitFor } from './direct-reads.js';
 import { mapperDirectoryOf } from './live-table.js';
 
 const hasRoutes = (name: string, { sysfsRoot }: MirrorEnvironment): boolean =>
   mapperDirectoryOf(innerName(name, 'routes'), sysfsRoot) !== undefined;
 
-/** False also for a switch that was ended half way. */
+/** False also for a switch that was interrupted. */
 export const areWritesSwitched = (
   name: string,
   { log }: MirrorLine,
@@ -31,7 +31,7 @@ export const areWritesSwitched = (
 
 /**
  * Call it under the table lock. `device` has the log. I/O goes on after each command, and a second call
- * completes or undoes a first one that was ended.
+ * completes or undoes an interrupted call.
  *
  * The log gets its argument last and loses it last. So a daemon that does not know the argument never serves a
  * mirror with hot extents.
@@ -48,25 +48,25 @@ export async function switchDirectWrites(
   const sectors = Number(mirror.lengthSectors);
   const [routes, holder] = [innerName(name, 'routes'), innerName(name, 'writes')];
   const inner = { reads: await placeOf(innerName(name, 'reads')), writes: await placeOf(holder) };
-  const exchange = async (device: string, table: string): Promise<void> => {
+  const reload = async (device: string, table: string): Promise<void> => {
     await run(loadCommand({ name: device, readOnly }), [table]);
     await run(resumeCommand(device));
   };
   if (isOn) {
     const create = [...createInner(name, 'routes', mirror), ...(readOnly ? ['--readonly'] : [])];
     if (!hasRoutes(name, environment)) await run(create, [indirectLine(sectors, inner.writes)]);
-    await exchange(name, routedOuterLine(sectors, inner, await placeOf(routes)));
-    await run(followOuter(name, ['routes']));
+    await reload(name, routedOuterLine(sectors, inner, await placeOf(routes)));
+    await run(deferredRemoval(name, ['routes']));
   } else {
-    await exchange(name, outerLine(sectors, inner.reads, inner.writes));
-    await run(followOuter(name, ['routes'])).catch((error: unknown) => {
+    await reload(name, outerLine(sectors, inner.reads, inner.writes));
+    await run(deferredRemoval(name, ['routes'])).catch((error: unknown) => {
       if (!isDeviceAbsent(error)) throw error;
     });
     const late = `${routes} is still there, as something has it open (lsof). Close it, then: dmlogctl adjust ${name}`;
     if (!isDryRun) await waitFor(async () => !hasRoutes(name, environment), late, environment);
   }
   if (hasDirectWrites(mirror.log) !== isOn)
-    await exchange(holder, withDirectWrites(withDirectReads(line, true), isOn));
-  // A call that was ended may have left the opposite table.
+    await reload(holder, withDirectWrites(withDirectReads(line, true), isOn));
+  // An interrupted call may have left the opposite table.
   else await run(['clear', holder]);
 }

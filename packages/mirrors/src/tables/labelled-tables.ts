@@ -18,9 +18,9 @@ import type { Label } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { withLockedTables } from '../environment/table-lock.js';
 import { createInner } from './direct-reads.js';
-import { mapperDirectoryOf } from './live-table.js';
-import { withLockedTables } from './locked-tables.js';
+import { mapperDirectoryOf, numberCommand } from './live-table.js';
 
 /** The id of the labelled mirror whose anchor has this name, or null. */
 export function anchoredAs(name: string, { sysfsRoot }: Pick<MirrorEnvironment, 'sysfsRoot'>): string | null {
@@ -39,9 +39,7 @@ export async function makeAnchor(
     await removeAnchor(name, environment);
     await dmsetup(anchorCommand(name, mirror));
   }
-  return (
-    await dmsetup(['info', '-c', '--noheadings', '--separator', ':', '-o', 'major,minor', anchorName(name)])
-  ).trim();
+  return (await dmsetup(numberCommand(anchorName(name)))).trim();
 }
 
 export async function removeAnchor(name: string, environment: MirrorEnvironment): Promise<void> {

@@ -28,7 +28,7 @@ import { dmsetupExitCode } from './live-table.js';
 export interface LegView {
   /** `major:minor` */
   readonly device: string;
-  /** Its node: `/dev/sdb`; null where sysfs does not tell. */
+  /** Its node: `/dev/sdb`; null where sysfs does not show it. */
   readonly path: string | null;
   readonly health: LegHealth;
 }
@@ -43,7 +43,7 @@ export interface MirrorView {
   readonly holdsWrites: boolean;
   /** The table has a stand-in for a leg, or names a leg twice. */
   readonly lacksLeg: boolean;
-  /** The kernel's view of the log. Null: its table was removed between two questions. */
+  /** The kernel's view of the log. Null: its table was removed between two calls of dmsetup. */
   readonly log: LogHealth | null;
 }
 
@@ -51,18 +51,21 @@ export interface MirrorView {
 export const KERNEL_MS_MAX = 15_000;
 
 /** The answer of dmsetup. Rejects if it takes longer than {@link KERNEL_MS_MAX}. */
-export async function inTime<T extends object | string>(asked: Promise<T>): Promise<T> {
+export async function withKernelTimeout<T extends object | string>(asked: Promise<T>): Promise<T> {
   const answer = await withTimeout(asked, KERNEL_MS_MAX);
   if (answer === undefined) throw new Error(`dmsetup has not answered in ${KERNEL_MS_MAX / 1000} s`);
   return answer;
 }
 
-/** A live log that knows no regions leaves the question for the sync count open, so `dmsetup status` would wait. */
+/**
+ * A live log that knows no regions does not answer the request for the sync count, so `dmsetup status` would
+ * wait.
+ */
 export const blocksStatus = (log: LogStatus): boolean =>
   log.state === 'live' && !knowsRegions(log) && log.cluster?.refusal === null;
 
 /**
- * The mirrors with logs of a daemon. Rejects where dmsetup cannot tell.
+ * The mirrors with logs of a daemon. Rejects if dmsetup fails or would hang.
  *
  * @param logs all logs of the daemon.
  */
@@ -72,7 +75,7 @@ export async function readMirrorViews(
 ): Promise<MirrorView[]> {
   const silent = logs.find(blocksStatus);
   if (silent !== undefined) throw new Error(`${silent.dmName ?? silent.uuid} waits for its cluster`);
-  return (await inTime(readMirrors(dmsetup))).flatMap((mirror) => viewOf(mirror, sysfsRoot));
+  return (await withKernelTimeout(readMirrors(dmsetup))).flatMap((mirror) => viewOf(mirror, sysfsRoot));
 }
 
 /**
@@ -96,7 +99,7 @@ export async function mirrorsToShow(
 
 /** The failure of a command that dmsetup has not answered. */
 export function legsUnknown(cause: Error, prefix = ''): CommandFailure {
-  const message = `${prefix}the kernel does not tell how the legs are: ${cause.message}`;
+  const message = `${prefix}the kernel does not report the state of the legs: ${cause.message}`;
   return new CommandFailure(dmsetupExitCode(cause), message, { cause });
 }
 
@@ -112,7 +115,8 @@ function viewOf({ name: device, line, status }: LiveMirror, sysfsRoot: string): 
   const name = mirrorNameOf(device);
   const { uuid } = line.log;
   if (uuid === undefined) return [];
-  // What stands in for a missing leg fails everything: of the leg itself the daemon tells.
+  // The stand-in for a missing leg fails all I/O, so it is left out. The daemon reports the missing leg
+  // itself.
   const legs = (status?.legs ?? [])
     .map((leg) => ({ ...leg, path: nodeOfNumber(sysfsRoot, leg.device) }))
     .filter(({ path }) => path !== standInPath(name));
@@ -146,8 +150,8 @@ export function legTrouble(mirror: MirrorView): { readonly what: string; readonl
   const then = !lost
     ? ''
     : mirror.holdsWrites
-      ? '; writes that met the failure wait in the kernel'
-      : '; writes go on without it';
+      ? '; the affected writes wait in the kernel'
+      : '; writes continue without it';
   return {
     what: `${mirror.name}: ${legs.join(', ')}${then}`,
     advice: `repair the leg, then: dmlogctl recover ${shellQuote(mirror.name)}`,

@@ -18,6 +18,18 @@ type Mapper = Pick<MirrorEnvironment, 'dmsetup' | 'sysfsRoot'>;
 export const dmsetupExitCode = (cause: unknown): ExitCode =>
   exitCodeFor(cause) === ExitCode.NO_RIGHTS ? ExitCode.NO_RIGHTS : ExitCode.SYSTEM;
 
+/** The arguments that have dmsetup print a device's `major:minor`. */
+export const numberCommand = (name: string): string[] => [
+  'info',
+  '-c',
+  '--noheadings',
+  '--separator',
+  ':',
+  '-o',
+  'major,minor',
+  name,
+];
+
 /** The lines of the device's table. Null: there is no such device. @throws CommandFailure if dmsetup fails. */
 export async function deviceLinesOf(name: string, { dmsetup }: Mapper): Promise<string[] | null> {
   try {
@@ -63,7 +75,7 @@ export async function mirrorLinesOf(name: string, mapper: Mapper): Promise<strin
     ExitCode.NO_INPUT,
     lines === null
       ? `there is no device ${name}: dmsetup ls lists them; nothing was changed`
-      : `${name} is no mirror: its table is ${JSON.stringify(lines.join('\n'))}`,
+      : `${name} is not a mirror: its table is ${JSON.stringify(lines.join('\n'))}`,
   );
 }
 
@@ -74,6 +86,6 @@ export async function isUp(name: string, mapper: Mapper): Promise<boolean> {
   if (hasMirror(lines)) return true;
   throw new CommandFailure(
     ExitCode.SYSTEM,
-    `there is a device ${name} that is no mirror (dmsetup table ${name}): remove or rename it, or the declaration`,
+    `there is a device ${name} that is not a mirror (dmsetup table ${name}): remove or rename it, or the declaration`,
   );
 }

@@ -21,22 +21,24 @@ export function clusteredUuid(name: string): string {
   );
 }
 
-async function ask(program: string, ...args: string[]): Promise<string> {
+async function outputOf(program: string, ...args: string[]): Promise<string> {
   const options = { timeout: COROSYNC_MS_MAX, env: systemProgramEnvironment() };
   return (await promisify(execFile)(program, args, options)).stdout;
 }
 
 /** The name of this node's cluster. Empty: it has none, or corosync does not run. */
 export async function clusterName(): Promise<string> {
-  const said = await ask('corosync-cmapctl', '-g', 'totem.cluster_name').catch(() => '');
-  return /^totem\.cluster_name \(str\) = (.*)$/m.exec(said)?.[1] ?? '';
+  const output = await outputOf('corosync-cmapctl', '-g', 'totem.cluster_name').catch(() => '');
+  return /^totem\.cluster_name \(str\) = (.*)$/m.exec(output)?.[1] ?? '';
 }
 
-/** Whether some node serves the log of this uuid. Null: corosync cannot tell, as without quorum. */
+/**
+ * Whether some node serves the log of this uuid. Null: corosync does not know, for example without quorum.
+ */
 export async function isLogServed(uuid: string): Promise<boolean | null> {
   try {
-    if (!/^Quorate:\s+Yes/m.test(await ask('corosync-quorumtool', '-s'))) return null;
-    const groups = (await ask('corosync-cpgtool', '-n')).split('\n');
+    if (!/^Quorate:\s+Yes/m.test(await outputOf('corosync-quorumtool', '-s'))) return null;
+    const groups = (await outputOf('corosync-cpgtool', '-n')).split('\n');
     // corosync prints the NUL that ends a name.
     return groups.some((line) => line.replace(/\\x00$/, '').trim() === groupNameOf(uuid));
   } catch {
@@ -48,7 +50,7 @@ const PREFIX = 'dmlog:';
 /** CPG_MAX_NAME_LENGTH of corosync, less the final NUL. */
 const GROUP_NAME_CHARACTERS_MAX = 127;
 
-/** The name of a log's group: its uuid where a group may be called so, else a digest of it. */
+/** The name of a log's group: its uuid if that is a valid group name, else a digest of it. */
 export function groupNameOf(uuid: string): string {
   const name = `${PREFIX}${uuid}`;
   if (name.length <= GROUP_NAME_CHARACTERS_MAX && /^[\x21-\x7e]+$/.test(name)) return name;

@@ -18,7 +18,7 @@ const ESCAPE = /\\x([0-9a-f]{2})/gi;
 const refusal = (name: string, why: string): CommandFailure =>
   new CommandFailure(
     ExitCode.USAGE,
-    `${JSON.stringify(name)} can be no mirror's name: ${why}; nothing was changed`,
+    `${JSON.stringify(name)} is not a valid mirror name: ${why}; nothing was changed`,
   );
 
 /**
@@ -28,7 +28,7 @@ const refusal = (name: string, why: string): CommandFailure =>
  * @throws CommandFailure
  */
 export async function mirrorName(argument: string, roots: Roots): Promise<string> {
-  if (argument.trim() === '') throw refusal(argument, 'it is empty. Is a variable of your script not set?');
+  if (argument.trim() === '') throw refusal(argument, 'it is empty. Is a variable in your script unset?');
   const name = unmangled(argument.includes('/') ? await nameAt(argument, roots) : argument);
   if (name.startsWith('-')) throw refusal(name, 'dmsetup would take it for an option');
   if (['.', '..', 'control'].includes(name)) throw refusal(name, `/dev/mapper/${name} is taken`);
@@ -54,13 +54,16 @@ export async function newMirrorName(argument: string, isDeclared: boolean, roots
   const name = await mirrorName(argument, roots);
   requireShort(name, NEW_NAME_BYTES_MAX);
   if (isDeclared && (!/^[\w#+\-.:=@]+$/.test(name) || name.startsWith('.')))
-    throw refusal(name, 'a declared one has only letters, digits and #+-.:=@_, and no dot comes first');
+    throw refusal(
+      name,
+      'a declared name has only letters, digits and #+-.:=@_, and does not start with a dot',
+    );
   return name;
 }
 
 /**
- * For commands that also take the uuid or luid of a log. A uuid may have a slash, so only a word that begins
- * like a path is resolved.
+ * For commands that also take the uuid or luid of a log. A uuid may have a slash, so only an argument that
+ * begins like a path is resolved.
  */
 export async function logName(argument: string, roots: Roots): Promise<string> {
   return /^\.{0,2}\//.test(argument) ? mirrorName(argument, roots) : argument;
@@ -71,7 +74,7 @@ export const logNames = (args: readonly string[], roots: Roots): Promise<string[
 
 function requireShort(name: string, bytesMax: number): void {
   const bytes = mangledName(name).length;
-  if (bytes > bytesMax) throw refusal(name, `it has ${bytes} bytes, and ${bytesMax} are the limit`);
+  if (bytes > bytesMax) throw refusal(name, `it has ${bytes} bytes, and the limit is ${bytesMax}`);
 }
 
 /** `a\x2db` stays: the kernel has it as another name than `a-b`. */
@@ -91,6 +94,6 @@ async function nameAt(path: string, { sysfsRoot }: Roots): Promise<string> {
   } else if (posix.dirname(posix.resolve(path)) === '/dev/mapper') return posix.basename(path);
   throw new CommandFailure(
     found === null ? ExitCode.NO_INPUT : ExitCode.USAGE,
-    `${path} ${found === null ? 'does not exist' : 'is no device-mapper device'}: give the mirror's name, or /dev/mapper/<name>; nothing was changed`,
+    `${path} ${found === null ? 'does not exist' : 'is not a device-mapper device'}: give the mirror's name, or /dev/mapper/<name>; nothing was changed`,
   );
 }

@@ -7,7 +7,7 @@ import { CommandFailure, ExitCode } from '../common/failure.js';
  * Finds logs by what the operator typed: uuid, luid, or mirror name. The daemon often lacks the name of a
  * core log's mirror; dmsetup is asked then.
  *
- * @throws CommandFailure where one of the words names no log.
+ * @throws CommandFailure if one of the arguments names no log.
  */
 export async function namedLogs(
   logs: readonly LogStatus[],
@@ -46,7 +46,7 @@ export function requireQuorum(log: LogStatus): void {
   if (log.cluster === undefined || log.cluster.quorate) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
-    `${nameOf(log)}: this node has no quorum, and a reload would block the mirror until it has; nothing was reloaded, writes go on waiting. Bring the other nodes back (corosync-quorumtool says which are missing), then try again`,
+    `${nameOf(log)}: this node has no quorum, and a reload would block the mirror until quorum returns; nothing was reloaded, and writes keep waiting. Bring the other nodes back (corosync-quorumtool says which are missing), then try again`,
   );
 }
 

@@ -11,7 +11,7 @@ import {
 import { LegFinder } from '../labels/leg-finder.js';
 import { tablesBy } from '../labels/scan.js';
 
-/** A leg that does not answer a read for so long is not there. */
+/** A leg that does not answer a read within this time counts as absent. */
 const PROBE_MS_MAX = 5000;
 
 /**

@@ -37,7 +37,7 @@ export const partitionsOf = (devices: readonly BlockDevice[], whole: BlockDevice
 export async function blockDevices({ root, run }: BootHost): Promise<BlockDevice[]> {
   const all = namesIn(`${root}/sys/class/block`).map((name) => `/sys/class/block/${name}`);
   if (all.length === 0) return [];
-  // A device that goes meanwhile makes udevadm fail, and the others are still printed.
+  // A device that disappears meanwhile makes udevadm fail, and the others are still printed.
   const { stdout } = await run('udevadm', ['info', '--query=all', ...all]);
   return stdout.split('\n\n').flatMap((record) => {
     const lines = [...record.matchAll(/^E: (\w+)=(.*)$/gm)];

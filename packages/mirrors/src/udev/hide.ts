@@ -2,14 +2,13 @@
 
 import { rm } from 'node:fs/promises';
 import { errorText, readLimitedFile, writeWhole } from '@dmlog/base';
-import { MIRRORS_DIRECTORY } from '../declarations/files.js';
+import { type DeclaredMirror, declaredMirrors, MIRRORS_DIRECTORY } from '../declarations/files.js';
 import type { BootHost } from '../environment/boot-host.js';
+import { hasUdevRules, runsUdev } from '../environment/boot-host.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { type BlockDevice, blockDevices, devicesInUse, isHidden, partitionsOf } from './block-devices.js';
-import { type DeclaredMirror, declaredMirrors } from './declared.js';
 import { emptyDeviceList, formatDeviceList, parseDeviceList } from './device-list.js';
 import { devicesToHide, type HiddenMirror, planHiding } from './hiding-plan.js';
-import { hasUdevRules, runsUdev } from './installed.js';
 
 /** On the root file system, so that legs are hidden also at a boot at which dmlogctl cannot run. */
 export const SAVED_LIST = '/etc/udev/rules.d/63-zz-dmlog-saved.rules';
@@ -23,7 +22,7 @@ export interface Hiding {
   readonly devices: readonly BlockDevice[];
   /** What should be hidden. */
   readonly plan: readonly HiddenMirror[];
-  /** The list that udev goes by. */
+  /** The list that udev uses. */
   readonly inForce: string;
   readonly saved: string;
 }
@@ -39,7 +38,7 @@ export async function inspectHiding(host: BootHost, directory: string): Promise<
   return { mirrors, devices, plan: planHiding(mirrors, parseDeviceList(inForce), devices), inForce, saved };
 }
 
-/** Writes the list, and has udev look again at each device whose state differs from it. */
+/** Writes the list, and has udev probe again each device whose state differs from it. */
 export async function hideDevices(host: BootHost, directory: string): Promise<Hiding> {
   for (let round = 1; ; round++) {
     const hiding = await inspectHiding(host, directory);
@@ -55,15 +54,13 @@ export async function hideDevices(host: BootHost, directory: string): Promise<Hi
   }
 }
 
-/** For commands that change declarations or legs. Their work is done, so a failure here is only told. */
-export async function followDeclarations({
-  host,
-  mirrorsDirectory,
-  error,
-}: MirrorEnvironment): Promise<void> {
+/** For commands that change declarations or legs. Their work is done, so a failure here is only a warning. */
+export async function updateUdevRules({ host, mirrorsDirectory, error }: MirrorEnvironment): Promise<void> {
   if (host === undefined || !runsUdev(host)) return;
   await hideDevices(host, mirrorsDirectory ?? MIRRORS_DIRECTORY).catch((cause: unknown) =>
-    error(`dmlogctl: a boot may take a leg for the mirror: ${errorText(cause)}; run dmlogctl hide as root\n`),
+    error(
+      `dmlogctl: a boot may mistake a leg for the mirror: ${errorText(cause)}; run dmlogctl hide as root\n`,
+    ),
   );
 }
 

@@ -2,10 +2,10 @@
 
 import { posix } from 'node:path';
 import { isInnerUuid, STAND_IN_UUID } from '@dmlog/device-mapper/internal';
+import { type DeclaredMirror, startsAtBoot } from '../declarations/files.js';
 import { type BlockDevice, mirrorDevice, partitionsOf } from './block-devices.js';
-import { type DeclaredMirror, startsAtBoot } from './declared.js';
 
-/** udev's properties that tell one file system, volume or partition table from all others. */
+/** udev's properties that distinguish a file system, volume or partition table from all others. */
 export type Signature = Readonly<Record<string, string>>;
 
 /** A retired leg has the mirror's UUID, and old data. It is hidden until it holds something else. */
@@ -20,7 +20,7 @@ export interface HiddenMirror {
   readonly atBoot: boolean;
   /** Devices as the declaration names them. */
   readonly declared: readonly string[];
-  /** Lasting names of further devices that the mirror was last seen with. */
+  /** Persistent names of further devices that the mirror was last seen with. */
   readonly seen: readonly string[];
   readonly former: readonly FormerLeg[];
 }
@@ -52,17 +52,17 @@ function planMirror(
 ): HiddenMirror {
   const kept = mirror.declaration === null ? (last?.declared ?? []) : [];
   const paths = unique([...kept, ...mirror.devices.map((path) => posix.normalize(path))]);
-  const lasting = paths.filter((path) => !isVolatile(path));
-  const volatileCount = paths.length - lasting.length;
+  const persistent = paths.filter((path) => !isVolatile(path));
+  const volatileCount = paths.length - persistent.length;
 
   const live = mirrorDevice(devices, mirror.name);
   const found = (live === undefined ? [] : membersOf(live, devices))
-    .filter((device) => !lasting.some((path) => device.paths.includes(path)))
-    .flatMap((device) => lastingPath(device) ?? []);
+    .filter((device) => !persistent.some((path) => device.paths.includes(path)))
+    .flatMap((device) => persistentPath(device) ?? []);
   const isWhole = live !== undefined && found.length >= volatileCount;
   const seen = unique(isWhole ? found : [...(last?.seen ?? []), ...found]).sort();
   // Once the disks are known, their kernel names are left out: one may be the system disk's at the next boot.
-  const declared = seen.length >= volatileCount ? lasting : paths;
+  const declared = seen.length >= volatileCount ? persistent : paths;
 
   const current = [...declared, ...seen];
   const retired = [...(last?.declared ?? []), ...(last?.seen ?? [])].filter((path) => !isVolatile(path));
@@ -88,15 +88,15 @@ export const membersOf = (mirror: BlockDevice, devices: readonly BlockDevice[]):
       }),
   );
 
-/** Links that stay with a device, the best first. */
-const LASTING = [
+/** Persistent links, the best first. */
+const PERSISTENT_LINKS = [
   /^\/dev\/disk\/by-id\/(wwn-|nvme-eui|dm-uuid-|md-uuid-)/,
   /^\/dev\/disk\/by-id\/(?!lvm-pv-uuid)/,
   /^\/dev\/disk\/by-partuuid\//,
 ];
 
-const lastingPath = ({ paths }: BlockDevice): string | undefined =>
-  LASTING.flatMap((pattern) => paths.filter((path) => pattern.test(path)).sort())[0];
+const persistentPath = ({ paths }: BlockDevice): string | undefined =>
+  PERSISTENT_LINKS.flatMap((pattern) => paths.filter((path) => pattern.test(path)).sort())[0];
 
 function signatureOf({ properties }: BlockDevice): Signature | null {
   // A partition has the table's id of its disk, which says nothing of its own content.

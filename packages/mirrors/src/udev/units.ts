@@ -1,7 +1,7 @@
 /** What the generator of packaging/systemd adds to systemd's units. Pure. */
 
+import { type DeclaredMirror, startsAtBoot } from '../declarations/files.js';
 import { WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
-import { type DeclaredMirror, startsAtBoot } from './declared.js';
 
 /** If the mirror fails, its device fails with it. So this only ends a wait for udev. */
 const UDEV_SECONDS = 300;
@@ -26,7 +26,7 @@ export function unitSettings(
     const isClustered = declaration?.clustered === true;
     const waitSeconds = declaration?.waitSeconds ?? WAIT_SECONDS_DEFAULT;
     const seconds = waitSeconds * (isClustered ? 2 : 1) + UDEV_SECONDS;
-    // A unit that wants the device gets the mirror, and hears at once if there is none.
+    // A unit that wants the device gets the mirror, and fails at once if there is none.
     add(
       `dev-mapper-${escapeUnitName(name)}.device`,
       `Requires=${service}`,

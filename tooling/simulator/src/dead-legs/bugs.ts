@@ -96,8 +96,8 @@ export const LEG_BUGS: readonly Mutation[] = [
     seed: 1_000_050,
     file: 'packages/log/src/image-subject.ts',
     on: 'dead legs',
-    find: 'if (strangers.length > unknownThen)',
-    replace: 'if (strangers.length > unknownThen + record.legs.length - record.inTable)',
+    find: 'if (unknownLegs.length > unidentifiedCount)',
+    replace: 'if (unknownLegs.length > unidentifiedCount + record.legs.length - record.inTable)',
   },
   {
     name: "legs: take a new leg for a dead leg's return (cluster)",

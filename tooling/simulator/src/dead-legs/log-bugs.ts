@@ -9,8 +9,8 @@ export const LOG_BUGS: readonly Mutation[] = [
     seed: 4_000_007,
     file: 'packages/legs/src/cluster/outage-agreement.ts',
     on,
-    find: 'nodes?.every((nodeId) => words.has',
-    replace: 'nodes?.some((nodeId) => words.has',
+    find: 'nodes?.every((nodeId) => votes.has',
+    replace: 'nodes?.some((nodeId) => votes.has',
   },
   {
     name: 'dead log: found the log on the outdated image',

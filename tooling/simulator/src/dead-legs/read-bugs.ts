@@ -53,8 +53,8 @@ export const READ_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/read-path/plan.ts',
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.commandMsMax >= 200 && world.faultRate >= 0.005,
-    find: "return path === 'indirect' ? 'suspend' : 'exchange';",
-    replace: "return 'exchange';",
+    find: "return path === 'indirect' ? 'suspend' : 'reload';",
+    replace: "return 'reload';",
   },
   {
     name: "read path: overlook a dead daemon's command",
@@ -71,7 +71,7 @@ export const READ_BUGS: readonly Mutation[] = [
     file: READ_PATH,
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.badSectorRate > 0 && world.faultRate < 0.005,
-    find: 'this.#isSpent = failed.length > 0;',
+    find: 'this.#hasFailedRead = failed.length > 0;',
     replace: '',
   },
   {

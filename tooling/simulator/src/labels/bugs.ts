@@ -63,7 +63,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a restart forgets the epoch',
     seed: 7_700_298,
     on: 'labels',
-    file: 'packages/daemon/src/logs/kept-epoch.ts',
+    file: 'packages/daemon/src/logs/local-logs.ts',
     find: 'reached: isRestored ?',
     replace: 'reached: false ?',
   },
@@ -98,7 +98,7 @@ export const COPY_BUGS: readonly Mutation[] = [
   {
     name: 'a leg leaves without the witness',
     file: `${LABELS}/log-copies.ts`,
-    find: 'if (leaves && !isForced) throw untold(session.label);',
+    find: 'if (leaves && !isForced) throw unwritableWitness(session.label);',
     replace: '',
   },
   {

@@ -10,7 +10,7 @@ import type { MirrorEnvironment } from '@dmlog/mirrors';
 import {
   askingPermits,
   changeLabelledLegs,
-  finishBrokenOff,
+  finishInterruptedSwitch,
   type LegChange,
   labelNewDisks,
   newMirrorLabel,
@@ -85,7 +85,7 @@ export class Dmlogctl {
     const { mapper, kernel } = this.#host;
     const directWrites = hotNodeIds.length > 0;
     const declaration = { name: MIRROR_NAME, legs: [], labelled: true, uuid: LOG_UUID };
-    await finishBrokenOff(MIRROR_NAME, {}, this.#environment);
+    await finishInterruptedSwitch(MIRROR_NAME, {}, this.#environment);
     if (kernel.live !== null) return;
     if (mapper.exists) await this.#environment.dmsetup(['remove', mapper.name]);
     await start(

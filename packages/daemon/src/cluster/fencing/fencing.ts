@@ -2,7 +2,7 @@ import { errorText, parseJson, runOnThread } from '@dmlog/base';
 import type { Logger } from '../../base/logging.js';
 import type { ClusterConfig } from '../../config/schema.js';
 import type { RuntimeState } from '../../state/runtime-state.js';
-import { FenceGate, type Steered } from './gate.js';
+import { FenceGate, type ReplicaHandle } from './gate.js';
 import { Losses, LossList } from './losses.js';
 import { askPacemaker } from './pacemaker.js';
 
@@ -18,7 +18,7 @@ export type ConfirmFenced = (lost: { readonly nodeId: number; readonly lostAtMs:
 const run = (program: string, args: readonly string[]): Promise<string> =>
   runOnThread(program, args, '', COMMAND_MS_MAX);
 
-/** Whom the configuration has clusterd ask. Null: nobody. */
+/** The confirmation that the configuration names. Null: only an operator confirms. */
 export function confirmationOf({ fencing, fenceCommand }: ClusterConfig): ConfirmFenced | null {
   if (fencing === 'pacemaker') return (lost) => askPacemaker(lost, run);
   if (fencing !== 'command' || fenceCommand === undefined) return null;
@@ -27,10 +27,10 @@ export function confirmationOf({ fencing, fenceCommand }: ClusterConfig): Confir
   };
 }
 
-/** A question that brought no confirmation is repeated this much later. */
+/** An unconfirmed fencing is queried again after this time. */
 const ASK_AGAIN_MS = 1000;
 
-/** The questions about one lost node. */
+/** The state of the queries about one lost node. */
 interface Inquiry {
   lostAtMs: number;
   lastProblem: string | null;
@@ -53,7 +53,7 @@ export class Fencing {
     this.#logger = logger;
   }
 
-  gateOf(host: Steered): FenceGate {
+  gateOf(host: ReplicaHandle): FenceGate {
     const { uuid } = host;
     const kept = this.#state?.note?.(uuid, 'fencing') ?? null;
     const losses = this.#losses.get(uuid) ?? new Losses();
@@ -75,7 +75,7 @@ export class Fencing {
     return gate;
   }
 
-  /** An operator says that the node cannot write. Returns the uuids of the logs that waited for it. */
+  /** An operator confirms that the node cannot write. Returns the uuids of the logs that waited for it. */
   fenced(nodeId: number): string[] {
     const waiting = this.#waitingFor(nodeId);
     for (const { gate, loss } of waiting) gate.settle(loss);
@@ -102,7 +102,7 @@ export class Fencing {
   }
 
   async #ask(confirm: ConfirmFenced, nodeId: number, inquiry: Inquiry): Promise<void> {
-    // The answer covers these losses, and none that comes while the question is under way.
+    // The answer covers these losses, and none that comes while the query is under way.
     const waiting = this.#waitingFor(nodeId);
     if (waiting.length === 0) return void this.#inquiries.delete(nodeId);
     try {

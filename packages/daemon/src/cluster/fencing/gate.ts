@@ -7,8 +7,8 @@ import { type Losses, LossList, type OpenLoss } from './losses.js';
 
 const HOLD = 'fencing';
 
-/** A replica, as its host shows it. */
-export interface Steered {
+/** The access to a replica that its host grants. */
+export interface ReplicaHandle {
   readonly uuid: string;
   readonly replica: Replica;
   /** Runs a step of the replica, so that it acts on what was changed from outside. */
@@ -18,7 +18,7 @@ export interface Steered {
 }
 
 interface FenceGateInit {
-  readonly host: Steered;
+  readonly host: ReplicaHandle;
   readonly losses: Losses;
   readonly kept: RuntimeRecord | null;
   readonly logger: Logger;
@@ -29,12 +29,12 @@ interface FenceGateInit {
 
 /**
  * Holds back the recovery of one replica while a lost node may still write (rule: recovery waits for
- * fencing), and tells the group what this node knows of that.
+ * fencing), and shares this node's list of losses with the group.
  */
 export class FenceGate {
   readonly #init: FenceGateInit;
   #open: readonly OpenLoss[] = [];
-  #heardRevision = -1;
+  #receivedRevision = -1;
   #lossRevision = 0;
 
   constructor(init: FenceGateInit) {
@@ -66,16 +66,16 @@ export class FenceGate {
   }
 
   /** Call it after each step of the replica. Cheap while no node is lost. */
-  look(): void {
+  afterStep(): void {
     const { host, losses } = this.#init;
     const { replica } = host;
     const { notes } = replica.steering;
-    if (notes.revision !== this.#heardRevision) {
-      this.#heardRevision = notes.revision;
+    if (notes.revision !== this.#receivedRevision) {
+      this.#receivedRevision = notes.revision;
       for (const text of notes.heard(Topic.FENCING).values()) losses.merge(parseJson(LossList, text) ?? []);
     }
     if (losses.revision === this.#lossRevision && this.#open.length === 0) return;
-    // A node that takes part again has another kernel, or has told what its kernel is writing.
+    // A node that takes part again has another kernel, or has announced what its kernel is writing.
     for (const loss of replica.operational ? losses.open : [])
       if ((replica.state?.nodes.get(loss.nodeId)?.presence ?? Presence.ABSENT) !== Presence.ABSENT)
         losses.settle(loss);
@@ -99,7 +99,7 @@ export class FenceGate {
     const isHeld = this.#open.length > 0;
     if (isHeld) steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
-    // With `two_node` the lost node has quorum, too, and would mark regions that this node never hears of.
+    // With `two_node` the lost node has quorum, too, and would mark regions that this node never learns of.
     steering.holdsMarks = isHeld && (member?.ringNodes.length ?? 0) <= 1;
   }
 

@@ -1,14 +1,15 @@
 /**
- * Asks Pacemaker whether a lost node was fenced, and has it fenced if nobody else does
+ * Asks Pacemaker whether a lost node was fenced, and has it fenced if Pacemaker does not do that by itself
  * (docs/operating/pacemaker.md). Only corosync and the fencer are asked. Pacemaker's other daemons run as
  * `hacluster`, and clusterd's unit lacks the capability to open their shared memory.
  */
 import { type FenceEvent, parseCorosyncNode, parseFenceHistory } from './pacemaker-output.js';
 
 /**
- * A fencing counts if it ended at most this long before the loss. The fencer notes the time when corosync
+ * A fencing counts if it ended at most this long before the loss. The fencer records the time when corosync
  * delivers the result, and corosync delivers nothing until it has dropped the dead node. So this covers only
- * rounding and a clusterd that hears later than the fencer. No node boots, writes and is lost again so soon.
+ * rounding and a clusterd that learns of the loss later than the fencer. No node boots, writes and is lost
+ * again so soon.
  */
 const EARLY_MS_MAX = 3000;
 /** Pacemaker gets this long to begin by itself, with its own delays, after the loss and after a failure. */

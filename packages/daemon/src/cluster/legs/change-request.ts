@@ -4,16 +4,19 @@ import { type LegChangeRequest, planChange, reachOf } from '@dmlog/legs/internal
 import type { LegSearch } from '../../failover/leg-search.js';
 import type { SharedLegChange } from '../../requests/served.js';
 import type { LegCoordinator } from './leg-coordinator.js';
-import type { LegSite } from './node-devices.js';
+import type { NodeDevices } from './node-devices.js';
 
 const POLL_MS = 50;
 
 export interface ChangeCoordinator
-  extends Pick<LegCoordinator, 'order' | 'reports' | 'reaches' | 'requestChange'> {
-  readonly site: { readonly search: Pick<LegSearch, 'look'> } & Pick<LegSite, 'labelled'>;
+  extends Pick<LegCoordinator, 'directive' | 'reports' | 'reaches' | 'requestChange'> {
+  readonly devices: { readonly search: Pick<LegSearch, 'look'> } & Pick<NodeDevices, 'labelled'>;
 }
 
-/** Has all nodes change the legs of a mirror. Resolves with null when the log device says so, or with why not. */
+/**
+ * Has all nodes change the legs of a mirror. Resolves with null when the log device records the change, or
+ * with the reason for a failure.
+ */
 export async function changeSharedLegs(
   coordinator: ChangeCoordinator,
   change: SharedLegChange,
@@ -25,12 +28,12 @@ export async function changeSharedLegs(
   if (change.isNew === true && older !== undefined)
     return `clusterd of node ${older} is older, and would copy only what the missing leg lacks: upgrade it first`;
   const named = add ?? first;
-  const { identity, name = '' } = named === undefined ? {} : await coordinator.site.search.look(named);
+  const { identity, name = '' } = named === undefined ? {} : await coordinator.devices.search.look(named);
   if (identity === null)
     return `${name} has no identity (WWID, device-mapper uuid) by which other nodes find it`;
   if (identity === remove) return 'the old and the new leg are the same disk';
   const staleSince = Math.floor(Date.now() / 1000);
-  const offsetSectors = coordinator.site.labelled?.offsetOf(identity ?? '') ?? 0;
+  const offsetSectors = coordinator.devices.labelled?.offsetOf(identity ?? '') ?? 0;
   const leg = identity === undefined ? null : { identity, name, offsetSectors, staleSince, isNew: true };
   const request: LegChangeRequest =
     first === undefined ? { add: leg, remove, force } : { add: null, remove, force, first: identity };
@@ -46,7 +49,8 @@ export async function changeSharedLegs(
       await sleep(POLL_MS);
     }
     return (
-      coordinator.order?.obstacle?.why ?? 'the nodes did not agree in time; dmlogctl status shows the legs'
+      coordinator.directive?.obstacle?.why ??
+      'the nodes did not agree in time; dmlogctl status shows the legs'
     );
   } finally {
     coordinator.requestChange(null);
@@ -55,19 +59,19 @@ export async function changeSharedLegs(
 
 /** The name of the leg that would be first, if it cannot be read. An idle mirror does not notice that. */
 async function deadSource(coordinator: ChangeCoordinator, request: LegChangeRequest): Promise<string | null> {
-  const { order } = coordinator;
-  const next = order?.legs == null ? null : planChange(order.legs, request);
+  const { directive } = coordinator;
+  const next = directive?.legs == null ? null : planChange(directive.legs, request);
   const [first] = next === null || typeof next === 'string' ? [] : next.used;
   return first === undefined || (await coordinator.reaches(first)) ? null : first.name;
 }
 
-/** Undefined: it is open. */
+/** Null: done. A text: why it failed. Undefined: not decided yet. */
 function outcomeOf(
-  { order, reports }: ChangeCoordinator,
+  { directive, reports }: ChangeCoordinator,
   request: LegChangeRequest,
 ): string | null | undefined {
-  if (order === null || order.halt !== null) return undefined;
-  const { legs, off, obstacle } = order;
+  if (directive === null || directive.halt !== null) return undefined;
+  const { legs, off, obstacle } = directive;
   if (legs === null || off !== null)
     return `${off}. Take the mirror down on all nodes, and bring it up with other legs`;
   const next = planChange(legs, request);

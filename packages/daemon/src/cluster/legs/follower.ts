@@ -2,12 +2,12 @@ import { errorText, parseJson } from '@dmlog/base';
 import { retireTable } from '@dmlog/cluster/internal';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
-  blamed,
   canSpare,
   type Directive,
   dueToDrop,
+  failedToReport,
   keyOf,
-  LOOK_MS,
+  LEG_PROBE_MS,
   namesOf,
   type Report,
   type SharedLeg,
@@ -20,9 +20,9 @@ import type { RuntimeRecord } from '../../state/runtime-record.js';
 import type { NamedHost } from './known-device.js';
 import { fitOf, type OwnTable, type SeenTable, type TableFailure } from './own-table.js';
 
-/** In place of a key: the table has to be exchanged, whatever is ordered. */
+/** In place of a key: the table has to be reloaded, whatever the directive says. */
 const WRONG = 'wrong';
-/** The same for a table that writes all the right legs. */
+/** Like {@link WRONG}, for a table that writes all the right legs. */
 const PADDED = 'padded';
 
 /** What the next daemon has to know. */
@@ -33,7 +33,7 @@ const Kept = z.object({
   isHalted: z.boolean(),
   /** clusterd's suspend is under way. It outlives the daemon, and may wait behind a resume. */
   isSuspending: z.boolean().default(false),
-  /** As in the report. A leg tells of lost writes once. */
+  /** As in the report. A leg reports lost writes only once. */
   failed: z.array(z.string()).default([]),
   /** Those of them whose disks were pulled. */
   pulled: z.array(z.string()).default([]),
@@ -41,7 +41,7 @@ const Kept = z.object({
   unread: z.array(z.string()).default([]),
 });
 
-/** A replica whose legs are cared for. */
+/** A replica whose legs the daemon manages. */
 export interface LegHost extends NamedHost {
   /** What this node has marked stays dirty, and is in doubt after its next suspend. */
   losesWrites(): void;
@@ -65,7 +65,7 @@ const nameOf = ({ device }: SeenTable): string => mirrorNameOf(device.name);
 const pulledOf = ({ legs }: SeenTable): string[] =>
   legs.flatMap(({ identity, isPulled }) => (isPulled === true ? (identity ?? []) : []));
 
-/** Makes this node's table what the writer orders, and reports what this node sees of the legs. */
+/** Makes this node's table match the writer's directive, and reports what this node sees of the legs. */
 export class LegFollower {
   readonly report: Report = {
     key: '',
@@ -80,15 +80,15 @@ export class LegFollower {
   admitted: string | null = null;
   /** A leg may have failed. */
   isSuspect = false;
-  /** This node's first table was looked at, or need not be. */
+  /** This node's first table was checked, or needs no check. */
   isScreened = false;
   /** The device is being removed, as its table has the wrong legs. */
-  isTurnedAway = false;
+  isRefused = false;
   /** Why the mirror stays suspended on this node. */
-  aside: string | null = null;
+  whySuspended: string | null = null;
   readonly #init: FollowerInit;
   #kept: z.infer<typeof Kept>;
-  /** As ordered last. */
+  /** The legs of the last directive. */
   #legs: SharedLegs | null = null;
   #pulled: readonly string[];
   #unread: readonly string[];
@@ -120,14 +120,17 @@ export class LegFollower {
     ).split(',');
   }
 
-  /** Whether a write of this node's table could miss one of the legs of this key. Null: none are ordered. */
+  /**
+   * Whether a write of this node's table could miss one of the legs of this key. Null: no directive names
+   * legs.
+   */
   missesLeg(key: string | null): boolean {
     const { followed } = this.#kept;
     return followed === WRONG || (key !== null && ![null, PADDED, key].includes(followed));
   }
 
   /** Call it when the mirror's state has changed. */
-  look(): void {
+  afterStep(): void {
     const { mirror, steering } = this.#init.host.replica;
     // The device looks suspended, too, while a resume is ending. Then the suspend that follows is clusterd's.
     if (this.#isSuspending && mirror !== 'suspended' && !this.isHalted) this.#store(this.followed, true);
@@ -139,11 +142,12 @@ export class LegFollower {
   }
 
   /** The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped. */
-  exchanged(isRetry: boolean): void {
+  reloaded(isRetry: boolean): void {
     this.#isSeen = false;
     this.#hasPulled = false;
     if (!isRetry) return;
-    // A leg that only waits for the survivor's proof gets none, nor does one that has lost its cache.
+    // A leg that only waits for the survivor's proof gets no second chance, nor does one that has lost its
+    // cache.
     const due = this.isHalted ? this.report.failed : this.#pulled;
     this.#setFailed(this.#legs !== null && canSpare(this.#legs, due) ? due : []);
   }
@@ -165,13 +169,13 @@ export class LegFollower {
     const { report } = this;
     const failed = identities.filter((identity) => report.key === '' || report.key.includes(identity));
     this.#pulled = this.#pulled.filter((identity) => failed.includes(identity));
-    report.failed = this.#legs === null ? failed : [...blamed(this.#legs, failed, this.#pulled)];
+    report.failed = this.#legs === null ? failed : [...failedToReport(this.#legs, failed, this.#pulled)];
     this.#unread = this.#unread.filter((identity) => report.failed.includes(identity));
     this.#store(this.followed, this.isHalted);
   }
 
-  /** Takes note of the legs that are ordered. True if they make another table than those before. */
-  hear(legs: SharedLegs): boolean {
+  /** Receives the legs of a directive. True if they need another table than the previous ones. */
+  receiveLegs(legs: SharedLegs): boolean {
     const { report } = this;
     this.#legs = legs;
     if (report.key === keyOf(legs)) return false;
@@ -192,7 +196,7 @@ export class LegFollower {
   next(directive: Directive, legs: SharedLegs, reports: readonly Report[]): TableTask | null {
     const { halt, off } = directive;
     const { mirror } = this.#init.host.replica;
-    if (this.isTurnedAway) return null;
+    if (this.isRefused) return null;
     if (mirror === 'resuming') return this.#nextInResume(directive, legs, dueToDrop(legs, reports));
     const key = keyOf(legs);
     const isAwaited = halt !== null && this.report.halted !== halt.id;
@@ -202,30 +206,33 @@ export class LegFollower {
       return performance.now() < this.#retryAtMs ? null : (table) => this.#follow(table, legs, reports);
     if (mirror !== 'live') return null;
     if (!this.#isSeen) return (table) => this.#check(table, legs);
-    // After a failure the halt is on its way, and looks at the legs again.
+    // After a failure the halt is on its way, and checks the legs again.
     if (off !== null || (this.report.failed.length > 0 && directive.obstacle === null)) return null;
     if (this.isSuspect) return (table) => this.#diagnose(table, legs);
     const needsPulled = this.#hasPulled && !canSpare(legs, this.report.failed);
     return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;
   }
 
-  #nextInResume({ halt, off, obstacle }: Directive, legs: SharedLegs, doomed: SharedLeg[]): TableTask | null {
+  #nextInResume({ halt, off, obstacle }: Directive, legs: SharedLegs, toDrop: SharedLeg[]): TableTask | null {
     const { isReturning, member } = this.#init.host.replica;
     if (isReturning || off !== null || this.admitted === keyOf(legs)) return null;
     // The legs do not change before each node that the writer waits for has halted.
     const isAwaited = halt?.nodes.includes(member?.self.nodeId ?? 0) && this.report.halted !== halt.id;
     if (halt !== null && !isAwaited) return null;
-    if (this.followed !== null || doomed.length === 0) return (table) => this.#admit(table, legs);
+    if (this.followed !== null || toDrop.length === 0) return (table) => this.#admit(table, legs);
     // A failed leg may work for a new mirror, and lack data.
-    if (obstacle?.isLasting === true) return (table) => this.#admit(table, legs, doomed);
+    if (obstacle?.isLasting === true) return (table) => this.#admit(table, legs, toDrop);
     if (halt === null) return null;
-    // A mirror that has not begun stands still as it is.
+    // A mirror that has not started is quiescent already.
     return async () => {
       this.report.halted = halt.id;
     };
   }
 
-  /** Tries legs that are to be added to `legs`, and reports the result. One that reads and fails writes would flap. */
+  /**
+   * Tests legs that are to be added to `legs`, and reports the result. One that reads and fails writes would
+   * flap.
+   */
   async probeNew(sought: readonly SharedLeg[], legs: SharedLegs): Promise<void> {
     const { report } = this;
     const { key } = report;
@@ -238,7 +245,9 @@ export class LegFollower {
     }
   }
 
-  /** Tries these legs, and reports the result. Returns those that are out of reach. `isProof`: with a flush. */
+  /**
+   * Tests these legs, and reports the result. Returns those that are out of reach. `isProof`: with a flush.
+   */
   async probe(legs: readonly SharedLeg[], isProof = false): Promise<SharedLeg[]> {
     const { reaches } = this.report;
     const { table } = this.#init;
@@ -250,27 +259,29 @@ export class LegFollower {
     return legs.filter((_, i) => !reached[i]);
   }
 
-  /** The other nodes follow no orders, so they have all legs. A table that lacks one must not join them. */
+  /**
+   * The other nodes follow no directives, so they have all legs. A table that lacks one must not join them.
+   */
   async screen(): Promise<undefined> {
     const { table: own } = this.#init;
-    const table = await own.see().catch(() => null);
+    const table = await own.read().catch(() => null);
     if (table?.repeatsLeg === true) {
-      this.isTurnedAway = (await own.turnAway().catch(() => null)) !== null;
-      this.#say(`MIRROR ${nameOf(table)} MUST NOT START: it lacks a leg that the other nodes use`);
+      this.isRefused = (await own.removeDuringResume().catch(() => null)) !== null;
+      this.#logError(`MIRROR ${nameOf(table)} MUST NOT START: it lacks a leg that the other nodes use`);
     }
     this.isScreened = true;
   }
 
   /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
-  async #admit(table: SeenTable, legs: SharedLegs, doomed: SharedLeg[] = []): Promise<void> {
+  async #admit(table: SeenTable, legs: SharedLegs, toDrop: SharedLeg[] = []): Promise<void> {
     const fit = fitOf(table, legs);
     this.#admissions++;
-    if (doomed.length > 0) await this.#turnAway(table, legs, doomed);
+    if (toDrop.length > 0) await this.#refuse(table, legs, toDrop);
     else if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
-    else if (fit === 'other' || (await this.#isOfOtherDisks(table, legs))) await this.#turnAway(table, legs);
+    else if (fit === 'other' || (await this.#isOfOtherDisks(table, legs))) await this.#refuse(table, legs);
     this.admitted = keyOf(legs);
     this.isScreened = true;
-    this.aside = null;
+    this.whySuspended = null;
     this.#retryAtMs = 0;
   }
 
@@ -279,30 +290,32 @@ export class LegFollower {
     return missing.length > 0 || repeatsLeg || this.#init.table.hasUnused(used);
   }
 
-  async #turnAway(table: SeenTable, legs: SharedLegs, doomed?: SharedLeg[]): Promise<void> {
+  async #refuse(table: SeenTable, legs: SharedLegs, toDrop?: SharedLeg[]): Promise<void> {
     const name = nameOf(table);
-    const away = doomed ?? (await this.probe(legs.used));
-    const again = await this.#init.table.turnAway();
+    const unreachable = toDrop ?? (await this.probe(legs.used));
+    const again = await this.#init.table.removeDuringResume();
     const what = `the other nodes use ${namesOf(legs.used)}, in this order`;
     if (again === null) {
       this.#keep(WRONG, false);
-      return this.#say(`MIRROR ${name} HAS A TABLE THAT MAY READ STALE DATA: ${what}; it gets their table`);
+      return this.#logError(
+        `MIRROR ${name} HAS A TABLE THAT MAY READ STALE DATA: ${what}; it gets their table`,
+      );
     }
-    const why = doomed === undefined ? 'this node cannot reach' : 'they cannot yet drop the failed leg';
-    const next = away.length > 0 ? `${why} ${namesOf(away)}` : 'it is made again with those';
-    this.#say(`MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS: ${what}; ${next}`);
-    this.isTurnedAway = true;
-    if (away.length === 0)
-      again(legs).catch((error: unknown) => this.#say(`${name} was not made: ${errorText(error)}`));
+    const why = toDrop === undefined ? 'this node cannot reach' : 'they cannot yet drop the failed leg';
+    const next = unreachable.length > 0 ? `${why} ${namesOf(unreachable)}` : 'it is made again with those';
+    this.#logError(`MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS: ${what}; ${next}`);
+    this.isRefused = true;
+    if (unreachable.length === 0)
+      again(legs).catch((error: unknown) => this.#logError(`${name} was not made: ${errorText(error)}`));
   }
 
   async #halt(table: SeenTable, id: string, legs: SharedLegs, reports: readonly Report[]): Promise<void> {
     const admissions = this.#admissions;
     await this.#suspend(table);
     // Rule: the survivor proves that it works.
-    const doomed = dueToDrop(legs, [...reports, this.report]);
+    const toDrop = dueToDrop(legs, [...reports, this.report]);
     await this.probe(
-      legs.used.filter((leg) => !doomed.includes(leg)),
+      legs.used.filter((leg) => !toDrop.includes(leg)),
       true,
     );
     this.#retryAtMs = 0;
@@ -310,21 +323,22 @@ export class LegFollower {
     if (admissions === this.#admissions) this.report.halted = id;
   }
 
-  /** A mirror that somebody else has suspended is theirs to resume. */
+  /** Suspends the mirror. If another program has suspended it already, that program has to resume it. */
   async #suspend(table: SeenTable): Promise<void> {
     const { table: own, onChange } = this.#init;
     const wasLive = table.device.state !== 'busy';
     this.#isSuspending = true;
     this.#keep(this.followed, this.isHalted || wasLive);
-    this.look();
+    this.afterStep();
     await own.suspend(table, onChange).finally(() => {
       this.#isSuspending = false;
     });
     this.admitted = null;
     this.#keep(this.followed, this.isHalted);
-    // The suspend has done that, unless it found no daemon.
+    // The suspend has stopped the direct reads, unless its request found no daemon.
     await this.#init.stopDirectReads?.();
-    // The next table will not show this. The letters of a table that stood still are old news.
+    // The next table will not show these failures. The letters of a table that was suspended already are
+    // outdated.
     const failure = wasLive ? await own.failed(table) : null;
     onChange();
     if (failure !== null) this.#recordFailure(failure, pulledOf(table));
@@ -337,20 +351,21 @@ export class LegFollower {
       if (fitOf(table, legs) === 'other') host.losesWrites();
       await this.#suspend(table);
     }
-    // The suspend may have been another daemon's. Once: a table that stays outlives the leg's return.
+    // The suspend may have been another daemon's. Pulled legs are recorded only once, because a table that
+    // stays outlives the leg's return.
     const pulled = pulledOf(table);
     if (!this.#hasPulled) this.recordFailed(pulled, pulled);
     this.#hasPulled ||= pulled.length > 0;
     // Such disks have lost their cache, so no table may name them before their drop.
-    const doomed = dueToDrop(legs, [...reports, this.report]).filter(({ identity }) =>
+    const toDrop = dueToDrop(legs, [...reports, this.report]).filter(({ identity }) =>
       pulled.includes(identity),
     );
-    const away = [...new Set([...(await this.probe(legs.used)), ...doomed])];
-    if (away.length > 0) return this.#stepAside(table, legs, away);
+    const unreachable = [...new Set([...(await this.probe(legs.used)), ...toDrop])];
+    if (unreachable.length > 0) return this.#staySuspended(table, legs, unreachable);
     this.#init.onChange();
     await own.load(table, legs);
     this.#isSuspending = false;
-    this.aside = null;
+    this.whySuspended = null;
     this.isSuspect = false;
     this.#keep(keyOf(legs), this.isHalted);
     if (!this.isHalted) return;
@@ -362,34 +377,35 @@ export class LegFollower {
 
   /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */
   async #replug(table: SeenTable, legs: SharedLegs): Promise<void> {
-    this.#retryAtMs = performance.now() + LOOK_MS;
+    this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     if ((await this.probe(legs.used)).length > 0) return;
     this.#retryAtMs = 0;
     await this.#suspend(table);
   }
 
-  #stepAside(table: SeenTable, legs: SharedLegs, away: readonly SharedLeg[]): void {
-    const failed = withoutNeeded(legs, this.report.failed, this.#unread, away);
+  #staySuspended(table: SeenTable, legs: SharedLegs, unreachable: readonly SharedLeg[]): void {
+    const failed = withoutNeeded(legs, this.report.failed, this.#unread, unreachable);
     if (failed.length < this.report.failed.length) {
       this.#init.onChange();
       this.#setFailed(failed);
     }
     const name = nameOf(table);
-    const why = `this node cannot reach leg ${namesOf(away)}, which the mirror uses`;
-    if (this.aside !== why) this.#say(`I/O OF ${name} WAITS: ${why}. It goes on when the path is repaired`);
-    this.aside = why;
-    this.#retryAtMs = performance.now() + LOOK_MS;
+    const why = `this node cannot reach leg ${namesOf(unreachable)}, which the mirror uses`;
+    if (this.whySuspended !== why)
+      this.#logError(`I/O OF ${name} WAITS: ${why}. It goes on when the path is repaired`);
+    this.whySuspended = why;
+    this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     retireTable(this.#init.host.replica);
   }
 
-  /** Looks at a live table that this daemon has not made. An operator's own choice of legs stands. */
+  /** Checks a live table that this daemon has not made. An operator's own choice of legs stands. */
   async #check(table: SeenTable, legs: SharedLegs): Promise<void> {
     const fit = fitOf(table, legs);
     const isOthers = fit === 'other' || fit === 'unrelated';
     this.#isSeen = true;
     this.admitted = keyOf(legs);
     const isOwnChoice = isOthers && legs.missing.length === 0;
-    this.report.foreign = isOwnChoice ? 'has other legs than the log device names' : table.oddity;
+    this.report.foreign = isOwnChoice ? 'has other legs than the log device names' : table.whyUnsupported;
     this.#keep(fit === 'same' || isOwnChoice ? keyOf(legs) : fit === 'padded' ? PADDED : WRONG, false);
     // A leg may have failed while no daemon ran, or before its events were counted.
     this.isSuspect = true;
@@ -407,7 +423,7 @@ export class LegFollower {
     onChange();
     this.#hasPulled = table.legs.some(({ isPulled }) => isPulled);
     this.#recordFailure(failure, pulledOf(table));
-    // A leg that dies takes its cache along.
+    // A leg that dies loses its cache.
     if (failure.identities.length > 0) this.#init.host.losesWrites();
   }
 
@@ -428,7 +444,7 @@ export class LegFollower {
     this.#init.kept?.write(this.#kept);
   }
 
-  #say(message: string): void {
+  #logError(message: string): void {
     this.#init.logger.error({ uuid: this.#init.host.uuid }, message);
   }
 }

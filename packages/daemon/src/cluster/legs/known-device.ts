@@ -2,9 +2,9 @@ import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import { isLvmUuid, mirrorNameOf } from '@dmlog/device-mapper/internal';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import { deviceOf } from '../../failover/tables.js';
-import type { Steered } from '../fencing/gate.js';
+import type { ReplicaHandle } from '../fencing/gate.js';
 
-export interface NamedHost extends Steered {
+export interface NamedHost extends ReplicaHandle {
   /** Of the table that was resumed last. Its log is on an inner device then. */
   readonly hasDirectReads?: boolean;
   /** The mirror's device as it is now, found without a process. Null: unknown. Never rejects. */
@@ -12,7 +12,7 @@ export interface NamedHost extends Steered {
 }
 
 /**
- * The device of a clustered mirror. Writes wait while a leg is dropped, and each question to dmsetup costs a
+ * The device of a clustered mirror. Writes wait while a leg is dropped, and each call of dmsetup costs a
  * process. So the answers are kept: no table changes without a RESUME.
  */
 export class KnownDevice {

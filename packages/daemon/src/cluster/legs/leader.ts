@@ -20,9 +20,9 @@ import {
   withLegsBack,
 } from '@dmlog/legs/internal';
 
-/** The mirror stands still this long at most for a node that does not suspend it. */
+/** The mirror stays suspended this long at most for a node that does not suspend it. */
 export const HALT_MS_MAX = 60_000;
-/** After that the mirror runs this long before the next attempt. */
+/** After such a timeout the mirror runs this long before the next attempt. */
 const PAUSE_MS = 30_000;
 
 /** What the writer knows at one moment. */
@@ -35,7 +35,7 @@ export interface Situation {
   readonly isFirstAhead: boolean;
   /** The legs that all nodes have named while the log device fails. They stand in for the record. */
   readonly agreed: SharedLegs | null;
-  /** This node has followed an order with legs. */
+  /** This node has followed a directive with legs. */
   readonly hadLegs: boolean;
   /** Regions that a new leg with these identities does not lack. Absent or null: it lacks all. */
   readonly unwritten?: (added: readonly string[]) => RegionBitmap | null;
@@ -57,8 +57,8 @@ type Change =
 
 /**
  * Decides on the legs for all nodes, while this node is the writer in one ring (rule: legs change while all
- * stand still). It does no I/O: the replica writes the record. A leader may end at any moment, as the next one
- * orders whatever the log device says.
+ * stand still). It does no I/O: the replica writes the record. A leader may end at any moment, as the next
+ * one starts from the record on the log device.
  */
 export class LegLeader {
   readonly ring: number;
@@ -84,18 +84,18 @@ export class LegLeader {
     this.#flaps = flaps;
   }
 
-  /** It has to be asked after each step of the replica. */
+  /** The leader has to be called after each step of the replica. */
   get isBusy(): boolean {
     return this.#change !== null || this.#legs === undefined || this.#completedInImage !== null;
   }
 
-  /** The order that holds now. Null: there is none yet. */
+  /** The current directive. Null: there is none yet. */
   decide(now: Situation): Directive | null {
     const { image, parameters } = this.#replica;
     const isRecorded = this.#isRecorded;
     if (isRecorded) this.#read(now.nowMs);
     else if (now.agreed !== null) this.#legs ??= now.agreed;
-    // An order without legs lets any table join, so none is given where legs may be recorded.
+    // A directive without legs lets any table join, so none is given where legs may be recorded.
     else if (image?.deviceStatus === 'D' && !image.outage.isOutdated && !now.hadLegs) this.#legs ??= null;
     this.#legs = this.#completedInImage ?? this.#legs;
     const legs = this.#legs;
@@ -116,8 +116,8 @@ export class LegLeader {
   }
 
   /**
-   * The legs, if the next record calls them complete and the order does not yet. The device may have it at any
-   * moment, also after a failed write. So the nodes hear it first, and write no leg alone.
+   * The legs, if the next record calls them complete and the directive does not yet. The device may have it
+   * at any moment, also after a failed write. So the nodes receive it first, and write no leg alone.
    */
   get #completedInImage(): SharedLegs | null {
     const legs = this.#legs;
@@ -162,15 +162,15 @@ export class LegLeader {
   #plan(legs: SharedLegs, now: Situation): SharedLegs | null {
     const reports = [...now.state.nodes.keys()].flatMap((nodeId) => now.reports.get(nodeId) ?? []);
     const drop = planDrop(legs, reports, now.seconds);
-    const hindrance = this.#hindrance(now);
+    const blocker = this.#findBlocker(now);
     if (typeof drop === 'string') this.#obstacle = { why: drop, isLasting: true };
-    else this.#obstacle = drop !== null || reports.some(({ wish }) => wish !== null) ? hindrance : null;
-    if (hindrance !== null) return null;
+    else this.#obstacle = drop !== null || reports.some(({ wish }) => wish !== null) ? blocker : null;
+    if (blocker !== null) return null;
     if (drop !== null && typeof drop !== 'string') return drop;
     return requested(legs, reports) ?? this.#planReturn(legs, reports, now.nowMs);
   }
 
-  #hindrance(now: Situation): Directive['obstacle'] {
+  #findBlocker(now: Situation): Directive['obstacle'] {
     const lasting = this.#replica.image?.deviceStatus === 'D' ? 'the log device has failed' : foreignOf(now);
     if (lasting !== null) return { why: lasting, isLasting: true };
     const passing = (why: string) => ({ why, isLasting: false });
@@ -203,10 +203,10 @@ export class LegLeader {
     const { id } = change;
     const copy = copyOf(legs, next, [...reports.values()]);
     // A mark would keep its region from being doubted.
-    const standsStill = [...state.nodes.values()].every(
+    const isQuiesced = [...state.nodes.values()].every(
       ({ nodeId, marks }) => reports.get(nodeId)?.halted === id && (copy === null || marks.count === 0),
     );
-    if (standsStill && isRecorded) {
+    if (isQuiesced && isRecorded) {
       if (copy === null) return this.#commit(id, next);
       const added = next.used.map(({ identity }) => identity).filter((leg) => !keyOf(legs).includes(leg));
       const isDone = doubtLacking(this.#replica, copy === 'all', now.unwritten?.(added));
@@ -242,7 +242,7 @@ function requested(legs: SharedLegs, reports: readonly Report[]): SharedLegs | n
   return null;
 }
 
-/** Why some node would not follow an order. */
+/** Why some node would not follow a directive. */
 function foreignOf({ state, reports }: Situation): string | null {
   for (const { nodeId, presence } of state.nodes.values()) {
     const report = reports.get(nodeId);

@@ -4,14 +4,17 @@ import type { Replica, ReplicatedState } from '@dmlog/cluster';
 import { Topic } from '@dmlog/cluster/internal';
 import type { FlapState } from '@dmlog/legs';
 import {
+  type AheadFacts,
   type Directive,
   directiveKey,
   isCopying,
+  isFirstAhead,
   keyOf,
+  LEG_PROBE_MS,
   type LegChangeRequest,
   LegsNote,
-  LOOK_MS,
   losesFirst,
+  mayWriteAll,
   namesOf,
   type Report,
   recordedOf,
@@ -25,20 +28,19 @@ import type { Logger } from '../../base/logging.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
-import type { LegSite } from './node-devices.js';
+import type { NodeDevices } from './node-devices.js';
 import { OwnTable } from './own-table.js';
-import { steerWrites } from './primary-only-writes.js';
 import { TaskRunner } from './task-runner.js';
 
 const HOLD = 'legs';
 
-/** `admit` runs beside `table`, whose command may wait for that very RESUME. */
+/** `admit` runs concurrently with `table`, whose command may wait for that very RESUME. */
 type Task = 'table' | 'admit' | 'probe' | 'flush';
 
 export interface LegCoordinatorInit {
   readonly host: LegHost;
   readonly logDevice: string;
-  readonly site: LegSite;
+  readonly devices: NodeDevices;
   readonly kept: RuntimeRecord | null;
   /** How long a leg stays out that only some nodes reach. */
   readonly graceMs: number;
@@ -56,11 +58,11 @@ export interface LegCoordinatorInit {
  * the replica and time.
  */
 export class LegCoordinator {
-  /** Null while this node has no order that counts. */
-  order: Directive | null = null;
+  /** Null while this node has no valid directive. */
+  directive: Directive | null = null;
   /** By node. */
   readonly reports = new Map<number, Report>();
-  readonly site: LegSite;
+  readonly devices: NodeDevices;
   readonly #init: LegCoordinatorInit;
   readonly #table: OwnTable;
   readonly #follower: LegFollower;
@@ -68,17 +70,17 @@ export class LegCoordinator {
   readonly #directives = new Map<number, Directive | null>();
   readonly #tasks = new TaskRunner<Task>({
     wake: () => this.#wake(),
-    complain: (error, isNew) =>
+    onError: (error, isNew) =>
       this.#init.logger[isNew ? 'error' : 'debug'](
         { uuid: this.#init.host.uuid, err: error },
-        `the legs of a clustered mirror cannot be looked after: ${errorText(error)}; it is tried again every second`,
+        `the legs of a clustered mirror cannot be managed: ${errorText(error)}; it is tried again every second`,
       ),
   });
   #leader: LegLeader | null = null;
   #lastDirective: Directive | null = null;
   #lastWithLegs: Directive | null = null;
   #log: { readonly fails: boolean; readonly agreed: SharedLegs | null } = { fails: false, agreed: null };
-  /** The device was removed before its RESUME was answered. Nobody can tell which legs it has. */
+  /** The device was removed before its RESUME was answered. Its legs cannot be determined. */
   #isRemoved = false;
   #probeAtMs = 0;
   #isClosed = false;
@@ -86,11 +88,11 @@ export class LegCoordinator {
   readonly #seen = { revision: -1, writer: -1, nodes: 0, mirror: '', hasLost: false, regions: '' };
 
   constructor(init: LegCoordinatorInit) {
-    const { host, site } = init;
+    const { host, devices } = init;
     const { steering, image } = host.replica;
     this.#init = init;
-    this.site = site;
-    this.#table = new OwnTable(site, host, init.logDevice, init.logger);
+    this.devices = devices;
+    this.#table = new OwnTable(devices, host, init.logDevice, init.logger);
     const onChange = (): void => {
       if (this.#isClosed) throw new Error('the log was given up');
       this.#wake();
@@ -110,45 +112,48 @@ export class LegCoordinator {
 
   /** The nodes go on by themselves when a leg dies. */
   get isOn(): boolean {
-    return this.order?.off === null;
+    return this.directive?.off === null;
   }
 
   /** The nodes are changing the legs, or this node has not resumed its mirror since. */
   get isHalted(): boolean {
-    return this.order?.halt != null || this.#follower.isHalted;
+    return this.directive?.halt != null || this.#follower.isHalted;
   }
 
-  /** This node's table was found to have the ordered legs. */
+  /** This node's table was found to have the legs of the directive. */
   get followsDirective(): boolean {
-    return this.#follower.followed !== null && this.#follower.followed === directiveKey(this.order);
+    return this.#follower.followed !== null && this.#follower.followed === directiveKey(this.directive);
   }
 
-  /** On any node. */
+  /** A leg may have failed on any node. */
   get mayHaveFailedLeg(): boolean {
     return this.#hasFailure || this.#init.host.replica.mayHaveLostWrites;
   }
 
-  /** Why I/O of this node waits for the sake of a leg, until somebody repairs it. */
+  /** Why this node's I/O waits until an operator repairs a leg, or null. */
   get trouble(): string | null {
-    const { aside, report } = this.#follower;
-    const obstacle = this.order?.obstacle;
-    return aside ?? (report.failed.length > 0 && obstacle?.isLasting === true ? obstacle.why : null);
+    const { whySuspended, report } = this.#follower;
+    const obstacle = this.directive?.obstacle;
+    return whySuspended ?? (report.failed.length > 0 && obstacle?.isLasting === true ? obstacle.why : null);
   }
 
   /** A reload with the dead leg would get in the way of the change, and have its regions given up. */
   get holdsReload(): boolean {
-    const { order } = this;
-    if (order === null) return true;
+    const { directive } = this;
+    if (directive === null) return true;
     if (!this.isOn) return false;
-    if (order.halt !== null || this.#tasks.isRunning('table') || this.#follower.isSuspect) return true;
-    return (order.obstacle?.isLasting !== true || this.#log.fails) && this.#hasFailure;
+    if (directive.halt !== null || this.#tasks.isRunning('table') || this.#follower.isSuspect) return true;
+    return (directive.obstacle?.isLasting !== true || this.#log.fails) && this.#hasFailure;
   }
 
-  /** A leg has failed here that cannot be dropped, or that nothing names. Only another table goes on. */
+  /**
+   * A leg has failed here that cannot be dropped, or cannot be identified. Only a reload lets writes
+   * continue.
+   */
   get wantsRetry(): boolean {
     if (!this.isOn) return false;
     if (this.#follower.report.failed.length === 0) return this.#init.host.replica.mayHaveLostWrites;
-    return this.order?.obstacle?.isLasting === true;
+    return this.directive?.obstacle?.isLasting === true;
   }
 
   get #isFirstAhead(): boolean {
@@ -159,7 +164,7 @@ export class LegCoordinator {
     return this.#allReports.some(({ failed }) => failed.length > 0);
   }
 
-  /** With this node's own, which the group may not have heard yet. */
+  /** The reports with this node's own, which the group may not have received yet. */
   get #allReports(): Report[] {
     return [this.#follower.report, ...this.reports.values()];
   }
@@ -172,7 +177,7 @@ export class LegCoordinator {
 
   /** A flush of the legs has failed. If it names none, a disk may have been pulled. */
   flushFailed(failure: Error): void {
-    const numbers = failure instanceof LostWritesError && this.order?.off == null ? failure.legs : [];
+    const numbers = failure instanceof LostWritesError && this.directive?.off == null ? failure.legs : [];
     this.#follower.recordFailed(numbers.flatMap((number) => this.#table.identities.get(number) ?? []));
     this.suspect();
   }
@@ -195,14 +200,16 @@ export class LegCoordinator {
   resumes(isOther: boolean): void {
     this.#table.device.forget();
     if (!isOther) return;
-    const { order } = this;
-    this.#follower.exchanged(order !== null && (order.off !== null || order.obstacle?.isLasting === true));
+    const { directive } = this;
+    this.#follower.reloaded(
+      directive !== null && (directive.off !== null || directive.obstacle?.isLasting === true),
+    );
     this.#seen.writer = -1;
   }
 
   /**
-   * The legs, unless they may be changing or are not looked after. Until the first order this
-   * node takes those of its file, or those that are `offered` by another node if its own table has them.
+   * The legs, unless they may be changing or are not managed. Until the first directive this node takes those
+   * of its file, or those that are `offered` by another node if its own table has them.
    */
   steadyLegs(saved: SharedLegs | null, offered: readonly SharedLegs[]): SharedLegs | null {
     const directive = this.#lastWithLegs;
@@ -213,12 +220,12 @@ export class LegCoordinator {
   }
 
   /** The writer's record does not say yet that the first leg may be ahead of the others. */
-  get owesRecord(): boolean {
+  get isRecordPending(): boolean {
     const legs = sharedOf(this.#init.host.replica.image?.record.legs ?? null);
     return this.#isFirstAhead && trustsOthers(legs);
   }
 
-  /** Says whether the log device fails, and with which legs all nodes go on. True if that has changed. */
+  /** Sets whether the log device fails, and with which legs all nodes go on. True if that has changed. */
   logFails(fails: boolean, agreed: SharedLegs | null): boolean {
     const hasChanged = fails !== this.#log.fails || (agreed === null) !== (this.#log.agreed === null);
     this.#log = { fails, agreed };
@@ -231,14 +238,14 @@ export class LegCoordinator {
     return this.#table.reaches(leg);
   }
 
-  /** Tells the group what an operator wants; null takes it back. */
+  /** Announces an operator's change request to the group. Null withdraws it. */
   requestChange(request: LegChangeRequest | null): void {
     this.#follower.report.wish = request;
     this.#wake();
   }
 
   /** Call it after each step of the replica. It costs a few comparisons unless something has changed. */
-  look(): void {
+  afterStep(): void {
     const { replica } = this.#init.host;
     const { state, mirror, mayHaveLostWrites: hasLost } = replica;
     const seen = this.#seen;
@@ -275,11 +282,11 @@ export class LegCoordinator {
   #update(): boolean {
     const { steering } = this.#init.host.replica;
     const follower = this.#follower;
-    follower.look();
-    const directive = this.#hear();
+    follower.afterStep();
+    const directive = this.#receiveNotes();
     const isAgreed = this.#log.agreed !== null;
-    steerWrites(this.#init.host.replica, follower, {
-      order: directive,
+    restrictWrites(this.#init.host.replica, follower, {
+      directive,
       reports: [...this.reports.values()],
       isAgreed,
     });
@@ -290,11 +297,11 @@ export class LegCoordinator {
     const key = directiveKey(directive);
     const held = steering.holdsResume;
     const mayBegin = directive !== null && (key === null ? this.#isScreened() : follower.admitted === key);
-    steering.holdsResume = !mayBegin && !follower.isTurnedAway;
+    steering.holdsResume = !mayBegin && !follower.isRefused;
     // A table with other legs would copy in another direction, or leave a leg out.
     steering.defersWork = directive === null && follower.followed !== null;
     const isOther = key !== null && (follower.followed ?? key) !== key;
-    if (follower.isTurnedAway || this.#isRemoved || isOther || losesFirst(directive, this.#allReports))
+    if (follower.isRefused || this.#isRemoved || isOther || losesFirst(directive, this.#allReports))
       steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
     this.#keepTicking();
@@ -303,7 +310,7 @@ export class LegCoordinator {
     return wantsStep || (held && !steering.holdsResume);
   }
 
-  /** Where no order counts, the first table of a joining node is looked at all the same. */
+  /** Checks the first table of a joining node, also if no directive names legs. */
   #isScreened(): boolean {
     const { mirror, state, isReturning } = this.#init.host.replica;
     const follower = this.#follower;
@@ -312,7 +319,7 @@ export class LegCoordinator {
     return follower.isScreened;
   }
 
-  #hear(): Directive | null {
+  #receiveNotes(): Directive | null {
     const { host, logger } = this.#init;
     const { steering, member, operational } = host.replica;
     if (this.#seen.revision !== steering.notes.revision) {
@@ -326,12 +333,13 @@ export class LegCoordinator {
         this.#directives.set(nodeId, note.order);
       }
     }
-    this.order = member !== null && operational ? this.#directiveOf(member.writer, member.ring.seq) : null;
-    if (this.order === null) return null;
-    logChanges(this.#lastDirective, this.order, host.uuid, logger);
-    this.#lastDirective = this.order;
-    if (this.order.legs !== null) this.#lastWithLegs = this.order;
-    return this.order;
+    this.directive =
+      member !== null && operational ? this.#directiveOf(member.writer, member.ring.seq) : null;
+    if (this.directive === null) return null;
+    logChanges(this.#lastDirective, this.directive, host.uuid, logger);
+    this.#lastDirective = this.directive;
+    if (this.directive.legs !== null) this.#lastWithLegs = this.directive;
+    return this.directive;
   }
 
   /** A node's first note comes before it takes part. So a writer without a note will never have one. */
@@ -342,7 +350,7 @@ export class LegCoordinator {
     return { ring, legs: null, off, halt: null, obstacle: null, missed: 0 };
   }
 
-  /** This node's own order, if it is the writer. */
+  /** This node's own directive, if it is the writer. */
   #lead(): Directive | null {
     const { host, graceMs, unfenced } = this.#init;
     const { member, state, operational } = host.replica;
@@ -360,7 +368,7 @@ export class LegCoordinator {
       isFirstAhead: this.#isFirstAhead,
       hadLegs: this.#lastWithLegs !== null || this.#follower.followed !== null,
       agreed: this.#log.agreed,
-      unwritten: (added) => this.site.labelled?.unwritten(added) ?? null,
+      unwritten: (added) => this.devices.labelled?.unwritten(added) ?? null,
       nowMs: performance.now(),
       seconds: Math.floor(Date.now() / 1000),
     });
@@ -375,7 +383,7 @@ export class LegCoordinator {
     this.#tasks.run('flush', async () => {
       const failed = await this.#table.broken(legs.used);
       if (this.#isClosed) return;
-      // A leg tells of lost writes once. One that this node has never seen has lost none.
+      // A leg reports lost writes only once. A leg that this node has never seen has lost none.
       const lost = failed.filter((identity) => this.#table.numbers.has(identity));
       this.#follower.recordFailed(lost);
       if (lost.length > 0) this.#init.host.losesWrites();
@@ -387,16 +395,16 @@ export class LegCoordinator {
 
   #act(directive: Directive, legs: SharedLegs): void {
     const follower = this.#follower;
-    if (follower.hear(legs)) {
-      this.#probeAtMs = performance.now() + LOOK_MS;
+    if (follower.receiveLegs(legs)) {
+      this.#probeAtMs = performance.now() + LEG_PROBE_MS;
       this.#init.host.hurryReload();
     }
     const task = this.#tableTask;
     if (follower.next(directive, legs, this.#allReports) !== null)
-      this.#tasks.run(task, () => this.#tendTable(task));
+      this.#tasks.run(task, () => this.#runTableTask(task));
     const requested = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
     const { reaches } = follower.report;
-    // What was found for a request that is over says nothing for the next one.
+    // The probe results for a finished request do not apply to the next one.
     const known = [...legs.used, ...legs.missing, ...requested].map(({ identity }) => identity);
     for (const identity of Object.keys(reaches)) if (!known.includes(identity)) delete reaches[identity];
     const unproved = legs.used.filter(({ identity }) => reaches[identity] === false);
@@ -405,7 +413,7 @@ export class LegCoordinator {
     if (sought.length === 0) return;
     this.#tasks.run('probe', async () => {
       await follower.probeNew(sought, legs);
-      this.#probeAtMs = performance.now() + LOOK_MS;
+      this.#probeAtMs = performance.now() + LEG_PROBE_MS;
       return undefined;
     });
   }
@@ -414,34 +422,35 @@ export class LegCoordinator {
     return this.#init.host.replica.mirror === 'resuming' ? 'admit' : 'table';
   }
 
-  async #tendTable(task: Task): Promise<'later' | undefined> {
+  async #runTableTask(task: Task): Promise<'later' | undefined> {
     // A reload that waits in RESUME waits for this task.
     if (task === 'table' && this.#init.isReloading()) return 'later';
-    const table = await this.#table.see(this.#follower.expected);
-    const { order } = this;
-    if (this.#isClosed || order?.legs == null || task !== this.#tableTask) return;
+    const table = await this.#table.read(this.#follower.expected);
+    const { directive } = this;
+    if (this.#isClosed || directive?.legs == null || task !== this.#tableTask) return;
     this.#isRemoved = table === null && (this.#isRemoved || task === 'admit');
-    if (table !== null) return void (await this.#follower.next(order, order.legs, this.#allReports)?.(table));
+    if (table !== null)
+      return void (await this.#follower.next(directive, directive.legs, this.#allReports)?.(table));
     // The device is being removed, which waits for its RESUME.
-    this.#follower.admitted = keyOf(order.legs);
+    this.#follower.admitted = keyOf(directive.legs);
     return 'later';
   }
 
   #keepTicking(): void {
-    const { order } = this;
-    if (order?.legs == null) return;
-    const { legs } = order;
-    const isWell =
-      legs.missing.length === 0 && !isCopying(legs) && !this.#isFirstAhead && order.obstacle === null;
-    const isAtRest = order.halt === null && this.#tasks.isIdle && this.#follower.aside === null;
-    if (!isWell || !isAtRest) this.#tasks.tickLater();
+    const { directive } = this;
+    if (directive?.legs == null) return;
+    const { legs } = directive;
+    const isHealthy =
+      legs.missing.length === 0 && !isCopying(legs) && !this.#isFirstAhead && directive.obstacle === null;
+    const isAtRest = directive.halt === null && this.#tasks.isIdle && this.#follower.whySuspended === null;
+    if (!isHealthy || !isAtRest) this.#tasks.tickLater();
   }
 }
 
 const without = (legs: readonly SharedLeg[], others: readonly SharedLeg[] = []): SharedLeg[] =>
   legs.filter(({ identity }) => !others.some((leg) => leg.identity === identity));
 
-/** Logs what an order changes, on every node. */
+/** Logs what a directive changes, on every node. */
 export function logChanges(
   before: Directive | null,
   { legs, obstacle }: Directive,
@@ -473,9 +482,38 @@ export function joinRefusalOf(
 ): string | null {
   if (logFails && image?.outage.isOutdated === true && !notes.heard(Topic.LOG).has(nodeId))
     return 'the mirror goes on without its log device: upgrade this clusterd';
-  // A daemon that follows no orders would use a missing leg, and as the writer clean what the leg lacks.
-  const isDelicate =
+  // A daemon that follows no directives would use a missing leg, and as the writer clean what the leg lacks.
+  const isDegraded =
     directive !== null && (directive.halt !== null || (directive.legs?.missing.length ?? 0) > 0);
-  if (!isDelicate || notes.heard(Topic.LEGS).has(nodeId)) return null;
+  if (!isDegraded || notes.heard(Topic.LEGS).has(nodeId)) return null;
   return 'the mirror goes on without a leg: upgrade this clusterd, and leave deadLegs and cluster.reload at their defaults';
+}
+
+/** `isAgreed`: all nodes go on without the log device, and have recorded that only the first leg counts. */
+type GroupView = Pick<AheadFacts, 'directive' | 'reports'> & { readonly isAgreed: boolean };
+
+/** Keeps this node's kernel from acknowledging a write that misses a leg which counts as complete. */
+function restrictWrites(
+  replica: Replica,
+  follower: LegFollower,
+  { directive, reports, isAgreed }: GroupView,
+): void {
+  const { state, steering, image, mirror, isReturning } = replica;
+  const { followed, report } = follower;
+  const isInherited = followed === null && (mirror === 'live' || isReturning);
+  const facts: AheadFacts = {
+    givenUp: state?.givenUp.count ?? 0,
+    work: state?.work.count ?? 0,
+    directive,
+    reports,
+    isUnsure: isInherited || image?.outage.isOutdated === true,
+  };
+  const wasAhead = report.isAhead === true;
+  report.isAhead = state === null ? wasAhead : isFirstAhead(wasAhead, facts);
+  const writesAll = !report.isAhead && mayWriteAll(facts);
+  const isUnrecorded = directive === null || (directive.off === null && trustsOthers(directive.legs));
+  steering.holdsOneLeg = isUnrecorded && !(report.isAhead && isAgreed) && !writesAll;
+  steering.failsFlush = follower.missesLeg(directiveKey(directive));
+  // A write to one leg would need no FLUSH.
+  steering.writesAllLegs = writesAll || steering.failsFlush;
 }

@@ -9,28 +9,28 @@ import { permitted } from '../../devices/table-permits.js';
 import type { LegSearch } from '../../failover/leg-search.js';
 
 /** The devices of one node, as the `LegCoordinator` uses them. */
-export interface LegSite {
-  /** For questions. It must not wait for the other two. */
+export interface NodeDevices {
+  /** Runs queries. It must not wait for `act` or `actAlone`. */
   readonly ask: Dmsetup;
   /** For commands that wait for this daemon's answers to the kernel. */
   readonly act: Dmsetup;
-  /** The same, for a command that must not wait for those of other mirrors. */
+  /** Like `act`, for a command that must not wait for those of other mirrors. */
   readonly actAlone: Dmsetup;
   /** Its `find` must not write: other nodes may be using the leg. */
   readonly search: LegSearch;
-  /** Keeps dmlogctl from exchanging a table meanwhile. Default: none. */
+  /** Keeps dmlogctl from reloading a table meanwhile. Default: none. */
   readonly lock?: TableLock;
   /** Absent: the legs have no labels. */
   readonly labelled?: LabelledLegs;
   /** Whether no device is built on this one. */
   isFree?(deviceNumber: string): Promise<boolean>;
-  /** Gets ready to act quickly. */
+  /** Starts in advance what `act` needs. */
   prepare?(): void;
   close?(): void;
 }
 
-/** This machine. */
-export function openLegSite(): LegSite {
+/** This machine's devices. */
+export function openNodeDevices(): NodeDevices {
   const shells = [new DmsetupShell(), new DmsetupShell()] as const;
   return {
     ask: shells[0].run,
@@ -46,8 +46,8 @@ export function openLegSite(): LegSite {
   };
 }
 
-/** The same node, for one labelled mirror. */
-export function withLabelledLegs(devices: LegSite, labelled: LabelledLegs): LegSite {
+/** Adapts a node's devices to one labelled mirror. */
+export function withLabelledLegs(devices: NodeDevices, labelled: LabelledLegs): NodeDevices {
   const { look, find, whyNotLeg } = labelled;
   return {
     ...devices,

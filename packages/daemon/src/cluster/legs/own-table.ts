@@ -14,9 +14,9 @@ import { withDaemonLock } from '../../devices/table-lock.js';
 import { refuseStart } from '../../failover/block-stale-start.js';
 import { isReadable } from '../../failover/probe-legs.js';
 import { ReturnCheck } from '../../failover/return-check.js';
-import { lineOf, lookAtLegs } from '../../failover/tables.js';
+import { lineOf, readLegHealth } from '../../failover/tables.js';
 import { KnownDevice, type NamedHost } from './known-device.js';
-import type { LegSite } from './node-devices.js';
+import type { NodeDevices } from './node-devices.js';
 
 /** A leg that does not answer a read for so long is out of reach. */
 const PROBE_MS_MAX = 10_000;
@@ -30,8 +30,8 @@ export interface SeenTable {
   readonly legs: readonly SeenLeg[];
   /** A leg is named twice, in the place of a missing one. */
   readonly repeatsLeg: boolean;
-  /** Why clusterd cannot exchange such a table safely. */
-  readonly oddity: string | null;
+  /** Why clusterd cannot reload such a table safely. */
+  readonly whyUnsupported: string | null;
 }
 
 /** The legs that a table shows as failed. */
@@ -56,16 +56,16 @@ export function fitOf(table: SeenTable, legs: SharedLegs): 'same' | 'padded' | '
     : 'unrelated';
 }
 
-/** Looks at, suspends and exchanges this node's table of one clustered mirror, and finds its legs. */
+/** Reads, suspends and reloads this node's table of one clustered mirror, and finds its legs. */
 export class OwnTable {
   /** `major:minor` by identity, as last seen. */
   readonly numbers = new Map<string, string>();
-  /** The other way round. A disk that was plugged again is here under both its numbers. */
+  /** Identities by `major:minor`. A disk that was plugged again is here under both its numbers. */
   readonly identities = new Map<string, string>();
   /** Device numbers of legs that have failed a read of the kernel, and can be read elsewhere. */
   readonly unread = new Set<string>();
   readonly device: KnownDevice;
-  readonly #devices: LegSite;
+  readonly #devices: NodeDevices;
   readonly #uuid: string;
   readonly #logDevice: string;
   readonly #sectors: number;
@@ -74,7 +74,7 @@ export class OwnTable {
   /** A read that hangs keeps its thread, so a leg gets one at a time. */
   readonly #probes = new Map<string, Promise<string | null>>();
 
-  constructor(devices: LegSite, host: NamedHost, logDevice: string, logger: Logger) {
+  constructor(devices: NodeDevices, host: NamedHost, logDevice: string, logger: Logger) {
     this.#logger = logger;
     this.#devices = devices;
     this.#uuid = host.uuid;
@@ -89,7 +89,7 @@ export class OwnTable {
    *
    * @param expected identities, by place in the table, for disks that were pulled before this process saw them.
    */
-  async see(expected: readonly string[] = []): Promise<SeenTable | null> {
+  async read(expected: readonly string[] = []): Promise<SeenTable | null> {
     const { search } = this.#devices;
     this.#devices.prepare?.();
     const device = await this.device.read();
@@ -107,11 +107,13 @@ export class OwnTable {
       if (identity !== null && deviceNumber !== null && !(isPulled && this.numbers.has(identity)))
         this.#found(identity, deviceNumber);
     const mirror = parseMirrorLine(line);
-    const isCareless = mirror !== null && acknowledgesWithout(mirror) && !legs.some((leg) => leg.isStandIn);
-    const flaw = device.lines.length > 1 ? 'has several segments' : isCareless ? 'lacks handle_errors' : null;
-    const oddity = this.device.belongsToLvm ? 'belongs to LVM' : flaw;
+    const lacksHandleErrors =
+      mirror !== null && acknowledgesWithout(mirror) && !legs.some((leg) => leg.isStandIn);
+    const flaw =
+      device.lines.length > 1 ? 'has several segments' : lacksHandleErrors ? 'lacks handle_errors' : null;
+    const whyUnsupported = this.device.belongsToLvm ? 'belongs to LVM' : flaw;
     const places = new Set(legsIn(line).map((leg) => `${leg.device} ${leg.offsetSectors}`));
-    return { device, legs, repeatsLeg: places.size < legs.length, oddity };
+    return { device, legs, repeatsLeg: places.size < legs.length, whyUnsupported };
   }
 
   #found(identity: string, deviceNumber: string): void {
@@ -131,7 +133,7 @@ export class OwnTable {
    */
   async failed({ device, legs }: SeenTable): Promise<TableFailure> {
     const { ask, search } = this.#devices;
-    const letters = (await lookAtLegs(ask, device, this.#uuid)).map(({ health }) => health);
+    const letters = (await readLegHealth(ask, device, this.#uuid)).map(({ health }) => health);
     const present = await Promise.all(
       legs.map((leg) => search.look(leg.deviceNumber ?? '').catch(() => null)),
     );
@@ -245,7 +247,7 @@ export class OwnTable {
    * Removes the device while its RESUME waits. Returns what makes it anew with other legs, once RESUME was
    * answered. Null: the device is open, and stays.
    */
-  async turnAway(): Promise<((legs: SharedLegs) => Promise<void>) | null> {
+  async removeDuringResume(): Promise<((legs: SharedLegs) => Promise<void>) | null> {
     const refused = await refuseStart(
       { ask: this.#devices.ask, act: this.#devices.actAlone },
       this.#uuid,

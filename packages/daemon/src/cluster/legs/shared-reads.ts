@@ -2,7 +2,7 @@ import { SECTOR_BYTES, waitUntil } from '@dmlog/base';
 import { piecesOf, type Range, unreadableOf } from '@dmlog/block-device/internal';
 import { regionsOf, unsure, verdictOf } from '../../read-path/verdict.js';
 import type { DirectReads, ReadVerdict, Rewrite } from '../../requests/served.js';
-import type { Steered } from '../fencing/gate.js';
+import type { ReplicaHandle } from '../fencing/gate.js';
 import { changeSharedLegs } from './change-request.js';
 import type { LegCoordinator } from './leg-coordinator.js';
 import { copySharedRegions } from './repair.js';
@@ -11,13 +11,13 @@ import { copySharedRegions } from './repair.js';
 const COPIED_MS_MAX = 120_000;
 const POLL_MS = 100;
 
-interface Host extends Steered {
+interface Host extends ReplicaHandle {
   readonly coordinator: LegCoordinator | null;
   /** Null: fencing is off. */
   readonly fence: object | null;
 }
 
-/** What a clustered log tells this node's read path, and does for it. */
+/** Serves this node's read path with what a clustered log knows. */
 export class SharedReads implements DirectReads {
   readonly #host: Host;
 
@@ -35,9 +35,9 @@ export class SharedReads implements DirectReads {
     if (coordinator.isHalted) return { kind: 'halted' };
     // A lost node without a daemon goes on reading. Only a fence ends its reads before the others drop a leg.
     if (fence === null) return unsure('cluster.fencing is off');
-    const { order, recorded } = coordinator;
-    if (order === null) return unsure('this node has no quorum, or has not caught up');
-    if (order.off !== null) return unsure(order.off);
+    const { directive, recorded } = coordinator;
+    if (directive === null) return unsure('this node has no quorum, or has not caught up');
+    if (directive.off !== null) return unsure(directive.off);
     if (recorded === null || !coordinator.followsDirective) return unsure('its table is changing');
     if (coordinator.mayHaveFailedLeg) return verdictOf(recorded, 'a leg has failed');
     return verdictOf(

@@ -23,9 +23,9 @@ export class SharedWrites implements DirectWrites {
 
   obstacle(): string | null {
     const { fence, replica, coordinator } = this.#host;
-    // A lost node asks nobody before a hot write. Only a fence ends its writes before the others copy.
+    // A lost node sends no request before a hot write. Only a fence ends its writes before the others copy.
     if (fence === null) return 'cluster.fencing is off';
-    if ((coordinator?.order?.legs?.missing.length ?? 0) > 0) return 'a leg is missing';
+    if ((coordinator?.directive?.legs?.missing.length ?? 0) > 0) return 'a leg is missing';
     return replica.hot.obstacle;
   }
 
@@ -45,7 +45,7 @@ export class SharedWrites implements DirectWrites {
   legsFailed(deviceNumbers: readonly string[]): boolean {
     const { coordinator } = this.#host;
     this.outcomeUnknown();
-    if (coordinator === null || coordinator.order?.off != null) return false;
+    if (coordinator === null || coordinator.directive?.off != null) return false;
     const { devices = [], inTable = 0 } = coordinator.recorded ?? {};
     if (inTable === 0 || devices.slice(0, inTable).some(({ deviceNumber }) => deviceNumber === null))
       return true;

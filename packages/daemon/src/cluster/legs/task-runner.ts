@@ -1,22 +1,22 @@
 import { errorText } from '@dmlog/base';
 
-/** While something is not as it should be, it is looked at this often. A failed task is repeated then. */
+/** The interval of ticks while a fault lasts. A failed task is repeated at the next tick. */
 const TICK_MS = 1000;
 
-/** `later`: it rests until the next tick. */
+/** `later`: the task does not run again before the next tick. */
 export type Task = () => Promise<'later' | undefined> | Promise<void>;
 
 interface TaskRunnerInit {
   /** Called after each task and each tick. */
   readonly wake: () => void;
   /** `isNew`: the last failure had another reason. */
-  readonly complain: (error: unknown, isNew: boolean) => void;
+  readonly onError: (error: unknown, isNew: boolean) => void;
 }
 
 /** The slow work of a state machine's shell. One task of each name runs at a time. */
 export class TaskRunner<Name> {
   readonly #init: TaskRunnerInit;
-  readonly #standings = new Map<Name, 'running' | 'later'>();
+  readonly #states = new Map<Name, 'running' | 'later'>();
   #timer: NodeJS.Timeout | null = null;
   #lastProblem = '';
   #isClosed = false;
@@ -25,24 +25,26 @@ export class TaskRunner<Name> {
     this.#init = init;
   }
 
-  /** No task runs or rests. */
+  /** No task runs or waits for a tick. */
   get isIdle(): boolean {
-    return this.#standings.size === 0;
+    return this.#states.size === 0;
   }
 
   isRunning(name: Name): boolean {
-    return this.#standings.get(name) === 'running';
+    return this.#states.get(name) === 'running';
   }
 
-  /** Runs a task unless one of this name runs or rests. A task that fails rests, too. */
+  /**
+   * Runs a task unless one of this name runs or waits for a tick. A task that fails waits for a tick, too.
+   */
   run(name: Name, task: Task): void {
-    if (this.#standings.has(name) || this.#isClosed) return;
-    this.#standings.set(name, 'running');
+    if (this.#states.has(name) || this.#isClosed) return;
+    this.#states.set(name, 'running');
     void task()
       .catch((error: unknown) => this.#failed(error))
       .then((outcome) => {
-        if (outcome === 'later') this.#standings.set(name, outcome);
-        else this.#standings.delete(name);
+        if (outcome === 'later') this.#states.set(name, outcome);
+        else this.#states.delete(name);
         this.#init.wake();
       });
   }
@@ -52,7 +54,7 @@ export class TaskRunner<Name> {
     if (this.#timer !== null || this.#isClosed) return;
     this.#timer = setTimeout(() => {
       this.#timer = null;
-      for (const [name, standing] of this.#standings) if (standing === 'later') this.#standings.delete(name);
+      for (const [name, state] of this.#states) if (state === 'later') this.#states.delete(name);
       this.#init.wake();
     }, TICK_MS).unref();
   }
@@ -64,7 +66,7 @@ export class TaskRunner<Name> {
 
   #failed(error: unknown): 'later' {
     const problem = errorText(error);
-    this.#init.complain(error, !this.#isClosed && problem !== this.#lastProblem);
+    this.#init.onError(error, !this.#isClosed && problem !== this.#lastProblem);
     this.#lastProblem = problem;
     return 'later';
   }

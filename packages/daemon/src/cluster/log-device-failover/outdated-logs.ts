@@ -1,6 +1,6 @@
 /**
- * The files in `<stateDir>/cluster` that say which images this node must not believe. Each is a `SavedLegs` whose
- * `failedLog.device` is the identity of the log device, or empty.
+ * The files in `<stateDir>/cluster` that say which images this node must not trust. Each is a `SavedLegs`
+ * whose `failedLog.device` is the identity of the log device, or empty.
  */
 
 import { existsSync } from 'node:fs';
@@ -26,7 +26,10 @@ export class OutdatedLogs {
     this.#files = new StateDirFiles(path, logger, this.#directories[1]);
   }
 
-  /** Read with the first log: until a hand-over has ended, the previous daemon may change them. */
+  /**
+   * The files are read when the first log needs them: until a hand-over has ended, the previous daemon may
+   * change them.
+   */
   get #all(): Map<string, SavedLegs> {
     this.#read ??= this.#files.read();
     return this.#read;
@@ -39,7 +42,7 @@ export class OutdatedLogs {
       this.#all.set(name, { uuid, devices: [], inTable: 0, boot: null });
   }
 
-  /** Null: the mirror's image may be believed. */
+  /** Null: the mirror's image may be trusted. */
   find(mirror: MirrorKey): SavedLegs | null {
     return findSavedLegs(
       [...this.#all].flatMap(([name, saved]) => (name.startsWith(LEFT) ? [] : saved)),

@@ -2,20 +2,20 @@ import { parseJson } from '@dmlog/base';
 import { Topic } from '@dmlog/cluster/internal';
 import * as z from 'zod';
 import type { LogDevices } from '../../devices/opened-store.js';
-import type { Steered } from '../fencing/gate.js';
+import type { ReplicaHandle } from '../fencing/gate.js';
 
-const Note = z.object({ epoch: z.number().int(), tag: z.string() });
+const EpochNote = z.object({ epoch: z.number().int(), tag: z.string() });
 
 /**
- * Connects the log devices of a clustered mirror with its group. The writer changes their members. All nodes tell
- * each other the last epoch, so that a new writer refuses an outdated copy even if it reaches no other.
+ * Connects the log devices of a clustered mirror with its group. The writer changes their members. All nodes
+ * announce the last epoch, so that a new writer refuses an outdated copy even if it reaches no other.
  */
 export class SharedCopies {
-  readonly #host: Steered;
+  readonly #host: ReplicaHandle;
   readonly #devices: LogDevices;
   #revision = -1;
 
-  constructor(host: Steered, devices: LogDevices) {
+  constructor(host: ReplicaHandle, devices: LogDevices) {
     this.#host = host;
     this.#devices = devices;
     const { steering } = host.replica;
@@ -30,19 +30,19 @@ export class SharedCopies {
   /** A table of this replica is in use. */
   use(): void {
     const { replica } = this.#host;
-    this.#devices.onLook = () => this.#looked();
+    this.#devices.onLook = () => this.#afterPoll();
     this.#devices.mayHaveSecond = () =>
       replica.state !== null && [...replica.state.nodes.keys()].every((nodeId) => this.#hasAnchor(nodeId));
   }
 
   /** Call it after each step of the replica. */
-  look(): void {
+  afterStep(): void {
     const { notes } = this.#host.replica.steering;
     if (notes.revision === this.#revision) return;
     this.#revision = notes.revision;
     for (const text of notes.heard(Topic.LOG_COPIES).values()) {
-      const settled = parseJson(Note, text);
-      if (settled !== null) this.#devices.roll.hear(settled);
+      const settled = parseJson(EpochNote, text);
+      if (settled !== null) this.#devices.roll.recordSettled(settled);
     }
   }
 
@@ -51,11 +51,11 @@ export class SharedCopies {
     return this.#host.replica.steering.notes.heard(Topic.LOG_COPIES).has(nodeId);
   }
 
-  #looked(): void {
+  #afterPoll(): void {
     const { image, steering } = this.#host.replica;
     const { settled, isDue } = this.#devices.roll;
     if (settled !== null) steering.notes.say(Topic.LOG_COPIES, settled);
-    // The members change with a write. A writer that is busy is asked again at the next look.
+    // The members change with a write. A writer that is busy is asked again at the next poll.
     if (isDue && image?.isQuiet === true) image.keeper?.hasNewHeader();
     this.#host.wake();
   }

@@ -17,7 +17,7 @@ import {
 import { readImageRecord } from '@dmlog/log';
 import type { ImageSubject, MirrorKey, SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
-import type { Steered } from '../fencing/gate.js';
+import type { ReplicaHandle } from '../fencing/gate.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import { TaskRunner } from '../legs/task-runner.js';
 import type { OutdatedLogs } from './outdated-logs.js';
@@ -26,7 +26,7 @@ import type { OutdatedLogs } from './outdated-logs.js';
 const AGREE_MS_MAX = 10_000;
 
 export interface SharedStandbyInit {
-  readonly host: Steered;
+  readonly host: ReplicaHandle;
   /** Null: this node makes no promise, and only distrusts what it has saved before. */
   readonly coordinator: LegCoordinator | null;
   readonly files: OutdatedLogs;
@@ -47,7 +47,7 @@ export class SharedStandby {
   readonly #image: ImageWriter;
   readonly #agreement: OutageAgreement;
   readonly #votes = new Map<number, OutageVote>();
-  /** The mirror's legs as far as they are known. They find a file from a start with another uuid. */
+  /** The mirror's legs as far as they are known. They identify a file from a start with another uuid. */
   #devices: MirrorKey['devices'] = [];
   #device: string | null = null;
   #nodes: readonly number[] | null = null;
@@ -55,7 +55,7 @@ export class SharedStandby {
   #isWritten = false;
   readonly #tasks = new TaskRunner<'save'>({
     wake: () => this.#wake(),
-    complain: (error, isNew) =>
+    onError: (error, isNew) =>
       this.#init.logger[isNew ? 'error' : 'debug'](
         { uuid: this.#init.host.uuid, err: error },
         `this node cannot record whether the log device is outdated: ${errorText(error)}; it is tried again every second`,
@@ -75,7 +75,7 @@ export class SharedStandby {
       [replica.member?.self.nodeId, replica.member?.self.pid, Date.now(), ++requests].join('.'),
     );
     init.files.open(uuid);
-    // A node that has said nothing when it joins is taken for an older one.
+    // A node that has sent no note when it joins is taken for an older version.
     replica.steering.notes.say(Topic.LOG, NO_VOTE);
     this.#update();
     void init.device.then((device) => {
@@ -127,7 +127,7 @@ export class SharedStandby {
   }
 
   /** Call it after each step of the replica. It costs a few comparisons unless something has changed. */
-  look(): void {
+  afterStep(): void {
     const { member, steering } = this.#init.host.replica;
     const seen = this.#seen;
     const isSame =
@@ -158,7 +158,7 @@ export class SharedStandby {
     const { member } = host.replica;
     const { outage } = this.#image;
     const before = outage.policy;
-    this.#hear();
+    this.#receiveNotes();
     this.#devices = coordinator?.recorded?.devices ?? this.#devices;
     outage.isOutdated = this.#saved !== null || [...this.#votes.values()].some(({ promises }) => promises);
     if (member === null) this.#agreement.leave();
@@ -168,7 +168,7 @@ export class SharedStandby {
     return false;
   }
 
-  #hear(): void {
+  #receiveNotes(): void {
     const { member, steering } = this.#init.host.replica;
     this.#seen.writer = writerOf(member);
     this.#seen.status = this.#image.deviceStatus;
@@ -181,7 +181,7 @@ export class SharedStandby {
     }
   }
 
-  /** True if the `LegCoordinator` has news. */
+  /** True if the failure's state has changed for the `LegCoordinator`. */
   #takePart(member: Member): boolean {
     const { host, coordinator } = this.#init;
     const [saved, votes, { writer }] = [this.#saved, this.#votes, member];
@@ -192,21 +192,21 @@ export class SharedStandby {
     // The cluster may have got another node.
     if (!isActive || this.#nodesRing !== member.ring.seq) this.#nodes = null;
     const nodes = this.#nodes && [...new Set([...this.#nodes, ...member.ringNodes])];
-    const step = this.#agreement.step({ nodes, writer, words: votes, key: legs && keyOf(legs), file });
+    const step = this.#agreement.step({ nodes, writer, votes, key: legs && keyOf(legs), file });
     const isWriter = writer === member.self.nodeId;
-    const own = this.#steer(isWriter, step.obstacle);
+    const own = this.#setPolicy(isWriter, step.obstacle);
     const vote = {
-      ...step.word,
+      ...step.vote,
       image: own,
-      legs: step.word.offers === null ? null : legs,
+      legs: step.vote.offers === null ? null : legs,
       device: this.#device ?? '',
       why: own === 'held' ? step.obstacle : null,
     };
     host.replica.steering.notes.say(Topic.LOG, vote);
 
     if (isActive && nodes === null) this.#listNodes(member.ring.seq);
-    this.#tendFile(step.task, saved, legs);
-    this.#show(ofWriter, saved);
+    this.#updateFile(step.task, saved, legs);
+    this.#updateOutage(ofWriter, saved);
     if (isActive || !this.#tasks.isIdle || (isWriter && own === null)) this.#tasks.tickLater();
     return coordinator?.logFails(isLogFailing(ofWriter), step.obstacle === null ? legs : null) === true;
   }
@@ -220,18 +220,20 @@ export class SharedStandby {
     return recorded !== null && keyOf(recorded) === keyOf(legs) ? legs : null;
   }
 
-  /** Tells the replica what to do while the device fails. Returns what a writer says of the image. */
-  #steer(isWriter: boolean, obstacle: string | null): OutageVote['image'] {
+  /**
+   * Sets the replica's policy while the device fails. Returns the state of the image for the writer's vote.
+   */
+  #setPolicy(isWriter: boolean, obstacle: string | null): OutageVote['image'] {
     const { coordinator } = this.#init;
     const image = this.#image;
     const nowMs = performance.now();
     const fails = isWriter && image.deviceStatus === 'D';
     this.#failsSinceMs = fails && obstacle !== null ? (this.#failsSinceMs ?? nowMs) : null;
-    const isHopeless = coordinator === null || coordinator.order?.off != null || image.refused;
+    const cannotAgree = coordinator === null || coordinator.directive?.off != null || image.refused;
     const isLate = nowMs - (this.#failsSinceMs ?? nowMs) >= AGREE_MS_MAX;
-    image.outage.policy = obstacle === null ? 'waive' : isHopeless || isLate ? 'fail' : 'wait';
+    image.outage.policy = obstacle === null ? 'waive' : cannotAgree || isLate ? 'fail' : 'wait';
     if (fails) return ({ waive: 'memory', wait: 'agreeing', fail: 'held' } as const)[image.outage.policy];
-    return isWriter && image.isCurrent && coordinator?.owesRecord !== true ? 'current' : null;
+    return isWriter && image.isCurrent && coordinator?.isRecordPending !== true ? 'current' : null;
   }
 
   #listNodes(ring: number): void {
@@ -241,7 +243,7 @@ export class SharedStandby {
     });
   }
 
-  #tendFile(task: OutageStep['task'], saved: SavedLegs | null, legs: SharedLegs | null): void {
+  #updateFile(task: OutageStep['task'], saved: SavedLegs | null, legs: SharedLegs | null): void {
     const { files, host } = this.#init;
     const device = this.#device;
     if (device === null) return;
@@ -264,7 +266,7 @@ export class SharedStandby {
     });
   }
 
-  #show(ofWriter: OutageVote | undefined, saved: SavedLegs | null): void {
+  #updateOutage(ofWriter: OutageVote | undefined, saved: SavedLegs | null): void {
     if (ofWriter?.image == null) return;
     const { host, logger } = this.#init;
     const { image, why } = ofWriter;
@@ -273,7 +275,7 @@ export class SharedStandby {
     else this.outage = saved === null ? null : { state: 'noted', why };
     if (before?.state === this.outage?.state && before?.why === this.outage?.why) return;
     const about = { uuid: host.uuid };
-    if (this.outage === null) logger.warn(about, 'the log device is up to date, and is believed again');
+    if (this.outage === null) logger.warn(about, 'the log device is up to date, and is trusted again');
     else if (image === 'memory' || image === 'held') {
       const { what, advice } = outageText(this.outage);
       logger.error(about, `THE LOG DEVICE HAS FAILED: the mirror ${what}; ${advice}`);

@@ -4,7 +4,7 @@ import type { Replica } from '@dmlog/cluster';
 import { type NodeState, Presence, Topic } from '@dmlog/cluster/internal';
 import { CheckNote, type CheckPeer, isConfirmed, requestsDue } from '@dmlog/legs/internal';
 
-/** After a check that device-mapper did not answer. */
+/** The delay after a check that device-mapper did not answer. */
 const RETRY_MS = 1000;
 const REQUEST_END = 2 ** 32;
 
@@ -17,7 +17,7 @@ interface ClearChecksInit {
   readonly former: Replica['state'];
   /** A node with a live table has left the state, and will confirm nothing. A check follows. */
   readonly onNodeLost: () => void;
-  /** Checks this node's legs, and gives a failure to the replica. `done` is told whether that was possible. */
+  /** Checks this node's legs, and gives a failure to the replica. `done` gets whether that was possible. */
   readonly check: (done: (isChecked: boolean) => void, isForOthers: boolean) => void;
   /** Runs a step of the replica, which sends a changed note. */
   readonly wake: () => void;
@@ -30,11 +30,11 @@ interface ClearChecksInit {
 export class ClearChecks {
   readonly #init: ClearChecksInit;
   #own: CheckNote = { asks: null, confirms: [] };
-  readonly #heard = new Map<number, CheckNote>();
+  readonly #received = new Map<number, CheckNote>();
   #revision = -1;
   #due: number[] = [];
   readonly #checking = new Set<Purpose>();
-  /** As of the last look. A node that leaves the state keeps its last presence. */
+  /** As of the last step. A node that leaves the state keeps its last presence. */
   #nodes: readonly NodeState[];
   /** Losses of nodes that no check has covered yet. */
   #losses = 0;
@@ -43,7 +43,7 @@ export class ClearChecks {
   constructor(init: ClearChecksInit) {
     this.#init = init;
     this.#nodes = [...(init.former?.nodes.values() ?? [])];
-    this.#say({});
+    this.#announce({});
   }
 
   /**
@@ -54,18 +54,18 @@ export class ClearChecks {
     if (this.#peers?.length === 0 && this.#losses === 0) return done(true);
     const request = randomInt(1, REQUEST_END);
     this.#waiting = { request, done };
-    this.#say({ asks: request });
+    this.#announce({ asks: request });
     this.#init.wake();
   }
 
   /** Call it after each step of the replica. */
-  look(): void {
+  afterStep(): void {
     const { replica } = this.#init;
     const { state } = replica;
-    // A failure can be marked only in a state.
+    // A failure can be marked only while the replica has a state.
     if (state !== null) {
       const hasNewNotes = replica.steering.notes.revision !== this.#revision;
-      if (hasNewNotes) this.#hear();
+      if (hasNewNotes) this.#receiveNotes();
       if (hasNewNotes || this.#waiting !== null || state.nodes.size !== this.#nodes.length)
         this.#findLost(state.nodes);
       if (this.#due.length > 0 && !this.#checking.has('requests')) this.#answer(this.#due);
@@ -89,19 +89,19 @@ export class ClearChecks {
       .filter(({ nodeId, presence }) => nodeId !== member?.self.nodeId && presence !== Presence.SUSPENDED)
       .map(({ nodeId, presence }) => ({
         isAbsent: presence === Presence.ABSENT,
-        note: this.#heard.get(nodeId) ?? null,
+        note: this.#received.get(nodeId) ?? null,
       }));
   }
 
-  #hear(): void {
+  #receiveNotes(): void {
     const { steering, member } = this.#init.replica;
     this.#revision = steering.notes.revision;
-    this.#heard.clear();
+    this.#received.clear();
     for (const [nodeId, text] of steering.notes.heard(Topic.CHECKS)) {
       const note = nodeId === member?.self.nodeId ? null : parseJson(CheckNote, text);
-      if (note !== null) this.#heard.set(nodeId, note);
+      if (note !== null) this.#received.set(nodeId, note);
     }
-    this.#due = requestsDue(this.#own, [...this.#heard.values()]);
+    this.#due = requestsDue(this.#own, [...this.#received.values()]);
   }
 
   #findLost(nodes: ReadonlyMap<number, NodeState>): void {
@@ -116,7 +116,7 @@ export class ClearChecks {
 
   #answer(requests: number[]): void {
     this.#check('requests', () => {
-      if (this.#init.replica.state !== null) this.#say({ confirms: requests });
+      if (this.#init.replica.state !== null) this.#announce({ confirms: requests });
     });
   }
 
@@ -141,7 +141,7 @@ export class ClearChecks {
     }, purpose === 'requests');
   }
 
-  #say(change: Partial<CheckNote>): void {
+  #announce(change: Partial<CheckNote>): void {
     this.#own = { ...this.#own, ...change };
     this.#init.replica.steering.notes.say(Topic.CHECKS, this.#own);
   }

@@ -8,7 +8,7 @@ const PRESENCE_NAMES = {
   [Presence.ABSENT]: 'absent',
 } as const;
 
-/** What an operator sees of a node's share in a clustered log. */
+/** The status of this node's replica of a clustered log. */
 export function clusterStatusOf({
   replica,
   connection,
@@ -51,9 +51,9 @@ export function clusterStatusOf({
     legsOff:
       coordinator === null
         ? 'its log is in memory, or this daemon is configured so'
-        : (coordinator.order?.off ?? null),
+        : (coordinator.directive?.off ?? null),
     legTrouble: coordinator?.trouble ?? null,
-    ...(coordinator?.order?.halt == null ? {} : { changesLegs: true }),
+    ...(coordinator?.directive?.halt == null ? {} : { changesLegs: true }),
     ...(standby?.outage == null ? {} : { logOutage: standby.outage }),
     fencing: fence !== null,
     unfenced: fence?.unfenced ?? [],

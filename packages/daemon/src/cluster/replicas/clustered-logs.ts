@@ -8,7 +8,7 @@ import type { ClusterParts } from './parts.js';
 import { ReplicaHost } from './replica-host.js';
 import { ServedClusteredLog } from './served-clustered-log.js';
 
-/** What tells the share of a node in a log from others. */
+/** What identifies the replica of a log on this node. */
 type SharedInit = Pick<LogInit, 'name' | 'parameters' | 'opened' | 'blockBytes'>;
 
 /**
@@ -18,10 +18,10 @@ type SharedInit = Pick<LogInit, 'name' | 'parameters' | 'opened' | 'blockBytes'>
 export class ClusteredLogs implements LogKind {
   readonly #parts: ClusterParts;
   readonly #hosts = new Map<string, Set<ReplicaHost>>();
-  readonly #seats = new Map<string, Promise<void>>();
+  readonly #groupExits = new Map<string, Promise<void>>();
   readonly #files = new Map<ReplicaHost, StateFile>();
 
-  /** Waits of {@link joined}. */
+  /** The callers that wait in {@link joined}. */
   #waiting: (() => void)[] = [];
 
   constructor(parts: Omit<ClusterParts, 'onJoinEnded'>) {
@@ -43,7 +43,7 @@ export class ClusteredLogs implements LogKind {
     return [...(this.#hosts.get(uuid) ?? [])].some(({ replica }) => replica.operational);
   }
 
-  /** Finds a table's log again as an earlier process left it; or why that cannot be. */
+  /** Restores a table's log as an earlier process left it. Returns the reason if that fails. */
   restore(init: FoundLogInit): ServedClusteredLog | string {
     const memory = init.file.load();
     if (typeof memory === 'string') return memory;
@@ -57,7 +57,7 @@ export class ClusteredLogs implements LogKind {
     return problem;
   }
 
-  /** What the tables of the log share takes most of the time. */
+  /** Warms up only the state that the tables share, because that takes most of the time. */
   rehearse(init: SharedInit, bytesMax: number): void {
     const memory = this.#parts.state?.findShared(sharedIdentityOf(init))?.copy(bytesMax) ?? null;
     if (memory === null) return;
@@ -70,7 +70,7 @@ export class ClusteredLogs implements LogKind {
   }
 
   /**
-   * All tables were found again, except those of the logs `unserved`, which are tried once more. Shared state
+   * All tables were restored, except those of the logs `unserved`, which are tried once more. Shared state
    * that no table uses is removed.
    */
   restored(unserved: ReadonlySet<string>): void {
@@ -135,7 +135,7 @@ export class ClusteredLogs implements LogKind {
     return this.#addHost(init, kept, memory === null ? null : file);
   }
 
-  /** The share that an earlier process left; or why it cannot be believed. */
+  /** The replica that an earlier process left, or the reason why it cannot be trusted. */
   #foundHost(init: LogInit): ReplicaHost | string {
     const file = this.#parts.state?.findShared(sharedIdentityOf(init)) ?? null;
     if (file === null) return 'what its tables shared is gone';
@@ -170,7 +170,7 @@ export class ClusteredLogs implements LogKind {
       labelled: opened?.store.labelled,
       devices: opened?.store.devices,
       kept,
-      seats: this.#seats,
+      groupExits: this.#groupExits,
     });
     if (file !== null) this.#files.set(host, file);
     const hosts = this.#hosts.get(uuid) ?? new Set();

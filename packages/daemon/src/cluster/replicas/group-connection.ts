@@ -6,26 +6,26 @@ import { Membership, type MembershipEvents } from './membership.js';
 export interface GroupConnectionInit {
   readonly uuid: string;
   readonly joinGroup: JoinGroup;
-  /** By the name of a group: when this process is out of it. */
-  readonly seats: Map<string, Promise<void>>;
+  /** By group name: resolves when this process has left the group. */
+  readonly groupExits: Map<string, Promise<void>>;
   readonly logger: Logger;
 }
 
 /**
- * The seat of one replica in the group of its log. Replicas of one log take turns, because a process can be
- * in a group only once.
+ * The connection of one replica to the group of its log. Replicas of one log take turns, because a process
+ * can be in a group only once.
  */
 export class GroupConnection {
   readonly name: string;
   readonly #init: GroupConnectionInit;
-  readonly #seats: Map<string, Promise<void>>;
+  readonly #groupExits: Map<string, Promise<void>>;
   /** Nodes that went from the group since it was joined, and how. */
   readonly #departures = new Map<number, LeftMember['reason']>();
   #membership: Membership | null = null;
 
   constructor(init: GroupConnectionInit) {
     this.#init = init;
-    this.#seats = init.seats;
+    this.#groupExits = init.groupExits;
     this.name = groupNameOf(init.uuid);
   }
 
@@ -48,7 +48,7 @@ export class GroupConnection {
     const { uuid, joinGroup, logger } = this.#init;
     this.#departures.clear();
     this.#membership?.close();
-    const before = this.#seats.get(this.name) ?? Promise.resolve();
+    const before = this.#groupExits.get(this.name) ?? Promise.resolve();
     const membership: Membership = new Membership(this.name, joinGroup, before, {
       joined: (self) => {
         logger.info({ uuid, group: this.name, nodeId: self.nodeId }, 'group joined');
@@ -71,9 +71,9 @@ export class GroupConnection {
     });
     this.#membership = membership;
     const { over } = membership;
-    this.#seats.set(this.name, over);
+    this.#groupExits.set(this.name, over);
     over.then(() => {
-      if (this.#seats.get(this.name) === over) this.#seats.delete(this.name);
+      if (this.#groupExits.get(this.name) === over) this.#groupExits.delete(this.name);
     });
   }
 
@@ -86,7 +86,9 @@ export class GroupConnection {
     this.#membership = null;
   }
 
-  /** Ends as the death of this process would, for the group. Resolves when this process is out of it. */
+  /**
+   * Ends the membership as the death of this process would. Resolves when this process has left the group.
+   */
   async close(): Promise<void> {
     const membership = this.#membership;
     this.#membership = null;

@@ -29,7 +29,7 @@ export class JoinTimes {
   /**
    * Call after every request and message. Returns the milliseconds of a join that has just ended, or null.
    */
-  look(member: Member | null): number | null {
+  afterStep(member: Member | null): number | null {
     const joinMs = member?.phase === 'active' ? this.#recordJoined() : null;
     this.#trackSnapshot(member);
     return joinMs;

@@ -11,18 +11,19 @@ import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
 
 /**
- * Other kernels may be at work with the recorded legs while their daemons restart or hand over. So a table with
- * other legs waits this long for such a daemon before it founds the log. With the daemon back it is a joiner's.
+ * Other kernels may be at work with the recorded legs while their daemons restart or hand over. So a table
+ * with other legs waits this long for such a daemon before it founds the log. If that daemon returns, this
+ * node joins instead.
  */
 const RESTART_MS = 3000;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 
 interface Founder extends NamedHost {
   readonly coordinator: LegCoordinator | null;
   readonly standby: SharedStandby | null;
 }
 
-/** Looks at the table with which this node founds the log, and stops it if its first leg may be stale. */
+/** Checks the table with which this node founds the log, and stops it if its first leg may be stale. */
 export function judgeFounder(
   founder: Founder,
   image: Uint8Array,
@@ -43,12 +44,12 @@ export function judgeFounder(
       doubt?.rightFirst !== undefined &&
       !isLvmUuid((await founder.mapperDevice())?.uuid)
     ) {
-      const { ask, actAlone: act } = coordinator.site;
+      const { ask, actAlone: act } = coordinator.devices;
       await stopStart({ ask, act }, logger, { uuid, why: doubt.reason, rightFirst: doubt.rightFirst });
     }
     const isAlone = replica.member?.ringNodes.length === 1;
     if (subject !== null && doubt?.copies !== false && !isAlone && changesLegs(image, subject))
-      await waitUntil(() => replica.member?.phase !== 'founding', RESTART_MS, LOOK_MS);
+      await waitUntil(() => replica.member?.phase !== 'founding', RESTART_MS, POLL_MS);
     return subject;
   };
 }
@@ -60,7 +61,7 @@ async function refusePulled(
 ): Promise<ImageSubject | null> {
   if (subject === null || coordinator === null) return subject;
   for (const { identity, deviceNumber } of subject.devices ?? []) {
-    if (identity !== null || (await coordinator.site.search.look(deviceNumber ?? '').catch(() => null)))
+    if (identity !== null || (await coordinator.devices.search.look(deviceNumber ?? '').catch(() => null)))
       continue;
     const reason = `the disk of leg ${deviceNumber} was pulled: bring it back, and start the mirror again`;
     return { ...subject, doubt: { reason, copies: false, rightFirst: null } };

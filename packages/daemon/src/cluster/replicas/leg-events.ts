@@ -4,7 +4,7 @@ import { Errno } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import { judgeEvents, legFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
-import { LOOK_MS_MAX, POLL_MS } from '../../failover/event-poll.js';
+import { EVENT_CHECK_MS_MAX, POLL_MS } from '../../failover/event-poll.js';
 import { EventWatch } from '../../logs/event-watch.js';
 import type { ClusterParts } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
@@ -16,12 +16,12 @@ interface LegEventsInit {
   readonly replies: Pick<ClusterParts, 'reply' | 'replyCount'>;
 }
 
-/** Finds the failures of legs that only the events of a clustered table tell of, such as a failed fsync. */
+/** Detects the leg failures that only the events of a clustered table show, such as a failed fsync. */
 export class LegEvents {
   readonly #init: LegEventsInit;
   /** For legs that are left to the operator. The others are polled. */
   readonly #watch: EventWatch;
-  /** This process has seen the table's first RESUME, and so each count that its kernel was told. */
+  /** This process has seen the table's first RESUME, and so each count that its kernel has received. */
   #hasBegun = false;
   #isClosed = false;
 
@@ -33,12 +33,12 @@ export class LegEvents {
       judged: () =>
         log.state === 'live' && log.toldAll && !log.replica.mayHaveLostWrites ? log.notes : null,
       isBusy: () => host.io.isFlushing,
-      check: () => host.lookAtLegs(),
+      check: () => host.checkEvents(),
     });
     if (host.coordinator !== null && legs?.mirror !== undefined) this.#pollLater();
   }
 
-  /** Begins to count at the first RESUME of the table, before the group hears of it. */
+  /** Begins to count at the first RESUME of the table, before the group learns of it. */
   begin(previous: ClusteredLog | undefined): void {
     const { log, legs, host } = this.#init;
     // An older daemon may have given the table a full count when it was loaded. No event follows then.
@@ -49,29 +49,29 @@ export class LegEvents {
     const missed = previous?.state === 'live' ? { notes: previous.notes, toldAll: previous.toldAll } : null;
     legs?.mirror?.((error, mirror) => {
       if (error !== null || mirror === null || this.#isClosed) return;
-      // A later look may have overtaken this one.
+      // A later check may have overtaken this one.
       if (!isKnown(log)) log.note(judgeEvents(log.notes, mirror, toldAll).words);
       if (missed === null || !judgeEvents(missed.notes, mirror, missed.toldAll).hasFailed) return;
-      host.io.sayLost(legFailure(mirror));
+      host.io.logLostWrites(legFailure(mirror));
       host.losesWrites();
     });
   }
 
-  /** See `EventWatch.lookSoon`. */
-  lookSoon(): void {
-    this.#watch.lookSoon();
+  /** See `EventWatch.checkSoon`. */
+  checkSoon(): void {
+    this.#watch.checkSoon();
   }
 
-  /** An error if a leg has failed in the kernel's hands since the last look, or null. */
+  /** An error if the kernel has seen a leg fail since the last check, or null. */
   failureOf(mirror: MapperDevice): Error | null {
     const { log, host } = this.#init;
     const { replica, parameters } = log;
-    // The log may have been in sync when the kernel was told, and not be so now: a node may have died
+    // The log may have been in sync when the kernel got its count, and not be so now: a node may have died
     // meanwhile. State of an older daemon says no more than the present count.
     const isInSync =
       log.toldAll || (!isKnown(log) && !this.#hasBegun && replica.inSyncCount === parameters.regionCount);
     const { words, hasFailed } = judgeEvents(log.notes, mirror, isInSync);
-    // What is taken for the event of the sync may be a failure: `dmsetup status` is told the count, too.
+    // What is taken for the event of the sync may be a failure: `dmsetup status` gets the count, too.
     if (words[0] !== log.notes[0]) host.coordinator?.suspect();
     log.note(words);
     // A log device that fails makes an event, too. What the kernel clears after that stays dirty anyway.
@@ -81,13 +81,13 @@ export class LegEvents {
   }
 
   /**
-   * A kernel that hears a full count forgets which leg has failed an fsync, and goes on to write the first leg
-   * alone (dm-raid1.c, reset_ms_flags). So the count is one short from a failure until the next table. True:
-   * GET_SYNC_COUNT is answered from here, after a look at the events.
+   * A kernel that receives a full count forgets which leg has failed an fsync, and goes on to write the first
+   * leg alone (dm-raid1.c, reset_ms_flags). So the count is one short from a failure until the next table.
+   * True: GET_SYNC_COUNT is answered from here, after a check of the events.
    */
   takesCount(seq: number, port: number): boolean {
     const { log, host, replies } = this.#init;
-    this.lookSoon();
+    this.checkSoon();
     if (!this.#hasEvents || !log.hasFullCount) return false;
     const answer = (isLate: boolean): void => {
       if (this.#isClosed) return;
@@ -95,7 +95,7 @@ export class LegEvents {
       const { mayHaveLostWrites, inSyncCount } = log.replica;
       replies.replyCount(seq, port, mayHaveLostWrites ? inSyncCount - 1 : log.tellCount());
     };
-    void withTimeout(this.#look(), LOOK_MS_MAX).then(() => {
+    void withTimeout(this.#check(), EVENT_CHECK_MS_MAX).then(() => {
       const { isPaused } = host.io;
       host.io.whenServing(() => answer(isPaused));
     });
@@ -114,27 +114,27 @@ export class LegEvents {
 
   get #hasFailover(): boolean {
     const { coordinator } = this.#init.host;
-    return coordinator !== null && coordinator.order?.off == null;
+    return coordinator !== null && coordinator.directive?.off == null;
   }
 
   /** The kernel holds an fsync that a leg has failed, and sends no request. */
   #pollLater(): void {
     if (this.#isClosed) return;
     const poll = async (): Promise<void> => {
-      if (this.#hasFailover) await this.#look();
+      if (this.#hasFailover) await this.#check();
       this.#pollLater();
     };
     setTimeout(() => void poll(), POLL_MS).unref();
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { log, legs, host } = this.#init;
     if (!this.#hasEvents) return;
     const mirror = await mirrorOf(legs);
     if (mirror === null || !this.#hasEvents || host.io.isPaused) return;
     const [seen] = log.notes;
     const failure = this.failureOf(mirror);
-    if (failure !== null && !this.#hasFailover) host.io.sayLost(failure);
+    if (failure !== null && !this.#hasFailover) host.io.logLostWrites(failure);
     if (failure !== null) host.losesWrites();
     else if (seen !== log.notes[0]) host.wake();
   }

@@ -27,7 +27,7 @@ export interface MembershipEvents {
  * id, and messages while the group's queue is full.
  */
 export class Membership {
-  /** Fulfilled when this process is certainly not in the group by this membership. */
+  /** Resolves when this membership has certainly ended. */
   readonly over: Promise<void>;
   readonly #events: MembershipEvents;
   #group: OrderedGroup | null = null;
@@ -36,7 +36,7 @@ export class Membership {
   #ended = false;
   #markOver: () => void = () => {};
 
-  /** Joins when `after` is fulfilled: one process is in a group once. */
+  /** Joins when `after` resolves, because a process can be in a group only once. */
   constructor(name: string, join: JoinGroup, after: Promise<void>, events: MembershipEvents) {
     this.#events = events;
     this.over = new Promise((resolve) => {
@@ -93,8 +93,8 @@ export class Membership {
         const kept = bytes.slice();
         this.#early.push(() => this.#events.deliver(sender, kept));
       },
-      confchg: (members, left, joined) => this.#tell(() => this.#events.confchg(members, left, joined)),
-      ring: (ring, nodes, quorate) => this.#tell(() => this.#events.ring(ring, nodes, quorate)),
+      confchg: (members, left, joined) => this.#emit(() => this.#events.confchg(members, left, joined)),
+      ring: (ring, nodes, quorate) => this.#emit(() => this.#events.ring(ring, nodes, quorate)),
       drain: () => this.#flush(),
       died: (error) => this.#lost(error),
     };
@@ -110,11 +110,11 @@ export class Membership {
     this.#events.joined(group.self);
     const early = this.#early ?? [];
     this.#early = null;
-    for (const event of early) this.#tell(event);
+    for (const event of early) this.#emit(event);
     this.#flush();
   }
 
-  #tell(event: () => void): void {
+  #emit(event: () => void): void {
     if (this.#ended) return;
     if (this.#early === null) event();
     else this.#early.push(event);

@@ -1,8 +1,8 @@
 import type { ImageStore } from '../../devices/opened-store.js';
 
-/** The writer of an image looks this often for other writers. */
-const LOOK_MS = 2000;
-/** Read at a time: a whole block of any disk, as direct I/O wants it. */
+/** The writer of an image checks this often for other writers. */
+const CHECK_MS = 2000;
+/** The size of a read: a whole block of any disk, as direct I/O requires. */
 const READ_BYTES_MAX = 4096;
 /**
  * Covers the header and the mirror's record. Another group writes a different record, because the record
@@ -17,7 +17,7 @@ const HEADER_BYTES = 512;
 export class OtherWriterCheck {
   readonly #read: Uint8Array;
   #nextCheckMs = 0;
-  #isLooking = false;
+  #isChecking = false;
   #hasFound = false;
 
   /** `imageBytes`: whole blocks, perhaps few. */
@@ -30,14 +30,14 @@ export class OtherWriterCheck {
    * that write, or if another node is the writer. `onFound` is called once.
    */
   tick(nowMs: number, store: ImageStore, written: () => Uint8Array | null, onFound: () => void): void {
-    if (store.readAgain === undefined || this.#isLooking || this.#hasFound || nowMs < this.#nextCheckMs)
+    if (store.readAgain === undefined || this.#isChecking || this.#hasFound || nowMs < this.#nextCheckMs)
       return;
     const before = written()?.slice(0, HEADER_BYTES);
     if (before === undefined) return;
-    this.#nextCheckMs = nowMs + LOOK_MS;
-    this.#isLooking = true;
+    this.#nextCheckMs = nowMs + CHECK_MS;
+    this.#isChecking = true;
     store.readAgain(this.#read, (error) => {
-      this.#isLooking = false;
+      this.#isChecking = false;
       const now = written();
       // This node may have written another header meanwhile.
       if (error !== null || now === null || !beginsWith(now, before) || beginsWith(this.#read, before))

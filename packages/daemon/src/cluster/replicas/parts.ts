@@ -18,10 +18,10 @@ export interface ClusterParts {
   readonly joinGroup: JoinGroup;
   /** This boot's id, 32 hexadecimal digits. */
   readonly bootId: string;
-  /** For a log that is made now. */
+  /** The present settings, for a new log. */
   readonly lazyClear: () => LazyClearOptions;
   readonly allocateImage: (bytes: number) => Uint8Array;
-  /** What outlives this process; null: nothing does. */
+  /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   readonly reply: LateReply;
   /** Asks for the repetition of a request that was left unanswered, not put off. */
@@ -37,7 +37,7 @@ export interface ClusterParts {
   /** Called when there is a new reason for a reload. */
   readonly onReloadUrgent: (host: Reloadable) => void;
   /** Called when this node can no longer learn which legs the others use. */
-  readonly onOutOfTouch: (uuid: string) => void;
+  readonly onIsolated: (uuid: string) => void;
   /** Resolves when the log knows of each leg that has failed a hot write. */
   readonly checkHotWrites: (uuid: string) => Promise<void>;
   /** Null: recovery does not wait for fencing. */
@@ -48,7 +48,7 @@ export interface ClusterParts {
     logDevice: string,
     labelled?: LabelledLegs,
   ) => LegCoordinator | null;
-  /** For a replica with a log device. Null: a failure of that is left to the operator. */
+  /** For a replica with a log device. Null: a failure of the log device is left to the operator. */
   readonly standbyOf: (
     host: LegHost,
     coordinator: LegCoordinator | null,

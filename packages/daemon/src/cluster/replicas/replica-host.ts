@@ -7,7 +7,7 @@ import type { MapperDevice } from '../../devices/mapper-control.js';
 import type { LabelledLegs, LogDevices } from '../../devices/opened-store.js';
 import { mirrorOf } from '../../devices/opened-store.js';
 import { DeviceIo } from '../../logs/device-io.js';
-import { Unanswered } from '../../requests/owed-requests.js';
+import { Unanswered } from '../../requests/pending-requests.js';
 import type { FenceGate } from '../fencing/gate.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import { SharedCopies } from '../log-device-failover/shared-copies.js';
@@ -24,11 +24,11 @@ import { ReplicaWarnings } from './replica-warnings.js';
 const NONCE_END = 2 ** 32;
 
 /**
- * This node's share in a clustered log. It performs the effects of the replica, tells it the events of the
- * group, and sends its messages.
+ * Runs this node's replica of a clustered log. It performs the replica's effects, passes the group's events
+ * to it, and sends its messages.
  *
- * What a request brings about is sent at once. What a batch of the group's messages brings about is sent
- * once, after the batch.
+ * Messages that a request causes are sent at once. Those that a batch of the group's messages causes are sent
+ * together, after the batch.
  */
 export class ReplicaHost {
   readonly uuid: string;
@@ -68,10 +68,10 @@ export class ReplicaHost {
     /** Absent: the legs have no labels. */
     labelled?: LabelledLegs | undefined;
     devices?: LogDevices | undefined;
-    /** What outlives this process; null: nothing does. */
+    /** The runtime state. Null: there is none. */
     kept?: KeptReplica | null;
-    /** By the name of a group: when this process is out of it. */
-    seats: Map<string, Promise<void>>;
+    /** By group name: resolves when this process has left the group. */
+    groupExits: Map<string, Promise<void>>;
   }) {
     const { parts, parameters, blockBytes, deviceNumber, kept = null } = init;
     const { bootId, lazyClear } = parts;
@@ -79,7 +79,7 @@ export class ReplicaHost {
     this.deviceNumber = deviceNumber;
     this.#parts = parts;
     this.#unanswered = new Unanswered(parts.again);
-    this.connection = new GroupConnection({ ...parts, uuid: init.uuid, seats: init.seats });
+    this.connection = new GroupConnection({ ...parts, uuid: init.uuid, groupExits: init.groupExits });
     this.replica = new Replica({
       parameters,
       bootId,
@@ -94,14 +94,14 @@ export class ReplicaHost {
       device: deviceNumber,
       table: () => this.#current,
       knowsOfLoss: () => this.replica.mayHaveLostWrites,
-      isTended: () => this.coordinator?.isOn === true,
+      hasFailover: () => this.coordinator?.isOn === true,
       onFailedFlush: (failure) => this.coordinator?.flushFailed(failure),
       interrupted: image && interruptedFlushOf(this.replica, kept, init.uuid),
       checkHotWrites: () => (this.#current?.hot === undefined ? null : parts.checkHotWrites(init.uuid)),
       cannotWrite:
         'log device cannot be written: unless all nodes agree to go on without it, their kernels are told so at every FLUSH that needs it; repair the device, then reload the tables',
       afterLoss: () =>
-        `What was written since the last good flush stays dirty until this node's table was exchanged, and is copied then. Repair the leg, then: dmlogctl refresh ${init.uuid}`,
+        `What was written since the last good flush stays dirty until this node's table was reloaded, and is copied then. Repair the leg, then: dmlogctl refresh ${init.uuid}`,
       logger: parts.logger,
     });
     this.#replicaIo = new ReplicaIo({
@@ -141,18 +141,18 @@ export class ReplicaHost {
     return this.#current?.reads !== undefined;
   }
 
-  /** Some requests are to be answered when there is an answer. */
-  get owes(): boolean {
+  /** Some requests wait to be repeated once the replica can answer. */
+  get hasUnanswered(): boolean {
     return !this.#unanswered.isEmpty;
   }
 
   /**
-   * Tells whether another replica of this log exists, with another geometry or device. The other replica may
-   * take the seat when the mirror is suspended.
+   * Sets whether another replica of this log exists, with another geometry or device. That replica may take
+   * over the membership when the mirror is suspended.
    */
   setHasSuccessor(there: boolean): void {
     this.#hasSuccessor = there;
-    this.#look();
+    this.#afterStep();
   }
 
   add(log: HostedLog): void {
@@ -173,7 +173,7 @@ export class ReplicaHost {
     if (labelled !== undefined) {
       labelled.onFailed = (deviceNumber) => this.coordinator?.failLeg(deviceNumber);
       labelled.onWriteDue = () => {
-        // The writer reads the image, and is told that it has to write.
+        // The writer reads the image again, and so finds that it has to write.
         if (this.replica.image?.keeper == null) return;
         this.replica.image.lookAgain();
         this.#parts.onTickNeeded();
@@ -222,7 +222,7 @@ export class ReplicaHost {
 
   /**
    * This process gives the table up. With the last table the group sees a daemon's death, because the kernel
-   * goes on with what it believes.
+   * goes on with its view of the regions.
    */
   release(log: HostedLog): void {
     this.#logs.delete(log);
@@ -230,9 +230,9 @@ export class ReplicaHost {
     else if (this.#current === log) this.#current = [...this.#logs].at(-1) ?? null;
   }
 
-  /** Looks for a failed fsync of this node's kernel. */
-  lookAtLegs(): void {
-    this.#replicaIo.lookAtLegs();
+  /** Checks for a failed fsync of this node's kernel. */
+  checkEvents(): void {
+    this.#replicaIo.checkEvents();
   }
 
   /** Leaves the group. A later RESUME joins it again. */
@@ -258,7 +258,7 @@ export class ReplicaHost {
     await this.connection.close();
   }
 
-  /** Serves a request of one of its tables' kernel; the reply goes to `reply`. */
+  /** Serves a kernel request for one of this replica's tables. The answer goes to `reply`. */
   request(log: ClusteredLog, view: FrameView, port: number, reply: Effects): void {
     const effects = this.#effects;
     effects.reset();
@@ -355,11 +355,11 @@ export class ReplicaHost {
     if (effects.write) this.#replicaIo.write();
     if (effects.readImage) this.#replicaIo.readImage();
     if (effects.flushLegs) this.#replicaIo.flushLegs();
-    if (effects.lookAtLegs) this.#replicaIo.lookAtLegs();
-    this.#look();
+    if (effects.lookAtLegs) this.#replicaIo.checkEvents();
+    this.#afterStep();
   }
 
-  /** Whatever its kernel asks has a true answer. */
+  /** The replica has a true answer to every request. */
   get #canAnswer(): boolean {
     const { replica } = this;
     return (
@@ -367,18 +367,18 @@ export class ReplicaHost {
     );
   }
 
-  /** What follows from where the replica stands now. */
-  #look(): void {
+  /** Acts on the replica's state after a step. */
+  #afterStep(): void {
     const { replica } = this;
     if (!this.#closed) {
-      this.fence?.look();
-      this.coordinator?.look();
-      this.standby?.look();
-      this.#copies?.look();
-      this.#replicaIo.checks?.look();
+      this.fence?.afterStep();
+      this.coordinator?.afterStep();
+      this.standby?.afterStep();
+      this.#copies?.afterStep();
+      this.#replicaIo.checks?.afterStep();
     }
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
-    const joinMs = this.times.look(replica.member);
+    const joinMs = this.times.afterStep(replica.member);
     if (joinMs !== null) {
       this.#parts.logger.info({ uuid: this.uuid, joinMs }, 'this node takes part in the log');
       this.#parts.onJoinEnded();
@@ -409,7 +409,7 @@ export class ReplicaHost {
         this.#event((effects) => this.replica.confchg(members, left, joined, effects)),
       ring: (ring, nodes, quorate) => {
         this.#event((effects) => this.replica.ringChanged(ring, nodes, quorate, effects));
-        if (!quorate) this.#parts.onOutOfTouch(this.uuid);
+        if (!quorate) this.#parts.onIsolated(this.uuid);
       },
       deliver: (sender, bytes) => {
         this.#effects.reset();
@@ -420,7 +420,7 @@ export class ReplicaHost {
       lost: (error) => {
         const what = `this node is out of the log's group, and writes to the mirror may wait, until it can join again: ${error.message}`;
         this.#step((effects) => this.replica.lostGroup(effects, what));
-        this.#parts.onOutOfTouch(this.uuid);
+        this.#parts.onIsolated(this.uuid);
       },
     });
   }

@@ -94,14 +94,15 @@ export class ReplicaIo {
   }
 
   /**
-   * Looks for a failed fsync of this node's kernel. An older daemon gives up its marks without asking for that.
+   * Checks for a failed fsync of this node's kernel. An older daemon gives up its marks without asking for
+   * that.
    */
-  lookAtLegs(): void {
+  checkEvents(): void {
     const { replica, io, step, table } = this.#init;
     const asked = table();
-    io.lookAtLegs((failure) => {
+    io.checkEvents((failure) => {
       if (table() !== asked) return;
-      if (failure !== null && !replica.mayHaveLostWrites) io.sayLost(failure);
+      if (failure !== null && !replica.mayHaveLostWrites) io.logLostWrites(failure);
       step((effects) => replica.legsSeen(failure !== null, effects));
     });
   }

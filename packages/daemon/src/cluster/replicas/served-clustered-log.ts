@@ -63,7 +63,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.#events = new LegEvents({ log, legs, host, replies: init.replies });
     this.shared = {
       status: () => clusterStatusOf(host),
-      missedRegions: () => host.coordinator?.order?.missed ?? 0,
+      missedRegions: () => host.coordinator?.directive?.missed ?? 0,
       copyRegions: (source, runs) => copySharedRegions(host, source, runs),
       changeLegs: async (change) =>
         host.coordinator === null ? LEGS_BY_HAND : changeSharedLegs(host.coordinator, change),
@@ -96,7 +96,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   }
 
   get owes(): boolean {
-    return this.host.owes;
+    return this.host.hasUnanswered;
   }
 
   get recordedLegs(): RecordedLegs | null {
@@ -124,7 +124,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
     if (view.type === RequestType.RESUME && !this.log.ignoresResume) {
-      this.#lookup.look();
+      this.#lookup.lookUp();
       const previous = this.host.table?.log;
       this.host.use(this, this.log.marksUnknown);
       this.#events.begin(previous);
@@ -139,14 +139,14 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.log.reconnects();
   }
 
-  /** As an earlier process left it; or why that cannot be. */
+  /** Restores the log as an earlier process left it. Returns the reason if that fails. */
   restore(memory: LogMemory): string | null {
     const problem = this.log.restore(memory);
     if (problem !== null || this.log.state === 'constructed') return problem;
     if (this.hot !== undefined) this.host.replica.hot.inherit();
-    this.#lookup.look();
+    this.#lookup.lookUp();
     if (this.log.state === 'live') this.host.use(this, this.log.marksUnknown);
-    this.#events.lookSoon();
+    this.#events.checkSoon();
     return null;
   }
 

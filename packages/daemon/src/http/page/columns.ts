@@ -17,7 +17,7 @@ export interface MirrorRow extends StatusRow {
   readonly requestsPerSecond: string;
 }
 
-/** A level is told by shape as well as by colour. */
+/** A level is shown by shape as well as by colour. */
 const SIGNS: Readonly<Record<Condition['level'], string>> = { good: '✓', busy: '↻', bad: '✗' };
 
 const conditionColumn = <Row>(title: string, of: (row: Row) => Condition): PageColumn<Row> => ({

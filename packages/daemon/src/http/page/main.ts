@@ -1,23 +1,23 @@
 /** The status page's script, which runs in the browser. It polls the daemon, and follows the reader's keys. */
 
 import type { LogRegions, LogStatus } from '@dmlog/control';
-import { byName, LATENCY_LOOKS, type Requests } from '@dmlog/control/internal';
+import { byName, LATENCY_SAMPLES, type Requests } from '@dmlog/control/internal';
 import type { PageStatus } from '../page-status.js';
 import { RegionMap } from './region-map.js';
-import { addEvent, drawSilence, drawStatus, type Look } from './sections.js';
+import { addEvent, drawNoAnswer, drawStatus, type Sample } from './sections.js';
 
 const POLL_MS = 1000;
 
 const map = new RegionMap(poll);
-/** Earlier looks, oldest first. */
-const past: Look[] = [];
-let now: Look | null = null;
+/** Earlier samples, oldest first. */
+const previous: Sample[] = [];
+let now: Sample | null = null;
 let chosen: LogStatus | undefined;
 let isPolling = false;
-/** Another look is to follow the one under way. */
+/** Another poll has to follow the one under way. */
 let isPollDue = false;
 
-/** Null: the daemon has no such thing. */
+/** Null: the daemon answers 404. */
 async function get<Answer>(path: string): Promise<Answer | null> {
   const response = await fetch(path, { cache: 'no-store' });
   if (response.status === 404) return null;
@@ -40,19 +40,19 @@ function keepChoice({ logs }: PageStatus): void {
   );
 }
 
-async function look(): Promise<void> {
+async function update(): Promise<void> {
   const [status, requests] = await Promise.all([
     get<PageStatus>('api/status'),
     get<Requests>('api/requests'),
   ]);
   if (status === null || requests === null) throw new Error('this address has no status');
   const atMs = performance.now();
-  // A look that a key has hurried tells no rates.
-  if (now !== null && atMs - now.atMs > POLL_MS / 2 && past.push(now) > LATENCY_LOOKS) past.shift();
+  // A sample that a key press has triggered early is too close for rates.
+  if (now !== null && atMs - now.atMs > POLL_MS / 2 && previous.push(now) > LATENCY_SAMPLES) previous.shift();
   now = { status: byName(status), requests, atMs };
   keepChoice(now.status);
   const log = chosen;
-  drawStatus(now, past, {
+  drawStatus(now, previous, {
     chosen: log,
     choose: (other) => {
       choose(other);
@@ -69,8 +69,8 @@ function poll(): void {
   isPollDue = isPolling;
   if (isPolling) return;
   isPolling = true;
-  void look()
-    .catch((error: Error) => drawSilence(error, now?.status.host))
+  void update()
+    .catch((error: Error) => drawNoAnswer(error, now?.status.host))
     .finally(() => {
       isPolling = false;
       if (isPollDue) poll();

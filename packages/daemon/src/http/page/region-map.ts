@@ -35,7 +35,7 @@ export class RegionMap {
   #columns = 1;
   #cellPx = CELL_PX;
 
-  /** @param onZoomed the map needs other regions. */
+  /** @param onZoomed called when the map needs other regions. */
   constructor(onZoomed: () => void) {
     this.#canvas.addEventListener('click', (event) => {
       const cell = this.#cellAt(event);

@@ -17,8 +17,8 @@ import { element, fillTable, formatCount, setText, withText } from './dom.js';
 
 const EVENTS_MAX = 200;
 
-/** One look at the daemon. */
-export interface Look {
+/** One sample of the daemon's status. */
+export interface Sample {
   readonly status: PageStatus;
   readonly requests: Requests;
   readonly atMs: number;
@@ -30,10 +30,10 @@ export interface Choice {
   readonly choose: (log: LogStatus) => void;
 }
 
-/** @param past earlier looks, oldest first. */
-export function drawStatus(now: Look, past: readonly Look[], choice: Choice): void {
+/** @param previous earlier samples, oldest first. */
+export function drawStatus(now: Sample, previous: readonly Sample[], choice: Choice): void {
   const { status } = now;
-  const [earlier = now, before = now] = [past[0], past.at(-1)];
+  const [earlier = now, before = now] = [previous[0], previous.at(-1)];
   const seconds = Math.max(0.001, (now.atMs - before.atMs) / 1000);
   drawHead(status);
   const troubles = [status, ...status.logs].flatMap((each) => each.troubles);
@@ -51,12 +51,12 @@ export function drawStatus(now: Look, past: readonly Look[], choice: Choice): vo
   drawMirrors(mirrorRows(now, before, seconds), choice);
   drawLegs(status.logs, choice);
   drawCluster(choice.chosen?.cluster);
-  const looks = { now: now.requests, before: before.requests, earlier: earlier.requests };
-  fillTable(element('requests'), REQUEST_COLUMNS, requestRows(looks, seconds));
+  const samples = { now: now.requests, before: before.requests, earlier: earlier.requests };
+  fillTable(element('requests'), REQUEST_COLUMNS, requestRows(samples, seconds));
 }
 
-/** The last look stays on the page, and must not pass for the present. */
-export function drawSilence(error: Error, host: string | undefined): void {
+/** The last sample stays on the page, and must not pass for the present. */
+export function drawNoAnswer(error: Error, host: string | undefined): void {
   setText(element('daemon'), `the daemon does not answer: ${error.message}`);
   document.title = `✗ no answer · ${host === undefined ? '' : `${host} · `}dmlog`;
   document.body.classList.add('silent');
@@ -93,14 +93,14 @@ function drawTroubles(list: HTMLElement, troubles: readonly DeviceTrouble[]): vo
   troubles.forEach(({ what, advice }, i) => {
     const item = list.children[i] ?? list.appendChild(document.createElement('li'));
     if (item.children.length === 0) item.append(withText('b', ''), withText('span', ''));
-    // Apart, so that a command can be selected while the figures change.
+    // The texts are separate nodes, so that a command can be selected while the figures change.
     setText(item.children[0] as Element, what);
     setText(item.children[1] as Element, `\n→ ${advice}`);
   });
 }
 
-function mirrorRows(now: Look, before: Look, seconds: number): MirrorRow[] {
-  // One look gives no rate, and "0 B/s" would mean a stalled copy.
+function mirrorRows(now: Sample, before: Sample, seconds: number): MirrorRow[] {
+  // One sample gives no rate, and "0 B/s" would mean a stalled copy.
   const progress = before === now ? null : progressOf(before.status, now.status, seconds);
   const old = new Map(before === now ? [] : before.status.logs.map((log) => [keyOf(log), log.requests]));
   return now.status.logs.map((log) => {

@@ -22,34 +22,34 @@ export const newestRoster = (rosters: readonly (Roster | null)[]): Roster | null
   rosters.reduce((best, roster) => ((roster?.sequence ?? -1) > (best?.sequence ?? -1) ? roster : best), null);
 
 /** What a daemon knows of the log devices of one mirror, and which of them are to have the log. Pure. */
-export class CopyRoll {
+export class CopyTracker {
   roster: Roster | null = null;
-  /** The last that this node has seen or heard of. */
+  /** The newest settled epoch that this node has read, or received from another node. */
   settled: SettledEpoch | null = null;
   #label: Label | null = null;
-  #there: readonly string[] = [];
+  #present: readonly string[] = [];
   readonly #admitted = new Set<string>();
   readonly #flaps = new Map<string, FlapState>();
 
-  /** These are all the devices that can be read. */
-  see(copies: readonly SeenCopy[], nowMs: number): void {
+  /** Takes in the result of a probe. `copies`: all devices that can be read. */
+  update(copies: readonly SeenCopy[], nowMs: number): void {
     const { newest, usable } = sortLabels(copies);
     this.roster = newestRoster([this.roster, ...copies.map(({ roster }) => roster)]);
-    this.#there = usable.map(({ label }) => label.leg);
+    this.#present = usable.map(({ label }) => label.leg);
     if (newest !== null && this.isCurrent(newest.label)) {
       const { epoch, settled, tags } = newest.label;
       this.#label = newest.label;
-      this.hear({ epoch: settled, tag: tags[epoch - settled] ?? '' });
+      this.recordSettled({ epoch: settled, tag: tags[epoch - settled] ?? '' });
     }
     this.#admitted.clear();
     for (const id of this.ids) {
-      const { next, verdict } = legSeen(this.#flaps.get(id) ?? NO_FLAPS, this.#there.includes(id), nowMs);
+      const { next, verdict } = legSeen(this.#flaps.get(id) ?? NO_FLAPS, this.#present.includes(id), nowMs);
       this.#flaps.set(id, next);
       if (verdict === 'take') this.#admitted.add(id);
     }
   }
 
-  hear(settled: SettledEpoch): void {
+  recordSettled(settled: SettledEpoch): void {
     if (settled.epoch > (this.settled?.epoch ?? 0)) this.settled = settled;
   }
 
@@ -61,7 +61,7 @@ export class CopyRoll {
     );
   }
 
-  /** A device has not taken the log. */
+  /** Records that a write of the log to this device has failed. */
   failed(id: string, nowMs: number): void {
     if (!this.#admitted.delete(id) && !this.#members.includes(id)) return;
     this.#flaps.set(id, legFailed(this.#flaps.get(id) ?? NO_FLAPS, nowMs));
@@ -71,27 +71,27 @@ export class CopyRoll {
   wanted(label: Label): string[] {
     const members = absentOf(label, []);
     const wanted = this.ids.filter((id) => members.includes(id) || this.#admitted.has(id));
-    const hasMember = wanted.some((id) => members.includes(id) && this.#there.includes(id));
+    const hasMember = wanted.some((id) => members.includes(id) && this.#present.includes(id));
     return hasMember ? wanted : [...new Set([...members, ...wanted])];
   }
 
   /** The members have to change, which takes a write of the log. */
   get isDue(): boolean {
     const members = this.#members;
-    if (this.#label === null || !members.some((id) => this.#there.includes(id))) return false;
-    const next = this.wanted(this.#label).filter((id) => this.#there.includes(id));
+    if (this.#label === null || !members.some((id) => this.#present.includes(id))) return false;
+    const next = this.wanted(this.#label).filter((id) => this.#present.includes(id));
     return next.length !== members.length || next.some((id) => !members.includes(id));
   }
 
-  /** Those of the roster, and members that have yet to leave. */
+  /** The devices of the roster, and members that have yet to leave. */
   get ids(): string[] {
     const leaving = this.roster === null || !this.roster.ids.some((id) => this.#members.includes(id));
     return [...new Set([...(this.roster?.ids ?? []), ...(leaving ? this.#members : [])])];
   }
 
   stateOf(id: string): CopyState {
-    if (this.#members.includes(id)) return this.#there.includes(id) ? 'current' : 'missing';
-    const hasSource = this.#members.some((member) => this.#there.includes(member));
+    if (this.#members.includes(id)) return this.#present.includes(id) ? 'current' : 'missing';
+    const hasSource = this.#members.some((member) => this.#present.includes(member));
     return hasSource && this.#admitted.has(id) ? 'joining' : 'missing';
   }
 

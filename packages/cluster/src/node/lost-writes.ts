@@ -4,13 +4,13 @@ import type { ReplicatedState } from '../agreed/state.js';
 
 /**
  * After a failed flush a leg may have lost everything that was written since the last good one, and no later
- * flush says so (rule: a failed flush is not forgotten). What this node has marked then stays marked until
- * its table is suspended, and is in doubt for the group from then on.
+ * flush reports that (rule: a failed flush is not forgotten). What this node has marked then stays marked
+ * until its table is suspended, and is in doubt for the group from then on.
  *
  * The legs are shared, and a leg may report a failure to one node only. So this node also marks what other
  * nodes have marked, what they have cleared since this node's last good flush, and what they are copying.
  */
-export class LegDoubt {
+export class LostWrites {
   /** Regions that other nodes have cleared since this node's last good flush. */
   #cleared: RegionBitmap;
   /**
@@ -18,36 +18,36 @@ export class LegDoubt {
    * before the region was cleared.
    */
   #clearedBefore: RegionBitmap;
-  #hasArisen: boolean;
-  #isToAdopt: boolean;
+  #arePossible: boolean;
+  #hasRegionsToMark: boolean;
 
-  /** `hasArisen`: an earlier process has met a failure, with the same table. */
-  constructor(regionCount: number, hasArisen: boolean) {
+  /** `arePossible`: a flush failed in an earlier process, with the same table. */
+  constructor(regionCount: number, arePossible: boolean) {
     this.#cleared = new RegionBitmap(regionCount, { searchZeros: false });
     this.#clearedBefore = new RegionBitmap(regionCount, { searchZeros: false });
-    this.#hasArisen = hasArisen;
-    this.#isToAdopt = hasArisen;
+    this.#arePossible = arePossible;
+    this.#hasRegionsToMark = arePossible;
   }
 
   /** A flush has failed since the table was resumed. */
-  get hasArisen(): boolean {
-    return this.#hasArisen;
+  get arePossible(): boolean {
+    return this.#arePossible;
   }
 
   /** What other nodes have written is still to be marked. */
-  get isToAdopt(): boolean {
-    return this.#isToAdopt;
+  get hasRegionsToMark(): boolean {
+    return this.#hasRegionsToMark;
   }
 
-  arises(): void {
-    this.#hasArisen = true;
-    this.#isToAdopt = true;
+  recordFailure(): void {
+    this.#arePossible = true;
+    this.#hasRegionsToMark = true;
   }
 
   /** The table was suspended. */
-  ends(): void {
-    this.#hasArisen = false;
-    this.#isToAdopt = false;
+  reset(): void {
+    this.#arePossible = false;
+    this.#hasRegionsToMark = false;
   }
 
   /**
@@ -55,7 +55,7 @@ export class LegDoubt {
    * regions. A leg may have lost them before, and reported it to an fsync of this node's kernel; the other
    * node's flush then succeeded.
    */
-  heard(entries: readonly Entry[]): boolean {
+  recordClears(entries: readonly Entry[]): boolean {
     let hasCleared = false;
     for (const { type, words } of entries) {
       if (type !== EntryType.UNMARK) continue;
@@ -65,7 +65,7 @@ export class LegDoubt {
     return hasCleared;
   }
 
-  /** A flush of the legs was good, or no leg has failed in this kernel's hands. */
+  /** A flush of the legs was good, or this node's kernel has seen no leg fail. */
   flushed(): void {
     const settled = this.#clearedBefore;
     for (let r = settled.nextOne(0); r >= 0; r = settled.nextOne(r + 1)) settled.clear(r);
@@ -78,14 +78,14 @@ export class LegDoubt {
    * these in doubt, as they are not in sync yet.
    */
   copiedElsewhere(state: ReplicatedState, nodeId: number, held: RegionBitmap): number[] {
-    if (!this.#hasArisen) return [];
+    if (!this.#arePossible) return [];
     const others = [...state.nodes.values()].filter((node) => node.nodeId !== nodeId);
     return others.flatMap(({ leases }) => leases.filter((r) => held.get(r) && state.work.get(r)));
   }
 
   /** Regions that other nodes have written, or copied, since the last good flush. The caller marks them. */
-  adopts(state: ReplicatedState, nodeId: number): number[] {
-    this.#isToAdopt = false;
+  takeRegionsToMark(state: ReplicatedState, nodeId: number): number[] {
+    this.#hasRegionsToMark = false;
     const regions = new Set<number>();
     const written = [this.#cleared, this.#clearedBefore];
     for (const node of state.nodes.values()) {

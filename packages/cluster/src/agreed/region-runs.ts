@@ -3,11 +3,11 @@ import type { NodeState } from './node-state.js';
 /** Regions from the first to the last one, both included. */
 export type RegionRun = [from: number, to: number];
 
-/** Runs that are told of a node's regions: enough to see where it is at work. */
-export const RUNS_TOLD_MAX = 4;
+/** Limit on the runs shown for a node. It is enough to see where the node is working. */
+export const RUNS_SHOWN_MAX = 4;
 
-/** Marked regions that are looked through for the ends of a node's runs. A longer run is told in part. */
-const LOOKED_THROUGH_MAX = 1 << 16;
+/** Limit on the marked regions that are scanned for the ends of runs. A longer run is shown in part. */
+const SCAN_MAX = 1 << 16;
 
 /**
  * The first runs of regions that a node has marked, for display. The runs may not cover all of its marks. The
@@ -16,15 +16,15 @@ const LOOKED_THROUGH_MAX = 1 << 16;
 export function markedRuns({ marks }: Pick<NodeState, 'marks'>): RegionRun[] {
   const { regionCount, count } = marks;
   const runs: RegionRun[] = [];
-  let told = 0;
+  let shown = 0;
   let from = marks.nextOne(0);
-  while (from >= 0 && runs.length < RUNS_TOLD_MAX && told < LOOKED_THROUGH_MAX) {
-    // If nothing is known of a kernel, all regions are marked: there is no need to look.
-    const isRest = count - told === regionCount - from;
-    const limit = Math.min(regionCount, from + LOOKED_THROUGH_MAX - told);
+  while (from >= 0 && runs.length < RUNS_SHOWN_MAX && shown < SCAN_MAX) {
+    // If a kernel's marks are unknown, all regions are marked, and no scan is needed.
+    const isRest = count - shown === regionCount - from;
+    const limit = Math.min(regionCount, from + SCAN_MAX - shown);
     const end = isRest ? regionCount : endOfRun(marks.bytes, from, limit);
     runs.push([from, end - 1]);
-    told += end - from;
+    shown += end - from;
     from = marks.nextOne(end);
   }
   return runs;
@@ -50,5 +50,5 @@ export function leasedRuns({ leases }: Pick<NodeState, 'leases'>): RegionRun[] {
     if (last !== undefined && last[1] + 1 === region) last[1] = region;
     else runs.push([region, region]);
   }
-  return runs.slice(0, RUNS_TOLD_MAX);
+  return runs.slice(0, RUNS_SHOWN_MAX);
 }

@@ -3,7 +3,7 @@ import * as z from 'zod';
 import type { ScrubbedMirror } from './repair.js';
 
 export const SCRUB_DIRECTORY = '/var/lib/dmlog/scrub';
-/** A scrub that is killed repeats so much at most. */
+/** A scrub that is killed repeats at most this much work. */
 const SAVE_MS = 60_000;
 
 const Saved = z.object({ legs: z.number(), lengthSectors: z.number(), sector: z.number().int().min(0) });
@@ -12,7 +12,7 @@ const Saved = z.object({ legs: z.number(), lengthSectors: z.number(), sector: z.
  * Where a scrub has stopped: the legs were equal up to there. It only saves time. So a file that cannot be
  * read or written is no error, and the next scrub then starts at the beginning.
  */
-export class Bookmark {
+export class Checkpoint {
   /** Where this scrub starts. */
   readonly start: number;
   readonly #path: string | null;

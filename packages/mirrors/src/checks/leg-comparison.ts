@@ -10,13 +10,13 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { recordOn } from './known-legs.js';
 
 /**
- * What a leg is to a reference leg.
+ * How a leg compares with a reference leg.
  * - `copy`: it holds the same data.
  * - `blank`, `reference-blank`: that device has nothing where the other one has data.
  * - `other`: both hold data, and not the same.
- * - `unknown`: nothing shows either.
+ * - `unknown`: the comparison is inconclusive.
  */
-export type Likeness = 'copy' | 'blank' | 'reference-blank' | 'other' | 'unknown';
+export type LegComparison = 'copy' | 'blank' | 'reference-blank' | 'other' | 'unknown';
 
 const BLOCK_BYTES = 4096;
 
@@ -37,12 +37,12 @@ export function haveSameSignature(one: TypedDevice, other: TypedDevice): boolean
 }
 
 /** Compares signatures. If they prove no copy, compares data in regions that the log calls clean. */
-export async function likenessOf(
+export async function compareLeg(
   reference: TypedDevice,
   leg: TypedDevice,
   log: TypedDevice | null,
   { sampleLegs }: Pick<MirrorEnvironment, 'sampleLegs'>,
-): Promise<Likeness> {
+): Promise<LegComparison> {
   if (haveSameSignature(reference, leg)) return 'copy';
   const record = recordOn(log);
   if (log === null || record === null || sampleLegs === undefined) return 'unknown';
@@ -62,12 +62,12 @@ export async function likenessOf(
 }
 
 /**
- * Whether the daemons would leave this disk alone, although the log calls its id that of a missing leg. An old
- * copy of the mirror has its signature, and would get only the dirty regions.
+ * Whether the device has the id of a missing leg, but fails the daemons' check of a returning leg. An old
+ * copy of the mirror has the right signature, and would get only the dirty regions.
  *
  * @param source a leg that has all data.
  */
-export async function isFalseReturn(
+export async function hasLegIdOnly(
   source: TypedDevice,
   device: TypedDevice,
   log: TypedDevice | null,
@@ -94,7 +94,7 @@ export async function isFalseReturn(
  * Real legs differ in a few blocks: by decay, by pages that changed while they were written, and by discarded
  * space, which reads as zeros on some disks. So the majority of the blocks with data decides.
  */
-export function judgeSamples(samples: readonly Sample[]): Likeness {
+export function judgeSamples(samples: readonly Sample[]): LegComparison {
   const count = { equal: 0, different: 0, onlyReference: 0, onlyLeg: 0 };
   const zeros = Buffer.alloc(BLOCK_BYTES);
   const hasData = (block: Uint8Array): boolean =>

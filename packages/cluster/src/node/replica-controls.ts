@@ -1,29 +1,30 @@
 import { Notes } from '../membership/notes.js';
 
 /**
- * What a daemon adds to a replica for decisions that the replicated state does not make, such as fencing. The
- * daemon reads and sets this after each step. A replica that nobody steers holds nothing back.
+ * Switches and callbacks by which the daemon controls a replica (`Replica.steering`), for decisions outside
+ * the replicated state, such as fencing. The daemon reads and sets them after each step. The defaults hold
+ * nothing back.
  */
-export class Steering {
+export class ReplicaControls {
   readonly notes = new Notes();
   /**
-   * Called when a ring goes on, before anything is answered in it, with the nodes that it takes for dead
-   * without proof. Must not call the replica.
+   * Called when the state continues in a new ring, before anything is answered there, with the nodes that are
+   * presumed dead without proof. Must not call the replica.
    */
   onRing: (lost: readonly number[]) => void = () => {};
   /** While there is a reason here, this node's kernel gets no region to recover. */
   readonly recoveryHolds = new Set<string>();
-  /** A question for work is left unanswered, for a hold that ends in a moment. */
+  /** A request for work is left unanswered, for a hold that ends in a moment. */
   defersWork = false;
   /** A FLUSH of new marks is not answered. */
   holdsMarks = false;
   /** Every FLUSH fails. Under `handle_errors` the kernel then holds its writes for the next table. */
   failsFlush = false;
-  /** The kernel is not let write a given-up region, which it would write on the first leg alone. */
+  /** The kernel may not write a given-up region, which it would write on the first leg alone. */
   holdsOneLeg = false;
   /**
-   * A kernel that may write a given-up region is told that it is in sync, and so writes all legs. It may read
-   * any leg then, so each must have every acknowledged write.
+   * A kernel that may write a given-up region gets the answer that it is in sync, and so writes all legs. It
+   * may read any leg then, so each must have every acknowledged write.
    */
   writesAllLegs = false;
   /** RESUME is not answered, so no I/O of that table begins. */
@@ -32,6 +33,9 @@ export class Steering {
   joinsSuspended = false;
   /** Why this node gives a joining node no state; null: it does. */
   objection: (nodeId: number) => string | null = () => null;
-  /** The kernel's last question for work met a hold. It asks again with its next I/O, or after a reload. */
+  /**
+   * The kernel's last request for work was denied by a hold. It asks again with its next I/O, or after a
+   * reload.
+   */
   wasDeniedWork = false;
 }

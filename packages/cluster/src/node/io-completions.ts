@@ -2,19 +2,19 @@ import type { ImageSubject } from '@dmlog/log/internal';
 import { EntryType, entry } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { ImageWriter } from '../image/image-writer.js';
-import type { MirrorLife } from './mirror-life.js';
+import type { MirrorLifecycle } from './mirror-lifecycle.js';
 import type { Participation } from './participation.js';
 import type { ReplicaCore } from './replica-core.js';
 
 /** What a replica does when I/O on the log device or the legs has ended. `Replica` states the contracts. */
-export class IoEnds {
+export class IoCompletions {
   readonly #core: ReplicaCore;
-  readonly #life: MirrorLife;
+  readonly #lifecycle: MirrorLifecycle;
   readonly #group: Participation;
 
-  constructor(core: ReplicaCore, life: MirrorLife, group: Participation) {
+  constructor(core: ReplicaCore, lifecycle: MirrorLifecycle, group: Participation) {
     this.#core = core;
-    this.#life = life;
+    this.#lifecycle = lifecycle;
     this.#group = group;
   }
 
@@ -27,7 +27,7 @@ export class IoEnds {
       effects.warning = problem ?? null;
       if (refusal !== undefined) member.refuseToFound(refusal);
       else if (found !== undefined) {
-        // Another state may have gone on while the image was read.
+        // Another state may have been chosen while the image was read.
         if (member.phase !== 'founding') writer.forget();
         member.found(found);
       } else if (entries !== undefined) {
@@ -48,28 +48,28 @@ export class IoEnds {
 
   legsFlushed(flushed: boolean, effects: ClusterEffects, mayHaveLost: boolean): void {
     const core = this.#core;
-    const { marks, nowMs, legDoubt } = core;
-    if (mayHaveLost) this.#life.losesWrites();
-    if (core.member === null) marks.flushedInVain();
+    const { marks, nowMs, lostWrites } = core;
+    if (mayHaveLost) this.#lifecycle.recordLostWrites();
+    if (core.member === null) marks.discardFlush();
     this.#group.during(effects, () => {
-      core.adoptDoubt();
-      if (this.#life.takesFlush(flushed, effects)) return;
+      core.markLostWrites();
+      if (this.#lifecycle.handleFlushEnd(flushed, effects)) return;
       // Without a state, this node's next messages come behind those with which it joins. An UNMARK among
       // them might take back a newer mark.
-      if (core.state === null) return marks.flushedInVain();
+      if (core.state === null) return marks.discardFlush();
       const regions = marks.flushed(flushed, nowMs);
       if (regions.length > 0) core.unmark(regions, []);
       if (!flushed) return;
-      legDoubt.flushed();
-      marks.hurry(nowMs, effects);
+      lostWrites.flushed();
+      marks.releaseIfUrgent(nowMs, effects);
     });
   }
 
   legsSeen(hasFailed: boolean, effects: ClusterEffects): void {
-    const { legDoubt, marks } = this.#core;
-    if (hasFailed) this.#life.losesWrites();
-    // With marks, this node flushes the legs itself, and a failure of that may not have been heard yet.
-    else if (marks.regions.count === 0) legDoubt.flushed();
-    this.#group.during(effects, () => this.#core.adoptDoubt());
+    const { lostWrites, marks } = this.#core;
+    if (hasFailed) this.#lifecycle.recordLostWrites();
+    // With marks, this node flushes the legs itself, and a failure of that may not have been reported yet.
+    else if (marks.regions.count === 0) lostWrites.flushed();
+    this.#group.during(effects, () => this.#core.markLostWrites());
   }
 }

@@ -1,38 +1,38 @@
-/** So many places are looked at for one number. */
-const PLACES = 8;
+/** The slots that are probed for one sequence number. */
+const PROBED_SLOTS = 8;
 
 /**
- * Numbers of requests that are owed an answer, in memory that outlives the process. The next daemon asks the
+ * The sequence numbers of unanswered requests, in memory that outlives the process. The next daemon asks the
  * kernel to repeat them, however old they are; otherwise the kernel waits for 15 s (DM_ULOG_RETRY).
  *
  * A hash table without chains. If it is full, the newest number wins; {@link askAgain} reaches that number in
  * any case.
  */
-export class OwedAnswers {
+export class PendingSeqs {
   readonly #words: Uint32Array;
   readonly #homes: number;
 
-  /** `words` are all zero, or what another process left there: more than 8. */
+  /** `words` has more than 8 entries. They are zero, or as the previous process left them. */
   constructor(words: Uint32Array) {
     this.#words = words;
-    this.#homes = words.length - PLACES + 1;
+    this.#homes = words.length - PROBED_SLOTS + 1;
   }
 
   add(seq: number): void {
     const words = this.#words;
     const home = seq % this.#homes;
     let at = home;
-    while (at < home + PLACES - 1 && words[at] !== 0) at++;
+    while (at < home + PROBED_SLOTS - 1 && words[at] !== 0) at++;
     words[at] = seq;
   }
 
   remove(seq: number): void {
     const words = this.#words;
     const home = seq % this.#homes;
-    for (let at = home; at < home + PLACES; at++) if (words[at] === seq) words[at] = 0;
+    for (let at = home; at < home + PROBED_SLOTS; at++) if (words[at] === seq) words[at] = 0;
   }
 
-  /** What another process left; forgotten with this call. */
+  /** Returns the numbers that the previous process left, and empties the table. */
   take(): number[] {
     const left = [...this.#words.filter((seq) => seq !== 0)];
     this.#words.fill(0);

@@ -1,6 +1,12 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { LogState } from './dirty-log.js';
-import { type KeptValues, keepValues, NOTES, NOTES_AT, readKeptValues } from './kept-record.js';
+import {
+  DAEMON_VALUES,
+  DAEMON_VALUES_AT,
+  type KeptValues,
+  keepValues,
+  readKeptValues,
+} from './kept-record.js';
 import {
   bodyBytes,
   heapBitmap,
@@ -28,9 +34,12 @@ interface FoundState extends KeptValues {
 }
 
 /** Keeps a local log's bitmaps and record for the next process, and finds what an earlier process kept. */
-export class StateKeeper {
-  readonly #notes = new Uint32Array(NOTES);
-  /** The state that a later process finds; null while there is none, or for a log without a home. */
+export class StateStore {
+  readonly #daemonValues = new Uint32Array(DAEMON_VALUES);
+  /**
+   * The state that a later process finds; null while there is none, or for a log without a
+   * {@link MemoryHome}.
+   */
   #kept: KeptState | null = null;
   readonly #home: MemoryHome | null;
 
@@ -51,7 +60,7 @@ export class StateKeeper {
   }
 
   /**
-   * Takes `memory` over. Returns what it holds, or why it cannot be believed; null if the log was not resumed
+   * Takes `memory` over. Returns what it holds, or why it cannot be trusted; null if the log was not resumed
    * yet.
    */
   find(memory: LogMemory, sections: readonly Section[]): FoundState | string | null {
@@ -65,7 +74,7 @@ export class StateKeeper {
     const kept = new KeptState(memory, sections);
     if (!kept.isWhole(CORE_SECTIONS.inSync)) return 'the record of what is in sync is damaged';
     this.#kept = kept;
-    this.#notes.set(kept.values.subarray(NOTES_AT, NOTES_AT + NOTES));
+    this.#daemonValues.set(kept.values.subarray(DAEMON_VALUES_AT, DAEMON_VALUES_AT + DAEMON_VALUES));
     return { ...found, kept };
   }
 
@@ -73,18 +82,18 @@ export class StateKeeper {
     const kept = this.#kept;
     if (kept === null) return;
     keepValues(kept.values, state, flags, work.lease, work.searchFrom);
-    kept.values.set(this.#notes, NOTES_AT);
+    kept.values.set(this.#daemonValues, DAEMON_VALUES_AT);
     kept.commit();
   }
 
-  /** True if the notes have changed. The next commit keeps them. */
-  note(notes: readonly [number, number]): boolean {
-    if (notes.every((value, i) => value === this.#notes[i])) return false;
-    this.#notes.set(notes);
+  /** True if the daemon's values have changed. The next commit keeps them. */
+  setDaemonValues(values: readonly [number, number]): boolean {
+    if (values.every((value, i) => value === this.#daemonValues[i])) return false;
+    this.#daemonValues.set(values);
     return true;
   }
 
-  get notes(): readonly [number, number] {
-    return [this.#notes[0] as number, this.#notes[1] as number];
+  get daemonValues(): readonly [number, number] {
+    return [this.#daemonValues[0] as number, this.#daemonValues[1] as number];
   }
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { leasedRuns, markedRuns } from '../src/agreed/holdings.js';
+import { leasedRuns, markedRuns } from '../src/agreed/region-runs.js';
 import { TrackedBitmap } from '../src/agreed/tracked-bitmap.js';
 
 const REGIONS = 2 ** 20;

@@ -23,39 +23,40 @@ export interface ResumedTable {
 }
 
 /**
- * POSTSUSPEND waits this long for the legs' flush, then goes on with the regions dirty. The kernel repeats a
- * request after 15 s (DM_ULOG_RETRY).
+ * POSTSUSPEND waits this long for the legs' flush, then completes with the regions dirty. The kernel repeats
+ * a request after 15 s (DM_ULOG_RETRY).
  */
 const SUSPEND_FLUSH_MS_MAX = 5000;
 
-/** This node's mirror from RESUME to POSTSUSPEND, and what the group is told of it. */
-export class MirrorLife {
+/** This node's mirror from RESUME to POSTSUSPEND, and the entries that report its state to the group. */
+export class MirrorLifecycle {
   /**
-   * What the kernel clears stays dirty, until the table was suspended or replaced. One reason is a FLUSH that
-   * was answered with an error: the kernel then holds its writes or lets them through, and does not report
-   * legs that fail (dm-raid1.c, do_failures). The other is a failed flush of the legs: see `LegDoubt`.
+   * Regions that the kernel clears stay dirty, until the table was suspended or replaced. One reason is a
+   * FLUSH that was answered with an error: the kernel then holds its writes or lets them through, and does
+   * not report legs that fail (dm-raid1.c, do_failures). The other is a failed flush of the legs: see
+   * `LostWrites`.
    */
   flushFailed: boolean;
   /** This node founded the log. */
   isFounder = false;
   readonly #core: ReplicaCore;
-  #standing: MirrorState = 'suspended';
+  #mirrorState: MirrorState = 'suspended';
   /** The kernel used this log while no daemon served it. */
   #reconnected = false;
   #owner: MirrorTable | null = null;
   #adoptsMarks = false;
   /**
-   * The previous table had {@link flushFailed}, and the group has not heard of its suspend. The group
-   * has to be told that its marks are in doubt.
+   * The previous table had {@link flushFailed}, and its suspend was not reported to the group. The group has
+   * to learn that its marks are in doubt.
    */
   #leavesDoubt = false;
-  /** The group was told that the mirror is resumed, or the message is on its way. */
+  /** The resume was reported to the group, or the message is on its way. */
   #announced = false;
   /**
-   * An earlier process died while it suspended the mirror, and the group has not heard of the suspend. It
-   * follows as soon as this node takes part.
+   * An earlier process died while it suspended the mirror, and had not reported the suspend to the group. It
+   * is reported as soon as this node takes part.
    */
-  #isToSuspend: boolean;
+  #isSuspendPending: boolean;
   #suspendUntilMs = -1;
   /** Number of the SUSPENDED on its way; 0: not sent; −1: applied. */
   #suspendNumber = 0;
@@ -66,17 +67,17 @@ export class MirrorLife {
     const { kept } = core;
     this.#core = core;
     this.flushFailed = kept?.flushFailed === true;
-    this.#isToSuspend = kept?.wasSuspending === true;
+    this.#isSuspendPending = kept?.wasSuspending === true;
     if (kept?.wasLive !== true) return;
-    // Goes on where the earlier process ended, as if only the group had been lost.
-    this.#standing = 'live';
+    // Continues where the earlier process ended, as if only the group had been lost.
+    this.#mirrorState = 'live';
     core.recovery.restore(kept.handedOut, kept.recovered());
-    // The group may not have heard the last marks: a FLUSH waits until it has.
+    // The group may not have received the last marks: a FLUSH waits until it has.
     core.commits.add(0, []);
   }
 
-  get standing(): MirrorState {
-    return this.#standing;
+  get mirrorState(): MirrorState {
+    return this.#mirrorState;
   }
 
   /** The table that has the mirror, or had it last, was in use while no daemon served it. */
@@ -86,12 +87,12 @@ export class MirrorLife {
 
   /** See `Replica.isReturning`. */
   get isReturning(): boolean {
-    return this.#standing === 'resuming' && this.#reconnected;
+    return this.#mirrorState === 'resuming' && this.#reconnected;
   }
 
   /** See `Replica.isInUse`. */
   get isInUse(): boolean {
-    return this.hasOwner && (this.#standing === 'live' || this.#standing === 'resuming');
+    return this.hasOwner && (this.#mirrorState === 'live' || this.#mirrorState === 'resuming');
   }
 
   /** A table has the mirror, live or not. */
@@ -124,22 +125,22 @@ export class MirrorLife {
     { reconnected, writesOneLeg }: ResumedTable,
     effects: ClusterEffects,
   ): boolean {
-    const { marks, timeouts, beliefs, state, legDoubt } = this.#core;
+    const { marks, timeouts, kernelView, state, lostWrites } = this.#core;
     if (reconnected) {
-      // RESUME is answered at once. The kernel would take its failure for the answer to the question that it
-      // is about to repeat (userspace_do_request). That question waits instead.
+      // RESUME is answered at once. The kernel would take its failure for the answer to the request that it
+      // is about to repeat (userspace_do_request). That request waits instead.
       effects.ack();
     } else {
       this.#resumed.push({ seq, port });
       effects.later();
     }
-    if (this.#owner === owner && this.#standing === 'resuming') return false;
-    this.#isToSuspend = false;
+    if (this.#owner === owner && this.#mirrorState === 'resuming') return false;
+    this.#isSuspendPending = false;
     // Another table has the mirror now: no write of the old one is under way, even if its POSTSUSPEND was
     // missed. But a table that reconnects may be the old one, if only its record was lost.
     if (this.#owner !== owner && !reconnected) {
       this.#leavesDoubt = this.flushFailed;
-      legDoubt.ends();
+      lostWrites.reset();
       if (this.flushFailed) marks.takeAll();
       else marks.clearAll();
     }
@@ -147,51 +148,54 @@ export class MirrorLife {
     this.#owner = owner;
     this.#reconnected = reconnected;
     timeouts.resumes();
-    beliefs.resumes(reconnected, writesOneLeg);
+    kernelView.resumes(reconnected, writesOneLeg);
     this.resumeAgain();
     if (state !== null) this.#announcePresence(state);
     return true;
   }
 
-  /** The group has to hear of the mirror once more: it was refused, or is resumed anew. */
+  /** The mirror has to be reported to the group again: it was refused, or is resumed anew. */
   resumeAgain(): void {
-    this.#standing = 'resuming';
+    this.#mirrorState = 'resuming';
     this.#announced = false;
   }
 
   /** The group refuses the mirror. True if its kernel had not used the log before. */
   refuse(effects: ClusterEffects): boolean {
-    const isFresh = this.#standing === 'resuming' && !this.#reconnected;
+    const isFresh = this.#mirrorState === 'resuming' && !this.#reconnected;
     answerAll(this.#resumed, Errno.EINVAL, effects);
-    this.rest();
+    this.setSuspended();
     return isFresh;
   }
 
-  /** The mirror counts as suspended. The group is not told. */
-  rest(): void {
-    this.#standing = 'suspended';
+  /** The mirror counts as suspended. The group is not notified. */
+  setSuspended(): void {
+    this.#mirrorState = 'suspended';
   }
 
   /** See `Replica.suspend`. */
   suspend(seq: number, port: number, writesOneLeg: boolean, effects: ClusterEffects): void {
-    if (this.#standing === 'suspended' || this.#standing === 'resuming') return effects.ack();
+    if (this.#mirrorState === 'suspended' || this.#mirrorState === 'resuming') return effects.ack();
     this.#suspended.push({ seq, port });
     effects.later();
-    if (this.#standing !== 'suspending') this.#beginSuspend(writesOneLeg, effects);
+    if (this.#mirrorState !== 'suspending') this.#beginSuspend(writesOneLeg, effects);
   }
 
   #beginSuspend(writesOneLeg: boolean, effects: ClusterEffects): void {
-    const { marks, beliefs } = this.#core;
-    this.#isToSuspend = false;
-    this.#standing = 'suspending';
-    beliefs.suspends(writesOneLeg);
+    const { marks, kernelView } = this.#core;
+    this.#isSuspendPending = false;
+    this.#mirrorState = 'suspending';
+    kernelView.suspends(writesOneLeg);
     this.#suspendUntilMs = -1;
     this.#suspendNumber = 0;
-    if (marks.regions.count === 0 && !this.#mayOthersHaveWritten) this.#sayGoodbye(true);
-    else marks.flushForGood(effects);
+    if (marks.regions.count === 0 && !this.#mayOthersHaveWritten) this.#sendSuspended(true);
+    else marks.beginLastFlush(effects);
   }
 
-  /** A leg may have lost their writes, and told this kernel. Once it is suspended, they ask it for no check. */
+  /**
+   * A leg may have lost other nodes' writes, and reported that only to this kernel. Once this mirror is
+   * suspended, the other nodes no longer ask this node for a check.
+   */
   get #mayOthersHaveWritten(): boolean {
     const { image, member, nodeId } = this.#core;
     const nodes = [...(member?.state?.nodes.values() ?? [])];
@@ -202,45 +206,45 @@ export class MirrorLife {
   }
 
   /** A leg may have lost what was written since the last good flush. */
-  losesWrites(): void {
-    const { marks, legDoubt } = this.#core;
+  recordLostWrites(): void {
+    const { marks, lostWrites } = this.#core;
     // SUSPENDED is on its way, and what was marked is in doubt already.
-    if (this.#standing === 'suspended' || this.#suspendNumber !== 0) return;
+    if (this.#mirrorState === 'suspended' || this.#suspendNumber !== 0) return;
     this.flushFailed = true;
-    legDoubt.arises();
+    lostWrites.recordFailure();
     marks.keepAll();
   }
 
   /** A flush of the legs has ended. True if no marks are to be taken back after it, or all were. */
-  takesFlush(flushed: boolean, effects: ClusterEffects): boolean {
+  handleFlushEnd(flushed: boolean, effects: ClusterEffects): boolean {
     const { marks } = this.#core;
-    if (this.#standing === 'suspending') {
+    if (this.#mirrorState === 'suspending') {
       // SUSPENDED may be on its way already, as the legs did not answer in time.
-      if (this.#suspendNumber !== 0) marks.flushedInVain();
-      else if (marks.isLastFlush(effects)) this.#sayGoodbye(flushed);
+      if (this.#suspendNumber !== 0) marks.discardFlush();
+      else if (marks.isLastFlush(effects)) this.#sendSuspended(flushed);
       return true;
     }
     // RECONNECTED marks all regions. An UNMARK behind it would take back more than this flush covers.
-    if (this.#adoptsMarks) marks.flushedInVain();
+    if (this.#adoptsMarks) marks.discardFlush();
     return this.#adoptsMarks;
   }
 
   /** A tick while the mirror is being suspended. */
   tickSuspend(): void {
     if (this.#suspendNumber !== 0) return;
-    const { nowMs, legDoubt } = this.#core;
+    const { nowMs, lostWrites } = this.#core;
     if (this.#suspendUntilMs < 0) this.#suspendUntilMs = nowMs + SUSPEND_FLUSH_MS_MAX;
     if (nowMs < this.#suspendUntilMs) return;
-    // The flush may still fail, and no later step would hear of that.
-    legDoubt.arises();
-    this.#sayGoodbye(false);
+    // The flush may still fail, and no later step would learn of that.
+    lostWrites.recordFailure();
+    this.#sendSuspended(false);
   }
 
   /** No table of this log is left on this node. */
   abandon(effects: ClusterEffects): void {
     answerAll(this.#suspended, Errno.EIO, effects);
     answerAll(this.#resumed, Errno.EIO, effects);
-    this.rest();
+    this.setSuspended();
   }
 
   /** This node's message `number` was applied; not 0. */
@@ -248,61 +252,62 @@ export class MirrorLife {
     if (number === this.#suspendNumber) this.#suspendNumber = -1;
   }
 
-  /** Goes on with the steps that waited for a group that can order changes. */
+  /** Continues the steps that waited for a group that can order changes. */
   settle(state: ReplicatedState, member: Member, effects: ClusterEffects): void {
     // It is not known any more which regions the kernel writes on one leg.
-    if (this.#isToSuspend && this.#standing === 'live') this.#beginSuspend(true, effects);
+    if (this.#isSuspendPending && this.#mirrorState === 'live') this.#beginSuspend(true, effects);
     this.#announcePresence(state);
     this.#endResume(state, member, effects);
     this.#endSuspend(member, effects);
   }
 
   /**
-   * What the group hears when this node begins to take part: how the mirror stands, and marks that the state
-   * does not show.
+   * The entries that this node sends when it begins to take part: the state of its mirror, and marks that the
+   * state does not show.
    */
   presence(state: ReplicatedState): Entry[] {
-    if (this.#standing === 'suspended') return [];
+    if (this.#mirrorState === 'suspended') return [];
     const known = this.#knownMarks(state);
     const unknown: number[] = [];
     const held = this.#core.marks.regions;
     for (let r = held.nextOne(0); r >= 0; r = held.nextOne(r + 1)) {
       if (known?.get(r) !== true) unknown.push(r);
     }
-    // These are marks of an earlier life of this daemon. No write of that time is under way.
-    const isFresh = this.#standing === 'resuming' && !this.#reconnected;
+    // These are marks of an earlier incarnation of this daemon. No write of that time is under way.
+    const isFresh = this.#mirrorState === 'resuming' && !this.#reconnected;
     if (isFresh) this.holdKnown(state);
     const suspended = isFresh && this.#leavesDoubt ? [entry(EntryType.SUSPENDED, [0])] : [];
     return [...suspended, ...this.#presenceEntries(state), ...regionEntries(EntryType.MARK, unknown)];
   }
 
   /**
-   * This node goes on with a state that it had left: tells what changed meanwhile. A FLUSH waits for that.
+   * This node continues with a state that it had left, and reports what changed meanwhile. A FLUSH waits for
+   * that.
    */
-  tellAgain(state: ReplicatedState): void {
+  resendPresence(state: ReplicatedState): void {
     const { commits, nodeId } = this.#core;
-    const isKnown = state.nodes.get(nodeId)?.presence === Presence.LIVE && this.#standing === 'live';
-    commits.tellAll();
+    const isKnown = state.nodes.get(nodeId)?.presence === Presence.LIVE && this.#mirrorState === 'live';
+    commits.includeInPresence();
     const entries = this.presence(state);
     const toRepeat = isKnown ? entries.filter(({ type }) => type === EntryType.MARK) : entries;
-    if (toRepeat.length > 0) commits.toldAgain(this.#core.submit(toRepeat));
+    if (toRepeat.length > 0) commits.resubmitted(this.#core.submit(toRepeat));
     else commits.replaced(state.position, true);
   }
 
-  /** The group may not have heard SUSPENDED. */
-  sayGoodbyeAgain(): void {
-    if (this.#standing === 'suspending' && this.#suspendNumber !== 0) this.#sayGoodbye(false);
+  /** Repeats SUSPENDED, which the group may not have received. */
+  resendSuspended(): void {
+    if (this.#mirrorState === 'suspending' && this.#suspendNumber !== 0) this.#sendSuspended(false);
   }
 
   /**
-   * Holds the regions that the group takes for marked by this node and that are not held: an earlier process
-   * was about to take these marks back. They are taken back after a flush of the legs. An UNMARK that is
-   * already on its way must not be undone: a region that is held would not be marked again.
+   * Holds the regions that the state has as marked by this node and that are not held: an earlier process was
+   * about to take these marks back. They are taken back after a flush of the legs. An UNMARK that is already
+   * on its way must not be undone: a region that is held would not be marked again.
    */
   holdKnown(state: ReplicatedState): void {
     const core = this.#core;
     const known = this.#knownMarks(state);
-    if (known === undefined || this.#standing === 'suspended' || this.#leavesDoubt) return;
+    if (known === undefined || this.#mirrorState === 'suspended' || this.#leavesDoubt) return;
     const hold = (r: number): void => {
       if (!core.isUnmarking(r) && core.marks.regions.set(r) && !this.flushFailed) core.marks.clear(r);
     };
@@ -326,9 +331,9 @@ export class MirrorLife {
     for (let r = here.marks.nextOne(0); r >= 0; r = here.marks.nextOne(r + 1)) marks.hold(r);
   }
 
-  /** Tells the group of a RESUME that came after this node had said how its mirror stands. */
+  /** Reports a RESUME to the group that came after this node had reported the state of its mirror. */
   #announcePresence(state: ReplicatedState): void {
-    if (this.#standing !== 'resuming' || this.#announced) return;
+    if (this.#mirrorState !== 'resuming' || this.#announced) return;
     const number = this.#core.submit(this.presence(state));
     // Without this RESUME would be answered too early, as the mirror still counts as live.
     if (this.#leavesDoubt) this.#core.commits.add(number, []);
@@ -338,26 +343,26 @@ export class MirrorLife {
   #endResume(state: ReplicatedState, member: Member, effects: ClusterEffects): void {
     const { commits, image, nodeId } = this.#core;
     const here = state.nodes.get(nodeId);
-    if (this.#standing !== 'resuming' || here?.presence !== Presence.LIVE || !commits.isEmpty) return;
-    if (this.#core.steering.holdsResume && !this.#reconnected) return;
+    if (this.#mirrorState !== 'resuming' || here?.presence !== Presence.LIVE || !commits.isEmpty) return;
+    if (this.#core.controls.holdsResume && !this.#reconnected) return;
     const errno = image?.deviceStatus === 'D' && image.outage.policy === 'fail' ? Errno.EIO : 0;
     if (errno === 0 && image !== null && member.writer === nodeId && member.disk.marks === 0) return;
-    this.#standing = 'live';
-    // Not earlier: the next process would have to tell the group.
+    this.#mirrorState = 'live';
+    // Not earlier: the next process would have to notify the group.
     if (this.#leavesDoubt) this.flushFailed = false;
     this.#leavesDoubt = false;
     answerAll(this.#resumed, errno, effects);
   }
 
   #endSuspend(member: Member, effects: ClusterEffects): void {
-    const { image, legDoubt } = this.#core;
-    if (this.#standing !== 'suspending' || this.#suspendNumber !== -1) return;
+    const { image, lostWrites } = this.#core;
+    if (this.#mirrorState !== 'suspending' || this.#suspendNumber !== -1) return;
     if (image !== null && !image.isComplete(member)) return;
     this.#suspendNumber = 0;
     // Not before the group knows: the next process would take the marks back.
     this.flushFailed = false;
-    legDoubt.ends();
-    this.rest();
+    lostWrites.reset();
+    this.setSuspended();
     answerAll(this.#suspended, 0, effects);
   }
 
@@ -365,25 +370,25 @@ export class MirrorLife {
    * Sends SUSPENDED: no write is under way. After a good flush all marks are taken back. Else what was marked
    * is in doubt for all nodes.
    */
-  #sayGoodbye(flushed: boolean): void {
+  #sendSuspended(flushed: boolean): void {
     const core = this.#core;
     // The leg may have failed again, for which the kernel counts no event.
-    if (core.legDoubt.hasArisen) core.legDoubt.arises();
-    core.adoptDoubt();
+    if (core.lostWrites.arePossible) core.lostWrites.recordFailure();
+    core.markLostWrites();
     const state = core.member?.state ?? null;
     const copied =
-      state === null ? [] : core.legDoubt.copiedElsewhere(state, core.nodeId, core.marks.regions);
+      state === null ? [] : core.lostWrites.copiedElsewhere(state, core.nodeId, core.marks.regions);
     const regions = core.marks.takeAll();
     const isClean = flushed && !this.flushFailed;
-    const suspended = entry(EntryType.SUSPENDED, [core.beliefs.writesOneLeg ? 1 : 0]);
+    const suspended = entry(EntryType.SUSPENDED, [core.kernelView.writesOneLeg ? 1 : 0]);
     const entries = [...regionEntries(EntryType.FAILED, copied), suspended];
     this.#suspendNumber = core.unmark(isClean ? regions : [], entries);
     if (core.member === null) this.#suspendNumber = -1;
   }
 
   /**
-   * What the group takes for marked by this kernel. Marks of the kernel before it, of an earlier boot, do not
-   * count, even if the group has not heard yet that it is dead.
+   * The marks that the state has for this kernel. Marks from an earlier boot of this node do not count, even
+   * if the group does not know yet that it has rebooted.
    */
   #knownMarks(state: ReplicatedState): RegionBitmap | undefined {
     const here = state.nodes.get(this.#core.nodeId);
@@ -392,8 +397,8 @@ export class MirrorLife {
 
   #presenceEntries(state: ReplicatedState): Entry[] {
     this.#announced = true;
-    const isResuming = this.#standing === 'resuming';
-    if (isResuming && !this.#reconnected && !this.#core.beliefs.writesOneLeg)
+    const isResuming = this.#mirrorState === 'resuming';
+    if (isResuming && !this.#reconnected && !this.#core.kernelView.writesOneLeg)
       return [entry(EntryType.RESUMED)];
     const marksUnknown = isResuming && this.#reconnected;
     this.#adoptsMarks = marksUnknown;
@@ -402,21 +407,21 @@ export class MirrorLife {
   }
 
   /**
-   * Regions that the state calls work, although this kernel takes them for in sync or writes them on one leg:
-   * the state is not the one of that time.
+   * Regions that are work in the state, although this kernel assumes them in sync or writes them on one leg.
+   * The kernel got those answers from another state.
    */
   #unknownToState(state: ReplicatedState): Entry[] {
-    if (this.#standing !== 'resuming') return [];
-    const { beliefs, bootId, nodeId } = this.#core;
+    if (this.#mirrorState !== 'resuming') return [];
+    const { kernelView, bootId, nodeId } = this.#core;
     if (!this.#reconnected) {
-      const forgotten = beliefs.forgottenOneLeg(state, nodeId);
+      const forgotten = kernelView.forgottenOneLeg(state, nodeId);
       return runEntries(EntryType.BROUGHT_GIVEN_UP, forgotten, bootIdWords(bootId));
     }
     if (!this.isFounder) return [];
-    // The kernel may take any of these regions for in sync. It would then write one leg without asking
-    // whether another node recovers the region.
+    // The kernel may assume any of these regions in sync. It would then write one leg without asking whether
+    // another node recovers the region.
     const work = new RegionBitmap(state.regionCount);
     work.copyFrom(state.work);
-    return runEntries(EntryType.BROUGHT_BELIEFS, work, bootIdWords(bootId));
+    return runEntries(EntryType.BROUGHT_IN_SYNC, work, bootIdWords(bootId));
   }
 }

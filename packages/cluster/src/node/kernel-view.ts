@@ -3,29 +3,34 @@ import type { Entry } from '../agreed/entries.js';
 import type { ReplicatedState } from '../agreed/state.js';
 import type { Recovery } from './recovery.js';
 import type { RecoveryTimeouts } from './recovery-timeouts.js';
-import type { Steering } from './steering.js';
+import type { ReplicaControls } from './replica-controls.js';
 
 /** More regions than this that a kernel may write on one leg count as all. */
 const ONE_LEG_MAX = 65_536;
 
 /**
- * What this node's kernel was told about regions. A kernel keeps such answers for as long as its table lives,
- * in its region hash (dm-region-hash.c) and in `in_sync_hint` (dm-log-userspace-base.c), while the common
- * state changes (rule: in sync stays in sync).
+ * The answers about regions that this node's kernel has cached. A kernel keeps such answers for as long as
+ * its table lives, in its region hash (dm-region-hash.c) and in `in_sync_hint` (dm-log-userspace-base.c),
+ * while the shared state changes (rule: in sync stays in sync).
  */
-export class KernelBeliefs {
+export class KernelView {
   readonly #regionCount: number;
   readonly #recovery: Recovery;
   readonly #timeouts: RecoveryTimeouts;
-  readonly #steering: Steering;
+  readonly #controls: ReplicaControls;
   #writesOneLeg = false;
   #oneLeg: Set<number> | null = new Set();
   /** Given-up regions that the kernel, which is being suspended, writes on both legs. */
   readonly #bothLegs = new Set<number>();
   #hint = 0;
 
-  constructor(regionCount: number, recovery: Recovery, timeouts: RecoveryTimeouts, steering: Steering) {
-    this.#steering = steering;
+  constructor(
+    regionCount: number,
+    recovery: Recovery,
+    timeouts: RecoveryTimeouts,
+    controls: ReplicaControls,
+  ) {
+    this.#controls = controls;
     this.#regionCount = regionCount;
     this.#recovery = recovery;
     this.#timeouts = timeouts;
@@ -46,7 +51,7 @@ export class KernelBeliefs {
     return this.#hint;
   }
 
-  /** An earlier process has answered this kernel. `isLive`: the kernel goes on. */
+  /** An earlier process has answered this kernel. `isLive`: the mirror is still live. */
   inherits(isLive: boolean): void {
     this.#oneLeg = null;
     if (isLive) this.#hint = this.#regionCount;
@@ -55,7 +60,7 @@ export class KernelBeliefs {
   /** See `Replica.resume`. */
   resumes(reconnected: boolean, writesOneLeg: boolean): void {
     this.#bothLegs.clear();
-    // A reconnect's RESUME leaves the kernel the hint that it had.
+    // At the RESUME of a reconnect, the kernel keeps its previous hint.
     this.#hint = reconnected ? this.#regionCount : 0;
     this.#writesOneLeg = writesOneLeg;
     if (!writesOneLeg) this.#oneLeg = new Set();
@@ -68,7 +73,7 @@ export class KernelBeliefs {
   }
 
   /** See `Replica.noteOneLeg`. */
-  noteOneLeg(region: number): void {
+  recordOneLeg(region: number): void {
     if (this.#oneLeg === null) return;
     this.#oneLeg.add(region);
     if (this.#oneLeg.size > ONE_LEG_MAX) this.#oneLeg = null;
@@ -80,17 +85,17 @@ export class KernelBeliefs {
     if (this.#bothLegs.has(region)) return true;
     if (state === null) return false;
     if (!state.inSync.get(region))
-      return this.#steering.writesAllLegs && state.givenUp.get(region) && state.needReload.has(nodeId);
+      return this.#controls.writesAllLegs && state.givenUp.get(region) && state.needReload.has(nodeId);
     return !state.stale.get(region) || state.needReload.has(nodeId);
   }
 
-  /** The kernel takes a full count for a hint. */
-  isToldCount(count: number): void {
+  /** The kernel was sent this sync count. A full count raises its hint to the end of the mirror. */
+  countReported(count: number): void {
     if (count >= this.#regionCount) this.#hint = this.#regionCount;
   }
 
   /** From now on the kernel does not ask about regions below `hint`. */
-  isToldHint(hint: number): void {
+  hintReported(hint: number): void {
     this.#hint = hint;
   }
 
@@ -119,11 +124,11 @@ export class KernelBeliefs {
     const isGivenUp = state.givenUp.get(region);
     const inDoubt = isGivenUp || state.stale.get(region);
     if (this.isInSync(state, nodeId, region) && !inDoubt) return false;
-    // A kernel that has to be reloaded before the region is recovered goes on as before. A kernel that was
+    // A kernel that has to be reloaded before the region is recovered continues as before. A kernel that was
     // reloaded must not begin to write the region: it would remember "in sync" or "one leg", and either is
     // wrong when the region becomes work.
     if (inDoubt && state.needReload.has(nodeId)) {
-      if (!isGivenUp || this.#steering.writesAllLegs)
+      if (!isGivenUp || this.#controls.writesAllLegs)
         return this.#isReadMeanwhile(state, nodeId, region, nowMs);
       return !imageShowsGivenUp || this.#wouldBeMissed(state, nodeId, region, nowMs);
     }
@@ -131,15 +136,15 @@ export class KernelBeliefs {
     if (recovery.handedOut >= 0 || state.leased.get(region)) return true;
     // Only a suspend cannot wait for the end of a hold.
     if (recovery.isHeld && !this.#timeouts.hasStopped) return true;
-    const gives = this.#timeouts.overdueEntries(state, nodeId, region, nowMs);
-    if (gives.length > 0) submit(gives);
+    const overdue = this.#timeouts.overdueEntries(state, nodeId, region, nowMs);
+    if (overdue.length > 0) submit(overdue);
     return true;
   }
 
   /**
-   * Regions that the kernel goes on writing on one leg, as its table is resumed again, and that `state` takes
-   * for work or for in sync. All nodes had left the log meanwhile, so this is not the state in which the
-   * regions were given up.
+   * Regions that the kernel keeps writing on one leg, as its table is resumed again, and that are work or in
+   * sync in `state`. All nodes had left the log meanwhile, so this is not the state in which the regions were
+   * given up.
    */
   forgottenOneLeg(state: ReplicatedState, nodeId: number): RegionBitmap {
     const forgotten = new RegionBitmap(state.regionCount);
@@ -157,7 +162,8 @@ export class KernelBeliefs {
    */
   #isReadMeanwhile(state: ReplicatedState, nodeId: number, region: number, nowMs: number): boolean {
     if (this.#oneLeg?.has(region) !== true) return false;
-    for (const other of state.needReload) if (other !== nodeId) return !this.#timeouts.isExhausted(nowMs);
+    for (const other of state.needReload)
+      if (other !== nodeId) return !this.#timeouts.hasSuspendTimedOut(nowMs);
     return false;
   }
 
@@ -169,7 +175,7 @@ export class KernelBeliefs {
    */
   #wouldBeMissed(state: ReplicatedState, nodeId: number, region: number, nowMs: number): boolean {
     if (this.#bothLegs.has(region) || !state.isReadElsewhere(region, nodeId)) return false;
-    if (!this.#timeouts.isExhausted(nowMs)) return true;
+    if (!this.#timeouts.hasSuspendTimedOut(nowMs)) return true;
     this.#bothLegs.add(region);
     return false;
   }

@@ -11,45 +11,45 @@ const REGIONS = 64;
 const REGION_SECTORS = 8;
 const BLOCK_BYTES = 512;
 const NODES = [1, 2];
-/** The steps of the story at most. It ends by itself, so that more is a bug. */
+/** Limit on the messages delivered for one step. Delivery ends by itself, so reaching the limit is a bug. */
 const EVENTS_MAX = 10_000;
 /**
- * How often the second life begins. Code is interpreted at first; some more rounds make it faster, at a
+ * How often each daemon is restarted. Code is interpreted at first; some more rounds make it faster, at a
  * millisecond each.
  */
 const ROUNDS = 6;
 const TICK_MS = 1000;
 
-type Ask = readonly [type: RequestType, ...words: number[]];
+type Request = readonly [type: RequestType, ...words: number[]];
 
 /**
  * Runs the code of joins and restarts once before it is needed. The first run takes twenty times as long as
- * later ones, and requests would wait for it at a hand-over. Plays a small log on two imaginary nodes, in
- * memory, for some 100 ms. Returns whether all went as it should, for tests.
+ * later ones, and requests would wait for it at a hand-over. Runs a small log on two mock nodes, in memory,
+ * for some 100 ms. Returns whether all went as it should, for tests.
  */
-export function rehearse(kind: 'core' | 'disk'): boolean {
-  const stage = new Stage(kind);
-  const actors = NODES.map((nodeId) => {
-    const actor = stage.actor(nodeId, null);
-    stage.play(actor, [RequestType.RESUME]);
-    return actor;
+export function warmUpCluster(kind: 'core' | 'disk'): boolean {
+  const cluster = new MockCluster(kind);
+  const daemons = NODES.map((nodeId) => {
+    const daemon = cluster.start(nodeId, null);
+    cluster.send(daemon, [RequestType.RESUME]);
+    return daemon;
   });
   for (let round = 0; round < ROUNDS; round++) {
-    for (const [index, actor] of actors.entries()) {
+    for (const [index, daemon] of daemons.entries()) {
       const region = (round * NODES.length + index) % REGIONS;
-      stage.write(actor, region);
-      stage.leave(actor);
-      const next = stage.actor(actor.self.nodeId, actor);
-      stage.tick(next);
-      stage.write(next, region);
-      actors[index] = next;
+      cluster.write(daemon, region);
+      cluster.leave(daemon);
+      const next = cluster.start(daemon.self.nodeId, daemon);
+      cluster.tick(next);
+      cluster.write(next, region);
+      daemons[index] = next;
     }
   }
-  return actors.every(({ replica }) => replica.operational && replica.mirror === 'live');
+  return daemons.every(({ replica }) => replica.operational && replica.mirror === 'live');
 }
 
 /** One daemon. */
-interface Actor {
+interface MockDaemon {
   readonly self: GroupMember;
   readonly shared: LogMemory;
   readonly table: LogMemory;
@@ -58,10 +58,10 @@ interface Actor {
 }
 
 /** Two nodes, a group that orders their messages, and a device that answers at once. */
-class Stage {
+class MockCluster {
   readonly #parameters: LogParameters;
   readonly #image: Uint8Array;
-  readonly #in: Actor[] = [];
+  readonly #members: MockDaemon[] = [];
   readonly #effects = new ClusterEffects();
   readonly #frame = new Uint8Array(1024);
   readonly #view = new FrameView(this.#frame);
@@ -79,7 +79,7 @@ class Stage {
   }
 
   /** The next daemon of the node. It finds what `former` left. */
-  actor(nodeId: number, former: Actor | null): Actor {
+  start(nodeId: number, former: MockDaemon | null): MockDaemon {
     const memory = (bytes: number) => ({ control: freshControl(), body: new Uint8Array(bytes) });
     const shared = former?.shared ?? memory(keptReplicaBytes(REGIONS));
     const table = former?.table ?? memory(0);
@@ -98,9 +98,9 @@ class Stage {
     return { self: { nodeId, pid: ++this.#pid }, shared, table, replica, log };
   }
 
-  /** The questions of a kernel that writes one region, and those of an idle mirror. */
-  write(actor: Actor, region: number): void {
-    const asks: Ask[] = [
+  /** Sends the requests of a kernel that writes one region, and those of an idle mirror. */
+  write(daemon: MockDaemon, region: number): void {
+    const requests: Request[] = [
       [RequestType.IN_SYNC, region],
       [RequestType.MARK_REGION, region],
       [RequestType.FLUSH],
@@ -112,15 +112,15 @@ class Stage {
       [RequestType.FLUSH],
       [RequestType.STATUS_INFO],
     ];
-    for (const ask of asks) this.play(actor, ask);
-    this.tick(actor);
+    for (const request of requests) this.send(daemon, request);
+    this.tick(daemon);
     // The region that is marked when the daemon ends.
-    this.play(actor, [RequestType.MARK_REGION, region]);
-    this.play(actor, [RequestType.FLUSH]);
-    actor.log.summary();
+    this.send(daemon, [RequestType.MARK_REGION, region]);
+    this.send(daemon, [RequestType.FLUSH]);
+    daemon.log.summary();
   }
 
-  play(actor: Actor, [type, ...words]: Ask): void {
+  send(daemon: MockDaemon, [type, ...words]: Request): void {
     const data = new Uint8Array(8 * words.length);
     const view = new DataView(data.buffer);
     for (const [i, word] of words.entries()) view.setUint32(8 * i, word, true);
@@ -129,70 +129,71 @@ class Stage {
       version: 3,
       seq: ++this.#seq,
       luid: { low: 1, high: 1 },
-      uuid: 'rehearsal',
+      uuid: 'warm-up',
       data,
     };
     const end = encodeRequestInto(this.#frame, 0, request);
     if (this.#view.decode(0, end) !== DecodeCode.OK) throw new Error('the request does not decode');
-    this.#step(actor, (effects) => actor.log.request(this.#view, 0, effects));
+    this.#step(daemon, (effects) => daemon.log.request(this.#view, 0, effects));
     this.#deliver();
   }
 
-  tick(actor: Actor): void {
+  tick(daemon: MockDaemon): void {
     this.#nowMs += TICK_MS;
-    this.#step(actor, (effects) => actor.log.tick(this.#nowMs, effects));
+    this.#step(daemon, (effects) => daemon.log.tick(this.#nowMs, effects));
     this.#deliver();
   }
 
-  leave(actor: Actor): void {
-    this.#in.splice(this.#in.indexOf(actor), 1);
-    this.#tell([{ ...actor.self, reason: LeaveReason.PROCDOWN }], []);
+  leave(daemon: MockDaemon): void {
+    this.#members.splice(this.#members.indexOf(daemon), 1);
+    this.#confchg([{ ...daemon.self, reason: LeaveReason.PROCDOWN }], []);
     this.#deliver();
   }
 
-  #join(actor: Actor): void {
-    this.#in.push(actor);
-    actor.replica.joined(actor.self, this.#pid);
-    this.#tell([], [{ ...actor.self, reason: JoinReason.JOIN }]);
+  #join(daemon: MockDaemon): void {
+    this.#members.push(daemon);
+    daemon.replica.joined(daemon.self, this.#pid);
+    this.#confchg([], [{ ...daemon.self, reason: JoinReason.JOIN }]);
     const ring = { nodeId: NODES[0] as number, seq: RING_SEQ_STEP };
-    this.#step(actor, (effects) => actor.replica.ringChanged(ring, NODES, true, effects));
+    this.#step(daemon, (effects) => daemon.replica.ringChanged(ring, NODES, true, effects));
   }
 
-  #tell(left: Parameters<Replica['confchg']>[1], joined: Parameters<Replica['confchg']>[2]): void {
-    const members = this.#in.map(({ self }) => self).sort((a, b) => a.nodeId - b.nodeId);
-    for (const one of this.#in)
+  #confchg(left: Parameters<Replica['confchg']>[1], joined: Parameters<Replica['confchg']>[2]): void {
+    const members = this.#members.map(({ self }) => self).sort((a, b) => a.nodeId - b.nodeId);
+    for (const one of this.#members)
       this.#step(one, (effects) => one.replica.confchg(members, left, joined, effects));
   }
 
   /** Delivers messages until there are none. */
   #deliver(): void {
     for (let events = 0; events < EVENTS_MAX; ) {
-      const messages = this.#in.flatMap((sender) =>
+      const messages = this.#members.flatMap((sender) =>
         sender.replica.takeOutbox().map((bytes) => ({ sender: sender.self, bytes })),
       );
       if (messages.length === 0) return;
       for (const { sender, bytes } of messages) {
         events++;
-        for (const one of this.#in) this.#step(one, (effects) => one.replica.deliver(sender, bytes, effects));
+        for (const one of this.#members)
+          this.#step(one, (effects) => one.replica.deliver(sender, bytes, effects));
       }
     }
-    throw new Error('a rehearsal that does not end');
+    throw new Error('the warm-up does not end');
   }
 
-  #step(actor: Actor, run: (effects: ClusterEffects) => void): void {
+  #step(daemon: MockDaemon, run: (effects: ClusterEffects) => void): void {
     const effects = this.#effects;
     effects.reset();
     run(effects);
-    const { replica } = actor;
+    const { replica } = daemon;
     replica.keep();
     const { join, readImage, write, flushLegs } = effects;
-    if (join) this.#join(actor);
-    if (readImage) this.#step(actor, (next) => replica.imageRead(this.#image.slice(), 0, next));
+    if (join) this.#join(daemon);
+    if (readImage) this.#step(daemon, (next) => replica.imageRead(this.#image.slice(), 0, next));
     if (write) {
       this.#write(replica);
-      this.#step(actor, (next) => replica.written(0, next));
+      this.#step(daemon, (next) => replica.written(0, next));
     }
-    if (flushLegs) this.#step(actor, (next) => replica.legsFlushed(true, next));
+    if (flushLegs) this.#step(daemon, (next) => replica.legsFlushed(true, next));
   }
 
   #write({ image }: Replica): void {
