@@ -3,7 +3,7 @@ import { readImageRecord } from '@dmlog/log';
 import { Errno, RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
-import { openLegSite } from '../src/index.js';
+import { openNodeDevices } from '../src/index.js';
 import { replyTo } from './cluster-nodes.js';
 import {
   ask,
@@ -125,6 +125,8 @@ describe('a clustered log that is resumed', () => {
 describe('a log device that two groups write', () => {
   it('is noticed by the one that was there first', async () => {
     const machines = new Machines([1, 2]);
+    // The check runs at the daemon's ticks, which go on while a lazy clear waits.
+    machines.config = { lazyClear: { milliseconds: 500, regionsMax: 1000 } };
     machines.device.surveyed = legs('aa', 'bb');
     await machines.sync(OF, TEXT);
     const kernel = machines.kernel(2);
@@ -149,7 +151,7 @@ it('a table with the legs in another order does not found the log while a daemon
   const machines = new Machines([1, 2]);
   const { device, nodes } = machines;
   machines.config = { deadLegs: 'hold', stateDir: scratchDirectory() };
-  nodes.access = () => ({ legSite: openLegSite(), listNodes: async () => [1, 2] });
+  nodes.access = () => ({ legSite: openNodeDevices(), listNodes: async () => [1, 2] });
   device.surveyed = legs('aa', 'bb');
   await machines.sync(OF, TEXT);
   await becomes(async () => isWhole(machines), true);
