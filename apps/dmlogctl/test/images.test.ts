@@ -87,7 +87,7 @@ describe('verify', () => {
       'stray bits',
       image.bind(null, 70, [], (bytes) => (bytes[BITMAP_OFFSET + 9] = 0x80)),
       [],
-      /1 bits are set beyond/,
+      /1 bit is set beyond/,
     ],
     ['an old version', image.bind(null, 70, [], (bytes) => (bytes[4] = 1)), [], /format version 1/],
   ] as const)('finds %s', async (_what, make, flags, message) => {

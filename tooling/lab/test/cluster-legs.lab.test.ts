@@ -208,7 +208,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     const rotten = 42 * REGION_BYTES;
     disks.b.write(rotten, Buffer.from('x'));
     const { stdout } = await node(2).ctl('scrub m --rate max --repair /dev/mapper/c');
-    expect(stdout).toContain('1 region of 64 KiB were copied');
+    expect(stdout).toContain('copied 1 region of 64 KiB');
     await whole('c b');
     await check('c', 'b');
     expect(disks.b.read()[rotten]).toBe(0);

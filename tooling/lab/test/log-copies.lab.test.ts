@@ -27,7 +27,7 @@ const declared = async ({ machine }: Rig) => (await machine.run('cat /etc/dmlog/
 const resumed = ({ singled }: Rig) =>
   singled.lines().findLast(({ msg }) => msg === 'log resumed from its image') as { inSync?: number };
 
-it('a dead log device costs nothing, and its outdated copy is never believed', async () => {
+it('a dead log device costs nothing, and its outdated copy is never trusted', async () => {
   const [a, b] = [disk('4M'), disk('4M')];
   const disks = {
     a,

@@ -36,7 +36,7 @@ it('takes no write for a difference, finds what a disk changed by itself, and co
   });
   // From the second leg, though the kernel copies from the first.
   const repaired = await ctl(`scrub m --rate max --repair ${leg1}`);
-  expect(repaired).toMatchObject({ code: 0, stdout: expect.stringContaining('were copied: equal now') });
+  expect(repaired).toMatchObject({ code: 0, stdout: expect.stringContaining(': the legs are equal now') });
   expect(await ctl('scrub m --rate max')).toMatchObject({ code: 0 });
   expect(await ctl(`scrub m --repair ${log}`)).toMatchObject({ code: 64 });
 

@@ -66,7 +66,8 @@ async function bounded(subject: string, check: () => Promise<CheckResult[]>): Pr
     const found = await withTimeout(check(), CHECK_MS_MAX);
     return found ?? [['problem', late, "look for a device that hangs in the kernel's log (dmesg)"]];
   } catch (error) {
-    return [['problem', `the ${subject} cannot be checked: ${errorText(error)}`, 'run this as root']];
+    const advice = 'correct that error, and run doctor again. It needs root';
+    return [['problem', `the ${subject} cannot be checked: ${errorText(error)}`, advice]];
   }
 }
 

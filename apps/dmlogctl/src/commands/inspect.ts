@@ -86,7 +86,7 @@ function problemsOf({ path, header, clean, strayBits, recordFault }: Image, flag
   }
   if (strayBits > 0) {
     problems.push(
-      `${path}: ${strayBits} bits are set beyond the last region: they are ignored, and the next resume clears them`,
+      `${path}: ${strayBits} ${strayBits === 1 ? 'bit is' : 'bits are'} set beyond the last region: such bits are ignored, and the next resume clears them`,
     );
   }
   if (flags.clean === true && clean.zeros > 0) {

@@ -140,7 +140,7 @@ export function planRepair(
     findings: [
       ...findings,
       ...(unreadable.size === 0 ? [] : [`${unreadable.size} blocks of ${blockBytes} bytes cannot be read`]),
-      ...(stray === 0 ? [] : [`${stray} bits are set beyond the last region`]),
+      ...(stray === 0 ? [] : [`${stray} ${stray === 1 ? 'bit is' : 'bits are'} set beyond the last region`]),
     ],
     regionCount,
     bytes,

@@ -30,7 +30,7 @@ export interface LogStandbyInit {
 
 /**
  * Moves the record of a disk log between its device and the mirror's state file (rule: an outdated log is
- * never believed). When the device fails, the state file takes over before any FLUSH is answered. When a table
+ * never trusted). When the device fails, the state file takes over before any FLUSH is answered. When a table
  * brings a device again, a new log is written there before the state file gives way to it.
  */
 export class LogStandby {

@@ -192,6 +192,8 @@ function textOf(mirror: ScrubbedMirror, report: ScrubReport, repaired: RegionBit
   const name = shellQuote(mirror.name);
   const regions = (bits: RegionBitmap): string =>
     `${bits.count} ${bits.count === 1 ? 'region' : 'regions'} of ${formatBytes(mirror.regionSectors * SECTOR_BYTES)}`;
+  const are = ({ count }: RegionBitmap): string => (count === 1 ? 'is' : 'are');
+  const were = ({ count }: RegionBitmap): string => (count === 1 ? 'was' : 'were');
   const lines: string[] = [];
   if (different.count > 0) {
     lines.push(
@@ -208,15 +210,17 @@ function textOf(mirror: ScrubbedMirror, report: ScrubReport, repaired: RegionBit
   }
   if (outOfSync.count > 0)
     lines.push(
-      `${regions(outOfSync)} are known to be out of sync, and were not compared; dmlogctl recover ${name} copies them`,
+      `${regions(outOfSync)} ${are(outOfSync)} known to be out of sync, and ${were(outOfSync)} not compared; dmlogctl recover ${name} starts the copy`,
     );
   if (isComplete && undecided.count > 0)
     lines.push(
-      `${regions(undecided)} were being written all the time, and could not be compared${runsText(undecided, true)}; try again under less load`,
+      `${regions(undecided)} ${were(undecided)} being written all the time, and could not be compared${runsText(undecided, true)}; try again under less load`,
     );
   if (!isComplete) lines.push('interrupted: the rest was not compared');
   if (lines.length === 0)
-    lines.push(repaired === null ? 'all legs are equal' : `${regions(repaired)} were copied: equal now`);
+    lines.push(
+      repaired === null ? 'all legs are equal' : `copied ${regions(repaired)}: the legs are equal now`,
+    );
   return lines.map((line) => `${mirror.name}: ${line}\n`).join('');
 }
 
