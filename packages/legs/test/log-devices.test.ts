@@ -199,7 +199,7 @@ describe('the tracker of log devices', () => {
     const tracker = new CopyTracker();
     tracker.update([on(both, A)], 0);
     expect(tracker.isCurrent(both)).toBe(true);
-    tracker.recordSettled({ epoch: alone.epoch, tag: alone.tags[0] as string });
+    tracker.hear({ epoch: alone.epoch, tag: alone.tags[0] as string });
     expect([both, after(both, A), alone].map((label) => tracker.isCurrent(label))).toEqual([
       false,
       false,

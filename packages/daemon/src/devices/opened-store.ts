@@ -106,7 +106,7 @@ export interface ImageStore {
 
 /** The log devices of a bare mirror that has several. All its tables share this. */
 export interface LogDevices {
-  readonly roll: Pick<CopyTracker, 'isDue' | 'settled' | 'recordSettled'>;
+  readonly roll: Pick<CopyTracker, 'isDue' | 'settled' | 'hear'>;
   readonly statuses: LogCopyStatus[];
   /** `major:minor` of each. */
   readonly numbers: readonly string[];

@@ -39,7 +39,7 @@ export class CopyTracker {
     if (newest !== null && this.isCurrent(newest.label)) {
       const { epoch, settled, tags } = newest.label;
       this.#label = newest.label;
-      this.recordSettled({ epoch: settled, tag: tags[epoch - settled] ?? '' });
+      this.hear({ epoch: settled, tag: tags[epoch - settled] ?? '' });
     }
     this.#admitted.clear();
     for (const id of this.ids) {
@@ -49,7 +49,8 @@ export class CopyTracker {
     }
   }
 
-  recordSettled(settled: SettledEpoch): void {
+  /** Records an epoch that is known to be settled. Released types contain this name. */
+  hear(settled: SettledEpoch): void {
     if (settled.epoch > (this.settled?.epoch ?? 0)) this.settled = settled;
   }
 

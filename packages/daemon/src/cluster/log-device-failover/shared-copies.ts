@@ -42,7 +42,7 @@ export class SharedCopies {
     this.#revision = notes.revision;
     for (const text of notes.heard(Topic.LOG_COPIES).values()) {
       const settled = parseJson(EpochNote, text);
-      if (settled !== null) this.#devices.roll.recordSettled(settled);
+      if (settled !== null) this.#devices.roll.hear(settled);
     }
   }
 
