@@ -10,7 +10,7 @@ import { chromium } from 'playwright-core';
 
 const PROGRAM = fileURLToPath(new URL('../dist/cli.cjs', import.meta.url));
 const PICTURE = fileURLToPath(new URL('../../../docs/status-page.png', import.meta.url));
-const WIDTH = 1120;
+const WIDTH = 1300;
 const [folder] = process.argv.slice(2);
 
 const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--disable-lcd-text'] });
