@@ -36,12 +36,20 @@ function setUp(find: () => string | null = () => null, unflushable = '', lock?: 
   const logger = pino({}, { write: (line: string) => void lines.push(JSON.parse(line).msg) });
   const machine = new Machine();
   const failing = new Set<string>();
+  /** Disks that were plugged since the boot, by device number. */
+  const plugged = new Map([['4008:48', leg(0, { sequence: 7 })]]);
   const failover = new LegFailover(
     machine.run,
     logger,
     {
-      find: async () => find(),
-      look: async (number) => ({ ...leg(Number(number.split(':')[1]) / 16), isStandIn: false }),
+      find: async (_leg, _boot, isLeg) => {
+        const number = find();
+        return number === null || (await isLeg?.(number)) === false ? null : number;
+      },
+      look: async (number) => ({
+        ...(plugged.get(number) ?? leg(Number(number.split(':')[1]) / 16)),
+        isStandIn: false,
+      }),
       fails: async ({ name }) => failing.has(name),
       flush: async (legs) => {
         if (legs.some(({ name }) => name === unflushable)) throw new Error('EIO');
@@ -49,7 +57,7 @@ function setUp(find: () => string | null = () => null, unflushable = '', lock?: 
     },
     { lock },
   );
-  return { machine, failover, lines, failing };
+  return { machine, failover, lines, failing, plugged };
 }
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
@@ -112,6 +120,22 @@ describe('a mirror whose leg dies', () => {
     alone.hasWaitingTable = true;
     await vi.advanceTimersByTimeAsync(10 * LEG_PROBE_MS);
     expect(machine.did).toEqual(did);
+  });
+
+  it.each([
+    ['another identity', leg(5)],
+    ['the same identity', leg(0, { sequence: 8 })],
+  ])('does not take back a disk of %s that gets the number of the leg before the load', async (_, other) => {
+    let there: string | null = '4008:48';
+    const { machine, failover, lines, plugged } = setUp(() => there);
+    machine.onLoad = () => {
+      plugged.set('4008:48', other);
+      there = null;
+    };
+    failover.resumed(new FakeMirror([leg(1), leg(0, { staleSince: 1 })], 1));
+    await vi.advanceTimersByTimeAsync(10 * LEG_PROBE_MS);
+    expect(machine.did).toEqual([`load m ${mirror('2 4008:16 64 4008:48 0')}`, 'clear m']);
+    expect(lines).toEqual([expect.stringContaining('leg sda was no longer device 4008:48')]);
   });
 
   it('takes no leg back while those in its table are dead', async () => {
@@ -216,7 +240,8 @@ describe('a mirror that is resumed with a stale leg first', () => {
 
   it('waits for a complete leg that its table lacks, and puts it first', async () => {
     let there: string | null = null;
-    const { machine, failover } = setUp(() => there);
+    const { machine, failover, plugged } = setUp(() => there);
+    plugged.set('4008:48', leg(2, { sequence: 7 }));
     machine.isOpen = true;
     const open = Object.assign(new FakeMirror([leg(0), leg(1)]), { hasDirectReads: true });
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });

@@ -52,5 +52,13 @@ export {
   withoutSyncMode,
 } from './mirror-line.js';
 export { LEG_HEALTH_TEXTS } from './mirror-status.js';
-export { devicesOf, loadCommand, mirrorsOf, reloadTable, resumeCommand, uuidsOf } from './reload.js';
+export {
+  clearUnless,
+  devicesOf,
+  loadCommand,
+  mirrorsOf,
+  reloadTable,
+  resumeCommand,
+  uuidsOf,
+} from './reload.js';
 export { systemProgramEnvironment, withoutUdevWait } from './run.js';

@@ -78,11 +78,15 @@ export async function reloadMirrors(
  *
  * If the same table waits in the device already, it is loaded again: a process that did this died before its
  * second step. False if another process works on the device: nothing was done then.
+ *
+ * @param verify runs between the two steps, when the new table holds its devices. If it rejects, that table is
+ * cleared, and this function rejects too.
  */
 export async function exchangeTable(
   run: Dmsetup,
   device: LiveDevice,
   change?: ChangeLines,
+  verify?: () => Promise<void>,
 ): Promise<boolean> {
   const { name, lines, typedLines, state } = device;
   if (state === 'busy') return false;
@@ -95,8 +99,19 @@ export async function exchangeTable(
     if (!own.includes(waiting)) return false;
   }
   await run(loadCommand(device), `${next.join('\n')}\n`);
+  if (verify !== undefined) await clearUnless(run, name, verify);
   await run(resumeCommand(name));
   return true;
+}
+
+/** Clears the device's inactive table if `verify` rejects, and then rejects with its error. */
+export async function clearUnless(run: Dmsetup, name: string, verify: () => Promise<void>): Promise<void> {
+  try {
+    await verify();
+  } catch (error) {
+    await run(['clear', name]);
+    throw error;
+  }
 }
 
 /**

@@ -69,6 +69,8 @@ const STORY_SEEDS = [
   5_920_001,
   // A disk is pulled and plugged again while a halt is cancelled.
   3_600_050,
+  // Another disk takes the number of a new leg just before the table is loaded.
+  3_640_337,
   // A read meets a bad sector while hot extents cool, and reads go through the mirror.
   5_600_411,
   // A leg fails fsyncs during its rebuild, and works again.

@@ -450,7 +450,8 @@ export class LegFailover {
     if (found === null || watch.isSuspect || watch.mirror !== mirror) return null;
     const staying = stayingLegs(recorded);
     const reload = async () =>
-      !watch.isSuspect && reloadWithLegs(this.#run, found, uuid, [...staying, ...back]);
+      !watch.isSuspect &&
+      reloadWithLegs(this.#run, found, uuid, [...staying, ...back], () => watch.returns.verify(back));
     if (!(await this.#withLock(mirror, reload))) return watch.isSuspect ? null : RETRY_MS;
     const name = mirrorNameOf(found.name);
     this.#logger.warn(

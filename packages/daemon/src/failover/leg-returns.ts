@@ -3,7 +3,7 @@ import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
 import { legName, missingLegs } from '@dmlog/legs/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
-import type { LegSearch } from './leg-search.js';
+import { type LegSearch, requireSameDisks } from './leg-search.js';
 import { ReturnCheck } from './return-check.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
@@ -27,15 +27,15 @@ export class LegReturns {
     this.#check.forget(key);
   }
 
-  /** The missing legs that are due to be taken back, with their present numbers. */
+  /** The missing legs that are due to be taken back, with their present device and sequence numbers. */
   async due(mirror: WatchedMirror, recorded: RecordedLegs): Promise<RecordedLeg[]> {
     const back: RecordedLeg[] = [];
     for (const leg of missingLegs(recorded)) {
-      const deviceNumber = await this.#find(mirror, recorded, leg);
+      const found = await this.#find(mirror, recorded, leg);
       const before = this.#flaps.get(keyOf(leg)) ?? NO_FLAPS;
-      const { next, verdict } = legSeen(before, deviceNumber !== null, performance.now());
+      const { next, verdict } = legSeen(before, found !== null, performance.now());
       this.#flaps.set(keyOf(leg), next);
-      if (verdict === 'take') back.push({ ...leg, deviceNumber });
+      if (verdict === 'take' && found !== null) back.push(found);
       else if (verdict === 'given-up' && before.thereSince === null)
         this.#logger.error(
           { uuid: mirror.uuid, leg: leg.name },
@@ -45,11 +45,15 @@ export class LegReturns {
     return back;
   }
 
-  async #find(mirror: WatchedMirror, recorded: RecordedLegs, leg: RecordedLeg): Promise<string | null> {
+  async #find(mirror: WatchedMirror, recorded: RecordedLegs, leg: RecordedLeg): Promise<RecordedLeg | null> {
     const source = recorded.devices.find(({ staleSince }) => staleSince === null) ?? leg;
     let isPresent = false;
+    let { sequence } = leg;
     const found = await this.#search.find(leg, recorded.boot, async (deviceNumber) => {
       isPresent = true;
+      // Another disk may have the same identity. Only the disk that is compared now may be taken back.
+      if (leg.identity !== null)
+        sequence = (await this.#search.look(deviceNumber).catch(() => null))?.sequence ?? null;
       const holdsData = await this.#check.holdsData(keyOf(leg), {
         candidate: { deviceNumber, offsetSectors: leg.offsetSectors },
         source: { deviceNumber: source.deviceNumber ?? '', offsetSectors: source.offsetSectors },
@@ -59,7 +63,12 @@ export class LegReturns {
       return holdsData === true;
     });
     if (!isPresent) this.#check.forget(keyOf(leg));
-    return found;
+    return found === null ? null : { ...leg, deviceNumber: found, sequence };
+  }
+
+  /** Call it once a table holds the legs that were {@link due}. Rejects if one is another disk by now. */
+  verify(back: readonly RecordedLeg[]): Promise<void> {
+    return requireSameDisks(this.#search.look, back);
   }
 }
 

@@ -71,3 +71,18 @@ export const byLabels = (search: LegSearch, labelled: LabelledLegs | undefined):
         locate: labelled.find,
         find: usable(labelled.find, search.isUsable),
       };
+
+/** A disk as it was found. `sequence` null: it is known by its identity alone. */
+export type FoundDisk = Pick<RecordedLeg, 'deviceNumber' | 'identity' | 'sequence' | 'name'>;
+
+/**
+ * Rejects unless these device numbers still lead to the disks that were found under them. The number of a pulled
+ * disk goes to the next disk, unless a table holds it. So call this after the load, and before the resume.
+ */
+export async function requireSameDisks(look: LegSearch['look'], disks: readonly FoundDisk[]): Promise<void> {
+  for (const { deviceNumber, identity, sequence, name } of disks) {
+    const now = await look(deviceNumber ?? '').catch(() => null);
+    if (now?.identity !== identity || (sequence !== null && now.sequence !== sequence))
+      throw new Error(`leg ${name} was no longer device ${deviceNumber} when the table was loaded`);
+  }
+}

@@ -18,6 +18,7 @@ import { devicesOf, dropStandIn, makeStandIn, mirrorNameOf, withLogOn } from '@d
 import { missingLegs, type SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { matchLegs, RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { requireSameDisks } from './leg-search.js';
 
 /** The device whose table has the log of this uuid. */
 export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice | null> {
@@ -65,12 +66,17 @@ export async function readLegHealth(
   return legs.map(({ device }, i) => ({ deviceNumber: device, health: letters[i]?.health ?? 'A' }));
 }
 
-/** Gives the mirror a table with these legs. False if another process is changing the device. */
+/**
+ * Gives the mirror a table with these legs. False if another process is changing the device.
+ *
+ * @param verify as in `exchangeTable`. It is needed for each leg that the live table does not hold.
+ */
 export async function reloadWithLegs(
   run: Dmsetup,
   device: LiveDevice,
   uuid: string,
   legs: readonly Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>[],
+  verify?: () => Promise<void>,
 ): Promise<boolean> {
   if (device.state === 'busy') return false;
   const { lines } = device;
@@ -84,9 +90,9 @@ export async function reloadWithLegs(
     const length = Number(parseMirrorLine(lines[lineOf(lines, uuid)] ?? '')?.lengthSectors);
     places.push({ device: await makeStandIn(run, name, length), offsetSectors: 0 });
   }
-  const isDone = await exchangeTable(run, device, (all) =>
-    all.map((line) => (parseMirrorLine(line)?.log.uuid === uuid ? withLegs(line, places, !isAlone) : line)),
-  );
+  const change = (all: readonly string[]): string[] =>
+    all.map((line) => (parseMirrorLine(line)?.log.uuid === uuid ? withLegs(line, places, !isAlone) : line));
+  const isDone = await exchangeTable(run, device, change, verify);
   if (isAlone) await dropStandIn(run, name);
   return isDone;
 }
@@ -111,11 +117,11 @@ export async function putBack(
   run: Dmsetup,
   device: LiveDevice,
   uuid: string,
-  first: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>,
+  first: RecordedLeg,
   probe: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<boolean> {
-  const legs = await realLegs(device, uuid, probe);
-  return reloadWithLegs(run, device, uuid, [first, ...legs].slice(0, RECORD_LEGS_MAX));
+  const legs = [first, ...(await realLegs(device, uuid, probe))].slice(0, RECORD_LEGS_MAX);
+  return reloadWithLegs(run, device, uuid, legs, () => requireSameDisks(probe, [first]));
 }
 
 async function realLegs(

@@ -42,11 +42,13 @@ export async function planRightFirst(
   // A restart has lost the absent legs. The RESUME of the same table names them again.
   if (rightFirst !== null || absent === undefined)
     return (device) => putFirst(run, device, uuid, rightFirst ?? 0, search.look);
-  const { find, locate = find } = byLabels(search, labelled);
+  const { find, locate = find, look } = byLabels(search, labelled);
   for (const leg of absent.devices) {
     const deviceNumber = await locate(leg, absent.boot);
+    // A disk that was plugged again has another sequence number.
+    const sequence = leg.identity === null ? leg.sequence : null;
     if (deviceNumber !== null)
-      return (device) => putBack(run, device, uuid, { ...leg, deviceNumber }, search.look);
+      return (device) => putBack(run, device, uuid, { ...leg, deviceNumber, sequence }, look);
   }
   return null;
 }

@@ -131,4 +131,12 @@ export const LEG_BUGS: readonly Mutation[] = [
     find: 'const needsPulled = this.#hasPulled &&',
     replace: 'const needsPulled = false &&',
   },
+  {
+    name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
+    seed: 3_640_337,
+    file: 'packages/daemon/src/cluster/legs/own-table.ts',
+    on: 'shared dead legs',
+    find: 'if (added.length > 0) await',
+    replace: 'if (added.length < 0) await',
+  },
 ];

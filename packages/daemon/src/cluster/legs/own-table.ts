@@ -3,6 +3,7 @@ import type { NamedLeg } from '@dmlog/block-device/internal';
 import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg, withLegs } from '@dmlog/device-mapper';
 import {
   acknowledgesWithout,
+  clearUnless,
   loadCommand,
   resumeCommand,
   withLogDevice,
@@ -12,6 +13,7 @@ import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
 import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
 import { refuseStart } from '../../failover/block-stale-start.js';
+import { requireSameDisks } from '../../failover/leg-search.js';
 import { isReadable } from '../../failover/probe-legs.js';
 import { ReturnCheck } from '../../failover/return-check.js';
 import { lineOf, readLegHealth } from '../../failover/tables.js';
@@ -234,9 +236,14 @@ export class OwnTable {
     this.device.suspended();
   }
 
-  /** All legs must have been {@link reaches | reached}. */
-  async load({ device }: SeenTable, legs: SharedLegs): Promise<void> {
-    await this.#devices.act(loadCommand(device), `${this.#lines(device.lines, legs).join('\n')}\n`);
+  /** All legs must have been {@link reaches | reached}. Rejects if one has become another disk since. */
+  async load({ device, legs: held }: SeenTable, legs: SharedLegs): Promise<void> {
+    const { act, search } = this.#devices;
+    const added = legs.used
+      .map((leg) => ({ ...leg, deviceNumber: this.numbers.get(leg.identity) ?? null, sequence: null }))
+      .filter((leg) => !held.some(({ deviceNumber }) => deviceNumber === leg.deviceNumber));
+    await act(loadCommand(device), `${this.#lines(device.lines, legs).join('\n')}\n`);
+    if (added.length > 0) await clearUnless(act, device.name, () => requireSameDisks(search.look, added));
   }
 
   async resume({ device }: SeenTable): Promise<void> {
