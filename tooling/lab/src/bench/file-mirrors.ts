@@ -15,7 +15,7 @@ const DIRECT_TIMEOUT_MS = 120_000;
 
 export interface FileMirror extends FileSubject {
   /** The `name` of an md array is that of its device, such as `md0`. */
-  readonly kind: 'md' | 'dmlog' | 'direct reads' | 'direct writes';
+  readonly kind: 'md' | 'kernel' | 'dmlog' | 'direct reads' | 'direct writes';
   readonly lacksLeg?: boolean;
 }
 
@@ -61,6 +61,7 @@ export const deviceOf = ({ kind, name }: FileMirror): string =>
 export async function createMirror(machines: readonly Machine[], mirror: FileMirror): Promise<void> {
   const { name, kind, lacksLeg } = mirror;
   const isClustered = machines.length > 1;
+  if (kind === 'kernel') return createKernelMirror(machines[0] as Machine, name);
   const legs = `/dev/mapper/${name}-a ${lacksLeg && !isClustered ? 'missing' : `/dev/mapper/${name}-b`}`;
   const bitmap = isClustered ? `clustered --nodes ${machines.length}` : 'internal';
   const dmlog = [
@@ -78,6 +79,15 @@ export async function createMirror(machines: readonly Machine[], mirror: FileMir
       : [`${dmlog} --sync nosync`, dmlog];
   for (const [index, machine] of machines.entries()) await machine.run(index === 0 ? create : join);
   if (lacksLeg && isClustered) await loseLeg(machines, mirror);
+}
+
+/** The table that takes dmlog's direct writes, with nothing above it and no daemon. */
+async function createKernelMirror(machine: Machine, name: string): Promise<void> {
+  const legs = `2 /dev/mapper/${name}-a 0 /dev/mapper/${name}-b 0`;
+  await machine.dmCreate(
+    name,
+    `0 ${SLICE_SECTORS.a} mirror core 2 ${2 ** 20} nosync ${legs} 1 handle_errors`,
+  );
 }
 
 /** Neither kind of clustered mirror can be made with one leg. So the second fails under a write. */

@@ -40,6 +40,8 @@ const HOT: FileMirror = {
   peer: MD,
   warmMs: 2000,
 };
+/** No mirror of device-mapper writes faster. It keeps no log, so a crash leaves its legs different. */
+const KERNEL: FileMirror = { name: 'kernel', title: 'dm mirror without a log', kind: 'kernel', peer: MD };
 const DEGRADED = { lacksLeg: true, onlyReads: true };
 const MD_DEGRADED: FileMirror = { ...MD, ...DEGRADED, name: 'md1', title: 'md, a leg missing' };
 const DIRECT_DEGRADED: FileMirror = {
@@ -71,7 +73,7 @@ export const ext4Reads = (lab: Lab, rounds: number): Promise<void> => ext4(lab, 
 
 /** The part of it that direct writes change. */
 export const ext4Writes = (lab: Lab, rounds: number): Promise<void> =>
-  ext4(lab, rounds, [MD, DMLOG, DIRECT, HOT], /^write/);
+  ext4(lab, rounds, [MD, DMLOG, DIRECT, HOT, KERNEL], /^write/);
 
 /** What direct reads cost a write. */
 export async function writeCost(lab: Lab, rounds: number): Promise<void> {
