@@ -3,6 +3,7 @@
  */
 import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import { isComplete, sourceFirst } from '@dmlog/log/internal';
 
 /** A leg of the live table. */
 export interface SeenLeg {
@@ -46,17 +47,12 @@ export function planLoss(
   const dead = entries.filter((_, i) => isDead(seen[i] as SeenLeg));
   if (dead.length === 0) return { kind: 'none' };
   const alive = entries.filter((entry) => !dead.includes(entry));
-  const first = alive.find(({ staleSince }) => staleSince === null);
-  if (first === undefined) return { kind: 'stuck', dead };
+  const legs = sourceFirst(alive, isComplete);
+  if (legs === null) return { kind: 'stuck', dead };
   const devices = recorded.devices.map((entry) =>
     dead.includes(entry) ? { ...entry, staleSince: entry.staleSince ?? now, isNew: false } : entry,
   );
-  return {
-    kind: 'leave',
-    record: { ...recorded, devices },
-    legs: [first, ...alive.filter((entry) => entry !== first)],
-    dead,
-  };
+  return { kind: 'leave', record: { ...recorded, devices }, legs, dead };
 }
 
 /** The same legs, but those with these device numbers count as failed, whatever health the kernel reports. */

@@ -74,7 +74,7 @@ export function planResync(
 ): ResyncState {
   if (record?.tracksLegs !== true) return FROM_FIRST_LEG;
   const { devices = [] } = subject;
-  const sources = devices.flatMap((leg, at) => (isComplete(leg, record, subject) ? at : []));
+  const sources = devices.flatMap((leg, at) => (isRecordedComplete(leg, record, subject) ? at : []));
   if (sources[0] !== 0) return FROM_FIRST_LEG;
   if (isTrusted)
     return {
@@ -87,7 +87,7 @@ export function planResync(
 }
 
 /** A disk is never taken for a complete leg by its place in the table: it could be an empty one. */
-function isComplete(
+function isRecordedComplete(
   leg: FoundLeg & Pick<RecordedLeg, 'offsetSectors'>,
   record: ImageRecord,
   { legs, boot = null }: ImageSubject,

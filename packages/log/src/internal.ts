@@ -36,7 +36,7 @@ export {
 export { DAEMON_VALUES, DAEMON_VALUES_AT, keepValues, readKeptValues } from './kept-record.js';
 export { LazyClearTimer } from './lazy-clear-timer.js';
 export { LazyClears } from './lazy-clears.js';
-export { type LegOrder, matchLegs, orderLegs } from './leg-order.js';
+export { isComplete, type LegOrder, matchLegs, orderLegs, sourceFirst } from './leg-order.js';
 export { bodyBytes, CONTROL_BYTES, freshControl, KeptState, readRecord } from './log-memory.js';
 export { MarkAhead } from './mark-ahead.js';
 export { REGION_COUNT_MAX, REGION_SIZE_SECTORS_MIN, SECTOR_BYTES } from './parameters.js';

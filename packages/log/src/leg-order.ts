@@ -21,6 +21,21 @@ export interface LegOrder {
   readonly missing: readonly RecordedLeg[];
 }
 
+/** Whether the leg has every acknowledged write. */
+export const isComplete = ({ staleSince }: Pick<RecordedLeg, 'staleSince'>): boolean => staleSince === null;
+
+/**
+ * The legs in the order of a table: the first that may be the source of a copy leads, and the others keep
+ * their places. Null: none may.
+ */
+export function sourceFirst<Leg>(
+  legs: readonly Leg[],
+  isSource: (leg: Leg, index: number) => boolean,
+): Leg[] | null {
+  const first = legs.findIndex(isSource);
+  return first < 0 ? null : [legs[first] as Leg, ...legs.filter((_, i) => i !== first)];
+}
+
 /**
  * Orders devices for a table. The caller gives them in the order that it wants. A complete leg comes first,
  * and all others keep their places.
@@ -34,7 +49,7 @@ export function orderLegs(
   boot: string | null,
 ): LegOrder {
   const indices = devices.map((_, i) => i);
-  const isWhole = record === null || record.devices.every(({ staleSince }) => staleSince === null);
+  const isWhole = record === null || record.devices.every(isComplete);
   if (isWhole) return { order: indices, standings: devices.map(() => 'complete'), missing: [] };
   const entries = matchLegs(record, devices, boot);
   const identityOf = soleIdentity(record, devices);
@@ -42,18 +57,13 @@ export function orderLegs(
   const unidentified = record.devices.filter((leg) => identityOf(leg) === null && !entries.includes(leg));
   const standings = devices.map((device, i): LegStanding => {
     const entry = entries[i] ?? null;
-    if (entry !== null) return entry.staleSince === null ? 'complete' : 'stale';
+    if (entry !== null) return isComplete(entry) ? 'complete' : 'stale';
     if (identityOf(device) !== null || unidentified.every(({ staleSince }) => staleSince !== null))
       return 'stale';
     return 'unknown';
   });
-  const first = standings.indexOf('complete');
-  const missing = record.devices.filter((leg) => leg.staleSince === null && !entries.includes(leg));
-  return {
-    order: first < 0 ? null : [first, ...indices.filter((i) => i !== first)],
-    standings,
-    missing,
-  };
+  const missing = record.devices.filter((leg) => isComplete(leg) && !entries.includes(leg));
+  return { order: sourceFirst(indices, (i) => standings[i] === 'complete'), standings, missing };
 }
 
 /**

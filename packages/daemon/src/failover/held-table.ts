@@ -2,7 +2,7 @@
 
 import type { SurveyedLeg } from '@dmlog/block-device/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
-import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { isComplete, RECORD_LEGS_MAX, sourceFirst } from '@dmlog/log/internal';
 import type { LabelledLegs } from '../devices/opened-store.js';
 
 type Place = Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>;
@@ -11,10 +11,7 @@ type Place = Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>;
 export const leavingLegs = (before: RecordedLegs, table: readonly Place[]): RecordedLeg[] =>
   before.devices
     .slice(0, before.inTable)
-    .filter(
-      (leg) =>
-        leg.staleSince === null && !table.some(({ deviceNumber }) => deviceNumber === leg.deviceNumber),
-    );
+    .filter((leg) => isComplete(leg) && !table.some(({ deviceNumber }) => deviceNumber === leg.deviceNumber));
 
 /**
  * The legs that a drop was about to keep, if a reload of the same legs has overtaken it. That table would record
@@ -30,7 +27,7 @@ export function survivorsOfDrop(
   const had = before?.devices.slice(0, before.inTable).map(({ deviceNumber }) => deviceNumber) ?? [];
   const kept = table.filter(({ deviceNumber }) => sound.includes(deviceNumber ?? ''));
   const isSame = table.every(({ deviceNumber }) => had.includes(deviceNumber));
-  const complete = before?.devices.filter(({ staleSince }) => staleSince === null).length;
+  const complete = before?.devices.filter(isComplete).length;
   return isSame && kept.length > 1 && kept.length === complete && kept.length < table.length ? kept : null;
 }
 
@@ -43,8 +40,8 @@ export async function withSourceFirst(
   labelled: Pick<LabelledLegs, 'look' | 'findSources'>,
 ): Promise<Place[] | null> {
   const sources = await labelled.findSources().catch(() => []);
-  const first = table.find((leg) => sources.some(({ identity }) => identity === leg.identity));
-  if (first !== undefined) return [first, ...table.filter((leg) => leg !== first)];
+  const ordered = sourceFirst(table, (leg) => sources.some(({ identity }) => identity === leg.identity));
+  if (ordered !== null) return ordered;
   for (const leg of sources) {
     const found = await labelled.look(leg.deviceNumber ?? '').catch(() => null);
     // A disk that was plugged again may have lost its cache. That is left to `refresh`.

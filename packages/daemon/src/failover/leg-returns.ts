@@ -2,6 +2,7 @@ import { currentBoot } from '@dmlog/block-device/internal';
 import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
 import { legName, missingLegs } from '@dmlog/legs/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import { isComplete, sourceFirst } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
 import { type LegSearch, requireSameDisks } from './leg-search.js';
 import { ReturnCheck } from './return-check.js';
@@ -46,7 +47,7 @@ export class LegReturns {
   }
 
   async #find(mirror: WatchedMirror, recorded: RecordedLegs, leg: RecordedLeg): Promise<RecordedLeg | null> {
-    const source = recorded.devices.find(({ staleSince }) => staleSince === null) ?? leg;
+    const source = recorded.devices.find(isComplete) ?? leg;
     let isPresent = false;
     let { sequence } = leg;
     const found = await this.#search.find(leg, recorded.boot, async (deviceNumber) => {
@@ -75,8 +76,7 @@ export class LegReturns {
 /** The legs of the table, with a complete one first. An interrupted drop leaves a stale leg first. */
 export function stayingLegs({ devices, inTable }: RecordedLegs): RecordedLeg[] {
   const legs = devices.slice(0, inTable);
-  const first = legs.find(({ staleSince }) => staleSince === null);
-  return first === undefined ? legs : [first, ...legs.filter((leg) => leg !== first)];
+  return sourceFirst(legs, isComplete) ?? legs;
 }
 
 const keyOf = ({ identity, deviceNumber, sequence }: RecordedLeg): string =>

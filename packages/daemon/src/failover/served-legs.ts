@@ -12,7 +12,7 @@ import {
   readImageRecord,
   type SyncMode,
 } from '@dmlog/log';
-import { type ImageSubject, isCopying } from '@dmlog/log/internal';
+import { type ImageSubject, isComplete, isCopying } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../devices/mapper-control.js';
 import type { LabelledLegs } from '../devices/opened-store.js';
@@ -526,8 +526,7 @@ export class ServedLegs implements WatchedMirror {
   }
 }
 
-const hasOneComplete = (legs: RecordedLegs | null): boolean =>
-  legs?.devices.filter(({ staleSince }) => staleSince === null).length === 1;
+const hasOneComplete = (legs: RecordedLegs | null): boolean => legs?.devices.filter(isComplete).length === 1;
 
 /** The kernel repeats a request after 15 s, and nothing is written to the mirror meanwhile. */
 const HELD_MS_MAX = 5000;

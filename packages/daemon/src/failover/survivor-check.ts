@@ -1,5 +1,6 @@
 import { withTimeout } from '@dmlog/base';
 import type { Effects, RecordedLeg, RecordedLegs } from '@dmlog/log';
+import { isComplete } from '@dmlog/log/internal';
 
 /** All I/O of the mirror waits for the check. After this time no leg has passed it. */
 const CHECK_MS_MAX = 1000;
@@ -43,7 +44,7 @@ export class SurvivorCheck {
 
   /** True: the log must not see this POSTSUSPEND yet. */
   defers({ devices, inTable }: RecordedLegs, seq: number, port: number, effects: Effects): boolean {
-    const complete = devices.slice(0, inTable).filter(({ staleSince }) => staleSince === null);
+    const complete = devices.slice(0, inTable).filter(isComplete);
     if (this.#isVoid || this.#sound !== null || complete.length < 2 || complete.length === inTable)
       return false;
     this.#checking ??= this.#check(complete);

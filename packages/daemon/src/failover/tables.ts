@@ -17,7 +17,7 @@ import {
 import { devicesOf, dropStandIn, makeStandIn, mirrorNameOf, withLogOn } from '@dmlog/device-mapper/internal';
 import { missingLegs, type SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
-import { matchLegs, RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { matchLegs, RECORD_LEGS_MAX, sourceFirst } from '@dmlog/log/internal';
 import { requireSameDisks } from './leg-search.js';
 
 /** The device whose table has the log of this uuid. */
@@ -108,8 +108,9 @@ export async function putFirst(
   probe: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<boolean> {
   const legs = await realLegs(device, uuid, probe);
-  const others = legs.filter((_, i) => i !== first);
-  return reloadWithLegs(run, device, uuid, [legs[first] as SurveyedLeg, ...others]);
+  const ordered = sourceFirst(legs, (_, i) => i === first);
+  if (ordered === null) throw new Error(`the table has no leg ${first}`);
+  return reloadWithLegs(run, device, uuid, ordered);
 }
 
 /** Gives the mirror its table with one more leg, in front. Returns false like {@link reloadWithLegs}. */

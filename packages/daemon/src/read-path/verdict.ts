@@ -3,13 +3,14 @@
 import { SECTOR_BYTES } from '@dmlog/base';
 import type { Range } from '@dmlog/block-device/internal';
 import type { DirtyLog, RecordedLegs } from '@dmlog/log';
+import { isComplete } from '@dmlog/log/internal';
 import type { ReadVerdict } from '../requests/served.js';
 
 export const unsure = (why: string): ReadVerdict => ({ kind: 'unsure', why });
 
 /** The verdict for a valid record. `doubt` says why a second leg may miss writes all the same, or is null. */
 export function verdictOf({ devices, inTable }: RecordedLegs, doubt: string | null): ReadVerdict {
-  const complete = devices.slice(0, inTable).filter(({ staleSince }) => staleSince === null);
+  const complete = devices.slice(0, inTable).filter(isComplete);
   const legs = complete.flatMap(({ deviceNumber, name, offsetSectors }) =>
     deviceNumber === null ? [] : { deviceNumber, name: name || deviceNumber, offsetSectors },
   );

@@ -3,7 +3,7 @@
  * reason for a refusal.
  */
 
-import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { isComplete, RECORD_LEGS_MAX, sourceFirst } from '@dmlog/log/internal';
 import {
   type Directive,
   keyOf,
@@ -21,12 +21,6 @@ const has = (legs: readonly SharedLeg[], identity: string | null): boolean =>
 export const reachOf = (report: Report, legs: SharedLegs, { identity }: SharedLeg): boolean | undefined =>
   report.key === keyOf(legs) ? report.reaches[identity] : undefined;
 
-/** The same legs, with a complete one first. Null if none is complete. */
-function completeFirst(used: readonly SharedLeg[]): SharedLeg[] | null {
-  const first = used.find(({ staleSince }) => staleSince === null);
-  return first === undefined ? null : [first, ...used.filter((leg) => leg !== first)];
-}
-
 /**
  * Records all legs but the first as stale, because kernels may write some region to the first leg alone.
  * `now`: seconds since 1970.
@@ -43,7 +37,7 @@ export const isCopying = ({ used }: SharedLegs): boolean =>
 
 /** Some leg besides the first counts as complete. */
 export const trustsOthers = (legs: SharedLegs | null): boolean =>
-  legs?.used.slice(1).some(({ staleSince }) => staleSince === null) === true;
+  legs?.used.slice(1).some(isComplete) === true;
 
 export const withAllCopied = (legs: SharedLegs): SharedLegs => ({
   ...legs,
@@ -66,7 +60,7 @@ export function planDrop(
     ...reports.map(({ failed }) => legs.used.filter(({ identity }) => failed.includes(identity))),
     legs.used.filter(isOutOfReach),
   ].filter((dead) => dead.length > 0);
-  const lost = losses.find((dead) => completeFirst(legs.used.filter((leg) => !dead.includes(leg))) !== null);
+  const lost = losses.find((dead) => legs.used.some((leg) => !dead.includes(leg) && isComplete(leg)));
   if (lost === undefined)
     return losses[0] === undefined
       ? null
@@ -76,7 +70,10 @@ export function planDrop(
     return !lost.includes(leg) && found.includes(false) && !found.includes(true);
   });
   const dead = [...lost, ...unproved];
-  const used = completeFirst(legs.used.filter((leg) => !dead.includes(leg)));
+  const used = sourceFirst(
+    legs.used.filter((leg) => !dead.includes(leg)),
+    isComplete,
+  );
   // The failed leg may have lost its cache, so it does not become the source either.
   if (used === null) return `leg ${namesOf(lost)} has failed, and no node reaches ${namesOf(unproved)}`;
   const gone = dead.map((leg) => ({ ...leg, staleSince: leg.staleSince ?? now, isNew: false }));
@@ -110,8 +107,8 @@ function planFirst(legs: SharedLegs, identity: string): SharedLegs | string | nu
   const first = legs.used.find((leg) => leg.identity === identity);
   if (first === undefined) return 'the mirror does not use that leg';
   if (first === legs.used[0]) return null;
-  if (first.staleSince !== null) return 'that leg lacks data: wait until the mirror is in sync';
-  return { ...legs, used: [first, ...legs.used.filter((leg) => leg !== first)] };
+  const used = sourceFirst(legs.used, (leg) => leg === first && isComplete(leg));
+  return used === null ? 'that leg lacks data: wait until the mirror is in sync' : { ...legs, used };
 }
 
 /** Null: the legs are as requested. A missing leg that is added comes back; any other is new. */
@@ -123,7 +120,7 @@ export function planChange(legs: SharedLegs, request: LegChangeRequest): SharedL
   const [first, ...rest] = legs.used.filter(({ identity }) => identity !== remove);
   if (first === undefined) return 'that is the only leg in use';
   const used =
-    completeFirst([first, ...rest]) ??
+    sourceFirst([first, ...rest], isComplete) ??
     (force ? [{ ...first, staleSince: null, isNew: false }, ...rest] : null);
   if (used === null)
     return 'no leg that would stay has all data: wait until the mirror is in sync, or give --lose-writes';
@@ -149,7 +146,7 @@ export function copyOf(
 
 /** The mirror could go on without the legs of these identities. */
 export const canSpare = ({ used }: SharedLegs, failed: readonly string[]): boolean =>
-  completeFirst(used.filter(({ identity }) => !failed.includes(identity))) !== null;
+  used.some((leg) => !failed.includes(leg.identity) && isComplete(leg));
 
 /**
  * The failed legs that a node reports. If the mirror cannot spare them all, the node reports only those that

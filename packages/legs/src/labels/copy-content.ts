@@ -1,6 +1,6 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, readHeader, readImageRecord, writeHeader, writeImageRecord } from '@dmlog/log';
-import { BITMAP_OFFSET, IMAGE_MAGIC } from '@dmlog/log/internal';
+import { BITMAP_OFFSET, IMAGE_MAGIC, isComplete } from '@dmlog/log/internal';
 import { type Allocate, allEnded, CopiesError, type RawDisk } from './labelled-disk.js';
 import {
   COPY_BLOCK_BYTES,
@@ -220,4 +220,4 @@ function orInto(target: Uint8Array, source: Uint8Array, from: number, to: number
 }
 
 const claimsOf = ({ devices, tracksLegs }: ImageRecord): number =>
-  2 * devices.filter(({ staleSince }) => staleSince === null).length + (tracksLegs === true ? 1 : 0);
+  2 * devices.filter(isComplete).length + (tracksLegs === true ? 1 : 0);

@@ -1,6 +1,6 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, type RecordedLeg, writeImageRecord } from '@dmlog/log';
-import { BITMAP_OFFSET, SECTOR_BYTES } from '@dmlog/log/internal';
+import { BITMAP_OFFSET, isComplete, SECTOR_BYTES } from '@dmlog/log/internal';
 import type { ClusterClaim } from './cluster.js';
 import { CopyContent, type IsMarked, type LogContent, type Piece } from './copy-content.js';
 import {
@@ -551,8 +551,6 @@ function hasItsMembers({ label, copies, wanted, failed }: Session): boolean {
     wanted.every((id) => ids.includes(id) || failed.has(id))
   );
 }
-
-const isComplete = ({ staleSince }: RecordedLeg): boolean => staleSince === null;
 
 /**
  * Whether the write that adds a leg was interrupted, so that its record may be paired with the earlier clean

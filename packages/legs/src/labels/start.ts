@@ -1,6 +1,7 @@
 /** Whether a labelled mirror may begin with the legs that are there (rule: a lone leg needs a witness). Pure. */
 
 import type { ImageRecord } from '@dmlog/log';
+import { isComplete, sourceFirst } from '@dmlog/log/internal';
 import { absentOf, doubtOf } from './epochs.js';
 import type { Label } from './label.js';
 
@@ -44,20 +45,19 @@ export function planLabelledStart(
   // In a cluster a missing leg comes back on all nodes at once.
   const candidates = record.devices.slice(0, isClustered ? record.inTable : undefined);
   const available = candidates.filter(({ identity }) => present.includes(identity ?? ''));
-  const complete = available.find(({ staleSince }) => staleSince === null);
-  const first =
-    complete ??
-    (isForced ? (available.find(({ identity }) => identity === label.leg) ?? available[0]) : undefined);
-  if (first === undefined) {
-    const absent = record.devices.flatMap(({ identity, staleSince }) =>
-      staleSince === null ? (identity ?? []) : [],
-    );
+  const complete = sourceFirst(available, isComplete);
+  const forced = isForced
+    ? (sourceFirst(available, ({ identity }) => identity === label.leg) ?? available)
+    : [];
+  const legs = complete ?? forced;
+  if (legs.length === 0) {
+    const absent = record.devices.filter(isComplete).flatMap(({ identity }) => identity ?? []);
     return { kind: 'stale', absent };
   }
   return {
     kind: 'start',
-    legs: [first, ...available.filter((leg) => leg !== first)].map(({ identity }) => identity as string),
-    copiesAll: complete === undefined,
-    isOverruled: doubt !== null || complete === undefined,
+    legs: legs.map(({ identity }) => identity as string),
+    copiesAll: complete === null,
+    isOverruled: doubt !== null || complete === null,
   };
 }

@@ -8,6 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { errorText, readTextFile, removeFile, writeWhole } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import { matchOf, recordAfterBareUse } from '@dmlog/legs';
+import { isComplete } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { MIRRORS_DIRECTORY } from '../declarations/files.js';
 import { probeLeg, type TypedDevice } from '../devices/block-device.js';
@@ -119,7 +120,7 @@ async function distrust(
   const identities = isClustered ? [] : bare.map(({ leg }) => leg?.identity ?? null);
   const next = recordAfterBareUse(record, identities, Math.floor(Date.now() / 1000));
   await (environment.distrustLog ?? distrustLog)(log.number, next);
-  if (next.devices.some(({ staleSince }) => staleSince === null)) return wins;
+  if (next.devices.some(isComplete)) return wins;
   // The log device refuses the next start. The file only adds the reason, and / may be read-only. In a
   // cluster it would outlast a choice that is made on another node.
   if (!isClustered) await recordInFile(start, bare, environment).catch(() => {});

@@ -2,6 +2,7 @@
 
 import { currentBoot } from '@dmlog/block-device/internal';
 import { type LegMatch, matchOf } from '@dmlog/legs';
+import { isComplete } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
 import { probeLeg, type TypedDevice } from '../devices/block-device.js';
@@ -44,9 +45,7 @@ async function unfitLegs(
       `${path} has the id of a leg of ${name}, but not its data, and is left alone; to make it a leg: dmlogctl leg replace ${name} <old> <new>`,
     );
   };
-  const complete = known.devices
-    .filter(({ staleSince }) => staleSince === null)
-    .map(({ identity }) => identity);
+  const complete = known.devices.filter(isComplete).map(({ identity }) => identity);
   const source = there.find(
     ({ leg, content }) => typeof content === 'object' && complete.includes(leg?.identity ?? ''),
   );

@@ -79,7 +79,7 @@ export async function copyFrom(
       await connection.request('distrust', { log: uuid, regions: runs, source: leg }, LEG_CHANGE_TIMEOUT_MS);
     return untilCopied(uuid, connection, environment);
   }
-  const reload = () => withLockedTables(environment, () => putFirst(leg, name, uuid, environment));
+  const reload = () => withLockedTables(environment, () => reloadWithSource(leg, name, uuid, environment));
   // An earlier run of this command may have changed the order.
   const { lines } = await readMirror(name, environment);
   const [first] = legsIn(lines.find((line) => parseMirrorLine(line)?.log.uuid === uuid) ?? '');
@@ -156,7 +156,7 @@ function* requestsFor(
   if (runs.length > 0) yield runs;
 }
 
-async function putFirst(
+async function reloadWithSource(
   leg: string,
   name: string,
   uuid: string,
@@ -165,11 +165,9 @@ async function putFirst(
   const device = await readMirror(name, environment);
   const isDone = await exchangeTable(environment.dmsetup, device, (lines) =>
     lines.map((line) => {
-      const mirror = parseMirrorLine(line);
-      if (mirror?.log.uuid !== uuid) return line;
-      const legArguments = mirror.rest.slice(1, 1 + 2 * Number(mirror.rest[0]));
-      const at = legArguments.findIndex((argument, i) => i % 2 === 0 && argument === leg);
-      if (at >= 0) return withLegFirst(line, at / 2);
+      if (parseMirrorLine(line)?.log.uuid !== uuid) return line;
+      const at = legsIn(line).findIndex(({ device }) => device === leg);
+      if (at >= 0) return withLegFirst(line, at);
       throw new CommandFailure(ExitCode.NOT_DONE, `${leg} is no longer a leg of ${name}`);
     }),
   );

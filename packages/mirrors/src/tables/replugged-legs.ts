@@ -8,6 +8,7 @@ import {
   isLabelled,
   labelledMirrorOf,
 } from '@dmlog/device-mapper/internal';
+import { sourceFirst } from '@dmlog/log/internal';
 import { LegFinder } from '../labels/leg-finder.js';
 import { tablesBy } from '../labels/scan.js';
 
@@ -44,7 +45,7 @@ export async function withPluggedLegs(line: string, known: readonly LegStatus[])
       return { device: found ?? device, offsetSectors, isSource, hasStayed: found === device };
     }),
   );
-  const first = legs.find(({ isSource }) => isSource);
-  if (first === undefined || legs.some(({ isSource, hasStayed }) => isSource && hasStayed)) return line;
-  return withLegs(line, [first, ...legs.filter((leg) => leg !== first)], true);
+  const ordered = sourceFirst(legs, ({ isSource }) => isSource);
+  if (ordered === null || legs.some(({ isSource, hasStayed }) => isSource && hasStayed)) return line;
+  return withLegs(line, ordered, true);
 }

@@ -33,7 +33,7 @@ export const READ_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/read-path/verdict.ts',
     on: 'dead legs',
     needs: isDirect,
-    find: '.filter(({ staleSince }) => staleSince === null)',
+    find: '.filter(isComplete)',
     replace: '',
   },
   {
