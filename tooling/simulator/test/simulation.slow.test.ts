@@ -63,6 +63,8 @@ const STORY_SEEDS = [
   3_730_117,
   // A held table acknowledges an fsync, and the leg that it replaces has writes in its cache.
   7_903_044, 7_903_302,
+  // The last complete leg dies after a drop. The source of a forced start is pulled.
+  7_900_599, 7_902_621,
   // A new leg fails before the daemon has read its label.
   7_700_042, 7_700_443,
   // A restarted daemon hears of a failed hot write only after the rebuild of that leg.

@@ -93,12 +93,22 @@ export class LabelLedger extends Ledger {
         if (disk.isWritten(region) && !this.#mayBeWritten.has(region))
           throw new SimulationFailure('I7', `${disk.name} takes an unused region for written`, { region });
       for (const region of this.#touched) {
-        if (!disk.isWritten(region) && hasData(acknowledged, region))
+        if (!disk.isWritten(region) && hasData(acknowledged, region) && !this.#wasLeftBehind(disk))
           throw new SimulationFailure('I1', `${disk.name} does not know a region as written`, { region });
         if (disk.isClean(region) && this.#differ(complete, region, true))
           throw new SimulationFailure('I1', `complete legs differ, and ${disk.name} says clean`, { region });
       }
     }
+  }
+
+  /** A leg that is dead now has gone on without this disk. Only a forced start uses it, and copies all regions. */
+  #wasLeftBehind({ label }: LabelledDisk): boolean {
+    return this.#subject.disks.some(
+      ({ state, label: later }) =>
+        state === 'dead' &&
+        (later?.settled ?? 0) > (label?.epoch ?? 0) &&
+        later?.legs.some(({ id, state }) => id === label?.leg && state === 'member') === false,
+    );
   }
 
   override checkHotWrites(node: number, regions: readonly number[]): void {

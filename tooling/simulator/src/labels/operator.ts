@@ -95,6 +95,8 @@ export class LabelOperator {
     ledger.isAllWritten = true;
     this.#wasRefused = false;
     this.#site.forgetOtherMachines();
+    // `--from` declares the other legs stale.
+    if (harm.needsWord) for (const disk of disks) if (disk !== source) harm.hit(disk);
     if (harm.needsWord)
       await this.#run(host, `up --from ${source.name}`, (dmlogctl) => dmlogctl.up({ from }));
     else await this.#run(host, 'up --force', (dmlogctl) => dmlogctl.up({ force: true }));
