@@ -1,7 +1,9 @@
+import { RegionBitmap } from '@dmlog/bitmap';
 import { expect, it } from 'vitest';
 import { type Entry, EntryType } from '../src/agreed/entries.js';
 import { ReplicatedState } from '../src/agreed/state.js';
 import { ClusterEffects } from '../src/cluster-effects.js';
+import { Commits } from '../src/node/commits.js';
 import { Recovery } from '../src/node/recovery.js';
 
 it('nothing is handed out that is being given back: whoever gets it next may recover it at the same time', () => {
@@ -41,4 +43,26 @@ it('what waits for the end of that is handed out at once where the group was los
   recovery.interrupt(effects);
   recovery.ask(state, 1, 1, 0, effects, () => 1);
   expect(recovery.handedOut).toBe(0);
+});
+
+it.each([
+  ['waits for the lease of a region that the node held before it joined', 0, []],
+  ['does not wait for the lease of another region', 3, [7]],
+])('a FLUSH %s', (_, region, answeredAtOnce) => {
+  const state = new ReplicatedState(4);
+  const other = state.meet(2, '2'.padStart(32, '0'));
+  state.ready(other, 1);
+  state.resumed(other);
+  state.lease(other, 1, -1);
+  const held = new RegionBitmap(4);
+  held.set(region);
+  const commits = new Commits();
+  commits.awaitLeases(held);
+  expect(commits.wait(7, 0)).toBe(true);
+  const answered: number[] = [];
+  commits.settle(state, 1, 1, (seq) => answered.push(seq));
+  expect(answered).toEqual(answeredAtOnce);
+  state.release(other);
+  commits.settle(state, 1, 1, (seq) => answered.push(seq));
+  expect([answered, commits.isEmpty]).toEqual([[7], true]);
 });

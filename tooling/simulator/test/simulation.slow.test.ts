@@ -71,6 +71,8 @@ const STORY_SEEDS = [
   5_920_001,
   // A disk is pulled and plugged again while a halt is cancelled.
   3_600_050,
+  // A daemon dies before it answers a FLUSH, and the joining nodes begin to copy that region.
+  3_650_476,
   // Another disk takes the number of a new leg just before the table is loaded.
   3_640_337,
   // A read meets a bad sector while hot extents cool, and reads go through the mirror.

@@ -1,3 +1,4 @@
+import type { RegionBitmap } from '@dmlog/bitmap';
 import type { ReplicatedState } from '../agreed/state.js';
 
 /**
@@ -32,6 +33,8 @@ export class Commits {
   #pending: Pending[] = [];
   #waiters: Waiter[] = [];
   #serial = 0;
+  /** See {@link awaitLeases}. */
+  #held: RegionBitmap | null = null;
 
   /** True if a request that comes now has nothing to wait for. */
   get isEmpty(): boolean {
@@ -63,6 +66,16 @@ export class Commits {
    */
   awaitPosition(position: number): void {
     this.#pending.push({ serial: ++this.#serial, number: 0, regions: [], position, isInPresence: false });
+  }
+
+  /**
+   * The group may have gone on without knowing of the marks `held`, and no change here names them all. Requests
+   * wait until no other node has one of them leased (rule: no recovery under a write).
+   */
+  awaitLeases(held: RegionBitmap): void {
+    if (held.count === 0) return;
+    this.#held = held;
+    if (this.isEmpty) this.awaitPosition(1);
   }
 
   /** The request waits for every change so far. False when there is no room. */
@@ -112,6 +125,7 @@ export class Commits {
     committed: number,
     answer: (seq: number, port: number) => void,
   ): void {
+    if (this.#held !== null && leasesAnyOf(state, nodeId, this.#held)) return;
     let settled = 0;
     for (const one of this.#pending) {
       if (one.position === 0 || one.position > committed || recoveredElsewhere(state, nodeId, one.regions))
@@ -119,6 +133,7 @@ export class Commits {
       settled++;
     }
     if (settled === 0) return;
+    this.#held = null;
     this.#pending.splice(0, settled);
     const next = this.#pending[0]?.number;
     // Numbers wrap: what waits for a change that is still pending is found by identity, not by order.
@@ -157,4 +172,10 @@ function recoveredElsewhere(state: ReplicatedState, nodeId: number, regions: rea
     const lessee = state.lessee(region);
     return lessee !== 0 && lessee !== nodeId;
   });
+}
+
+function leasesAnyOf({ nodes }: ReplicatedState, nodeId: number, regions: RegionBitmap): boolean {
+  return [...nodes.values()].some(
+    (node) => node.nodeId !== nodeId && node.leases.some((region) => regions.get(region)),
+  );
 }

@@ -357,6 +357,7 @@ export class Participation {
     this.#core.markLostWrites();
     if (replaced) commits.replaced(state.position, this.#isNewMember);
     else lifecycle.resendPresence(state);
+    commits.awaitLeases(this.#core.marks.regions);
     this.#isNewMember = false;
     lifecycle.resendSuspended();
   }

@@ -139,4 +139,12 @@ export const LEG_BUGS: readonly Mutation[] = [
     find: 'if (added.length > 0) await',
     replace: 'if (added.length < 0) await',
   },
+  {
+    name: 'let a restarted node write a region that another node copies',
+    seed: 3_650_476,
+    file: 'packages/cluster/src/node/participation.ts',
+    on: 'shared dead legs',
+    find: '    commits.awaitLeases(this.#core.marks.regions);\n',
+    replace: '',
+  },
 ];
