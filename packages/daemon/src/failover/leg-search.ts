@@ -73,7 +73,7 @@ export const byLabels = (search: LegSearch, labelled: LabelledLegs | undefined):
       };
 
 /** A disk as it was found. `sequence` null: it is known by its identity alone. */
-export type FoundDisk = Pick<RecordedLeg, 'deviceNumber' | 'identity' | 'sequence' | 'name'>;
+type FoundDisk = Pick<RecordedLeg, 'deviceNumber' | 'identity' | 'sequence' | 'name'>;
 
 /**
  * Rejects unless these device numbers still lead to the disks that were found under them. The number of a pulled

@@ -7,6 +7,7 @@ import type { Daemon } from '../daemon.js';
 import { type Disk, disk } from '../disk.js';
 import { LabError } from '../errors.js';
 import type { Machine } from '../machine.js';
+import { mirrorTable } from '../mirror.js';
 import { programPath } from '../programs.js';
 import type { FileSubject } from './file-loads.js';
 
@@ -83,11 +84,13 @@ export async function createMirror(machines: readonly Machine[], mirror: FileMir
 
 /** The table that takes dmlog's direct writes, with nothing above it and no daemon. */
 async function createKernelMirror(machine: Machine, name: string): Promise<void> {
-  const legs = `2 /dev/mapper/${name}-a 0 /dev/mapper/${name}-b 0`;
-  await machine.dmCreate(
-    name,
-    `0 ${SLICE_SECTORS.a} mirror core 2 ${2 ** 20} nosync ${legs} 1 handle_errors`,
-  );
+  const table = mirrorTable({
+    lengthSectors: SLICE_SECTORS.a,
+    log: { kind: 'core', args: [2 ** 20, 'nosync'] },
+    legs: [`/dev/mapper/${name}-a`, `/dev/mapper/${name}-b`],
+    features: ['handle_errors'],
+  });
+  await machine.dmCreate(name, table);
 }
 
 /** Neither kind of clustered mirror can be made with one leg. So the second fails under a write. */

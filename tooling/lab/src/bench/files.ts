@@ -40,7 +40,7 @@ const HOT: FileMirror = {
   peer: MD,
   warmMs: 2000,
 };
-/** No mirror of device-mapper writes faster. It keeps no log, so a crash leaves its legs different. */
+/** The ceiling of direct writes. It keeps no log, so a crash leaves its legs different. */
 const KERNEL: FileMirror = { name: 'kernel', title: 'dm mirror without a log', kind: 'kernel', peer: MD };
 const DEGRADED = { lacksLeg: true, onlyReads: true };
 const MD_DEGRADED: FileMirror = { ...MD, ...DEGRADED, name: 'md1', title: 'md, a leg missing' };

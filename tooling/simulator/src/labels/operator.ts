@@ -95,11 +95,11 @@ export class LabelOperator {
     ledger.isAllWritten = true;
     this.#wasRefused = false;
     this.#site.forgetOtherMachines();
-    // `--from` declares the other legs stale.
-    if (harm.needsWord) for (const disk of disks) if (disk !== source) harm.hit(disk);
-    if (harm.needsWord)
+    if (harm.needsWord) {
+      // `--from` declares the other legs stale.
+      for (const disk of disks) if (disk !== source) harm.hit(disk);
       await this.#run(host, `up --from ${source.name}`, (dmlogctl) => dmlogctl.up({ from }));
-    else await this.#run(host, 'up --force', (dmlogctl) => dmlogctl.up({ force: true }));
+    } else await this.#run(host, 'up --force', (dmlogctl) => dmlogctl.up({ force: true }));
     this.#forcing = host.command;
   }
 
