@@ -18,7 +18,6 @@ import { devicesOf, dropStandIn, makeStandIn, mirrorNameOf, withLogOn } from '@d
 import { missingLegs, type SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { matchLegs, RECORD_LEGS_MAX, sourceFirst } from '@dmlog/log/internal';
-import { requireSameDisks } from './leg-search.js';
 
 /** The device whose table has the log of this uuid. */
 export async function deviceOf(run: Dmsetup, uuid: string): Promise<LiveDevice | null> {
@@ -118,11 +117,12 @@ export async function putBack(
   run: Dmsetup,
   device: LiveDevice,
   uuid: string,
-  first: RecordedLeg,
+  first: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>,
   probe: (deviceNumber: string) => Promise<NamedLeg>,
+  verify: () => Promise<void>,
 ): Promise<boolean> {
   const legs = [first, ...(await realLegs(device, uuid, probe))].slice(0, RECORD_LEGS_MAX);
-  return reloadWithLegs(run, device, uuid, legs, () => requireSameDisks(probe, [first]));
+  return reloadWithLegs(run, device, uuid, legs, verify);
 }
 
 async function realLegs(

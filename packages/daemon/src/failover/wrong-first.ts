@@ -5,7 +5,7 @@ import { planLoss, type SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import type { ImageDoubt } from '@dmlog/log/internal';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
-import { byLabels, type LegSearch } from './leg-search.js';
+import { byLabels, type LegSearch, requireSameDisks } from './leg-search.js';
 import { isReadable } from './probe-legs.js';
 import { putBack, putFirst, reloadWithLegs, surveyTable } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
@@ -45,10 +45,10 @@ export async function planRightFirst(
   const { find, locate = find, look } = byLabels(search, labelled);
   for (const leg of absent.devices) {
     const deviceNumber = await locate(leg, absent.boot);
+    if (deviceNumber === null) continue;
     // A disk that was plugged again has another sequence number.
-    const sequence = leg.identity === null ? leg.sequence : null;
-    if (deviceNumber !== null)
-      return (device) => putBack(run, device, uuid, { ...leg, deviceNumber, sequence }, look);
+    const first = { ...leg, deviceNumber, sequence: leg.identity === null ? leg.sequence : null };
+    return (device) => putBack(run, device, uuid, first, search.look, () => requireSameDisks(look, [first]));
   }
   return null;
 }
