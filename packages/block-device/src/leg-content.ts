@@ -6,12 +6,11 @@ import { SECTOR_BYTES } from '@dmlog/base';
 import { readImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { alignedBuffer } from './aligned.js';
+import { BLOCK_BYTES, piecesOf, type Range } from './copy-range.js';
 import { closeDescriptor, O, openDescriptor, readDescriptor } from './descriptor.js';
 import { signatureOf } from './leg-signature.js';
 import { nodePathsOf } from './sysfs.js';
 
-/** The unit of the comparison: no region is smaller, and direct I/O accepts it on every disk. */
-const BLOCK_BYTES = 4096;
 const CHUNK_BYTES = 256 * 1024;
 /** Read from each leg. Smaller mirrors are compared whole. */
 const CHUNKS_MAX = 128;
@@ -70,7 +69,7 @@ export async function whyNotLeg({
 }: LegReturn): Promise<string | null> {
   const bytes = sectors * SECTOR_BYTES;
   const comparison = await withReader(candidate, (ofCandidate) =>
-    withReader(source, (ofSource) => compare(ofCandidate, ofSource, bytes)),
+    withReader(source, (ofSource) => compareContent(ofCandidate, ofSource, bytes)),
   );
   // After the data: a region is dirty before it is written, and stays so while a leg is missing.
   const clean =
@@ -112,37 +111,57 @@ interface Comparison {
   readonly byZeros: number[];
 }
 
-async function compare(candidate: Read, source: Read, bytes: number): Promise<Comparison> {
+/**
+ * Compares two legs in some places. A bad sector proves nothing about the candidate, so its chunk is left out. Of
+ * the first chunk, which has the superblock, only its block is. Rejects if a leg fails most reads.
+ */
+export async function compareContent(candidate: Read, source: Read, bytes: number): Promise<Comparison> {
   const comparison: Comparison = { hasCommonData: false, hasData: false, byData: [], byZeros: [] };
-  for (const start of chunksOf(bytes)) {
-    const length = Math.floor(Math.min(CHUNK_BYTES, bytes - start) / BLOCK_BYTES) * BLOCK_BYTES;
-    const own = await candidate(start, length);
-    // A bad sector of the source proves nothing about the candidate.
-    const other = await source(start, length).catch((error: unknown) => {
-      if (start === 0) throw error;
-      return null;
-    });
-    for (let at = 0; other !== null && at < length; at += BLOCK_BYTES) {
-      const [a, b] = [own.subarray(at, at + BLOCK_BYTES), other.subarray(at, at + BLOCK_BYTES)];
-      const hasData = !areEqual(a, ZEROS);
-      comparison.hasData ||= hasData;
-      if (areEqual(a, b)) comparison.hasCommonData ||= !areEqual(a.subarray(1), a.subarray(0, -1));
-      else (hasData && !areEqual(b, ZEROS) ? comparison.byData : comparison.byZeros).push(start + at);
+  let failure: unknown;
+  const compares = async ({ from, length }: Range): Promise<boolean> => {
+    try {
+      addBlocks(comparison, await candidate(from, length), await source(from, length), from);
+      return true;
+    } catch (error) {
+      failure = error;
+      return false;
     }
+  };
+  const comparesAnyBlock = async (chunk: Range): Promise<boolean> => {
+    let isAny = false;
+    for (const block of piecesOf(chunk, BLOCK_BYTES)) isAny = (await compares(block)) || isAny;
+    return isAny;
+  };
+  const chunks = chunksOf(bytes);
+  let leftOut = 0;
+  for (const chunk of chunks) {
+    if (await compares(chunk)) continue;
+    const isUnreadable = chunk.from === 0 ? !(await comparesAnyBlock(chunk)) : 2 * ++leftOut > chunks.length;
+    if (isUnreadable) throw failure;
   }
   return comparison;
 }
 
+function addBlocks(comparison: Comparison, own: Uint8Array, other: Uint8Array, from: number): void {
+  for (let at = 0; at < Math.max(own.length, other.length); at += BLOCK_BYTES) {
+    const [a, b] = [own.subarray(at, at + BLOCK_BYTES), other.subarray(at, at + BLOCK_BYTES)];
+    const hasData = !areEqual(a, ZEROS);
+    comparison.hasData ||= hasData;
+    if (areEqual(a, b)) comparison.hasCommonData ||= !areEqual(a.subarray(1), a.subarray(0, -1));
+    else (hasData && !areEqual(b, ZEROS) ? comparison.byData : comparison.byZeros).push(from + at);
+  }
+}
+
 const areEqual = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0;
 
-/** Byte positions, in ascending order. */
-function chunksOf(bytes: number): number[] {
+/** In ascending order, and of whole blocks. */
+function chunksOf(bytes: number): Range[] {
   const count = Math.ceil(bytes / CHUNK_BYTES);
   const step = Math.max(1, (count - HEAD_CHUNKS) / (CHUNKS_MAX - HEAD_CHUNKS));
-  return Array.from(
-    { length: Math.min(count, CHUNKS_MAX) },
-    (_, i) => (i < HEAD_CHUNKS ? i : HEAD_CHUNKS + Math.floor((i - HEAD_CHUNKS) * step)) * CHUNK_BYTES,
-  );
+  return Array.from({ length: Math.min(count, CHUNKS_MAX) }, (_, i) => {
+    const from = (i < HEAD_CHUNKS ? i : HEAD_CHUNKS + Math.floor((i - HEAD_CHUNKS) * step)) * CHUNK_BYTES;
+    return { from, length: Math.floor(Math.min(CHUNK_BYTES, bytes - from) / BLOCK_BYTES) * BLOCK_BYTES };
+  });
 }
 
 async function inCleanRegions(
