@@ -246,13 +246,16 @@ it('copies regions in which a scrub found a difference, also one that is marked 
   expect([0, 1, 2].map((region) => standing(state, region))).toEqual(['clean', 'work', 'work']);
 });
 
-it('lets no write go to the first leg alone before the record knows of that', () => {
+it.each([
+  ['before the record knows of that', 'holdsOneLeg'],
+  ['while the other node of two is not fenced', 'holdsMarks'],
+] as const)('lets no write go to the first leg alone %s', (_, hold) => {
   const { daemon, table, state } = live(0);
   daemon.ask(table, 'GET_RESYNC_WORK');
   daemon.ask(table, 'SET_REGION_SYNC', 0, 0);
   expect(standing(state, 0)).toBe('given up');
   for (const holds of [true, false]) {
-    daemon.replica.steering.holdsOneLeg = holds;
+    daemon.replica.steering[hold] = holds;
     expect(daemon.replica.mustWait(0)).toBe(holds);
   }
 });

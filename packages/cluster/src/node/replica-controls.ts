@@ -16,7 +16,7 @@ export class ReplicaControls {
   readonly recoveryHolds = new Set<string>();
   /** A request for work is left unanswered, for a hold that ends in a moment. */
   defersWork = false;
-  /** A FLUSH of new marks is not answered. */
+  /** A FLUSH of new marks is not answered. A write to one leg needs no mark, so it waits as for `holdsOneLeg`. */
   holdsMarks = false;
   /** Every FLUSH fails. Under `handle_errors` the kernel then holds its writes for the next table. */
   failsFlush = false;

@@ -263,7 +263,8 @@ export class Replica {
    */
   get imageShowsGivenUp(): boolean {
     const { state, member } = this.#core;
-    if (this.steering.holdsOneLeg && state?.givenUp.count !== 0) return false;
+    const { holdsOneLeg, holdsMarks } = this.steering;
+    if ((holdsOneLeg || holdsMarks) && state?.givenUp.count !== 0) return false;
     return this.image === null || state === null || (member as Member).disk.marks >= state.givenUpAt;
   }
 

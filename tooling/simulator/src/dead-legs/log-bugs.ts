@@ -20,4 +20,12 @@ export const LOG_BUGS: readonly Mutation[] = [
     find: 'if (isDefault && this.#outage.isOutdated) clean.fill(false);',
     replace: '',
   },
+  {
+    name: 'let a lone node write one leg before the other is fenced',
+    seed: 4_660_080,
+    file: 'packages/cluster/src/node/replica.ts',
+    on,
+    find: '(holdsOneLeg || holdsMarks)',
+    replace: 'holdsOneLeg',
+  },
 ];
