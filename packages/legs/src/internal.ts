@@ -45,7 +45,16 @@ export {
 export { LEG_PROBE_MS } from './flap-backoff.js';
 export { type Cluster, type ClusterClaim, claimOf, whyOtherCluster } from './labels/cluster.js';
 export { CopyContent, firstContent } from './labels/copy-content.js';
-export { absentOf, covers, doubtOf, nextEpoch, settle, sortLabels, whyNotBehind } from './labels/epochs.js';
+export {
+  absentOf,
+  covers,
+  doubtOf,
+  type Epoch,
+  nextEpoch,
+  settle,
+  sortLabels,
+  whyNotBehind,
+} from './labels/epochs.js';
 export {
   ID_BYTES,
   isWitness,

@@ -117,6 +117,10 @@ class LabelledMirror implements LabelledLegs {
     this.copies.epochStore ??= store;
   }
 
+  shareEpochs(store: EpochStore): void {
+    this.copies.epochStore = store;
+  }
+
   offsetOf(identity: string): number {
     return this.#finder.labelOf(identity)?.dataOffsetSectors ?? 0;
   }

@@ -130,6 +130,8 @@ export interface LabelledLegs {
   readonly whyNotLeg: (subject: LegReturn) => Promise<string | null>;
   /** Sets the store of the mirror's epoch. Only the first call counts. */
   keepEpochs(store: EpochStore): void;
+  /** Replaces that store with the one of a cluster's group. */
+  shareEpochs?(store: EpochStore): void;
   /** The legs of the live table. Null: there is none. */
   survey(): Promise<SurveyedLeg[] | null>;
   /** See `LogCopies.findSources`. Rejects if no current copy can be read. */

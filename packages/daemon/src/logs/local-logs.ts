@@ -1,5 +1,3 @@
-import { parseJson } from '@dmlog/base';
-import type { EpochStore } from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
@@ -16,7 +14,7 @@ import type { LegsDirectory } from '../failover/memory-legs.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
-import type { RuntimeRecord } from '../state/runtime-record.js';
+import { openEpochStore } from '../state/epoch-store.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 import type { FoundLogInit, LogInit, LogKind } from './log-factory.js';
 import { type KeptLog, ServedLog } from './served-log.js';
@@ -146,22 +144,4 @@ export class LocalLogs implements LogKind {
       checkHotWrites: () => this.#init.checkHotWrites(name.uuid),
     });
   }
-}
-
-import * as z from 'zod';
-
-const StoredEpoch = z.object({ epoch: z.number(), settled: z.number(), tags: z.array(z.string()) });
-
-/**
- * Saves a labelled mirror's epoch for the next daemon (rule: a restart forgets nothing), which may reach only
- * a leg that was dropped a moment ago, and no witness.
- *
- * @param isRestored false for a new table: its start may have been forced from an older leg.
- */
-function openEpochStore(record: RuntimeRecord, isRestored: boolean): EpochStore {
-  return {
-    reached: isRestored ? parseJson(StoredEpoch, record.read() ?? '') : null,
-    keep: ({ epoch, settled, tags }) =>
-      record.write({ epoch, settled, tags: tags.slice(0, epoch - settled + 1) }),
-  };
 }

@@ -49,9 +49,9 @@ export interface CopiesAccess {
   onFailed?(leg: string, error: unknown): void;
 }
 
-/** Carries the newest epoch from one process to the next. */
+/** Carries the newest epoch to the next process, or to other nodes. */
 export interface EpochStore {
-  /** The epoch that an earlier process reached. Legs that are behind it are not trusted. */
+  /** The epoch that another process has reached. Legs that are behind it are not trusted. */
   readonly reached: Epoch | null;
   keep(epoch: Epoch): void;
 }
@@ -315,8 +315,9 @@ export class LogCopies {
   }
 
   async #requireCurrent(label: Label, present: readonly string[]): Promise<void> {
-    const reached = this.#known ?? this.epochStore?.reached ?? null;
-    const isBehind = reached !== null && !covers(label, reached);
+    const isBehind = [this.#known, this.epochStore?.reached].some(
+      (one) => one != null && !covers(label, one),
+    );
     const needsWitness = !isBehind && this.#isInUse && absentOf(label, present).length > 0;
     if (isBehind || (needsWitness && doubtOf(label, present, await this.witnessOf(label)) === 'overtaken'))
       throw new CopiesError('the legs that can be read have an outdated copy of the log');

@@ -21,6 +21,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: 'image !== undefined) return null;',
   },
   {
+    name: 'a new writer trusts a leg that has left',
+    seed: 8_660_052,
+    on: 'shared labels',
+    file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
+    find: 'init.labelled.shareEpochs?.(this.#epoch);',
+    replace: '',
+  },
+  {
     name: 'a lone leg starts without a witness',
     seed: 7_000_002,
     on: 'labels',
@@ -63,7 +71,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a restart forgets the epoch',
     seed: 7_700_298,
     on: 'labels',
-    file: 'packages/daemon/src/logs/local-logs.ts',
+    file: 'packages/daemon/src/state/epoch-store.ts',
     find: 'reached: isRestored ?',
     replace: 'reached: false ?',
   },

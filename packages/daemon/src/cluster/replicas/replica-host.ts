@@ -10,6 +10,7 @@ import { DeviceIo } from '../../logs/device-io.js';
 import { Unanswered } from '../../requests/pending-requests.js';
 import type { FenceGate } from '../fencing/gate.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
+import { SharedEpoch } from '../legs/shared-epoch.js';
 import { SharedCopies } from '../log-device-failover/shared-copies.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
 import { GroupConnection } from './group-connection.js';
@@ -55,6 +56,7 @@ export class ReplicaHost {
   #hasSuccessor = false;
   #marksUnknown = false;
   readonly #copies: SharedCopies | null;
+  readonly #epoch: SharedEpoch | null = null;
   #closed = false;
   #lastTickMs = -1;
   readonly #warnings: ReplicaWarnings;
@@ -121,6 +123,14 @@ export class ReplicaHost {
     this.fence = parts.fencing?.gateOf(this) ?? null;
     this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
     this.#copies = init.devices === undefined ? null : new SharedCopies(this, init.devices);
+    if (init.labelled !== undefined) {
+      this.#epoch = new SharedEpoch(
+        this,
+        parts.state?.note?.(init.uuid, 'epoch') ?? null,
+        kept?.history != null,
+      );
+      init.labelled.shareEpochs?.(this.#epoch);
+    }
     // The copies on the legs need no log in memory to stand in for them.
     this.standby =
       deviceNumber === null || init.labelled !== undefined
@@ -247,6 +257,7 @@ export class ReplicaHost {
     this.fence?.close();
     this.coordinator?.close(isGone);
     this.standby?.close();
+    if (isGone) this.#epoch?.discard();
   }
 
   /**
@@ -375,6 +386,7 @@ export class ReplicaHost {
       this.coordinator?.afterStep();
       this.standby?.afterStep();
       this.#copies?.afterStep();
+      this.#epoch?.afterStep();
       this.#replicaIo.checks?.afterStep();
     }
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
