@@ -17,7 +17,7 @@ import { Ticker } from './base/ticker.js';
 import type { DaemonConfig } from './config/schema.js';
 import { dmsetupOnThread } from './devices/dmsetup-shell.js';
 import type { OpenedStore } from './devices/opened-store.js';
-import { allocateImage, openStore } from './devices/store.js';
+import { allocateImage, hidesFailedLeg, openStore } from './devices/store.js';
 import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';
 import { permitted } from './devices/table-permits.js';
 import { type LegFailover, openLegFailover } from './failover/leg-failover.js';
@@ -201,6 +201,7 @@ class Daemon implements RunningDaemon {
     const { logs, counters, replyLate } = this.#dispatcher;
     const served = () => [...logs.entries()].map(([, log]) => log);
     const hasOwnDevices = !config.unsafeAcceptUserRequests && parts.legDevices === undefined;
+    const hasOwnMirrors = hasOwnDevices && parts.openStore === undefined;
     this.#health = hasOwnDevices ? new HealthWatch(served, logger) : null;
     const logTypes: LogTypes = parts.logTypes ?? new Map();
     this.#factory = new LogFactory({
@@ -216,8 +217,8 @@ class Daemon implements RunningDaemon {
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
           openLegs: parts.legDevices?.open,
-          traffic:
-            parts.legTraffic ?? (hasOwnDevices && parts.openStore === undefined ? legTraffic : undefined),
+          traffic: parts.legTraffic ?? (hasOwnMirrors ? legTraffic : undefined),
+          hidesFailedLeg: parts.hidesFailedLeg ?? (hasOwnMirrors ? hidesFailedLeg : undefined),
           areReadsDirect: this.#readPaths.isDirect,
         },
         again,
@@ -461,6 +462,8 @@ export interface DaemonParts {
   readonly legDevices?: LegSearch & { readonly open: typeof openLegs };
   /** The counters of writes on legs. Default: those in sysfs, unless the devices are not the system's. */
   readonly legTraffic?: (() => LegTraffic) | undefined;
+  /** Whether a log's table lacks `handle_errors`, and shows a failed leg. Default: as for `legTraffic`. */
+  readonly hidesFailedLeg?: ((uuid: string) => Promise<boolean>) | undefined;
   /** The devices of mirrors with direct reads. Default: this machine's. */
   readonly readSite?: ReadDevices;
   /**

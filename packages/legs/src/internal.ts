@@ -80,7 +80,15 @@ export {
 } from './labels/layout.js';
 export { type CopiesAccess, type EpochStore, LogCopies, type ReadLog } from './labels/log-copies.js';
 export { type LabelledStart, planLabelledStart, type StartFacts } from './labels/start.js';
-export { describes, type LossPlan, missingLegs, planLoss, type SeenLeg, withFailed } from './leg-loss.js';
+export {
+  describes,
+  type LossPlan,
+  missingLegs,
+  planLoss,
+  type SeenLeg,
+  withFailed,
+  withFirstAlone,
+} from './leg-loss.js';
 export {
   blankLabel,
   CopyDisk,

@@ -55,6 +55,17 @@ export function planLoss(
   return { kind: 'leave', record: { ...recorded, devices }, legs, dead };
 }
 
+/**
+ * The record of a plan for a table without `handle_errors`. Until the reload, its kernel writes a region that a
+ * leg has failed to the first leg alone, and acknowledges that.
+ */
+export function withFirstAlone(record: RecordedLegs, now: number): RecordedLegs {
+  const [first, ...others] = record.devices;
+  if (first === undefined || !isComplete(first)) return record;
+  const stale = others.map((leg) => (isComplete(leg) ? { ...leg, staleSince: now, isNew: true } : leg));
+  return { ...record, devices: [first, ...stale] };
+}
+
 /** The same legs, but those with these device numbers count as failed, whatever health the kernel reports. */
 export function withFailed(seen: readonly SeenLeg[], failed: readonly string[]): SeenLeg[] {
   return seen.map((leg) => (failed.includes(leg.deviceNumber) ? { ...leg, health: 'S' } : leg));

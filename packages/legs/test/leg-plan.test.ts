@@ -2,7 +2,7 @@ import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { describe, expect, it } from 'vitest';
 import { legFailed, legSeen, NO_FLAPS, REMEMBERED_MS, RETURNS_MAX, STEADY_MS } from '../src/flap-backoff.js';
-import { missingLegs, planLoss, type SeenLeg } from '../src/leg-loss.js';
+import { missingLegs, planLoss, type SeenLeg, withFirstAlone } from '../src/leg-loss.js';
 
 const NOW = 5000;
 const leg = (n: number, more: Partial<RecordedLeg> = {}): RecordedLeg => ({
@@ -108,4 +108,12 @@ describe('a leg that comes back', () => {
     const gone = legSeen(there.next, false, 20);
     expect(legSeen(gone.next, true, 10 + STEADY_MS).verdict).toBe('wait');
   });
+});
+
+it('without handle_errors only the first leg stays complete, unless it is the one that has failed', () => {
+  const staleOf = (...legs: RecordedLeg[]) =>
+    withFirstAlone(record(...legs), NOW).devices.map((one) => one.staleSince);
+  const dead = { staleSince: 1000 };
+  expect(staleOf(leg(0), leg(1, dead), leg(2))).toEqual([null, 1000, NOW]);
+  expect(staleOf(leg(0, dead), leg(1), leg(2))).toEqual([1000, null, null]);
 });

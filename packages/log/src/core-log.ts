@@ -141,8 +141,9 @@ export class CoreLog implements DirtyLog {
     this.#setInSync(region, effects);
   }
 
-  /** The daemon's copy has failed. The kernel gets no region before the next RESUME either. */
+  /** A copy has failed, and the kernel does not report that. It gets no region before the next RESUME. */
   copyFailed(): void {
+    this.#work.lease = -1;
     this.#work.stop();
     this.commit();
   }

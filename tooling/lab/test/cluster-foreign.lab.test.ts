@@ -23,15 +23,22 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.powerCut());
 
-async function begin(uuid: string, { options = '', features = ' 1 handle_errors' } = {}): Promise<void> {
+async function removeMirror(): Promise<void> {
   await onAll((rig) => rig.machine.run('dmsetup remove m', { check: false }));
   await onAll((rig) => rig.heal('b'));
   disks.log.write(0, Buffer.alloc(4096));
+}
+
+const tableOf = (rig: Rig, uuid: string, features: string): string =>
+  rig
+    .table('a', 'b')
+    .replace(/LVM-m disk \S+/, `${uuid} clustered-disk /dev/mapper/log`)
+    .replace(' 1 handle_errors', features);
+
+async function begin(uuid: string, { options = '', features = ' 1 handle_errors' } = {}): Promise<void> {
+  await removeMirror();
   for (const rig of nodes) {
-    const table = rig.table('a', 'b').replace(/LVM-m disk \S+/, `${uuid} clustered-disk /dev/mapper/log`);
-    await rig.machine.run(`dmsetup create m ${options}`, {
-      input: table.replace(' 1 handle_errors', features),
-    });
+    await rig.machine.run(`dmsetup create m ${options}`, { input: tableOf(rig, uuid, features) });
     await rig.becomes('a b in sync');
     await expect.poll(async () => (await logOf(rig))?.dirtyCount, SLOW).toBe(0);
   }
@@ -67,6 +74,20 @@ it('legs that differ after a failed fsync without handle_errors are copied', asy
   await rig.ctl('recover m');
   await onAll((one) => one.becomes('a b in sync'));
   await rig.machine.run(WRITE);
+  expect(legsEqual(disks.a, disks.b)).toBe(true);
+});
+
+it('a resync whose copies have failed without handle_errors does not end, and is repeated', async () => {
+  const [rig] = nodes;
+  await removeMirror();
+  disks.a.randomize(2);
+  await rig.killEnd('b');
+  await rig.machine.run('dmsetup create m', { input: tableOf(rig, 'uncopied', '') });
+  await expect.poll(async () => (await logOf(rig))?.needsTable, SLOW).toBe('lost-writes');
+  expect((await rig.ctl('doctor', false)).code).toBe(1);
+  await rig.heal('b');
+  await rig.ctl('recover m');
+  await rig.becomes('a b in sync');
   expect(legsEqual(disks.a, disks.b)).toBe(true);
 });
 

@@ -1,13 +1,10 @@
-import { beforeAll, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { type Disks, Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
-/**
- * Without `handle_errors` a leg fails one fsync. The kernel then forgets the failure, and writes each region that
- * it has written once to the first leg alone.
- */
+/** Without `handle_errors` the kernel hides that a leg has failed an fsync or a copy, and soon forgets it. */
 const lab = useLab();
 const WRITE = 'dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 oflag=direct';
 let disks: Disks;
@@ -32,15 +29,22 @@ async function restartWithHold(): Promise<void> {
   rig.singled = await startSingled(rig.machine, { args: ['--log-level', 'info'] });
 }
 
-it.for(MIRRORS)(
-  'doctor tells that the legs differ, and recover copies: $type log, legs of $of',
-  async ({ type, of }) => {
+describe.for(MIRRORS)('$type log, legs of $of', ({ type, of }) => {
+  beforeAll(async () => {
     if (of === 'the operator') await restartWithHold();
-    const { machine, singled } = rig;
+  });
+
+  async function create(): Promise<void> {
     const table = rig.table('a', 'b').replace(' 1 handle_errors', '');
-    await machine.run(`dmsetup create m${of === 'LVM' ? ' --uuid LVM-m' : ''}`, {
+    await rig.machine.run(`dmsetup create m${of === 'LVM' ? ' --uuid LVM-m' : ''}`, {
       input: type === 'disk' ? table : table.replace(/4 LVM-m disk \S+/, '3 core core'),
     });
+  }
+
+  // The kernel then writes each region that it has written once to the first leg alone.
+  it('doctor tells that the legs differ after a failed fsync, and recover copies', async () => {
+    const { machine, singled } = rig;
+    await create();
     await machine.waitInSync('m');
     if (of === 'dmlog') await expect.poll(() => rig.isWhole(), SLOW).toBe(true);
     else await expect.poll(async () => (await singled.status()).logs[0], SLOW).toHaveProperty('deviceFaults');
@@ -59,5 +63,23 @@ it.for(MIRRORS)(
     expect((await singled.status()).logs[0]?.needsTable).toBeNull();
     await machine.dmRemove('m');
     expect(legsEqual(disks.a, disks.b)).toBe(true);
-  },
-);
+  });
+
+  it('a resync whose copies have failed does not end, and is repeated', async () => {
+    const { machine } = rig;
+    const refusals = () => rig.errors().filter((line) => line.includes('STAYS OUT OF SYNC')).length;
+    const before = refusals();
+    disks.a.randomize(before + 1);
+    disks.log.write(0, Buffer.alloc(4096));
+    await rig.kill('b');
+    await create();
+    await expect.poll(refusals, SLOW).toBe(before + 1);
+    expect((await rig.ctl('doctor', false)).code).toBe(1);
+    if (of === 'dmlog') await expect.poll(() => rig.errors().at(-1), SLOW).toMatch(/LEG b IS DEAD/);
+    await rig.heal('b');
+    if (of === 'dmlog') await expect.poll(() => rig.isWhole(), SLOW).toBe(true);
+    else await rig.ctl('recover m');
+    await machine.dmRemove('m');
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+});

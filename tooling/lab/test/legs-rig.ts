@@ -123,6 +123,13 @@ export class Rig {
   }
 
   kill = (leg: DiskName) => this.#exchange(leg, `0 ${this.#disks[leg]?.sectors} error`);
+  /** The last page of the leg fails reads and writes. No probe meets it. */
+  killEnd = (leg: DiskName) => {
+    const end = (this.#disks[leg]?.sectors ?? 0) - 8;
+    return this.machine.run(`dmsetup load ${leg} && dmsetup resume ${leg}`, {
+      input: `0 ${end} linear ${this.machine.device(leg)} 0\n${end} 8 error`,
+    });
+  };
   /** Unlike {@link kill}, this fails flushes too. Needs the module dm-flakey. */
   failWrites = (leg: DiskName) =>
     this.#exchange(leg, `${this.#good(leg).replace('linear', 'flakey')} 0 3600 1 error_writes`);

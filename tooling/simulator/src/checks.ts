@@ -32,7 +32,7 @@ export class Checks {
   readonly #coverage: Coverage;
   /** Null on one machine. */
   readonly outcasts: Outcasts | null;
-  readonly #lostWrites: LostWrites;
+  readonly lostWrites: LostWrites;
   readonly newLeg: NewLeg;
   readonly #glances: Glances;
   #legsVersion = -1;
@@ -57,7 +57,7 @@ export class Checks {
     this.#disk = disk;
     this.#coverage = coverage;
     const membersOf = (machine: Device) => this.#membersOf(machine);
-    this.#lostWrites = new LostWrites(legs, machines, coverage, (region) =>
+    this.lostWrites = new LostWrites(legs, machines, coverage, (region) =>
       machines.some((one) => membersOf(one).some(({ state }) => state?.stale.get(region) === true)),
     );
     this.newLeg = new NewLeg(legs, machines);
@@ -265,7 +265,7 @@ export class Checks {
   /** Nothing is promised of what the machine reads of the region: see {@link Outcasts}. */
   mayReadOld(machine: Device, region: number): boolean {
     const { outcasts } = this;
-    if (this.newLeg.isUnseen || this.#lostWrites.mayBeRead(region)) return true;
+    if (this.newLeg.isUnseen || this.lostWrites.mayBeRead(region)) return true;
     if (outcasts === null) return false;
     return (
       outcasts.isOut(machine) ||

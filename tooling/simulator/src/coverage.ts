@@ -67,6 +67,7 @@ export const SITUATIONS = [
   'leg lost writes by a failed flush',
   'witness of a lost cache died',
   'leg exchanged for an empty one',
+  'failure hidden for want of handle_errors',
   'leg unplugged',
   'leg died for good',
   'leg came back stale',

@@ -219,6 +219,7 @@ export class DaemonProcess implements SystemUser {
       openState: () =>
         new RuntimeState({ runtimeDir: ground.runtimeDir, logger, binding: mapping, bootId: ground.bootId }),
       legTraffic: ground.trafficOf?.(this),
+      hidesFailedLeg: ground.lettersOf?.(this),
       findName: async () => null,
       dmsetup: (args, input = '') => this.dmsetup(args, input),
       tableLock: () => (ground.lockTables === undefined ? () => {} : ground.lockTables(this)),

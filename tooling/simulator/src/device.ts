@@ -123,8 +123,7 @@ export class Device implements MirrorIo, LegIo {
     this.#landings.push({
       // The kernel hears of a failure when both legs have answered.
       run: () => {
-        const isHeard =
-          disks?.failsUnheard === true || (bio.left === 1 && this.volume.parameters.handlesErrors);
+        const isHeard = disks?.failsUnheard === true || bio.left === 1;
         const losesCache = legs.failsFlush[leg] === true && isHeard && !this.volume.isOut(this);
         this.machine.isWitness ||= losesCache;
         done(legs.flushLeg(leg, losesCache));

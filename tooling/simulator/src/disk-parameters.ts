@@ -8,7 +8,7 @@ export interface DiskFaultParameters {
   readonly flushRate: number;
   /** A leg is to fail its next flush. */
   readonly lossRate: number;
-  /** The flush that fails may be one of the kernel's, which nothing tells the daemon about. */
+  /** A leg may fail the kernel's flush long before the other leg answers, and the kernel reports it. */
   readonly failsUnheard: boolean;
   /** A leg of a local mirror is exchanged for an empty disk. */
   readonly exchangeRate: number;

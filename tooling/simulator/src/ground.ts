@@ -36,6 +36,7 @@ export interface Ground {
   ) => NonNullable<ServeParts['readSite']>;
   /** For a `storage` without sysfs. Absent: no fsync fails, so the daemon needs no counters. */
   readonly trafficOf?: (user: SystemUser) => ServeParts['legTraffic'];
+  readonly lettersOf?: (user: SystemUser) => ServeParts['hidesFailedLeg'];
   /** Asks the fence device about a node. Absent: fencing is off. */
   readonly askFence?: (nodeId: number, answer: (error: Error | null) => void) => void;
   /** All nodes of the cluster. Absent: a failed log device is left to the operator. */

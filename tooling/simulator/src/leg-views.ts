@@ -15,7 +15,7 @@ type Legs = OpenedStore['legs'];
 export function legViews(
   device: Device,
   { later, unsettled }: StoreIo,
-): Pick<Legs, 'mirror' | 'survey' | 'compare' | 'open'> {
+): Pick<Legs, 'mirror' | 'hidesFailures' | 'survey' | 'compare' | 'open'> {
   const { volume } = device;
   const { legs } = volume;
   const soon = <T>(look: () => T): Promise<T> =>
@@ -26,11 +26,13 @@ export function legViews(
       }),
     );
   return {
-    mirror: (done) =>
+    mirror: (done, withLetters) =>
       later(() => {
+        const hasFailedLeg = withLetters === true && showsHiddenFailure(device);
         unsettled();
-        done(null, { name: device.name, events: device.kernel.events });
+        done(null, { name: device.name, events: device.kernel.events, hasFailedLeg });
       }),
+    hidesFailures: () => !volume.parameters.handlesErrors,
     survey: () =>
       soon(() =>
         legs.identities.map((identity, leg) => ({ deviceNumber: `8:${leg}`, offsetSectors: 0, identity })),
@@ -66,6 +68,15 @@ export function legViews(
       }),
   };
 }
+
+const showsHiddenFailure = ({ volume, kernel }: Device): boolean =>
+  !volume.parameters.handlesErrors && /[DFS]/.test(kernel.live?.letters ?? '');
+
+/** The letters of a mirror, by the uuid of its log. */
+export const hidesFailedLeg =
+  (devices: readonly Device[], user: SystemUser): ServeParts['hidesFailedLeg'] =>
+  (uuid) =>
+    user.later(() => devices.some((one) => one.volume.parameters.uuid === uuid && showsHiddenFailure(one)));
 
 /** The legs of a mirror count their writes together, under the uuid of its log. */
 export function legTraffic(devices: readonly Device[], user: SystemUser): ServeParts['legTraffic'] {

@@ -35,6 +35,14 @@ export class LostWrites {
     };
   }
 
+  /**
+   * Call it for a table without `handle_errors`. After a failed fsync its kernel writes the first leg alone, and
+   * sends no request.
+   */
+  written({ kernel }: Device, region: number): void {
+    if (kernel.live?.hash.flushFailure === true) this.#blind.set(region, new Set(this.#tables()));
+  }
+
   #tables(): Mirror[] {
     return this.#devices.flatMap(({ kernel: { live } }) => (live === null ? [] : [live]));
   }

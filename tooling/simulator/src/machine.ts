@@ -5,7 +5,7 @@ import type { Ground } from './ground.js';
 import type { Kernel } from './kernel/kernel.js';
 import { bootKernel, type KernelShared } from './kernel/shared.js';
 import type { Thread } from './kernel/thread.js';
-import { legTraffic } from './leg-views.js';
+import { hidesFailedLeg, legTraffic } from './leg-views.js';
 import { openStore } from './log-store.js';
 import { memoryFiles } from './memory-fs.js';
 import { describeRequest } from './text.js';
@@ -299,6 +299,9 @@ export class Machine {
       clusterNetwork: around.network,
       storage: { openStore: (path, io) => openStore(this.devices, path, io) },
       ...(parameters.disks?.flushRate ? { trafficOf: (user) => legTraffic(this.devices, user) } : {}),
+      ...(parameters.disks?.flushRate && this.devices.some(({ volume }) => !volume.parameters.handlesErrors)
+        ? { lettersOf: (user) => hidesFailedLeg(this.devices, user) }
+        : {}),
       random: around.random,
       coverage: around.coverage,
       bootId: this.#bootId,

@@ -145,7 +145,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'treat PROCDOWN as NODEDOWN',
-    seed: 2591,
+    seed: 65,
     file: 'packages/cluster/src/membership/decide.ts',
     on: 'cluster',
     find: 'else if (reason === LeaveReason.PROCDOWN) state.daemonDown(nodeId);',
@@ -202,7 +202,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'the state of two logs in one file',
-    seed: 48,
+    seed: 76,
     file: 'packages/daemon/src/state/runtime-state.ts',
     on: 'several mirrors',
     find: 'digestOf(JSON.stringify([uuid, constructorText, device]))',
@@ -244,7 +244,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget that a leg failed a flush',
-    seed: 31,
+    seed: 120,
     file: 'packages/log/src/disk/disk-core.ts',
     on: 'failed flushes',
     find: '    this.doubts.writesLost = true;\n',
@@ -284,7 +284,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget a flush of the legs that a dead daemon had begun',
-    seed: 120,
+    seed: 187,
     file: 'packages/daemon/src/logs/device-io.ts',
     on: 'failed flushes',
     find: 'this.#init.interrupted?.keep(true);',

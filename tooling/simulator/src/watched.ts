@@ -67,6 +67,7 @@ export class Watched implements Volume<Device> {
   readonly partingsOf = (device: Device): number => this.checks.outcasts?.partingsOf(device) ?? 0;
 
   readonly onWritten = (device: Device, region: number, partings: number): void => {
+    if (!this.parameters.handlesErrors) this.checks.lostWrites.written(device, region);
     this.checks.outcasts?.wrote(device, region, partings);
     this.situations.wrote(device);
   };

@@ -88,6 +88,14 @@ const STORY_SEEDS = [
   // A node's fsync meets a lost cache: before an idle suspend, twice under one table, and while no daemon runs.
   504_808,
   509_124, 500_050,
+  // A cluster drops a leg that has bad sectors, and takes it back.
+  6_660_444,
+  // A node that is cut off writes during a resync, before its fencing.
+  4_660_080,
+  // A node starts a labelled mirror with one leg, and another node joins with both.
+  8_660_052,
+  // Legs fail under a table without handle_errors.
+  676_763, 677_204, 1_670_670, 1_670_807,
 ];
 const orderOf = (seed: number): Order => ({ seed, steps: null, only: null, trace: false });
 

@@ -204,7 +204,7 @@ export const LogStatus = z.object({
    * Why the mirror needs another table, which copies the regions in doubt. Null, or absent in older daemons:
    * it needs none.
    *
-   * - `lost-writes`: a leg failed a flush and may have lost earlier writes.
+   * - `lost-writes`: a leg failed a flush or a copy, and may lack writes.
    * - `first-leg`: the first leg may lack the data, so nothing is copied. Another leg has to come first.
    * - `reconnected`: the log's state is gone. The daemon reloads the table by itself.
    */

@@ -81,7 +81,6 @@ export class LegFlusher {
   readonly #roots: SystemRoots;
   readonly #control: Pick<MapperControl, 'device' | 'table'> | null;
   readonly #dmsetup: Dmsetup | null;
-  /** The live table lacked `handle_errors` when it was last read. */
   #hidesFailures = false;
   #legs: Leg[] | null = null;
   #generation = 0;
@@ -137,6 +136,11 @@ export class LegFlusher {
         { cause },
       );
     }
+  }
+
+  /** The live table lacked `handle_errors` at the last {@link mirror}. */
+  get hidesFailures(): boolean {
+    return this.#hidesFailures;
   }
 
   /** The legs of the live table whose log has this uuid. Null if they cannot be determined. */

@@ -68,7 +68,7 @@ export function hidesFailures(table: readonly string[]): boolean {
 }
 
 /**
- * Whether a health letter shows that a leg of this device has failed a write or a flush. Another process runs
+ * Whether a health letter shows that a leg of this device has failed a write, a flush or a copy. Another process runs
  * the query, because the kernel needs this daemon for the answer.
  */
 export async function hasFailedLeg(run: Dmsetup, deviceNumber: string): Promise<boolean> {
@@ -76,5 +76,5 @@ export async function hasFailedLeg(run: Dmsetup, deviceNumber: string): Promise<
   const lines = parseLines(await run(['status', '--noflush', '--major', major, '--minor', minor]));
   return lines
     .flatMap((line) => parseMirrorStatus(line)?.legs ?? [])
-    .some(({ health }) => health === 'D' || health === 'F');
+    .some(({ health }) => health === 'D' || health === 'F' || health === 'S');
 }

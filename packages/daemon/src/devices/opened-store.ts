@@ -156,6 +156,8 @@ export interface Legs {
   flush(done: (error: Error | null) => void): void;
   /** Queries device-mapper for the mirror's device, which is null if there is none. Absent: no access. */
   mirror?(done: (error: Error | null, mirror: MapperDevice | null) => void, withLetters?: boolean): void;
+  /** Whether the table lacked `handle_errors` at the last {@link mirror}. */
+  hidesFailures?(): boolean;
   /**
    * The legs of the live table with this log, in their order. Null: not known. Absent: they cannot be probed.
    */

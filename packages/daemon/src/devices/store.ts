@@ -18,6 +18,8 @@ import { DmsetupShell } from './dmsetup-shell.js';
 import { openLabelledStore } from './labelled-store.js';
 import { LegFlusher } from './leg-flusher.js';
 import { MapperControl, type MapperDevice } from './mapper-control.js';
+import { hasFailedLeg } from './mirror-events.js';
+import { MirrorTables } from './mirror-tables.js';
 import type { AnchorKind, ImageStore, Legs, OpenedStore } from './opened-store.js';
 import { RefusedError } from './opened-store.js';
 
@@ -143,6 +145,15 @@ export async function findEvents(uuid: string, below: string): Promise<(() => Pr
   return found === null || mapper === null ? null : () => mapper.device(found.deviceNumber);
 }
 
+/** Whether the live table with this log lacks `handle_errors`, and its letters show a failed leg. */
+export async function hidesFailedLeg(uuid: string): Promise<boolean> {
+  const mapper = mapperControl();
+  if (mapper === null) return false;
+  const tables = new MirrorTables((device) => mapper.table(device), SYSTEM_ROOTS.sysfsRoot);
+  const found = (await tables.find([uuid])).get(uuid);
+  return found?.hidesFailures === true && hasFailedLeg(statusShell.run, found.device);
+}
+
 /**
  * False if a leg was pulled, is a mirror with a userspace log, or lies on one. A write to such a mirror would
  * wait for the daemon, and a daemon that is killed during that write could never end.
@@ -194,6 +205,7 @@ function legs(flusher: LegFlusher): Legs {
         (error: Error) => done(error, null),
       );
     },
+    hidesFailures: () => flusher.hidesFailures,
     survey: (uuid) => flusher.survey(uuid),
     compare: (surveyed, places) => compareLegs(surveyed, places),
     open: async (uuid) => {

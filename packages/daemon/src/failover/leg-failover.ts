@@ -11,12 +11,14 @@ import {
   planLoss,
   planStart,
   withFailed,
+  withFirstAlone,
 } from '@dmlog/legs/internal';
 import type { RecordedLeg, RecordedLegs, SyncMode } from '@dmlog/log';
 import { type ImageDoubt, isCopying, wholeLegs } from '@dmlog/log/internal';
 import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import { DmsetupShell, dmsetupOnThread } from '../devices/dmsetup-shell.js';
+import { hidesFailures } from '../devices/mirror-events.js';
 import { findLiveMirror, withQuickCommands } from '../devices/quick-commands.js';
 import { DAEMON_TABLE_LOCK, withDaemonLock } from '../devices/table-lock.js';
 import { permitted } from '../devices/table-permits.js';
@@ -406,8 +408,9 @@ export class LegFailover {
       // The kernel has seen no failure of the survivor, which may work again.
       return wouldLeave ? RETRY_MS : null;
     }
+    const record = hidesFailures(found.lines) ? withFirstAlone(plan.record, seconds()) : plan.record;
     // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
-    if (!(await mirror.record(plan.record))) return RETRY_MS;
+    if (!(await mirror.record(record))) return RETRY_MS;
     mirror.failuresRecorded();
     const device = mirror.hasDroppedLog === true ? withLogInMemory(found, uuid) : found;
     const { legs } = plan;

@@ -25,6 +25,7 @@ import type { LateValues } from '../requests/late-values.js';
 import { Unanswered } from '../requests/pending-requests.js';
 import { type LateReply, newServedCounters, type Served } from '../requests/served.js';
 import type { Copier, CopierParts } from '../resync/copier.js';
+import { LastCopy } from '../resync/last-copy.js';
 import { LocalResync } from '../resync/local-resync.js';
 import { WriteDrain } from '../resync/write-drain.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
@@ -97,6 +98,7 @@ export class ServedLog implements Served, IoTable {
   readonly #events: EventWatch | null;
   readonly #resync: LocalResync | null;
   readonly #drain: WriteDrain | null;
+  readonly #lastCopy: LastCopy | null;
   readonly #otherTables: () => readonly Served[];
   /** After a reconnect no RESUME waits for the record of legs. IN_SYNC does: a "no" sends a write to one leg. */
   #isRecordDue = false;
@@ -147,18 +149,29 @@ export class ServedLog implements Served, IoTable {
             mirror: this.#mirrorLegs,
             legs: this.legs,
             otherTables: this.#otherTables,
-            onFailed: () => {
-              this.counters.legFailures++;
-              this.legFailed();
-            },
+            onFailed: () => this.#copyFailed(),
             onTableNeeded: () => this.#onTableNeeded(this),
             logger: init.logger,
           });
     this.copier = this.#resync?.copier;
     this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
-    const { traffic, replyWork } = init.copies ?? {};
+    const { traffic, replyWork, hidesFailedLeg } = init.copies ?? {};
     this.#drain =
       traffic && replyWork ? new WriteDrain({ ...serving, log: init.log, traffic, replyWork }) : null;
+    this.#lastCopy =
+      hidesFailedLeg && init.log instanceof CoreLog
+        ? new LastCopy({
+            ...serving,
+            log: init.log,
+            hidesFailedLeg,
+            mayHideFailures: () => this.#mirrorLegs.acknowledgesFailed,
+            onFailed: () => {
+              this.distrust(0, 0);
+              this.#copyFailed();
+            },
+            logger: init.logger,
+          })
+        : null;
     this.reads =
       this.parameters.directReads && new LocalReads(init.log, this.#mirrorLegs, this.counters, this.copier);
     this.hot =
@@ -296,6 +309,7 @@ export class ServedLog implements Served, IoTable {
     } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.checkSoon();
     else if (view.type === RequestType.POSTSUSPEND && this.#mirrorLegs.defersSuspend(view.seq, port, effects))
       return;
+    else if (view.type === RequestType.SET_REGION_SYNC && this.#lastCopy?.defers(view, port, effects)) return;
     this.log.request(view, port, effects);
     if (effects.reply === ReplyKind.SILENT && this.log.state === 'resuming')
       this.#unanswered.add(view.seq, port);
@@ -396,6 +410,11 @@ export class ServedLog implements Served, IoTable {
       onDropped: () => this.legFailed(),
       logger: this.#logger,
     });
+  }
+
+  #copyFailed(): void {
+    this.counters.legFailures++;
+    this.legFailed();
   }
 
   #previous(): Served | null {

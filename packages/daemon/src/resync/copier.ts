@@ -30,6 +30,8 @@ export interface CopierParts {
   readonly openLegs?: typeof openLegs | undefined;
   /** See `WriteDrain`. Absent: the legs are not this machine's devices. */
   readonly traffic?: (() => LegTraffic | null) | undefined;
+  /** See `LastCopy`. Absent: as for {@link traffic}. */
+  readonly hidesFailedLeg?: ((uuid: string) => Promise<boolean>) | undefined;
   /** Whether no read of the mirror with this log goes through its table now. */
   readonly areReadsDirect: (uuid: string) => boolean;
 }

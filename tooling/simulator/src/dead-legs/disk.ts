@@ -57,6 +57,10 @@ export class DiskPath implements BlockDevice {
     return this.attributes['dm/name'] ?? this.disk?.name ?? this.number;
   }
 
+  get isStandIn(): boolean {
+    return this.attributes['table'] !== undefined;
+  }
+
   get works(): boolean {
     return this.disk?.state === 'plugged' && !this.disk.cutFor.has(this.#nodeId);
   }

@@ -92,7 +92,6 @@ export class LegFaults {
     const host = random.pick(hosts);
     const disk = random.pick(disks);
     const broken = random.shuffled(disks).find(({ worksForAll }) => !worksForAll);
-    if (!parameters.unmended && this.#isUnmended(name, host)) return;
     switch (name) {
       case 'cutPath':
         return this.#cutPath(disk, random.chance(0.5) ? hosts : [host]);
@@ -168,15 +167,6 @@ export class LegFaults {
       site.coverage.saw('node died while the mirror stood still');
     host.crash();
     site.boot(host);
-  }
-
-  /** The daemons are known not to survive this fault now: README.md. */
-  #isUnmended(name: LegFault, { mapper, kernel }: Host): boolean {
-    const { parameters, ledger } = this.#site;
-    if (parameters.handlesErrors) return false;
-    if (name === 'repair') return kernel.live?.letters.startsWith('A') === false;
-    if (name === 'reload') return mapper.table?.paths.some((path) => !path.works) === true;
-    return ledger.faultCount > 0 && ['cutPath', 'unplug', 'destroy'].includes(name);
   }
 
   #count(what: string): void {

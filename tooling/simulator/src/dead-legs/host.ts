@@ -1,4 +1,4 @@
-import { type RecordedLegs, readImageRecord } from '@dmlog/log';
+import { type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import type { Coverage } from '../coverage.js';
 import { DaemonProcess } from '../daemon-process.js';
 import { SimulationFailure } from '../failure.js';
@@ -222,6 +222,21 @@ export class Host implements System, MirrorIo {
         node: this.nodeId,
         region,
       });
+  }
+
+  /**
+   * The log hears of neither a copy nor an fsync that has failed. It hears of a write in time, but cannot go on
+   * without all complete legs.
+   */
+  hidesFailure(bio: Bio | null): void {
+    const { ledger, coverage, parameters } = this.#site;
+    const failed = this.mapper.table?.paths.filter((_, leg) => ((bio?.errors ?? 0) >> leg) & 1) ?? [];
+    if (parameters.handlesErrors || (bio !== null && failed.every(({ isStandIn }) => isStandIn))) return;
+    const isSpared = ({ name, staleSince }: RecordedLeg): boolean =>
+      staleSince === null && !failed.some((path) => path.name === name);
+    if (bio !== null && bio.region !== FLUSH && this.record?.devices.some(isSpared) === true) return;
+    coverage.saw('failure hidden for want of handle_errors');
+    ledger.isPastLimit = true;
   }
 
   requeued(bio: Bio): void {

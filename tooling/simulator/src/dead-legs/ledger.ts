@@ -22,6 +22,11 @@ export class Ledger {
   wasWhole = false;
   /** All nodes have noted that the log device is right about the first leg only. */
   isLogOutdated = false;
+  /**
+   * A table without `handle_errors` has hidden a loss that no log can prevent. The mirror must still notice, and
+   * end with equal legs.
+   */
+  isPastLimit = false;
   /** Disks that have every region which is never written. Empty while a copy of everything is due. */
   readonly #settled = new Set<Disk>();
   readonly #parameters: LegParameters;
@@ -91,7 +96,7 @@ export class Ledger {
   /** I4. */
   checkRead(node: number, { region, floor }: Bio, name: string, values: readonly number[]): void {
     const at = lacking(values, floor);
-    if (at < 0) return;
+    if (at < 0 || this.isPastLimit) return;
     const what = `read write ${values[at]} from ${name}, but ${floor[at]} had been acknowledged`;
     throw new SimulationFailure('I4', what, { node, region });
   }
@@ -118,6 +123,7 @@ export class Ledger {
 
   /** I6. */
   checkRecord(logDisk: LogDisk, disks: readonly Disk[]): void {
+    if (this.isPastLimit) return;
     const legs = readImageRecord(logDisk.media)?.devices ?? [];
     for (const { name, staleSince } of this.isLogOutdated ? legs.slice(0, 1) : legs) {
       if (staleSince !== null && this.isEveryLegComplete)

@@ -21,8 +21,6 @@ export type LegFault = (typeof LEG_FAULTS | typeof NODE_FAULTS)[number];
 export interface LegParameters {
   readonly kind: 'core' | 'disk';
   readonly clustered: boolean;
-  /** With what the daemons do not survive yet; README.md says what that is. */
-  readonly unmended: boolean;
   readonly nodeIds: readonly number[];
   readonly legCount: number;
   readonly regionCount: number;
@@ -137,7 +135,7 @@ function withHotExtents(world: LegParameters, random: Random, steps: number | nu
   };
 }
 
-export function legParametersOf(seed: number, steps: number | null, unmended = false): LegParameters {
+export function legParametersOf(seed: number, steps: number | null): LegParameters {
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed).endsWith('shared dead legs');
   const regionCount = random.pick([3, 6, 12]);
@@ -145,7 +143,6 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
   const world: Omit<LegParameters, keyof ReadParameters> = {
     kind: random.chance(0.8) || clustered ? 'disk' : 'core',
     clustered,
-    unmended,
     nodeIds: clustered
       ? random.pick([
           [1, 2],
@@ -187,7 +184,7 @@ export function legParametersOf(seed: number, steps: number | null, unmended = f
     const faults = drawn.faults.filter((name) => !spared.includes(name));
     return { ...drawn, faults };
   }
-  return drawn.handlesErrors || unmended ? drawn : { ...drawn, legCount: 2, haveCaches: false };
+  return drawn;
 }
 
 export function describeLegWorld(one: LegParameters): string {

@@ -50,7 +50,7 @@ export function prepareStart(site: Site, survey: Survey): Start {
     (!parameters.haveIdentities && record.legs.length !== disks.length)
   ) {
     // Nothing tells: the operator finds out which disk was in use last.
-    const first = legs.find(({ path }) => ledger.hasAllData(path.disk as Disk));
+    const first = legs.find(({ path }) => ledger.isPastLimit || ledger.hasAllData(path.disk as Disk));
     if (first === undefined) return { legs: [] };
     ledger.copyAll();
     // No note of a core log will name the leg that is left out.

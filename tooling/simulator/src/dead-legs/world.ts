@@ -66,7 +66,7 @@ export class LegWorld implements FaultSite {
   constructor(options: RunOptions) {
     this.#options = options;
     this.story = options.story;
-    this.parameters = legParametersOf(options.seed, options.steps, options.unmended);
+    this.parameters = legParametersOf(options.seed, options.steps);
     const { clustered, nodeIds, regionCount, legCount } = this.parameters;
     this.random = new Random(options.seed, 0);
     drawFrom(this.random.next);
@@ -245,7 +245,8 @@ export class LegWorld implements FaultSite {
     await this.#reach(() => this.#stillHot(), false);
     for (const disk of disks) {
       hosts[0]?.mapper.pathTo(disk)?.flush();
-      if (ledger.hasAllData(disk) && disk.visible.join() === disks[0]?.visible.join()) continue;
+      const hasData = ledger.isPastLimit || ledger.hasAllData(disk);
+      if (hasData && disk.visible.join() === disks[0]?.visible.join()) continue;
       throw new SimulationFailure(
         'I1',
         `the mirror is in sync, and ${disk.name} lacks data or differs from the others`,

@@ -19,6 +19,8 @@ export interface MirrorIo {
   requeued(bio: Bio): void;
   /** The log has handed out this region. */
   recovers?(region: number): void;
+  /** Without `handle_errors`: some leg has failed this bio, or a copy (null), which counts as done. */
+  hidesFailure?(bio: Bio | null): void;
   readonly nowMs: number;
   readonly random: Random;
   readonly coverage: Coverage;
@@ -207,6 +209,7 @@ export class Mirror {
         isCopied &&= readOk && writeOk;
         if (--left > 0) return;
         this.#io.coverage.saw(isCopied ? 'region recovered' : 'recovery failed');
+        if (!isCopied && !this.#handlesErrors) this.#io.hidesFailure?.(null);
         this.hash.recoveryEnded(region, isCopied);
         this.#woken = true;
       });
@@ -352,7 +355,10 @@ export class Mirror {
     }
     if (this.#validLeg < 0) this.#end(bio, false);
     else if (this.#handlesErrors) this.#hold(bio);
-    else this.#end(bio, true);
+    else {
+      this.#io.hidesFailure?.(bio);
+      this.#end(bio, true);
+    }
   }
 
   /** dm_rh_mark_nosync() */

@@ -59,7 +59,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   const waitsForHeat = directNodeIds.length > 0 && random.chance(0.35);
   const weighted = (name: LabelFault): LabelFault[] => Array(random.pick([0, 0, 1, 2])).fill(name);
   return {
-    ...{ kind: 'disk', clustered, unmended: false, nodeIds, regionCount, handlesErrors: true },
+    ...{ kind: 'disk', clustered, nodeIds, regionCount, handlesErrors: true },
     ...{ haveIdentities: false, startsByHand: false, hasStackedLegs: false, meetsResyncs: false },
     ...{ logFaultRate: 0, badSectorRate: 0, readErrorChance: 0, faults: [] },
     layout: {

@@ -29,7 +29,7 @@ import type { RuntimeRecord } from '../../state/runtime-record.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
 import type { NodeDevices } from './node-devices.js';
-import { OwnTable } from './own-table.js';
+import { LACKS_HANDLE_ERRORS, OwnTable } from './own-table.js';
 import { TaskRunner } from './task-runner.js';
 
 const HOLD = 'legs';
@@ -380,6 +380,8 @@ export class LegCoordinator {
   #completeCopy(leader: LegLeader, legs: SharedLegs, state: ReplicatedState): void {
     const isCopied = (): boolean => state.inSyncCount === state.regionCount && !this.#hasFailure;
     if (!isCopying(legs) || !isCopied()) return;
+    // Such a kernel reports a failed copy as done. The image calls the legs complete once all regions are clean.
+    if (this.#allReports.some(({ foreign }) => foreign === LACKS_HANDLE_ERRORS)) return;
     this.#tasks.run('flush', async () => {
       const failed = await this.#table.broken(legs.used);
       if (this.#isClosed) return;

@@ -23,6 +23,9 @@ import type { NodeDevices } from './node-devices.js';
 /** A leg that does not answer a read for so long is out of reach. */
 const PROBE_MS_MAX = 10_000;
 
+/** Nodes send this text to each other. */
+export const LACKS_HANDLE_ERRORS = 'lacks handle_errors';
+
 /** `isPulled`: the device is gone, even if its disk is back under another number. */
 type SeenLeg = NamedLeg & { readonly isPulled?: boolean };
 
@@ -112,7 +115,7 @@ export class OwnTable {
     const lacksHandleErrors =
       mirror !== null && acknowledgesWithout(mirror) && !legs.some((leg) => leg.isStandIn);
     const flaw =
-      device.lines.length > 1 ? 'has several segments' : lacksHandleErrors ? 'lacks handle_errors' : null;
+      device.lines.length > 1 ? 'has several segments' : lacksHandleErrors ? LACKS_HANDLE_ERRORS : null;
     const whyUnsupported = this.device.belongsToLvm ? 'belongs to LVM' : flaw;
     const places = new Set(legsIn(line).map((leg) => `${leg.device} ${leg.offsetSectors}`));
     return { device, legs, repeatsLeg: places.size < legs.length, whyUnsupported };

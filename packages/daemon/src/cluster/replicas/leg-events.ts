@@ -23,6 +23,10 @@ export class LegEvents {
   readonly #watch: EventWatch;
   /** This process has seen the table's first RESUME, and so each count that its kernel has received. */
   #hasBegun = false;
+  /** Counts the requests for a sync count that was not full. The second number is as of the last letters. */
+  #resyncRounds = 0;
+  #checkedRounds = -1;
+  #isReadingLetters = false;
   #isClosed = false;
 
   constructor(init: LegEventsInit) {
@@ -45,6 +49,7 @@ export class LegEvents {
     const { toldAll } = log;
     if (isKnown(log)) return;
     this.#hasBegun = true;
+    this.#checkedRounds = 0;
     // That table was suspended while no daemon ran, so its last events were never judged.
     const missed = previous?.state === 'live' ? { notes: previous.notes, toldAll: previous.toldAll } : null;
     legs?.mirror?.((error, mirror) => {
@@ -88,12 +93,18 @@ export class LegEvents {
   takesCount(seq: number, port: number): boolean {
     const { log, host, replies } = this.#init;
     this.checkSoon();
-    if (!this.#hasEvents || !log.hasFullCount) return false;
+    if (!this.#hasEvents) return false;
+    if (!log.hasFullCount) {
+      this.#resyncRounds++;
+      return false;
+    }
     const answer = (isLate: boolean): void => {
       if (this.#isClosed) return;
       if (isLate || !log.hasFullCount) return replies.reply(seq, port, Errno.EAGAIN);
       const { mayHaveLostWrites, inSyncCount } = log.replica;
-      replies.replyCount(seq, port, mayHaveLostWrites ? inSyncCount - 1 : log.tellCount());
+      const isShort = mayHaveLostWrites || this.#areLettersDue;
+      replies.replyCount(seq, port, isShort ? inSyncCount - 1 : log.tellCount());
+      if (!mayHaveLostWrites && isShort) this.#readLetters();
     };
     void withTimeout(this.#check(), EVENT_CHECK_MS_MAX).then(() => {
       const { isPaused } = host.io;
@@ -112,6 +123,24 @@ export class LegEvents {
     return !this.#isClosed && legs?.mirror !== undefined && log.state === 'live';
   }
 
+  /** Rule: letters before the full count. An earlier daemon may have left a resync unchecked. */
+  get #areLettersDue(): boolean {
+    const { log, legs } = this.#init;
+    const checked = Math.max(this.#checkedRounds, log.toldAll ? 0 : -1);
+    return this.#resyncRounds > checked && legs?.hidesFailures?.() === true;
+  }
+
+  /** No count can wait for this, because the query for the letters asks for one. */
+  #readLetters(): void {
+    if (this.#isReadingLetters) return;
+    const rounds = this.#resyncRounds;
+    this.#isReadingLetters = true;
+    this.#init.legs?.mirror?.((_error, mirror) => {
+      this.#isReadingLetters = false;
+      if (this.#judge(mirror)) this.#checkedRounds = rounds;
+    }, true);
+  }
+
   get #hasFailover(): boolean {
     const { coordinator } = this.#init.host;
     return coordinator !== null && coordinator.directive?.off == null;
@@ -128,15 +157,19 @@ export class LegEvents {
   }
 
   async #check(): Promise<void> {
-    const { log, legs, host } = this.#init;
-    if (!this.#hasEvents) return;
-    const mirror = await mirrorOf(legs);
-    if (mirror === null || !this.#hasEvents || host.io.isPaused) return;
+    if (this.#hasEvents) this.#judge(await mirrorOf(this.#init.legs));
+  }
+
+  /** Reports a failure to the replica. False: that cannot be done now. */
+  #judge(mirror: MapperDevice | null): boolean {
+    const { log, host } = this.#init;
+    if (mirror === null || !this.#hasEvents || host.io.isPaused) return false;
     const [seen] = log.notes;
     const failure = this.failureOf(mirror);
     if (failure !== null && !this.#hasFailover) host.io.logLostWrites(failure);
     if (failure !== null) host.losesWrites();
     else if (seen !== log.notes[0]) host.wake();
+    return true;
   }
 }
 
