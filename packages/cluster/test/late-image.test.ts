@@ -186,3 +186,14 @@ it('a log device that failed works again as soon as it can be read, or as anothe
   two.tick(log, 2000);
   expect([two.replica.member?.writer, two.replica.image?.deviceStatus]).toEqual([1, 'A']);
 });
+
+it('the log of a labelled mirror is not founded while no copy can be read', () => {
+  const refusalOf = (labelled: boolean): string | null => {
+    const daemon = new LoneDaemon('disk', { labelled });
+    daemon.failsReads = true;
+    daemon.send(new ClusteredLog(daemon.replica, false), 'RESUME');
+    return daemon.replica.refusal;
+  };
+  expect(refusalOf(true)).toMatch(/no copy of the log can be read/);
+  expect(refusalOf(false)).toBeNull();
+});

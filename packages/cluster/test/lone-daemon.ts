@@ -38,6 +38,8 @@ export interface LoneDaemonOptions {
   readonly beside?: LoneDaemon;
   /** Length of its mirror. Default: {@link REGIONS}. */
   readonly regions?: number;
+  /** Its disk log is on the legs. */
+  readonly labelled?: boolean;
 }
 
 /** Memory for the replica of such a daemon. */
@@ -96,7 +98,7 @@ export class LoneDaemon {
     this.image = before === undefined ? newImage(kind) : before.image;
     this.replica = new Replica({
       parameters: parseConstructor(
-        `${regions * REGION_SECTORS} clustered-${kind}${device} ${REGION_SECTORS}`,
+        `${regions * REGION_SECTORS} clustered-${kind}${device} ${REGION_SECTORS}${options.labelled ? ' labelled' : ''}`,
         {
           clustered: true,
         },

@@ -94,6 +94,8 @@ const STORY_SEEDS = [
   4_660_080,
   // A node starts a labelled mirror with one leg, and another node joins with both.
   8_660_052,
+  // A labelled mirror's only leg, or its first, fails while a cluster starts it.
+  8_011_454, 8_012_132,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];

@@ -436,13 +436,16 @@ export class ImageWriter {
  */
 function evaluateForFounder(
   { image, errno, subject }: { image: Uint8Array; errno: number; subject: ImageSubject | null },
-  { regionCount, syncMode }: LogParameters,
+  { regionCount, syncMode, labelled }: LogParameters,
   record: MirrorRecord,
 ): ImageReadResult {
   if (subject?.doubt?.copies === false) {
     const refusal = `THE FIRST LEG MAY BE WITHOUT THE DATA: ${subject.doubt.reason}. Nothing is copied, as that would destroy what the other legs hold, and writes wait. Load a table that names a leg with the data first; or, if the first leg is right, one with the argument sync`;
     return { refusal };
   }
+  // Without its record the group would not know which legs are stale or missing.
+  if (errno !== 0 && labelled === true)
+    return { refusal: 'no copy of the log can be read. Repair a leg that has all data' };
   if (errno !== 0) {
     // Nothing is in sync; every block has to be written.
     image.fill(0);

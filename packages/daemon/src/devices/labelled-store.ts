@@ -222,7 +222,7 @@ class LabelledMirror implements LabelledLegs {
       { uuid: logUuidOf(mirror), leg: found.name || found.deviceNumber },
       `a leg does not take its copy of the log, and counts as failed: ${errorText(error)}`,
     );
-    this.onFailed(found.deviceNumber);
+    this.onFailed(found.deviceNumber, leg);
   }
 }
 

@@ -13,20 +13,20 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: 'if (this.#needsEpoch(session)) queueMicrotask(() => void this.beginEpoch({}).catch(() => {}));',
   },
   {
-    name: 'the record calls a leg complete before the nodes hear of that',
-    seed: 8_000_073,
-    on: 'shared labels',
-    file: 'packages/daemon/src/cluster/legs/leader.ts',
-    find: 'image?.keeper == null) return null;',
-    replace: 'image !== undefined) return null;',
-  },
-  {
     name: 'a new writer trusts a leg that has left',
     seed: 8_660_052,
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: 'init.labelled.shareEpochs?.(this.#epoch);',
     replace: '',
+  },
+  {
+    name: 'a group is founded without its log',
+    seed: 8_011_454,
+    on: 'shared labels',
+    file: 'packages/cluster/src/image/image-writer.ts',
+    find: 'errno !== 0 && labelled === true',
+    replace: 'false',
   },
   {
     name: 'a lone leg starts without a witness',

@@ -182,9 +182,9 @@ export class LegCoordinator {
     this.suspect();
   }
 
-  /** The leg has bad sectors that cannot be repaired. */
-  failLeg(deviceNumber: string): void {
-    this.#follower.recordFailed([this.#table.identities.get(deviceNumber) ?? []].flat());
+  /** Reports a leg whose failure the kernel has not seen. `identity` serves before the table was first read. */
+  failLeg(deviceNumber: string, identity?: string): void {
+    this.#follower.recordFailed([this.#table.identities.get(deviceNumber) ?? identity ?? []].flat());
     this.#wake();
   }
 

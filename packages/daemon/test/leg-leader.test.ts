@@ -1,0 +1,69 @@
+import type { Replica, ReplicatedState } from '@dmlog/cluster';
+import { isCopying, keyOf, recordedOf, type SharedLeg, type SharedLegs } from '@dmlog/legs/internal';
+import type { RecordedLegs } from '@dmlog/log';
+import { LEG_IDENTITY_BYTES } from '@dmlog/log/internal';
+import { expect, it } from 'vitest';
+import { LegLeader } from '../src/cluster/legs/leader.js';
+
+const legOf = (n: number, staleSince: number | null): SharedLeg => ({
+  identity: String(n).repeat(2 * LEG_IDENTITY_BYTES),
+  name: `disk${n}`,
+  offsetSectors: 0,
+  staleSince,
+  isNew: false,
+});
+
+/** The writer of a log whose device has a record of `legs`. A write of the record ends only when told to. */
+function writerOf(legs: SharedLegs) {
+  let wanted = recordedOf(legs);
+  const keeper = { hasRecord: true };
+  const record = {
+    legs: wanted,
+    isToChange: false,
+    untouched: null,
+    change(next: RecordedLegs): void {
+      wanted = next;
+      record.isToChange = true;
+    },
+  };
+  const replica = { member: null, parameters: { regionCount: 8 }, image: { keeper, record } };
+  const leader = new LegLeader(replica as unknown as Replica, 0, new Map());
+  const state = { nodes: new Map(), position: 0 } as unknown as ReplicatedState;
+  return {
+    leader,
+    beginWrite(): void {
+      Object.assign(record, { legs: wanted, isToChange: false });
+      keeper.hasRecord = false;
+    },
+    endWrite(): void {
+      keeper.hasRecord = true;
+    },
+    /** Whether the directive calls a leg stale. The nodes may then write the first leg alone. */
+    directsStale(isFirstAhead = false): boolean {
+      const quiet = { reports: new Map(), unfenced: [], agreed: null, hadLegs: true };
+      const directive = leader.decide({ ...quiet, state, isFirstAhead, nowMs: 0, seconds: 100 });
+      return isCopying(directive?.legs as SharedLegs);
+    },
+  };
+}
+
+it('the nodes hear that a copy has ended before the record can say so', () => {
+  const legs = { used: [legOf(1, null), legOf(2, 50)], missing: [] };
+  const writer = writerOf(legs);
+  expect(writer.directsStale()).toBe(true);
+  writer.leader.copied(keyOf(legs));
+  expect(writer.directsStale()).toBe(false);
+  writer.beginWrite();
+  expect(writer.directsStale()).toBe(false);
+  writer.endWrite();
+  expect(writer.directsStale()).toBe(false);
+});
+
+it('the nodes hear that a leg is stale only after the record says so', () => {
+  const writer = writerOf({ used: [legOf(1, null), legOf(2, null)], missing: [] });
+  expect(writer.directsStale(true)).toBe(false);
+  writer.beginWrite();
+  expect(writer.directsStale(true)).toBe(false);
+  writer.endWrite();
+  expect(writer.directsStale(true)).toBe(true);
+});
