@@ -14,7 +14,7 @@ const legOf = (n: number, staleSince: number | null): SharedLeg => ({
 });
 
 /** The writer of a log whose device has a record of `legs`. A write of the record ends only when told to. */
-function writerOf(legs: SharedLegs) {
+function writerOf(legs: SharedLegs, labelled?: true) {
   let wanted = recordedOf(legs);
   const keeper = { hasRecord: true };
   const record = {
@@ -26,9 +26,13 @@ function writerOf(legs: SharedLegs) {
       record.isToChange = true;
     },
   };
-  const replica = { member: null, parameters: { regionCount: 8 }, image: { keeper, record } };
+  const image = { keeper, record, deviceStatus: 'A', outage: { isOutdated: false } };
+  const replica = { member: null, parameters: { regionCount: 8, labelled }, image };
   const leader = new LegLeader(replica as unknown as Replica, 0, new Map());
   const state = { nodes: new Map(), position: 0 } as unknown as ReplicatedState;
+  const quiet = { reports: new Map(), unfenced: [], agreed: null, hadLegs: false };
+  const directedLegs = (isFirstAhead = false): SharedLegs | null | undefined =>
+    leader.decide({ ...quiet, state, isFirstAhead, nowMs: 0, seconds: 100 })?.legs;
   return {
     leader,
     beginWrite(): void {
@@ -38,12 +42,12 @@ function writerOf(legs: SharedLegs) {
     endWrite(): void {
       keeper.hasRecord = true;
     },
-    /** Whether the directive calls a leg stale. The nodes may then write the first leg alone. */
-    directsStale(isFirstAhead = false): boolean {
-      const quiet = { reports: new Map(), unfenced: [], agreed: null, hadLegs: true };
-      const directive = leader.decide({ ...quiet, state, isFirstAhead, nowMs: 0, seconds: 100 });
-      return isCopying(directive?.legs as SharedLegs);
+    failWrite(): void {
+      image.deviceStatus = 'D';
     },
+    directedLegs,
+    /** Whether the directive calls a leg stale. The nodes may then write the first leg alone. */
+    directsStale: (isFirstAhead = false): boolean => isCopying(directedLegs(isFirstAhead) as SharedLegs),
   };
 }
 
@@ -66,4 +70,13 @@ it('the nodes hear that a leg is stale only after the record says so', () => {
   expect(writer.directsStale(true)).toBe(false);
   writer.endWrite();
   expect(writer.directsStale(true)).toBe(true);
+});
+
+it("a labelled mirror keeps its legs if the founder's first write fails", () => {
+  const legs = { used: [legOf(1, null)], missing: [legOf(2, 50)] };
+  const writer = writerOf(legs, true);
+  writer.beginWrite();
+  expect(writer.directedLegs()).toBeUndefined();
+  writer.failWrite();
+  expect(writer.directedLegs()).toEqual(legs);
 });

@@ -97,6 +97,10 @@ class LabelledMirror implements LabelledLegs {
     for (const deviceNumber of unnamed) notify(deviceNumber);
   }
 
+  get failedLegs(): string[] {
+    return this.copies.failedLegs;
+  }
+
   readonly look = (deviceNumber: string): Promise<NamedLeg> => this.#finder.probe(deviceNumber);
 
   readonly find: LabelledLegs['find'] = async ({ identity, deviceNumber }) =>
@@ -222,7 +226,7 @@ class LabelledMirror implements LabelledLegs {
       { uuid: logUuidOf(mirror), leg: found.name || found.deviceNumber },
       `a leg does not take its copy of the log, and counts as failed: ${errorText(error)}`,
     );
-    this.onFailed(found.deviceNumber, leg);
+    this.onFailed(found.deviceNumber);
   }
 }
 

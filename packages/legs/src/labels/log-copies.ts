@@ -121,6 +121,11 @@ export class LogCopies {
     return this.#session?.content.written ?? null;
   }
 
+  /** As of the last write: the legs that the record has in the table, and whose copies are out. */
+  get failedLegs(): string[] {
+    return [...(this.#session?.failed.keys() ?? [])];
+  }
+
   /** As of the last read or write: the first of these legs has no current copy, and a complete one has. */
   hasBetterFirst([first, ...others]: readonly (string | null)[]): boolean {
     const session = this.#session;

@@ -21,12 +21,12 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'a group is founded without its log',
-    seed: 8_011_454,
+    name: 'a leg comes back without its copy of the log',
+    seed: 8_680_393,
     on: 'shared labels',
-    file: 'packages/cluster/src/image/image-writer.ts',
-    find: 'errno !== 0 && labelled === true',
-    replace: 'false',
+    file: 'packages/legs/src/labels/log-copies.ts',
+    find: 'this.#session?.failed.keys() ?? []',
+    replace: '[]',
   },
   {
     name: 'a lone leg starts without a witness',

@@ -96,7 +96,8 @@ export class LegLeader {
     if (isRecorded) this.#read(now.nowMs);
     else if (now.agreed !== null) this.#legs ??= now.agreed;
     // A directive without legs lets any table join, so none is given where legs may be recorded.
-    else if (image?.deviceStatus === 'D' && !image.outage.isOutdated && !now.hadLegs) this.#legs ??= null;
+    else if (image?.deviceStatus === 'D' && !image.outage.isOutdated && !now.hadLegs)
+      this.#legs ??= parameters.labelled === true ? sharedOf(image.record.legs) : null;
     this.#legs = this.#completedInImage ?? this.#legs;
     const legs = this.#legs;
     if (legs === undefined) return null;

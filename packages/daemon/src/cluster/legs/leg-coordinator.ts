@@ -182,9 +182,9 @@ export class LegCoordinator {
     this.suspect();
   }
 
-  /** Reports a leg whose failure the kernel has not seen. `identity` serves before the table was first read. */
-  failLeg(deviceNumber: string, identity?: string): void {
-    this.#follower.recordFailed([this.#table.identities.get(deviceNumber) ?? identity ?? []].flat());
+  /** Reports a leg whose failure the kernel has not seen. */
+  failLeg(deviceNumber: string): void {
+    this.#follower.recordFailed([this.#table.identities.get(deviceNumber) ?? []].flat());
     this.#wake();
   }
 
@@ -400,6 +400,8 @@ export class LegCoordinator {
     if (follower.receiveLegs(legs)) {
       this.#probeAtMs = performance.now() + LEG_PROBE_MS;
       this.#init.host.hurryReload();
+      // The write of this record may have failed on a leg that no table has yet. Only the writer knows that.
+      if (this.#leader !== null) follower.recordFailed(this.devices.labelled?.failedLegs ?? []);
     }
     const task = this.#tableTask;
     if (follower.next(directive, legs, this.#allReports) !== null)

@@ -181,7 +181,7 @@ export class ReplicaHost {
     this.#copies?.use();
     const labelled = log.store?.labelled;
     if (labelled !== undefined) {
-      labelled.onFailed = (deviceNumber, identity) => this.coordinator?.failLeg(deviceNumber, identity);
+      labelled.onFailed = (deviceNumber) => this.coordinator?.failLeg(deviceNumber);
       labelled.onWriteDue = () => {
         // The writer reads the image again, and so finds that it has to write.
         if (this.replica.image?.keeper == null) return;
