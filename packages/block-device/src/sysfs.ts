@@ -164,9 +164,13 @@ export async function mirrorName(
 
 /**
  * Device numbers of the other devices that this device's holders map to. Rejects if one of them has left
- * sysfs.
+ * sysfs, unless `skipsPulled`.
  */
-export async function siblingsOf(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<string[]> {
+export async function siblingsOf(
+  deviceNumber: string,
+  roots: SystemRoots = SYSTEM_ROOTS,
+  { skipsPulled = false } = {},
+): Promise<string[]> {
   const directory = await blockDirectory(deviceNumber, roots);
   const found = new Set<string>();
   for (const holder of await holdersOf(deviceNumber, roots)) {
@@ -178,7 +182,8 @@ export async function siblingsOf(deviceNumber: string, roots: SystemRoots = SYST
       const number = await readTrimmed(`${slaves}/${slave}/dev`);
       if (number !== null && isDeviceNumber(number)) found.add(number);
       // The link of a pulled disk stays while a table holds it. Its cache is gone, and nothing can flush it.
-      else if ((await readNames(slaves)).includes(slave)) throw new Error(`${slave} was pulled`);
+      else if (!skipsPulled && (await readNames(slaves)).includes(slave))
+        throw new Error(`${slave} was pulled`);
     }
   }
   found.delete(deviceNumber);

@@ -6,6 +6,7 @@ import {
   mapperHoldersOf,
   type NamedLeg,
   type SurveyedLeg,
+  SYSTEM_ROOTS,
   siblingsOf,
   surveyLine,
 } from '@dmlog/block-device/internal';
@@ -204,7 +205,8 @@ class LabelledMirror implements LabelledLegs {
   async #numbers(): Promise<string[]> {
     const line = (await this.#findLine()) ?? this.#lastLine;
     // A node may become the writer during the removal, and has never seen the table then. sysfs still has the legs.
-    if (line === '') return siblingsOf(this.#init.anchor).catch(() => []);
+    if (line === '')
+      return siblingsOf(this.#init.anchor, SYSTEM_ROOTS, { skipsPulled: true }).catch(() => []);
     return [...new Set(legsIn(line).map(({ device }) => device))];
   }
 

@@ -29,6 +29,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: '[]',
   },
   {
+    name: 'a pulled leg hides the others from a writer that is being removed',
+    seed: 8_681_638,
+    on: 'shared labels',
+    file: 'packages/daemon/src/devices/labelled-store.ts',
+    find: 'skipsPulled: true',
+    replace: 'skipsPulled: false',
+  },
+  {
     name: 'a lone leg starts without a witness',
     seed: 7_000_002,
     on: 'labels',
