@@ -114,7 +114,7 @@ export const LOG_PROBLEMS = {
   'lost-writes': ({ log, title, argument }) =>
     when(
       log.needsTable === 'lost-writes',
-      `${title}: a leg failed a flush or a copy and may lack writes, so the legs may differ`,
+      `${title}: a leg failed a flush or a copy and may have lost writes, so the legs may differ`,
       `the kernel's log names the leg. Repair it, then: dmlogctl recover ${argument}`,
     ),
   'flush-failed': ({ log, title, argument }) =>
