@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { pageForEsbuild } from '@dmlog/config/page';
 import { build, type Plugin } from 'esbuild';
-import { type Mutation, mutatedFile } from './mutate.js';
+import { type Mutation, mutate, mutatedFile } from './mutate.js';
 
 /** Of this package, from `src` as from `dist`. */
 const HERE = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -36,9 +36,7 @@ export async function bundle(mutation: Mutation | null = null, entry = 'simulati
     plugins: [
       pageForEsbuild,
       standIns(),
-      planted(MANY_BOOTS),
-      ...MANY_PROCESSES.map(planted),
-      ...[mutation ?? [], mutation?.given ?? []].flat().map(planted),
+      planted([MANY_BOOTS, MANY_PROCESSES, mutation ?? [], mutation?.given ?? []].flat()),
     ],
   });
   return outfile;
@@ -114,15 +112,22 @@ function standIns(): Plugin {
   };
 }
 
-function planted(mutation: Mutation): Plugin {
+/** One plugin makes all changes, because esbuild takes a file from the first plugin that offers it. */
+function planted(mutations: readonly Mutation[]): Plugin {
   return {
-    name: 'planted-bug',
+    name: 'planted-bugs',
     setup({ onLoad }) {
       // Read first: a bug that does not fit its source fails whether the file is reached or not.
-      const contents = mutatedFile(ROOT, mutation);
-      const path = join(ROOT, mutation.file);
-      const filter = new RegExp(`${path.replaceAll(/[.\\/]/g, '\\$&')}$`);
-      onLoad({ filter }, () => ({ contents, loader: 'ts' }));
+      const sources = new Map<string, string>();
+      for (const mutation of mutations) {
+        const path = join(ROOT, mutation.file);
+        const changed = sources.get(path);
+        sources.set(path, changed === undefined ? mutatedFile(ROOT, mutation) : mutate(changed, mutation));
+      }
+      for (const [path, contents] of sources) {
+        const filter = new RegExp(`${path.replaceAll(/[.\\/]/g, '\\$&')}$`);
+        onLoad({ filter }, () => ({ contents, loader: 'ts' }));
+      }
     },
   };
 }

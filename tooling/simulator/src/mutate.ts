@@ -14,7 +14,7 @@ export interface Mutation {
   readonly replace: string;
   /** A seed that found it: played first. */
   readonly seed?: number;
-  /** A change that is no bug, and that is made with the bug and without. It is in another file. */
+  /** A change that is no bug, and that is made with the bug and without. */
   readonly given?: Mutation;
   /** Of the worlds in which legs die, those that are worth a try. Default: all. */
   readonly needs?: (world: LegParameters) => boolean;
