@@ -96,6 +96,8 @@ const STORY_SEEDS = [
   8_660_052,
   // A labelled mirror's only leg, or its first, fails while a cluster starts it.
   8_011_454, 8_012_132, 8_680_400, 8_681_638,
+  // A leg fails before a reload, and is dropped after it.
+  6_690_763,
   // A labelled leg is pulled while a cluster takes it back.
   8_680_393, 8_680_494,
   // Legs fail under a table without handle_errors.

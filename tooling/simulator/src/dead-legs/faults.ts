@@ -4,7 +4,6 @@ import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';
 import type { LegFault } from './parameters.js';
 import type { Site } from './site.js';
-import type { Table } from './table.js';
 
 /** The world as its faults see it. */
 export interface FaultSite extends Site {
@@ -39,8 +38,6 @@ const WAIT_MS = 300_000;
  */
 export class LegFaults {
   readonly #site: FaultSite;
-  /** The disks whose path has failed under each table. */
-  readonly #failedUnder = new WeakMap<Table, Set<Disk>>();
 
   constructor(site: FaultSite) {
     this.#site = site;
@@ -181,11 +178,8 @@ export class LegFaults {
     this.#site.coverage.saw(
       hosts.length < this.#site.hosts.length ? 'leg failed for one node of several' : 'leg failed',
     );
-    for (const { nodeId, mapper } of hosts) {
-      disk.cutFor.add(nodeId);
-      const { table } = mapper;
-      if (table !== null) this.#failedUnder.set(table, (this.#failedUnder.get(table) ?? new Set()).add(disk));
-    }
+    for (const { nodeId } of hosts) disk.cutFor.add(nodeId);
+    this.#site.ledger.failedSinceWhole.add(disk);
   }
 
   #lose(disk: Disk, forGood: boolean): void {
@@ -203,10 +197,9 @@ export class LegFaults {
 
   /** A cluster has halted after the disk failed. The record that drops it may be on its way to the log device. */
   #isBeingDropped(disk: Disk): boolean {
-    const { hosts, parameters } = this.#site;
-    const hasFailed = ({ mapper: { table } }: Host) =>
-      table !== null && this.#failedUnder.get(table)?.has(disk);
-    return parameters.clustered && hosts.every(({ kernel }) => kernel.suspended) && hosts.some(hasFailed);
+    const { hosts, parameters, ledger } = this.#site;
+    const isHalted = parameters.clustered && hosts.every(({ kernel }) => kernel.suspended);
+    return isHalted && ledger.failedSinceWhole.has(disk);
   }
 
   /** The mirror has a leg to go on with. */

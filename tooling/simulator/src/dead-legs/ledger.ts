@@ -27,6 +27,8 @@ export class Ledger {
    * end with equal legs.
    */
   isPastLimit = false;
+  /** The disks whose path has failed since the mirror was last whole. A node's report of that outlives a reload. */
+  readonly failedSinceWhole = new Set<Disk>();
   /** Disks that have every region which is never written. Empty while a copy of everything is due. */
   readonly #settled = new Set<Disk>();
   readonly #parameters: LegParameters;
@@ -73,6 +75,7 @@ export class Ledger {
   sawWhole(disks: readonly Disk[], hasTableSeenFault: boolean): void {
     this.faultCount = 0;
     this.harmlessCount = 0;
+    if (!hasTableSeenFault) this.failedSinceWhole.clear();
     this.#isUnharmed = !hasTableSeenFault;
     this.wasWhole = true;
     const { kind, clustered } = this.#parameters;
