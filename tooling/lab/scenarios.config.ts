@@ -1,5 +1,8 @@
 import { packageTests } from '@dmlog/config/vitest';
 
+/** Its kernel starts programs twice as fast as Debian 12's. `npm test` runs on the kernel of the host's Debian. */
+const FAST_SUITE = 'trixie';
+
 interface Scenarios {
   readonly name: string;
   readonly all: string;
@@ -20,6 +23,7 @@ export function scenarios({ name, all, quick, more = {} }: Scenarios) {
     include: [all],
     exclude: [],
     ...chosen,
+    env: { DMLOG_LAB_SUITE: process.env['DMLOG_LAB_SUITE'] ?? (chosen === choices.quick ? '' : FAST_SUITE) },
     // A guest on a busy host needs far longer for anything than a test without a kernel.
     expect: { poll: { timeout: 240_000 } },
     testTimeout: 600_000,

@@ -28,7 +28,7 @@ export { Disk, disk, legsEqual, regionsThatDiffer } from './disk.js';
 export type { DebianSystem, Needs } from './engine.js';
 export { LabError, type LabErrorCode } from './errors.js';
 export { GuestProcess } from './guest-process.js';
-export { ensureKernel, type GuestKernel } from './kernel.js';
+export type { GuestKernel } from './kernel.js';
 export { type BootOptions, Lab, openLab } from './lab.js';
 export { Machine, type MachineEnd, type RunOptions, type RunResult } from './machine.js';
 export {
@@ -42,3 +42,4 @@ export { Network, type NetworkPlace } from './network.js';
 export { cacheDirectory } from './packages.js';
 export type { LinkShape, SwitchStats } from './switch.js';
 export { ensureGuestTools, type GuestTools } from './tools.js';
+export { ensureKernel } from './uml-kernel.js';

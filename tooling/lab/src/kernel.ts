@@ -1,8 +1,5 @@
-import { existsSync, readdirSync, readFileSync, renameSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { LabError } from './errors.js';
-import { cached, unpackPackages } from './packages.js';
-
-const UML_PACKAGE = 'user-mode-linux';
 
 /** Loaded in every machine, after what they depend on. */
 export const MIRROR_MODULES = [
@@ -22,28 +19,6 @@ export interface GuestKernel {
   /** Where the guest finds that directory. */
   readonly guestTree: string;
   readonly version: string;
-}
-
-/** The cached kernel, downloaded and unpacked on first use. */
-export async function ensureKernel(): Promise<GuestKernel> {
-  if (process.platform !== 'linux' || process.arch !== 'x64') {
-    throw new LabError(
-      'ERR_LAB_HOST',
-      `User-Mode Linux exists for Linux on x86-64 only; this is ${process.platform} on ${process.arch}`,
-    );
-  }
-  const root = await cached(UML_PACKAGE, async (directory) => {
-    await unpackPackages([UML_PACKAGE], `${directory}/root`);
-    renameSync(`${directory}/root/usr`, `${directory}/usr`);
-  });
-  const binary = `${root}/usr/bin/linux.uml`;
-  const modules = `${root}/usr/lib/uml/modules`;
-  const version = existsSync(modules) ? readdirSync(modules).sort().at(-1) : undefined;
-  if (version === undefined || !existsSync(binary)) {
-    throw new LabError('ERR_LAB_HOST', `${root} is not an unpacked ${UML_PACKAGE}; remove it and run again`);
-  }
-  const moduleTree = `${modules}/${version}`;
-  return { binary, moduleTree, guestTree: moduleTree, version };
 }
 
 /** A file of a module, and its parameters. */

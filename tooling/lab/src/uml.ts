@@ -1,4 +1,4 @@
-import { copyFileSync } from 'node:fs';
+import { copyFileSync, symlinkSync } from 'node:fs';
 import {
   COMMAND_LINE_BYTES_MAX,
   GUEST_DIRECTORY,
@@ -11,8 +11,8 @@ import { type Engine, type MachinePlan, type Needs, processorsOf } from './engin
 import { LabError } from './errors.js';
 import { findHostProgram, hostCommand, SYSTEM_PATH } from './host-command.js';
 import { onOneCore } from './host-cores.js';
-import { ensureKernel } from './kernel.js';
 import { kernelArgument } from './switch-port.js';
+import { ensureKernel, LIBRARIES_LINK } from './uml-kernel.js';
 
 /** User-Mode Linux has one processor, one kernel and one size of sectors. */
 export function fitsUml(needs: Needs, disks: readonly Disk[]): boolean {
@@ -26,6 +26,9 @@ export function fitsUml(needs: Needs, disks: readonly Disk[]): boolean {
 export async function openUml(): Promise<Engine> {
   const kernel = await ensureKernel();
   const launcher = await plainAddresses();
+  // Not in the environment of the launchers, which need the host's.
+  const withLibraries =
+    kernel.libraries === null ? [] : ['/usr/bin/env', `LD_LIBRARY_PATH=${LIBRARIES_LINK}`];
   return {
     kernel,
     diskPrefix: '/dev/ubd',
@@ -33,7 +36,14 @@ export async function openUml(): Promise<Engine> {
     bootValues: { LAB_ARCHITECTURE: 'amd64', LAB_LINE: '/dev/ttyS0' },
     command: (plan) => {
       copyFileSync(`${HOST_DIRECTORY}/${WHOLE_REGISTERS}`, `${plan.directory}/${WHOLE_REGISTERS}`);
-      const [file, ...args] = [...onOneCore(), ...launcher, kernel.binary, ...commandLine(plan)];
+      if (kernel.libraries !== null) symlinkSync(kernel.libraries, `${plan.directory}/${LIBRARIES_LINK}`);
+      const [file, ...args] = [
+        ...onOneCore(),
+        ...launcher,
+        ...withLibraries,
+        kernel.binary,
+        ...commandLine(plan),
+      ];
       const environment = {
         PATH: SYSTEM_PATH.join(':'),
         // UML maps its memory from a file there, which must allow execution.
