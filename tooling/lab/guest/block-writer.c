@@ -4,6 +4,9 @@
  * Ends after `writes` of them (0: never), or at SIGTERM when the one under way has returned, with "end
  * <writes> slowest <milliseconds>". A write that fails ends it with status 1.
  *
+ * An endless writer runs at full speed after its start and after each SIGUSR1, for HURRY_MS. Otherwise it rests
+ * between writes, or it would take a core from the other machines while its scenario waits for a timer.
+ *
  *   block-writer DEVICE NODE FIRST-NUMBER FIRST-BLOCK STEP COUNT SPAN WRITES
  *
  * Write number n (from FIRST-NUMBER) goes to block FIRST-BLOCK + ((n - 1) % COUNT) * STEP % SPAN.
@@ -23,13 +26,20 @@
 /* Divides a block: a torn write shows in any sector. */
 #define LINE_BYTES 64
 #define NICENESS 10
+#define HURRY_MS 1500
+#define REST_MS 20
 
-static volatile sig_atomic_t ended;
+static volatile sig_atomic_t ended, hurried = 1;
 static char block_bytes[BLOCK_BYTES] __attribute__((aligned(BLOCK_BYTES)));
 
 static void on_term(int signal_number) {
   (void)signal_number;
   ended = 1;
+}
+
+static void on_hurry(int signal_number) {
+  (void)signal_number;
+  hurried = 1;
 }
 
 static long now_ms(void) {
@@ -43,7 +53,9 @@ int main(int argc, char **argv) {
   const char *device = argv[1];
   long node = atol(argv[2]), first = atol(argv[3]), first_block = atol(argv[4]), step = atol(argv[5]);
   long count = atol(argv[6]), span = atol(argv[7]), writes = atol(argv[8]), slowest_ms = 0, done = 0;
+  long rests_from_ms = 0;
   signal(SIGTERM, on_term);
+  signal(SIGUSR1, on_hurry);
   /* The disks of the lab are faster than its processors. Without this the writers would slow the daemons' starts
    * and the commands of a scenario many times over. */
   errno = 0;
@@ -74,6 +86,12 @@ int main(int argc, char **argv) {
     if (took_ms > slowest_ms) slowest_ms = took_ms;
     printf("%ld %ld\n", number, took_ms);
     fflush(stdout);
+    if (hurried) {
+      hurried = 0;
+      rests_from_ms = now_ms() + HURRY_MS;
+    } else if (writes == 0 && began >= rests_from_ms) {
+      usleep(REST_MS * 1000);
+    }
   }
   printf("end %ld slowest %ld\n", done, slowest_ms);
   return 0;

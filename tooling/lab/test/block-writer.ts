@@ -90,10 +90,15 @@ export class Writer {
     return { block, text: `node ${nodeId} write ${number} block ${block}` };
   }
 
-  /** Waits until it has so many acknowledged writes more. */
+  /** Waits until it has so many acknowledged writes more. A fault that follows meets it at full speed. */
   async more(count: number, timeout = 240_000): Promise<void> {
     const goal = this.count + count;
-    await expect.poll(() => this.count >= goal || !this.process.running, { timeout }).toBe(true);
+    const isThere = (): boolean => {
+      // Before its first write it may have no handler for the signal.
+      if (this.count > 0 && this.process.running) this.process.kill('SIGUSR1');
+      return this.count >= goal || !this.process.running;
+    };
+    await expect.poll(isThere, { timeout }).toBe(true);
     expect(this.count, this.process.output()).toBeGreaterThanOrEqual(goal);
   }
 
