@@ -100,12 +100,13 @@ describe('with the real blkid', () => {
     expect(found?.what).toMatch(/unknown content \(blkid -p failed: .*no such file/);
   });
 
-  it('a device with a part that cannot be read is not empty', async () => {
+  it.each([2 * MIB, -3 * MIB])('a device that cannot be read at byte %i is not empty', async (offset) => {
     const path = marked();
     const source = await openSource(path, { writable: false });
     onTestFinished(() => source.close());
+    const bad = offset < 0 ? source.sizeBytes + offset : offset;
     const read = (length: number, at = 0) =>
-      at <= 2 * MIB && at + length > 2 * MIB ? Promise.reject(new Error('EIO')) : source.read(length, at);
+      at <= bad && at + length > bad ? Promise.reject(new Error('EIO')) : source.read(length, at);
     expect((await examine({ ...source, read }, path)).signatures[0]?.what).toContain('cannot be read');
   });
 

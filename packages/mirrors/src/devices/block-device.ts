@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import {
+  alignedBuffer,
   blkidSignatures,
   blockFacts,
   type Content,
@@ -182,6 +183,7 @@ const textOf = (path: string): Promise<string | null> =>
 
 /** blkid reads no further from either end of a device. The last header of LUKS2 is at 4 MiB. */
 const PROBED_BYTES = (4 << 20) + 65_536;
+const PIECE_BYTES = 256 << 10;
 
 /**
  * Finds out what a device holds: by the magic numbers that dmlog knows, then by blkid.
@@ -190,7 +192,7 @@ const PROBED_BYTES = (4 << 20) + 65_536;
  * @throws if the first or the last bytes cannot be read.
  */
 export async function examine(source: ImageSource, path: string): Promise<Content> {
-  const { head, tail } = await endsOf(source, HEAD_BYTES, TAIL_BYTES);
+  const { head, tail } = await endsOf(source);
   const known = contentOf({ sizeBytes: source.sizeBytes, sectorBytes: source.blockBytes, head, tail });
   if (known.isLog) return known;
   const isZeros = [head, tail].every((bytes) => bytes.every((byte) => byte === 0));
@@ -204,17 +206,30 @@ export async function examine(source: ImageSource, path: string): Promise<Conten
   };
 }
 
-async function endsOf(source: ImageSource, headBytes: number, tailBytes: number) {
-  const whole = source.sizeBytes - (source.sizeBytes % source.blockBytes);
-  const length = Math.min(tailBytes, whole);
+const wholeBytesOf = ({ sizeBytes, blockBytes }: ImageSource): number => sizeBytes - (sizeBytes % blockBytes);
+
+async function endsOf(source: ImageSource) {
+  const whole = wholeBytesOf(source);
+  const length = Math.min(TAIL_BYTES, whole);
   return {
-    head: await source.read(Math.min(headBytes, whole)),
+    head: await source.read(Math.min(HEAD_BYTES, whole)),
     tail: await source.read(length, whole - length),
   };
 }
 
-const unreadableContent = (source: ImageSource): Promise<Signature[]> =>
-  endsOf(source, PROBED_BYTES, PROBED_BYTES).then(
-    () => [],
-    () => [unknownContent('a part of it cannot be read')],
-  );
+/** Reads all that blkid may have read. */
+async function unreadableContent(source: ImageSource): Promise<Signature[]> {
+  const whole = wholeBytesOf(source);
+  const buffer = alignedBuffer(PIECE_BYTES);
+  const read = async (from: number, to: number): Promise<void> => {
+    for (let at = from; at < to; at += PIECE_BYTES)
+      await source.read(Math.min(PIECE_BYTES, to - at), at, buffer);
+  };
+  try {
+    await read(0, Math.min(PROBED_BYTES, whole));
+    await read(Math.max(PROBED_BYTES, whole - PROBED_BYTES), whole);
+    return [];
+  } catch {
+    return [unknownContent('a part of it cannot be read')];
+  }
+}

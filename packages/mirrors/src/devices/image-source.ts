@@ -14,8 +14,12 @@ export interface ImageSource {
   readonly blockBytes: number;
   /** Whether a device-mapper table holds the device now. */
   readonly held: boolean;
-  /** `length` bytes from `position`, a multiple of {@link blockBytes}. */
-  read(length: number, position?: number): Promise<Uint8Array>;
+  /**
+   * `length` bytes from `position`, a multiple of {@link blockBytes}.
+   *
+   * @param into an `alignedBuffer` of whole blocks, to use in place of a new one.
+   */
+  read(length: number, position?: number, into?: Uint8Array): Promise<Uint8Array>;
   /** On stable media when it resolves. */
   write(bytes: Uint8Array, position: number): Promise<void>;
   close(): Promise<void>;
@@ -93,9 +97,9 @@ function onFile(path: string, fd: number, sizeBytes: number): ImageSource {
     sizeBytes,
     blockBytes: SECTOR_BYTES,
     held: false,
-    read: async (length, position = 0) => {
+    read: async (length, position = 0, into) => {
       if (position + length > sizeBytes) throw tooShort(path, sizeBytes);
-      const bytes = new Uint8Array(length);
+      const bytes = into?.subarray(0, length) ?? new Uint8Array(length);
       for (let done = 0; done < length; ) {
         const { bytesRead } = await promisify(read)(fd, bytes, done, length - done, position + done);
         if (bytesRead === 0) throw tooShort(path, position + done);
@@ -120,10 +124,10 @@ function onDevice(device: LogDevice): ImageSource {
     sizeBytes,
     blockBytes: logicalBlockBytes,
     held: device.held === true,
-    read: async (length, position = 0) => {
+    read: async (length, position = 0, into) => {
       const whole = Math.ceil(length / logicalBlockBytes) * logicalBlockBytes;
       if (position + whole > sizeBytes) throw tooShort(device.path, sizeBytes);
-      const bytes = alignedBuffer(whole);
+      const bytes = into ?? alignedBuffer(whole);
       await device.read(bytes, 0, whole, position);
       return bytes.subarray(0, length);
     },
