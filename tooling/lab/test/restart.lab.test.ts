@@ -284,11 +284,13 @@ describe(`singled is killed ${KILLS} times (DMLOG_RESTART_SEED=${SEED})`, () => 
         singled = await duringAbsence([machine], () =>
           singled.stop('SIGKILL').then(() => startSingled(machine)),
         );
-        expect(madeAnew(singled), `kill ${kill}`).toEqual([]);
         // Not the kernel's status: a full count is one short until the new daemon has read the legs' letters.
-        const restored = singled.lines().filter(({ msg }) => msg === 'log found again as it was');
+        const restored = () => singled.lines().filter(({ msg }) => msg === 'log found again as it was');
+        // The daemon begins to serve without a log whose device is slow to open.
+        await expect.poll(() => restored().length + madeAnew(singled).length).toBe(KINDS.length);
+        expect(madeAnew(singled), `kill ${kill}`).toEqual([]);
         const after = KINDS.map((kind) =>
-          Number(restored.find(({ uuid }) => uuid === `LVM-${kind}`)?.['inSync']),
+          Number(restored().find(({ uuid }) => uuid === `LVM-${kind}`)?.['inSync']),
         );
         found.push({ before, after });
       }
