@@ -37,6 +37,7 @@ export function packageTests(test = {}) {
     test: {
       include: ALL,
       passWithNoTests: false,
+      tags: [{ name: 'long', description: 'Left to `npm run test:long`, so that CI ends in time.' }],
       // Sources are translated once, not once a run.
       experimental: { fsModuleCache: true },
       testTimeout: 60_000,

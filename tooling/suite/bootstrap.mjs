@@ -76,14 +76,21 @@ const GOALS = {
     ]);
     await node('quick tests, and what is promised, on real kernels', 'tooling/suite/dist/run.js', 'quick');
   },
-  /** What `test` leaves out, after it. */
+  /** The slow tests, after `test`. */
   async 'test:rest'() {
     await declarations();
-    await node('slow tests and all scenarios', 'tooling/suite/dist/run.js', 'slow');
+    await node('slow tests and scenarios', 'tooling/suite/dist/run.js', 'slow');
+  },
+  /** What CI has no time for. */
+  async 'test:long'() {
+    await setUp();
+    await declarations();
+    await node('long tests', 'tooling/suite/dist/run.js', 'long');
   },
   async 'test:all'() {
     await GOALS.test();
     await GOALS['test:rest']();
+    await GOALS['test:long']();
   },
   /** Faults in random order on machines with several processors, for ten minutes each, by a new seed. */
   async 'test:storm'() {

@@ -131,7 +131,9 @@ it('keeps all files of gfs2 while the first leg dies and comes back, and then a 
   expect(legsEqual(disks.a, disks.b)).toBe(true);
 });
 
-it('does the same on a labelled mirror, which also gets a new leg, and starts with one leg by its witness', async () => {
+it('does the same on a labelled mirror, which also gets a new leg, and starts with one leg by its witness', {
+  tags: 'long',
+}, async () => {
   const shared = (size: string) => disk(size, { shared: true });
   const disks = { a: shared('64M'), b: shared('64M'), c: shared('64M'), log: shared('1M') };
   const modules = [...GFS2_MACHINES.modules, 'dm-delay', 'dm-flakey'];

@@ -31,7 +31,7 @@ function ringNumber(ringId: string): number {
   return Number.parseInt(ringId.slice(ringId.indexOf('.') + 1), 16);
 }
 
-describe('two machines with corosync', () => {
+describe('two machines with corosync', { tags: 'long' }, () => {
   const data = disk('4M', { shared: true });
   const cluster = useCluster({ machines: 2, disks: { data } });
   const node = (id: number) => cluster().node(id);
@@ -134,7 +134,7 @@ describe('two machines with corosync', () => {
   });
 });
 
-describe('three machines with corosync', () => {
+describe('three machines with corosync', { tags: 'long' }, () => {
   const cluster = useCluster({ machines: 3 });
 
   it('leave a majority with quorum and a minority without, until the partition ends', async () => {

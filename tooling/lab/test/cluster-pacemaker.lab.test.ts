@@ -197,7 +197,9 @@ describe('ocf:dmlog:mirror', () => {
 describe('recovery waits until Pacemaker has fenced a busy node', () => {
   const rounds = Array.from({ length: ROUNDS }, () => FAILURES).flat();
   for (const [index, failure] of rounds.entries()) {
-    it(`that ${failure.name} (${index + 1} of ${rounds.length})`, async () => {
+    it(`that ${failure.name} (${index + 1} of ${rounds.length})`, {
+      tags: failure === CUT ? [] : 'long',
+    }, async () => {
       await managed.whole();
       await survive(failure, 1 + (index % NODES.length));
     });

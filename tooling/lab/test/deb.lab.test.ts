@@ -82,7 +82,7 @@ async function onDebian13(architecture: DebianSystem['architecture'], file: stri
   await machine.halt();
 }
 
-describe('the Debian package', () => {
+describe('the Debian package', { tags: 'long' }, () => {
   it.for(['amd64', 'arm64'] as const)(
     'does what README.md says, on a plain Debian 13 for %s',
     async (architecture, { skip }) => {

@@ -81,7 +81,7 @@ async function createMirror(machine: Machine): Promise<void> {
   await machine.waitInSync('m');
 }
 
-describe(`${DAEMON} in ${MEMORY_MIB} MiB`, () => {
+describe(`${DAEMON} in ${MEMORY_MIB} MiB`, { tags: 'long' }, () => {
   it(
     'serves on while memory is exhausted: the mirror makes progress, the daemon is never the victim and does not grow',
     async () => {

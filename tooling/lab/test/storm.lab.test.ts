@@ -18,6 +18,6 @@ const MACHINES: readonly [string, StormInit][] = [
 
 it.for(MACHINES)(
   `a mirror stays whole in a storm of faults: %s (DMLOG_STORM_SEED=${STORM_SEED})`,
-  { timeout: STORM_MS + 600_000 },
+  { tags: 'long', timeout: STORM_MS + 600_000 },
   ([, init]) => storm(lab(), init),
 );

@@ -98,7 +98,7 @@ describe('a clean region of a log on a disk with a volatile cache', () => {
   });
 });
 
-describe('the check finds a daemon', () => {
+describe('the check finds a daemon', { tags: 'long' }, () => {
   it.each([false, true])(
     'that does not wait for the log’s media (integrated_flush: %s)',
     async (integrated) => {

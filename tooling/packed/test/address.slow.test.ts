@@ -9,6 +9,7 @@ const { directory } = inject('packed');
 const TIMEOUT_MS = 600_000;
 
 it('npm installs the programs from the address of the repository, and again over themselves', {
+  tags: 'long',
   timeout: TIMEOUT_MS,
 }, async () => {
   // A repository of what is here now, committed or not.

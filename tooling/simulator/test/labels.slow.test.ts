@@ -26,7 +26,7 @@ describe('the copies of a labelled mirror', { timeout: 600_000 }, () => {
       expect(outcomes.filter((outcome) => outcome[count] > 0).length).toBeGreaterThan(COUNT / 4);
   });
 
-  it.for(COPY_BUGS)('fail if $name', async (bug) => {
+  it.for(COPY_BUGS)('fail if $name', { tags: 'long' }, async (bug) => {
     const play = await built(bug);
     let seed = bug.seed ?? 1;
     const end = seed + BUG_SEEDS_MAX;

@@ -21,6 +21,7 @@ afterAll(async () => {
 
 it.each(PLANTED_BUGS.map((bug) => [bug.name, bug] as const))(
   'the simulation finds a planted bug: %s',
+  { tags: 'long' },
   async (_, bug) => {
     const { report, seeds } = await hunt(bug, { runsMax: RUNS_MAX, unbroken });
     expect(report?.failure, `it survived ${seeds} runs`).toBeTruthy();

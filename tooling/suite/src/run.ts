@@ -1,5 +1,5 @@
 /**
- * `node run.js quick|slow`: runs tests of the whole repository. Two lanes go side by side, so that neither
+ * `node run.js quick|slow|long`: runs tests of the whole repository. Two lanes go side by side, so that neither
  * processor is idle while a cluster waits for its timers.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { createVitest, type Vitest } from 'vitest/node';
 import { Story } from './story.js';
-import { StoryReporter } from './story-reporter.js';
+import { LONG_TAG, StoryReporter } from './story-reporter.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
@@ -15,12 +15,14 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const CLUSTERS = ['corosync-cpg-napi', '@dmlog/corosync-lab', '@dmlog/cluster-life', 'clusters'];
 
 const [chosen] = process.argv.slice(2);
-if (chosen !== 'quick' && chosen !== 'slow') {
-  console.error('usage: run.js quick|slow');
+if (chosen !== 'quick' && chosen !== 'slow' && chosen !== 'long') {
+  console.error('usage: run.js quick|slow|long');
   process.exit(64);
 }
+/** Long tests stand in the files of the slow ones, and have a tag. */
+const files = chosen === 'quick' ? 'quick' : 'slow';
 // Read by tooling/config/vitest.mjs, in the configuration of each package.
-process.env['DMLOG_TESTS'] = chosen;
+process.env['DMLOG_TESTS'] = files;
 // Each of a thousand starts of node would read these, and quick tests fetch nothing with it.
 if (chosen === 'quick') delete process.env['NODE_EXTRA_CA_CERTS'];
 
@@ -32,7 +34,7 @@ interface Lane {
 
 const packages = packageNames().filter((name) => !CLUSTERS.includes(name));
 /** The scenarios go where they leave both lanes about as long. */
-const LANES: Readonly<Record<typeof chosen, readonly Lane[]>> = {
+const LANES: Readonly<Record<typeof files, readonly Lane[]>> = {
   quick: [
     { project: [...CLUSTERS, 'scenarios'], maxWorkers: 1 },
     { project: packages, maxWorkers: 2 },
@@ -47,7 +49,7 @@ const LANES: Readonly<Record<typeof chosen, readonly Lane[]>> = {
 const story = new Story();
 // One after the other: after a change of dependencies each would empty the cache that they share.
 const lanes: Vitest[] = [];
-for (const lane of LANES[chosen]) lanes.push(await open(lane));
+for (const lane of LANES[files]) lanes.push(await open(lane));
 await Promise.all(lanes.map(run));
 story.end();
 
@@ -57,6 +59,7 @@ function open({ project, maxWorkers }: Lane): Promise<Vitest> {
     root: ROOT,
     watch: false,
     project: [...project],
+    tagsFilter: { quick: [], slow: [`!${LONG_TAG}`], long: [LONG_TAG] }[chosen as 'quick' | 'slow' | 'long'],
     maxWorkers,
     reporters,
   });

@@ -4,6 +4,9 @@ import { DefaultReporter } from 'vitest/node';
 import type { TestRecord } from './report.js';
 import { Story } from './story.js';
 
+/** Of the tests that `npm run test:long` runs: tooling/config/vitest.mjs. */
+export const LONG_TAG = 'long';
+
 const LINES_OF_ERROR = 4;
 /** What the lab prints before a second attempt: tooling/lab/src/second-attempt.ts. */
 const RIG_FAILURE = /^the rig failed and is tried again: (.*)$/gm;
@@ -53,7 +56,10 @@ export class StoryReporter extends DefaultReporter {
           this.log(`  ${test.name}: ${firstLines(message)}`);
     }
     const path = this.relative(module.moduleId);
-    const tests = [...module.children.allTests()].map((test) => recordOf(path, test));
+    const isLongRun = this.ctx.config.tagsFilter?.includes(LONG_TAG) === true;
+    const tests = [...module.children.allTests()]
+      .filter((test) => !isLongRun || isLong(test))
+      .map((test) => recordOf(path, test, isLong(test) && !isLongRun));
     this.#story.ended({ path, tests, failed, milliseconds: module.diagnostic().duration });
   }
 
@@ -64,12 +70,15 @@ export class StoryReporter extends DefaultReporter {
 
 const firstLines = (text: string): string => text.split('\n').slice(0, LINES_OF_ERROR).join('\n    ');
 
-function recordOf(path: string, test: TestCase): TestRecord {
+const isLong = (test: TestCase): boolean => test.tags.includes(LONG_TAG);
+
+function recordOf(path: string, test: TestCase, isLeftOut: boolean): TestRecord {
   const result = test.result();
+  const reason = isLeftOut ? '`npm run test:long` runs it' : undefined;
   return {
     name: `${path}: ${test.fullName}`,
     state: result.state,
     milliseconds: test.diagnostic()?.duration ?? 0,
-    note: result.state === 'skipped' ? result.note : undefined,
+    note: result.state === 'skipped' ? (result.note ?? reason) : undefined,
   };
 }

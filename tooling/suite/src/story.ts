@@ -29,6 +29,8 @@ export class Story {
   /** How many of all, since when, what, and how long it took. */
   ended({ path, tests, failed, milliseconds }: FileRecord): void {
     this.#done++;
+    // A filter has left none of its tests.
+    if (tests.length === 0 && !failed) return;
     this.#tests.push(...tests);
     const skipped = tests.filter(({ state }) => state === 'skipped').length;
     const mark = failed ? '✗' : skipped === tests.length ? '-' : '✓';
