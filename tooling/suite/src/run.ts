@@ -41,8 +41,8 @@ const LANES: Readonly<Record<typeof files, readonly Lane[]>> = {
   ],
   slow: [
     { project: CLUSTERS, maxWorkers: 1 },
-    // Scenarios wait for the kernel's timers a third of their time.
-    { project: [...packages, 'scenarios'], maxWorkers: 3 },
+    // A third would only slow the clusters, whose machines use the processor also while they wait.
+    { project: [...packages, 'scenarios'], maxWorkers: 2 },
   ],
 };
 
