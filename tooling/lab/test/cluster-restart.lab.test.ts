@@ -192,8 +192,11 @@ describe(`clusterd on two machines is killed ${KILLS} times and succeeded ${HAND
     for (const mirror of mirrors) await rig.settled(BOTH, mirror);
     expect(await recovered()).toEqual(mirrors.map(() => REGIONS));
     // From here on whatever is made is made because a daemon forgot it.
-    for (const id of BOTH) await restart([id]);
-    for (const mirror of mirrors) await rig.joined(BOTH, mirror);
+    for (const id of BOTH) {
+      await restart([id]);
+      // A daemon serves before it has joined. Another kill now would leave the group without a member.
+      await nothingIsForgotten(`node ${id} was restarted while idle`);
+    }
     said.length = 0;
 
     let writers = await writeAll();
