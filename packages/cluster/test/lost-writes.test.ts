@@ -283,3 +283,21 @@ it('cleans a recovered region whose news was lost with the group', () => {
   pass(20_000);
   expect(standing(daemon.replica.state as ReplicatedState, 0)).toBe('clean');
 });
+
+it('a flush that outlasts a suspend does not count for what is written after the resume', () => {
+  const { daemon, table, state, pass, write } = live();
+  expect([daemon.ask(table, 'MARK_REGION', 1), daemon.ask(table, 'FLUSH')]).toEqual([0, 0]);
+  daemon.holdsFlushes = true;
+  daemon.ask(table, 'PRESUSPEND');
+  const suspended = daemon.send(table, 'POSTSUSPEND');
+  pass(6000);
+  expect(suspended()).toBe(0);
+  expect(daemon.ask(table, 'RESUME')).toBe(0);
+  write(5);
+  pass(20_000);
+  let flushes = 0;
+  daemon.onFlushed = () => flushes++;
+  daemon.release();
+  pass(100);
+  expect([standing(state, 5), flushes]).toEqual(['clean', 2]);
+});

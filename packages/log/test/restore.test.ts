@@ -1,5 +1,6 @@
 import { RequestType as R } from '@dmlog/protocol';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { SUSPEND_FLUSH_MS_MAX } from '../src/disk/drain.js';
 import { type LogMemory, ReplyKind } from '../src/index.js';
 import { CONTROL_BYTES, freshControl, KeptState, readRecord } from '../src/log-memory.js';
 import { SealedBitmap } from '../src/sealed-bitmap.js';
@@ -134,6 +135,19 @@ describe('a log after the death of its daemon', () => {
     expect(host.cleanOnMedia()).toHaveLength(REGIONS);
     host.restart();
     expect(host.disk.marksUnknown).toBe(false);
+  });
+
+  it('cleans nothing by a flush that outlasts its suspend, while marks are unknown', () => {
+    const host = resumed(new TestHost(DISK, { media: start(DISK).media, reconnected: true }));
+    host.auto = false;
+    const suspend = host.later(R.POSTSUSPEND);
+    host.tick(0);
+    host.tick(SUSPEND_FLUSH_MS_MAX);
+    expect(suspend.errno).toBe(0);
+    host.ask(R.RESUME);
+    host.ask(R.MARK_REGION, 7);
+    host.endLegFlush();
+    expect(host.ask(R.IS_CLEAN, 7).first).toBe(0);
   });
 
   it('still writes nothing where the image was refused', () => {

@@ -28,8 +28,6 @@ export class HeldMarks {
   readonly #timer: LazyClearTimer;
   readonly #ahead: MarkAhead;
   #retryAtMs = 0;
-  /** A flush of the legs is under way. */
-  #flushing = false;
   /** The flush was begun after the last write of a mirror that is being suspended. */
   #flushIsLast = false;
 
@@ -143,13 +141,13 @@ export class HeldMarks {
 
   /** No write is under way any more: flushes the legs for the last time. */
   beginLastFlush(effects: ClusterEffects): void {
-    this.#flushIsLast = !this.#flushing;
+    this.#flushIsLast = !this.#lazy.releasing;
     this.#flush(effects);
   }
 
   /** The flush has ended. False if it was begun too early to be the last one, and is repeated. */
   isLastFlush(effects: ClusterEffects): boolean {
-    this.#ended();
+    this.#lazy.releasing = false;
     if (this.#flushIsLast) return true;
     this.beginLastFlush(effects);
     return false;
@@ -160,7 +158,7 @@ export class HeldMarks {
    * the flush is tried again.
    */
   flushed(done: boolean, nowMs: number): number[] {
-    this.#ended();
+    this.#lazy.releasing = false;
     const regions: number[] = [];
     if (!done) {
       this.#retryAtMs = nowMs + RETRY_MS;
@@ -176,7 +174,7 @@ export class HeldMarks {
 
   /** The flush has ended, and this node is out of the group: nothing is released. */
   discardFlush(): void {
-    this.#ended();
+    this.#lazy.releasing = false;
   }
 
   /** Releases all regions, and returns them. */
@@ -194,21 +192,16 @@ export class HeldMarks {
     this.#lazy.check();
   }
 
-  #ended(): void {
-    this.#flushing = false;
-    this.#lazy.releasing = false;
-  }
-
   #release(nowMs: number, effects: ClusterEffects): void {
-    if (this.#flushing || this.#lazy.count === 0 || nowMs < this.#retryAtMs) return;
+    if (this.#lazy.releasing || this.#lazy.count === 0 || nowMs < this.#retryAtMs) return;
     if (this.#lazy.oldCount === 0) this.#lazy.age();
-    this.#lazy.releasing = true;
     this.#flush(effects);
   }
 
   #flush(effects: ClusterEffects): void {
-    if (this.#flushing) return;
-    this.#flushing = true;
+    if (this.#lazy.releasing) return;
+    // No region may become old during a last flush either: that flush can outlast its suspend.
+    this.#lazy.releasing = true;
     effects.flushLegs = true;
   }
 }

@@ -80,6 +80,7 @@ export class Drain {
 
   end(effects: Effects): void {
     this.#core.draining = false;
+    this.#release.drainEnded();
     this.#core.commit();
     this.#waitSuspend.answer(0, effects.late);
   }

@@ -77,6 +77,11 @@ export class LazyRelease {
     this.#flushLegs(effects);
   }
 
+  /** POSTSUSPEND was answered. A flush that is still under way does not cover the writes after a resume. */
+  drainEnded(): void {
+    this.#drainFlushing = false;
+  }
+
   /** The legs were flushed, and no write was lost: the old generation becomes clean. */
   cleanOld(): void {
     const core = this.#core;
