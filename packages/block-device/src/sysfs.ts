@@ -225,10 +225,11 @@ export async function writeCountOf(deviceNumber: string, roots: SystemRoots = SY
 }
 
 /** Writes that the device has begun and not ended. 0 for a device that is gone. */
-export async function writesInFlightOf(deviceNumber: string): Promise<number> {
-  const fields = (await readTrimmed(`${SYSTEM_ROOTS.sysfsRoot}/dev/block/${deviceNumber}/inflight`))?.split(
-    /\s+/,
-  );
+export async function writesInFlightOf(
+  deviceNumber: string,
+  roots: SystemRoots = SYSTEM_ROOTS,
+): Promise<number> {
+  const fields = (await readTrimmed(`${roots.sysfsRoot}/dev/block/${deviceNumber}/inflight`))?.split(/\s+/);
   return Number(fields?.[1] ?? 0);
 }
 

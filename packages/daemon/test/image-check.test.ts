@@ -74,6 +74,17 @@ describe('a log that is resumed', () => {
     await judged(kernel, inSync, line);
   });
 
+  it.each([
+    ['an empty second leg', 'first-empty', 0, /NOT OF THIS MIRROR.*the legs differ/],
+    ['legs that differ, as after nosync', 'differ', 16, null],
+  ] as const)('without a record, with %s', async (_, reversed, inSync, line) => {
+    const device = new MemoryDevice(16);
+    const kernel = await synced(device);
+    device.surveyed = legs(null, null);
+    device.compared = ([first]) => (first?.deviceNumber === '7:0' ? 'differ' : reversed);
+    await judged(kernel, inSync, line);
+  });
+
   async function judged(kernel: Kernel, inSync: number, line: RegExp | null): Promise<void> {
     const resumed = await kernel.construct(A, DISK);
     expect(errnoOf(resumed)).toBe(0);

@@ -40,7 +40,7 @@ export class MemoryDevice {
   /** The mirror's legs; null: nobody tells. */
   surveyed: SurveyedLeg[] | null = null;
   /** What a comparison of them finds. */
-  compared: LegComparison = 'equal';
+  compared: LegComparison | ((legs: readonly SurveyedLeg[]) => LegComparison) = 'equal';
   /** Whether a mirror holds it in the kernel. */
   held: boolean | null = true;
   /** Awaited before it is opened. */
@@ -102,7 +102,7 @@ export class MemoryDevice {
         },
         mirror: (done) => setImmediate(() => done(null, this.mirror)),
         survey: async () => this.surveyed,
-        compare: async () => this.compared,
+        compare: async (legs) => (typeof this.compared === 'string' ? this.compared : this.compared(legs)),
         invalidate: () => {},
         close: () => {},
       },

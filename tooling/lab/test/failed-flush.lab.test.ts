@@ -17,6 +17,8 @@ const good = (below: string) => `0 ${SECTORS} linear ${below} 0`;
 /** Takes writes and drops them: a cache that is lost. */
 const forgetful = (below: string) => `0 ${SECTORS} flakey ${below} 0 0 3600 1 drop_writes`;
 const failing = (below: string) => `0 ${SECTORS} flakey ${below} 0 0 3600 1 error_writes`;
+/** Keeps writes until it is suspended. Reads and flushes overtake them. */
+const stalling = (below: string) => `0 ${SECTORS} delay ${below} 0 0 ${below} 0 3600000 ${below} 0 0`;
 
 async function exchange(machine: Machine, name: string, table: string): Promise<void> {
   await machine.dmReload(name, table);
@@ -39,7 +41,7 @@ const disks = Object.fromEntries(
 ) as Record<`${Name}${0 | 1 | '-log'}`, Disk>;
 
 it('an fsync that fails on a leg leaves the region dirty until another table has copied it, with handle_errors and without', async () => {
-  const machine = await lab().boot({ disks, modules: ['dm-flakey'] });
+  const machine = await lab().boot({ disks, modules: ['dm-flakey', 'dm-delay'] });
   const singled = await startSingled(machine, {
     args: ['--log-level', 'info', '--dead-legs', 'hold', '--lazy-clear-ms', '200'],
   });
@@ -47,6 +49,7 @@ it('an fsync that fails on a leg leaves the region dirty until another table has
   for (const then of ['writes', 'writes, with no flush due'] as const)
     await play(machine, singled, held, then);
   for (const then of ['writes', 'rests', 'is removed'] as const) await play(machine, singled, plain, then);
+  await playLateReport(machine, singled);
   await machine.halt();
 });
 
@@ -115,4 +118,50 @@ async function play(
   await machine.waitInSync(name);
   await machine.run(`dmsetup remove --retry ${name} ${leg}`);
   expect(legsEqual(disks[`${name}0`], disks[`${name}1`]), `${name} ${then}`).toBe(true);
+}
+
+/** The kernel reports a failed write only when the other leg has answered. The daemon's flush comes first. */
+async function playLateReport(machine: Machine, singled: Daemon): Promise<void> {
+  const [first, second] = [machine.device('held0'), machine.device('held1')];
+  await machine.dmCreate('slow', good(first));
+  await machine.dmCreate('lossy', good(second));
+  const table = mirrorTable({
+    lengthSectors: SECTORS,
+    log: { kind: 'userspace', uuid: 'late', type: 'disk', args: [machine.device('held-log'), REGION] },
+    legs: ['/dev/mapper/slow', '/dev/mapper/lossy'],
+    features: ['handle_errors'],
+  });
+  await machine.dmCreate('late', table);
+  await machine.waitInSync('late');
+  const log = async () => (await singled.status()).logs.find(({ uuid }) => uuid === 'late');
+  const write = (block: number) =>
+    `dd if=/dev/urandom of=/dev/mapper/late bs=4096 count=1 seek=${block} oflag=direct`;
+  const writesEnded = async () =>
+    (await machine.run('cat /sys/block/$(dmsetup info -c --noheadings -o blkdevname lossy)/stat')).stdout
+      .trim()
+      .split(/\s+/)[4];
+  await expect.poll(log, POLL).toMatchObject({ dirtyCount: 0 });
+
+  await singled.set({ lazyClearMs: 3_600_000 });
+  await exchange(machine, 'lossy', forgetful(second));
+  await machine.run(write(384));
+  await exchange(machine, 'slow', stalling(first));
+  await exchange(machine, 'lossy', failing(second));
+  const before = await writesEnded();
+  const stalled = await machine.start(write(0));
+  await expect.poll(writesEnded, POLL).not.toBe(before);
+  await exchange(machine, 'lossy', good(second));
+
+  const flushes = (await log())?.legFlushes ?? 0;
+  await singled.set({ lazyClearMs: 200 });
+  await expect.poll(async () => (await log())?.legFlushes, POLL).toBeGreaterThan(flushes);
+  await machine.run('sleep 2');
+  expect(await log()).toMatchObject({ needsTable: null, dirtyCount: 2 });
+  await exchange(machine, 'slow', good(first));
+  await expect.poll(log, POLL).toMatchObject({ needsTable: 'lost-writes', dirtyCount: 2 });
+  await exchange(machine, 'late', table);
+  await stalled.exited;
+  await machine.waitInSync('late');
+  await machine.run('dmsetup remove --retry late slow lossy');
+  expect(legsEqual(disks.held0, disks.held1)).toBe(true);
 }

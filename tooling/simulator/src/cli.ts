@@ -36,7 +36,6 @@ interface Options {
   readonly keepGoing?: boolean;
   readonly bugs?: string | true;
   readonly speed?: boolean;
-  readonly unmended?: boolean;
 }
 
 function whole(text: string): number {
@@ -66,7 +65,6 @@ const program = new Command('simulate')
     '--bugs [name]',
     'plant the bugs that have to be found (whose name has this in it), one after the other',
   )
-  .option('--unmended', 'with the faults that the daemons are known not to survive yet')
   .option('--speed', 'play the seeds several times on one thread, and tell how fast that was each time')
   .parse();
 const options = program.opts<Options>();
@@ -81,8 +79,8 @@ function commit(): string {
 }
 
 function orderOf(seed: number, trace: boolean): Order {
-  const { steps = null, only, unmended = false } = options;
-  return { seed, steps, only: only === undefined ? null : parseSteps(only), trace, unmended };
+  const { steps = null, only } = options;
+  return { seed, steps, only: only === undefined ? null : parseSteps(only), trace };
 }
 
 async function playOne(seed: number): Promise<number> {

@@ -85,6 +85,7 @@ export const SITUATIONS = [
   'read went to a leg directly',
   'direct read went to the next leg',
   'direct read beside a stale leg that works',
+  'leg of direct reads lost its cache',
   'read took the indirect path',
   'read waited for the read path',
   'suspend of the read path waited for the mirror',

@@ -96,7 +96,7 @@ export class Device implements MirrorIo, LegIo {
   }
 
   write(leg: number, bio: Bio, done: (ok: boolean) => void): void {
-    if (bio.region === FLUSH) return this.#flush(leg, bio, done);
+    if (bio.region === FLUSH) return this.#flush(leg, done);
     const { volume, random } = this;
     const partings = volume.partingsOf(this);
     const put = (block: number) => {
@@ -117,15 +117,14 @@ export class Device implements MirrorIo, LegIo {
     });
   }
 
-  #flush(leg: number, bio: Bio, done: (ok: boolean) => void): void {
+  #flush(leg: number, done: (ok: boolean) => void): void {
     const { legs } = this.volume;
-    const { disks } = this.machine.around.parameters;
     this.#landings.push({
-      // The kernel hears of a failure when both legs have answered.
       run: () => {
-        const isHeard = disks?.failsUnheard === true || bio.left === 1;
-        const losesCache = legs.failsFlush[leg] === true && isHeard && !this.volume.isOut(this);
+        const losesCache = legs.failsFlush[leg] === true && !this.volume.isOut(this);
         this.machine.isWitness ||= losesCache;
+        if (losesCache)
+          this.machine.around.story?.(`*** node ${this.nodeId}${this.label}: leg ${leg} fails an fsync`);
         done(legs.flushLeg(leg, losesCache));
       },
       torn: NOTHING,
@@ -189,7 +188,7 @@ export class Device implements MirrorIo, LegIo {
   }
 
   ended(bio: Bio, ok: boolean): void {
-    this.kernel.bioLeft(null);
+    this.kernel.bioLeft(bio);
     this.#bios.delete(bio);
     const { legs } = this.volume;
     // Leg 0 always works here: whatever else fails, there is no reason for an error.
@@ -209,7 +208,7 @@ export class Device implements MirrorIo, LegIo {
   }
 
   requeued(bio: Bio): void {
-    this.kernel.bioLeft(bio);
+    this.kernel.bioLeft(bio, true);
   }
 
   // What the filesystem above does

@@ -8,8 +8,6 @@ export interface DiskFaultParameters {
   readonly flushRate: number;
   /** A leg is to fail its next flush. */
   readonly lossRate: number;
-  /** A leg may fail the kernel's flush long before the other leg answers, and the kernel reports it. */
-  readonly failsUnheard: boolean;
   /** A leg of a local mirror is exchanged for an empty disk. */
   readonly exchangeRate: number;
   /** Disks have something that tells them from others. */
@@ -18,7 +16,6 @@ export interface DiskFaultParameters {
 
 interface DrawnVolume {
   readonly kind: 'core' | 'disk';
-  readonly startsEqual: boolean;
 }
 
 /** The parameters of a run on which the faults of its disks depend. */
@@ -30,23 +27,18 @@ interface DrawnRun extends DrawnVolume {
 const STREAM = -6;
 const CHANCE = 0.3;
 
-/** Null: none. `unmended`: also those that the daemons do not survive yet; README.md says which. */
+/** Null: none. */
 export function drawDiskFaults(
   seed: number,
-  { kind, others, faultRate, startsEqual }: DrawnRun,
-  unmended: boolean,
+  { kind, others, faultRate }: DrawnRun,
 ): DiskFaultParameters | null {
   const random = new Random(seed, STREAM);
   const hasDiskLog = kind === 'disk' || others.some((one) => one.kind === 'disk');
   if (!hasDiskLog || faultRate === 0 || !random.chance(CHANCE)) return null;
-  const drawn = {
+  return {
     flushRate: random.pick([0, 0.003, 0.03]),
     lossRate: random.pick([0.0003, 0.001, 0.003]),
     exchangeRate: random.pick([0, 0.0003, 0.001]),
     haveIdentities: random.chance(0.5),
-    failsUnheard: unmended,
   };
-  if (unmended) return drawn;
-  const isNoticed = drawn.haveIdentities || ![{ startsEqual }, ...others].some((one) => one.startsEqual);
-  return { ...drawn, exchangeRate: isNoticed ? drawn.exchangeRate : 0 };
 }

@@ -85,7 +85,8 @@ export async function hunt(
 ): Promise<Found> {
   const path = await bundle(mutation);
   const simulator = new Simulator(path);
-  const givenPath = mutation.given && (await bundle({ ...mutation.given, name: `without ${mutation.name}` }));
+  const [first, ...given] = [mutation.given ?? []].flat();
+  const givenPath = first && (await bundle({ ...first, given, name: `without ${mutation.name}` }));
   const control = givenPath === undefined ? unbroken : new Simulator(givenPath);
   let runs = 0;
   try {

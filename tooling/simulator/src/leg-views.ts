@@ -15,7 +15,7 @@ type Legs = OpenedStore['legs'];
 export function legViews(
   device: Device,
   { later, unsettled }: StoreIo,
-): Pick<Legs, 'mirror' | 'hidesFailures' | 'survey' | 'compare' | 'open'> {
+): Pick<Legs, 'mirror' | 'writeCounters' | 'hidesFailures' | 'survey' | 'compare' | 'open'> {
   const { volume } = device;
   const { legs } = volume;
   const soon = <T>(look: () => T): Promise<T> =>
@@ -25,6 +25,11 @@ export function legViews(
         resolve(look());
       }),
     );
+  const counter = (inFlight: () => number) => ({
+    deviceNumber: device.name,
+    inFlight: () => soon(inFlight),
+    ended: () => soon(() => device.writesEnded),
+  });
   return {
     mirror: (done, withLetters) =>
       later(() => {
@@ -32,6 +37,12 @@ export function legViews(
         unsettled();
         done(null, { name: device.name, events: device.kernel.events, hasFailedLeg });
       }),
+    // The legs count their writes together.
+    writeCounters: () =>
+      soon(() => ({
+        mirrors: [counter(() => device.kernel.writesInFlight)],
+        legs: [counter(() => device.writesInFlight)],
+      })),
     hidesFailures: () => !volume.parameters.handlesErrors,
     survey: () =>
       soon(() =>
@@ -47,7 +58,7 @@ export function legViews(
         })),
       ),
     // As compareLegs() judges pages of real disks; one lies in a region here.
-    compare: (_, { sectors, isHeadDirty }) =>
+    compare: (compared, { sectors, isHeadDirty }) =>
       soon(() => {
         const withData = new Set<number>();
         let differ = false;
@@ -64,7 +75,9 @@ export function legViews(
         }
         if (differ) return 'differ';
         if (withData.size === 0 || withData.size === LEG_COUNT) return 'equal';
-        return withData.has(0) ? 'differ' : 'first-empty';
+        return [...withData].some((leg) => compared[0]?.deviceNumber === `8:${leg}`)
+          ? 'differ'
+          : 'first-empty';
       }),
   };
 }
@@ -86,6 +99,11 @@ export function legTraffic(devices: readonly Device[], user: SystemUser): ServeP
     legsOf: (uuid) => user.later(() => [uuid]),
     writesInFlight: count('writesInFlight'),
     writesEnded: count('writesEnded'),
+    wake: (uuid, _, sector, isNeeded) =>
+      user.later(() => {
+        const device = devices.find(({ volume }) => volume.parameters.uuid === uuid);
+        if (isNeeded() && device?.kernel.live != null) device.submit(sector / REGION_SECTORS, false);
+      }),
   });
 }
 

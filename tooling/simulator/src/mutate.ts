@@ -14,8 +14,8 @@ export interface Mutation {
   readonly replace: string;
   /** A seed that found it: played first. */
   readonly seed?: number;
-  /** A change that is no bug, and that is made with the bug and without. */
-  readonly given?: Mutation;
+  /** Changes that are made with the bug and without. The seed must pass with them alone. */
+  readonly given?: Mutation | readonly Mutation[];
   /** Of the worlds in which legs die, those that are worth a try. Default: all. */
   readonly needs?: (world: LegParameters) => boolean;
   /** Worlds that run this code, or in which the plot of this name is played. Default: all. */
@@ -48,3 +48,29 @@ export function mutate(source: string, { name, file, find, replace }: Mutation):
 export function mutatedFile(root: string, mutation: Mutation): string {
   return mutate(readFileSync(`${root}/${mutation.file}`, 'utf8'), mutation);
 }
+
+/**
+ * As `given`: the daemon checks the legs without waiting for earlier writes. The wait changes the course of
+ * every run, and seeds that find a rare bug are costly to find again.
+ */
+export const WITHOUT_WAIT: Mutation = {
+  name: 'check the legs before earlier writes have ended',
+  file: 'packages/daemon/src/logs/device-io.ts',
+  find: 'if (legs.writeCounters === undefined) return query();',
+  replace: 'return query();',
+};
+
+/** The same, and the check counts as part of the flush, so that other nodes' checks wait for it. */
+export const CHECK_WITHIN_FLUSH: readonly Mutation[] = [
+  WITHOUT_WAIT,
+  {
+    name: 'check the legs within their flush',
+    file: WITHOUT_WAIT.file,
+    find: 'else legs.flush(end);',
+    replace: `else legs.flush((error) => error !== null ? end(error) : this.#findFailure(legs, (failure, mirror) => {
+      this.#flushes--;
+      report(failure, mirror);
+      for (const check of this.#afterFlush.splice(0)) check();
+    }));`,
+  },
+];

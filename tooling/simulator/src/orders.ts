@@ -7,8 +7,6 @@ export interface Order {
   /** Steps with faults that are taken; null: all. */
   readonly only: readonly number[] | null;
   readonly trace: boolean;
-  /** With faults that the product is known not to survive yet. */
-  readonly unmended?: boolean;
 }
 
 /** What came of it. */

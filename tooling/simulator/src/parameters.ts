@@ -121,13 +121,12 @@ function drawWeights(random: Random): Record<FaultName, number> {
   >;
 }
 
-/** `unmended`: with faults that the product is known not to survive yet. */
-export function parametersOf(seed: number, steps: number | null, unmended = false): Parameters {
+export function parametersOf(seed: number, steps: number | null): Parameters {
   const drawn = drawParameters(seed, steps);
   const random = new Random(seed, GENTLE_STREAM);
   if (familyOf(seed) === 'fencing') return fenced(random, drawn);
   if (random.chance(GENTLE_CHANCE)) return gentle(random, drawn);
-  return { ...drawn, disks: drawDiskFaults(seed, drawn, unmended) };
+  return { ...drawn, disks: drawDiskFaults(seed, drawn) };
 }
 
 /** Nodes are often cut off or frozen, with data on its way. Of the other faults a run keeps some. */

@@ -4,7 +4,7 @@ import { LOG_BUGS } from './dead-legs/log-bugs.js';
 import { READ_BUGS } from './dead-legs/read-bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
 import { LABEL_BUGS } from './labels/bugs.js';
-import type { Mutation } from './mutate.js';
+import { type Mutation, WITHOUT_WAIT } from './mutate.js';
 
 /** Older daemons clear regions while another daemon is away, and compare no legs after a node's death. */
 const OLDER_DAEMONS: Mutation = {
@@ -154,6 +154,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'treat NODEDOWN as PROCDOWN',
     seed: 80,
+    given: WITHOUT_WAIT,
     file: 'packages/cluster/src/membership/decide.ts',
     on: 'cluster',
     find: 'if (reason === LeaveReason.NODEDOWN) state.nodeDown(nodeId);',
@@ -172,8 +173,8 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 3,
     file: 'packages/daemon/src/logs/device-io.ts',
     on: 'cluster',
-    find: 'if (legs === null) return',
-    replace: 'return',
+    find: 'else legs.flush(end);',
+    replace: 'else setImmediate(() => end(null));',
   },
   {
     name: 'answer IN_SYNC for a region that nobody recovered',
@@ -244,7 +245,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget that a leg failed a flush',
-    seed: 120,
+    seed: 31,
     file: 'packages/log/src/disk/disk-core.ts',
     on: 'failed flushes',
     find: '    this.doubts.writesLost = true;\n',
@@ -252,7 +253,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget that a leg failed a flush when the daemon dies',
-    seed: 331,
+    seed: 187,
     file: 'packages/log/src/disk/doubts.ts',
     on: 'failed flushes',
     find: 'this.writesLost = (flags & KEPT_WRITES_LOST) !== 0;',
@@ -260,7 +261,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget that a leg failed a flush when the table is suspended',
-    seed: 1824,
+    seed: 387,
     file: 'packages/log/src/disk/drain.ts',
     on: 'failed flushes',
     find: '    core.draining = true;\n',
@@ -268,7 +269,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget in a group that a leg failed a flush',
-    seed: 6,
+    seed: 8,
     file: 'packages/cluster/src/node/io-completions.ts',
     on: 'failed flushes in a cluster',
     find: '    if (mayHaveLost) this.#lifecycle.recordLostWrites();\n',
@@ -276,12 +277,13 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: "do not look whether a flush of the kernel's failed",
-    seed: 578,
+    seed: 497,
     file: 'packages/daemon/src/logs/device-io.ts',
     on: 'failed fsyncs',
     find: 'error ?? (mirror === null ? null : (table?.failureOf(mirror) ?? null));',
     replace: 'error;',
   },
+  { ...WITHOUT_WAIT, seed: 685_535, on: 'failed fsyncs' },
   {
     name: 'forget a flush of the legs that a dead daemon had begun',
     seed: 187,
@@ -292,7 +294,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'clear without a check by the other nodes',
-    seed: 303,
+    seed: 11_152,
     file: 'packages/legs/src/cluster/clear-check.ts',
     on: 'failed flushes in a cluster',
     find: '!isAbsent && (note === null || note.confirms.includes(request))',
@@ -300,7 +302,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'believe that a lost node had seen no flush fail',
-    seed: 27515,
+    seed: 1146,
     file: 'packages/daemon/src/cluster/replicas/clear-checks.ts',
     on: 'failed flushes in a cluster',
     find: 'this.#init.onNodeLost();',
@@ -313,6 +315,13 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     on: 'exchanged legs',
     find: 'if (unknownLegs.length > unidentifiedCount)',
     replace: 'if (unknownLegs.length > legs.length)',
+    // The new disk is empty here, which a comparison would show too.
+    given: {
+      name: 'compare no legs that have identities',
+      file: 'packages/daemon/src/logs/image-check.ts',
+      find: 'if (isNewLog || legs.compare === undefined) return null;',
+      replace: 'return null;',
+    },
   },
   {
     name: 'leave the table of a log whose state is gone',

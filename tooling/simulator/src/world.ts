@@ -29,8 +29,6 @@ export interface RunOptions {
   readonly steps: number | null;
   /** Only these steps are taken, of those with faults. Null: all. */
   readonly only: ReadonlySet<number> | null;
-  /** With faults that the product is known not to survive yet. */
-  readonly unmended?: boolean;
   readonly story: ((line: string) => void) | null;
 }
 
@@ -92,7 +90,7 @@ export class World implements Stage {
 
   constructor(options: RunOptions) {
     this.#options = options;
-    const parameters = parametersOf(options.seed, options.steps, options.unmended);
+    const parameters = parametersOf(options.seed, options.steps);
     this.parameters = parameters;
     this.random = new Random(options.seed, 0);
     drawFrom(this.random.next);

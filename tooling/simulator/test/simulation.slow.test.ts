@@ -14,7 +14,10 @@ const FAMILY_SEEDS = [
   2_000_020, 2_000_028, 3_000_114, 4_003_461, 4_004_573,
 ];
 /** Worlds with direct reads. */
-const READ_SEEDS = [1_000_017, 1_000_068, 1_000_100, 1_001_297, 1_002_373, 1_002_967, 1_004_321, 3_000_003];
+const READ_SEEDS = [
+  1_000_017, 1_000_126, 1_000_185, 1_000_068, 1_000_100, 1_001_297, 1_002_373, 1_002_967, 1_004_321,
+  3_000_003,
+];
 /** Worlds with hot extents. */
 const HOT_SEEDS = [5_000_001, 5_000_002, 5_000_006, 5_000_011, 5_000_031, 5_000_037, 6_000_001];
 /** Worlds with a labelled mirror. */
@@ -100,6 +103,8 @@ const STORY_SEEDS = [
   6_690_763,
   // A labelled leg is pulled while a cluster takes it back.
   8_680_393, 8_680_494,
+  // A leg fails an fsync that the other answers late. A flush of the legs outlasts a suspend.
+  685_535, 720_617,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];
@@ -156,6 +161,7 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, async () => {
     'read went to a leg directly',
     'direct read went to the next leg',
     'direct read beside a stale leg that works',
+    'leg of direct reads lost its cache',
     'read took the indirect path',
     'read waited for the read path',
     'suspend of the read path waited for the mirror',

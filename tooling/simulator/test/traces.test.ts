@@ -151,12 +151,12 @@ class Playback implements MirrorIo, LegIo {
     this.#landings.push({ region, isCopy: true, run: () => done(true, true) });
   }
 
-  ended(): void {
-    this.kernel.bioLeft(null);
+  ended(bio: Bio): void {
+    this.kernel.bioLeft(bio);
   }
 
   requeued(bio: Bio): void {
-    this.kernel.bioLeft(bio);
+    this.kernel.bioLeft(bio, true);
   }
 
   /**

@@ -20,9 +20,12 @@ import {
   siblingsOf,
   surveyLegs,
   syncDescriptor,
+  writeCountOf,
+  writesInFlightOf,
 } from '@dmlog/block-device/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { uuidsOf } from '@dmlog/device-mapper/internal';
+import type { WriteCounter, WriteCounters } from './earlier-writes.js';
 import type { MapperControl, MapperDevice } from './mapper-control.js';
 import { hasFailedLeg, hidesFailures } from './mirror-events.js';
 
@@ -82,6 +85,7 @@ export class LegFlusher {
   readonly #control: Pick<MapperControl, 'device' | 'table'> | null;
   readonly #dmsetup: Dmsetup | null;
   #hidesFailures = false;
+  #letterQueries = 0;
   #legs: Leg[] | null = null;
   #generation = 0;
   #running: Promise<void> | null = null;
@@ -114,6 +118,7 @@ export class LegFlusher {
    */
   async mirror(withLetters = false): Promise<MapperDevice | null> {
     if (this.#control === null) return null;
+    if (withLetters) this.#letterQueries++;
     try {
       const holder = await this.#holder();
       if (holder === undefined) return null;
@@ -135,12 +140,33 @@ export class LegFlusher {
         `device-mapper does not describe the mirror with log device ${this.#logDevice}: ${errorText(cause)}; cleared regions stay dirty on the log until it does`,
         { cause },
       );
+    } finally {
+      if (withLetters) this.#letterQueries--;
     }
+  }
+
+  /** A {@link mirror} with letters is under way, and may wait for an answer of the log. */
+  get isReadingLetters(): boolean {
+    return this.#letterQueries > 0;
   }
 
   /** The live table lacked `handle_errors` at the last {@link mirror}. */
   get hidesFailures(): boolean {
     return this.#hidesFailures;
+  }
+
+  /** Both lists are empty while no mirror holds the log device. */
+  async writeCounters(): Promise<WriteCounters> {
+    const roots = this.#roots;
+    const counterOf = (deviceNumber: string): WriteCounter => ({
+      deviceNumber,
+      inFlight: () => writesInFlightOf(deviceNumber, roots),
+      ended: () => writeCountOf(deviceNumber, roots),
+    });
+    // A device can leave sysfs at any moment. Nothing is written to it afterwards.
+    const legs = await siblingsOf(this.#logDevice, roots, { skipsPulled: true }).catch(() => []);
+    const holders = await Promise.all(legs.map((leg) => mapperHoldersOf(leg, roots).catch(() => [])));
+    return { mirrors: [...new Set(holders.flat())].map(counterOf), legs: legs.map(counterOf) };
   }
 
   /** The legs of the live table whose log has this uuid. Null if they cannot be determined. */

@@ -40,10 +40,15 @@ export function judgeEvents(
   // A later check has overtaken this one.
   if (unexplained > EVENTS / 2) return { words: seen, hasFailed: hasFailedLeg };
   if (unexplained > 0 && name !== sumOf(device)) unexplained--;
-  const wasDue = word >>> 31 === 1;
+  const wasDue = isSyncEventDue(seen);
   const hasSynced = wasDue && isInSync && unexplained > 0;
   if (hasSynced) unexplained--;
   return { words: encode(device, wasDue && !hasSynced), hasFailed: hasFailedLeg || unexplained > 0 };
+}
+
+/** The kernel's worker has not been seen to get a full sync count, and to erase the legs' letters. */
+export function isSyncEventDue([word]: EventWords): boolean {
+  return word >>> 31 === 1;
 }
 
 /** The error for a leg failure that only an event shows. */

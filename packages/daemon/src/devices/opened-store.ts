@@ -6,6 +6,7 @@ import type { FoundLeg, RecordedLeg } from '@dmlog/log';
 import { imageBytes, judgeHeader, type LogParameters, readHeader } from '@dmlog/log';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
+import type { WriteCounters } from './earlier-writes.js';
 import type { ReadableLeg } from './leg-differences.js';
 import type { MapperDevice } from './mapper-control.js';
 
@@ -158,8 +159,12 @@ export interface Legs {
   flush(done: (error: Error | null) => void): void;
   /** Queries device-mapper for the mirror's device, which is null if there is none. Absent: no access. */
   mirror?(done: (error: Error | null, mirror: MapperDevice | null) => void, withLetters?: boolean): void;
+  /** Absent: the kernel's counts cannot be read. */
+  writeCounters?(): Promise<WriteCounters>;
   /** Whether the table lacked `handle_errors` at the last {@link mirror}. */
   hidesFailures?(): boolean;
+  /** Whether a {@link mirror} with letters is under way. The kernel asks the log for its sync count then. */
+  isReadingLetters?(): boolean;
   /**
    * The legs of the live table with this log, in their order. Null: not known. Absent: they cannot be probed.
    */
@@ -176,5 +181,7 @@ export interface Legs {
 }
 
 /** Calls {@link Legs.mirror}. Null if that fails, or is absent. */
-export const mirrorOf = (legs: Legs | null): Promise<MapperDevice | null> =>
-  new Promise((resolve) => (legs?.mirror ? legs.mirror((_error, mirror) => resolve(mirror)) : resolve(null)));
+export const mirrorOf = (legs: Legs | null, withLetters = false): Promise<MapperDevice | null> =>
+  new Promise((resolve) =>
+    legs?.mirror ? legs.mirror((_error, mirror) => resolve(mirror), withLetters) : resolve(null),
+  );

@@ -205,7 +205,9 @@ function legs(flusher: LegFlusher): Legs {
         (error: Error) => done(error, null),
       );
     },
+    writeCounters: () => flusher.writeCounters(),
     hidesFailures: () => flusher.hidesFailures,
+    isReadingLetters: () => flusher.isReadingLetters,
     survey: (uuid) => flusher.survey(uuid),
     compare: (surveyed, places) => compareLegs(surveyed, places),
     open: async (uuid) => {

@@ -5,6 +5,7 @@ import type { LogParameters } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
+import { awaitEarlierWrites } from '../devices/earlier-writes.js';
 import type { MapperDevice } from '../devices/mapper-control.js';
 import type { ImageStore, Legs } from '../devices/opened-store.js';
 import type { LogStandby } from '../failover/log-standby.js';
@@ -217,17 +218,23 @@ export class DeviceIo {
       this.#flushes++;
       this.#init.interrupted?.keep(true);
       const table = this.#init.table();
-      const end: CheckDone = (error, mirror) => {
+      const legs = table?.legs ?? null;
+      const report: CheckDone = (error, mirror) => this.#report(table, error, mirror, done);
+      const end = (error: Error | null): void => {
         this.#flushes--;
-        this.#report(table, error, mirror, done);
+        if (error !== null || legs === null) report(error, null);
+        else
+          this.whenServing(() => {
+            // The next daemon could repeat what follows, so a hand-over does not wait for it.
+            this.#init.interrupted?.keep(this.isFlushing);
+            this.#findFailure(legs, report);
+          });
         for (const check of this.#afterFlush.splice(0)) check();
       };
       if (table !== null) table.counters.legFlushes++;
-      const legs = table?.legs ?? null;
       // A core log has no device from which to find the legs. It promises nothing after a crash of all nodes.
-      if (legs === null) return void setImmediate(() => end(null, null));
-      // A failure is reported at once.
-      legs.flush((error) => (error === null ? this.#findFailure(legs, end) : end(error, null)));
+      if (legs === null) setImmediate(() => end(null));
+      else legs.flush(end);
     });
   }
 
@@ -251,11 +258,32 @@ export class DeviceIo {
     else setImmediate(check);
   }
 
+  /** See {@link awaitEarlierWrites}. */
+  async earlierWrites(legs: Legs): Promise<void> {
+    const counters = await legs.writeCounters?.();
+    if (counters) await awaitEarlierWrites(counters, () => !this.#closed && !this.#init.knowsOfLoss());
+  }
+
+  /**
+   * The table may have been replaced while no daemon ran. Without `handle_errors` only its letters showed a
+   * failed fsync, so the legs are compared instead.
+   */
+  missedLetters(): void {
+    if (this.#init.table()?.legs?.hidesFailures?.() === true) this.#init.interrupted?.suspect();
+  }
+
   /** A leg reports a failure only once. An earlier daemon, an fsync or a hot write may have met it first. */
   #findFailure(legs: Legs, end: CheckDone, isForOthers = false): void {
     const { interrupted } = this.#init;
     const seen: CheckDone = (error, mirror) => this.#afterHotWrites((missed) => end(error ?? missed, mirror));
-    const check = (): void => (legs.mirror === undefined ? seen(null, null) : legs.mirror(seen, true));
+    const query = (): void => (legs.mirror === undefined ? seen(null, null) : legs.mirror(seen, true));
+    const check = (): void => {
+      if (legs.writeCounters === undefined) return query();
+      this.earlierWrites(legs).then(
+        () => this.whenServing(query),
+        (error: Error) => end(error, null),
+      );
+    };
     if (interrupted?.isDue !== true || legs.open === undefined) return check();
     if (isForOthers && !interrupted.wasOwn) return check();
     void interrupted.compare(legs).then((error) => (error === null ? check() : end(error, null)));

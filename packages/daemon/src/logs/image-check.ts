@@ -8,7 +8,7 @@ import {
   subjectOf,
 } from '@dmlog/block-device/internal';
 import { doubtStaleFirst } from '@dmlog/legs/internal';
-import { isCleanIn, type LogParameters, readImageRecord } from '@dmlog/log';
+import { isCleanIn, judgeHeader, type LogParameters, readHeader, readImageRecord } from '@dmlog/log';
 import {
   BITMAP_OFFSET,
   type ImageDoubt,
@@ -86,20 +86,22 @@ async function doubtIdentities(
   found: readonly SurveyedLeg[],
   legs: Legs,
 ): Promise<ImageDoubt | null> {
-  const record = parameters.syncMode === 'default' ? readImageRecord(image) : null;
-  if (record === null || legs.compare === undefined) return null;
-  const had = record.boot === currentBoot() ? record.devices.slice(0, record.inTable) : [];
+  const isNewLog = parameters.syncMode !== 'default' || judgeHeader(readHeader(image)).kind === 'blank';
+  if (isNewLog || legs.compare === undefined) return null;
+  const record = readImageRecord(image);
+  const had = record?.boot === currentBoot() ? record.devices.slice(0, record.inTable) : [];
   const real = found.filter(({ isStandIn }) => isStandIn !== true);
   const wasThere = ({ deviceNumber, sequence }: SurveyedLeg): boolean =>
     had.some((leg) => leg.deviceNumber === deviceNumber && leg.sequence === sequence);
   if (real.length < 2 || real.every(wasThere)) return null;
   const places = placesToCompare(image, parameters);
   const held = await legs.compare(real, places);
+  // An image without a record may have begun with `nosync`.
+  const wasCopied = record?.madeByNosync === false;
   if (held === 'differ') {
-    const returns = record.legs
-      .slice(record.inTable)
-      .some((id) => real.some(({ identity }) => identity === id));
-    if (returns && !record.madeByNosync) return doubtOf(held, real);
+    const missing = record?.legs.slice(record.inTable) ?? [];
+    const returns = missing.some((id) => real.some(({ identity }) => identity === id));
+    if (returns && wasCopied) return doubtOf(held, real);
     for (const other of real.slice(1))
       if ((await legs.compare([other, real[0] as SurveyedLeg], places)) === 'first-empty')
         return doubtOf(held, real);
@@ -108,7 +110,7 @@ async function doubtIdentities(
   if (held !== 'first-empty') return null;
   // The first write of a new mirror may have reached the other legs only.
   const clean = { sectors: places.sectors.slice(places.isHeadDirty ? 1 : 0), isHeadDirty: false };
-  return !record.madeByNosync && (await legs.compare(real, clean)) === held ? doubtOf(held, real) : null;
+  return wasCopied && (await legs.compare(real, clean)) === held ? doubtOf(held, real) : null;
 }
 
 /** The head of the mirror, and places all over it in regions that the image calls clean. */

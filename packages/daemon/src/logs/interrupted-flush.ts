@@ -49,7 +49,7 @@ export class InterruptedFlush {
     this.#suspects = this.wasOwn ? 'unlisted' : null;
   }
 
-  /** A node is lost, and with it the result of any flush that it had under way. */
+  /** The result of a flush may be lost, with a node or with a table. */
   suspect(): void {
     this.#suspects = 'unlisted';
     this.keep(true);

@@ -156,14 +156,20 @@ export class ServedLog implements Served, IoTable {
     this.copier = this.#resync?.copier;
     this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
     const { traffic, replyWork, hidesFailedLeg } = init.copies ?? {};
+    const holdsWrites = () => this.#disk?.hasFailedFlush === true && this.legs?.hidesFailures?.() !== true;
     this.#drain =
-      traffic && replyWork ? new WriteDrain({ ...serving, log: init.log, traffic, replyWork }) : null;
+      traffic && replyWork
+        ? new WriteDrain({ ...serving, log: init.log, traffic, holdsWrites, replyWork })
+        : null;
     this.#lastCopy =
       hidesFailedLeg && init.log instanceof CoreLog
         ? new LastCopy({
             ...serving,
             log: init.log,
-            hidesFailedLeg,
+            hidesFailedLeg: async (uuid) => {
+              if (this.legs?.hidesFailures?.() === true) await this.#io.earlierWrites(this.legs);
+              return hidesFailedLeg(uuid);
+            },
             mayHideFailures: () => this.#mirrorLegs.acknowledgesFailed,
             onFailed: () => {
               this.distrust(0, 0);
@@ -369,6 +375,7 @@ export class ServedLog implements Served, IoTable {
     const read: ImageRead = holder ? { cannotRead } : { cannotRead, onMirror: (found) => (mirror = found) };
     return new Promise((resolve) => {
       this.#io.read(disk.image, read, (errno) => {
+        if (holder === undefined) this.#io.missedLetters();
         this.#step((effects) => disk.imageRestored(errno, effects));
         if (mirror !== undefined) this.#mirrorLegs.recordOwner(mirror);
         this.#inspectTable();

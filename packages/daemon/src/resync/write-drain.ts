@@ -1,9 +1,10 @@
-import { sleep } from '@dmlog/base';
+import { retry, sleep } from '@dmlog/base';
 import { SYSTEM_ROOTS, writeCountOf, writesInFlightOf } from '@dmlog/block-device/internal';
 import { CoreLog, type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import { MirrorTables } from '../devices/mirror-tables.js';
 import { mapperControl } from '../devices/store.js';
+import { wakeMirror } from '../devices/wake-mirror.js';
 import type { LateValues } from '../requests/late-values.js';
 
 /** Beyond this many regions, all count as written. */
@@ -20,6 +21,8 @@ export interface WriteDrainInit {
   readonly log: DirtyLog;
   /** Null: the legs cannot be watched. */
   readonly traffic: () => LegTraffic | null;
+  /** The kernel holds all writes until the next table. They are on no leg, and a suspend ends them. */
+  readonly holdsWrites: () => boolean;
   readonly replyWork: LateValues;
   /** Runs `run` now, or after a hand-over that fails. */
   readonly whenServed: (run: () => void) => void;
@@ -42,6 +45,7 @@ export class WriteDrain {
   #legs: readonly string[] = [];
   /** A leg's writes did not end in time. The drain does not wait for it again until it has been idle. */
   #isStuck = false;
+  #isWaking = false;
 
   constructor(init: WriteDrainInit) {
     this.#init = init;
@@ -68,7 +72,8 @@ export class WriteDrain {
     const region = effects.second;
     if (effects.reply !== ReplyKind.PAIR || effects.first === 0 || this.#written?.has(region) === false)
       return;
-    const { traffic, replyWork, whenServed } = this.#init;
+    const { traffic, holdsWrites, replyWork, whenServed } = this.#init;
+    if (holdsWrites()) return effects.pair(0, 0);
     const legs = traffic();
     if (legs === null) return;
     effects.later();
@@ -76,9 +81,22 @@ export class WriteDrain {
       .catch(() => true)
       .then((isIdle) => {
         this.#isStuck = !isIdle;
-        // The end of the write wakes the kernel, and the log offers the same region again.
         whenServed(() => replyWork(seq, port, isIdle ? 1 : 0, isIdle ? region : 0));
+        if (!isIdle) void this.#wakeWhenIdle(legs, region);
       });
+  }
+
+  /** The log offers the same region again. But the end of an fsync or of such a write wakes no kernel. */
+  async #wakeWhenIdle(traffic: LegTraffic, region: number): Promise<void> {
+    if (this.#isWaking) return;
+    this.#isWaking = true;
+    const { uuid, log } = this.#init;
+    const isNeeded = (): boolean => this.#isStuck && log.state === 'live';
+    const isIdle = async (): Promise<boolean> =>
+      (await Promise.all(this.#legs.map((leg) => traffic.writesInFlight(leg)))).every((count) => count === 0);
+    await retry(isIdle, isNeeded);
+    this.#isWaking = false;
+    if (isNeeded()) await traffic.wake(uuid, this.#legs, region * log.parameters.regionSizeSectors, isNeeded);
   }
 
   #record(region: number): void {
@@ -108,12 +126,13 @@ export class WriteDrain {
   }
 }
 
-/** The writes on the legs of mirrors, as the kernel counts them. Nothing here waits for a disk. */
+/** The writes on the legs of mirrors, as the kernel counts them. Only `wake` waits for a disk. */
 export interface LegTraffic {
   /** `major:minor` of each leg in the live table with this log. Empty: there is no such table. */
   legsOf(uuid: string): Promise<readonly string[]>;
   writesInFlight(deviceNumber: string): Promise<number>;
   writesEnded(deviceNumber: string): Promise<number>;
+  readonly wake: typeof wakeMirror;
 }
 
 /** This machine's counters. Null without access to device-mapper. */
@@ -127,5 +146,6 @@ export function legTraffic(): LegTraffic | null {
     },
     writesInFlight: writesInFlightOf,
     writesEnded: writeCountOf,
+    wake: wakeMirror,
   };
 }

@@ -1,4 +1,4 @@
-import type { Mutation } from '../mutate.js';
+import { CHECK_WITHIN_FLUSH, type Mutation, WITHOUT_WAIT } from '../mutate.js';
 
 /** Planted bugs of legs that die. */
 export const LEG_BUGS: readonly Mutation[] = [
@@ -13,6 +13,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: end a resync though a copy has failed unheard',
     seed: 1_000_420,
+    given: WITHOUT_WAIT,
     file: 'packages/daemon/src/resync/last-copy.ts',
     on: 'dead legs',
     needs: ({ handlesErrors }) => !handlesErrors,
@@ -21,7 +22,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'legs: trust a third leg while the kernel writes the first alone',
-    seed: 1_670_807,
+    seed: 1_000_663,
     file: 'packages/daemon/src/failover/leg-failover.ts',
     on: 'dead legs',
     find: 'hidesFailures(found.lines) ?',
@@ -63,6 +64,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: let the kernel write one leg after a failed resync',
     seed: 1_000_069,
+    given: WITHOUT_WAIT,
     file: 'packages/legs/src/resync-state.ts',
     on: 'dead legs',
     find: 'isHalted ? ResyncMode.HALTED',
@@ -79,6 +81,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: take a stale leg for a source',
     seed: 1_000_205,
+    given: WITHOUT_WAIT,
     file: 'packages/legs/src/resync-state.ts',
     on: 'dead legs',
     find: 'entry?.staleSince === null &&',
@@ -134,7 +137,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'legs: stay out of the group after a restart during a halt',
-    seed: 3_000_011,
+    seed: 3_000_023,
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
     find: 'steering.joinsSuspended = this.isHalted;',
@@ -151,6 +154,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
+    given: CHECK_WITHIN_FLUSH,
     file: 'packages/daemon/src/cluster/legs/own-table.ts',
     on: 'shared dead legs',
     find: 'if (added.length > 0) await',
@@ -159,6 +163,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'let a restarted node write a region that another node copies',
     seed: 3_650_476,
+    given: WITHOUT_WAIT,
     file: 'packages/cluster/src/node/participation.ts',
     on: 'shared dead legs',
     find: '    commits.awaitLeases(this.#core.marks.regions);\n',

@@ -14,6 +14,8 @@ export class Disk {
   readonly cutFor = new Set<number>();
   /** Regions that fail reads until they are written. */
   readonly bad = new Set<number>();
+  /** Called at the next flush. True: that flush fails. */
+  failsFlush: (() => boolean) | null = null;
   /** Its files in sysfs, if they do not tell its name. */
   readonly attributes: Readonly<Record<string, string>> | null = null;
 
@@ -44,6 +46,7 @@ export class DiskPath implements BlockDevice {
   /** Null: an `error` target, or the disk was unplugged. A disk that comes back is another device. */
   disk: Disk | null;
   claimedBy: { readonly dead?: boolean } | null = null;
+  writesEnded = 0;
   readonly #nodeId: number;
 
   constructor(nodeId: number, number: string, attributes: Record<string, string>, disk: Disk | null) {
@@ -79,8 +82,10 @@ export class DiskPath implements BlockDevice {
     bad.delete(Math.floor(block / BLOCKS));
   }
 
-  flush(): void {
-    const { visible, durable } = this.disk as Disk;
+  flush(): boolean {
+    const { visible, durable, failsFlush } = this.disk as Disk;
+    if (failsFlush?.() === true) return false;
     for (const [block, value] of visible.entries()) durable[block] = value;
+    return true;
   }
 }

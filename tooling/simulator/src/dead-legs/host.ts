@@ -11,7 +11,7 @@ import type { Thread } from '../kernel/thread.js';
 import type { BlockWrite, LogDisk } from '../log-disk.js';
 import { memoryFiles } from '../memory-fs.js';
 import type { Random } from '../random.js';
-import type { BlockDevice, System } from '../system/system.js';
+import { type BlockDevice, MIRROR_NUMBER, READS_NUMBER, type System } from '../system/system.js';
 import { describeRequest } from '../text.js';
 import type { Disk, DiskPath } from './disk.js';
 import { Mapper } from './mapper.js';
@@ -98,6 +98,8 @@ export class Host implements System, MirrorIo {
   }
 
   writesInFlight(deviceNumber: string): number {
+    if (deviceNumber === MIRROR_NUMBER) return this.kernel.writesInFlight;
+    if (deviceNumber === READS_NUMBER) return this.hotWrites.length;
     return this.mapper.transfers.filter(({ writesTo }) => writesTo === deviceNumber).length;
   }
 
@@ -195,7 +197,7 @@ export class Host implements System, MirrorIo {
   }
 
   ended(bio: Bio, ok: boolean): void {
-    this.kernel.bioLeft(null);
+    this.kernel.bioLeft(bio);
     this.mapper.reads?.left(bio);
     this.#end(bio, ok);
   }
@@ -240,7 +242,7 @@ export class Host implements System, MirrorIo {
   }
 
   requeued(bio: Bio): void {
-    this.kernel.bioLeft(bio);
+    this.kernel.bioLeft(bio, true);
   }
 
   // Steps

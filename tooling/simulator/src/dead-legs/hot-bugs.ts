@@ -25,7 +25,7 @@ const hasSlowMarks = ({
 export const HOT_BUGS: readonly Mutation[] = [
   {
     name: 'hot extents: hot before the mark is durable',
-    seed: 5_000_155,
+    seed: 5_000_081,
     file: HOT_STATE,
     on: ALONE,
     needs: hasSlowMarks,
@@ -43,7 +43,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   },
   {
     name: 'hot extents: clean before the drain',
-    seed: 5_000_037,
+    seed: 5_000_003,
     file: HOT_STATE,
     on: ALONE,
     needs: ({ lazyClear, commandMsMax }) => lazyClear.milliseconds <= 100 && commandMsMax >= 200,
@@ -52,7 +52,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   },
   {
     name: 'hot extents: hot during a rebuild',
-    seed: 5_000_031,
+    seed: 5_000_110,
     file: HOT_PATH,
     on: ALONE,
     needs: ({ resyncRateMax, regionCount, faults, load }) =>
@@ -71,7 +71,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   },
   {
     name: 'hot extents: open the next table for old routes',
-    seed: 5_000_006,
+    seed: 5_000_008,
     file: 'packages/daemon/src/read-path/read-path.ts',
     on: ALONE,
     find: 'const { isCold, areMarksKept } = this.#hot.state;',
@@ -79,7 +79,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   },
   {
     name: 'hot extents: overlook a leg that has failed a hot write',
-    seed: 5_000_002,
+    seed: 5_000_032,
     file: HOT_PATH,
     on: ALONE,
     find: '.filter(hasLostWrites)',

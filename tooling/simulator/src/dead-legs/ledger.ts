@@ -27,6 +27,8 @@ export class Ledger {
    * end with equal legs.
    */
   isPastLimit = false;
+  /** This disk has lost its cache under a table that is still live. See `LostCaches`. */
+  lostCache: Disk | null = null;
   /** The disks whose path has failed since the mirror was last whole. A node's report of that outlives a reload. */
   readonly failedSinceWhole = new Set<Disk>();
   /** Disks that have every region which is never written. Empty while a copy of everything is due. */
@@ -99,7 +101,7 @@ export class Ledger {
   /** I4. */
   checkRead(node: number, { region, floor }: Bio, name: string, values: readonly number[]): void {
     const at = lacking(values, floor);
-    if (at < 0 || this.isPastLimit) return;
+    if (at < 0 || this.isPastLimit || name === this.lostCache?.name) return;
     const what = `read write ${values[at]} from ${name}, but ${floor[at]} had been acknowledged`;
     throw new SimulationFailure('I4', what, { node, region });
   }
@@ -108,7 +110,7 @@ export class Ledger {
   checkReadPath(node: number, paths: readonly DiskPath[]): void {
     for (const { disk } of paths) {
       const block = disk?.state === 'plugged' ? lacking(disk.visible, this.acknowledged) : -1;
-      if (block < 0) continue;
+      if (block < 0 || disk === this.lostCache) continue;
       const what = `reads may go to ${disk?.name}, which lacks write ${this.acknowledged[block]}`;
       throw new SimulationFailure('I4', what, { node, region: Math.floor(block / BLOCKS) });
     }
@@ -133,7 +135,7 @@ export class Ledger {
         throw new SimulationFailure('I6', `${name} has never failed, and the log device calls it stale`);
       const disk = disks.find((one) => one.name === name);
       const block = staleSince === null && disk !== undefined ? lacking(disk.durable, this.#synced) : -1;
-      if (block < 0) continue;
+      if (block < 0 || disk === this.lostCache) continue;
       const what = `${name} lacks write ${this.#synced[block]}, and the log device calls it complete`;
       throw new SimulationFailure('I6', what, { region: Math.floor(block / BLOCKS) });
     }

@@ -64,13 +64,21 @@ export interface LegParameters {
   readonly commandMsMax: number;
   /** Chance per step that a sector goes bad. */
   readonly badSectorRate: number;
+  /** Chance per step that a leg is to lose its cache at its next flush. */
+  readonly cacheLossRate: number;
   /** The share of reads in all I/O, and with caches that of fsyncs in the rest. */
   readonly shares: { readonly reads: number; readonly fsyncs: number };
 }
 
 type ReadParameters = Pick<
   LegParameters,
-  'directNodeIds' | 'hotNodeIds' | 'hotBytesMax' | 'commandMsMax' | 'badSectorRate' | 'shares'
+  | 'directNodeIds'
+  | 'hotNodeIds'
+  | 'hotBytesMax'
+  | 'commandMsMax'
+  | 'badSectorRate'
+  | 'cacheLossRate'
+  | 'shares'
 >;
 
 const MIXED = { reads: 0.4, fsyncs: 0.3 };
@@ -94,6 +102,7 @@ function readParametersOf(seed: number, world: Omit<LegParameters, keyof ReadPar
       hotBytesMax: 0,
       commandMsMax: 0,
       badSectorRate: 0,
+      cacheLossRate: 0,
       shares: MIXED,
     };
   const count = random.chance(0.5) ? nodeIds.length : 1 + random.below(nodeIds.length);
@@ -105,6 +114,7 @@ function readParametersOf(seed: number, world: Omit<LegParameters, keyof ReadPar
     badSectorRate: hasStackedLegs ? 0 : random.pick([0, 0.002, 0.02]),
     // Without writes the mirror itself notices no dead leg, and with many fsyncs it notices by an event alone.
     shares: random.pick([MIXED, MIXED, MIXED, { reads: 1, fsyncs: 0 }, MANY_FSYNCS, MANY_FSYNCS]),
+    cacheLossRate: world.haveCaches ? random.pick([0, 0.003, 0.03]) : 0,
   };
 }
 
@@ -201,5 +211,6 @@ export function describeLegWorld(one: LegParameters): string {
     ...(one.directNodeIds.length > 0 ? [`direct reads on node ${one.directNodeIds.join(' and ')}`] : []),
     ...(one.hotNodeIds.length > 0 ? [`direct writes on node ${one.hotNodeIds.join(' and ')}`] : []),
     ...(one.badSectorRate > 0 ? ['bad sectors'] : []),
+    ...(one.cacheLossRate > 0 ? ['legs that fail one flush'] : []),
   ].join(', ');
 }

@@ -1,4 +1,4 @@
-import type { Mutation } from '../mutate.js';
+import { type Mutation, WITHOUT_WAIT } from '../mutate.js';
 import type { LegParameters } from './parameters.js';
 
 const READ_PATH = 'packages/daemon/src/read-path/read-path.ts';
@@ -11,7 +11,7 @@ const isWritten = (world: LegParameters): boolean =>
 export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: lose a leg after the acknowledgement',
-    seed: 1_000_289,
+    seed: 1_000_042,
     file: READ_PATH,
     on: 'dead legs',
     needs: isWritten,
@@ -20,7 +20,7 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: lose a leg after the acknowledgement (cluster)',
-    seed: 3_000_304,
+    seed: 3_000_100,
     file: READ_PATH,
     on: 'shared dead legs',
     needs: (world) => isWritten(world) && world.commandMsMax >= 200,
@@ -59,6 +59,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: "read path: overlook a dead daemon's command",
     seed: 1_002_373,
+    given: WITHOUT_WAIT,
     file: READ_PATH,
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.meetsResyncs && world.commandMsMax >= 200,
@@ -67,7 +68,7 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: keep a table in which a leg has failed',
-    seed: 1_004_321,
+    seed: 1_001_036,
     file: READ_PATH,
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.badSectorRate > 0 && world.faultRate < 0.005,
@@ -94,7 +95,7 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: answer requests while a sector is rewritten',
-    seed: 1_003_562,
+    seed: 1_001_524,
     file: READ_PATH,
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.badSectorRate > 0 && world.legWriteMsMax > 0,

@@ -44,7 +44,7 @@ export class Table implements TableLegs, LegIo {
   }
 
   write(leg: number, { region, from, to, value }: Bio, done: (ok: boolean) => void): void {
-    if (region === FLUSH) this.#transfer(leg, 'a flush', (path) => path.flush(), done);
+    if (region === FLUSH) this.#transfer(leg, 'a flush', () => {}, done, { isFlush: true });
     else this.#put(leg, from, Array<number>(to - from).fill(value), done);
   }
 
@@ -88,11 +88,12 @@ export class Table implements TableLegs, LegIo {
     what: string,
     act: (path: DiskPath) => void,
     done: (ok: boolean) => void,
-    { tear = () => {}, reads, writes }: Partial<Transfer> & { readonly reads?: number } = {},
+    { tear = () => {}, reads, writes, isFlush }: Partial<Transfer & { reads: number; isFlush: boolean }>,
   ): void {
     const path = this.paths[leg] as DiskPath;
     const run = (): void => {
-      const ok = reads === undefined ? path.works : path.canRead(reads);
+      const ok = reads === undefined ? path.works && (!isFlush || path.flush()) : path.canRead(reads);
+      if (reads === undefined) path.writesEnded++;
       this.#site.story?.(`node ${this.#nodeId}   ${path.name} ${ok ? 'does' : 'fails'} ${what}`);
       if (ok) act(path);
       done(ok);

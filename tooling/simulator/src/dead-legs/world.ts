@@ -16,6 +16,7 @@ import type { Disk } from './disk.js';
 import { type FaultSite, LegFaults } from './faults.js';
 import { Host } from './host.js';
 import { Ledger } from './ledger.js';
+import { LostCaches } from './lost-caches.js';
 import { LegOperator } from './operator.js';
 import { describeLegWorld, type LegParameters, legParametersOf } from './parameters.js';
 
@@ -52,6 +53,7 @@ export class LegWorld implements FaultSite {
   readonly #faults = new LegFaults(this);
   readonly #deadLog: DeadLog | null;
   readonly #badSectors: BadSectors | null;
+  readonly #lostCaches: LostCaches | null;
   readonly #options: RunOptions;
   nowMs = 1000;
   stepNumber = 0;
@@ -86,6 +88,7 @@ export class LegWorld implements FaultSite {
     this.logDisk = new LogDisk(imageBytes(regionCount, LOG_BLOCK_BYTES));
     this.#deadLog = this.parameters.logFaultRate > 0 ? new DeadLog(this) : null;
     this.#badSectors = this.parameters.badSectorRate > 0 ? new BadSectors(this) : null;
+    this.#lostCaches = this.parameters.cacheLossRate > 0 ? new LostCaches(this) : null;
     this.ledger = new Ledger(this.parameters);
     this.disks = Array.from({ length: legCount }, (_, i) => this.operator.newDisk(i === 0 ? 0 : EMPTY));
   }
@@ -123,10 +126,13 @@ export class LegWorld implements FaultSite {
       while (this.stepNumber < parameters.steps) {
         this.random.begin(++this.stepNumber);
         if (only?.has(this.stepNumber) === false) continue;
-        const fault = this.#faults.draw();
-        if (fault !== null) await this.#faults.happen(fault);
-        this.#deadLog?.draw();
-        this.#badSectors?.draw();
+        if (this.ledger.lostCache === null) {
+          const fault = this.#faults.draw();
+          if (fault !== null) await this.#faults.happen(fault);
+          this.#deadLog?.draw();
+          this.#badSectors?.draw();
+          this.#lostCaches?.draw();
+        }
         const isHot = parameters.hotNodeIds.length > 0;
         if (isHot && this.random.chance(REST_CHANCE)) this.#restUntilMs = this.nowMs + REST_MS;
         const isResting = this.nowMs < this.#restUntilMs;
@@ -182,6 +188,7 @@ export class LegWorld implements FaultSite {
     if (table != null)
       table.hasSeenFault ||= this.disks.some(({ worksForAll, bad }) => !worksForAll || bad.size > 0);
     this.#deadLog?.check();
+    this.#lostCaches?.check();
     if (this.#failure !== null) throw this.#failure;
     for (const { mapper, nodeId, unloggedRegions } of hosts) {
       if (mapper.outer !== null) this.ledger.checkReadPath(nodeId, mapper.reads?.readable ?? []);
@@ -230,6 +237,8 @@ export class LegWorld implements FaultSite {
       return host === undefined ? null : `reads or writes of node ${host.nodeId} wait`;
     };
     this.story?.('no more faults');
+    this.#lostCaches?.repair();
+    await this.#reach(() => this.#lostCaches?.left ?? null, false);
     if (this.logDisk.cutFor.size > 0 && ledger.faultCount === 1) await this.#reach(waiting, false);
     this.#deadLog?.repair();
     if (this.#badSectors?.mustBeRepaired === true) {
@@ -307,7 +316,8 @@ export class LegWorld implements FaultSite {
   #unfinished(): string | null {
     const { disks, logDisk, parameters } = this;
     if (logDisk.cutFor.size > 0) return 'the log device fails';
-    if (this.#badSectors?.left != null) return this.#badSectors.left;
+    const harm = this.#badSectors?.left ?? this.#lostCaches?.left ?? null;
+    if (harm !== null) return harm;
     for (const host of this.hosts) {
       const { mapper, kernel, nodeId } = host;
       if (!mapper.isOpen) return `node ${nodeId} has no mirror`;

@@ -56,6 +56,8 @@ export class Kernel {
   /** Of tables that were live. */
   #pastEvents = 0;
   #inFlight = 0;
+  /** Those of them that are writes or flushes, as sysfs counts them. */
+  writesInFlight = 0;
   /** Commands that hold the live table: it is not exchanged or removed before they have ended. */
   #readers = 0;
   readonly #luids: number[];
@@ -151,6 +153,7 @@ export class Kernel {
       return;
     }
     this.#inFlight++;
+    if (bio.isWrite) this.writesInFlight++;
     const { mirror } = this.#live;
     if (bio.region < mirror.log.regionCount) mirror.map(bio);
     // Behind the end of a table that was cut.
@@ -158,9 +161,10 @@ export class Kernel {
   }
 
   /** A bio that a table was given has left it. */
-  bioLeft(requeued: Bio | null): void {
+  bioLeft(bio: Bio, isRequeued = false): void {
     this.#inFlight--;
-    if (requeued !== null) this.#deferred.push(requeued);
+    if (bio.isWrite) this.writesInFlight--;
+    if (isRequeued) this.#deferred.push(bio);
   }
 
   /** Starts a command of an operator, unless one is under way. `done` is told 0 or a negative errno. */

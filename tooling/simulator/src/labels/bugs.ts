@@ -1,4 +1,4 @@
-import type { Mutation } from '../mutate.js';
+import { CHECK_WITHIN_FLUSH, type Mutation, WITHOUT_WAIT } from '../mutate.js';
 
 const LABELS = 'packages/legs/src/labels';
 
@@ -23,6 +23,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a leg comes back without its copy of the log',
     seed: 8_680_393,
+    given: CHECK_WITHIN_FLUSH,
     on: 'shared labels',
     file: 'packages/legs/src/labels/log-copies.ts',
     find: 'this.#session?.failed.keys() ?? []',
@@ -54,6 +55,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'stale legs may be the only members',
     seed: 7_700_448,
+    given: WITHOUT_WAIT,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#isInUse && hasOnlyStale(session)',
@@ -78,6 +80,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a restart forgets the epoch',
     seed: 7_700_298,
+    given: WITHOUT_WAIT,
     on: 'labels',
     file: 'packages/daemon/src/state/epoch-store.ts',
     find: 'reached: isRestored ?',
@@ -86,6 +89,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a reload calls a leg complete that has lost its copy',
     seed: 7_700_437,
+    given: WITHOUT_WAIT,
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
     find: 'if (this.labelled !== undefined) this.#disk?.distrust(0, 0);',
@@ -94,6 +98,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a new leg meets the clean bits of before',
     seed: 7_804_115,
+    given: WITHOUT_WAIT,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'repairs.push(...content.doubtWritten());',

@@ -61,7 +61,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   return {
     ...{ kind: 'disk', clustered, nodeIds, regionCount, handlesErrors: true },
     ...{ haveIdentities: false, startsByHand: false, hasStackedLegs: false, meetsResyncs: false },
-    ...{ logFaultRate: 0, badSectorRate: 0, readErrorChance: 0, faults: [] },
+    ...{ logFaultRate: 0, badSectorRate: 0, cacheLossRate: 0, readErrorChance: 0, faults: [] },
     layout: {
       dataOffsetSectors: DATA_OFFSET_SECTORS,
       lengthSectors: regionCount * REGION_SECTORS,

@@ -71,7 +71,9 @@ function whileItWorks<T>(device: BlockDevice, act: () => T): Promise<T> {
 }
 
 export function syncDescriptor({ device }: Descriptor): Promise<void> {
-  return whileItWorks(device, () => device.flush());
+  return whileItWorks(device, () => {
+    if (!device.flush()) throw FAILURE;
+  });
 }
 
 /** A page is one region. An empty disk reads as zeros. */

@@ -24,6 +24,7 @@ export async function readFile(path: string): Promise<string> {
   const { number, file } = split(path);
   if (path === `${MIRROR}/dev`) return MIRROR_NUMBER;
   if (file === 'inflight') return caller().later(() => `0 ${caller().system.writesInFlight(number)}`);
+  if (file === 'stat') return `0 0 0 0 ${caller().system.devices.get(number)?.writesEnded ?? 0}`;
   if (file === 'holders/dm-0/dev') return MIRROR_NUMBER;
   if (file === 'holders/dm-100/dev') return READS_NUMBER;
   const slave = /^holders\/dm-0\/slaves\/(.*)\/dev$/.exec(file)?.[1];

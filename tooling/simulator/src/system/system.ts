@@ -25,7 +25,10 @@ export interface BlockDevice {
   /** The numbers of the writes that a region holds. */
   read(region: number): readonly number[];
   write(block: number, value: number): void;
-  flush(): void;
+  /** False: it has failed, though the device works. */
+  flush(): boolean;
+  /** Writes and flushes of the mirror, as in its `stat`. */
+  readonly writesEnded?: number;
 }
 
 /** What a labelled mirror needs of a system beyond that. */
@@ -64,7 +67,7 @@ export interface System {
   readonly readDevice: { readonly line: string; readonly held: readonly string[] } | null;
   /** The mirror with its live table; null: there is none. */
   readonly mirror: (MapperDevice & { readonly line: string }) | null;
-  /** Writes and flushes of the mirror that are on their way to this device. */
+  /** Writes and flushes that are on their way to this leg, or are in this mirror. */
   writesInFlight(deviceNumber: string): number;
   /** A process of the daemon reads a region of the mirror. */
   readMirror(region: number): void;

@@ -2,7 +2,7 @@ import { withTimeout } from '@dmlog/base';
 import type { ClusteredLog } from '@dmlog/cluster';
 import { Errno } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
-import { judgeEvents, legFailure } from '../../devices/mirror-events.js';
+import { isSyncEventDue, judgeEvents, legFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
 import { EVENT_CHECK_MS_MAX, POLL_MS } from '../../failover/event-poll.js';
 import { EventWatch } from '../../logs/event-watch.js';
@@ -23,10 +23,9 @@ export class LegEvents {
   readonly #watch: EventWatch;
   /** This process has seen the table's first RESUME, and so each count that its kernel has received. */
   #hasBegun = false;
-  /** Counts the requests for a sync count that was not full. The second number is as of the last letters. */
-  #resyncRounds = 0;
-  #checkedRounds = -1;
-  #isReadingLetters = false;
+  /** The kernel may have written or copied before it got a full count. An earlier daemon may have let it. */
+  #hasResynced = true;
+  #holdsCount = false;
   #isClosed = false;
 
   constructor(init: LegEventsInit) {
@@ -49,14 +48,15 @@ export class LegEvents {
     const { toldAll } = log;
     if (isKnown(log)) return;
     this.#hasBegun = true;
-    this.#checkedRounds = 0;
+    this.#hasResynced = false;
     // That table was suspended while no daemon ran, so its last events were never judged.
     const missed = previous?.state === 'live' ? { notes: previous.notes, toldAll: previous.toldAll } : null;
     legs?.mirror?.((error, mirror) => {
       if (error !== null || mirror === null || this.#isClosed) return;
       // A later check may have overtaken this one.
       if (!isKnown(log)) log.note(judgeEvents(log.notes, mirror, toldAll).words);
-      if (missed === null || !judgeEvents(missed.notes, mirror, missed.toldAll).hasFailed) return;
+      if (missed === null) return;
+      if (!judgeEvents(missed.notes, mirror, missed.toldAll).hasFailed) return host.io.missedLetters();
       host.io.logLostWrites(legFailure(mirror));
       host.losesWrites();
     });
@@ -95,20 +95,19 @@ export class LegEvents {
     this.checkSoon();
     if (!this.#hasEvents) return false;
     if (!log.hasFullCount) {
-      this.#resyncRounds++;
+      this.#hasResynced = true;
       return false;
     }
-    const answer = (isLate: boolean): void => {
+    const answer = (isChecked: boolean, isLate: boolean): void => {
       if (this.#isClosed) return;
       if (isLate || !log.hasFullCount) return replies.reply(seq, port, Errno.EAGAIN);
       const { mayHaveLostWrites, inSyncCount } = log.replica;
-      const isShort = mayHaveLostWrites || this.#areLettersDue;
-      replies.replyCount(seq, port, isShort ? inSyncCount - 1 : log.tellCount());
-      if (!mayHaveLostWrites && isShort) this.#readLetters();
+      replies.replyCount(seq, port, isChecked && !mayHaveLostWrites ? log.tellCount() : inSyncCount - 1);
     };
-    void withTimeout(this.#check(), EVENT_CHECK_MS_MAX).then(() => {
+    void withTimeout(this.#check(), EVENT_CHECK_MS_MAX).then(async () => {
+      const isChecked = !this.#areLettersDue || (await this.#checkLetters());
       const { isPaused } = host.io;
-      host.io.whenServing(() => answer(isPaused));
+      host.io.whenServing(() => answer(isChecked, isPaused));
     });
     return true;
   }
@@ -123,22 +122,26 @@ export class LegEvents {
     return !this.#isClosed && legs?.mirror !== undefined && log.state === 'live';
   }
 
-  /** Rule: letters before the full count. An earlier daemon may have left a resync unchecked. */
+  /** Rule: letters before the full count. `dmsetup status` asks for the count too, and erases nothing. */
   get #areLettersDue(): boolean {
     const { log, legs } = this.#init;
-    const checked = Math.max(this.#checkedRounds, log.toldAll ? 0 : -1);
-    return this.#resyncRounds > checked && legs?.hidesFailures?.() === true;
+    return this.#hasResynced && isSyncEventDue(log.notes) && legs?.hidesFailures?.() === true;
   }
 
-  /** No count can wait for this, because the query for the letters asks for one. */
-  #readLetters(): void {
-    if (this.#isReadingLetters) return;
-    const rounds = this.#resyncRounds;
-    this.#isReadingLetters = true;
-    this.#init.legs?.mirror?.((_error, mirror) => {
-      this.#isReadingLetters = false;
-      if (this.#judge(mirror)) this.#checkedRounds = rounds;
-    }, true);
+  /**
+   * Reads the letters while a request for the count waits. If the kernel's worker has sent it, no write begins
+   * meanwhile. False: they were not read. Only one request can wait, because each query asks for the count.
+   */
+  async #checkLetters(): Promise<boolean> {
+    const { legs, host } = this.#init;
+    if (legs === null || this.#holdsCount || legs.isReadingLetters?.() === true) return false;
+    this.#holdsCount = true;
+    const mirror = await host.io.earlierWrites(legs).then(
+      () => mirrorOf(legs, true),
+      () => null,
+    );
+    this.#holdsCount = false;
+    return this.#judge(mirror);
   }
 
   get #hasFailover(): boolean {

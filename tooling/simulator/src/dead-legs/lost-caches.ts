@@ -1,0 +1,61 @@
+import type { Mirror } from '../kernel/mirror.js';
+import type { Disk } from './disk.js';
+import type { FaultSite } from './faults.js';
+
+/**
+ * Any leg of a whole mirror loses its cache, fails one flush, and works again. The flush may be the kernel's or
+ * the daemon's. Nothing can keep reads from that leg before the error has arrived, so they are checked from the
+ * next table on. Until then no other fault comes: it could take the only knowledge of the loss with it.
+ */
+export class LostCaches {
+  readonly #site: FaultSite;
+  /** The tables that were live at the loss. */
+  #tables: readonly (Mirror | null)[] = [];
+
+  constructor(site: FaultSite) {
+    this.#site = site;
+  }
+
+  /** Perhaps the fault of this step. */
+  draw(): void {
+    const { random, parameters, ledger, disks } = this.#site;
+    if (ledger.faultCount > 0 || !random.chance(parameters.cacheLossRate)) return;
+    const disk = random.pick(disks);
+    disk.failsFlush = () => this.#lose(disk);
+  }
+
+  /** Call it after each step. */
+  check(): void {
+    const { ledger, hosts, story } = this.#site;
+    if (this.left === null || hosts.some(({ kernel }) => this.#tables.includes(kernel.live))) return;
+    story?.(`reads from ${ledger.lostCache?.name} are checked again`);
+    ledger.lostCache = null;
+  }
+
+  /** Says that a table has not been replaced since a loss, or is null. */
+  get left(): string | null {
+    const disk = this.#site.ledger.lostCache;
+    return disk === null ? null : `${disk.name} has lost its cache, and a table stays`;
+  }
+
+  /** No further flush fails. */
+  repair(): void {
+    for (const disk of this.#site.disks) disk.failsFlush = null;
+  }
+
+  #lose(disk: Disk): boolean {
+    const { random, ledger, hosts, story, coverage } = this.#site;
+    this.repair();
+    if (ledger.faultCount > 0) return false;
+    story?.(`*** ${disk.name} loses its cache, and fails one flush`);
+    disk.losePower(random);
+    if (!ledger.hasAllData(disk) && hosts.some(({ mapper }) => mapper.reads?.readable[0]?.disk === disk))
+      coverage.saw('leg of direct reads lost its cache');
+    this.#tables = hosts.map(({ kernel }) => kernel.live);
+    ledger.faultCount++;
+    ledger.failedSinceWhole.add(disk);
+    ledger.lostCache = disk;
+    for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault = true;
+    return true;
+  }
+}
