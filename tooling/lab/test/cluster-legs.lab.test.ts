@@ -168,7 +168,7 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await node(2).kill('a');
     await createWith(node(2), 'a', 'b');
     await node(2).becomes('b b');
-    expect(node(2).errors().join()).toContain('IS NOT STARTED AS ITS TABLE SAYS');
+    await expect.poll(() => node(2).errors().join()).toContain('IS NOT STARTED AS ITS TABLE SAYS');
     for (const rig of nodes.slice(2)) await rig.ctl('up m');
     expect(lostWrites(disks.b, writers)).toEqual([]);
 
@@ -315,6 +315,6 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
     await node(2).heal('log');
     await node(2).machine.run('dmsetup create m', { input: old, check: false });
     await node(2).becomes('-');
-    expect(node(2).errors().join()).toContain('the log has moved from this device');
+    await expect.poll(() => node(2).errors().join()).toContain('the log has moved from this device');
   });
 });

@@ -60,7 +60,9 @@ it('a mirror goes on without a dead leg, takes it back, and never begins with a 
   expect(refused.stderr).toMatch(/b and c lack writes .*; a is missing.*--sync sync/s);
   await machine.run(`dmsetup create m --table "${next.table('b', 'c')}"`, { check: false });
   await next.becomes('-');
-  expect(next.errors()).toEqual([expect.stringMatching(/^MIRROR m IS NOT STARTED.*; a is missing/)]);
+  await expect
+    .poll(() => next.errors())
+    .toEqual([expect.stringMatching(/^MIRROR m IS NOT STARTED.*; a is missing/)]);
 
   await machine.run(
     `dmsetup create a --uuid LEG-a --table "0 ${next.sectors} linear ${machine.device('a')} 0"`,

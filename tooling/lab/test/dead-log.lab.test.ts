@@ -73,7 +73,9 @@ it('a mirror goes on without its log device, never believes the outdated log, an
   await rig.heal('b');
   await createByHand(rig, 'b', 'a');
   await rig.becomes('-');
-  expect(rig.errors().at(-1)).toMatch(/^MIRROR m IS NOT STARTED.*the log device is outdated/);
+  await expect
+    .poll(() => rig.errors().at(-1))
+    .toMatch(/^MIRROR m IS NOT STARTED.*the log device is outdated/);
 
   // A log device that dies while the mirror is down, and that the monitor finds again.
   await rig.kill('log2');

@@ -38,9 +38,9 @@ it('an empty disk in the place of a leg is copied whole, and never copied from',
   const second: Disks = { ...disks, leg1: disk('16M') };
   const [machine, singled] = await mirror(second, ['leg0', 'leg1']);
   await syncedAndEnded(machine);
-  expect(singled.lines().filter(({ level }) => level === 'error')).toMatchObject([
-    { msg: expect.stringMatching(/^THE LOG IS NOT OF THIS MIRROR AS IT IS NOW/) },
-  ]);
+  await expect
+    .poll(() => singled.lines().filter(({ level }) => level === 'error'))
+    .toMatchObject([{ msg: expect.stringMatching(/^THE LOG IS NOT OF THIS MIRROR AS IT IS NOW/) }]);
   expect(legsEqual(second.leg0, second.leg1)).toBe(true);
 
   const first: Disks = { ...second, leg0: disk('16M') };

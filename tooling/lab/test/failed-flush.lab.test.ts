@@ -123,7 +123,9 @@ async function play(
 /** The kernel reports a failed write only when the other leg has answered. The daemon's flush comes first. */
 async function playLateReport(machine: Machine, singled: Daemon): Promise<void> {
   const [first, second] = [machine.device('held0'), machine.device('held1')];
-  await machine.dmCreate('slow', good(first));
+  // The leg lies above dm-delay, which counts a write only when it passes it on.
+  await machine.dmCreate('queue', good(first));
+  await machine.dmCreate('slow', good('/dev/mapper/queue'));
   await machine.dmCreate('lossy', good(second));
   const table = mirrorTable({
     lengthSectors: SECTORS,
@@ -145,7 +147,7 @@ async function playLateReport(machine: Machine, singled: Daemon): Promise<void> 
   await singled.set({ lazyClearMs: 3_600_000 });
   await exchange(machine, 'lossy', forgetful(second));
   await machine.run(write(384));
-  await exchange(machine, 'slow', stalling(first));
+  await exchange(machine, 'queue', stalling(first));
   await exchange(machine, 'lossy', failing(second));
   const before = await writesEnded();
   const stalled = await machine.start(write(0));
@@ -157,11 +159,11 @@ async function playLateReport(machine: Machine, singled: Daemon): Promise<void> 
   await expect.poll(async () => (await log())?.legFlushes, POLL).toBeGreaterThan(flushes);
   await machine.run('sleep 2');
   expect(await log()).toMatchObject({ needsTable: null, dirtyCount: 2 });
-  await exchange(machine, 'slow', good(first));
+  await exchange(machine, 'queue', good(first));
   await expect.poll(log, POLL).toMatchObject({ needsTable: 'lost-writes', dirtyCount: 2 });
   await exchange(machine, 'late', table);
   await stalled.exited;
   await machine.waitInSync('late');
-  await machine.run('dmsetup remove --retry late slow lossy');
+  await machine.run('dmsetup remove --retry late slow queue lossy');
   expect(legsEqual(disks.held0, disks.held1)).toBe(true);
 }

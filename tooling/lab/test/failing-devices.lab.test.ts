@@ -258,10 +258,12 @@ describe('a leg that fails under handle_errors', () => {
     await machine.run(`node ${DMLOGCTL} recover ours`);
     expect(await fate(held)).toBe('done');
     expect(await machine.waitInSync('ours')).toMatchObject({ legHealth: 'AA' });
-    expect(singled.lines().findLast(({ msg }) => msg === 'log resumed from its image')).toMatchObject({
-      inSync: 31,
-      regions: 32,
-    });
+    await expect
+      .poll(() => singled.lines().findLast(({ msg }) => msg === 'log resumed from its image'))
+      .toMatchObject({
+        inSync: 31,
+        regions: 32,
+      });
     // `cmp -l`: one line per byte that differs, its position from 1. Not from what the page cache kept of an
     // earlier look.
     const differ = async () => {

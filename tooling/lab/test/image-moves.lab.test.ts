@@ -76,13 +76,15 @@ done\n`,
         regionCount: REGION_COUNT,
       });
       if (server === 'ours') {
-        expect(singled.lines().slice(before)).toContainEqual(
-          expect.objectContaining({
-            msg: 'log resumed from its image',
-            inSync: REGION_COUNT,
-            regions: REGION_COUNT,
-          }),
-        );
+        await expect
+          .poll(() => singled.lines().slice(before))
+          .toContainEqual(
+            expect.objectContaining({
+              msg: 'log resumed from its image',
+              inSync: REGION_COUNT,
+              regions: REGION_COUNT,
+            }),
+          );
       }
       const written = Number(/file (\d+)\s*$/.exec(writer.output())?.[1]);
       await writer.waitFor(`file ${written + 4}`, 240_000);

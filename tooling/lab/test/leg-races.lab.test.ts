@@ -44,7 +44,7 @@ it('the daemon and dmlogctl wait for the lock, and a table with a failed leg fir
   await rig.heal('a');
   expect([await rig.look(), refresh.running]).toEqual(['a b', true]);
   await machine.run(`dmsetup load m --table "${table}" && dmsetup resume --noflush m`);
-  expect(rig.errors().at(-1)).toMatch(/^MIRROR m HAS A TABLE THAT LOSES DATA/);
+  await expect.poll(() => rig.errors().at(-1)).toMatch(/^MIRROR m HAS A TABLE THAT LOSES DATA/);
   const held = writer.count;
   expect(await rig.look()).toBe('a b');
   expect(writer.count).toBe(held);
@@ -71,7 +71,7 @@ it('a table without a complete leg holds the writes, and gets that leg back', as
   await machine.run(
     `dmsetup load m --table "${table.replace('mapper/b', 'mapper/c')}" && dmsetup resume --noflush m`,
   );
-  expect(rig.errors().at(-1)).toMatch(/^MIRROR m HAS A TABLE THAT LOSES DATA.*writes wait/);
+  await expect.poll(() => rig.errors().at(-1)).toMatch(/^MIRROR m HAS A TABLE THAT LOSES DATA.*writes wait/);
   const held = writer.count;
   expect(await rig.look()).toBe('a c');
   expect(writer.count).toBe(held);

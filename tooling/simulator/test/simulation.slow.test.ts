@@ -6,6 +6,8 @@ import { bundle, Coverage, type Order, type Report, runAll, seedsOfRound } from 
 const SEEDS_DEFAULT = 34;
 /** A longer run: DMLOG_SIMULATOR_SEEDS=2000. */
 const SEEDS = Number(process.env['DMLOG_SIMULATOR_SEEDS'] ?? SEEDS_DEFAULT);
+/** Beside the scenarios a round takes seconds, and all of them minutes. */
+const TIMEOUT_MS = 900_000 + SEEDS * 5000;
 /** Local mirrors whose legs fail flushes of the kernel's, and are exchanged. */
 const DISK_SEEDS = [112, 145, 161, 166, 175, 187, 9892];
 /** The other families. A longer run has its share of each. */
@@ -120,7 +122,7 @@ afterAll(async () => {
   await rm(path);
 });
 
-it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, async () => {
+it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_MS }, async () => {
   const coverage = new Coverage();
   const failures: Report[] = [];
   const rounds = Array.from({ length: SEEDS }, (_, i) =>
