@@ -302,7 +302,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'believe that a lost node had seen no flush fail',
-    seed: 1146,
+    seed: 10_042,
     file: 'packages/daemon/src/cluster/replicas/clear-checks.ts',
     on: 'failed flushes in a cluster',
     find: 'this.#init.onNodeLost();',
