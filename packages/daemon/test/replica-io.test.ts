@@ -11,15 +11,22 @@ it('reports legs that differ after the loss of a node, though the table was relo
     table = 'new';
     done('lost');
   };
-  const { checks } = new ReplicaIo({
-    replica: { image: { imageBytes: 0 }, mirror: 'live', state: { nodes }, steering: { notes }, legsSeen },
+  const io = new ReplicaIo({
+    replica: {
+      image: { imageBytes: 0 },
+      member: null,
+      mirror: 'live',
+      state: { nodes },
+      steering: { notes },
+      legsSeen,
+    },
     io: { checkLegs, whenServing: () => {} },
     allocateImage: () => new Uint8Array(),
     table: () => table,
     step: (run: (effects: string) => void) => run('effects'),
   } as unknown as ConstructorParameters<typeof ReplicaIo>[0]);
-  checks?.afterStep();
+  io.afterStep();
   nodes.delete(2);
-  checks?.afterStep();
+  io.afterStep();
   expect(legsSeen).toHaveBeenCalledExactlyOnceWith(true, 'effects');
 });

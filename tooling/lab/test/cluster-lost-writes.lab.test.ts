@@ -122,6 +122,17 @@ describe('a mirror on two machines, one leg of which fails one flush', () => {
     await expectCopied(2, [1, 2]);
   });
 
+  it('compares the legs if the daemon that returns has lost its state', async () => {
+    await loseUnheard(350);
+    await rig.machine(2).run('rm -r /run/dmlog/state');
+    await rig.startDaemon(2);
+    await rig.machine(2).start('dmsetup status --noflush m');
+    await rig.daemon(2).process.waitFor(`differ in sector ${350 * REGION_SECTORS}`, WAIT.timeout);
+    await rig.settled([1, 2], mirror);
+    expect(differing()).toEqual([]);
+    expect(rig.lostWrites(mirror)).toEqual([]);
+  });
+
   it('compares the legs if the only node that knew of the failure dies', async () => {
     await loseUnheard(400);
     await cluster.node(2).kill();

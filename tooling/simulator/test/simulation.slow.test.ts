@@ -107,6 +107,8 @@ const STORY_SEEDS = [
   8_680_393, 8_680_494,
   // A leg fails an fsync that the other answers late. A flush of the legs outlasts a suspend.
   685_535, 720_617,
+  // A node loses its runtime state after a flush has failed there.
+  1146, 833_595,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];

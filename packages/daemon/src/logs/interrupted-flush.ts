@@ -55,6 +55,16 @@ export class InterruptedFlush {
     this.keep(true);
   }
 
+  /**
+   * The runtime state is lost, and with it any failure that the last daemon knew of. The suspects are listed
+   * now, because all regions will count as marked by this node.
+   */
+  suspectDirty(regions: LogRegions): void {
+    this.#suspects = unflushedOf(regions);
+    this.wasOwn = true;
+    this.keep(true);
+  }
+
   get isComparing(): boolean {
     return this.#running !== null;
   }

@@ -58,6 +58,11 @@ export class ClearChecks {
     this.#init.wake();
   }
 
+  /** This node's last daemon has left no state. A check follows, as after the loss of a node. */
+  coverLostState(): void {
+    this.#losses++;
+  }
+
   /** Call it after each step of the replica. */
   afterStep(): void {
     const { replica } = this.#init;

@@ -387,7 +387,7 @@ export class ReplicaHost {
       this.standby?.afterStep();
       this.#copies?.afterStep();
       this.#epoch?.afterStep();
-      this.#replicaIo.checks?.afterStep();
+      this.#replicaIo.afterStep();
     }
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
     const joinMs = this.times.afterStep(replica.member);

@@ -1,7 +1,8 @@
-import type { ClusterEffects, KeptReplica, Replica } from '@dmlog/cluster';
+import type { ClusterEffects, KeptReplica, Replica, ReplicatedState } from '@dmlog/cluster';
+import { type NodeState, Presence } from '@dmlog/cluster/internal';
 import { readImageRecord } from '@dmlog/log';
 import type { DeviceIo, ImageRead } from '../../logs/device-io.js';
-import { InterruptedFlush } from '../../logs/interrupted-flush.js';
+import { InterruptedFlush, type LogRegions } from '../../logs/interrupted-flush.js';
 import { ClearChecks } from './clear-checks.js';
 import type { HostedLog } from './parts.js';
 
@@ -28,14 +29,15 @@ export class ReplicaIo {
   /** Memory for the image. It is allocated early: nothing large may be allocated while mirrors wait. */
   readonly #image: Uint8Array | null;
   /** Null for a core log, which flushes no legs. */
-  readonly checks: ClearChecks | null;
+  readonly #checks: ClearChecks | null;
+  #hasFoundLostState = false;
 
   constructor(init: ReplicaIoInit) {
     const { replica, io, wake } = init;
     const { image } = replica;
     this.#init = init;
     this.#image = image === null ? null : init.allocateImage(image.imageBytes);
-    this.checks =
+    this.#checks =
       image &&
       new ClearChecks({
         replica,
@@ -44,6 +46,28 @@ export class ReplicaIo {
         check: (done, isForOthers) => this.#check(done, isForOthers),
         wake: () => io.whenServing(wake),
       });
+  }
+
+  /** Call it after each step of the replica. */
+  afterStep(): void {
+    this.#findLostState();
+    this.#checks?.afterStep();
+  }
+
+  /**
+   * A daemon that lost its state cannot know whether a leg has failed a flush. The other nodes have kept all
+   * marks since the last daemon left, so the group's dirty regions cover what such a leg can lack.
+   */
+  #findLostState(): void {
+    const { replica, io, kept } = this.#init;
+    const { member } = replica;
+    const state = member?.phase === 'joining' ? member.state : replica.state;
+    if (this.#hasFoundLostState || member === null || state === null) return;
+    const hasLeft = state.nodes.get(member.self.nodeId)?.presence === Presence.ABSENT;
+    if (!replica.isReturning && !(hasLeft && kept?.history == null)) return;
+    this.#hasFoundLostState = true;
+    io.interrupted?.suspectDirty(regionsOf(state));
+    this.#checks?.coverLostState();
   }
 
   write(): void {
@@ -76,7 +100,7 @@ export class ReplicaIo {
       io.whenServing(() => step((effects) => replica.legsFlushed(isFlushed, effects, mayHaveLost)));
     io.flushLegs((outcome) => {
       const givesUpMarks = outcome === 'flushed' && replica.hasMarks && !replica.mayHaveLostWrites;
-      if (givesUpMarks && this.checks !== null) this.checks.ask(end);
+      if (givesUpMarks && this.#checks !== null) this.#checks.ask(end);
       else end(outcome === 'flushed', outcome === 'lost');
     });
   }
@@ -84,7 +108,9 @@ export class ReplicaIo {
   #check(done: (isChecked: boolean) => void, isForOthers: boolean): void {
     const { replica, io, step } = this.#init;
     const hasNoIo = replica.mirror === 'suspended' || (replica.mirror === 'resuming' && !replica.isReturning);
-    if (hasNoIo) return void setImmediate(() => done(true));
+    // Only this node knows that the legs have to be compared, so the others must wait for its table.
+    if (hasNoIo)
+      return void setImmediate(() => done(replica.mirror === 'suspended' || io.interrupted?.wasOwn !== true));
     io.checkLegs((outcome) => {
       // The kernel counts one event for a leg, however often that leg fails.
       const hasFailed = outcome === 'lost' || replica.mayHaveLostWrites;
@@ -116,12 +142,14 @@ export function interruptedFlushOf(
 ): InterruptedFlush {
   const regions = (ofAllNodes: boolean) => {
     const { state, member } = replica;
-    const own = ofAllNodes ? undefined : state?.nodes.get(member?.self.nodeId ?? 0);
-    const leased = own?.leases ?? [...(state?.nodes.values() ?? [])].flatMap(({ leases }) => leases);
-    return (
-      state && { inSync: state.inSync, clean: state.clean, stale: state.stale, marks: own?.marks, leased }
-    );
+    return state && regionsOf(state, ofAllNodes ? undefined : state.nodes.get(member?.self.nodeId ?? 0));
   };
   const { parameters } = replica;
   return new InterruptedFlush({ uuid, parameters, kept: kept ?? { isFlushUnconfirmed: false }, regions });
+}
+
+/** With `own`, the regions that only other nodes wrote are left out. */
+function regionsOf({ inSync, clean, stale, nodes }: ReplicatedState, own?: NodeState): LogRegions {
+  const leased = own?.leases ?? [...nodes.values()].flatMap(({ leases }) => leases);
+  return { inSync, clean, stale, marks: own?.marks, leased };
 }
