@@ -150,6 +150,7 @@ class Daemon implements RunningDaemon {
       logger,
       onTickNeeded: this.#ticker.start,
       restoring: (name) => this.#restorer.pending(name),
+      restoringTables: (uuid) => this.#restorer.pendingTables(uuid),
       defers: (served, view, port) => this.#readPaths.defers(served, view, port),
       lastSeq,
     });

@@ -85,6 +85,21 @@ describe('a log that is resumed', () => {
     await judged(kernel, inSync, line);
   });
 
+  it.each([
+    ['its own legs', ['aa', 'bb'], ['aa', 'bb'], 16],
+    ['another second leg', ['aa', 'bb'], ['aa', 'cc'], 0],
+    ['nameless legs that differ', [null, null], [null, null], 0],
+  ])('by a reconnect, with %s', async (_, before, now, inSync) => {
+    const device = new MemoryDevice(16);
+    device.surveyed = legs(...before);
+    const kernel = await synced(device);
+    Object.assign(device, { surveyed: legs(...now), compared: 'differ' });
+    expect(errnoOf(await kernel.construct(A, DISK, true))).toBe(0);
+    await kernel.ask(A, R.RESUME);
+    await expect.poll(() => kernel.daemon.status().logs[0]?.state).toBe('live');
+    expect(values(await kernel.ask(A, R.GET_SYNC_COUNT))).toEqual([inSync]);
+  });
+
   async function judged(kernel: Kernel, inSync: number, line: RegExp | null): Promise<void> {
     const resumed = await kernel.construct(A, DISK);
     expect(errnoOf(resumed)).toBe(0);

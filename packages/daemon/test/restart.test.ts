@@ -236,6 +236,34 @@ describe('a daemon that is started again', () => {
     expect(errnoOf(await second.ask(A, R.DTR))).toBe(0);
   });
 
+  it('does so even if it finds the loaded table first', async () => {
+    const host = new Host();
+    const device = new MemoryDevice(REGIONS);
+    const first = await host.start(onDevice(device));
+    const next = log('LVM-aaaa', 0x1001);
+    await first.resume(A, `${DISK} nosync`);
+    await first.construct(next, DISK);
+    // Both tables read the header. The table in use then reads the whole image, which takes longer.
+    let [reads, endRead] = [0, () => {}];
+    device.beforeRead = async () =>
+      ++reads === 3 ? new Promise((resolve) => (endRead = resolve)) : undefined;
+    const second = await host.start(onDevice(device));
+    expect(errnoOf(await second.construct(next, DISK, true))).toBe(0);
+    const resume = second.send(next, R.RESUME, new Uint8Array());
+    expect(await second.settled(resume)).toBeNull();
+    endRead();
+    expect(errnoOf(await second.settled(resume))).toBe(Errno.EAGAIN);
+    expect(errnoOf(await second.ask(next, R.RESUME))).toBe(0);
+    // A leg fails a write to region 3 under the old table. The new table must know of that.
+    await second.ask(A, R.MARK_REGION, 3);
+    await second.ask(A, R.SET_REGION_SYNC, 3, 0);
+    for (const type of [R.FLUSH, R.PRESUSPEND, R.POSTSUSPEND])
+      expect(errnoOf(await second.ask(A, type))).toBe(0);
+    expect(errnoOf(await second.ask(next, R.RESUME))).toBe(0);
+    expect(values(await second.ask(next, R.IN_SYNC, 3))).toEqual([0]);
+    expect(values(await second.ask(next, R.IN_SYNC, 4))).toEqual([1]);
+  });
+
   it('finds nothing of a log that was destroyed, or constructed anew under the same name', async () => {
     const host = new Host();
     const first = await host.start();

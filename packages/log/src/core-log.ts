@@ -310,6 +310,14 @@ export class CoreLog implements DirtyLog {
     effects.ack();
   }
 
+  /**
+   * RESUME of a live log: a repetition, or the end of a reconnect. The kernel goes on in the middle of its work,
+   * and so does the log.
+   */
+  protected onResumedAgain(_view: FrameView, _port: number, effects: Effects): void {
+    effects.ack();
+  }
+
   /** POSTSUSPEND was repeated. */
   protected onSuspendedAgain(_view: FrameView, _port: number, effects: Effects): void {
     effects.ack();
@@ -444,9 +452,7 @@ export class CoreLog implements DirtyLog {
   }
 
   #resume(view: FrameView, port: number, effects: Effects): void {
-    // RESUME of a live log is a repetition, or follows a reconnect. The kernel goes on in the middle of its
-    // work, and so does the log.
-    if (this.#state === 'live') return effects.ack();
+    if (this.#state === 'live') return this.onResumedAgain(view, port, effects);
     if (this.#state === 'suspended') {
       this.becomeLive();
       return effects.ack();

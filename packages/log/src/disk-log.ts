@@ -311,6 +311,15 @@ export class DiskLog extends CoreLog {
     effects.readImage = true;
   }
 
+  /**
+   * The first RESUME may still wait for its write, which records the legs and what is out of sync. The kernel
+   * writes such regions without a FLUSH, so a repetition must wait too.
+   */
+  protected override onResumedAgain(view: FrameView, port: number, effects: Effects): void {
+    if (!this.#core.shadow.isWritingMarks) return effects.ack();
+    if (this.#waitResume.add(view.seq, port)) effects.reply = ReplyKind.LATER;
+  }
+
   /** POSTSUSPEND is answered when the image is complete: the log of the next table reads it. */
   protected override onSuspended(view: FrameView, port: number, effects: Effects): void {
     this.#drain.begin(view, port, effects);
@@ -413,6 +422,8 @@ export class DiskLog extends CoreLog {
     if (isNextDue) this.#writes.beginMarks(effects);
     else if (this.#core.draining) this.#drain.advance(effects);
     else if (errno === 0) this.#writes.beginClears(effects);
+    // Never an error: a kernel that reconnects would take it for the answer to its next request.
+    if (errno !== 0 || !this.#core.shadow.isWritingMarks) this.#waitResume.answer(0, effects.late);
   }
 
   /**

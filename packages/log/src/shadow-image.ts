@@ -73,9 +73,13 @@ export class ShadowImage {
     return this.#isWriting;
   }
 
-  /** The write under way has marks in it, not only clears. */
+  /** The last write that began has marks in it, not only clears. */
   get writesMarks(): boolean {
     return this.#writesMarks;
+  }
+
+  get isWritingMarks(): boolean {
+    return this.#isWriting && this.#writesMarks;
   }
 
   /** The write under way has every mark of the moment when it began, and the header where that changes. */

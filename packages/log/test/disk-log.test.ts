@@ -552,6 +552,31 @@ describe('RESUME', () => {
     expect(first.errno).toBe(0);
     host.log.checkInvariants();
   });
+
+  it.each([
+    ['the same daemon', false],
+    ['the next daemon', true],
+  ])('waits for the image if the kernel repeats it to %s', (_, restarts) => {
+    const host = new TestHost(NOSYNC, { keeps: true });
+    host.auto = false;
+    host.later(R.RESUME);
+    if (restarts) expect(host.restart()).toBeNull();
+    const repeated = host.later(R.RESUME);
+    for (let writes = 0; writes < 2 && host.write !== null; writes++) {
+      expect(repeated.errno).toBeNull();
+      host.endWrite();
+    }
+    expect(host.write).toBeNull();
+    expect(repeated.errno).toBe(0);
+  });
+
+  it('does not fail as a repetition, which may be the end of a reconnect', () => {
+    const host = new TestHost(NOSYNC);
+    host.auto = false;
+    const [first, repeated] = [host.later(R.RESUME), host.later(R.RESUME)];
+    host.endWrite(5);
+    expect([first.errno, repeated.errno]).toEqual([5, 0]);
+  });
 });
 
 describe('a log that the kernel reconnects to after its daemon died', () => {

@@ -51,7 +51,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 11,
     file: 'packages/log/src/disk/image-writes.ts',
     on: 'one machine',
-    find: 'if (covered && !(shadow.isWriting && shadow.writesMarks)) return effects.ack();',
+    find: 'if (covered && !shadow.isWritingMarks) return effects.ack();',
     replace: 'if (covered || shadow.isWriting) return effects.ack();',
   },
   {
@@ -306,6 +306,14 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/cluster/replicas/clear-checks.ts',
     on: 'failed flushes in a cluster',
     find: 'this.#init.onNodeLost();',
+    replace: '',
+  },
+  {
+    name: 'believe that a daemon whose state is lost had seen no flush fail',
+    seed: 1146,
+    file: 'packages/daemon/src/cluster/replicas/replica-io.ts',
+    on: 'failed flushes in a cluster',
+    find: '    this.#findLostState();\n',
     replace: '',
   },
   {

@@ -122,6 +122,9 @@ export function keyOf({ uuid, luidLow, luidHigh }: LogName): string {
   return `${uuid} ${luidHigh}:${luidLow}`;
 }
 
+/** Whether this result of {@link keyOf} names a table with that uuid. */
+export const isKeyOf = (uuid: string, key: string): boolean => key.slice(0, key.lastIndexOf(' ')) === uuid;
+
 /** Why the state of a log does not fit its device, or null. */
 export function blocksProblem({ opened, blockBytes }: Omit<LogInit, 'file'>, file: StateFile): string | null {
   if (opened === null || blockBytes === file.identity.blockBytes) return null;

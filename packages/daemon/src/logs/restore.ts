@@ -7,7 +7,7 @@ import type { Served } from '../requests/served.js';
 import { type RuntimeState, stateNotUsed } from '../state/runtime-state.js';
 import type { StateFile } from '../state/state-file.js';
 import type { ClusterService } from './cluster-service.js';
-import { blocksProblem, keyOf, type LogFactory } from './log-factory.js';
+import { blocksProblem, isKeyOf, keyOf, type LogFactory } from './log-factory.js';
 import { Preparation } from './preparation.js';
 
 export interface LogRestorerInit {
@@ -88,11 +88,21 @@ export class LogRestorer {
    * for leaves the queue, so it does not wait for the devices of others. The promise never rejects.
    */
   pending(name: LogName): Promise<void> | null {
-    const key = keyOf(name);
+    return this.#pending(keyOf(name));
+  }
+
+  #pending(key: string): Promise<void> | null {
     const file = this.#queued.get(key);
     if (file === undefined) return this.#underWay.get(key) ?? null;
     this.#queued.delete(key);
     return this.#restoreOnce(file);
+  }
+
+  /** As {@link pending}, for all tables with this uuid. */
+  pendingTables(uuid: string): Promise<unknown> | null {
+    const keys = [...this.#queued.keys(), ...this.#underWay.keys()].filter((key) => isKeyOf(uuid, key));
+    const attempts = keys.map((key) => this.#pending(key));
+    return attempts.length === 0 ? null : Promise.all(attempts);
   }
 
   /**

@@ -33,6 +33,7 @@ import { EventWatch } from './event-watch.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
+import { reconnectCheck, reconnectedSubject } from './reconnected-legs.js';
 
 /** Keeps a log's state for the next daemon. */
 export interface KeptLog {
@@ -536,28 +537,25 @@ export class ServedLog implements Served, IoTable {
         disk.note(firstEvents(mirror));
         this.#mirrorLegs.recordOwner(mirror);
       },
-      // A kernel that reconnects has been using these legs.
-      subjectOf: () => (disk.needsTable === 'reconnected' ? null : disk.parameters),
-      judge:
-        this.#memory === null && this.#failover === null && this.store?.labelled === undefined
-          ? null
-          : async (isRead, check) => {
-              const previous = this.#previous();
-              await this.#start?.prepare(isRead, previous instanceof ServedLog ? previous.#start : null);
-              const subject = await this.#mirrorLegs.judge(isRead, check);
-              await this.#start?.flushLeavingLegs(subject);
-              return this.#resync === null ? subject : this.#resync.plan(disk, isRead, subject);
-            },
+      ...(disk.needsTable === 'reconnected' ? reconnectCheck(disk) : this.#startCheck(disk)),
     };
     this.#io.read(disk.image, read, (errno, subject) =>
-      this.#imageRead(disk, errno, subject ?? this.#reconnectedSubject(disk)),
+      this.#imageRead(disk, errno, subject ?? reconnectedSubject(disk)),
     );
   }
 
-  /** The kernel is about to write dirty regions to one leg. No other labelled leg may start alone after that. */
-  #reconnectedSubject(disk: DiskLog): ImageSubject | null {
-    if (disk.needsTable !== 'reconnected' || this.store?.labelled === undefined) return null;
-    return { legs: [], doubt: null, recordsResync: true, now: Math.floor(Date.now() / 1000) };
+  #startCheck(disk: DiskLog): Pick<ImageRead, 'subjectOf' | 'judge'> {
+    const subjectOf = () => disk.parameters;
+    if (this.#memory === null && this.#failover === null && this.store?.labelled === undefined)
+      return { subjectOf };
+    const judge: ImageRead['judge'] = async (isRead, check) => {
+      const previous = this.#previous();
+      await this.#start?.prepare(isRead, previous instanceof ServedLog ? previous.#start : null);
+      const subject = await this.#mirrorLegs.judge(isRead, check);
+      await this.#start?.flushLeavingLegs(subject);
+      return this.#resync === null ? subject : this.#resync.plan(disk, isRead, subject);
+    };
+    return { subjectOf, judge };
   }
 
   #imageRead(disk: DiskLog, errno: number, subject: ImageSubject | null): void {

@@ -75,6 +75,7 @@ export class Dispatcher {
   readonly #logger: Logger;
   readonly #onTickNeeded: () => void;
   readonly #restoring: (name: LogName) => Promise<void> | null;
+  readonly #restoringTables: (uuid: string) => Promise<unknown> | null;
   readonly #defers: Defers;
   readonly #lastSeq: Uint32Array;
   readonly #reads: ReadRuns;
@@ -88,6 +89,8 @@ export class Dispatcher {
     onTickNeeded: () => void;
     /** Resolves when the attempt to restore this log has ended. Null if no attempt is due. */
     restoring?: (name: LogName) => Promise<void> | null;
+    /** The same for all tables with this uuid. */
+    restoringTables?: (uuid: string) => Promise<unknown> | null;
     defers?: Defers;
     /** `[0]` is set to the sequence number of each request of the kernel. */
     lastSeq?: Uint32Array;
@@ -99,6 +102,7 @@ export class Dispatcher {
     this.#logger = init.logger;
     this.#onTickNeeded = init.onTickNeeded;
     this.#restoring = init.restoring ?? (() => null);
+    this.#restoringTables = init.restoringTables ?? (() => null);
     this.#defers = init.defers ?? (() => false);
     this.#lastSeq = init.lastSeq ?? new Uint32Array(1);
     this.#reads = new ReadRuns(init.transport ?? {}, this.counters.requests);
@@ -128,6 +132,9 @@ export class Dispatcher {
     const served = this.logs.find(view);
     if (type === RequestType.CTR) return this.#construct(offset, length, port, served);
     if (served === null) return this.#notServed(view, port);
+    // Only the log of another table can show that this table is not in use.
+    const restored = type === RequestType.RESUME ? this.#restoringTables(served.name.uuid) : null;
+    if (restored !== null) return this.#askAgainAfter(restored, view.seq, port);
     if (served.reads !== undefined && this.#defers(served, view, port)) return REPLY_LATER;
     if (type === RequestType.RESUME && served.device !== null) {
       const verdict = settleImage(this.logs, served, this.#used.has(served));
@@ -230,7 +237,10 @@ export class Dispatcher {
   #notServed(view: FrameView, port: number): number {
     const { seq, type, luidLow, luidHigh } = view;
     const restored = this.#restoring({ uuid: view.uuidText(), luidLow, luidHigh });
-    if (restored === null) return this.#unknown(type);
+    return restored === null ? this.#unknown(type) : this.#askAgainAfter(restored, seq, port);
+  }
+
+  #askAgainAfter(restored: Promise<unknown>, seq: number, port: number): number {
     void restored.then(() => this.replyLate(seq, port, Errno.EAGAIN));
     return REPLY_LATER;
   }

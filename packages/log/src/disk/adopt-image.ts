@@ -21,7 +21,7 @@ export function adoptImage(
   const refusal = adoptBits(image, core.log.regionCount, mode, core.clean);
   if (refusal !== null) return refusal;
   if (subject?.renewal !== undefined) core.clean.fill(subject.renewal.isInSync);
-  else if (mode === 'default' && !reconnected)
+  else if (reconnected ? subject?.doubt != null : mode === 'default')
     core.doubts.untrustedReason = keepTrustedRegions(image, parameters, subject, core.clean);
   if (subject?.unwritten !== undefined) core.clean.or(subject.unwritten);
   core.inSync.copyFrom(core.clean);

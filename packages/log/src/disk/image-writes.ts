@@ -31,7 +31,7 @@ export class ImageWrites {
   flush(view: FrameView, port: number, effects: Effects): void {
     const shadow = this.#core.shadow;
     const covered = !shadow.hasMarks;
-    if (covered && !(shadow.isWriting && shadow.writesMarks)) return effects.ack();
+    if (covered && !shadow.isWritingMarks) return effects.ack();
     const waiters = covered ? this.#waitCurrent : this.#waitNext;
     if (!waiters.add(view.seq, port)) return;
     effects.reply = ReplyKind.LATER;
@@ -46,7 +46,7 @@ export class ImageWrites {
   writeHotMarks(effects: Effects): void {
     const shadow = this.#core.shadow;
     if (shadow.hasMarks) this.#hotMarks = 'next';
-    else this.#hotMarks = shadow.isWriting && shadow.writesMarks ? 'current' : null;
+    else this.#hotMarks = shadow.isWritingMarks ? 'current' : null;
     this.beginMarks(effects);
   }
 
