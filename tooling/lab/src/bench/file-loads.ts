@@ -1,7 +1,7 @@
 /** The workloads of `guest/file-load.c` on several file systems in turn, and the table of their rates. */
 import { guestProgram } from '../guest-program.js';
 import type { Machine } from '../machine.js';
-import { median } from './median.js';
+import { median, medianInterval } from './median.js';
 
 interface Workload {
   /** As `file-load` knows it. */
@@ -144,6 +144,8 @@ const directoryOf = (subject: FileSubject, machine: Machine): string =>
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en-US');
 
+const rounded = (multiple: number): string => multiple.toFixed(multiple < 0.1 ? 3 : 2);
+
 /** A multiple is the median of the turns' multiples: the host's load changes between turns. */
 function tableOf(
   subjects: readonly FileSubject[],
@@ -157,8 +159,9 @@ function tableOf(
     if (rates.length === 0) return '';
     if (subject.peer === undefined) return `${whole(median(rates))} ${workload.unit}`;
     const peers = of(workload, subject.peer);
-    const multiple = median(rates.map((rate, turn) => rate / (peers[turn] as Sample).rate));
-    return multiple.toFixed(multiple < 0.1 ? 3 : 2);
+    const multiples = rates.map((rate, turn) => rate / (peers[turn] as Sample).rate);
+    const interval = medianInterval(multiples)?.map(rounded).join(' to ');
+    return `${rounded(median(multiples))}${interval === undefined ? '' : ` (${interval})`}`;
   };
   const requests = (subject: FileSubject): string =>
     whole(COUNTED_MIB * median(of(READ_LARGE, subject).map(({ readsPerUnit }) => readsPerUnit)));

@@ -63,7 +63,8 @@ const WITH_AND_WITHOUT = [
 async function print(what: string, loads: FileLoads, schedule: Schedule, workloads: RegExp): Promise<void> {
   const table = await loads.table(schedule, workloads);
   const turns = schedule.rounds * schedule.turns;
-  console.log(`\n${what}: multiples of the rate to their left, medians of ${turns} turns\n\n${table}`);
+  const how = `multiples of the rate to their left, medians of ${turns} turns with 95 % intervals`;
+  console.log(`\n${what}: ${how}\n\n${table}`);
 }
 
 export const ext4Files = (lab: Lab, rounds: number): Promise<void> => ext4(lab, rounds, ALL, /./);
@@ -75,9 +76,9 @@ export const ext4Reads = (lab: Lab, rounds: number): Promise<void> => ext4(lab, 
 export const ext4Writes = (lab: Lab, rounds: number): Promise<void> =>
   ext4(lab, rounds, [MD, DMLOG, DIRECT, HOT, KERNEL], /^write/);
 
-/** What direct reads cost a write. */
+/** What direct reads cost a write. A difference of a few percent shows only in many turns. */
 export async function writeCost(lab: Lab, rounds: number): Promise<void> {
-  await ext4(lab, rounds, WITH_AND_WITHOUT, /^write/);
+  await ext4(lab, rounds, WITH_AND_WITHOUT, /^write/, { turns: 6, turnMs: 300 });
   await gfs2(lab, WITH_AND_WITHOUT, rounds, /^write/);
 }
 
@@ -88,6 +89,7 @@ async function ext4(
   rounds: number,
   mirrors: readonly FileMirror[],
   workloads: RegExp,
+  delayed: Omit<Schedule, 'rounds'> = DELAYED,
 ): Promise<void> {
   const machine = await lab.boot({
     disks: slicedDisks(mirrors, false),
@@ -109,7 +111,7 @@ async function ext4(
   await print('ext4, disks in memory', loads, { rounds, ...IN_MEMORY }, workloads);
   await delaySlices(machine, mirrors, DELAY_MS);
   await readsAreDirect(daemon, mirrors);
-  await print(`ext4, disks of ${DELAY_MS} ms`, loads, { rounds, ...DELAYED }, workloads);
+  await print(`ext4, disks of ${DELAY_MS} ms`, loads, { rounds, ...delayed }, workloads);
   if (workloads.test('write-deep') && mirrors.includes(HOT)) {
     await delaySlices(machine, mirrors, 0);
     await daemon.set({ hotBytesMax: SCATTERED_HOT_BYTES });
