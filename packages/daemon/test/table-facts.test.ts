@@ -27,6 +27,18 @@ it.each([
   expect(guarded(next, R.FLUSH, 0).reply).toBe(ReplyKind.ERROR);
 });
 
+it('writes wait under a wrong first leg beside a stale one, until the kernel suspends', () => {
+  const facts = new TableFacts(newLog());
+  facts.recordWrongFirst({ reason: '', copies: false, rightFirst: 2, areOthersComplete: false });
+  const mustWait = () => guarded(facts, R.IS_REMOTE_RECOVERING, 0).first;
+  for (let round = 0; round < 5; round++) {
+    guarded(facts, R.GET_RESYNC_WORK, 0);
+    expect([mustWait(), guarded(facts, R.IN_SYNC, 1).first]).toEqual([1, 0]);
+  }
+  // A kernel that suspends asks for no more work. The failed FLUSH then holds its writes.
+  expect([mustWait(), mustWait(), guarded(facts, R.IN_SYNC, 0).first]).toEqual([1, 0, 1]);
+});
+
 it('a table that was whole is known as such, and its answers stay', () => {
   const log = newLog();
   new TableFacts(log).recordWhole();

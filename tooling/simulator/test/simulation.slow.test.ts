@@ -58,6 +58,8 @@ const STORY_SEEDS = [
   1_950_573,
   // An open mirror gets a table without a complete leg.
   1_901_124, 1_902_850,
+  // Such a table's first leg is dead at its start, and then works again.
+  1_865_212,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

@@ -38,7 +38,7 @@ export class TableFacts {
   readonly unread: string[] = [];
   /** Not kept for the next daemon. */
   former: FormerTable = { legs: null, sound: [] };
-  readonly #gate: WriteGate | null;
+  readonly #gate = new WriteGate();
   readonly #log: CoreLog | null;
   /** Caches the log's word, because {@link guard} reads it for every request. */
   #word: number;
@@ -46,7 +46,6 @@ export class TableFacts {
   /** `log` is new or restored. Null: the log type keeps no such words. */
   constructor(log: CoreLog | null) {
     this.#log = log;
-    this.#gate = log?.parameters.labelled === true ? new WriteGate() : null;
     this.#word = log?.notes[1] === 0 ? log.notes[0] : 0;
   }
 
@@ -114,13 +113,13 @@ export class TableFacts {
    * Changes the log's answer while the wrong leg is first. The kernel writes a region that is out of sync to
    * that leg alone, so every region is called in sync. Every FLUSH fails: under `handle_errors` the kernel
    * then holds the writes, and otherwise gives them to all legs. But once the first leg has failed a read,
-   * the kernel reads such a region from any leg. So a first leg that is dead is left to fail all I/O if
-   * reads could reach another stale leg. With labels, writes wait at the {@link WriteGate} then.
+   * the kernel reads such a region from any leg. So if the first leg is dead and reads could reach
+   * another stale leg, writes wait at the {@link WriteGate} instead.
    */
   guard(type: number, effects: Effects): void {
     if (!this.hasWrongFirst) return;
     if (effects.reply === ReplyKind.SILENT || effects.reply === ReplyKind.UNKNOWN) return;
-    if ((this.#word & HOLDS_WRITES) === 0 && this.#gate?.holds(type, effects) === false)
+    if ((this.#word & HOLDS_WRITES) === 0 && !this.#gate.holds(type, effects))
       this.#record(this.#word | HOLDS_WRITES);
     if (type === RequestType.IN_SYNC) effects.value((this.#word & HOLDS_WRITES) === 0 ? 0 : 1);
     else if (type === RequestType.GET_RESYNC_WORK) effects.pair(0, 0);
