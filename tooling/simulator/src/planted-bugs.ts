@@ -261,7 +261,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'forget that a leg failed a flush when the table is suspended',
-    seed: 387,
+    seed: 4077,
     file: 'packages/log/src/disk/drain.ts',
     on: 'failed flushes',
     find: '    core.draining = true;\n',
