@@ -113,8 +113,8 @@ export class TableFacts {
    * Changes the log's answer while the wrong leg is first. The kernel writes a region that is out of sync to
    * that leg alone, so every region is called in sync. Every FLUSH fails: under `handle_errors` the kernel
    * then holds the writes, and otherwise gives them to all legs. But once the first leg has failed a read,
-   * the kernel reads such a region from any leg. So if the first leg is dead and reads could reach
-   * another stale leg, writes wait at the {@link WriteGate} instead.
+   * the kernel reads such a region from any leg. Where that could be another stale leg, writes wait at the
+   * {@link WriteGate} instead.
    */
   guard(type: number, effects: Effects): void {
     if (!this.hasWrongFirst) return;

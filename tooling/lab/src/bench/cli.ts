@@ -13,7 +13,7 @@ import { type Lab, openLab } from '../lab.js';
 import type { Machine } from '../machine.js';
 import { appPath } from '../programs.js';
 import { startSingled } from '../singled.js';
-import { ext4Files, ext4Reads, ext4Writes, gfs2Files, writeCost } from './files.js';
+import { ext4Files, ext4Reads, ext4Writes, gfs2Files, gfs2Reads, writeCost } from './files.js';
 import { median } from './median.js';
 import { REBUILD_COLUMNS, rebuildRates } from './rebuild.js';
 import { JOBS, LEG_BYTES, type LogChoice, rateOf, resyncRate, slowLog, tableOf } from './workloads.js';
@@ -182,6 +182,7 @@ const BENCHMARKS = [
   { name: 'writes', run: ext4Writes, rounds: 5, isPart: true },
   { name: 'write-cost', run: writeCost, rounds: 9, isPart: true },
   { name: 'gfs2', run: gfs2Files, rounds: 5 },
+  { name: 'gfs2-reads', run: gfs2Reads, rounds: 7, isPart: true },
   { name: 'machine', run: oneMachine, rounds: 3 },
   { name: 'cluster', run: threeMachines, rounds: 3 },
   { name: 'rebuild', run: rebuilds, rounds: 3 },

@@ -84,6 +84,8 @@ export async function writeCost(lab: Lab, rounds: number): Promise<void> {
 
 export const gfs2Files = (lab: Lab, rounds: number): Promise<void> => gfs2(lab, ALL, rounds, /./);
 
+export const gfs2Reads = (lab: Lab, rounds: number): Promise<void> => gfs2(lab, ALL, rounds, /^read/);
+
 async function ext4(
   lab: Lab,
   rounds: number,
