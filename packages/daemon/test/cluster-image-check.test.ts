@@ -4,7 +4,7 @@ import { Errno, RequestType } from '@dmlog/protocol';
 import { describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { openNodeDevices } from '../src/index.js';
-import { replyTo } from './cluster-nodes.js';
+import { clusterOf, replyTo } from './cluster-nodes.js';
 import {
   ask,
   becomes,
@@ -23,6 +23,10 @@ import { errnoOf, type Kernel, type TestLog, values } from './kernel.js';
 const [, OF, TEXT] = KINDS[1];
 const NEXT: TestLog = { ...OF, luid: { ...OF.luid, low: OF.luid.low + 100 } };
 
+const THIRD: TestLog = { ...OF, luid: { ...OF.luid, low: OF.luid.low + 200 } };
+/** The text of a CTR that the kernel repeats ends with a NUL. */
+const RECONNECT = `${TEXT}\0`;
+
 const legs = (...identities: (string | null)[]): SurveyedLeg[] =>
   identities.map((byte, i) => ({
     deviceNumber: `7:${i}`,
@@ -39,14 +43,18 @@ async function removed(...identities: (string | null)[]): Promise<Machines> {
   return machines;
 }
 
-async function remove(kernel: Kernel): Promise<void> {
+async function remove(kernel: Kernel, table: TestLog = OF): Promise<void> {
   for (const type of [RequestType.PRESUSPEND, RequestType.POSTSUSPEND, RequestType.DTR])
-    await expectOk(kernel, OF, type);
+    await expectOk(kernel, table, type);
+}
+
+async function load(kernel: Kernel, table: TestLog, text: string = TEXT): Promise<void> {
+  const made = kernel.send(table, RequestType.CTR, new TextEncoder().encode(text));
+  expect(errnoOf(await replyTo(kernel, made))).toBe(0);
 }
 
 async function resume(kernel: Kernel, text: string = TEXT): Promise<number | null> {
-  const made = kernel.send(NEXT, RequestType.CTR, new TextEncoder().encode(text));
-  expect(errnoOf(await replyTo(kernel, made))).toBe(0);
+  await load(kernel, NEXT, text);
   return errnoOf(await ask(kernel, NEXT, RequestType.RESUME));
 }
 
@@ -55,6 +63,11 @@ const isWhole = ({ device }: Machines) =>
 
 const errors = ({ lines }: Kernel) =>
   lines.filter(({ level }) => (level as number) >= 50).map(({ msg }) => String(msg));
+
+const FIRST_LEGS: [(string | null)[], (string | null)[], LegComparison][] = [
+  [['aa', 'bb'], ['cc', 'bb'], 'differ'],
+  [[null, null], [null, null], 'first-empty'],
+];
 
 describe('a clustered log that is resumed', () => {
   it('with a damaged record of legs is refused, and left as it is', async () => {
@@ -98,11 +111,7 @@ describe('a clustered log that is resumed', () => {
     expect(errors(kernel)).toEqual([expect.stringMatching(/NOT OF THIS MIRROR.*1024 sectors/)]);
   });
 
-  const firstLegs: [(string | null)[], (string | null)[], LegComparison][] = [
-    [['aa', 'bb'], ['cc', 'bb'], 'differ'],
-    [[null, null], [null, null], 'first-empty'],
-  ];
-  it.each(firstLegs)(
+  it.each(FIRST_LEGS)(
     'is not founded where the first leg may be the empty one: %s, then %s',
     async (before, now, compared) => {
       const machines = await removed(...before);
@@ -120,6 +129,82 @@ describe('a clustered log that is resumed', () => {
       expect(machines.device.media).toEqual(image);
     },
   );
+});
+
+describe('a clustered log that is founded by a reconnect', () => {
+  it.each([
+    ['its own legs', ['aa', 'bb'], ['aa', 'bb'], REGIONS],
+    ['another second leg', ['aa', 'bb'], ['aa', 'cc'], 0],
+    ['nameless legs that differ', [null, null], [null, null], 0],
+  ])('with %s', async (_, before, now, inSync) => {
+    const machines = await removed(...before);
+    Object.assign(machines.device, { surveyed: legs(...now), compared: 'differ' });
+    const kernel = machines.kernel(1);
+    await resume(kernel, RECONNECT);
+    expect(await value(kernel, NEXT, RequestType.GET_SYNC_COUNT)).toBe(inSync);
+    await write(kernel, NEXT, 3);
+    expect(readImageRecord(machines.device.media)?.legs).toEqual(
+      legs(...now).map(({ identity }) => identity),
+    );
+  });
+
+  it.each(FIRST_LEGS)(
+    'copies nothing, holds writes and can be removed: %s, then %s',
+    async (before, now, compared) => {
+      const machines = await removed(...before);
+      Object.assign(machines.device, { surveyed: legs(...now), compared });
+      const kernel = machines.kernel(1);
+      await resume(kernel, RECONNECT);
+      await expect.poll(() => clusterOf(kernel, NEXT).refusal).toMatch(/FIRST LEG MAY BE WITHOUT THE DATA/);
+      expect(values(await ask(kernel, NEXT, RequestType.GET_RESYNC_WORK))[0]).toBe(0);
+      expect(await value(kernel, NEXT, RequestType.IS_REMOTE_RECOVERING, 3)).toBe(1);
+      await remove(kernel, NEXT);
+    },
+  );
+
+  it('ignores nosync', async () => {
+    const machines = new Machines([1]);
+    await machines.sync(OF, TEXT);
+    await write(machines.kernel(1), OF, 3);
+    await machines.kernel(1).daemon.stop('death');
+    machines.boot++;
+    const kernel = await machines.start(1);
+    await resume(kernel, `${TEXT} nosync\0`);
+    await becomes(() => value(kernel, NEXT, RequestType.GET_SYNC_COUNT), REGIONS - 1);
+  });
+});
+
+describe('a start checks its legs although a DTR was lost', () => {
+  /** `end` takes the mirror down. Returns how many regions are in sync for a new mirror with another leg. */
+  async function inSyncAfter(end: (kernel: Kernel) => Promise<void>): Promise<number | undefined> {
+    const machines = new Machines([1]);
+    machines.device.surveyed = legs('aa', 'bb');
+    await machines.sync(OF, TEXT);
+    const kernel = machines.kernel(1);
+    await end(kernel);
+    machines.device.surveyed = legs('aa', 'cc');
+    await load(kernel, THIRD);
+    await expectOk(kernel, THIRD, RequestType.RESUME);
+    return value(kernel, THIRD, RequestType.GET_SYNC_COUNT);
+  }
+
+  it('of a table that was replaced', async () => {
+    const inSync = await inSyncAfter(async (kernel) => {
+      for (const type of [RequestType.PRESUSPEND, RequestType.POSTSUSPEND]) await expectOk(kernel, OF, type);
+      await resume(kernel);
+      await remove(kernel, NEXT);
+      expect(kernel.daemon.status().logs).toEqual([]);
+    });
+    expect(inSync).toBe(0);
+  });
+
+  it('of a table that was only loaded', async () => {
+    const inSync = await inSyncAfter(async (kernel) => {
+      await load(kernel, NEXT);
+      await remove(kernel);
+    });
+    expect(inSync).toBe(0);
+  });
 });
 
 describe('a log device that two groups write', () => {

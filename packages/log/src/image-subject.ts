@@ -144,6 +144,20 @@ function isFirstLegUnknown(
   return first !== null && !legs.includes(first) && others.some((leg) => leg !== null && legs.includes(leg));
 }
 
+/** Why none of the image's bits apply to this mirror, or null. */
+export function distrustReason(
+  image: Uint8Array,
+  parameters: LogParameters,
+  subject: ImageSubject | null,
+): string | null {
+  const verdict = judgeRecord(image, parameters, subject?.legs ?? null);
+  return subject?.doubt?.reason ?? (verdict.kind === 'other' ? verdict.reason : null);
+}
+
+/** For a log whose kernel has reconnected: it may have written any region since `nosync` was true. */
+export const withoutNosync = (parameters: LogParameters): LogParameters =>
+  parameters.syncMode === 'nosync' ? { ...parameters, syncMode: 'default' } : parameters;
+
 /**
  * `clean` was read from the image. Removes the regions for which the image does not describe this mirror.
  * Returns why no region is left, or null.
@@ -154,8 +168,7 @@ export function keepTrustedRegions(
   subject: ImageSubject | null,
   clean: RegionBitmap,
 ): string | null {
-  const verdict = judgeRecord(image, parameters, subject?.legs ?? null);
-  const reason = subject?.doubt?.reason ?? (verdict.kind === 'other' ? verdict.reason : null);
+  const reason = distrustReason(image, parameters, subject);
   if (reason !== null) clean.fill(false);
   const record = readImageRecord(image);
   const isLast = record !== null && readHeader(image).regionCount === record.regionCount;

@@ -23,6 +23,7 @@ export {
 export {
   changeLegs,
   describeImage,
+  distrustReason,
   type ImageDoubt,
   type ImageRenewal,
   type ImageSubject,
@@ -32,6 +33,7 @@ export {
   keepTrustedRegions,
   legsOfTable,
   wholeLegs,
+  withoutNosync,
 } from './image-subject.js';
 export { DAEMON_VALUES, DAEMON_VALUES_AT, keepValues, readKeptValues } from './kept-record.js';
 export { LazyClearTimer } from './lazy-clear-timer.js';

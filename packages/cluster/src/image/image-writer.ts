@@ -1,6 +1,12 @@
 import { RegionBitmap } from '@dmlog/bitmap';
 import { imageBytes, type LogParameters, type SyncMode } from '@dmlog/log';
-import { adoptBits, BITMAP_OFFSET, type ImageSubject, REGION_SIZE_SECTORS_MIN } from '@dmlog/log/internal';
+import {
+  adoptBits,
+  BITMAP_OFFSET,
+  type ImageSubject,
+  REGION_SIZE_SECTORS_MIN,
+  withoutNosync,
+} from '@dmlog/log/internal';
 import { type Entry, EntryType, runEntries } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Member } from '../membership/member.js';
@@ -79,6 +85,8 @@ export class ImageWriter {
   #readIsVoid = false;
   /** The log is to be founded on the image as soon as that can be read. */
   #isToFound = false;
+  /** The founder's kernel has used the log before. */
+  #isReconnect = false;
   /**
    * The state knows everything that was on the image at the last read: dirty regions there need no report.
    */
@@ -210,7 +218,8 @@ export class ImageWriter {
 
   // Founding and taking over
 
-  found(effects: ClusterEffects): void {
+  found(effects: ClusterEffects, isReconnect = false): void {
+    this.#isReconnect = isReconnect;
     this.#isToFound = true;
     this.#read('founding', effects);
   }
@@ -372,7 +381,8 @@ export class ImageWriter {
   }
 
   #founded(image: Uint8Array, errno: number, subject: ImageSubject | null): ImageReadResult {
-    const result = evaluateForFounder({ image, errno, subject }, this.#init.parameters, this.record);
+    const parameters = this.#isReconnect ? withoutNosync(this.#init.parameters) : this.#init.parameters;
+    const result = evaluateForFounder({ image, errno, subject }, parameters, this.record);
     if (result.found === null) this.deviceStatus = 'D';
     if (result.found === null && errno === 0) this.refused = true;
     else if (result.refusal === undefined) this.#image = image;
@@ -436,9 +446,10 @@ export class ImageWriter {
  */
 function evaluateForFounder(
   { image, errno, subject }: { image: Uint8Array; errno: number; subject: ImageSubject | null },
-  { regionCount, syncMode, labelled }: LogParameters,
+  parameters: LogParameters,
   record: MirrorRecord,
 ): ImageReadResult {
+  const { regionCount, syncMode, labelled } = parameters;
   if (subject?.doubt?.copies === false) {
     const refusal = `THE FIRST LEG MAY BE WITHOUT THE DATA: ${subject.doubt.reason}. Nothing is copied, as that would destroy what the other legs hold, and writes wait. Load a table that names a leg with the data first; or, if the first leg is right, one with the argument sync`;
     return { refusal };
@@ -455,7 +466,7 @@ function evaluateForFounder(
   const clean = new RegionBitmap(regionCount, { searchOnes: false });
   const refusal = adoptBits(image, regionCount, syncMode, clean);
   if (refusal !== null) return { found: null, problem: refusal };
-  const reason = record.judge(image, subject, clean);
+  const reason = record.judge(image, subject, clean, parameters);
   if (reason === null) return { found: clean };
   const problem = `THE LOG IS NOT OF THIS MIRROR AS IT IS NOW: ${reason}. Its content is not trusted: the first leg is copied to the others`;
   return { found: clean, problem };

@@ -45,7 +45,7 @@ const unjudged = (of: ImageSubject, { count, regionCount }: RegionBitmap) => ({
 export class MirrorRecord {
   /** The daemon takes missing legs back. Otherwise a founder forgets them. */
   keepsMissing = false;
-  readonly #parameters: LogParameters;
+  #parameters: LogParameters;
   readonly #outage: ImageOutage;
   /**
    * The mirror for which this member founded the log, until the image names it. Null: the record stays as it
@@ -66,10 +66,16 @@ export class MirrorRecord {
 
   /**
    * `clean` was read from the image. Removes the regions for which the image does not describe this mirror.
-   * Returns why no region is left, or null.
+   * Returns why no region is left, or null. `parameters` are those with which the log is founded.
    */
-  judge(image: Uint8Array, subject: ImageSubject | null, clean: RegionBitmap): string | null {
-    const isDefault = this.#parameters.syncMode === 'default';
+  judge(
+    image: Uint8Array,
+    subject: ImageSubject | null,
+    clean: RegionBitmap,
+    parameters = this.#parameters,
+  ): string | null {
+    this.#parameters = parameters;
+    const isDefault = parameters.syncMode === 'default';
     if (isDefault && this.#outage.isOutdated) clean.fill(false);
     const reason = isDefault ? keepTrustedRegions(image, this.#parameters, subject, clean) : null;
     if (subject?.unwritten !== undefined) clean.or(subject.unwritten);

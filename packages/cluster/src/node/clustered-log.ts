@@ -357,6 +357,17 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     this.#table.become(this.#table.state === 'live' ? 'suspended' : this.#table.state);
   }
 
+  /**
+   * A table of another replica has taken the log device. That table may be on its way out, and this one in
+   * use. Its kernel then finds the log unknown, and reconnects.
+   */
+  loseImage(): void {
+    this.replica.forgetOwner(this);
+    this.#table.reconnected = true;
+    this.#table.writesOneLeg = true;
+    this.#table.become('constructed');
+  }
+
   #resume(view: FrameView, port: number, effects: ClusterEffects): void {
     const isLive = this.#table.state === 'live' && this.#owns && this.replica.mirror === 'live';
     const isIgnored = this.ignoresResume;

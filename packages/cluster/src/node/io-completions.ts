@@ -25,8 +25,11 @@ export class IoCompletions {
     this.#group.during(effects, (member) => {
       const { found, refusal, entries, problem } = writer.imageRead(image, errno, member, subject);
       effects.warning = problem ?? null;
-      if (refusal !== undefined) member.refuseToFound(refusal);
-      else if (found !== undefined) {
+      if (refusal !== undefined) {
+        // Every daemon refuses this first leg. Refused like a start, the mirror can still be removed.
+        if (subject?.doubt?.copies === false && member.phase === 'founding') this.#lifecycle.wasNeverServed();
+        member.refuseToFound(refusal);
+      } else if (found !== undefined) {
         // Another state may have been chosen while the image was read.
         if (member.phase !== 'founding') writer.forget();
         member.found(found);

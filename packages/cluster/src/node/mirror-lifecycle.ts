@@ -160,6 +160,11 @@ export class MirrorLifecycle {
     this.#announced = false;
   }
 
+  /** No daemon can have served this table, although its kernel has reconnected. So nothing is cached there. */
+  wasNeverServed(): void {
+    this.#reconnected = false;
+  }
+
   /** The group refuses the mirror. True if its kernel had not used the log before. */
   refuse(effects: ClusterEffects): boolean {
     const isFresh = this.#mirrorState === 'resuming' && !this.#reconnected;

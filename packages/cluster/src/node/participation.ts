@@ -324,10 +324,11 @@ export class Participation {
 
   #found(): void {
     const { image, member, parameters } = this.#core;
-    if (image !== null) return image.found(this.#effects as ClusterEffects);
+    const { hasReconnected } = this.#lifecycle;
+    if (image !== null) return image.found(this.#effects as ClusterEffects, hasReconnected);
     const inSync = new RegionBitmap(parameters.regionCount, { searchOnes: false });
     // After a reconnect `nosync` does not count: the kernel may have written any region since.
-    inSync.fill(parameters.syncMode === 'nosync' && !this.#lifecycle.hasReconnected);
+    inSync.fill(parameters.syncMode === 'nosync' && !hasReconnected);
     member?.found(inSync);
   }
 

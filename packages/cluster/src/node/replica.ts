@@ -359,12 +359,9 @@ export class Replica {
 
   // Ends of I/O, and time
 
-  /**
-   * The image that is being read founds the log, for a mirror that was not in use before. The caller has to
-   * find out whether the image belongs to that mirror.
-   */
+  /** The image that is being read founds the log. The caller has to find out whether it fits the mirror. */
   get wantsSubject(): boolean {
-    return this.image?.isFounding === true && !this.#lifecycle.hasReconnected;
+    return this.image?.isFounding === true;
   }
 
   /**

@@ -46,7 +46,9 @@ export class TableRecord {
     this.replaced = (found.flags & Flag.REPLACED) !== 0;
     const goesOn = !this.replaced && goOn(found.state);
     if (found.state === 'suspended' || goesOn) this.state = found.state;
-    if (goesOn) this.reconnected = (found.flags & Flag.RECONNECTED) !== 0;
+    const hasReconnected = (found.flags & Flag.RECONNECTED) !== 0;
+    if (goesOn) this.reconnected = hasReconnected;
+    else if (found.state === 'constructed') this.reconnected ||= hasReconnected;
     this.writesOneLeg = (found.flags & Flag.WRITES_ONE_LEG) !== 0;
     this.reportedFullSync = (found.flags & Flag.REPORTED_FULL_SYNC) !== 0;
     this.#daemonValues.set(this.#kept.values.subarray(DAEMON_VALUES_AT, DAEMON_VALUES_AT + DAEMON_VALUES));

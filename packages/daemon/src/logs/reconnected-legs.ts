@@ -1,7 +1,7 @@
 /** The legs of a disk log whose kernel has reconnected. Its table is in use, and is about to be reloaded. */
 
 import type { DiskLog } from '@dmlog/log';
-import { type ImageSubject, judgeRecord } from '@dmlog/log/internal';
+import { distrustReason, type ImageSubject } from '@dmlog/log/internal';
 import type { ImageRead } from './device-io.js';
 
 /**
@@ -15,8 +15,7 @@ export function reconnectCheck({ image, parameters }: DiskLog): Pick<ImageRead, 
     judge: async (_, check) => {
       const subject = await check();
       if (subject === null || subject.doubt?.copies === false) return null;
-      const verdict = judgeRecord(image, parameters, subject.legs);
-      const reason = subject.doubt?.reason ?? (verdict.kind === 'other' ? verdict.reason : null);
+      const reason = distrustReason(image, parameters, subject);
       return reason === null ? null : { legs: subject.legs, doubt: { reason, copies: true } };
     },
   };

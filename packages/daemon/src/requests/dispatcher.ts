@@ -281,6 +281,10 @@ export class Dispatcher {
   #forget(served: Served): void {
     this.logs.remove(served.name);
     this.#logger.info({ uuid: served.name.uuid }, 'log destroyed by the kernel');
+    for (const orphan of served.orphans ?? []) {
+      orphan.discard();
+      this.logs.remove(orphan.name);
+    }
   }
 }
 

@@ -215,6 +215,8 @@ export interface Served {
   close(): void;
   /** Closes a log that the kernel does not have any more, and forgets its state. */
   discard(): void;
+  /** After this log's DTR: the logs of the mirror's earlier tables, whose DTR found no daemon. */
+  readonly orphans?: readonly Served[];
   /** Another log was resumed on this log's device. False: the other log must not read the image yet. */
   giveUpImage(): boolean;
 }

@@ -2,7 +2,7 @@ import { waitUntil } from '@dmlog/base';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
 import { keyOf, sharedOf } from '@dmlog/legs/internal';
 import { readImageRecord } from '@dmlog/log';
-import type { ImageSubject } from '@dmlog/log/internal';
+import { distrustReason, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import { stopStart } from '../../failover/block-stale-start.js';
 import type { ImageRead } from '../../logs/device-io.js';
@@ -30,8 +30,10 @@ export function judgeFounder(
   logger: Logger,
 ): NonNullable<ImageRead['judge']> | null {
   const { uuid, replica, coordinator, standby } = founder;
-  if (coordinator === null && standby === null) return null;
   const isFounding = replica.image?.isFounding === true;
+  if (isFounding && replica.isReturning)
+    return (isRead, check) => judgeReconnect(founder, isRead ? image : null, check);
+  if (coordinator === null && standby === null) return null;
   return async (isRead, check) => {
     // A halted table may be older than the record, and is never resumed.
     if (coordinator !== null && replica.mirror === 'suspended') return null;
@@ -52,6 +54,23 @@ export function judgeFounder(
       await waitUntil(() => replica.member?.phase !== 'founding', RESTART_MS, POLL_MS);
     return subject;
   };
+}
+
+/**
+ * No daemon may have seen the RESUME of a table that reconnects, so its legs are checked as at a start. But
+ * the table may also be older than the record. So the record stays, unless the check finds other legs.
+ * Labelled tables are checked before they are loaded.
+ */
+async function judgeReconnect(
+  { replica: { parameters }, coordinator }: Founder,
+  image: Uint8Array | null,
+  check: () => Promise<ImageSubject | null>,
+): Promise<ImageSubject | null> {
+  if (image === null || parameters.labelled === true || recordFault(image) !== null) return null;
+  // The table of a degraded mirror is replaced if it has other legs than the record.
+  if (coordinator !== null && (sharedOf(readImageRecord(image))?.missing.length ?? 0) > 0) return null;
+  const subject = await check();
+  return distrustReason(image, parameters, subject) === null ? null : subject;
 }
 
 /** A disk that was pulled before any record named it would never be found again. */

@@ -142,6 +142,10 @@ export class ReplicaHost {
     return this.#logs.size;
   }
 
+  get tables(): HostedLog[] {
+    return [...this.#logs];
+  }
+
   /** The table whose devices are in use. */
   get table(): HostedLog | null {
     return this.#current;

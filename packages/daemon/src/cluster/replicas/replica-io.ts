@@ -1,6 +1,7 @@
 import type { ClusterEffects, KeptReplica, Replica, ReplicatedState } from '@dmlog/cluster';
 import { type NodeState, Presence } from '@dmlog/cluster/internal';
 import { readImageRecord } from '@dmlog/log';
+import { withoutNosync } from '@dmlog/log/internal';
 import type { DeviceIo, ImageRead } from '../../logs/device-io.js';
 import { InterruptedFlush, type LogRegions } from '../../logs/interrupted-flush.js';
 import { ClearChecks } from './clear-checks.js';
@@ -87,7 +88,10 @@ export class ReplicaIo {
     const read: ImageRead = {
       cannotRead,
       judge: this.#init.judge(image),
-      subjectOf: () => (replica.wantsSubject || isUnnamed() ? (table()?.log.parameters ?? null) : null),
+      subjectOf: () => {
+        const parameters = replica.wantsSubject || isUnnamed() ? (table()?.log.parameters ?? null) : null;
+        return parameters !== null && replica.isReturning ? withoutNosync(parameters) : parameters;
+      },
     };
     io.read(image, read, (errno, subject) =>
       step((effects) => replica.imageRead(image, errno, effects, subject)),

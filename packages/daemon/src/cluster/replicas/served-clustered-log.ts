@@ -27,6 +27,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly reads: SharedReads | undefined;
   readonly hot: SharedWrites | undefined;
   readonly shared: SharedLog;
+  orphans: readonly Served[] = [];
   readonly #lookup: NameLookup;
   readonly #onDiscard: () => void;
   readonly #file: { discard(): void } | null;
@@ -131,8 +132,22 @@ export class ServedClusteredLog implements Served, HostedLog {
     } else if (view.type === RequestType.GET_SYNC_COUNT && this.#events.takesCount(view.seq, port))
       return effects.later();
     else if (view.type === RequestType.SET_REGION_SYNC && !view.inSync()) this.host.coordinator?.suspect();
+    else if (view.type === RequestType.DTR && this.host.replica.isOwner(this.log)) this.#endMirror();
     this.host.request(this.log, view, port, effects);
     if (effects.destroyed) this.discard();
+  }
+
+  /**
+   * A reload destroys the old table after the new one has the mirror. So the DTR of the table that has it ends
+   * the mirror. Tables whose DTR found no daemon must not keep this node in the group: the next start would
+   * join it without a check of its legs.
+   */
+  #endMirror(): void {
+    const { host } = this;
+    if (host.replica.mirror === 'suspended') host.yieldConnection();
+    const wasResumed = (table: HostedLog): table is ServedClusteredLog =>
+      table instanceof ServedClusteredLog && table !== this && table.log.state !== 'constructed';
+    this.orphans = host.tables.filter(wasResumed);
   }
 
   reconnects(): void {
@@ -180,7 +195,9 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   giveUpImage(): boolean {
     this.host.yieldConnection();
-    return !this.host.io.isWriting;
+    if (this.host.io.isWriting) return false;
+    this.log.loseImage();
+    return true;
   }
 
   #closeDevice(): void {
