@@ -67,6 +67,8 @@ export const SITUATIONS = [
   'leg lost writes by a failed flush',
   'witness of a lost cache died',
   'leg exchanged for an empty one',
+  'shared leg exchanged for an empty one',
+  'reconnect with an exchanged shared leg',
   'failure hidden for want of handle_errors',
   'leg unplugged',
   'leg died for good',

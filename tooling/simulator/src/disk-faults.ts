@@ -2,6 +2,7 @@ import type { Device } from './device.js';
 import type { DiskFaultParameters } from './disk-parameters.js';
 import type { FaultStage } from './fault-stage.js';
 import { Random } from './random.js';
+import { SharedExchange } from './shared-exchange.js';
 import type { Watched } from './watched.js';
 
 /** So that a step draws here something else than there. */
@@ -15,14 +16,14 @@ const SEED = 0x1e95;
  * - File systems flush (fsync). Now and then a leg fails a flush, theirs or the daemon's, and loses what it
  *   had in its cache. The next flush succeeds.
  * - A leg of a local mirror is exchanged for an empty disk: in its old place, between two tables, or while
- *   there is no mirror.
+ *   there is no mirror. For clusters see {@link SharedExchange}.
  */
 export class DiskFaults {
+  readonly sharedExchange: SharedExchange;
   readonly #world: FaultStage;
   readonly #random: Random;
   readonly #parameters: DiskFaultParameters;
   readonly #volumes: readonly Watched[];
-  readonly #localVolumes: readonly Watched[];
 
   constructor(world: FaultStage, seed: number, parameters: DiskFaultParameters) {
     this.#world = world;
@@ -30,7 +31,7 @@ export class DiskFaults {
     this.#random = new Random(seed ^ SEED, 0);
     for (const machine of world.machines) machine.failsAtHandOver = world.parameters.handOverRate > 0;
     this.#volumes = world.volumes.filter(({ disk }) => disk !== null);
-    this.#localVolumes = this.#volumes.filter(({ parameters: { clustered } }) => !clustered);
+    this.sharedExchange = new SharedExchange(world, this.#random);
     for (const [i, { legs }] of this.#volumes.entries()) {
       legs.survives = () => this.#random.chance(0.5);
       if (parameters.haveIdentities)
@@ -45,8 +46,8 @@ export class DiskFaults {
     random.begin(step);
     if (random.chance(flushRate)) this.#flush(random.pick(this.#volumes));
     if (random.chance(lossRate)) this.#failFlush(random.pick(this.#volumes));
-    if (random.chance(exchangeRate) && this.#localVolumes.length > 0)
-      this.#exchange(random.pick(this.#localVolumes));
+    if (random.chance(exchangeRate)) this.#exchange(random.pick(this.#volumes));
+    this.sharedExchange.step();
   }
 
   #flush({ devices }: Watched): void {
@@ -63,8 +64,10 @@ export class DiskFaults {
     );
   }
 
-  #exchange({ devices, checks: { newLeg } }: Watched): void {
-    const device = devices[0] as Device;
+  #exchange(volume: Watched): void {
+    if (volume.parameters.clustered) return this.sharedExchange.begin(volume);
+    const { newLeg } = volume.checks;
+    const device = volume.devices[0] as Device;
     const { kernel, paused } = device;
     const { growth, coverage } = this.#world;
     if (paused || kernel.live === null || kernel.suspended || growth.isAtWorkOn(device)) return;

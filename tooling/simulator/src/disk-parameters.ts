@@ -8,7 +8,7 @@ export interface DiskFaultParameters {
   readonly flushRate: number;
   /** A leg is to fail its next flush. */
   readonly lossRate: number;
-  /** A leg of a local mirror is exchanged for an empty disk. */
+  /** A leg is exchanged for an empty disk. */
   readonly exchangeRate: number;
   /** Disks have something that tells them from others. */
   readonly haveIdentities: boolean;

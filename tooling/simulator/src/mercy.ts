@@ -49,17 +49,22 @@ export class Mercy {
    * A daemon does not die between a kernel's reconnect and the RESUME that follows, and stay away for 15 s.
    * The kernel would take that failure for the answer to its question, and write a region that is in sync on
    * one leg (docs/concepts/guarantees.md).
+   *
+   * @param unused a mirror that no node has begun, so there is nothing to know of it.
    */
-  mayLoseDaemon(machine: Machine): boolean {
+  mayLoseDaemon(machine: Machine, unused?: Device): boolean {
     const { parameters, machines } = this.#world;
     if (machine.kernelShared.wide.reconnecting > 0) return false;
-    return !parameters.clustered || machines.length === 1 || this.othersKnow(machine);
+    return !parameters.clustered || machines.length === 1 || this.othersKnow(machine, unused);
   }
 
   /** Of every clustered log that the machine serves. */
-  othersKnow(machine: Machine): boolean {
+  othersKnow(machine: Machine, unused?: Device): boolean {
     return machine.devices.every(
-      (device) => !device.volume.parameters.clustered || this.#othersKnowOf(this.volumeOf(device), machine),
+      (device) =>
+        device === unused ||
+        !device.volume.parameters.clustered ||
+        this.#othersKnowOf(this.volumeOf(device), machine),
     );
   }
 

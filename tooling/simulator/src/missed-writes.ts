@@ -24,6 +24,9 @@ export class MissedWrites {
    */
   readonly #heldAtReturn = new Map<Device, ReadonlyMap<number, Float64Array>>();
 
+  /** Machines that came back when no node was left that knew what had happened meanwhile. */
+  readonly #cameBackAlone = new Set<Device>();
+
   constructor(init: MissedWritesInit) {
     this.#init = init;
   }
@@ -31,6 +34,9 @@ export class MissedWrites {
   /** The machine takes part again. */
   cameBack(machine: Device): void {
     this.#heldAtReturn.set(machine, this.#heldBy(machine));
+    if (this.#init.membersOf(machine).some(({ state }) => state?.clean.count === 0))
+      this.#cameBackAlone.add(machine);
+    else this.#cameBackAlone.delete(machine);
   }
 
   #heldBy({ kernel }: Device): ReadonlyMap<number, Float64Array> {
@@ -113,13 +119,14 @@ export class MissedWrites {
   }
 
   /**
-   * A member that had gone on without this machine's daemon has lost what it knew. All regions are in doubt.
+   * A member that had gone on without this machine's daemon has lost what it knew, or left. All regions are in doubt.
    * Until its table is reloaded, the kernel may read the leg that the other one did not write
    * (docs/concepts/guarantees.md).
    */
-  #isDoubtful({ machine, nodeId }: Device, region: number): boolean {
-    if (!this.#init.machines().some((one) => one.machine !== machine && one.machine.knowledgeLost))
-      return false;
+  #isDoubtful(device: Device, region: number): boolean {
+    const { machine, nodeId } = device;
+    const isLost = this.#init.machines().some((one) => one.machine !== machine && one.machine.knowledgeLost);
+    if (!isLost && !this.#cameBackAlone.has(device)) return false;
     const isInDoubt = ({ state }: Member) =>
       state !== null && region < state.regionCount && state.stale.get(region) && state.needReload.has(nodeId);
     if (!this.#init.newest().some(isInDoubt)) return false;

@@ -1,3 +1,4 @@
+import { RequestType } from '@dmlog/protocol';
 import type { Device } from './device.js';
 import type { Mirror } from './kernel/mirror.js';
 import type { Body } from './kernel/thread.js';
@@ -9,7 +10,7 @@ const LEG = 1;
 /**
  * An operator puts an empty disk in the place of a leg, while nothing uses the mirror, and a table is resumed
  * that was never resumed before. What the log device says is about the old disk: it may stand there until a
- * daemon has answered that RESUME, and not longer. Where none was there, the next daemon exchanges the table
+ * daemon serves that table, and not longer. Where none was there, the next daemon exchanges the table
  * by itself.
  */
 export class NewLeg {
@@ -34,8 +35,10 @@ export class NewLeg {
   look(): boolean {
     if (this.#before === null) return false;
     const { table } = this.#before;
-    for (const { kernel } of this.#devices) {
+    for (const { kernel, daemon } of this.#devices) {
       if (kernel.live === null || kernel.live === table || !kernel.live.log.isResumed) continue;
+      const isServed = daemon?.logOf(kernel.live.log.identity.luid)?.state === 'live';
+      if (!isServed || kernel.isAsking(RequestType.RESUME)) continue;
       this.#before = null;
       return true;
     }
@@ -55,8 +58,13 @@ export class NewLeg {
   *betweenMirrors(device: Device): Body<number> {
     const { kernel } = device;
     yield* kernel.remove();
-    this.#exchange(null);
+    this.withoutMirror();
     return yield* device.create();
+  }
+
+  /** No machine has the mirror now. */
+  withoutMirror(): void {
+    this.#exchange(null);
   }
 
   #exchange(table: Mirror | null): void {

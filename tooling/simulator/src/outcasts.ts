@@ -184,7 +184,8 @@ export class Outcasts {
   wrote(machine: Device, region: number, partings: number): void {
     this.letThrough.note(machine, region);
     if (!this.isOut(machine)) {
-      if (this.#backAt.has(machine) || partings !== this.partingsOf(machine)) this.#note(machine, region);
+      const isLate = this.#backAt.has(machine) || this.isBehind(machine);
+      if (isLate || partings !== this.partingsOf(machine)) this.#note(machine, region);
       return;
     }
     if (
@@ -285,7 +286,8 @@ export class Outcasts {
     if (writers === undefined) return [];
     for (const one of writers) {
       const isGone = this.#isFenced && one.bootId !== one.machine.bootId;
-      if (one.backAt >= 0 || (this.isOut(one.machine) && !isGone)) continue;
+      const isAway = this.isOut(one.machine) || this.isBehind(one.machine);
+      if (one.backAt >= 0 || (isAway && !isGone)) continue;
       one.backAt = this.#position();
       if (one.onImage) this.#overwritten.set(region, one.machine.nowMs + SEEN_AFTER_MS);
     }

@@ -338,6 +338,7 @@ export class World implements Stage {
   #keep(device: Device): void {
     const { kernel, volume } = device;
     if (volume === this.first && this.growth.isUnderWay) return;
+    if (this.#diskFaults?.sharedExchange.isAtWorkOn(volume) === true) return;
     kernel.operate(kernel.live === null && !kernel.hasInactive ? device.create() : kernel.resume());
   }
 
@@ -361,6 +362,7 @@ export class World implements Stage {
   /** I3: no fault any more; everything is answered, and the legs become equal. */
   async #heal(from: number): Promise<void> {
     this.#options.story?.('no more faults');
+    this.#diskFaults?.sharedExchange.end();
     await this.#faults.end();
     const { regionCount } = this.parameters;
     const limit = (HEAL_STEPS_MAX + HEAL_STEPS_PER_REGION * regionCount) * this.machines.length;

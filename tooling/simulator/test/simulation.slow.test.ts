@@ -111,6 +111,10 @@ const STORY_SEEDS = [
   685_535, 720_617,
   // A node loses its runtime state after a flush has failed there.
   1146, 833_595,
+  // A shared leg is exchanged by hand: before a reconnect founds the log, and after a lost DTR.
+  900_484, 901_107,
+  // A table of another length reconnects while it is destroyed, and takes the log device from the live one.
+  909_729,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];
@@ -161,6 +165,7 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     'leg lost writes by a failed flush',
     'witness of a lost cache died',
     'leg exchanged for an empty one',
+    'reconnect with an exchanged shared leg',
     'leg came back stale',
     'leg replaced',
     'boot with a stale leg first',
