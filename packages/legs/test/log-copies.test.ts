@@ -18,7 +18,7 @@ const LABEL: Label = {
 
 const allocate = (bytes: number): Uint8Array => new Uint8Array(bytes);
 
-async function newLeg(leg: string): Promise<RawDisk> {
+async function newLeg(leg: string, label = LABEL): Promise<RawDisk> {
   const media = allocate(legBytesOf(LAYOUT));
   const disk: RawDisk = {
     name: leg,
@@ -29,12 +29,12 @@ async function newLeg(leg: string): Promise<RawDisk> {
   const named = LEGS.map((identity) => ({ identity, name: '' }));
   for (const { bytes, position } of firstContent(LAYOUT, named, { state: 'empty', now: 1 }, allocate).pieces)
     await disk.write(bytes, position);
-  await writeFirstLabel(disk, { ...LABEL, leg }, allocate);
+  await writeFirstLabel(disk, { ...label, leg }, allocate);
   return disk;
 }
 
 async function newCopies(known?: Label, site: Partial<CopiesAccess> = {}): Promise<LogCopies> {
-  const disks = await Promise.all(LEGS.map(newLeg));
+  const disks = await Promise.all(LEGS.map((leg) => newLeg(leg)));
   return new LogCopies(
     {
       ...{ mirror: LABEL.mirror, machine: 'c'.repeat(32), allocate, newTag: () => '1'.repeat(16) },
@@ -79,6 +79,19 @@ it('names a failed file as its witness again only when that can be opened', asyn
   const { image } = await copies.read();
   await copies.write(image, [0, image.byteLength], 1);
   expect((await copies.read()).label.witness).toBe('c'.repeat(32));
+});
+
+it('lets no leg leave that still trusts the file of another machine', async () => {
+  const moved = { ...LABEL, witness: 'd'.repeat(32) };
+  const [good, dying] = (await Promise.all(LEGS.map((leg) => newLeg(leg, moved)))) as [RawDisk, RawDisk];
+  const file = await newLeg('c'.repeat(32));
+  const copies = await newCopies(undefined, {
+    openLegs: async () => [good, { ...dying, write: () => Promise.reject(new Error('pulled')) }],
+    openFile: async () => file,
+  });
+  await expect(copies.beginEpoch({})).rejects.toThrow('the file of the witness cannot be written');
+  const { legs } = await copies.beginEpoch({ isForced: true });
+  expect(legs.map(({ state }) => state)).toEqual(['member', 'out']);
 });
 
 it.for([

@@ -89,6 +89,8 @@ interface Session {
   wanted: readonly string[];
   /** Legs that are not tried again while the record wants them. */
   readonly failed: Map<string, unknown>;
+  /** The labels of the members that were dropped since the last settled epoch. */
+  dropped: Label[];
 }
 
 /**
@@ -286,7 +288,7 @@ export class LogCopies {
         repairs.push(...content.doubtWritten());
       this.#recordEpoch(label);
       const wanted = this.#access.wanted?.(label) ?? wantedOf(content.record);
-      return { label, content, copies, repairs, wanted, failed: new Map() };
+      return { label, content, copies, repairs, wanted, failed: new Map(), dropped: [] };
     } catch (error) {
       await closeAll(disks);
       throw error;
@@ -385,6 +387,8 @@ export class LogCopies {
   async #dropCopies(session: Session, isOut: (copy: LabelledDisk) => boolean): Promise<void> {
     const out = session.copies.filter(isOut);
     session.copies = session.copies.filter((copy) => !out.includes(copy));
+    const members = absentOf(session.label, []);
+    session.dropped.push(...out.map(({ label }) => label).filter(({ leg }) => members.includes(leg)));
     await closeAll(out);
   }
 
@@ -437,7 +441,6 @@ export class LogCopies {
       isSettled = await this.#beginAndSettle(session, joiners, change);
     }
     this.#hasBegunEpoch = true;
-    this.#isWitnessToChange = false;
     for (const [leg, error] of session.failed) this.#access.onFailed?.(leg, error);
   }
 
@@ -467,6 +470,11 @@ export class LogCopies {
     const { owner = session.label.owner, claim, isForced = false } = change;
     const members = session.copies.map(idOf);
     const leaves = absentOf(session.label, members).length > 0;
+    // The disks were moved, and this leg has failed before it could learn that.
+    const unmoved = session.dropped.find(
+      ({ witness }) => witness !== null && !this.#witnessesFor(session.label).includes(witness),
+    );
+    if (unmoved !== undefined && !isForced) throw unwritableWitness(unmoved);
     const begin = async (witness: string | null): Promise<boolean> => {
       const label = { ...nextEpoch(session.label, members, witness, this.#access.newTag()), owner, ...claim };
       session.label = label;
@@ -496,6 +504,9 @@ export class LogCopies {
     const label = settle(session.label);
     session.label = label;
     if (!(await this.#onEach(session, session.copies, (copy) => copy.write(label)))) return false;
+    session.dropped = [];
+    // The witness stays while a leg leaves, so the next write changes it.
+    this.#isWitnessToChange &&= leaves;
     this.#recordEpoch(label);
     return true;
   }
