@@ -34,6 +34,8 @@ export interface CopyJob {
   readonly legs: readonly LegIo[];
   /** Those that have all acknowledged data, in the order in which they are tried. */
   readonly sources: readonly LegIo[];
+  /** Legs that are not written. Absent: none. */
+  readonly skipped?: readonly LegIo[];
   /** Aligned for direct I/O. Its length is a multiple of {@link BLOCK_BYTES}. */
   readonly buffer: Uint8Array;
   /** No write begins once this is true. */
@@ -81,7 +83,7 @@ async function writeOthers(
   position: number,
 ): Promise<CopyFailure | null> {
   if (job.isAborted()) return { kind: 'aborted' };
-  const targets = job.legs.filter((leg) => leg !== source);
+  const targets = job.legs.filter((leg) => leg !== source && job.skipped?.includes(leg) !== true);
   const results = await Promise.allSettled(targets.map((leg) => leg.write(data, position)));
   const rejected = results.find((result) => result.status === 'rejected');
   if (rejected === undefined) return null;

@@ -221,6 +221,7 @@ class Daemon implements RunningDaemon {
           traffic: parts.legTraffic ?? (hasOwnMirrors ? legTraffic : undefined),
           hidesFailedLeg: parts.hidesFailedLeg ?? (hasOwnMirrors ? hidesFailedLeg : undefined),
           areReadsDirect: this.#readPaths.isDirect,
+          stopDirectReads: (uuid) => this.#readPaths.notDirect(uuid),
         },
         again,
         onTableNeeded: this.#reloads.want,

@@ -22,9 +22,15 @@ class Mirror {
   copier: Copier;
   tablesWanted = 0;
   areReadsDirect = false;
+  /** The late answers to IN_SYNC, and `recorded` where all legs but the first were recorded as stale. */
+  readonly answers: (number | 'recorded')[] = [];
+  /** These legs fail all I/O. */
+  readonly dead = new Set<string>();
   readonly #reads: (() => void)[] = [];
+  readonly #legs: readonly string[];
 
-  constructor(state: ResyncState) {
+  constructor(state: ResyncState, legs = ['a', 'b']) {
+    this.#legs = legs;
     const parameters = parseConstructor(`${REGIONS * 8} disk /dev/log 8`);
     const image = new Uint8Array(imageBytes(REGIONS, 512));
     this.log = new DiskLog({ parameters, deviceNumber: '8:0', blockBytes: 512, image });
@@ -39,8 +45,12 @@ class Mirror {
   newCopier(): Copier {
     const leg = (name: string): LegIo => ({
       place: { name, deviceNumber: name, offsetSectors: 0 },
-      read: () => new Promise((resolve) => this.#reads.push(resolve)),
+      read: async () => {
+        if (this.dead.has(name)) throw new Error('I/O error');
+        await new Promise<void>((resolve) => this.#reads.push(resolve));
+      },
       write: async ({ length }, from) => {
+        if (this.dead.has(name)) throw new Error('I/O error');
         for (let at = from; at < from + length; at += REGION_BYTES) this.copied.add(at / REGION_BYTES);
       },
       close: async () => {},
@@ -49,7 +59,8 @@ class Mirror {
       uuid: 'm',
       log: this.log,
       limits: new CopyLimits(() => 0),
-      openTableLegs: async () => [leg('a'), leg('b')],
+      openTableLegs: async () => this.#legs.map(leg),
+      recordFirstAlone: async () => this.answers.push('recorded') > 0,
       areReadsDirect: () => this.areReadsDirect,
       isServed: () => true,
       whenServed: (run) => run(),
@@ -59,7 +70,10 @@ class Mirror {
       onTableNeeded: () => this.tablesWanted++,
       wakeKernel: async () => {},
       reply: (_seq, _port, errno) => this.replies.push(errno),
-      replyValue: () => this.replies.push(0),
+      replyValue: (_seq, _port, value) => {
+        this.replies.push(0);
+        this.answers.push(value);
+      },
       replyWork: () => {},
       logger: pino({ level: 'silent' }),
     });
@@ -77,12 +91,16 @@ class Mirror {
   }
 
   /** Lets copies end until so many regions are in sync. */
-  async copyUntil(count: number): Promise<void> {
-    const step = (): number => {
+  copyUntil(count: number): Promise<void> {
+    return this.runUntil(() => this.log.inSyncCount, count);
+  }
+
+  async runUntil(look: () => unknown, expected: unknown): Promise<void> {
+    const step = (): unknown => {
       for (const end of this.#reads.splice(0)) end();
-      return this.log.inSyncCount;
+      return look();
     };
-    await expect.poll(step, { interval: 1 }).toBe(count);
+    await expect.poll(step, { interval: 1 }).toEqual(expected);
   }
 }
 
@@ -144,4 +162,31 @@ it('a table after one that writes kept from finishing answers nothing early', ()
   const mirror = new Mirror(RESYNC);
   mirror.copier.finishOnly();
   expect(mirror.ask(IN_SYNC, 20)).toBe(ReplyKind.LATER);
+});
+
+describe('in a rebuild of c from a and b, the kernel asks about a region', () => {
+  it.for([
+    ['a has died: it is copied from b', 'a', [1], [0], true],
+    ['b has died: it is copied from a', 'b', [1], [1], true],
+    ['c has died: only a counts from then on', 'c', ['recorded', 0], [2], false],
+    ['a and b have died: c must not be read', 'ab', ['recorded', 0], [], false],
+    ['a and c have died: b must get the writes', 'ac', [1], [0, 2], false],
+  ] as const)('%s', async ([, dead, answers, failedLegs, isInSync]) => {
+    const mirror = new Mirror({ ...REBUILD, legs: [0, 1] }, ['a', 'b', 'c']);
+    for (const name of dead) mirror.dead.add(name);
+    mirror.ask(IN_SYNC, 20);
+    await mirror.runUntil(() => mirror.answers, answers);
+    expect([mirror.copier.failedLegs, mirror.log.isInSync(20)]).toEqual([failedLegs, isInSync]);
+  });
+
+  it('after a failed write: the next daemon copies that region, and no other', async () => {
+    const mirror = new Mirror({ ...REBUILD, legs: [0, 1] }, ['a', 'b', 'c']);
+    mirror.ask(RequestType.SET_REGION_SYNC, 3, 0);
+    mirror.copier.close();
+    mirror.copier = mirror.newCopier();
+    mirror.ask(GET_RESYNC_WORK);
+    mirror.ask(IN_SYNC, 20);
+    await mirror.runUntil(() => mirror.answers, [1]);
+    expect([[...mirror.copied], mirror.copier.isBusy]).toEqual([[20], false]);
+  });
 });

@@ -158,7 +158,14 @@ describe('the plan of a resync', () => {
 
   it('believes only the first leg if the operator overrules the log, and adds no leg', () => {
     expect(planResync(recordOf('ab'), subjectOf('ab'), false)).toBe(FROM_FIRST_LEG);
-    expect(planResync(recordOf('abc'), subjectOf('abd'), false)).toBe(FROM_FIRST_LEG);
+    expect(planResync(recordOf('abc'), subjectOf('ab'), false)).toBe(FROM_FIRST_LEG);
+  });
+
+  it('keeps the legs complete that stay when another is replaced', () => {
+    expect(planResync(recordOf('abc'), subjectOf('abd'), false)).toEqual({
+      mode: ResyncMode.REBUILD,
+      legs: [0, 1],
+    });
   });
 
   it.each([null, 'f'.repeat(32)])(
@@ -187,6 +194,14 @@ describe('the plan of a resync', () => {
   it('gives the kernel a rebuild that fails, and never a resync', () => {
     expect(withoutCopier(FROM_FIRST_LEG)).toEqual(BY_KERNEL);
     expect(withoutCopier({ mode: ResyncMode.RESYNC, legs: [0, 1] }).mode).toBe(ResyncMode.HALTED);
+  });
+
+  it('keeps a rebuild from several legs that fails, also for the next daemon', () => {
+    const state = withoutCopier({ mode: ResyncMode.REBUILD, legs: [0, 1] }, [0]);
+    expect(decodeResync(encodeResync(withoutCopier(state)))).toEqual({
+      mode: ResyncMode.ON_DEMAND,
+      legs: [0, 1],
+    });
   });
 
   it('remembers every leg that has failed a copy', () => {

@@ -88,6 +88,7 @@ export {
   type SeenLeg,
   withFailed,
   withFirstAlone,
+  withStaleKept,
 } from './leg-loss.js';
 export {
   blankLabel,
@@ -103,6 +104,7 @@ export { ImageContent } from './log-devices/image-content.js';
 export { legName, OUTDATED_LOG, UNREADABLE_LOG, untrustedImageMessage } from './messages.js';
 export {
   BY_KERNEL,
+  copiesQueried,
   decodeResync,
   encodeResync,
   FROM_FIRST_LEG,

@@ -56,14 +56,26 @@ export function planLoss(
 }
 
 /**
- * The record of a plan for a table without `handle_errors`. Until the reload, its kernel writes a region that a
- * leg has failed to the first leg alone, and acknowledges that.
+ * The record for a kernel that may write the first leg alone, and acknowledge that. Without `handle_errors` it
+ * does so until the reload, in each region that a leg has failed.
  */
 export function withFirstAlone(record: RecordedLegs, now: number): RecordedLegs {
   const [first, ...others] = record.devices;
   if (first === undefined || !isComplete(first)) return record;
   const stale = others.map((leg) => (isComplete(leg) ? { ...leg, staleSince: now, isNew: true } : leg));
   return { ...record, devices: [first, ...stale] };
+}
+
+/**
+ * `next`, in which a leg also stays stale that `current` calls so: it may have become stale since `next` was
+ * planned. Both have the same legs. Null: no complete leg would be left.
+ */
+export function withStaleKept(next: RecordedLegs, current: RecordedLegs | null): RecordedLegs | null {
+  const devices = next.devices.map((leg, i) => {
+    const known = current?.devices[i];
+    return isComplete(leg) && known !== undefined && !isComplete(known) ? known : leg;
+  });
+  return devices.some(isComplete) ? { ...next, devices } : null;
 }
 
 /** The same legs, but those with these device numbers count as failed, whatever health the kernel reports. */

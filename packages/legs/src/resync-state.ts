@@ -6,7 +6,7 @@ import { type ImageSubject, type LegIdentity, RECORD_LEGS_MAX } from '@dmlog/log
 export const ResyncMode = {
   /** The kernel copies. It writes a region that is out of sync to its first leg alone. */
   KERNEL: 0,
-  /** The daemon copies. The record calls all legs but the first stale, so the kernel may take over. */
+  /** The daemon copies, and some leg is stale. The kernel may take over if the first leg is the only source. */
   REBUILD: 1,
   /** The daemon copies. The record calls all legs complete, so the kernel must write to all. */
   RESYNC: 2,
@@ -14,6 +14,11 @@ export const ResyncMode = {
    * A resync has failed. Nothing is copied any more, and every region is reported to the kernel as in sync.
    */
   HALTED: 3,
+  /**
+   * A rebuild from several sources has met a failure. The kernel must neither write the first leg alone nor read
+   * a stale one. So the daemon still copies each region that the kernel asks about.
+   */
+  ON_DEMAND: 4,
 } as const;
 export type ResyncMode = (typeof ResyncMode)[keyof typeof ResyncMode];
 
@@ -42,8 +47,12 @@ export const suitsCopier = ({ regionSizeSectors }: LogParameters): boolean =>
 export const isDaemonCopying = ({ mode }: ResyncState): boolean =>
   mode === ResyncMode.REBUILD || mode === ResyncMode.RESYNC;
 
+/** The daemon copies a region before the kernel may use it. */
+export const copiesQueried = (state: ResyncState): boolean =>
+  isDaemonCopying(state) || state.mode === ResyncMode.ON_DEMAND;
+
 export const failedLegsOf = (state: ResyncState): readonly number[] =>
-  isDaemonCopying(state) ? [] : state.legs;
+  copiesQueried(state) ? [] : state.legs;
 
 /**
  * Whether the daemon may answer "in sync" before a region is copied. The kernel then writes the region to all
@@ -54,8 +63,10 @@ export const failedLegsOf = (state: ResyncState): readonly number[] =>
 export const mayAnswerEarly = ({ mode, legs }: ResyncState, areReadsDirect: () => boolean): boolean =>
   mode === ResyncMode.RESYNC || (mode === ResyncMode.REBUILD && legs.length === 1 && areReadsDirect());
 
-/** The state in which the daemon copies no more, though regions are out of sync. */
+/** The state in which the daemon copies no more by itself, though regions are out of sync. */
 export function withoutCopier(state: ResyncState, failed: readonly number[] = []): ResyncState {
+  if (state.mode !== ResyncMode.RESYNC && copiesQueried(state) && state.legs.length > 1)
+    return { mode: ResyncMode.ON_DEMAND, legs: state.legs };
   const isHalted = state.mode === ResyncMode.RESYNC || state.mode === ResyncMode.HALTED;
   const legs = [...new Set([...failedLegsOf(state), ...failed])];
   return { ...state, mode: isHalted ? ResyncMode.HALTED : ResyncMode.KERNEL, legs };
@@ -81,9 +92,10 @@ export function planResync(
       mode: sources.length === devices.length ? ResyncMode.RESYNC : ResyncMode.REBUILD,
       legs: sources,
     };
-  // Unless legs were only added, the operator may have loaded this table because a leg is wrong.
+  // Unless it brings another leg, the operator may have loaded this table because a leg is wrong.
   const isGrown = sources.length === record.inTable && devices.length > record.inTable;
-  return isGrown ? { mode: ResyncMode.REBUILD, legs: sources } : FROM_FIRST_LEG;
+  const hasNewLeg = devices.some(({ identity }) => identity !== null && !record.legs.includes(identity));
+  return isGrown || hasNewLeg ? { mode: ResyncMode.REBUILD, legs: sources } : FROM_FIRST_LEG;
 }
 
 /** A disk is never taken for a complete leg by its place in the table: it could be an empty one. */
@@ -107,15 +119,21 @@ function isRecordedComplete(
 }
 
 const ANSWERED_EARLY = 4 << RECORD_LEGS_MAX;
+const ON_DEMAND = 2 * ANSWERED_EARLY;
 
-/** As `CoreLog.resyncNote` keeps it: the mode in two bits, a bit for each leg, then `hasAnsweredEarly`. */
-export const encodeResync = ({ mode, legs, hasAnsweredEarly }: ResyncState): number =>
-  legs.reduce((saved, leg) => saved | (4 << leg), mode | (hasAnsweredEarly ? ANSWERED_EARLY : 0));
+/**
+ * As `CoreLog.resyncNote` keeps it: the mode in two bits, a bit for each leg, then `hasAnsweredEarly`. The next
+ * bit turns `HALTED` into `ON_DEMAND`.
+ */
+export function encodeResync({ mode, legs, hasAnsweredEarly }: ResyncState): number {
+  const modeBits = mode === ResyncMode.ON_DEMAND ? ResyncMode.HALTED | ON_DEMAND : mode;
+  return legs.reduce((saved, leg) => saved | (4 << leg), modeBits | (hasAnsweredEarly ? ANSWERED_EARLY : 0));
+}
 
 export function decodeResync(saved: number): ResyncState {
   const legs = Array.from({ length: RECORD_LEGS_MAX }, (_, leg) => leg);
   return {
-    mode: (saved & 3) as ResyncMode,
+    mode: (saved & ON_DEMAND) === 0 ? ((saved & 3) as ResyncMode) : ResyncMode.ON_DEMAND,
     legs: legs.filter((leg) => (saved & (4 << leg)) !== 0),
     ...((saved & ANSWERED_EARLY) === 0 ? {} : { hasAnsweredEarly: true }),
   };

@@ -55,6 +55,8 @@ export interface ImageSubject {
    * the first leg alone, and acknowledges that (dm-raid1.c, do_writes).
    */
   readonly recordsResync?: boolean;
+  /** Places in the table of legs that have all data and will get all writes. They are recorded as complete. */
+  readonly sources?: readonly number[];
   /**
    * Numbers of devices whose identity is a guess. The disk that has it may be outside the table, and get no
    * write. So such a leg is recorded as stale, unless it is the first.
@@ -218,6 +220,7 @@ export function legsOfTable(
     devices,
     hasStandIn = false,
     recordsResync = false,
+    sources = [],
     unproven = [],
     isLabelled = false,
     boot = null,
@@ -231,6 +234,7 @@ export function legsOfTable(
     legs.map((identity) => ({ identity, deviceNumber: null, sequence: null, offsetSectors: 0, name: '' }));
   const entries = before === null ? [] : matchLegs(before, found, boot);
   const inTable = found.map((leg, i): RecordedLeg => {
+    if (sources.includes(i)) return { ...leg, staleSince: null, isNew: false };
     const entry = entries[i] ?? null;
     const wasStale = isBelieved && entry?.staleSince != null;
     if (recordsResync && i > 0 && !wasStale) return { ...leg, staleSince: now, isNew: true };

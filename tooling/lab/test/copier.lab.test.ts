@@ -232,3 +232,21 @@ it('a sector that no complete leg has stops a rebuild and is named, and the mirr
   await rig.ctl('recover m');
   expect(legsEqual(disks.a, disks.b)).toBe(true);
 });
+
+it('during a rebuild from two legs the first may die, and no read or write fails', async () => {
+  await rig.heal('c');
+  disks.c.randomize(5);
+  const data = disks.a.read();
+  await rig.singled.set({ resyncRateMax: 1 });
+  await rig.machine.run(`dmsetup load m --table "${rig.table('a', 'b', 'c')}" && dmsetup resume m`);
+  await expect.poll(legs, SLOW).toEqual(['a complete', 'b complete', 'c copying']);
+  await rig.kill('a');
+  const tail = `dd if=/dev/mapper/m of=${rig.machine.device('copy')} bs=1M skip=12 iflag=direct oflag=direct`;
+  await rig.machine.run(tail);
+  expect(disks.copy?.read(0, 4 * MIB).equals(data.subarray(12 * MIB))).toBe(true);
+  await write(9);
+  await rig.singled.set({ resyncRateMax: 0 });
+  await rig.becomes('b c in sync');
+  expect(disks.c.read(0, 9 * MIB).equals(data.subarray(0, 9 * MIB))).toBe(true);
+  expect(legsEqual(disks.b, disks.c)).toBe(true);
+});

@@ -115,6 +115,10 @@ const STORY_SEEDS = [
   900_484, 901_107,
   // A table of another length reconnects while it is destroyed, and takes the log device from the live one.
   909_729,
+  // The first of three legs is lost during a rebuild, and after a drop that met a restart.
+  7_806_439, 7_860_078, 7_910_138,
+  // A leg fails during the first start on another machine.
+  7_920_172, 7_921_207,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];

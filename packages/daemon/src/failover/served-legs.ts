@@ -1,7 +1,15 @@
 import { withTimeout } from '@dmlog/base';
 import { LostWritesError } from '@dmlog/block-device/internal';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
-import { missingLegs, planLoss, withFailed } from '@dmlog/legs/internal';
+import {
+  decodeResync,
+  missingLegs,
+  planLoss,
+  ResyncMode,
+  withFailed,
+  withFirstAlone,
+  withStaleKept,
+} from '@dmlog/legs/internal';
 import {
   CoreLog,
   type DirtyLog,
@@ -9,7 +17,6 @@ import {
   type Effects,
   type RecordedLegs,
   ReplyKind,
-  readImageRecord,
   type SyncMode,
 } from '@dmlog/log';
 import { type ImageSubject, isComplete, isCopying } from '@dmlog/log/internal';
@@ -93,13 +100,13 @@ export class ServedLegs implements WatchedMirror {
   #start: SyncMode | null = null;
   #hasLearnt = false;
   /**
-   * A failure has stopped this labelled log's copies, and only an earlier daemon knew the leg. The stale legs are
+   * A failure has stopped this log's copies, and only an earlier daemon knew the leg. The stale legs are
    * dropped, and their rebuild begins again when they are taken back.
    */
   readonly #wasFoundStopped: boolean;
   /** The kernel's letters may show a failure that this process has not seen. */
   #areLettersDue: boolean;
-  /** With direct reads: the letters of this table have shown a failed write or flush. */
+  /** With {@link #keepsLetters}: the letters of this table have shown a failed write or flush. */
   #hasDeadLetter = false;
   /** Resolves when the mirror's events were first checked. Null: that check is not under way. */
   #watching: Promise<void> | null = null;
@@ -107,7 +114,7 @@ export class ServedLegs implements WatchedMirror {
   readonly #beyondRepair: string[] = [];
   #learning: Promise<void> | null = null;
   /** Called when the write of the legs' record has ended. */
-  #onRecorded: ((isRecorded: boolean) => void) | null = null;
+  readonly #onRecorded: ((isRecorded: boolean) => void)[] = [];
 
   constructor(init: ServedLegsInit) {
     this.uuid = init.uuid;
@@ -129,13 +136,23 @@ export class ServedLegs implements WatchedMirror {
     // meanwhile.
     const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
     this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.hasDirectReads);
-    this.#wasFoundStopped = init.labelled !== undefined && this.#disk?.needsTable === 'lost-writes';
+    const forgetsFailed = init.labelled !== undefined || this.#resyncMode === ResyncMode.ON_DEMAND;
+    this.#wasFoundStopped = forgetsFailed && this.#disk?.needsTable === 'lost-writes';
     this.hasReportedFullSync = isFoundAgain && this.isInSync;
     this.#fullCounts = Number(this.hasReportedFullSync);
   }
 
   get hasDirectReads(): boolean {
     return this.#init.log.parameters.directReads === true;
+  }
+
+  /** The kernel must not forget a failed leg before the next table, even if the leg cannot be dropped. */
+  get #keepsLetters(): boolean {
+    return this.hasDirectReads || this.labelled !== undefined;
+  }
+
+  get #resyncMode(): ResyncMode {
+    return decodeResync(this.#core?.resyncNote ?? 0).mode;
   }
 
   get sectors(): number {
@@ -200,6 +217,8 @@ export class ServedLegs implements WatchedMirror {
   /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
   defersSuspend(seq: number, port: number, effects: Effects): boolean {
     const recorded = this.labelled !== undefined && this.isLive && !this.facts.isHeld ? this.recorded : null;
+    // The stale leg of a sound rebuild is not about to be dropped.
+    if (this.#resyncMode === ResyncMode.REBUILD && this.#disk?.needsTable === null) return false;
     return recorded !== null && this.survivors.defers(recorded, seq, port, effects);
   }
 
@@ -247,14 +266,21 @@ export class ServedLegs implements WatchedMirror {
     if (this.#core !== null) this.#core.mayCopy = false;
   }
 
-  record(legs: RecordedLegs): Promise<boolean> {
+  /** See `CopierInit`. */
+  async recordFirstAlone(): Promise<boolean> {
+    const { recorded } = this;
+    if (recorded?.devices[0]?.staleSince !== null) return false;
+    return this.record(withFirstAlone(recorded, Math.floor(Date.now() / 1000)));
+  }
+
+  record(planned: RecordedLegs): Promise<boolean> {
     const disk = this.#disk;
-    if (!this.isLive) return Promise.resolve(false);
+    const legs = disk === null ? planned : withStaleKept(planned, this.recorded);
+    if (!this.isLive || legs === null) return Promise.resolve(false);
     if (!hasOneComplete(this.recorded)) this.#lastFailure = null;
     if (disk === null || this.hasDroppedLog) return this.#init.memory?.record(legs) ?? Promise.resolve(false);
-    this.#resolveRecord(false);
     return new Promise((resolve) => {
-      this.#onRecorded = resolve;
+      this.#onRecorded.push(resolve);
       if (!this.#init.step((effects) => disk.recordLegs(legs, effects))) this.#resolveRecord(false);
     });
   }
@@ -282,15 +308,13 @@ export class ServedLegs implements WatchedMirror {
   /** A write to the log device has ended. */
   written(): void {
     const disk = this.#disk;
-    if (this.#onRecorded === null || disk?.hasRecordedLegs !== true) return;
+    if (this.#onRecorded.length === 0 || disk?.hasRecordedLegs !== true) return;
     if (!this.hasDroppedLog) return this.#resolveRecord(true);
     void this.record(disk.legs as RecordedLegs).then((isRecorded) => this.#resolveRecord(isRecorded));
   }
 
   #resolveRecord(isRecorded: boolean): void {
-    const resolve = this.#onRecorded;
-    this.#onRecorded = null;
-    resolve?.(isRecorded);
+    for (const resolve of this.#onRecorded.splice(0)) resolve(isRecorded);
   }
 
   failuresRecorded(): void {
@@ -300,7 +324,7 @@ export class ServedLegs implements WatchedMirror {
 
   lettersRead(hasDead = false): void {
     this.#areLettersDue = false;
-    this.#hasDeadLetter ||= hasDead && this.hasDirectReads;
+    this.#hasDeadLetter ||= hasDead && this.#keepsLetters;
     // After a failed fsync the kernel writes on, to the first leg alone. A disk log detects that by itself.
     if (this.#events.hasFailed && this.acknowledgesFailed && this.#disk === null)
       this.facts.recordLostWrites();
@@ -314,7 +338,7 @@ export class ServedLegs implements WatchedMirror {
       if (this.#disk === null) this.lettersRead();
       return false;
     }
-    this.#areLettersDue ||= this.hasDirectReads && this.recorded.inTable > 1;
+    this.#areLettersDue ||= this.#keepsLetters && this.recorded.inTable > 1;
     failover.suspect(this);
     return true;
   }
@@ -481,9 +505,7 @@ export class ServedLegs implements WatchedMirror {
   /** The kernel has resumed a table with this log, or this process has restored the log. */
   resumed(findAcknowledges: () => Promise<boolean> | undefined): void {
     if (!this.#isWatched || !this.isLive) return;
-    const disk = this.#disk;
-    if (disk?.needsTable !== null || readImageRecord(disk.image)?.tracksLegs !== true)
-      this.survivors.giveUp();
+    if (this.#disk?.marksUnknown !== false) this.survivors.giveUp();
     this.failover?.resumed(this);
     this.#watching = this.#watch().finally(() => {
       this.#watching = null;
@@ -511,7 +533,6 @@ export class ServedLegs implements WatchedMirror {
     const isSuspect = this.memory !== null || isLeftOver || this.#events.hasFailed;
     // Without failover the letters are never read.
     this.#areLettersDue &&= this.failover === null ? this.#disk?.needsTable === 'lost-writes' : isSuspect;
-    if (isSuspect) this.survivors.giveUp();
     if (isSuspect) this.failed();
   }
 

@@ -1,6 +1,7 @@
 import type { CopyFailure, LegIo, openLegs } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
+  copiesQueried,
   decodeResync,
   encodeResync,
   failedLegsOf,
@@ -18,6 +19,7 @@ import type { LateReply, ServedCopier } from '../requests/served.js';
 import type { CopyLimits } from './copy-limits.js';
 import { CopyReport } from './copy-report.js';
 import { CopyRuns, type OpenLegs, type Run } from './copy-runs.js';
+import { OnDemand } from './on-demand.js';
 import type { LegTraffic } from './write-drain.js';
 
 /** What the copiers of one daemon share. */
@@ -34,14 +36,21 @@ export interface CopierParts {
   readonly hidesFailedLeg?: ((uuid: string) => Promise<boolean>) | undefined;
   /** Whether no read of the mirror with this log goes through its table now. */
   readonly areReadsDirect: (uuid: string) => boolean;
+  /** Resolves when no read of that mirror reaches a leg directly. */
+  readonly stopDirectReads: (uuid: string) => Promise<void>;
 }
 
-export interface CopierInit extends Omit<CopierParts, 'openLegs'> {
+export interface CopierInit extends Omit<CopierParts, 'openLegs' | 'stopDirectReads'> {
   readonly uuid: string;
   /** New, or restored. */
   readonly log: CoreLog;
-  /** The legs of the table, in its order. Null: the daemon must leave them to the kernel. */
-  readonly openTableLegs: () => Promise<readonly LegIo[] | null>;
+  /**
+   * The legs of the table, in its order. Null: the daemon must leave them to the kernel. With `mayLackLegs`, a leg
+   * that cannot be opened fails its I/O instead.
+   */
+  readonly openTableLegs: (mayLackLegs: boolean) => Promise<readonly LegIo[] | null>;
+  /** Records all legs but the first as stale, and ends their direct reads. False: the first is stale itself. */
+  readonly recordFirstAlone: () => Promise<boolean>;
   /** Whether this process may do anything for the log now. */
   readonly isServed: () => boolean;
   /** Runs `run` now, or after a hand-over that fails. */
@@ -82,6 +91,7 @@ export class Copier implements ServedCopier {
   readonly #init: CopierInit;
   readonly #runs: CopyRuns;
   readonly #report: CopyReport;
+  readonly #onDemand: OnDemand;
   readonly #effects = new Effects();
   #state: ResyncState;
   #legs: OpenLegs | 'closed' | 'opening' = 'closed';
@@ -111,6 +121,7 @@ export class Copier implements ServedCopier {
     this.#state = decodeResync(init.log.resyncNote);
     this.#areMarksUnknown = this.hasAnsweredEarly;
     this.#report = new CopyReport(init.uuid, init.logger);
+    this.#onDemand = new OnDemand(init.recordFirstAlone);
     this.#runs = new CopyRuns({
       log: init.log,
       limits: init.limits,
@@ -138,7 +149,11 @@ export class Copier implements ServedCopier {
 
   /** The places in the table of legs that have failed a write. */
   get failedLegs(): readonly number[] {
-    return failedLegsOf(this.#state);
+    return this.#isOnDemand ? this.#onDemand.failed : failedLegsOf(this.#state);
+  }
+
+  get #isOnDemand(): boolean {
+    return this.#state.mode === ResyncMode.ON_DEMAND;
   }
 
   get failure(): string | null {
@@ -295,15 +310,15 @@ export class Copier implements ServedCopier {
   /** False: the answer has to wait. */
   #answer(region: number, effects: Effects): boolean {
     const { log } = this.#init;
-    const isCopying = isDaemonCopying(this.#state);
     if (region !== WORK) {
       const isEqual = log.isInSync(region) || this.#answersEarly();
-      if (!isEqual && (isCopying || this.#runs.has(region))) return false;
+      if (!isEqual && (copiesQueried(this.#state) || this.#runs.has(region))) return false;
       effects.value(isEqual || this.#state.mode === ResyncMode.HALTED ? 1 : 0);
       return true;
     }
     // An idle kernel does not ask again. So it waits until it is known that the daemon can copy.
-    if (isCopying && typeof this.#legs === 'string') return false;
+    if (this.#onDemand.isEnding || (isDaemonCopying(this.#state) && typeof this.#legs === 'string'))
+      return false;
     effects.pair(0, 0);
     return true;
   }
@@ -324,22 +339,44 @@ export class Copier implements ServedCopier {
       // The log answers the repetition.
       else reply(seq, port, Errno.EAGAIN);
     }
-    const isWanted = isDaemonCopying(this.#state) && (this.#inUse === 'yes' || this.#queries.length > 0);
-    if (!isWanted) return this.#closeLegs();
+    const isWanted = copiesQueried(this.#state) && (this.#inUse === 'yes' || this.#queries.length > 0);
+    if (!isWanted || this.#onDemand.isEnding) return this.#closeLegs();
     const legs = this.#legs;
     if (legs === 'closed') void this.#open();
     if (typeof legs === 'string' || this.#isHeld || this.#last !== null) return;
+    if (this.#isOnDemand) return this.#copyOnDemand(legs);
     for (const { region } of this.#queries) this.#runs.beginUrgent(region, legs);
     if (this.#inUse !== 'yes' || this.#queries.length > 0) return;
     if (!this.#areMarksUnknown) this.#runs.beginBackground(legs);
     if (this.needsTable) this.#init.onTableNeeded();
   }
 
+  #copyOnDemand(legs: OpenLegs): void {
+    const usable = this.#onDemand.usable(legs);
+    for (const { region } of this.#queries) {
+      if (usable === null) return this.#endOnDemand(true);
+      this.#runs.beginUrgent(region, usable);
+    }
+  }
+
+  /** See {@link OnDemand.end}. */
+  #endOnDemand(hasSource: boolean): void {
+    const { log, whenServed } = this.#init;
+    if (!this.#isOnDemand || this.#onDemand.isEnding) return;
+    void this.#onDemand.end(hasSource).then((state) =>
+      whenServed(() => {
+        this.#onDemand.isEnding = false;
+        if (log.state === 'live') this.plan(state);
+        this.#advance();
+      }),
+    );
+  }
+
   /** Ends the copier's work if there is none left, or the log forbids it. */
   #review(): void {
     const { log } = this.#init;
-    if (!isDaemonCopying(this.#state)) return;
-    if (log.inSyncCount === log.regionCount) this.plan(BY_KERNEL);
+    if (!copiesQueried(this.#state)) return;
+    if (log.inSyncCount === log.regionCount) this.plan({ ...BY_KERNEL, legs: this.failedLegs });
     else if (!log.mayResync) this.#giveUp();
   }
 
@@ -354,7 +391,7 @@ export class Copier implements ServedCopier {
     this.#legs = 'opening';
     let error: unknown = null;
     const [legs] = await Promise.all([
-      openTableLegs().catch((cause: unknown) => {
+      openTableLegs(withoutCopier(this.#state).mode === ResyncMode.ON_DEMAND).catch((cause: unknown) => {
         error = cause;
         return null;
       }),
@@ -364,8 +401,9 @@ export class Copier implements ServedCopier {
       legs === null ? 'closed' : { legs, sources: this.#state.legs.flatMap((at) => legs[at] ?? []) };
     if (this.#isClosed) return this.#closeLegs();
     whenServed(() => {
-      if (legs === null && isDaemonCopying(this.#state) && !this.#isClosed) {
+      if (legs === null && copiesQueried(this.#state) && !this.#isClosed) {
         this.#giveUp();
+        this.#endOnDemand(false);
         const isHalted = this.#state.mode === ResyncMode.HALTED;
         this.#report.notOpened(error, isHalted);
         if (isHalted) onFailed();
@@ -375,7 +413,7 @@ export class Copier implements ServedCopier {
   }
 
   #ended({ from, to }: Run, failure: CopyFailure | null): void {
-    const { log, onFailed, wakeKernel, whenServed } = this.#init;
+    const { log, wakeKernel, whenServed } = this.#init;
     if (this.#isClosed || failure?.kind === 'aborted') return this.#closeLegs();
     if (log.state === 'live' && failure === null) {
       const isLast = log.inSyncCount + to - from === log.regionCount && this.#inUse === 'yes';
@@ -385,18 +423,29 @@ export class Copier implements ServedCopier {
       this.#hasAskedForWork = false;
       const isNeeded = (): boolean => !this.#isClosed && !this.#hasAskedForWork;
       if (isLast) void wakeKernel(to - 1, isNeeded).then(() => whenServed(() => this.#finish()));
-    } else if (log.state === 'live' && failure !== null) {
-      // The sequence matters: the next daemon must not give the kernel work while a leg is failing.
-      log.copyFailed();
-      this.plan(withoutCopier(this.#state, failure.kind === 'write' ? failure.places : []));
-      this.#report.failed(failure);
-      onFailed();
-      // If the source is dead, the kernel has to see that itself: it then holds writes, and does not fail
-      // them. The read avoids this run, where there may be just a bad sector.
-      if (failure.kind === 'read') void wakeKernel(from > 0 ? 0 : log.regionCount - 1, () => !this.#isClosed);
-    }
+    } else if (log.state === 'live' && failure !== null) this.#failed({ from, to }, failure);
     whenServed(() => this.#repeatMarks());
     this.#advance();
+  }
+
+  #failed({ from, to }: Run, failure: CopyFailure): void {
+    const { log, onFailed, wakeKernel } = this.#init;
+    const places = failure.kind === 'write' ? failure.places : [];
+    // The sequence matters: the next daemon must not give the kernel work while a leg is failing.
+    log.copyFailed();
+    this.plan(withoutCopier(this.#state, places));
+    if (this.#isOnDemand) {
+      this.#onDemand.add(places);
+      // Later copies skip these legs, so their regions must stay dirty.
+      if (places.length > 0 && log instanceof DiskLog) log.distrust(0, 0);
+    }
+    this.#report.failed(failure);
+    onFailed();
+    if (failure.kind !== 'read') return;
+    if (this.#queries.some(({ region }) => region >= from && region < to)) this.#endOnDemand(false);
+    // If the source is dead, the kernel has to see that itself: it then holds writes, and does not fail
+    // them. The read avoids this run, where there may be just a bad sector.
+    void wakeKernel(from > 0 ? 0 : log.regionCount - 1, () => !this.#isClosed);
   }
 
   #reportCopied(from: number, to: number): void {

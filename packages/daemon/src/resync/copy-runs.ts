@@ -23,7 +23,7 @@ export interface CopyRunsInit extends Pick<CopyJob, 'isAborted' | 'onRewritten'>
   readonly onReady: () => void;
 }
 
-export type OpenLegs = Pick<CopyJob, 'legs' | 'sources'>;
+export type OpenLegs = Pick<CopyJob, 'legs' | 'sources' | 'skipped'>;
 
 /** The copies of one table that are under way, and the choice of the next ones. */
 export class CopyRuns {

@@ -1,5 +1,5 @@
 import { withTimeout } from '@dmlog/base';
-import { type LegPlace, openLegs } from '@dmlog/block-device/internal';
+import { type LegIo, type LegPlace, openLegs } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
   describes,
@@ -29,7 +29,7 @@ import { Copier, type CopierInit, type CopierParts } from './copier.js';
 const LEARN_MS_MAX = 5000;
 
 export interface LocalResyncInit
-  extends Omit<CopierInit, 'log' | 'openTableLegs' | 'onCopied' | 'wakeKernel'>,
+  extends Omit<CopierInit, 'log' | 'openTableLegs' | 'recordFirstAlone' | 'onCopied' | 'wakeKernel'>,
     CopierParts {
   readonly mirror: ServedLegs;
   /** Null for a log in memory. */
@@ -57,7 +57,13 @@ export class LocalResync {
     this.copier = new Copier({
       ...init,
       log,
-      openTableLegs: () => this.#findLegs().then((places) => places && (init.openLegs ?? openLegs)(places)),
+      openTableLegs: (mayLackLegs) => this.#openLegs(mayLackLegs),
+      recordFirstAlone: async () => {
+        if (!(await mirror.recordFirstAlone())) return false;
+        // Direct reads begin again with the legs of the new record.
+        await init.stopDirectReads(init.uuid);
+        return true;
+      },
       onCopied: () => mirror.copied(),
       wakeKernel: (region, isNeeded) =>
         wakeMirror(
@@ -96,7 +102,13 @@ export class LocalResync {
     );
     this.copier.plan(state);
     if (this.#init.otherTables().some(({ copier }) => copier?.isFinishing)) this.copier.finishOnly();
-    return { ...subject, tracksLegs: true, recordsResync: state.mode !== ResyncMode.RESYNC };
+    const recordsResync = state.mode !== ResyncMode.RESYNC;
+    return {
+      ...subject,
+      tracksLegs: true,
+      recordsResync,
+      ...(state.legs.length > 1 && { sources: state.legs }),
+    };
   }
 
   /**
@@ -150,6 +162,20 @@ export class LocalResync {
     return disk.parameters.syncMode === 'default' || others.length > 0 ? record : null;
   }
 
+  async #openLegs(mayLackLegs: boolean): Promise<readonly LegIo[] | null> {
+    const open = this.#init.openLegs ?? openLegs;
+    const places = await this.#findLegs();
+    if (places === null) return null;
+    try {
+      return await open(places);
+    } catch (error) {
+      if (!mayLackLegs) throw error;
+      const openOne = (place: LegPlace) =>
+        open([place]).catch((cause: unknown) => [failingLeg(place, cause)]);
+      return (await Promise.all(places.map(openOne))).flat();
+    }
+  }
+
   async #findLegs(): Promise<readonly LegPlace[] | null> {
     const { mirror, legs, uuid } = this.#init;
     if (legs === null) await withTimeout(mirror.learn(), LEARN_MS_MAX);
@@ -160,6 +186,12 @@ export class LocalResync {
     if (found !== null) return describes(recorded, found) ? places : null;
     return places !== null && !mirror.acknowledgesFailed && (await mayWriteLegs(places)) ? places : null;
   }
+}
+
+/** Stands in for a leg that cannot be opened. */
+function failingLeg(place: LegPlace, error: unknown): LegIo {
+  const fail = () => Promise.reject(error);
+  return { place, read: fail, write: fail, close: async () => {} };
 }
 
 const hasMetFailure = ({ counters, log }: Served): boolean =>

@@ -11,6 +11,7 @@ export class LostCaches {
   readonly #site: FaultSite;
   /** The tables that were live at the loss. */
   #tables: readonly (Mirror | null)[] = [];
+  #daemons: readonly unknown[] = [];
 
   constructor(site: FaultSite) {
     this.#site = site;
@@ -27,8 +28,12 @@ export class LostCaches {
   /** Call it after each step. */
   check(): void {
     const { ledger, hosts, story } = this.#site;
-    if (this.left === null || hosts.some(({ kernel }) => this.#tables.includes(kernel.live))) return;
-    story?.(`reads from ${ledger.lostCache?.name} are checked again`);
+    const disk = ledger.lostCache;
+    if (disk === null) return;
+    // A daemon that hands over can take the error with it. The next one compares the legs, and may find no loss.
+    const isHarmless = hosts.some(({ daemon }) => !this.#daemons.includes(daemon)) && ledger.hasAllData(disk);
+    if (!isHarmless && hosts.some(({ kernel }) => this.#tables.includes(kernel.live))) return;
+    story?.(`reads from ${disk.name} are checked again`);
     ledger.lostCache = null;
   }
 
@@ -52,6 +57,7 @@ export class LostCaches {
     if (!ledger.hasAllData(disk) && hosts.some(({ mapper }) => mapper.reads?.readable[0]?.disk === disk))
       coverage.saw('leg of direct reads lost its cache');
     this.#tables = hosts.map(({ kernel }) => kernel.live);
+    this.#daemons = hosts.map(({ daemon }) => daemon);
     ledger.faultCount++;
     ledger.failedSinceWhole.add(disk);
     ledger.lostCache = disk;
