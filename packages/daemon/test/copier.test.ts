@@ -22,6 +22,7 @@ class Mirror {
   copier: Copier;
   tablesWanted = 0;
   areReadsDirect = false;
+  isFirstDropped = false;
   /** The late answers to IN_SYNC, and `recorded` where all legs but the first were recorded as stale. */
   readonly answers: (number | 'recorded')[] = [];
   /** These legs fail all I/O. */
@@ -60,7 +61,7 @@ class Mirror {
       log: this.log,
       limits: new CopyLimits(() => 0),
       openTableLegs: async () => this.#legs.map(leg),
-      recordFirstAlone: async () => this.answers.push('recorded') > 0,
+      recordFirstAlone: async () => !this.isFirstDropped && this.answers.push('recorded') > 0,
       areReadsDirect: () => this.areReadsDirect,
       isServed: () => true,
       whenServed: (run) => run(),
@@ -170,13 +171,21 @@ describe('in a rebuild of c from a and b, the kernel asks about a region', () =>
     ['b has died: it is copied from a', 'b', [1], [1], true],
     ['c has died: only a counts from then on', 'c', ['recorded', 0], [2], false],
     ['a and b have died: c must not be read', 'ab', ['recorded', 0], [], false],
-    ['a and c have died: b must get the writes', 'ac', [1], [0, 2], false],
+    ['a and c have died: c must not be read', 'ac', ['recorded', 0], [0, 2], false],
   ] as const)('%s', async ([, dead, answers, failedLegs, isInSync]) => {
     const mirror = new Mirror({ ...REBUILD, legs: [0, 1] }, ['a', 'b', 'c']);
     for (const name of dead) mirror.dead.add(name);
     mirror.ask(IN_SYNC, 20);
     await mirror.runUntil(() => mirror.answers, answers);
     expect([mirror.copier.failedLegs, mirror.log.isInSync(20)]).toEqual([failedLegs, isInSync]);
+  });
+
+  it('c has died, and the drop of a is on record: b must get the writes', async () => {
+    const mirror = new Mirror({ ...REBUILD, legs: [0, 1] }, ['a', 'b', 'c']);
+    mirror.isFirstDropped = true;
+    mirror.dead.add('a').add('c');
+    mirror.ask(IN_SYNC, 20);
+    await mirror.runUntil(() => mirror.answers, [1]);
   });
 
   it('after a failed write: the next daemon copies that region, and no other', async () => {

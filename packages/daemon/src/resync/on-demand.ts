@@ -32,14 +32,13 @@ export class OnDemand {
   }
 
   /**
-   * Returns the state for a kernel that waits for a region which cannot be copied. Normally the kernel takes over,
-   * once only the first leg is recorded as complete. If that leg has failed too, or the record cannot be written,
-   * the kernel has to use all legs. But it must not if no source is readable: it would read a stale leg.
+   * Returns the state for a kernel that waits for a region which cannot be copied. The kernel takes over once only
+   * the first leg is recorded as complete. If that cannot be recorded, it has to write all legs. But without a
+   * readable source it would then read a stale leg.
    */
   async end(hasSource: boolean): Promise<ResyncState> {
     this.isEnding = true;
-    const isFirstLost = hasSource && this.failed.includes(0);
-    const isRecorded = !isFirstLost && (await withTimeout(this.#recordFirstAlone(), RECORD_MS_MAX)) === true;
+    const isRecorded = (await withTimeout(this.#recordFirstAlone(), RECORD_MS_MAX)) === true;
     return { mode: isRecorded || !hasSource ? ResyncMode.KERNEL : ResyncMode.HALTED, legs: this.failed };
   }
 }
