@@ -37,7 +37,7 @@ import {
   withLogInMemory,
 } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
-import { mayHoldWrites, planRightFirst, withUnreadLast } from './wrong-first.js';
+import { planRightFirst, withUnreadLast } from './wrong-first.js';
 
 /** The delay after a reload that failed. */
 export const RETRY_MS = 2000;
@@ -233,10 +233,7 @@ export class LegFailover {
    */
   async refuse(mirror: WatchedMirror, doubt: ImageDoubt): Promise<void> {
     const { reason: why, rightFirst = null } = doubt;
-    mirror.facts.recordWrongFirst(
-      doubt,
-      await mayHoldWrites(this.#duringResume.ask, this.#search, mirror, doubt),
-    );
+    mirror.facts.recordWrongFirst(doubt);
     const isRemoved = await stopStart(
       this.#duringResume,
       this.#logger,

@@ -88,15 +88,11 @@ export class TableFacts {
     this.#record(this.#word | LOST_WRITES);
   }
 
-  /** `holdsWrites`: see {@link guard}. */
-  recordWrongFirst(
-    { rightFirst, areOthersComplete, absent }: ImageDoubt,
-    holdsWrites = areOthersComplete,
-  ): void {
+  recordWrongFirst({ rightFirst, areOthersComplete, absent }: ImageDoubt): void {
     if (rightFirst == null && absent === undefined) return;
     this.absent = absent;
     this.#record(
-      (rightFirst ?? 0) | (absent === undefined ? 0 : STALE_FIRST) | (holdsWrites ? HOLDS_WRITES : 0),
+      (rightFirst ?? 0) | (absent === undefined ? 0 : STALE_FIRST) | (areOthersComplete ? HOLDS_WRITES : 0),
     );
   }
 

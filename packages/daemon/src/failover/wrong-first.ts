@@ -3,26 +3,10 @@
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import { planLoss, type SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
-import type { ImageDoubt } from '@dmlog/log/internal';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import { byLabels, type LegSearch, requireSameDisks } from './leg-search.js';
-import { isReadable } from './probe-legs.js';
-import { putBack, putFirst, reloadWithLegs, surveyTable } from './tables.js';
+import { putBack, putFirst, reloadWithLegs } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
-
-/** Whether writes can be held without sending reads to a second stale leg (`TableFacts.guard`). Never rejects. */
-export async function mayHoldWrites(
-  ask: Dmsetup,
-  { look }: LegSearch,
-  { uuid, hasDirectReads }: WatchedMirror,
-  { areOthersComplete, absent }: ImageDoubt,
-): Promise<boolean> {
-  if (absent === undefined) return false;
-  // Direct reads wait for the next table.
-  if (areOthersComplete === true || hasDirectReads === true) return true;
-  const first = (await surveyTable(ask, uuid, look).catch(() => null))?.legs[0];
-  return first === undefined || (await isReadable(first)) !== false;
-}
 
 /** Returns the reload that puts a complete leg first. Null: no such leg is present. */
 export async function planRightFirst(

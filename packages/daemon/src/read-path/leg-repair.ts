@@ -135,14 +135,19 @@ export class LegRepair {
     return this.#pace.waitMs(performance.now(), bytesPerSecond()) || this.#search(mirror, buffer);
   }
 
-  async #search({ leg, bytes }: Mirror, buffer: Uint8Array): Promise<number> {
+  async #search(mirror: Mirror, buffer: Uint8Array): Promise<number> {
+    const { leg, bytes } = mirror;
     const from = this.#position < bytes ? this.#position : 0;
     const length = Math.min(buffer.byteLength, bytes - from);
     const beganMs = performance.now();
     this.#pace.began(length);
     if ((await unreadableOf(leg, [{ from, length }], buffer)).length > 0) {
       const blocks = piecesOf({ from, length }, BLOCK_BYTES);
-      for (const block of await unreadableOf(leg, blocks, buffer)) {
+      const bad = await unreadableOf(leg, blocks, buffer);
+      // A repair of a dead leg would be in vain, and costs a cluster a halt.
+      if (bad.length === blocks.length && (await failsFarFrom(from, mirror, buffer)))
+        return this.#drop(mirror, 'cannot be read at all');
+      for (const block of bad) {
         if (!this.#bad.has(block.from)) this.#retryAtMs = 0;
         this.#bad.set(block.from, block);
       }
@@ -203,6 +208,13 @@ export class LegRepair {
   #log(level: 'warn' | 'error', what: string): void {
     this.#init.logger[level]({ uuid: this.#init.uuid, leg: this.#name }, `leg ${this.#name} ${what}`);
   }
+}
+
+/** Whether the leg also fails to read a block half a mirror away from this position. */
+async function failsFarFrom(position: number, { leg, bytes }: Mirror, buffer: Uint8Array): Promise<boolean> {
+  const from = Math.floor(((position + bytes / 2) % bytes) / BLOCK_BYTES) * BLOCK_BYTES;
+  const block = { from, length: Math.min(BLOCK_BYTES, bytes - from) };
+  return (await unreadableOf(leg, [block], buffer)).length > 0;
 }
 
 /** The repairs of one mirror's legs: those under way, and what the ended ones have counted. */
