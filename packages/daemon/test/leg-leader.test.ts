@@ -30,7 +30,8 @@ function writerOf(legs: SharedLegs, labelled?: true) {
   const replica = { member: null, parameters: { regionCount: 8, labelled }, image };
   const leader = new LegLeader(replica as unknown as Replica, 0, new Map());
   const state = { nodes: new Map(), position: 0 } as unknown as ReplicatedState;
-  const quiet = { reports: new Map(), unfenced: [], agreed: null, hadLegs: false };
+  const ownReport = { key: '', failed: [], reaches: {}, halted: null, foreign: null, wish: null };
+  const quiet = { reports: new Map(), ownReport, unfenced: [], agreed: null, hadLegs: false };
   const directedLegs = (isFirstAhead = false): SharedLegs | null | undefined =>
     leader.decide({ ...quiet, state, isFirstAhead, nowMs: 0, seconds: 100 })?.legs;
   return {

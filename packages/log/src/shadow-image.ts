@@ -136,12 +136,13 @@ export class ShadowImage {
 
   /**
    * The image was read from the device. Blocks that differ from `clean` must be written. So must the header,
-   * if it changes or `hasNewHeader`.
+   * if it changes or `hasNewHeader`; the result says so.
    */
-  adopt(clean: RegionBitmap, hasNewHeader = false): void {
+  adopt(clean: RegionBitmap, hasNewHeader = false): boolean {
     this.#headerLast = adoptHeader(this.image, this.#regionCount) || hasNewHeader;
     if (this.#headerLast) this.#must.add(0);
     collectDifferences(this.image, clean.bytes, this.blockBytes, this.#must);
+    return this.#headerLast;
   }
 
   /** Regions became clean, many at once. */

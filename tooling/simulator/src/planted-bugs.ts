@@ -153,7 +153,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'treat NODEDOWN as PROCDOWN',
-    seed: 80,
+    seed: 136,
     given: WITHOUT_WAIT,
     file: 'packages/cluster/src/membership/decide.ts',
     on: 'cluster',
@@ -302,7 +302,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'believe that a lost node had seen no flush fail',
-    seed: 10_042,
+    seed: 3184,
     file: 'packages/daemon/src/cluster/replicas/clear-checks.ts',
     on: 'failed flushes in a cluster',
     find: 'this.#init.onNodeLost();',
@@ -310,7 +310,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'believe that a daemon whose state is lost had seen no flush fail',
-    seed: 1146,
+    seed: 833_595,
     file: 'packages/daemon/src/cluster/replicas/replica-io.ts',
     on: 'failed flushes in a cluster',
     find: '    this.#findLostState();\n',

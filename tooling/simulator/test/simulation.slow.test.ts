@@ -119,6 +119,14 @@ const STORY_SEEDS = [
   7_806_439, 7_860_078, 7_910_138,
   // A leg fails during the first start on another machine.
   7_920_172, 7_921_207,
+  // A stale first leg dies, and a read could go to another stale leg.
+  7_711_160,
+  // A dead leg of a cluster is not taken for one with bad sectors.
+  8_681_083,
+  // During a leg's replacement the new disk fails, or the leg that is to stay.
+  7_711_455, 8_720_108, 8_720_133,
+  // A node starts with a stale leg beside a node that waits for its own. A witness fails during a drop.
+  8_720_386, 8_720_452,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];

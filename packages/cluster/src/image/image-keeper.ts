@@ -23,9 +23,9 @@ export class ImageKeeper {
    */
   constructor(image: Uint8Array, blockBytes: number, clean: RegionBitmap, hasNewHeader = false) {
     this.#clean = clean;
-    this.#hasRecord = !hasNewHeader;
     this.#shadow = new ShadowImage(image, clean.regionCount, blockBytes);
-    this.#shadow.adopt(clean, hasNewHeader);
+    // A store that outdates the header may have read a record whose write has never ended.
+    this.#hasRecord = !this.#shadow.adopt(clean, hasNewHeader);
   }
 
   /** The bytes to write: what was last given to the device. */

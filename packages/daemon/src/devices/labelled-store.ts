@@ -116,6 +116,8 @@ class LabelledMirror implements LabelledLegs {
 
   readonly findSources: LabelledLegs['findSources'] = () => this.copies.findSources();
 
+  readonly isProven: LabelledLegs['isProven'] = () => this.copies.isProven();
+
   readonly hasBetterFirst: LabelledLegs['hasBetterFirst'] = (legs) => this.copies.hasBetterFirst(legs);
 
   keepEpochs(store: EpochStore): void {
@@ -221,14 +223,23 @@ class LabelledMirror implements LabelledLegs {
 
   async #failed(leg: string, error: unknown): Promise<void> {
     const { mirror, logger } = this.#init;
-    const legs = await this.survey().catch(() => null);
-    const found = legs?.find(({ identity }) => identity === leg) ?? legs?.find(({ isPulled }) => isPulled);
+    const legs = (await this.survey().catch(() => null)) ?? [];
+    const found =
+      legs.find(({ identity }) => identity === leg) ??
+      legs.find(({ isPulled }) => isPulled) ??
+      (await this.#findUnjoined(legs));
     if (found === undefined) return;
     logger?.warn(
       { uuid: logUuidOf(mirror), leg: found.name || found.deviceNumber },
       `a leg does not take its copy of the log, and counts as failed: ${errorText(error)}`,
     );
     this.onFailed(found.deviceNumber);
+  }
+
+  /** A former leg that was added again, and could not be read then, is on record under its former id. */
+  async #findUnjoined(legs: readonly SurveyedLeg[]): Promise<SurveyedLeg | undefined> {
+    const labels = await Promise.all(legs.map(({ deviceNumber }) => this.#finder.read(deviceNumber)));
+    return legs[labels.findIndex((label) => label !== 'other' && label?.epoch === 0)];
   }
 }
 

@@ -137,6 +137,8 @@ export interface LabelledLegs {
   survey(): Promise<SurveyedLeg[] | null>;
   /** See `LogCopies.findSources`. Rejects if no current copy can be read. */
   findSources(): Promise<RecordedLeg[]>;
+  /** See `LogCopies.isProven`. Rejects if no copy can be read. */
+  isProven(): Promise<boolean>;
   /** See `LogCopies.hasBetterFirst`. */
   hasBetterFirst(legs: readonly (string | null)[]): boolean;
   /** The data offset in sectors of a leg that was probed. */

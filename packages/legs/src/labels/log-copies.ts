@@ -82,6 +82,8 @@ interface Session {
   /** The newest. */
   label: Label;
   readonly content: LogContent;
+  /** The legs whose labels could be read at first. */
+  readonly present: readonly string[];
   /** The disks that hold {@link content}, once they have the repairs. */
   copies: LabelledDisk[];
   repairs: readonly Piece[];
@@ -143,6 +145,14 @@ export class LogCopies {
       const isSteady = repairs.length === 0 && !this.#needsEpoch(session);
       return { label, image: content.image, record: content.record, isSteady };
     });
+  }
+
+  /** False: a member is absent, and no witness shows that the mirror has not gone on with it. */
+  isProven(): Promise<boolean> {
+    return this.#enqueue(
+      false,
+      async ({ label, present }) => doubtOf(label, present, await this.witnessOf(label)) === null,
+    );
   }
 
   /** The complete legs whose copies are current, also those that the table lacks. Writes nothing. */
@@ -271,7 +281,8 @@ export class LogCopies {
             : 'the legs have diverged',
         );
       const { label } = newest;
-      await this.#requireCurrent(label, usable.map(idOf));
+      const present = usable.map(idOf);
+      await this.#requireCurrent(label, present);
       const current = usable.filter((disk) => disk.label.tags[0] === label.tags[0]);
       const reads = await Promise.allSettled(
         current.map(
@@ -288,7 +299,7 @@ export class LogCopies {
         repairs.push(...content.doubtWritten());
       this.#recordEpoch(label);
       const wanted = this.#access.wanted?.(label) ?? wantedOf(content.record);
-      return { label, content, copies, repairs, wanted, failed: new Map(), dropped: [] };
+      return { label, content, present, copies, repairs, wanted, failed: new Map(), dropped: [] };
     } catch (error) {
       await closeAll(disks);
       throw error;

@@ -72,7 +72,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'copier: let the kernel write one leg while a second source is recorded as complete',
-    seed: 1_991_566,
+    seed: 1_000_259,
     file: 'packages/daemon/src/resync/local-resync.ts',
     on: 'dead legs',
     needs: ({ legCount }) => legCount === 3,

@@ -2,11 +2,19 @@ import { CHECK_WITHIN_FLUSH, type Mutation, WITHOUT_WAIT } from '../mutate.js';
 
 const LABELS = 'packages/legs/src/labels';
 
+/** A founder leaves the check of the witness to `dmlogctl up`. */
+const WITHOUT_PROOF: Mutation = {
+  name: 'without the proof of a founder',
+  file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
+  find: 'refuseUnproven(found, coordinator)',
+  replace: 'found',
+};
+
 /** Bugs that the worlds with labels have to find. */
 export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'an epoch is written after the acknowledgement',
-    seed: 7_000_004,
+    seed: 7_000_001,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'if (this.#needsEpoch(session)) await this.#change(session, {});',
@@ -32,10 +40,17 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a pulled leg hides the others from a writer that is being removed',
     seed: 8_681_638,
+    given: WITHOUT_PROOF,
     on: 'shared labels',
     file: 'packages/daemon/src/devices/labelled-store.ts',
     find: 'skipsPulled: true',
     replace: 'skipsPulled: false',
+  },
+  {
+    ...WITHOUT_PROOF,
+    name: 'a stale leg founds the log beside a waiting node',
+    seed: 8_720_386,
+    on: 'shared labels',
   },
   {
     name: 'a lone leg starts without a witness',

@@ -12,8 +12,15 @@ export class Harm {
   readonly forgetful = new Set<Disk>();
   /** The legs that nothing has happened to. The mirror must go on with them. */
   #sound: readonly Disk[] = [];
-  /** A leg has come back or was added. During a rebuild only the first leg counts as complete. */
+  /** A leg has come back or was added. */
   #mayRebuild = false;
+  /** The kernel may write the first leg alone: during a cluster's rebuild, or once a rebuild's target has failed. */
+  #isFirstAlone = false;
+  readonly #isClustered: boolean;
+
+  constructor(isClustered: boolean) {
+    this.#isClustered = isClustered;
+  }
 
   get sound(): readonly Disk[] {
     return this.#sound;
@@ -21,20 +28,22 @@ export class Harm {
 
   sawWhole(legs: readonly Disk[]): void {
     this.#sound = legs;
-    this.#mayRebuild = this.isWitnessHarmed = this.needsWord = false;
+    this.#mayRebuild = this.#isFirstAlone = this.isWitnessHarmed = this.needsWord = false;
     this.forgetful.clear();
   }
 
   /** The legs that stay sound if this disk fails. */
   soundWithout(disk: Disk): readonly Disk[] {
-    return this.#mayRebuild && this.#sound.includes(disk) ? [] : this.#sound.filter((one) => one !== disk);
+    return this.#isFirstAlone && this.#sound.includes(disk) ? [] : this.#sound.filter((one) => one !== disk);
   }
 
   hit(disk: Disk): void {
+    this.#isFirstAlone ||= this.#mayRebuild && !this.#sound.includes(disk);
     this.#sound = this.soundWithout(disk);
   }
 
   noteRebuild(): void {
     this.#mayRebuild = true;
+    this.#isFirstAlone ||= this.#isClustered;
   }
 }

@@ -48,7 +48,7 @@ export class LabelWorld implements FaultSite {
   /** The anchor, which fails all I/O. */
   readonly logDisk = new LogDisk(0);
   readonly ledger: LabelLedger;
-  readonly harm = new Harm();
+  readonly harm: Harm;
   readonly exposure: Exposure = new Exposure(this);
   readonly disks: LabelledDisk[] = [];
   readonly otherDisks: readonly LabelledDisk[];
@@ -78,6 +78,7 @@ export class LabelWorld implements FaultSite {
     this.#options = options;
     this.story = options.story;
     this.parameters = parameters;
+    this.harm = new Harm(parameters.clustered);
     this.random = random;
     drawFrom(random.next);
     setWorldClock(() => this.nowMs);

@@ -1,4 +1,4 @@
-import { sleep } from '@dmlog/base';
+import { errorText, sleep } from '@dmlog/base';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import { type LegChangeRequest, planChange, reachOf } from '@dmlog/legs/internal';
 import type { LegSearch } from '../../failover/leg-search.js';
@@ -28,7 +28,9 @@ export async function changeSharedLegs(
   if (change.isNew === true && older !== undefined)
     return `clusterd of node ${older} is older, and would copy only what the missing leg lacks: upgrade it first`;
   const named = add ?? first;
-  const { identity, name = '' } = named === undefined ? {} : await coordinator.devices.search.look(named);
+  const found = named === undefined ? null : await coordinator.devices.search.look(named).catch(errorText);
+  if (typeof found === 'string') return found;
+  const { identity, name = '' } = found ?? {};
   if (identity === null)
     return `${name} has no identity (WWID, device-mapper uuid) by which other nodes find it`;
   if (identity === remove) return 'the old and the new leg are the same disk';

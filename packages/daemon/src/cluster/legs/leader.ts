@@ -5,6 +5,7 @@ import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
 import {
   copyOf,
   type Directive,
+  dueToDrop,
   isCopying,
   keyOf,
   planChange,
@@ -29,6 +30,8 @@ const PAUSE_MS = 30_000;
 export interface Situation {
   readonly state: ReplicatedState;
   readonly reports: ReadonlyMap<number, Report>;
+  /** The group may not have received it yet. */
+  readonly ownReport: Report;
   /** Lost nodes that may still read a leg. */
   readonly unfenced: readonly number[];
   /** A region was given up since all were in sync last: kernels may have written it on the first leg alone. */
@@ -144,8 +147,11 @@ export class LegLeader {
   #advance(recorded: SharedLegs, now: Situation, isRecorded: boolean): void {
     const change = this.#change;
     if (change?.phase === 'doubting') {
-      if (isRecorded && change.isDone()) this.#commit(change.id, change.next);
-      return;
+      if (!isRecorded || !change.isDone()) return;
+      // The write of the doubts may have shown a dead leg, which the change was to rely on.
+      const failed = dueToDrop(recorded, [now.ownReport, ...now.reports.values()]);
+      if (!failed.some(({ identity }) => keyOf(change.next).includes(identity)))
+        return this.#commit(change.id, change.next);
     }
     if (change?.phase === 'recording') {
       if (!isRecorded) return;

@@ -361,9 +361,12 @@ export class LegCoordinator {
     if (this.#leader?.ring !== member.ring.seq)
       this.#leader = new LegLeader(host.replica, graceMs, this.#flaps);
     const leader = this.#leader;
+    // The store names a failed leg only after the write, when the leader would have gone on already.
+    if (leader.isBusy) this.#follower.recordFailed(this.devices.labelled?.failedLegs ?? []);
     const directive = leader.decide({
       state,
       reports: this.reports,
+      ownReport: this.#follower.report,
       unfenced: unfenced(),
       isFirstAhead: this.#isFirstAhead,
       hadLegs: this.#lastWithLegs !== null || this.#follower.followed !== null,

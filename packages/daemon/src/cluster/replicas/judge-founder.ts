@@ -39,7 +39,9 @@ export function judgeFounder(
     if (coordinator !== null && replica.mirror === 'suspended') return null;
     const found = isRead ? await refusePulled(await check(), coordinator) : null;
     if (!isFounding) return found;
-    const subject = standby === null ? found : await standby.judge(isRead ? image : null, found);
+    const subject = await (standby === null
+      ? refuseUnproven(found, coordinator)
+      : standby.judge(isRead ? image : null, found));
     const doubt = subject?.doubt;
     if (
       coordinator !== null &&
@@ -86,6 +88,22 @@ async function refusePulled(
     return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
   }
   return subject;
+}
+
+/**
+ * `dmlogctl up` leaves this check to the group if another node is in it. But that node may have been waiting
+ * for its legs itself (rule: a lone leg needs a witness).
+ */
+async function refuseUnproven(
+  subject: ImageSubject | null,
+  coordinator: LegCoordinator | null,
+): Promise<ImageSubject | null> {
+  const labelled = coordinator?.devices.labelled;
+  if (subject === null || labelled === undefined || (await labelled.isProven().catch(() => false)))
+    return subject;
+  const reason =
+    'a leg is missing, and no witness shows whether the mirror ran on it alone: run dmlogctl up again';
+  return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
 }
 
 function changesLegs(image: Uint8Array, { legs }: ImageSubject): boolean {
