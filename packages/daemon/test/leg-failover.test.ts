@@ -250,8 +250,11 @@ describe('a mirror that is resumed with a stale leg first', () => {
     await refused;
     const answer = new Effects();
     answer.value(0);
-    open.facts.guard(R.IN_SYNC, answer);
+    open.facts.guard(R.IS_REMOTE_RECOVERING, answer);
     expect([machine.did, answer.first]).toEqual([['remove m'], 1]);
+    // The other leg is stale too, so reads must not fail over to it.
+    open.facts.guard(R.IN_SYNC, answer);
+    expect(answer.first).toBe(0);
     there = '4008:48';
     machine.onResume = () => Object.assign(open, { isLive: false });
     await vi.advanceTimersByTimeAsync(10_000);
