@@ -16,6 +16,8 @@ export const WHOLE_REGISTERS = 'whole-registers.so';
 export const BOOT_TIMEOUT_MS = 240_000;
 export const COMMAND_TIMEOUT_MS = 240_000;
 export const HALT_TIMEOUT_MS = 120_000;
+/** The bound for `guest/stalls.sh`, which runs after a command has timed out. */
+export const STALLS_TIMEOUT_MS = 10_000;
 export const DOWNLOAD_TIMEOUT_MS = 300_000;
 /** How often the host looks into the output file of a background process. */
 export const OUTPUT_POLL_MS = 20;

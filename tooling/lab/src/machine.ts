@@ -1,6 +1,13 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { AgentLine, shellQuote } from './channel.js';
-import { COMMAND_TIMEOUT_MS, HALT_TIMEOUT_MS, OUTPUT_TAIL_LINES, STATUS_POLL_MS } from './constants.js';
+import {
+  COMMAND_TIMEOUT_MS,
+  GUEST_DIRECTORY,
+  HALT_TIMEOUT_MS,
+  OUTPUT_TAIL_LINES,
+  STALLS_TIMEOUT_MS,
+  STATUS_POLL_MS,
+} from './constants.js';
 import type { Disk } from './disk.js';
 import type { Engine } from './engine.js';
 import { LabError, type LabErrorCode, lastLines } from './errors.js';
@@ -144,10 +151,11 @@ export class Machine {
       `--- stdout\n${lastLines(stdout, OUTPUT_TAIL_LINES)}\n--- stderr\n${lastLines(stderr, OUTPUT_TAIL_LINES)}`;
     if (code === undefined) {
       const pid = this.#pending.get(id)?.pid ?? 0;
+      const stalls = await this.#describeStalls();
       if (pid > 0) this.#line.send(`kill KILL -${pid}`);
       throw this.#failure(
         'ERR_LAB_TIMEOUT',
-        `\`${script}\` on ${this.name} took more than ${timeoutMs} ms\n${outputs()}`,
+        `\`${script}\` on ${this.name} took more than ${timeoutMs} ms\n${outputs()}\n--- stalls\n${stalls}`,
       );
     }
     if (!keepsFiles())
@@ -160,6 +168,15 @@ export class Machine {
       );
     }
     return { stdout, stderr, code };
+  }
+
+  /** Never rejects: the machine itself may hang. */
+  async #describeStalls(): Promise<string> {
+    if (!this.running) return 'the machine has ended';
+    const script = `sh ${shellQuote(`${GUEST_DIRECTORY}/stalls.sh`)}`;
+    const { base, exited } = this.#launch(script, script, {});
+    const code = await withTimeout(exited, STALLS_TIMEOUT_MS).catch(() => undefined);
+    return code === undefined ? 'the machine does not answer' : readIfThere(`${base}.out`).trimEnd();
   }
 
   /**

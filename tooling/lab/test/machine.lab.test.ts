@@ -105,6 +105,16 @@ describe('a machine', () => {
       .toBe('0');
   });
 
+  it('says what a command that takes too long waits for', async () => {
+    const m = await machine();
+    await m.dmCreate('stopped', '0 8 error');
+    await m.dmSuspend('stopped');
+    const reading = m.run('dd if=/dev/mapper/stopped of=/dev/null iflag=direct count=1', { timeoutMs: 2000 });
+    await expect(reading).rejects.toThrow(/--- stalls\n.*\(dd\): .*blkdev/);
+    await m.dmResume('stopped');
+    await m.dmRemove('stopped');
+  });
+
   it('keeps a background process at hand: its words, its pid, its end', async () => {
     const m = await machine();
     const program = `process.on('SIGTERM', () => { console.log('bye'); process.exit(3); }); console.log('up'); setInterval(() => {}, 1000);`;
