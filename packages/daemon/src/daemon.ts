@@ -17,11 +17,12 @@ import { Ticker } from './base/ticker.js';
 import type { DaemonConfig } from './config/schema.js';
 import { dmsetupOnThread } from './devices/dmsetup-shell.js';
 import type { OpenedStore } from './devices/opened-store.js';
-import { allocateImage, hidesFailedLeg, openStore } from './devices/store.js';
+import { allocateImage, hidesFailedLeg, openStore, queryDmsetup } from './devices/store.js';
 import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';
 import { permitted } from './devices/table-permits.js';
 import { type LegFailover, openLegFailover } from './failover/leg-failover.js';
 import type { LegSearch } from './failover/leg-search.js';
+import { SEARCH } from './failover/leg-search.js';
 import { type LegsDirectory, openLegsDirectory } from './failover/memory-legs.js';
 import { HealthWatch } from './health/health-watch.js';
 import type { ClusterDaemon, ClusterService } from './logs/cluster-service.js';
@@ -226,6 +227,7 @@ class Daemon implements RunningDaemon {
         again,
         onTableNeeded: this.#reloads.want,
         failover: this.#failover,
+        survivorProbe: { ask: parts.dmsetup ?? queryDmsetup, flush: (parts.legDevices ?? SEARCH).flush },
         legsDirectory: this.#stateFiles,
         state: this.#state,
         tablesOf: (uuid) => logs.withUuid(uuid),

@@ -18,7 +18,7 @@ async function resuming(before: RecordedLeg[]) {
   const log = new DiskLog({ parameters, deviceNumber: '7:0', blockBytes: 512, image });
   log.request({ type: RequestType.RESUME, seq: 1 } as FrameView, 0, new Effects());
   const facts = new TableFacts(log);
-  facts.former = { legs: { devices: before, inTable: before.length, boot: null }, sound: [] };
+  facts.former = { legs: { devices: before, inTable: before.length, boot: null } };
   const mirror = { facts, labelled: {}, failover: null } as unknown as ServedLegs;
   const table = { log } as unknown as Parameters<typeof LabelledStart.of>[0];
   const start = LabelledStart.of(table, mirror, pino({ level: 'silent' })) as LabelledStart;

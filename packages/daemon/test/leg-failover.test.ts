@@ -243,7 +243,7 @@ describe('a mirror that is resumed with a stale leg first', () => {
     const { machine, failover, plugged } = setUp(() => there);
     plugged.set('4008:48', leg(2, { sequence: 7 }));
     machine.isOpen = true;
-    const open = Object.assign(new FakeMirror([leg(0), leg(1)]), { hasDirectReads: true });
+    const open = new FakeMirror([leg(0), leg(1)]);
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     const refused = failover.refuse(open, withoutSource());
     await vi.advanceTimersByTimeAsync(10_000);

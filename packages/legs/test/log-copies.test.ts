@@ -70,6 +70,33 @@ it('trusts no legs that are behind the epoch of an earlier process', async () =>
   await expect(copies.read()).rejects.toThrow('outdated');
 });
 
+it('does not go back to a leg that has left, if the write that settled its epoch has failed', async () => {
+  const [a, b] = (await Promise.all(LEGS.map((leg) => newLeg(leg)))) as [RawDisk, RawDisk];
+  let writes = 0;
+  const failing: RawDisk = {
+    ...a,
+    write: async (source, at) => {
+      await a.write(source, at);
+      if (++writes === 2) throw new Error('the write has reached the disk, and its answer is lost');
+    },
+  };
+  let disks = [failing];
+  const copies = await newCopies(undefined, { openLegs: async () => disks });
+  await expect(copies.beginEpoch({ owner: null })).rejects.toThrow('no leg takes a copy');
+  disks = [b];
+  await expect(copies.read()).rejects.toThrow('outdated');
+});
+
+it('reads the log of a cluster from other disks, if no leg of the table can be read', async () => {
+  const label = { ...LABEL, isClustered: true };
+  const copies = await newCopies(undefined, {
+    openLegs: async () => [],
+    findLabels: async () => [label],
+    open: (id) => newLeg(id, label),
+  });
+  expect((await copies.read()).record.legs).toEqual(LEGS);
+});
+
 it('names a failed file as its witness again only when that can be opened', async () => {
   let file: RawDisk | null = null;
   const copies = await newCopies(undefined, { openFile: async () => file, onFailed: () => {} });

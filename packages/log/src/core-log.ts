@@ -311,8 +311,8 @@ export class CoreLog implements DirtyLog {
   }
 
   /**
-   * RESUME of a live log: a repetition, or the end of a reconnect. The kernel goes on in the middle of its work,
-   * and so does the log.
+   * RESUME of a log that was resumed before: after a suspend, as a repetition, or at the end of a reconnect. The
+   * kernel goes on in the middle of its work, and so does the log.
    */
   protected onResumedAgain(_view: FrameView, _port: number, effects: Effects): void {
     effects.ack();
@@ -452,11 +452,8 @@ export class CoreLog implements DirtyLog {
   }
 
   #resume(view: FrameView, port: number, effects: Effects): void {
+    if (this.#state === 'suspended') this.becomeLive();
     if (this.#state === 'live') return this.onResumedAgain(view, port, effects);
-    if (this.#state === 'suspended') {
-      this.becomeLive();
-      return effects.ack();
-    }
     this.prepare();
     this.onFirstResume(view, port, effects);
   }

@@ -192,6 +192,19 @@ export class DiskLog extends CoreLog {
     return true;
   }
 
+  /**
+   * Records these legs with `hasSurvivors`. Call it just before POSTSUSPEND, or until that is answered: the answer
+   * waits for the write.
+   */
+  recordSurvivors(legs: RecordedLegs): void {
+    if (!this.#core.imageGivenUp) this.#legRecord.recordSurvivors(legs);
+  }
+
+  /** Takes {@link recordSurvivors} back, but for the legs that it made stale. */
+  withdrawSurvivors(): void {
+    if (!this.#core.imageGivenUp) this.#legRecord.withdrawSurvivors();
+  }
+
   /** Writes what a failed write has left, though no FLUSH asks for it. */
   writeMarks(effects: Effects): void {
     if (this.state === 'live') this.#writes.beginMarks(effects);
@@ -316,6 +329,7 @@ export class DiskLog extends CoreLog {
    * writes such regions without a FLUSH, so a repetition must wait too.
    */
   protected override onResumedAgain(view: FrameView, port: number, effects: Effects): void {
+    if (this.#legRecord.withdrawSurvivors()) this.#writes.beginMarks(effects);
     if (!this.#core.shadow.isWritingMarks) return effects.ack();
     if (this.#waitResume.add(view.seq, port)) effects.reply = ReplyKind.LATER;
   }
@@ -389,7 +403,8 @@ export class DiskLog extends CoreLog {
    */
   imageRestored(errno: number, effects: Effects): void {
     this.#writes.restore(errno, effects);
-    if (this.#legRecord.recordLostWrites()) this.#writes.beginMarks(effects);
+    const isWithdrawn = this.state === 'live' && this.#legRecord.withdrawSurvivors();
+    if (this.#legRecord.recordLostWrites() || isWithdrawn) this.#writes.beginMarks(effects);
   }
 
   /**

@@ -10,6 +10,7 @@
  * |     24 |    2 | version       | u16    | 2                                                                             |
  * |     26 |    1 | flags         | u8     | 1: made by `nosync`, so legs may differ where nothing was written             |
  * |        |      |               |        | 2: {@link ImageRecord.tracksLegs}                                             |
+ * |        |      |               |        | 4: {@link ImageRecord.hasSurvivors}                                           |
  * |     27 |    1 | legs          | u8     | how many are described, at most {@link RECORD_LEGS_MAX}                       |
  * |     28 |    4 | region size   | u32    | in sectors                                                                    |
  * |     32 |    8 | length        | u64    | of the target, in sectors                                                     |
@@ -51,6 +52,7 @@ const MAGIC = 0x474c4d44;
 const VERSION = 2;
 const MADE_BY_NOSYNC = 1;
 const TRACKS_LEGS = 2;
+const HAS_SURVIVORS = 4;
 const AT = {
   magic: 16,
   crc: 20,
@@ -117,6 +119,11 @@ export interface ImageRecord extends RecordedLegs {
    * only the first leg is known to have all data.
    */
   readonly tracksLegs?: boolean | undefined;
+  /**
+   * The legs that are not stale were flushed and checked after the last table ended. So they have all data, with
+   * or without {@link tracksLegs}. A table removes this before it takes a write.
+   */
+  readonly hasSurvivors?: boolean | undefined;
   /** Tells this log from earlier logs of the mirror. Absent: the mirror has had no other. */
   readonly stamp?: number | undefined;
   /** What identifies each of {@link devices}. */
@@ -143,6 +150,7 @@ export function readImageRecord(image: Uint8Array): ImageRecord | null {
     regionCount: Number(data.getBigUint64(AT.regionCount, true)),
     madeByNosync: (data.getUint8(AT.flags) & MADE_BY_NOSYNC) !== 0,
     ...((data.getUint8(AT.flags) & TRACKS_LEGS) === 0 ? {} : { tracksLegs: true }),
+    ...((data.getUint8(AT.flags) & HAS_SURVIVORS) === 0 ? {} : { hasSurvivors: true }),
     legs: devices.map(({ identity }) => identity),
     devices,
     inTable: Math.min(data.getUint8(AT.inTable), count),
@@ -212,7 +220,12 @@ export function writeImageRecord(image: Uint8Array, record: Omit<ImageRecord, 'l
   const data = viewOf(image);
   data.setUint32(AT.magic, MAGIC, true);
   data.setUint16(AT.version, VERSION, true);
-  data.setUint8(AT.flags, (record.madeByNosync ? MADE_BY_NOSYNC : 0) | (record.tracksLegs ? TRACKS_LEGS : 0));
+  data.setUint8(
+    AT.flags,
+    (record.madeByNosync ? MADE_BY_NOSYNC : 0) |
+      (record.tracksLegs ? TRACKS_LEGS : 0) |
+      (record.hasSurvivors ? HAS_SURVIVORS : 0),
+  );
   data.setUint8(AT.legs, devices.length);
   data.setUint32(AT.regionSize, record.regionSizeSectors, true);
   data.setBigUint64(AT.length, BigInt(record.targetSectors), true);

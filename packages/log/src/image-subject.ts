@@ -291,8 +291,8 @@ export function changeLegs(image: Uint8Array, parameters: LogParameters, legs: R
   });
 }
 
-/** Takes {@link ImageRecord.tracksLegs} out of the image. True if it was there. */
+/** Takes `tracksLegs` and `hasSurvivors` out of the image's record. True if either was there. */
 export function stopTrackingLegs(image: Uint8Array): boolean {
   const record = readImageRecord(image);
-  return record?.tracksLegs === true && writeImageRecord(image, { ...record, tracksLegs: false });
+  return record !== null && writeImageRecord(image, { ...record, tracksLegs: false, hasSurvivors: false });
 }

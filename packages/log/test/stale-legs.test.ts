@@ -275,3 +275,47 @@ describe('an identity that two legs have', () => {
     expect(orderLegs(record, [complete, stale], NEXT_BOOT).standings).toEqual(['unknown', 'unknown']);
   });
 });
+
+describe('the survivors of a table', () => {
+  const hasSurvivors = ({ media }: TestHost): boolean => readImageRecord(media)?.hasSurvivors === true;
+
+  /** A mirror whose table has just been checked, after a leg may have lost writes. */
+  function checked(): TestHost {
+    const host = resume({ ...subject(A, B), tracksLegs: true });
+    copyAll(host);
+    host.disk.distrust(0, 0);
+    host.disk.recordSurvivors(host.disk.legs as ImageRecord);
+    return host;
+  }
+
+  it('are on record when POSTSUSPEND is answered, and stay there across a restart', () => {
+    const host = checked();
+    expect(host.later(R.POSTSUSPEND).errno).toBe(0);
+    host.restart();
+    expect(hasSurvivors(host)).toBe(true);
+    expect(readImageRecord(host.media)?.tracksLegs).toBeUndefined();
+  });
+
+  it.each<[string, (host: TestHost) => TestHost]>([
+    ['the next table', (host) => resume(subject(A, B), host.media)],
+    [
+      'the same table',
+      (host) => {
+        expect(host.later(R.RESUME).errno).toBe(0);
+        return host;
+      },
+    ],
+  ])('are off the record when %s is resumed', (_, next) => {
+    const host = checked();
+    host.later(R.POSTSUSPEND);
+    expect(hasSurvivors(next(host))).toBe(false);
+  });
+
+  it('are off the record when a daemon finds the table live', () => {
+    const host = checked();
+    host.later(R.FLUSH);
+    expect(hasSurvivors(host)).toBe(true);
+    host.restart();
+    expect(hasSurvivors(host)).toBe(false);
+  });
+});

@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { guestProgram } from '../src/guest-program.js';
-import type { Disk, Lab, Machine } from '../src/index.js';
+import type { Disk, Lab, Machine, RunResult } from '../src/index.js';
 import { type Daemon, startSingled } from '../src/singled.js';
 import { BLOCK_BYTES, interleaved, type Share, Writer } from './block-writer.js';
 import { DMLOGCTL, SLOW } from './legs-rig.js';
@@ -124,4 +124,22 @@ export async function refusesTablesByHand(machine: Machine): Promise<void> {
     expect((await machine.run(load, { input, check: false })).stderr).toContain('reload ioctl');
   }
   expect(await look()).toBe(before);
+}
+
+/** Runs dmlogctl, and `fault` between the load of its table and the resume. */
+export async function duringReload(
+  machine: Machine,
+  command: string,
+  fault: () => Promise<unknown>,
+): Promise<RunResult> {
+  const real = (await machine.run('command -v dmsetup')).stdout.trim();
+  const input = `#!/bin/sh\ncase "$*" in *resume*) echo >/run/loaded; read x </run/go;; esac\nexec ${real} "$@"\n`;
+  await machine.run('cd /run; mkfifo loaded go; mkdir slow; cat >slow/dmsetup; chmod +x slow/dmsetup', {
+    input,
+  });
+  const ended = machine.run(`PATH=/run/slow:$PATH ${DMLOGCTL} ${command}`, { check: false });
+  expect((await Promise.race([machine.run('cat /run/loaded'), ended])).stderr).toBe('');
+  await fault();
+  await machine.run('echo >/run/go');
+  return ended;
 }

@@ -1,8 +1,9 @@
 import { describe, expect, it, onTestFailed } from 'vitest';
-import { disk } from '../src/index.js';
+import { startClusterd } from '../src/clusterd.js';
+import { bootCluster, disk, type Machine } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
-import { DATA_AT, LabelledRig } from './labelled-rig.js';
-import { DMLOGCTL, SLOW } from './legs-rig.js';
+import { DATA_AT, duringReload, LabelledRig } from './labelled-rig.js';
+import { Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
 const lab = useLab();
@@ -27,6 +28,14 @@ async function boot(used: readonly string[], deadLegs: 'leave' | 'hold', spares:
   return { rig, machine, legs, restart };
 }
 
+/** Returns when the first leg has failed it. The kernel holds that fsync. */
+async function failFsync(machine: Machine): Promise<void> {
+  await machine.start('sync /dev/mapper/m');
+  await expect
+    .poll(async () => (await machine.run('dmsetup status --noflush m-dmlog-writes')).stdout, SLOW)
+    .toMatch(/ [DF]A /);
+}
+
 describe('the source of a copy in a labelled mirror', () => {
   it.for(['an fsync', "the daemon's flush"])(
     'with deadLegs = "hold" is no first leg that has failed %s',
@@ -36,12 +45,7 @@ describe('the source of a copy in a labelled mirror', () => {
       await rig.kill('a');
       // The leg loses its cache.
       legs[0]?.write(DATA_AT, Buffer.alloc(BLOCK.length));
-      if (what === 'an fsync') {
-        await machine.start('sync /dev/mapper/m');
-        await expect
-          .poll(async () => (await machine.run('dmsetup status --noflush m-dmlog-writes')).stdout, SLOW)
-          .toMatch(/ [DF]A /);
-      } else await rig.ctl('flush m', false);
+      await (what === 'an fsync' ? failFsync(machine) : rig.ctl('flush m', false));
       await rig.heal('a');
       await restart();
       await rig.ctl('refresh m');
@@ -50,6 +54,43 @@ describe('the source of a copy in a labelled mirror', () => {
       await machine.powerCut();
     },
   );
+
+  it('is no first leg that loses its cache during the reload', async () => {
+    const { rig, machine, legs } = await boot(['a', 'b'], 'hold');
+    await machine.run(WRITE);
+    await duringReload(machine, 'refresh m', async () => {
+      await rig.kill('a');
+      legs[0]?.write(DATA_AT, Buffer.alloc(BLOCK.length));
+      await failFsync(machine);
+      await rig.heal('a');
+    });
+    await rig.ctl('refresh m');
+    await rig.ctl('wait m');
+    expect(legs.map((leg) => leg.read(DATA_AT, BLOCK.length).equals(BLOCK))).toEqual([true, true]);
+    await machine.powerCut();
+  });
+
+  it('is no such leg in a cluster either, even with deadLegs = "hold"', async () => {
+    const shared = () => disk('16M', { shared: true });
+    const disks = { a: shared(), b: shared(), c: shared(), log: shared() };
+    const cluster = await bootCluster(lab(), { machines: 1, modules: ['dm-delay', 'dm-flakey'], disks });
+    const { machine } = cluster.node(1);
+    const node = await Rig.ofNode(machine, disks, ['a', 'b'], 'lazyClear.milliseconds = 60000');
+    onTestFailed(() => console.log(node.singled.process.output().slice(-6000)));
+    await node.ctl('create m /dev/mapper/a /dev/mapper/b --clustered');
+    await node.singled.stop('SIGTERM');
+    node.singled = await startClusterd(machine, { args: ['--log-level', 'info', '--dead-legs', 'hold'] });
+    await machine.run(WRITE);
+    await duringReload(machine, 'refresh m', async () => {
+      await node.fail('a');
+      disks.a.write(DATA_AT, Buffer.alloc(BLOCK.length));
+      await failFsync(machine);
+      await node.heal('a');
+    });
+    const haveBlock = () => [disks.a, disks.b].map((leg) => leg.read(DATA_AT, BLOCK.length).equals(BLOCK));
+    await expect.poll(haveBlock, SLOW).toEqual([true, true]);
+    await cluster.powerCut();
+  });
 
   it('is either of the two legs that are left of three', async () => {
     const { rig, machine } = await boot(['a', 'b', 'c'], 'leave');
@@ -69,7 +110,7 @@ describe('the source of a copy in a labelled mirror', () => {
       (await rig.daemon.status()).logs.find(({ state }) => state === 'live')?.legs?.map(({ state }) => state);
     await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct');
     await rig.daemon.set({ resyncRateMax: 65_536 });
-    await duringReload(rig, 'refresh m', async () => {
+    await duringReload(machine, 'refresh m', async () => {
       await rig.kill(dead);
       await machine.start(WRITE);
       await expect.poll(states, SLOW).not.toEqual(['complete', 'complete', 'complete']);
@@ -78,28 +119,27 @@ describe('the source of a copy in a labelled mirror', () => {
     expect(await states()).toEqual(['complete', 'complete', 'missing']);
     await machine.powerCut();
   });
-});
 
-/** Runs dmlogctl, and `fault` between the load of its table and the resume. */
-async function duringReload({ machine }: LabelledRig, command: string, fault: () => Promise<unknown>) {
-  const real = (await machine.run('command -v dmsetup')).stdout.trim();
-  const input = `#!/bin/sh\ncase "$*" in *resume*) echo >/run/loaded; read x </run/go;; esac\nexec ${real} "$@"\n`;
-  await machine.run('cd /run; mkfifo loaded go; mkdir slow; cat >slow/dmsetup; chmod +x slow/dmsetup', {
-    input,
+  it('is either of them, also if the first leg dies unnoticed just before a reload', async () => {
+    const { rig, machine } = await boot(['a', 'b', 'c'], 'leave');
+    const live = async () => (await rig.daemon.status()).logs.find(({ state }) => state === 'live');
+    const states = async () => (await live())?.legs?.map(({ state }) => state);
+    await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=11M count=1 oflag=direct');
+    await rig.daemon.set({ resyncRateMax: 65_536 });
+    await duringReload(machine, 'refresh m', () => rig.kill('a'));
+    await expect.poll(states, SLOW).toContain('missing');
+    expect(await states()).toEqual(['complete', 'complete', 'missing']);
+    expect((await live())?.inSyncCount).toBeLessThan(22);
+    await machine.powerCut();
   });
-  const ended = machine.run(`PATH=/run/slow:$PATH ${DMLOGCTL} ${command}`, { check: false });
-  expect((await Promise.race([machine.run('cat /run/loaded'), ended])).stderr).toBe('');
-  await fault();
-  await machine.run('echo >/run/go');
-  return ended;
-}
+});
 
 describe('a labelled table that has no log', () => {
   it('gets the replaced leg back, if the leg that was to stay has failed', async () => {
     const { rig, machine, legs } = await boot(['a', 'b'], 'leave', ['c']);
     await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=4k count=1 oflag=direct');
     const replace = 'leg replace m /dev/mapper/b /dev/mapper/c --no-wait';
-    const { stderr } = await duringReload(rig, replace, () => rig.kill('a'));
+    const { stderr } = await duringReload(machine, replace, () => rig.kill('a'));
     await machine.run(`${WRITE} conv=fsync`);
     expect(legs[1]?.read(DATA_AT, BLOCK.length).equals(BLOCK)).toBe(true);
     expect(stderr).toContain('keep all disks');
@@ -110,7 +150,7 @@ describe('a labelled table that has no log', () => {
   it('is read, and takes no write before the next table', async () => {
     const { rig, machine, legs, restart } = await boot(['a', 'b'], 'hold');
     const written = () => legs.map((leg) => leg.read(DATA_AT, BLOCK.length).equals(BLOCK));
-    await duringReload(rig, 'refresh m', () => Promise.all(['a', 'b'].map(rig.kill)));
+    await duringReload(machine, 'refresh m', () => Promise.all(['a', 'b'].map(rig.kill)));
     await Promise.all(['a', 'b'].map(rig.heal));
     await machine.start(WRITE);
     await restart();

@@ -86,13 +86,14 @@ const MANY_BOOTS: Mutation = {
 
 /** Each daemon has its own variables. A simulating thread runs many daemons. */
 const MANY_PROCESSES: readonly Mutation[] = [
-  ['labelled-store.ts', 'const OPEN = ', 'new Map<string, LabelledMirror>()'],
-  ['table-permits.ts', 'const unspent = ', 'new Set<string>()'],
+  ['daemon/src/devices/labelled-store.ts', 'const OPEN = ', 'new Map<string, LabelledMirror>()'],
+  ['daemon/src/devices/table-permits.ts', 'const unspent = ', 'new Set<string>()'],
+  ['base/src/async.ts', 'const overdue = ', 'new Map<string, Promise<unknown>>()'],
 ].map(([file, declaration, value]) => ({
   name: 'many processes',
-  file: `packages/daemon/src/devices/${file}`,
+  file: `packages/${file}`,
   find: `${declaration}${value}`,
-  replace: `import { perProcess } from ${JSON.stringify(join(HERE, 'src/system/per-process.ts'))}; ${declaration}perProcess(() => ${value})`,
+  replace: `${declaration}require(${JSON.stringify(join(HERE, 'src/system/per-process.ts'))}).perProcess(() => ${value})`,
 }));
 
 function standIns(): Plugin {

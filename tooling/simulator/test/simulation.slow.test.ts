@@ -110,7 +110,7 @@ const STORY_SEEDS = [
   // A leg fails an fsync that the other answers late. A flush of the legs outlasts a suspend.
   685_535, 720_617,
   // A node loses its runtime state after a flush has failed there.
-  1146, 833_595,
+  833_595,
   // A shared leg is exchanged by hand: before a reconnect founds the log, and after a lost DTR.
   900_484, 901_107,
   // A table of another length reconnects while it is destroyed, and takes the log device from the live one.
@@ -127,6 +127,12 @@ const STORY_SEEDS = [
   7_711_455, 8_720_108, 8_720_133,
   // A node starts with a stale leg beside a node that waits for its own. A witness fails during a drop.
   8_720_386, 8_720_452,
+  // A labelled leg fails one read of a mirror without direct reads.
+  7_742_016,
+  // The only complete leg with the log is pulled, and plugged again.
+  7_743_518,
+  // clusterd dies after it has loaded a table with a returning leg.
+  8_732_209,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];

@@ -79,19 +79,23 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     onIsolated: (uuid) => void daemon.stopDirectReads(uuid),
     checkHotWrites: daemon.checkHotWrites,
     fencing,
-    coordinatorOf: (host, logDevice, labelled) =>
-      devices &&
-      new LegCoordinator({
+    coordinatorOf: (host, logDevice, labelled) => {
+      // Nobody else can change the legs of a labelled mirror, so any reload would copy from a failed first leg.
+      const site =
+        labelled === undefined ? devices : access.legSite && withLabelledLegs(access.legSite, labelled);
+      if (site == null) return null;
+      return new LegCoordinator({
         host,
         logDevice,
-        devices: labelled === undefined ? devices : withLabelledLegs(devices, labelled),
+        devices: site,
         kept: state?.note?.(host.uuid, 'legs') ?? null,
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],
         isReloading: () => reloader?.isReloading(host) === true,
         stopDirectReads: () => daemon.stopDirectReads(host.uuid),
         logger,
-      }),
+      });
+    },
     standbyOf: standbysOf(access, daemon),
     logger,
   });

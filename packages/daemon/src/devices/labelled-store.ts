@@ -32,7 +32,8 @@ const RETRY_MS = 1000;
 
 /** Finds and opens the disks that may be legs of the mirror. */
 export interface LabelledDisks {
-  readonly finder: Pick<LegFinder, 'probe' | 'find' | 'read' | 'labelOf'>;
+  readonly finder: Pick<LegFinder, 'probe' | 'find' | 'read' | 'labelOf'> &
+    Partial<Pick<LegFinder, 'findLabels'>>;
   readonly access: typeof copiesAccess;
 }
 
@@ -64,6 +65,8 @@ class LabelledMirror implements LabelledLegs {
   #retryTimer: NodeJS.Timeout | undefined;
   /** A device that is being removed shows no table any more, and its log is still to be written. */
   #lastLine = '';
+  /** Other nodes depend on this node's access to the log, whatever legs its own table has. */
+  #isShared = false;
   readonly #finder: LabelledDisks['finder'];
   readonly #init: LabelledStoreInit;
 
@@ -83,7 +86,11 @@ class LabelledMirror implements LabelledLegs {
       find: (id) => this.#finder.find(id),
       isWritable: true,
     });
-    this.copies = new LogCopies({ ...access, onFailed: (leg, error) => void this.#failed(leg, error) });
+    this.copies = new LogCopies({
+      ...access,
+      findLabels: async () => (this.#isShared ? (this.#finder.findLabels?.().catch(() => []) ?? []) : []),
+      onFailed: (leg, error) => void this.#failed(leg, error),
+    });
   }
 
   get onFailed(): LabelledLegs['onFailed'] {
@@ -116,6 +123,8 @@ class LabelledMirror implements LabelledLegs {
 
   readonly findSources: LabelledLegs['findSources'] = () => this.copies.findSources();
 
+  readonly readRecord: LabelledLegs['readRecord'] = () => this.copies.readRecord();
+
   readonly isProven: LabelledLegs['isProven'] = () => this.copies.isProven();
 
   readonly hasBetterFirst: LabelledLegs['hasBetterFirst'] = (legs) => this.copies.hasBetterFirst(legs);
@@ -126,6 +135,7 @@ class LabelledMirror implements LabelledLegs {
 
   shareEpochs(store: EpochStore): void {
     this.copies.epochStore = store;
+    this.#isShared = true;
   }
 
   offsetOf(identity: string): number {

@@ -2,7 +2,7 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import type { LegComparison, LegReturn, NamedLeg, Places, SurveyedLeg } from '@dmlog/block-device/internal';
 import type { LogCopyStatus } from '@dmlog/control/internal';
 import type { CopyTracker, EpochStore } from '@dmlog/legs/internal';
-import type { FoundLeg, RecordedLeg } from '@dmlog/log';
+import type { FoundLeg, ImageRecord, RecordedLeg } from '@dmlog/log';
 import { imageBytes, judgeHeader, type LogParameters, readHeader } from '@dmlog/log';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
@@ -137,6 +137,8 @@ export interface LabelledLegs {
   survey(): Promise<SurveyedLeg[] | null>;
   /** See `LogCopies.findSources`. Rejects if no current copy can be read. */
   findSources(): Promise<RecordedLeg[]>;
+  /** The record in the copies of the log. Rejects if no current copy can be read. */
+  readRecord(): Promise<ImageRecord>;
   /** See `LogCopies.isProven`. Rejects if no copy can be read. */
   isProven(): Promise<boolean>;
   /** See `LogCopies.hasBetterFirst`. */

@@ -9,6 +9,7 @@ import {
   stackedDevicesOf,
   subjectOf,
 } from '@dmlog/block-device/internal';
+import type { Dmsetup } from '@dmlog/device-mapper';
 import { anchoredLog, anchoredMirror, isNumber, logUuidOf, uuidsOf } from '@dmlog/device-mapper/internal';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
@@ -47,7 +48,7 @@ export interface OpenStoreOptions {
 let control: MapperControl | null | undefined;
 
 /** Reads the health letters of legs. The shell starts with the first query, and ends with this process. */
-const statusShell = new DmsetupShell();
+export const queryDmsetup: Dmsetup = new DmsetupShell().run;
 /** Reloads the anchors of log devices. That may wait for a device, which the queries for letters must not. */
 const anchorShell = new DmsetupShell();
 
@@ -71,7 +72,7 @@ export async function openStore(path: string, options: OpenStoreOptions): Promis
   const mapper = isFile ? null : mapperControl(options.onBlind);
   return {
     store: imageStore(device, isFile ? device.path : device.deviceNumber),
-    legs: isFile ? NO_LEGS : legs(new LegFlusher(device.deviceNumber, SYSTEM_ROOTS, mapper, statusShell.run)),
+    legs: isFile ? NO_LEGS : legs(new LegFlusher(device.deviceNumber, SYSTEM_ROOTS, mapper, queryDmsetup)),
     kernelName: isFile ? null : device.deviceNumber,
     held: device.held,
     sizeBytes: device.sizeBytes,
@@ -97,7 +98,7 @@ async function openAnchor(
     const mapper = mapperControl(onBlind);
     if (mapper === null)
       throw refusal('a log with copies needs /dev/mapper/control and the addon of this package');
-    const flusher = new LegFlusher(anchor, SYSTEM_ROOTS, mapper, statusShell.run);
+    const flusher = new LegFlusher(anchor, SYSTEM_ROOTS, mapper, queryDmsetup);
     return { anchor, logger, legs: legs(flusher), tableOf: (number: string) => mapper.table(number) };
   };
   if (id !== null && kind === 'log_copies')
@@ -151,7 +152,7 @@ export async function hidesFailedLeg(uuid: string): Promise<boolean> {
   if (mapper === null) return false;
   const tables = new MirrorTables((device) => mapper.table(device), SYSTEM_ROOTS.sysfsRoot);
   const found = (await tables.find([uuid])).get(uuid);
-  return found?.hidesFailures === true && hasFailedLeg(statusShell.run, found.device);
+  return found?.hidesFailures === true && hasFailedLeg(queryDmsetup, found.device);
 }
 
 /**

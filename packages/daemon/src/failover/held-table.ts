@@ -1,7 +1,7 @@
 /** Chooses the replacement for a held table of a labelled mirror. Such a table has taken no write. */
 
 import type { SurveyedLeg } from '@dmlog/block-device/internal';
-import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import type { ImageRecord, RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { isComplete, RECORD_LEGS_MAX, sourceFirst } from '@dmlog/log/internal';
 import type { LabelledLegs } from '../devices/opened-store.js';
 
@@ -14,21 +14,17 @@ export const leavingLegs = (before: RecordedLegs, table: readonly Place[]): Reco
     .filter((leg) => isComplete(leg) && !table.some(({ deviceNumber }) => deviceNumber === leg.deviceNumber));
 
 /**
- * The legs that a drop was about to keep, if a reload of the same legs has overtaken it. That table would record
- * all but its first leg as stale. Null: it is no such table.
- *
- * @param sound see `Served.soundLegs`.
+ * The legs that a drop would have kept, if a leg failed under the last table and `table` has it all the same. If
+ * that leg failed a copy, only the first leg would stay complete. Null: it is no such table.
  */
-export function survivorsOfDrop(
-  table: readonly Place[],
-  before: RecordedLegs | null,
-  sound: readonly string[],
-): Place[] | null {
-  const had = before?.devices.slice(0, before.inTable).map(({ deviceNumber }) => deviceNumber) ?? [];
-  const kept = table.filter(({ deviceNumber }) => sound.includes(deviceNumber ?? ''));
-  const isSame = table.every(({ deviceNumber }) => had.includes(deviceNumber));
-  const complete = before?.devices.filter(isComplete).length;
-  return isSame && kept.length > 1 && kept.length === complete && kept.length < table.length ? kept : null;
+export function survivorsOfDrop(table: readonly Place[], record: ImageRecord | null): Place[] | null {
+  if (record?.hasSurvivors !== true || record.tracksLegs === true) return null;
+  const had = record.devices.slice(0, record.inTable);
+  const entryOf = (leg: Place) => had.find(({ deviceNumber }) => deviceNumber === leg.deviceNumber);
+  if (!table.every(entryOf)) return null;
+  const kept = table.filter((leg) => entryOf(leg)?.staleSince === null);
+  const areAllKept = kept.length === had.filter(isComplete).length;
+  return areAllKept && kept.length > 1 && kept.length < table.length ? kept : null;
 }
 
 /**

@@ -199,17 +199,6 @@ export class LegFailover {
     }
   }
 
-  /**
-   * Flushes these legs, and returns the numbers of those that the kernel reports as alive afterwards. Works
-   * during a suspend.
-   */
-  async soundLegs(uuid: string, legs: readonly RecordedLeg[]): Promise<string[]> {
-    const [device] = await Promise.all([deviceOf(this.#duringResume.ask, uuid), this.#search.flush(legs)]);
-    const seen = device === null ? [] : await readLegHealth(this.#duringResume.ask, device, uuid);
-    const alive = seen.flatMap(({ deviceNumber, health }) => (health === 'A' ? deviceNumber : []));
-    return alive.filter((number) => legs.some(({ deviceNumber }) => deviceNumber === number));
-  }
-
   /** Call it when a mirror with a core log has come into sync. */
   synced(mirror: WatchedMirror): void {
     const legs = mirror.recorded;

@@ -61,7 +61,8 @@ export class LegReturns {
         sectors: mirror.sectors,
         logDevice: mirror.logDevice,
       });
-      return holdsData === true;
+      // The test of a leg claims it, and the next table or start would find it busy.
+      return holdsData === true && mirror.isLive;
     });
     if (!isPresent) this.#check.forget(keyOf(leg));
     return found === null ? null : { ...leg, deviceNumber: found, sequence };

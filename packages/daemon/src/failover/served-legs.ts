@@ -17,6 +17,7 @@ import {
   type Effects,
   type RecordedLegs,
   ReplyKind,
+  readImageRecord,
   type SyncMode,
 } from '@dmlog/log';
 import { type ImageSubject, isComplete, isCopying } from '@dmlog/log/internal';
@@ -27,12 +28,13 @@ import { findEvents, mapperControl } from '../devices/store.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
 import { EVENT_CHECK_MS_MAX, EventPoll } from './event-poll.js';
+import { HeldFailures } from './held-failures.js';
 import { survivorsOfDrop } from './held-table.js';
 import type { LegFailover } from './leg-failover.js';
 import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
 import { doubtDeadFirst } from './probe-legs.js';
-import { SurvivorCheck } from './survivor-check.js';
+import { SurvivorCheck, type SurvivorProbe } from './survivor-check.js';
 import { TableFacts } from './table-facts.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
@@ -55,6 +57,7 @@ export interface ServedLegsInit {
   /** See `DeviceIoInit`. */
   readonly checkHotWrites?: () => Promise<void> | undefined;
   readonly failover: LegFailover | null;
+  readonly survivorProbe?: SurvivorProbe | undefined;
   readonly reply: LateReply;
   readonly replyCount: LateValues;
   /** Whether this process may still do anything for the log. */
@@ -70,7 +73,8 @@ export class ServedLegs implements WatchedMirror {
   readonly uuid: string;
   readonly memory: MemoryLegs | null;
   readonly facts: TableFacts;
-  readonly survivors: SurvivorCheck;
+  /** Null for a bare mirror. */
+  readonly survivors: SurvivorCheck | null;
   /** Null: the legs are left to the operator, or to LVM. */
   failover: LegFailover | null;
   /**
@@ -125,18 +129,26 @@ export class ServedLegs implements WatchedMirror {
     this.#disk = init.log instanceof DiskLog ? init.log : null;
     this.memory = this.#disk === null ? init.memory : null;
     this.#held = new HeldFailures(init.reply);
-    this.survivors = new SurvivorCheck({
-      findSound: async (legs) => {
-        await init.checkHotWrites?.();
-        return this.failover?.soundLegs(this.uuid, legs) ?? [];
-      },
-      again: (seq, port) => init.whenServed(() => init.reply(seq, port, Errno.EAGAIN)),
-    });
+    const { uuid, labelled, survivorProbe: probe } = init;
+    this.survivors =
+      this.#disk === null || labelled === undefined || probe === undefined
+        ? null
+        : new SurvivorCheck({
+            uuid,
+            disk: this.#disk,
+            probe,
+            checkHotWrites: () => init.checkHotWrites?.(),
+            failedLegs: () => this.#unsoundLegs,
+            // The kernel resets them at a second full count.
+            mayLackLetters: () => this.#fullCounts > 1,
+            again: (seq, port) => init.whenServed(() => init.reply(seq, port, Errno.EAGAIN)),
+          });
     // A core log is exempt: its letters are read after each restart, and its sync count would be one short
     // meanwhile.
     const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
     this.#areLettersDue = isFoundAgain && (this.#disk !== null || this.hasDirectReads);
-    const forgetsFailed = init.labelled !== undefined || this.#resyncMode === ResyncMode.ON_DEMAND;
+    const { mode } = decodeResync(this.#core?.resyncNote ?? 0);
+    const forgetsFailed = init.labelled !== undefined || mode === ResyncMode.ON_DEMAND;
     this.#wasFoundStopped = forgetsFailed && this.#disk?.needsTable === 'lost-writes';
     this.hasReportedFullSync = isFoundAgain && this.isInSync;
     this.#fullCounts = Number(this.hasReportedFullSync);
@@ -149,10 +161,6 @@ export class ServedLegs implements WatchedMirror {
   /** The kernel must not forget a failed leg before the next table, even if the leg cannot be dropped. */
   get #keepsLetters(): boolean {
     return this.hasDirectReads || this.labelled !== undefined;
-  }
-
-  get #resyncMode(): ResyncMode {
-    return decodeResync(this.#core?.resyncNote ?? 0).mode;
   }
 
   get sectors(): number {
@@ -202,24 +210,13 @@ export class ServedLegs implements WatchedMirror {
     return [...failedCopies, ...this.#beyondRepair, ...this.#droppedLegs];
   }
 
-  /** See `Served.soundLegs`. */
-  get soundLegs(): readonly string[] {
-    if (this.facts.hasWrongFirst) return this.facts.former.sound;
-    // At a second full count the kernel resets its letters. After a failed FLUSH it may write one leg alone.
-    if (this.#fullCounts > 1 || this.#disk?.hasFailedFlush !== false) return [];
-    return this.survivors.sound.filter((number) => !this.#unsoundLegs.includes(number));
-  }
-
   get #unsoundLegs(): string[] {
     return [...this.failedLegs, ...this.unflushedLegs];
   }
 
   /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
   defersSuspend(seq: number, port: number, effects: Effects): boolean {
-    const recorded = this.labelled !== undefined && this.isLive && !this.facts.isHeld ? this.recorded : null;
-    // The stale leg of a sound rebuild is not about to be dropped.
-    if (this.#resyncMode === ResyncMode.REBUILD && this.#disk?.needsTable === null) return false;
-    return recorded !== null && this.survivors.defers(recorded, seq, port, effects);
+    return this.isLive && !this.facts.hasWrongFirst && this.survivors?.defers(seq, port, effects) === true;
   }
 
   /** Legs whose drop is on record and was not carried out, as when a daemon ended between the two. */
@@ -294,9 +291,10 @@ export class ServedLegs implements WatchedMirror {
     // The record decides whether a lone labelled leg starts, also without failover.
     if (failover === null) return this.labelled === undefined ? subject : { ...subject, recordsResync: true };
     const { doubt } = subject;
-    const { legs, sound } = this.facts.former;
+    const former = isRead && this.#init.previous() !== null ? this.#disk?.image : undefined;
     if (doubt?.rightFirst !== undefined) await failover.refuse(this, doubt);
-    else if (survivorsOfDrop(subject.devices ?? [], legs, sound) !== null) this.facts.recordHeld(false);
+    else if (former && survivorsOfDrop(subject.devices ?? [], readImageRecord(former)))
+      this.facts.recordHeld(false);
     else if (doubt === null && isRead && !subject.renewal && this.#disk?.parameters.syncMode === 'default') {
       const dead = await doubtDeadFirst(this.#disk.legs, subject);
       if (dead !== null) failover.demote(this, dead);
@@ -367,8 +365,9 @@ export class ServedLegs implements WatchedMirror {
   /** A leg reports lost writes once. If the daemon's own flush has met them, no letter names that leg. */
   flushFailed(failure: Error): void {
     if (!(failure instanceof LostWritesError)) return;
-    if (failure.legs.length === 0) this.survivors.giveUp();
     this.unflushedLegs = [...new Set([...this.unflushedLegs, ...failure.legs])];
+    if (failure.legs.length === 0) this.survivors?.giveUp();
+    else this.survivors?.update();
     if (this.failover === null && this.labelled !== undefined) this.#recordFailed();
   }
 
@@ -505,7 +504,7 @@ export class ServedLegs implements WatchedMirror {
   /** The kernel has resumed a table with this log, or this process has restored the log. */
   resumed(findAcknowledges: () => Promise<boolean> | undefined): void {
     if (!this.#isWatched || !this.isLive) return;
-    if (this.#disk?.marksUnknown !== false) this.survivors.giveUp();
+    if (this.#disk?.marksUnknown !== false) this.survivors?.giveUp();
     this.failover?.resumed(this);
     this.#watching = this.#watch().finally(() => {
       this.#watching = null;
@@ -548,38 +547,3 @@ export class ServedLegs implements WatchedMirror {
 }
 
 const hasOneComplete = (legs: RecordedLegs | null): boolean => legs?.devices.filter(isComplete).length === 1;
-
-/** The kernel repeats a request after 15 s, and nothing is written to the mirror meanwhile. */
-const HELD_MS_MAX = 5000;
-
-/**
- * Holds back answers to SET_REGION_SYNC 0. Without `handle_errors` the kernel acknowledges a write that a leg
- * failed as soon as it has this answer. The log device must first record which leg lacks the write.
- */
-class HeldFailures {
-  readonly #reply: LateReply;
-  #held: { readonly seq: number; readonly port: number }[] = [];
-  #timer: NodeJS.Timeout | null = null;
-
-  constructor(reply: LateReply) {
-    this.#reply = reply;
-  }
-
-  hold(seq: number, port: number): void {
-    this.#held.push({ seq, port });
-    this.#timer ??= setTimeout(() => this.answer(), HELD_MS_MAX);
-  }
-
-  answer(): void {
-    const held = this.#held;
-    this.drop();
-    for (const { seq, port } of held) this.#reply(seq, port, 0);
-  }
-
-  /** Leaves the held requests to the next daemon. The kernel repeats them. */
-  drop(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
-    this.#held = [];
-  }
-}

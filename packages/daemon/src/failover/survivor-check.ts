@@ -1,60 +1,123 @@
 import { withTimeout } from '@dmlog/base';
-import type { Effects, RecordedLeg, RecordedLegs } from '@dmlog/log';
+import type { Dmsetup } from '@dmlog/device-mapper';
+import type { DiskLog, Effects, RecordedLeg } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
+import type { LegSearch } from './leg-search.js';
+import { deviceOf, readLegHealth } from './tables.js';
 
 /** All I/O of the mirror waits for the check. After this time no leg has passed it. */
 const CHECK_MS_MAX = 1000;
 
+/** Both must work while the mirror is being suspended. */
+export interface SurvivorProbe {
+  readonly ask: Dmsetup;
+  readonly flush: LegSearch['flush'];
+}
+
 interface SurvivorCheckInit {
-  /** `major:minor` of those legs that take a flush, and have failed no I/O of the kernel. */
-  readonly findSound: (legs: readonly RecordedLeg[]) => Promise<readonly string[]>;
+  readonly uuid: string;
+  readonly disk: DiskLog;
+  readonly probe: SurvivorProbe;
+  /** See `DeviceIoInit`. */
+  readonly checkHotWrites: () => Promise<void> | undefined;
+  /** `major:minor` of the legs that have failed I/O of the daemon, which no letter shows. */
+  readonly failedLegs: () => readonly string[];
+  /** The kernel may have reset the letters of this table. */
+  readonly mayLackLetters: () => boolean;
   /** Has the kernel repeat a request. */
   readonly again: (seq: number, port: number) => void;
 }
 
 /**
- * Finds the legs that are still complete when a table ends because another leg has failed. One of them may have
- * lost its cache since the drop was planned. POSTSUSPEND is the only moment to rule that out: no write is under
- * way any more, and the kernel still shows this table's letters.
+ * Finds the legs that are complete when a labelled table ends, and puts them on record (rule: a table ends with
+ * a check). POSTSUSPEND is the only moment for that: no write is under way any more, and the kernel still shows
+ * this table's letters.
  */
 export class SurvivorCheck {
   readonly #init: SurvivorCheckInit;
-  #sound: readonly string[] | null = null;
-  #checking: Promise<void> | null = null;
+  /** `major:minor` of the legs whose letters show no failure. Null: the check has not ended. */
+  #alive: readonly string[] | null = null;
+  /** A leg reports a lost cache only once, so these count for the rest of the table's life. */
+  readonly #unflushed: string[] = [];
+  #checking: Promise<string[] | undefined> | null = null;
   #isVoid = false;
 
   constructor(init: SurvivorCheckInit) {
     this.#init = init;
   }
 
-  /** `major:minor` of the legs that have passed. */
-  get sound(): readonly string[] {
-    return this.#isVoid ? [] : (this.#sound ?? []);
-  }
-
   /** A leg may lack writes, and no letter would show which. */
   giveUp(): void {
     this.#isVoid = true;
+    this.update();
   }
 
-  /** The same table is resumed and takes writes again, so an earlier check is void. */
+  /** The same table takes writes again. */
   resumes(): void {
-    if (this.#checking !== null) this.giveUp();
+    this.#alive = this.#checking = null;
   }
 
-  /** True: the log must not see this POSTSUSPEND yet. */
-  defers({ devices, inTable }: RecordedLegs, seq: number, port: number, effects: Effects): boolean {
+  /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
+  defers(seq: number, port: number, effects: Effects): boolean {
+    const { devices = [], inTable = 0 } = this.#init.disk.legs ?? {};
     const complete = devices.slice(0, inTable).filter(isComplete);
-    if (this.#isVoid || this.#sound !== null || complete.length < 2 || complete.length === inTable)
+    if (this.#isVoid || this.#alive !== null || complete.length < 2) {
+      this.update();
       return false;
-    this.#checking ??= this.#check(complete);
-    void this.#checking.then(() => this.#init.again(seq, port));
+    }
+    this.#checking ??= withTimeout(this.#findAlive(complete), CHECK_MS_MAX);
+    const checking = this.#checking;
+    void checking.then((alive = []) => {
+      if (this.#checking === checking) this.#alive = alive;
+      this.#init.again(seq, port);
+    });
     effects.later();
     return true;
   }
 
-  async #check(legs: readonly RecordedLeg[]): Promise<void> {
-    const found = this.#init.findSound(legs).catch(() => []);
-    this.#sound = (await withTimeout(found, CHECK_MS_MAX)) ?? [];
+  /** Call it when a leg has failed a flush. That flush may have begun before the check. */
+  update(): void {
+    const { disk, failedLegs, mayLackLetters } = this.#init;
+    const { legs } = disk;
+    if (this.#alive === null || legs === null) return;
+    const failed = [...failedLegs(), ...this.#unflushed];
+    const alive = this.#alive.filter((number) => !failed.includes(number));
+    const table = legs.devices.slice(0, legs.inTable);
+    const isAlive = ({ deviceNumber }: RecordedLeg): boolean => alive.includes(deviceNumber ?? '');
+    const survivors = table.filter((leg) => isComplete(leg) && isAlive(leg));
+    // Only an earlier daemon knew which leg has lost writes.
+    const isUnexplained = disk.needsTable === 'lost-writes' && survivors.length === table.length;
+    // After a failed FLUSH the kernel may have written one leg alone.
+    const isUnsure = this.#isVoid || isUnexplained || disk.hasFailedFlush || mayLackLetters();
+    if (isUnsure || survivors.length === 0) return disk.withdrawSurvivors();
+    if (!table.every(isAlive)) disk.distrust(0, 0);
+    const staleSince = Math.floor(Date.now() / 1000);
+    const devices = legs.devices.map((leg) =>
+      isComplete(leg) && !survivors.includes(leg) ? { ...leg, staleSince, isNew: false } : leg,
+    );
+    disk.recordSurvivors({ ...legs, devices });
+  }
+
+  /** Never rejects. Empty for a device that is being removed. */
+  async #findAlive(complete: readonly RecordedLeg[]): Promise<string[]> {
+    const { uuid, disk, probe, checkHotWrites } = this.#init;
+    const flush = (leg: RecordedLeg): Promise<void> =>
+      probe.flush([leg]).catch(() => {
+        this.#unflushed.push(leg.deviceNumber ?? '');
+        disk.distrust(0, 0);
+        this.update();
+      });
+    try {
+      await checkHotWrites();
+      const device = await deviceOf(probe.ask, uuid);
+      if (device === null) return [];
+      await Promise.all(complete.map(flush));
+      const seen = await readLegHealth(probe.ask, device, uuid);
+      return seen.flatMap(({ deviceNumber, health }) =>
+        health === 'A' || health === 'R' ? deviceNumber : [],
+      );
+    } catch {
+      return [];
+    }
   }
 }

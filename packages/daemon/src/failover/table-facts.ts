@@ -17,8 +17,6 @@ const HELD = 0x1000;
 /** What a labelled table knows of the last table that took writes. */
 export interface FormerTable {
   readonly legs: RecordedLegs | null;
-  /** See `Served.soundLegs`. */
-  readonly sound: readonly string[];
   /** Another table was held since. */
   readonly isRetry?: boolean;
 }
@@ -37,7 +35,7 @@ export class TableFacts {
    */
   readonly unread: string[] = [];
   /** Not kept for the next daemon. */
-  former: FormerTable = { legs: null, sound: [] };
+  former: FormerTable = { legs: null };
   readonly #gate = new WriteGate();
   readonly #log: CoreLog | null;
   /** Caches the log's word, because {@link guard} reads it for every request. */

@@ -14,11 +14,11 @@ export async function planRightFirst(
   search: LegSearch,
   { uuid, facts, labelled }: WatchedMirror,
 ): Promise<((device: LiveDevice) => Promise<boolean>) | null> {
-  const { rightFirst, absent, former } = facts;
-  if (labelled !== undefined && (facts.isHeld || former.sound.length > 0)) {
+  const { rightFirst, absent } = facts;
+  if (labelled !== undefined) {
     const table = (await labelled.survey()) ?? [];
     const legs =
-      survivorsOfDrop(table, former.legs, former.sound) ??
+      survivorsOfDrop(table, await labelled.readRecord().catch(() => null)) ??
       (facts.isHeld ? await withSourceFirst(table, labelled) : null);
     if (legs !== null) return (device) => reloadWithLegs(run, device, uuid, legs);
     if (facts.isHeld) return null;
@@ -39,15 +39,16 @@ export async function planRightFirst(
 
 /**
  * Reorders the legs so that those which only failed a read come last. A disk log takes the event of that read
- * for lost writes, so direct reads and their repairs need a reload. Null: no reload is needed, or none would
- * help.
+ * for lost writes, so direct reads and their repairs need a reload, and so does a labelled mirror. Null: no
+ * reload is needed, or none would help.
  */
 export async function withUnreadLast(
   search: LegSearch,
-  { recorded, hasDirectReads, logDevice, facts }: WatchedMirror,
+  { recorded, hasDirectReads, labelled, logDevice, facts }: WatchedMirror,
   seen: readonly SeenLeg[],
 ): Promise<RecordedLeg[] | null> {
-  if (recorded === null || hasDirectReads !== true || logDevice === null) return null;
+  if (recorded === null || logDevice === null || (hasDirectReads !== true && labelled === undefined))
+    return null;
   const plan = planLoss(seen, recorded, false, 0);
   if (plan.kind !== 'leave' || (await search.fails?.(plan.legs[0] as RecordedLeg)) === true) return null;
   facts.unread.push(...plan.dead.flatMap(({ deviceNumber }) => deviceNumber ?? []));

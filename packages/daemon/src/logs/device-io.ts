@@ -95,6 +95,7 @@ export class DeviceIo {
   #writes = 0;
   #reads = 0;
   #flushes = 0;
+  readonly #afterWrites: (() => void)[] = [];
   readonly #afterFlush: (() => void)[] = [];
   #closed = false;
   #writeFails = false;
@@ -152,7 +153,8 @@ export class DeviceIo {
       const end = (error: Error | null, isSettled = standby === null): void => {
         if (!isSettled && (error !== null || standby?.isRenewing))
           return void standby?.settle(error).then((left) => end(left, true));
-        this.#writes--;
+        if (--this.#writes === 0 && this.#afterWrites.length > 0)
+          for (const run of this.#afterWrites.splice(0)) run();
         if (this.#closed) return;
         this.#recordWriteEnd(error);
         done(error === null ? 0 : Errno.EIO);
@@ -166,6 +168,12 @@ export class DeviceIo {
       for (let i = 0; i < found.runCount; i++) counters.bytesWritten += found.runs[2 * i + 1] as number;
       store.writeRuns(found.image, found.runs, found.runCount, end, found.marksInWrite);
     });
+  }
+
+  /** Runs `run` once no write is under way, even after {@link close}. */
+  whenWritten(run: () => void): void {
+    if (this.isWriting) this.#afterWrites.push(run);
+    else run();
   }
 
   /**

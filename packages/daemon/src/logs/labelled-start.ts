@@ -110,9 +110,9 @@ export class LabelledStart {
   }
 
   #asFormer(): FormerTable {
-    const { facts, recorded: legs, soundLegs: sound } = this.#mirror;
+    const { facts, recorded: legs } = this.#mirror;
     if (facts.hasWrongFirst) return { ...facts.former, isRetry: facts.isHeld };
-    return { legs, sound };
+    return { legs };
   }
 
   #fail(why: string, effects: Effects): void {

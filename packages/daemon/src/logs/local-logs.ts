@@ -11,6 +11,7 @@ import {
 import type { Logger } from '../base/logging.js';
 import type { LegFailover } from '../failover/leg-failover.js';
 import type { LegsDirectory } from '../failover/memory-legs.js';
+import type { SurvivorProbe } from '../failover/survivor-check.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
@@ -45,6 +46,7 @@ export interface LocalLogsInit {
   readonly onTableNeeded: (served: ServedLog) => void;
   /** Reloads tables when a leg dies. Null: that is left to the operator. */
   readonly failover: LegFailover | null;
+  readonly survivorProbe?: SurvivorProbe | undefined;
   /** Records the stale legs of logs in memory. Null: nothing does. */
   readonly legsDirectory: LegsDirectory | null;
   /** The runtime state. Null: there is none. */
@@ -136,6 +138,7 @@ export class LocalLogs implements LogKind {
       findName,
       onTableNeeded,
       failover,
+      survivorProbe: this.#init.survivorProbe,
       // The copies on the legs need no state file, and no log in memory stands in for them.
       memoryLegs: log.parameters.labelled
         ? null

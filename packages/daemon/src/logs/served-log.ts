@@ -19,6 +19,7 @@ import type { LegFailover } from '../failover/leg-failover.js';
 import { LogStandby } from '../failover/log-standby.js';
 import type { MemoryLegs } from '../failover/memory-legs.js';
 import { ServedLegs } from '../failover/served-legs.js';
+import type { SurvivorProbe } from '../failover/survivor-check.js';
 import { LocalWrites } from '../hot-extents/local-writes.js';
 import { LocalReads } from '../read-path/local-reads.js';
 import type { LateValues } from '../requests/late-values.js';
@@ -34,6 +35,7 @@ import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
 import { reconnectCheck, reconnectedSubject } from './reconnected-legs.js';
+import { WriteRetry } from './write-retry.js';
 
 /** Keeps a log's state for the next daemon. */
 export interface KeptLog {
@@ -60,6 +62,8 @@ interface ServedLogInit {
   onTableNeeded?: (served: ServedLog) => void;
   /** Reloads the table when a leg dies. Null: that is left to the operator. */
   failover?: LegFailover | null;
+  /** Absent: the legs are not checked when a table ends. */
+  survivorProbe?: SurvivorProbe | undefined;
   /** Records stale legs while no log device does. */
   memoryLegs?: MemoryLegs | null;
   /** The logs of all tables with this uuid. */
@@ -82,6 +86,7 @@ export class ServedLog implements Served, IoTable {
   readonly reads: LocalReads | undefined;
   readonly hot: LocalWrites | undefined;
   readonly #start: LabelledStart | null;
+  readonly #retry: WriteRetry | null;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
   readonly #kept: KeptLog | null;
@@ -139,6 +144,7 @@ export class ServedLog implements Served, IoTable {
       failedCopies: () => this.copier?.failedLegs ?? [],
       checkHotWrites: () => this.hot && init.checkHotWrites?.(),
       failover: init.failover ?? null,
+      survivorProbe: init.survivorProbe,
       replyCount: init.replyCount,
     });
     this.#resync =
@@ -156,6 +162,18 @@ export class ServedLog implements Served, IoTable {
           });
     this.copier = this.#resync?.copier;
     this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
+    this.#retry =
+      this.#start &&
+      new WriteRetry({
+        ...serving,
+        regionCount: this.parameters.regionCount,
+        hasFailed: init.log.summary().deviceStatus === 'D',
+        write: () => {
+          this.#writeRecordAgain();
+          return this.#io.isWriting;
+        },
+        replyCount: init.replyCount,
+      });
     const { traffic, replyWork, hidesFailedLeg } = init.copies ?? {};
     const holdsWrites = () => this.#disk?.hasFailedFlush === true && this.legs?.hidesFailures?.() !== true;
     this.#drain =
@@ -278,10 +296,6 @@ export class ServedLog implements Served, IoTable {
     return facts.hasWrongFirst ? facts.inherited : null;
   }
 
-  get soundLegs(): readonly string[] {
-    return this.#mirrorLegs.soundLegs;
-  }
-
   get hasLostWrites(): boolean {
     return this.#mirrorLegs.facts.hasLostWrites;
   }
@@ -322,6 +336,7 @@ export class ServedLog implements Served, IoTable {
       this.#unanswered.add(view.seq, port);
     this.#mirrorLegs.served(view, port, effects);
     if (view.type === RequestType.GET_RESYNC_WORK) this.#drain?.offers(view.seq, port, effects);
+    else if (view.type === RequestType.GET_SYNC_COUNT) this.#retry?.delayCount(view.seq, port, effects);
     this.#perform(effects);
   }
 
@@ -331,7 +346,7 @@ export class ServedLog implements Served, IoTable {
 
   /** See {@link DiskLog.distrust}. False: there is no image, and the next table copies everything. */
   distrust(from: number, to: number): boolean {
-    this.#mirrorLegs.survivors.giveUp();
+    this.#mirrorLegs.survivors?.giveUp();
     this.#disk?.distrust(from, to);
     return this.#disk !== null;
   }
@@ -444,7 +459,7 @@ export class ServedLog implements Served, IoTable {
   }
 
   #resumes(): void {
-    this.#mirrorLegs.survivors.resumes();
+    this.#mirrorLegs.survivors?.resumes();
     this.#lookup.lookUp();
     setImmediate(() => this.#inspectTable());
   }
@@ -508,6 +523,7 @@ export class ServedLog implements Served, IoTable {
         (this.#start ?? disk).written(errno, this.#effects);
         this.#perform(this.#effects);
         this.#mirrorLegs.written();
+        this.#retry?.written(errno);
         if (!this.#isRecordDue || disk.awaitsRecord) return;
         this.#isRecordDue = false;
         this.#unanswered.askAgain();

@@ -179,11 +179,6 @@ export interface Served {
   readonly recordedLegs?: RecordedLegs | null;
   /** If this table was refused at its RESUME: the legs of the previous table. */
   readonly inheritedLegs?: RecordedLegs | null;
-  /**
-   * If this table ended with the drop of a leg: `major:minor` of the legs that were proven to have all
-   * writes.
-   */
-  readonly soundLegs?: readonly string[];
   /** The legs may differ until the next table, and the log does not know it. */
   readonly hasLostWrites?: boolean;
   /**

@@ -148,18 +148,15 @@ export class LocalResync {
   }
 
   /** The image's record, unless a leg that it calls complete may lack acknowledged data. */
-  #trustedRecord(disk: DiskLog, { doubt, renewal, devices }: ImageSubject): ImageRecord | null {
+  #trustedRecord(disk: DiskLog, { doubt, renewal }: ImageSubject): ImageRecord | null {
     const record = doubt === null && renewal === undefined ? readImageRecord(disk.image) : null;
     const others = this.#init.otherTables();
-    const vouches = ({ soundLegs = [] }: Served): boolean =>
-      devices?.every(({ deviceNumber }) => soundLegs.includes(deviceNumber ?? '')) === true;
-    if (record !== null && others.length === 1 && others.every(vouches))
-      return { ...record, tracksLegs: true };
+    // With `sync` a new device may have a log of other data.
+    if (disk.parameters.syncMode !== 'default' && others.length === 0) return null;
+    if (record?.hasSurvivors === true) return { ...record, tracksLegs: true };
     // A leg that fails may lose its cache, and the record may not know of that yet. The end of a device is
     // like a power cut: it takes from each leg only what no fsync has covered.
-    if (others.some(hasMetFailure)) return null;
-    // With `sync` a new device may have a log of other data.
-    return disk.parameters.syncMode === 'default' || others.length > 0 ? record : null;
+    return others.some(hasMetFailure) ? null : record;
   }
 
   async #openLegs(mayLackLegs: boolean): Promise<readonly LegIo[] | null> {

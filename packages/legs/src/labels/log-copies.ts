@@ -36,6 +36,8 @@ export interface CopiesAccess {
   openLegs(): Promise<RawDisk[]>;
   /** The leg or the witness device with this id. Null: it is not there. Never rejects. */
   open(id: string): Promise<RawDisk | null>;
+  /** The labels of the mirror on any disk, for a node that can read no leg of its table. Never rejects. */
+  findLabels?(): Promise<readonly Label[]>;
   /** This machine's file; an empty one if there was none. Null: it cannot be had. Never rejects. */
   openFile(): Promise<RawDisk | null>;
   readonly allocate: Allocate;
@@ -145,6 +147,11 @@ export class LogCopies {
       const isSteady = repairs.length === 0 && !this.#needsEpoch(session);
       return { label, image: content.image, record: content.record, isSteady };
     });
+  }
+
+  /** As of the last read or write. Reads the disks only if that has failed. */
+  readRecord(): Promise<ImageRecord> {
+    return this.#enqueue(false, async ({ content }) => content.record);
   }
 
   /** False: a member is absent, and no witness shows that the mirror has not gone on with it. */
@@ -311,9 +318,10 @@ export class LogCopies {
     const opened = await Promise.all((await this.#access.openLegs()).map((disk) => this.#labelled(disk)));
     const disks = opened.filter((disk) => disk !== null);
     const tried = disks.map(idOf);
+    const strays = disks.length === 0 ? ((await this.#access.findLabels?.()) ?? []) : [];
     while (tried.length < LISTED_LEGS_MAX) {
       const label = sortLabels(disks).newest?.label;
-      const lists = seeksMembers ? [label, this.#known] : label?.isClustered === true ? [label] : [];
+      const lists = seeksMembers ? [label, this.#known] : label?.isClustered === true ? [label] : strays;
       const [id] = lists.flatMap((one) => (one == null ? [] : absentOf(one, tried)));
       if (id === undefined) break;
       tried.push(id);
@@ -514,11 +522,12 @@ export class LogCopies {
         throw unwritableWitness({ ...session.label, witness });
     const label = settle(session.label);
     session.label = label;
+    // A write that fails may have reached its disk, which would then start without the legs that have left.
+    this.#recordEpoch(label);
     if (!(await this.#onEach(session, session.copies, (copy) => copy.write(label)))) return false;
     session.dropped = [];
     // The witness stays while a leg leaves, so the next write changes it.
     this.#isWitnessToChange &&= leaves;
-    this.#recordEpoch(label);
     return true;
   }
 

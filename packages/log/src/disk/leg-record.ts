@@ -1,4 +1,4 @@
-import { type RecordedLegs, readImageRecord } from '../image-record.js';
+import { type RecordedLegs, readImageRecord, writeImageRecord } from '../image-record.js';
 import { changeLegs, isCopying, stopTrackingLegs, wholeLegs } from '../image-subject.js';
 import type { DiskCore } from './disk-core.js';
 
@@ -13,6 +13,8 @@ export class LegRecord {
   /** The legs that the next write puts into the record. Null: no change is pending. */
   #newLegs: RecordedLegs | null = null;
   #writingLegs = false;
+  /** Each write of the record sets `hasSurvivors`. */
+  #hasSurvivors = false;
   /** A cache: the daemon reads the record many times a second. */
   #parsed: { readonly head: Uint8Array; readonly legs: RecordedLegs | null } | null = null;
   readonly #core: DiskCore;
@@ -41,11 +43,29 @@ export class LegRecord {
     this.#core.shadow.headerChanged(true);
   }
 
+  /** See `DiskLog.recordSurvivors`. */
+  recordSurvivors(legs: RecordedLegs): void {
+    this.#hasSurvivors = true;
+    this.change(legs);
+  }
+
+  /** Returns true if a write is due. */
+  withdrawSurvivors(): boolean {
+    this.#hasSurvivors = false;
+    const record = readImageRecord(this.#core.shadow.image);
+    if (record?.hasSurvivors !== true) return false;
+    this.change(this.#newLegs ?? record);
+    return true;
+  }
+
   /** Block 0 is about to be written: puts a changed record into it. */
   stage(): void {
     if (this.#newLegs === null) return;
-    changeLegs(this.#core.shadow.image, this.#core.log.parameters, this.#newLegs);
-    if (this.#core.doubts.writesLost) stopTrackingLegs(this.#core.shadow.image);
+    const { image } = this.#core.shadow;
+    changeLegs(image, this.#core.log.parameters, this.#newLegs);
+    if (this.#core.doubts.writesLost) stopTrackingLegs(image);
+    const record = this.#hasSurvivors ? readImageRecord(image) : null;
+    if (record !== null) writeImageRecord(image, { ...record, hasSurvivors: true });
     this.#newLegs = null;
     this.#writingLegs = true;
   }

@@ -67,6 +67,43 @@ export async function requireAdmitted(name: string, environment: MirrorEnvironme
   );
 }
 
+/**
+ * The kernel ignores a failed RESUME. A table that clusterd has not compared with the group's legs could read a
+ * stale one as soon as this node joins.
+ *
+ * @throws CommandFailure unless clusterd has accepted the table. The mirror is removed again.
+ */
+export async function requireVerifiedTable(
+  name: string,
+  uuid: string,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const { signal } = environment;
+  let refusal: string | null = null;
+  for (const until = performance.now() + JOINED_MS_MAX; performance.now() < until && !signal.aborted; ) {
+    const answer = await connect()
+      .status()
+      .catch(() => null);
+    const log = answer?.status.logs.find((one) => one.uuid === uuid && one.state !== 'constructed');
+    refusal = log?.cluster?.refusal ?? null;
+    if (refusal !== null) break;
+    if (log !== undefined && knowsRegions(log) && log.cluster?.hasUnverifiedTable !== true) return;
+    await sleep(POLL_MS, { signal });
+  }
+  await removeAgain(name, environment);
+  throw new CommandFailure(
+    ExitCode.NOT_DONE,
+    `${name} was not started: ${refusal ?? "clusterd has not accepted its legs; clusterd's log says why"}`,
+  );
+}
+
+/** clusterd may have removed the device, and be about to make it again with the group's legs. */
+async function removeAgain(name: string, environment: MirrorEnvironment): Promise<void> {
+  if (await comesUp(name, environment))
+    await environment.dmsetup(['remove', '--retry', await logHolderOf(name, environment)]);
+}
+
 /** A node that joins a live log takes the group's state, so its `sync` copies nothing. */
 const notFounder = (name: string, why: string): CommandFailure =>
   new CommandFailure(
@@ -96,9 +133,7 @@ export async function requireFounder(
 ): Promise<void> {
   const others = await otherMembers(uuid, connection, environment);
   if (others?.length === 0) return;
-  // clusterd may have removed the device, and be about to make it again with the group's legs.
-  if (await comesUp(name, environment))
-    await environment.dmsetup(['remove', '--retry', await logHolderOf(name, environment)]);
+  await removeAgain(name, environment);
   throw notFounder(
     name,
     others === null ? 'its log has not joined the cluster' : `node ${others.join(', ')} has it up`,

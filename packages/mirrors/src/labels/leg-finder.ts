@@ -7,6 +7,8 @@ import { liesOnMirror, type TableOf, topDevices, tryLabelOf } from './scan.js';
 
 /** A device that could not be read is tried again after this time. */
 const RETRY_MS = 10_000;
+/** In the place of a leg's id. */
+const ANY_LEG = '';
 
 interface CachedLabel {
   readonly sequence: number | null;
@@ -97,6 +99,26 @@ export class LegFinder {
       if (hasIt(await this.read(deviceNumber))) return deviceNumber;
       tried.add(deviceNumber);
     }
+    const matches = await this.#scan(id, hasIt, hint, tried);
+    const names = matches.map(({ name }) => name).sort();
+    if (names.length > 1 && names.join() !== this.#duplicates) this.#onDuplicates(names);
+    if (names.length > 1) this.#duplicates = names.join();
+    return matches.length === 1 ? (matches[0]?.deviceNumber ?? null) : null;
+  }
+
+  /** The labels of this mirror on all disks of the machine. */
+  async findLabels(): Promise<Label[]> {
+    const matches = await this.#scan(ANY_LEG, (found) => found !== null && found !== 'other');
+    return matches.flatMap(({ deviceNumber }) => this.#seen.get(deviceNumber)?.label ?? []);
+  }
+
+  /** Reads all disks but those that were `tried` just now, or ruled out by the last scan for `id`. */
+  async #scan(
+    id: string,
+    hasIt: (found: Label | 'other' | null) => boolean,
+    hint: string | null = null,
+    tried: ReadonlySet<string> = new Set(),
+  ): Promise<{ deviceNumber: string; name: string }[]> {
     const before = this.#ruledOut.get(id);
     const ruledOut = new Map<string, number>();
     const matches: { deviceNumber: string; name: string }[] = [];
@@ -110,9 +132,6 @@ export class LegFinder {
       else ruledOut.set(key, found === null || sequence === null ? performance.now() + RETRY_MS : Infinity);
     });
     this.#ruledOut.set(id, ruledOut);
-    const names = matches.map(({ name }) => name).sort();
-    if (names.length > 1 && names.join() !== this.#duplicates) this.#onDuplicates(names);
-    if (names.length > 1) this.#duplicates = names.join();
-    return matches.length === 1 ? (matches[0]?.deviceNumber ?? null) : null;
+    return matches;
   }
 }

@@ -58,7 +58,12 @@ export async function refresh(
       connection,
       environment,
     );
-    const next = await Promise.all(ordered.map((line) => withPluggedLegs(line, legsOf(line, chosen))));
+    const next = await Promise.all(
+      ordered.map((line) => {
+        const log = liveLogOf(line, chosen);
+        return withPluggedLegs(line, log?.legs ?? [], log?.deviceStatus === 'D');
+      }),
+    );
     if (next.some((line, i) => line !== ordered[i])) plugged.add(name);
     return next;
   };
@@ -95,7 +100,7 @@ async function healthyLegFirst(
   if (mirror === null || !isLabelled(mirror.log) || isClustered(mirror.log) || acknowledgesWithout(mirror))
     return lines;
   const letters = parseMirrorStatus(await dmsetup(['status', '--noflush', name]))?.legs ?? [];
-  const known = legsOf(line, (await connection.status()).status.logs);
+  const known = liveLogOf(line, (await connection.status()).status.logs)?.legs ?? [];
   const complete = legsIn(line).flatMap(({ device }, i) =>
     known.some(({ deviceNumber, state }) => deviceNumber === device && state === 'complete') ? i : [],
   );
@@ -103,9 +108,9 @@ async function healthyLegFirst(
   return [withLegFirst(line, first ?? 0)];
 }
 
-function legsOf(line: string, logs: readonly LogStatus[]): NonNullable<LogStatus['legs']> {
+function liveLogOf(line: string, logs: readonly LogStatus[]): LogStatus | undefined {
   const uuid = parseMirrorLine(line)?.log.uuid;
-  return logs.find((log) => log.uuid === uuid && log.state === 'live')?.legs ?? [];
+  return logs.find((log) => log.uuid === uuid && log.state === 'live');
 }
 
 /** Fails where a log was not reloaded, after all others were. */

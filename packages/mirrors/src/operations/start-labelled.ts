@@ -19,6 +19,7 @@ import {
   requireFounder,
   requireSharedLegSupport,
   requireUnserved,
+  requireVerifiedTable,
 } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { type Declaration, WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
@@ -123,6 +124,7 @@ export async function startLabelled(
     throw await withReason(cause, sinceMs, { connection: connect, uuids: [uuid] });
   });
   if (isClustered) await requireAdmitted(name, environment);
+  if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);
   if (isClustered && copiesAll) await requireFounder(name, uuid, connect(), environment);
   if (hasDirectReads(line.log)) await buildOuter(name, line, environment);
   if (away.length > 0 && !copiesAll)

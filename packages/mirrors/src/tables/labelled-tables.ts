@@ -1,6 +1,6 @@
 /** The devices of a labelled mirror. */
 
-import { textIn } from '@dmlog/base';
+import { errorText, sleep, textIn } from '@dmlog/base';
 import { formatMirrorLine, isDeviceAbsent, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
 import {
   anchorCommand,
@@ -21,6 +21,9 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { createInner } from './direct-reads.js';
 import { mapperDirectoryOf, numberCommand } from './live-table.js';
+
+const BUSY_ATTEMPTS = 10;
+const BUSY_PAUSE_MS = 200;
 
 /** The id of the labelled mirror whose anchor has this name, or null. */
 export function anchoredAs(name: string, { sysfsRoot }: Pick<MirrorEnvironment, 'sysfsRoot'>): string | null {
@@ -104,7 +107,7 @@ export async function makeLabelledMirror(
     await dmsetup([...(directReads ? createInner(name, 'writes', line) : ['create', name]), '--notable']);
     isMade = true;
     // The resume may wait for a cluster, so it is not under the lock.
-    await withLockedTables(environment, () => dmsetup(['load', device], `${table}\n`));
+    await loadWhenFree(device, table, environment);
     await dmsetup(resumeCommand(device));
     return line;
   } catch (error) {
@@ -113,6 +116,20 @@ export async function makeLabelledMirror(
     throw error;
   } finally {
     if (standIn !== null) await dropStandIn(dmsetup, name);
+  }
+}
+
+/** The daemon claims a missing leg while it tests it. That test can outlast a `down`. */
+async function loadWhenFree(device: string, table: string, environment: MirrorEnvironment): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return void (await withLockedTables(environment, () =>
+        environment.dmsetup(['load', device], `${table}\n`),
+      ));
+    } catch (error) {
+      if (attempt === BUSY_ATTEMPTS || !/resource busy/i.test(errorText(error))) throw error;
+      await sleep(BUSY_PAUSE_MS);
+    }
   }
 }
 

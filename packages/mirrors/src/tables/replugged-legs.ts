@@ -22,8 +22,13 @@ const PROBE_MS_MAX = 5000;
  * kernel has acknowledged writes that failed.
  *
  * @param known the legs in the status of the line's log.
+ * @param lacksLog the copies of a labelled log have failed. The daemon cannot go on with a leg that has none.
  */
-export async function withPluggedLegs(line: string, known: readonly LegStatus[]): Promise<string> {
+export async function withPluggedLegs(
+  line: string,
+  known: readonly LegStatus[],
+  lacksLog = false,
+): Promise<string> {
   const mirror = parseMirrorLine(line);
   if (mirror === null || isClustered(mirror.log) || acknowledgesWithout(mirror)) return line;
   const places = legsIn(line);
@@ -46,6 +51,8 @@ export async function withPluggedLegs(line: string, known: readonly LegStatus[])
     }),
   );
   const ordered = sourceFirst(legs, ({ isSource }) => isSource);
-  if (ordered === null || legs.some(({ isSource, hasStayed }) => isSource && hasStayed)) return line;
+  const goesOn =
+    !(lacksLog && finder !== null) && legs.some(({ isSource, hasStayed }) => isSource && hasStayed);
+  if (ordered === null || goesOn) return line;
   return withLegs(line, ordered, true);
 }

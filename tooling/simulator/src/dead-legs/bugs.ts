@@ -110,8 +110,8 @@ export const LEG_BUGS: readonly Mutation[] = [
     seed: 1_000_003,
     file: 'packages/daemon/src/resync/local-resync.ts',
     on: 'dead legs',
-    find: '|| others.length > 0 ? record : null;',
-    replace: '&& others.length > 0 ? record : null;',
+    find: '&& others.length === 0) return null;',
+    replace: '|| others.length === 0) return null;',
   },
   {
     name: 'legs: begin with the stale leg first after a boot',

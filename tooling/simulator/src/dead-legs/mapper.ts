@@ -128,7 +128,8 @@ export class Mapper {
     if (next === undefined) return false;
     return this.kernel.operate(next.body, (result) => {
       this.#reap();
-      next.done(result === 0 ? '' : new DmsetupError(`dmsetup failed: ${result}`));
+      const why = result === -EBUSY ? 'Device or resource busy' : result;
+      next.done(result === 0 ? '' : new DmsetupError(`dmsetup failed: ${why}`));
     });
   }
 

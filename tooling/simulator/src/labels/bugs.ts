@@ -10,6 +10,37 @@ const WITHOUT_PROOF: Mutation = {
   replace: 'found',
 };
 
+const change = (file: string, find: string, replace: string): Mutation => ({
+  name: `without a guard in ${file}`,
+  file: `packages/${file}`,
+  find,
+  replace,
+});
+
+/** As `WITHOUT_WAIT`: the guards below change the course of the runs that find rare bugs. */
+const CHECK_BEFORE_DROPS = change(
+  'daemon/src/failover/survivor-check.ts',
+  'complete.length < 2',
+  'complete.length < 2 || complete.length === inTable',
+);
+const WITHOUT_RETRY = change('daemon/src/logs/write-retry.ts', 'if (!this.#hasFailed ||', 'if (true ||');
+const UNCHECKED_TABLES = [
+  change('daemon/src/cluster/replicas/leg-events.ts', 'if (!isDue ||', 'if (true ||'),
+  change(
+    'mirrors/src/operations/start-labelled.ts',
+    'if (isClustered) await requireVerifiedTable',
+    'if (false) await requireVerifiedTable',
+  ),
+];
+const LATE_EPOCH = [
+  change('legs/src/labels/log-copies.ts', 'have left.\n    this.#recordEpoch(label);', 'have left.'),
+  change('legs/src/labels/log-copies.ts', '&&= leaves;', '&&= leaves; this.#recordEpoch(label);'),
+];
+const WITHOUT_SCAN = [
+  change('legs/src/labels/log-copies.ts', 'disks.length === 0 ?', 'false ?'),
+  change('daemon/src/cluster/legs/leader.ts', ' ?? undefined)', ')'),
+];
+
 /** Bugs that the worlds with labels have to find. */
 export const LABEL_BUGS: readonly Mutation[] = [
   {
@@ -31,7 +62,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a leg comes back without its copy of the log',
     seed: 8_680_393,
-    given: CHECK_WITHIN_FLUSH,
+    given: [...CHECK_WITHIN_FLUSH, ...UNCHECKED_TABLES],
     on: 'shared labels',
     file: 'packages/legs/src/labels/log-copies.ts',
     find: 'this.#session?.failed.keys() ?? []',
@@ -40,7 +71,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a pulled leg hides the others from a writer that is being removed',
     seed: 8_681_638,
-    given: WITHOUT_PROOF,
+    given: [WITHOUT_PROOF, ...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN],
     on: 'shared labels',
     file: 'packages/daemon/src/devices/labelled-store.ts',
     find: 'skipsPulled: true',
@@ -50,7 +81,25 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...WITHOUT_PROOF,
     name: 'a stale leg founds the log beside a waiting node',
     seed: 8_720_386,
+    given: [...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN],
     on: 'shared labels',
+  },
+  {
+    name: 'a writer leaves the group during its write',
+    seed: 8_730_202,
+    given: [...UNCHECKED_TABLES, ...LATE_EPOCH],
+    on: 'shared labels',
+    file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
+    find: 'this.io.whenWritten(run)',
+    replace: 'run()',
+  },
+  {
+    name: 'up accepts a table that clusterd has refused',
+    seed: 8_731_118,
+    on: 'shared labels',
+    file: 'packages/mirrors/src/operations/start-labelled.ts',
+    find: 'if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);',
+    replace: '',
   },
   {
     name: 'a lone leg starts without a witness',
@@ -70,7 +119,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'stale legs may be the only members',
     seed: 7_700_448,
-    given: WITHOUT_WAIT,
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS],
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#isInUse && hasOnlyStale(session)',
@@ -95,7 +144,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a restart forgets the epoch',
     seed: 7_700_298,
-    given: WITHOUT_WAIT,
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS],
     on: 'labels',
     file: 'packages/daemon/src/state/epoch-store.ts',
     find: 'reached: isRestored ?',
@@ -104,7 +153,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a reload calls a leg complete that has lost its copy',
     seed: 7_700_437,
-    given: WITHOUT_WAIT,
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS],
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
     find: 'if (this.labelled !== undefined) this.#disk?.distrust(0, 0);',
@@ -113,7 +162,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a new leg meets the clean bits of before',
     seed: 7_804_115,
-    given: WITHOUT_WAIT,
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS],
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'repairs.push(...content.doubtWritten());',
@@ -122,6 +171,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a lone leg without its record gets a full count',
     seed: 7_804_164,
+    given: [CHECK_BEFORE_DROPS, WITHOUT_RETRY],
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
     find: 'this.labelled !== undefined && this.recorded === null',

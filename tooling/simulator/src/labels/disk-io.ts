@@ -33,6 +33,16 @@ export class DiskIo {
     return this.#writes.size > 0;
   }
 
+  /** A process other than `command` is writing a label or a copy of the log. */
+  isDaemonWriting(command: object | null): boolean {
+    return (
+      this.isWriting &&
+      [...this.#writes].some(
+        ({ process, position }) => process !== command && position < this.dataOffsetBytes,
+      )
+    );
+  }
+
   isData(position: number, length: number): boolean {
     const from = position - this.dataOffsetBytes;
     return from >= 0 && from + length <= this.#site.parameters.regionCount * PAGE_BYTES;

@@ -218,6 +218,8 @@ export class LabelWorld implements FaultSite {
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
     await this.#move(sleepMsMax);
     this.exposure.check();
+    if (hosts.length > 1 && hosts.filter(({ diskIo, command }) => diskIo.isDaemonWriting(command)).length > 1)
+      throw new SimulationFailure('I2', 'two nodes write the copies of the log');
     for (const { mapper, nodeId, unloggedRegions, machine } of hosts) {
       if (mapper.outer !== null) ledger.checkReadPath(nodeId, mapper.reads?.readable ?? []);
       ledger.checkHotWrites(nodeId, unloggedRegions);

@@ -112,6 +112,11 @@ export class LegFollower {
     return this.#kept.followed;
   }
 
+  /** This node's table has, or had, the legs of a directive. */
+  get wasVerified(): boolean {
+    return this.followed !== null && this.followed !== WRONG;
+  }
+
   /** The identities of the legs that this node's table should have, in its order. */
   get expected(): string[] {
     const { followed } = this.#kept;
@@ -361,6 +366,7 @@ export class LegFollower {
       pulled.includes(identity),
     );
     const unreachable = [...new Set([...(await this.probe(legs.used)), ...toDrop])];
+    if (unreachable.length > 0 && this.isHalted) await own.clearInactive(table);
     if (unreachable.length > 0) return this.#staySuspended(table, legs, unreachable);
     this.#init.onChange();
     await own.load(table, legs);
@@ -409,6 +415,17 @@ export class LegFollower {
     this.#keep(fit === 'same' || isOwnChoice ? keyOf(legs) : fit === 'padded' ? PADDED : WRONG, false);
     // A leg may have failed while no daemon ran, or before its events were counted.
     this.isSuspect = true;
+  }
+
+  /** Reports the legs that have lost writes under a table that another program is suspending. */
+  async readLastLetters(): Promise<void> {
+    const { table: own, host, onChange } = this.#init;
+    const table = await own.read(this.expected);
+    const failure = table && (await own.failed(table));
+    if (table === null || failure?.isOfReads !== false) return;
+    onChange();
+    this.#recordFailure(failure, pulledOf(table));
+    host.losesWrites();
   }
 
   async #diagnose(table: SeenTable, legs: SharedLegs): Promise<void> {

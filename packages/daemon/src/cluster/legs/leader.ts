@@ -100,7 +100,7 @@ export class LegLeader {
     else if (now.agreed !== null) this.#legs ??= now.agreed;
     // A directive without legs lets any table join, so none is given where legs may be recorded.
     else if (image?.deviceStatus === 'D' && !image.outage.isOutdated && !now.hadLegs)
-      this.#legs ??= parameters.labelled === true ? sharedOf(image.record.legs) : null;
+      this.#legs ??= parameters.labelled === true ? (sharedOf(image.record.legs) ?? undefined) : null;
     this.#legs = this.#completedInImage ?? this.#legs;
     const legs = this.#legs;
     if (legs === undefined) return null;

@@ -125,6 +125,11 @@ export class LegCoordinator {
     return this.#follower.followed !== null && this.#follower.followed === directiveKey(this.directive);
   }
 
+  /** This node's table was not compared with the group's legs yet, or has to be replaced. */
+  get hasUnverifiedTable(): boolean {
+    return this.directive?.off == null && !this.#follower.wasVerified;
+  }
+
   /** A leg may have failed on any node. */
   get mayHaveFailedLeg(): boolean {
     return this.#hasFailure || this.#init.host.replica.mayHaveLostWrites;
@@ -185,6 +190,12 @@ export class LegCoordinator {
   /** Reports a leg whose failure the kernel has not seen. */
   failLeg(deviceNumber: string): void {
     this.#follower.recordFailed([this.#table.identities.get(deviceNumber) ?? []].flat());
+    this.#wake();
+  }
+
+  /** See `LegFollower.readLastLetters`. Never rejects. */
+  async readLastLetters(): Promise<void> {
+    await this.#follower.readLastLetters().catch(() => {});
     this.#wake();
   }
 

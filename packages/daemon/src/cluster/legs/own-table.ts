@@ -249,6 +249,11 @@ export class OwnTable {
     if (added.length > 0) await clearUnless(act, device.name, () => requireSameDisks(search.look, added));
   }
 
+  /** A table that an earlier daemon has loaded holds its legs, and a search by labels passes over those. */
+  async clearInactive({ device }: SeenTable): Promise<void> {
+    if (this.#devices.labelled !== undefined) await this.#devices.act(['clear', device.name]);
+  }
+
   async resume({ device }: SeenTable): Promise<void> {
     await this.#devices.act(resumeCommand(device.name));
   }

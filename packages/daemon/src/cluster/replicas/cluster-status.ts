@@ -54,6 +54,7 @@ export function clusterStatusOf({
         : (coordinator.directive?.off ?? null),
     legTrouble: coordinator?.trouble ?? null,
     ...(coordinator?.directive?.halt == null ? {} : { changesLegs: true }),
+    ...(coordinator?.hasUnverifiedTable === true ? { hasUnverifiedTable: true } : {}),
     ...(standby?.outage == null ? {} : { logOutage: standby.outage }),
     fencing: fence !== null,
     unfenced: fence?.unfenced ?? [],

@@ -81,8 +81,9 @@ export class GroupConnection {
     this.#membership?.send(messages);
   }
 
-  leave(): void {
-    this.#membership?.leave();
+  /** See `Membership.leave`. */
+  leave(when: (run: () => void) => void): void {
+    this.#membership?.leave(when);
     this.#membership = null;
   }
 

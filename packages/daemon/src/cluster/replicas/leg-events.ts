@@ -9,6 +9,9 @@ import { EventWatch } from '../../logs/event-watch.js';
 import type { ClusterParts } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
 
+/** The mirror's I/O waits for its last letters. The kernel repeats a request after 15 s. */
+const LETTERS_MS_MAX = 5000;
+
 interface LegEventsInit {
   readonly log: ClusteredLog;
   readonly legs: Legs | null;
@@ -26,6 +29,7 @@ export class LegEvents {
   /** The kernel may have written or copied before it got a full count. An earlier daemon may have let it. */
   #hasResynced = true;
   #holdsCount = false;
+  #hasLastLetters = false;
   #isClosed = false;
 
   constructor(init: LegEventsInit) {
@@ -46,6 +50,7 @@ export class LegEvents {
     const { log, legs, host } = this.#init;
     // An older daemon may have given the table a full count when it was loaded. No event follows then.
     const { toldAll } = log;
+    this.#hasLastLetters = false;
     if (isKnown(log)) return;
     this.#hasBegun = true;
     this.#hasResynced = false;
@@ -108,6 +113,22 @@ export class LegEvents {
       const isChecked = !this.#areLettersDue || (await this.#checkLetters());
       const { isPaused } = host.io;
       host.io.whenServing(() => answer(isChecked, isPaused));
+    });
+    return true;
+  }
+
+  /**
+   * The next table does not show which leg has failed under this one, and would copy from it (rule: a table ends
+   * with a check). A halt reads the letters itself. True: the log must not see this POSTSUSPEND yet.
+   */
+  defersSuspend(seq: number, port: number): boolean {
+    const { log, host, replies } = this.#init;
+    const { coordinator } = host;
+    const isDue = log.parameters.labelled === true && log.state === 'live' && !this.#hasLastLetters;
+    if (!isDue || coordinator?.isOn !== true || coordinator.isHalted) return false;
+    void withTimeout(coordinator.readLastLetters(), LETTERS_MS_MAX).then(() => {
+      this.#hasLastLetters = true;
+      host.io.whenServing(() => this.#isClosed || replies.reply(seq, port, Errno.EAGAIN));
     });
     return true;
   }

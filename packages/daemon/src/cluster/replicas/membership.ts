@@ -61,12 +61,17 @@ export class Membership {
     this.#flush();
   }
 
-  /** No event follows. What still waits is not sent. */
-  leave(): void {
+  /**
+   * No event follows. What still waits is not sent.
+   *
+   * @param when calls its argument once the others may learn of it.
+   */
+  leave(when: (run: () => void) => void = (run) => run()): void {
     if (this.#ended) return;
     this.#end();
+    const group = this.#group;
     // Not joined yet: `#begin` leaves.
-    this.#group?.leave().then(this.#markOver, this.#markOver);
+    if (group !== null) when(() => void group.leave().then(this.#markOver, this.#markOver));
   }
 
   /**

@@ -443,7 +443,8 @@ export class ReplicaHost {
 
   #leave(): void {
     this.times.end();
-    this.connection.leave();
+    // The next writer begins as soon as this node has left (rule: one writer per image).
+    this.connection.leave((run) => this.io.whenWritten(run));
     this.#parts.onJoinEnded();
   }
 }

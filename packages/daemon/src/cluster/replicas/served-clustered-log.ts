@@ -131,6 +131,8 @@ export class ServedClusteredLog implements Served, HostedLog {
       this.#events.begin(previous);
     } else if (view.type === RequestType.GET_SYNC_COUNT && this.#events.takesCount(view.seq, port))
       return effects.later();
+    else if (view.type === RequestType.POSTSUSPEND && this.#events.defersSuspend(view.seq, port))
+      return effects.later();
     else if (view.type === RequestType.SET_REGION_SYNC && !view.inSync()) this.host.coordinator?.suspect();
     else if (view.type === RequestType.DTR && this.host.replica.isOwner(this.log)) this.#endMirror();
     this.host.request(this.log, view, port, effects);
