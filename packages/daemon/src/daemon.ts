@@ -21,8 +21,7 @@ import { allocateImage, hidesFailedLeg, openStore, queryDmsetup } from './device
 import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';
 import { permitted } from './devices/table-permits.js';
 import { type LegFailover, openLegFailover } from './failover/leg-failover.js';
-import type { LegSearch } from './failover/leg-search.js';
-import { SEARCH } from './failover/leg-search.js';
+import { type LegSearch, SEARCH } from './failover/leg-search.js';
 import { type LegsDirectory, openLegsDirectory } from './failover/memory-legs.js';
 import { HealthWatch } from './health/health-watch.js';
 import type { ClusterDaemon, ClusterService } from './logs/cluster-service.js';

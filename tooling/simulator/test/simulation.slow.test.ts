@@ -133,6 +133,10 @@ const STORY_SEEDS = [
   7_743_518,
   // clusterd dies after it has loaded a table with a returning leg.
   8_732_209,
+  // A leg loses its copy of the log just before a hand-over, and works again.
+  7_750_436,
+  // The last member dies under a held table, and the operator forces a start.
+  7_750_799,
   // Legs fail under a table without handle_errors.
   676_763, 677_204, 1_670_670, 1_670_807,
 ];

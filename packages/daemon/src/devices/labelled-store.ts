@@ -58,6 +58,7 @@ class LabelledMirror implements LabelledLegs {
   users = 0;
   /** Devices of the table whose labels could not be read, since the image was last read. */
   readonly unnamed = new Set<string>();
+  leftLegs: readonly string[] = [];
   #onFailed: LabelledLegs['onFailed'] = () => {};
   onWriteDue: () => void = () => {};
   readonly copies: LogCopies;
@@ -265,6 +266,7 @@ export async function openLabelledStore(init: LabelledStoreInit): Promise<Opened
   const read = async (target: Uint8Array): Promise<void> => {
     mirror.unnamed.clear();
     const { image, isSteady, label } = await copies.read();
+    mirror.leftLegs = label.legs.flatMap(({ id, state }) => (state === 'member' ? [] : id));
     if (label.witnessDevice !== null) mirror.watchWitness();
     if (image.byteLength !== target.byteLength)
       throw new Error('the table has another length than the labels');

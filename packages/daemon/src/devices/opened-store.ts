@@ -123,6 +123,8 @@ export interface LogDevices {
 export interface LabelledLegs {
   /** Devices of the table whose labels could not be read, since the image was last read. */
   readonly unnamed?: ReadonlySet<string>;
+  /** The legs that had left the epoch when the image was last read. */
+  readonly leftLegs?: readonly string[];
   /** Probes a device. Rejects if it is gone, or not known to be a leg. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** The number of the device with the leg's label, or null. Writes nothing. */

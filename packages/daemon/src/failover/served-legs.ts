@@ -350,15 +350,16 @@ export class ServedLegs implements WatchedMirror {
   }
 
   /**
-   * A table may begin with a leg whose label cannot be read. The record then takes it for any absent leg, and
-   * the previous daemon may have ended before it dropped that leg.
+   * The previous daemon may have ended before it dropped a leg that had lost its copy of the log. A table may also
+   * begin with a leg whose label cannot be read. The record then takes it for any absent leg.
    */
-  async failMisnamedLegs(): Promise<void> {
+  async failUndroppedLegs(): Promise<void> {
     const { labelled, recorded } = this;
     if (labelled === undefined || recorded === null) return;
     for (const { deviceNumber, identity } of recorded.devices.slice(0, recorded.inTable)) {
       const found = await labelled.look(deviceNumber ?? '').catch(() => null);
-      if (found?.identity !== identity && this.isLive) this.failLeg(deviceNumber ?? '');
+      const hasFailed = found?.identity !== identity || labelled.leftLegs?.includes(identity ?? '') === true;
+      if (hasFailed && this.isLive) this.failLeg(deviceNumber ?? '');
     }
   }
 

@@ -395,7 +395,7 @@ export class ServedLog implements Served, IoTable {
         this.#step((effects) => disk.imageRestored(errno, effects));
         if (mirror !== undefined) this.#mirrorLegs.recordOwner(mirror);
         this.#inspectTable();
-        void this.#mirrorLegs.failMisnamedLegs();
+        void this.#mirrorLegs.failUndroppedLegs();
         // A leg may have died just before the process that served this log.
         if (!this.#mirrorLegs.isInSync) this.legFailed();
         resolve();

@@ -66,7 +66,7 @@ export class Membership {
    *
    * @param when calls its argument once the others may learn of it.
    */
-  leave(when: (run: () => void) => void = (run) => run()): void {
+  leave(when: (run: () => void) => void): void {
     if (this.#ended) return;
     this.#end();
     const group = this.#group;
