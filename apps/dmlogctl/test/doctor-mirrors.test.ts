@@ -212,6 +212,7 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
   'legs-changing': [
     [{ cluster: { changesLegs: true } }, /is halted/],
     [{ cluster: { mirror: 'suspending' } }, /is halted/],
+    [{ cluster: { hasUnverifiedTable: true } }, /not known to have the legs/],
   ],
   'io-waits': [[{ cluster: { legTrouble: 'this node cannot reach leg b' } }, /cannot reach leg b/]],
   other: [

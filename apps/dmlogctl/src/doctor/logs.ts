@@ -225,8 +225,12 @@ export const LOG_PROBLEMS = {
   },
   'legs-changing': ({ log: { cluster }, title }) =>
     when(
-      cluster?.changesLegs === true || cluster?.mirror === 'suspending',
-      `${title} is halted for a change of its table: I/O waits`,
+      cluster?.changesLegs === true ||
+        cluster?.mirror === 'suspending' ||
+        cluster?.hasUnverifiedTable === true,
+      cluster?.hasUnverifiedTable === true
+        ? `${title} is not known to have the legs that the other nodes use`
+        : `${title} is halted for a change of its table: I/O waits`,
       'check again in a few seconds; if this lasts, run dmlogctl doctor on the other nodes',
     ),
   'io-waits': shared('io-waits'),

@@ -125,9 +125,9 @@ export class LegCoordinator {
     return this.#follower.followed !== null && this.#follower.followed === directiveKey(this.directive);
   }
 
-  /** This node's table was not compared with the group's legs yet, or has to be replaced. */
+  /** This node's labelled table was not compared with the group's legs yet, or has to be replaced. */
   get hasUnverifiedTable(): boolean {
-    return this.directive?.off == null && !this.#follower.wasVerified;
+    return this.devices.labelled !== undefined && this.directive?.off == null && !this.#follower.wasVerified;
   }
 
   /** A leg may have failed on any node. */
