@@ -47,6 +47,8 @@ export class MemberHost {
   live = false;
   readonly notes = new Notes();
   objection: (nodeId: number) => string | null = () => null;
+  /** Undefined: it cannot compare, like an older daemon. */
+  compare: (() => void) | undefined;
   readonly #geometry: Geometry;
   readonly #pid: number;
   #queue: Uint8Array[] = [];
@@ -77,6 +79,7 @@ export class MemberHost {
   }
 
   #newMember(nonce: number, former: History | null): Member {
+    const host = this;
     return new Member({
       former,
       self: { nodeId: this.nodeId, pid: this.#pid },
@@ -86,6 +89,9 @@ export class MemberHost {
       notes: this.notes,
       listener: {
         objection: (nodeId) => this.objection(nodeId),
+        get compare() {
+          return host.compare;
+        },
         found: () => {
           // All in sync the first time; whoever founds it again knows nothing.
           const inSync = new RegionBitmap(REGIONS);

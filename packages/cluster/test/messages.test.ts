@@ -54,6 +54,7 @@ const hello: Hello = {
   lastRing: 24,
   timedOut: true,
   wasOut: true,
+  canCompare: true,
 };
 
 describe('messages', () => {
@@ -65,6 +66,13 @@ describe('messages', () => {
     expect(decodeHello(encodeHello({ ...hello, state: null }))).toEqual({ ...hello, state: null });
     const positions = { marks: 2 ** 40, clears: 3, failed: 1 };
     expect(decodePositions(encodePositions(positions))).toEqual(positions);
+  });
+
+  it('carry the clean runs of the image in a hello, if they lie within the mirror', () => {
+    for (const untouched of [Uint32Array.of(), Uint32Array.of(0, 3, 9, 2 ** 32 - 10)])
+      expect(decodeHello(encodeHello({ ...hello, untouched }))).toEqual({ ...hello, untouched });
+    for (const untouched of [Uint32Array.of(1), Uint32Array.of(9, 2 ** 32 - 9)])
+      expect(decodeHello(encodeHello({ ...hello, untouched }))).toBe(null);
   });
 
   it('are not read when a bit is wrong, or a byte is missing', () => {

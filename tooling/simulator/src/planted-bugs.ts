@@ -72,7 +72,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   },
   {
     name: 'drop a lease at a death',
-    seed: 36,
+    seed: 37,
     file: STATE,
     on: 'cluster',
     find: '    this.release(node);\n    this.orphan(node);\n    this.nodes.delete(nodeId);',
@@ -123,7 +123,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     seed: 3532,
     file: 'packages/cluster/src/membership/agreement.ts',
     on: 'memory lost',
-    find: '    if (doubtful) state.doubtAll();',
+    find: '    if (doubtful) state.doubtAll(bitmapOf(untouched, state.regionCount));',
     replace: '',
   },
   {

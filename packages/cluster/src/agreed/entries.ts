@@ -176,7 +176,7 @@ function isValid(type: number, words: Uint32Array, regionCount: number): boolean
   }
 }
 
-function areRuns(words: Uint32Array, regionCount: number): boolean {
+export function areRuns(words: Uint32Array, regionCount: number): boolean {
   if (words.length % 2 !== 0) return false;
   for (let i = 0; i < words.length; i += 2) {
     const [from, length] = [words[i] as number, words[i + 1] as number];
@@ -217,6 +217,11 @@ export function runEntries(type: EntryType, bitmap: RegionBitmap, head: readonly
     words = [...head];
   }
   return entries;
+}
+
+/** The set bits of `bitmap` as (first region, length) pairs, as many as fit into one entry. */
+export function firstRuns(bitmap: RegionBitmap): Uint32Array {
+  return runEntries(EntryType.FOUND_DIRTY, bitmap)[0]?.words ?? NO_WORDS;
 }
 
 /** Calls `each` for every region of the runs. */

@@ -246,9 +246,12 @@ export abstract class RegionState {
    * Puts every region in doubt, because other nodes may have continued from this state, and written and
    * recovered regions that are unknown here. Kernels keep their earlier answers until their tables are
    * reloaded.
+   *
+   * @param untouched regions that those nodes have left clean. They stay clean if they are clean here too.
    */
-  doubtAll(): void {
-    for (let r = 0; r < this.regionCount; r++) this.distrust(r);
+  doubtAll(untouched: RegionBitmap | null = null): void {
+    for (let r = 0; r < this.regionCount; r++)
+      if (untouched?.get(r) !== true || !this.clean.get(r)) this.distrust(r);
     this.believed.copyFrom(this.givenUp);
     this.askForReloads();
   }

@@ -4,6 +4,7 @@ import {
   adoptBits,
   BITMAP_OFFSET,
   type ImageSubject,
+  keepTrustedRegions,
   REGION_SIZE_SECTORS_MIN,
   withoutNosync,
 } from '@dmlog/log/internal';
@@ -54,13 +55,14 @@ export const LATE_WRITE_MS_MAX = 64_000;
 /** The result of reading the image. See `ImageWriter.imageRead`. */
 export interface ImageReadResult {
   readonly found?: RegionBitmap | null;
+  readonly untouched?: RegionBitmap;
   readonly refusal?: string;
   readonly entries?: Entry[];
   readonly problem?: string;
 }
 
 /** Why the image is being read. */
-type Reading = 'no' | 'founding' | 'taking over';
+type Reading = 'no' | 'founding' | 'comparing' | 'taking over';
 
 /**
  * The image as one member sees it (rule: one writer per image). A member reads it when it founds the log, or
@@ -83,8 +85,8 @@ export class ImageWriter {
   readonly #clears: UnwrittenClears;
   /** The image may have been written by another node since this read began: it is read again. */
   #readIsVoid = false;
-  /** The log is to be founded on the image as soon as that can be read. */
-  #isToFound = false;
+  /** The member waits for this read, which begins as soon as it can. */
+  #dueRead: 'founding' | 'comparing' | null = null;
   /** The founder's kernel has used the log before. */
   #isReconnect = false;
   /**
@@ -211,7 +213,7 @@ export class ImageWriter {
   #leave(): void {
     this.mistrust();
     this.#knowsAll = false;
-    this.#isToFound = false;
+    this.#dueRead = null;
     this.#adopting = 0;
     this.#clears.forgetPositions();
   }
@@ -220,8 +222,20 @@ export class ImageWriter {
 
   found(effects: ClusterEffects, isReconnect = false): void {
     this.#isReconnect = isReconnect;
-    this.#isToFound = true;
+    this.#dueRead = 'founding';
     this.#read('founding', effects);
+  }
+
+  /** Reads the image to learn what other nodes have written without this member. */
+  compare(effects: ClusterEffects): void {
+    this.mistrust();
+    this.#dueRead = 'comparing';
+    this.#read('comparing', effects);
+  }
+
+  /** The image that is being read counts only if it describes this node's mirror. */
+  get wantsSubject(): boolean {
+    return this.#reading === 'founding' || this.#reading === 'comparing';
   }
 
   /** The image that is being read founds the log. */
@@ -232,7 +246,11 @@ export class ImageWriter {
   /** After each change: begins what this member, as the writer or not, has to do now. */
   step(member: Member, effects: ClusterEffects): void {
     const { state } = member;
-    if (this.#isToFound && member.phase === 'founding') return this.#read('founding', effects);
+    if (
+      this.#dueRead !== null &&
+      member.phase === (this.#dueRead === 'founding' ? 'founding' : 'introducing')
+    )
+      return this.#read(this.#dueRead, effects);
     if (state === null || member.phase !== 'active') return;
     this.#clears.advance(state.position, member.disk.clears);
     if (member.writer !== member.self.nodeId) {
@@ -260,8 +278,8 @@ export class ImageWriter {
 
   /**
    * The image was read, or could not be (`errno` > 0). Returns for a founder `found`, the regions to begin
-   * with (null: none), or `refusal`, why it must not found the log. For a new writer it returns `entries` to
-   * submit.
+   * with (null: none), or `refusal`, why it must not found the log. After {@link compare} it returns
+   * `untouched`. For a new writer it returns `entries` to submit.
    * @param subject the mirror for which the log is founded, or taken over. Null: unknown.
    */
   imageRead(
@@ -274,6 +292,7 @@ export class ImageWriter {
     this.readInVain();
     if (isVoid) return {};
     if (reading === 'founding') return this.#founded(image, errno, subject);
+    if (reading === 'comparing') return { untouched: this.#cleanIn(errno === 0 ? image : null, subject) };
     if (reading !== 'taking over' || member.state === null) return {};
     // A writer that transfers its role has reported to the group every mark on the image.
     const knowsAll = member.state.handedOver || this.#knowsAll;
@@ -389,6 +408,17 @@ export class ImageWriter {
     return result;
   }
 
+  /** The regions that a founder would trust, whatever the table says about `sync`. */
+  #cleanIn(image: Uint8Array | null, subject: ImageSubject | null): RegionBitmap {
+    const { parameters } = this.#init;
+    const clean = new RegionBitmap(parameters.regionCount);
+    if (image === null || this.outage.isOutdated) return clean;
+    if (adoptBits(image, parameters.regionCount, 'default', clean) !== null) return clean;
+    keepTrustedRegions(image, parameters, subject, clean);
+    if (subject?.unwritten !== undefined) clean.or(subject.unwritten);
+    return clean;
+  }
+
   #adoptImage(member: Member): void {
     const { state } = member;
     if (state === null || this.#image === null) return;
@@ -401,7 +431,7 @@ export class ImageWriter {
   #read(why: Reading, effects: ClusterEffects): void {
     if (this.#reading !== 'no' || this.#retryAtMs > 0 || this.#writeUnderWay) return;
     this.#reading = why;
-    this.#isToFound = false;
+    this.#dueRead = null;
     effects.readImage = true;
   }
 

@@ -1,6 +1,6 @@
-import type { RegionBitmap } from '@dmlog/bitmap';
+import { RegionBitmap } from '@dmlog/bitmap';
 import { applyEntries } from '../agreed/apply.js';
-import { encodeEntries, packEntries } from '../agreed/entries.js';
+import { encodeEntries, firstRuns, forRuns, packEntries } from '../agreed/entries.js';
 import { Presence } from '../agreed/node-state.js';
 import { ReplicatedState } from '../agreed/state.js';
 import type { GroupMember } from '../group/contract.js';
@@ -16,6 +16,8 @@ import { decodeHello, encodeHello, type Hello, type Message, MessageKind } from 
 export class Agreement {
   /** The argument of {@link found}. It is used once all agree that this member founds the log. */
   #foundingInput: { readonly inSync: RegionBitmap | null } | null = null;
+  /** `MemberListener.compare` was called in this round of hellos. */
+  #isComparing = false;
   readonly #core: MemberCore;
   readonly #changes: Changes;
 
@@ -31,6 +33,7 @@ export class Agreement {
 
   startHelloRound(): void {
     this.#core.hellos.restart();
+    this.#isComparing = false;
     // These messages belong to a history that began without this member.
     this.#changes.dropEarly();
     this.#sendHello();
@@ -49,7 +52,11 @@ export class Agreement {
     this.decide();
   }
 
-  #sendHello(): void {
+  compared(untouched: RegionBitmap): void {
+    if (this.#isComparing && this.#core.phase === 'introducing') this.#sendHello(firstRuns(untouched));
+  }
+
+  #sendHello(untouched?: Uint32Array): void {
     const core = this.#core;
     const offered = core.phase === 'introducing' && core.state !== null ? core.history : null;
     const hello = core.hellos.hello(
@@ -58,7 +65,8 @@ export class Agreement {
       offered === null ? [] : this.#others(),
       core.previous.former !== null,
     );
-    core.emit(MessageKind.HELLO, encodeHello(hello));
+    const canCompare = core.listener.compare !== undefined;
+    core.emit(MessageKind.HELLO, encodeHello({ ...hello, canCompare, untouched }));
   }
 
   /** Participants besides `nodeId`. */
@@ -117,8 +125,17 @@ export class Agreement {
       return;
     }
     if (core.phase !== 'introducing') return;
-    if (decision.chosen.has(core.self.nodeId)) this.#continue(decision);
+    const comparer = core.hellos.comparer(decision);
+    const untouched = comparer === null ? [] : core.hellos.received.get(comparer)?.hello.untouched;
+    if (untouched === undefined) return comparer === core.self.nodeId ? this.#compare() : undefined;
+    if (decision.chosen.has(core.self.nodeId)) this.#continue(decision, Uint32Array.from(untouched));
     else this.#abandonHistory();
+  }
+
+  #compare(): void {
+    if (this.#isComparing) return;
+    this.#isComparing = true;
+    this.#core.listener.compare?.();
   }
 
   /** This member does not know yet which state it will continue with. */
@@ -152,8 +169,8 @@ export class Agreement {
     core.offerSnapshots();
   }
 
-  /** Continues with this member's state, which the hellos have chosen. */
-  #continue({ chosen, doubtful, overtaken }: Decision & { kind: 'continue' }): void {
+  /** Continues with this member's state, which the hellos have chosen. For `untouched` see `Hello`. */
+  #continue({ chosen, doubtful, overtaken }: Decision & { kind: 'continue' }, untouched: Uint32Array): void {
     const core = this.#core;
     const state = core.state as ReplicatedState;
     for (const nodeId of chosen)
@@ -162,7 +179,7 @@ export class Agreement {
     // A joiner may have become active without this state recording it.
     for (const { nodeId } of core.joiners.all) if (!core.ring.nodes.includes(nodeId)) lost.push(nodeId);
     core.listener.lost?.(lost);
-    if (doubtful) state.doubtAll();
+    if (doubtful) state.doubtAll(bitmapOf(untouched, state.regionCount));
     const resumed = core.previous.former !== null || doubtful;
     if (overtaken) core.commitTracker.newHistory();
     core.agreedRing = core.ring.id;
@@ -200,4 +217,10 @@ export class Agreement {
       core.transfers.waiting.set(nodeId, { nodeId, nonce, bootId: hello.bootId });
     }
   }
+}
+
+function bitmapOf(runs: Uint32Array, regionCount: number): RegionBitmap {
+  const bitmap = new RegionBitmap(regionCount);
+  forRuns(runs, (region) => bitmap.set(region));
+  return bitmap;
 }

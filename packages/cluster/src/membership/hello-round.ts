@@ -102,6 +102,17 @@ export class HelloRound {
     this.waits = decision === null && hasState;
     return decision;
   }
+
+  /**
+   * The node that reads the image for all, to narrow a doubtful decision (rule: the image bounds doubt). Null:
+   * there is no doubt or no image, or some member may not wait for the result.
+   */
+  comparer(decision: Decision): number | null {
+    if (decision.kind !== 'continue' || !decision.doubtful || decision.geometry.kind !== 'disk') return null;
+    const canAll = [...this.received.values()].every(({ hello }) => hello.canCompare === true);
+    const { members, nodes } = this.#ring;
+    return canAll && isComplete(members, nodes, this.received) ? Math.min(...decision.chosen) : null;
+  }
 }
 
 function identityOf({ position, hash }: ReplicatedState, agreedRing: History['agreedRing']) {

@@ -24,6 +24,11 @@ export interface MemberListener {
   /** No member has a state. Make the first one and call `Member.found`, now or later. */
   found(): void;
   /**
+   * Other nodes may have continued with this member's state, and are gone. Read the image, and call
+   * `Member.compared` later. The result of an earlier call is void. Absent: every region is in doubt.
+   */
+  readonly compare?: (() => void) | undefined;
+  /**
    * The state of this node's mirror, for the message with which this member begins to take part: RESUMED,
    * RECONNECTED, or nothing for a suspended mirror; and MARK for regions that its kernel may be writing and
    * `state` does not know.

@@ -109,8 +109,8 @@ export class Member {
 
   /**
    * Continues without the missing nodes, as soon as all members have received the hello that reports the
-   * timeout. A silent member has to join again. If a missing node may have continued with the state, every
-   * region is in doubt, and every table has to be reloaded.
+   * timeout. A silent member has to join again. If a missing node may have continued with the state, all that
+   * it may have written is in doubt, and every table has to be reloaded.
    */
   stopWaiting(): void {
     this.#agreement.stopWaiting();
@@ -176,6 +176,11 @@ export class Member {
    */
   found(inSync: RegionBitmap | null): void {
     this.#agreement.found(inSync);
+  }
+
+  /** Answers `MemberListener.compare` with the regions that are clean on the image. */
+  compared(untouched: RegionBitmap): void {
+    this.#agreement.compared(untouched);
   }
 
   /** Answers `MemberListener.found`: this node must not found the log. */

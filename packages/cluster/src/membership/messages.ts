@@ -20,6 +20,7 @@
 
 import { crc32 } from '@dmlog/bitmap';
 import { getU16, getU32, getU64, hexText, setU16, setU32, setU64 } from '../agreed/bytes.js';
+import { areRuns } from '../agreed/entries.js';
 import type { GroupMember, RingId } from '../group/contract.js';
 
 /** The version of the messages between nodes. */
@@ -198,6 +199,13 @@ export interface Hello {
   readonly wasOut: boolean;
   /** The sender does not wait for the nodes in `needs` any more. */
   readonly timedOut: boolean;
+  /** The sender knows {@link untouched}. Older daemons do not. */
+  readonly canCompare?: boolean;
+  /**
+   * Runs of regions that the sender has found clean on the image, in this round of hellos. They need not be
+   * all. Absent: it has not read the image.
+   */
+  readonly untouched?: Uint32Array | undefined;
 }
 
 /**
@@ -211,17 +219,19 @@ export interface Hello {
  * |     32 |    8 | sectors of the target                          |
  * |     40 |    4 | membersDigest                                       |
  * |     44 |    2 | number of nodes needed                         |
- * |     46 |    2 | 1: timed out, 2: was out of the group          |
+ * |     46 |    2 | flags: {@link HelloFlag}                       |
  * |     48 |   28 | agreed ring (u32, u64), position u64, hash 2×u32; without a state 0, but for the last ring u64 at 52 |
  * |     76 |    2 | number of undecided nodes                      |
  * |     78 |    2 | number of joiners                              |
  * |     80 |  5×n | node u32, reason u8                            |
  * |      … |  4×m | node needed u32                                |
  * |      … |  8×j | joiner u32, nonce u32                          |
+ * |      … | rest | with `COMPARED`: first region u32, length u32  |
  */
 export function encodeHello(hello: Hello): Uint8Array {
+  const runs = hello.untouched ?? [];
   const bytes = new Uint8Array(
-    HELLO_BYTES + 5 * hello.gone.size + 4 * hello.needs.length + 8 * hello.joiners.size,
+    HELLO_BYTES + 5 * hello.gone.size + 4 * hello.needs.length + 8 * hello.joiners.size + 4 * runs.length,
   );
   for (let i = 0; i < 16; i++) bytes[i] = Number.parseInt(hello.bootId.slice(2 * i, 2 * i + 2), 16);
   bytes[16] = hello.state === null ? 0 : 1;
@@ -232,7 +242,7 @@ export function encodeHello(hello: Hello): Uint8Array {
   setU64(bytes, 32, hello.geometry.targetSectors);
   setU32(bytes, 40, hello.membersDigest);
   setU16(bytes, 44, hello.needs.length);
-  setU16(bytes, 46, Number(hello.timedOut) | (Number(hello.wasOut) << 1));
+  setU16(bytes, 46, flagsOf(hello));
   setU16(bytes, 76, hello.undecided.length);
   setU16(bytes, 78, hello.joiners.size);
   setU64(bytes, 52, hello.lastRing);
@@ -257,10 +267,21 @@ export function encodeHello(hello: Hello): Uint8Array {
     setU32(bytes, at + 4, nonce);
     at += 8;
   }
+  for (const [i, word] of runs.entries()) setU32(bytes, at + 4 * i, word);
   return bytes;
 }
 
 const HELLO_BYTES = 80;
+const HelloFlag = { TIMED_OUT: 1, WAS_OUT: 2, CAN_COMPARE: 4, COMPARED: 8 } as const;
+
+function flagsOf({ timedOut, wasOut, canCompare, untouched }: Hello): number {
+  return (
+    (timedOut ? HelloFlag.TIMED_OUT : 0) |
+    (wasOut ? HelloFlag.WAS_OUT : 0) |
+    (canCompare === true ? HelloFlag.CAN_COMPARE : 0) |
+    (untouched === undefined ? 0 : HelloFlag.COMPARED)
+  );
+}
 
 /** Null for bytes that are no hello. */
 export function decodeHello(bytes: Uint8Array): Hello | null {
@@ -269,13 +290,17 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
   const needed = getU16(bytes, 44);
   const needsAt = HELLO_BYTES + 5 * count;
   const joinersAt = needsAt + 4 * needed;
-  if (bytes.byteLength !== joinersAt + 8 * getU16(bytes, 78)) return null;
+  const runsAt = joinersAt + 8 * getU16(bytes, 78);
+  const has = (flag: number): boolean => (getU16(bytes, 46) & flag) !== 0;
+  const words = (bytes.byteLength - runsAt) / 4;
+  if (words < 0 || !Number.isInteger(words) || (words > 0 && !has(HelloFlag.COMPARED))) return null;
+  const runs = Uint32Array.from({ length: words }, (_, i) => getU32(bytes, runsAt + 4 * i));
+  if (!areRuns(runs, getU32(bytes, 20))) return null;
   const gone = new Map<number, number>();
   for (let at = HELLO_BYTES; at < needsAt; at += 5) gone.set(getU32(bytes, at), bytes[at + 4] as number);
   const needs = Array.from({ length: needed }, (_, i) => getU32(bytes, needsAt + 4 * i));
   const joiners = new Map<number, number>();
-  for (let at = joinersAt; at < bytes.byteLength; at += 8)
-    joiners.set(getU32(bytes, at), getU32(bytes, at + 4));
+  for (let at = joinersAt; at < runsAt; at += 8) joiners.set(getU32(bytes, at), getU32(bytes, at + 4));
   const bootId = hexText(bytes, 0, 16);
   return {
     bootId,
@@ -300,8 +325,10 @@ export function decodeHello(bytes: Uint8Array): Hello | null {
     undecided: needs.slice(0, getU16(bytes, 76)),
     joiners,
     lastRing: getU64(bytes, 52),
-    timedOut: (getU16(bytes, 46) & 1) !== 0,
-    wasOut: (getU16(bytes, 46) & 2) !== 0,
+    timedOut: has(HelloFlag.TIMED_OUT),
+    wasOut: has(HelloFlag.WAS_OUT),
+    canCompare: has(HelloFlag.CAN_COMPARE),
+    untouched: has(HelloFlag.COMPARED) ? runs : undefined,
   };
 }
 

@@ -23,7 +23,7 @@ export class IoCompletions {
     const writer = core.image as ImageWriter;
     if (core.member === null) writer.readInVain();
     this.#group.during(effects, (member) => {
-      const { found, refusal, entries, problem } = writer.imageRead(image, errno, member, subject);
+      const { found, untouched, refusal, entries, problem } = writer.imageRead(image, errno, member, subject);
       effects.warning = problem ?? null;
       if (refusal !== undefined) {
         // Every daemon refuses this first leg. Refused like a start, the mirror can still be removed.
@@ -33,6 +33,8 @@ export class IoCompletions {
         // Another state may have been chosen while the image was read.
         if (member.phase !== 'founding') writer.forget();
         member.found(found);
+      } else if (untouched !== undefined) {
+        member.compared(untouched);
       } else if (entries !== undefined) {
         writer.adoptAfter(core.submit(entries));
       }

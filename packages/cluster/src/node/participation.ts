@@ -33,8 +33,8 @@ const REFUSED_RETRY_MS = 10_000;
 
 /**
  * A node that was out of the group waits this long for nodes that may have continued without it. They come
- * within a second or two if their daemons are restarted. Otherwise every region is in doubt, which costs a
- * full resync.
+ * within a second or two if their daemons are restarted. Otherwise all that they may have written is in
+ * doubt.
  */
 const MISSING_NODES_WAIT_MS = 10_000;
 
@@ -135,6 +135,7 @@ export class Participation {
     this.#ackRequestNumber = 0;
     const listener: MemberListener = {
       found: () => this.#found(),
+      compare: () => image?.compare(this.#effects as ClusterEffects),
       presence: (state) => {
         commits.includeInPresence();
         return this.#lifecycle.presence(state);

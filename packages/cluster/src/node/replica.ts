@@ -359,9 +359,9 @@ export class Replica {
 
   // Ends of I/O, and time
 
-  /** The image that is being read founds the log. The caller has to find out whether it fits the mirror. */
+  /** The caller has to find out whether the image that is being read fits the mirror. */
   get wantsSubject(): boolean {
-    return this.image?.isFounding === true;
+    return this.image?.wantsSubject === true;
   }
 
   /**

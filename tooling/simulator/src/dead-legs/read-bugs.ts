@@ -38,7 +38,7 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: gain a leg before the copy has ended (cluster)',
-    seed: 3_000_003,
+    seed: 3_000_009,
     file: 'packages/daemon/src/cluster/legs/shared-reads.ts',
     on: 'shared dead legs',
     needs: isDirect,

@@ -73,7 +73,6 @@ export class LabelFaults {
         return this.powerCut(name === 'move', true);
       case 'crash':
         this.#count(`node ${host.nodeId} crashes`);
-        this.#loseMember();
         host.crash();
         return this.#site.boot(host);
       case 'killDaemon':
@@ -81,7 +80,6 @@ export class LabelFaults {
         if (host.daemon === null || host.kernel.wide.reconnecting > 0) return;
         this.#count(`node ${host.nodeId}: the daemon dies`);
         coverage.saw('daemon death');
-        this.#loseMember();
         host.killDaemon(false);
         if (name === 'loseState') this.#loseState(host);
         return host.startDaemon();
@@ -101,12 +99,6 @@ export class LabelFaults {
       case 'down':
         return operator.down(host);
     }
-  }
-
-  /** A cluster may doubt all regions then. */
-  #loseMember(): void {
-    const { ledger, parameters } = this.#site;
-    ledger.isAllWritten ||= parameters.clustered;
   }
 
   /** Only of a whole mirror. No fault follows until it is whole again. */
@@ -141,7 +133,6 @@ export class LabelFaults {
     const { hosts, disks, otherDisks, random, ledger, coverage, harm, parameters } = site;
     this.#count(isMoved ? 'the power is cut, and the disks move to the other machine' : 'the power is cut');
     coverage.saw(isMoved ? 'disks moved to another machine' : 'power cut of all machines');
-    this.#loseMember();
     for (const host of hosts) host.crash();
     for (const disk of disks) disk.losePower(random);
     ledger.powerCut();

@@ -1,0 +1,75 @@
+import { RegionBitmap } from '@dmlog/bitmap';
+import { expect, it } from 'vitest';
+import { TAME_NETWORK } from '../src/group/chances.js';
+import type { SimulatedMember } from '../src/group/member.js';
+import { SimulatedNetwork } from '../src/group/network.js';
+import { randomFrom } from './group-random.js';
+import { GEOMETRY, MemberHost, REGIONS } from './member-host.js';
+
+const DISK = { ...GEOMETRY, kind: 'disk' } as const;
+
+/**
+ * The daemons of nodes 1 and 2 have died, and node 1 had region 7 marked. Node 3 has gone on, and has left.
+ * Now all three are back, node 3 without a state. `older`: that node's daemon cannot compare.
+ */
+function returned(older: number | null = null) {
+  const network = new SimulatedNetwork({ nodes: [1, 2, 3, 4], random: randomFrom(1), chances: TAME_NETWORK });
+  const world = { foundings: 0 };
+  const reads: number[] = [];
+  let nonces = 0;
+  const start = (nodeId: number, before?: MemberHost): MemberHost => {
+    const host = new MemberHost(network, world, nodeId, nodeId, ++nonces, DISK, before?.member.history);
+    if (nodeId !== older) host.compare = () => void reads.push(nodeId);
+    host.join();
+    return host;
+  };
+  const [one, two, three] = [start(1), start(2), start(3)] as const;
+  network.run(10_000);
+  one.mark([7]);
+  network.run(10_000);
+  for (const { group } of [one, two]) network.pauseMember(group as SimulatedMember);
+  for (const { group } of [one, two]) network.killMember(group as SimulatedMember);
+  network.run(10_000);
+  three.group?.leaveNow();
+  network.run(10_000);
+  const back = [start(1, one), start(2, two)] as const;
+  network.run(10_000);
+  const hosts = [...back, start(3)];
+  network.run(10_000);
+  const imageShows = (dirty: number): void => {
+    const clean = new RegionBitmap(REGIONS);
+    clean.fill(true);
+    clean.clear(dirty);
+    back[0].member.compared(clean);
+    back[0].flush();
+    network.run(10_000);
+  };
+  return { network, hosts, reads, start, imageShows };
+}
+
+const doubtsOf = ({ state }: MemberHost): number[] =>
+  Array.from({ length: REGIONS }, (_, region) => region).filter((region) => state.stale.get(region));
+
+it('all members doubt what one of them finds dirty on the image, and what their state has dirty', () => {
+  const { hosts, reads, imageShows } = returned();
+  expect(reads).toEqual([1]);
+  expect(hosts.map(({ member }) => member.phase)).toEqual(Array(3).fill('introducing'));
+  imageShows(5);
+  expect(hosts.map(doubtsOf)).toEqual(Array(3).fill([5, 7]));
+  expect(new Set(hosts.map(({ state }) => state.hash.high)).size).toBe(1);
+});
+
+it('the image is read again after the members have changed', () => {
+  const { network, hosts, reads, start, imageShows } = returned();
+  const all = [...hosts, start(4)];
+  network.run(10_000);
+  expect(reads).toEqual([1, 1]);
+  imageShows(6);
+  expect(all.map(doubtsOf)).toEqual(Array(4).fill([6, 7]));
+});
+
+it.each([1, 2, 3])('all regions are in doubt if the daemon of node %i is older', (older) => {
+  const { hosts, reads } = returned(older);
+  expect(reads).toEqual([]);
+  expect(hosts.map(({ state }) => state.stale.count)).toEqual(Array(3).fill(REGIONS));
+});
