@@ -139,6 +139,7 @@ export class ServedLegs implements WatchedMirror {
             probe,
             checkHotWrites: () => init.checkHotWrites?.(),
             failedLegs: () => this.#unsoundLegs,
+            recordUnflushed: (deviceNumber) => this.#recordUnflushed([deviceNumber]),
             // The kernel resets them at a second full count.
             mayLackLetters: () => this.#fullCounts > 1,
             again: (seq, port) => init.whenServed(() => init.reply(seq, port, Errno.EAGAIN)),
@@ -366,10 +367,14 @@ export class ServedLegs implements WatchedMirror {
   /** A leg reports lost writes once. If the daemon's own flush has met them, no letter names that leg. */
   flushFailed(failure: Error): void {
     if (!(failure instanceof LostWritesError)) return;
-    this.unflushedLegs = [...new Set([...this.unflushedLegs, ...failure.legs])];
     if (failure.legs.length === 0) this.survivors?.giveUp();
-    else this.survivors?.update();
+    else this.#recordUnflushed(failure.legs);
     if (this.failover === null && this.labelled !== undefined) this.#recordFailed();
+  }
+
+  #recordUnflushed(deviceNumbers: readonly string[]): void {
+    this.unflushedLegs = [...new Set([...this.unflushedLegs, ...deviceNumbers])];
+    this.survivors?.update();
   }
 
   /** The failed legs stay in the table. The record keeps `refresh` and `up` from copying from them. */

@@ -22,6 +22,8 @@ interface SurvivorCheckInit {
   readonly checkHotWrites: () => Promise<void> | undefined;
   /** `major:minor` of the legs that have failed I/O of the daemon, which no letter shows. */
   readonly failedLegs: () => readonly string[];
+  /** Adds a leg to {@link failedLegs}: it reports a lost cache only once. */
+  readonly recordUnflushed: (deviceNumber: string) => void;
   /** The kernel may have reset the letters of this table. */
   readonly mayLackLetters: () => boolean;
   /** Has the kernel repeat a request. */
@@ -37,8 +39,6 @@ export class SurvivorCheck {
   readonly #init: SurvivorCheckInit;
   /** `major:minor` of the legs whose letters show no failure. Null: the check has not ended. */
   #alive: readonly string[] | null = null;
-  /** A leg reports a lost cache only once, so these count for the rest of the table's life. */
-  readonly #unflushed: string[] = [];
   #checking: Promise<string[] | undefined> | null = null;
   #isVoid = false;
 
@@ -80,7 +80,7 @@ export class SurvivorCheck {
     const { disk, failedLegs, mayLackLetters } = this.#init;
     const { legs } = disk;
     if (this.#alive === null || legs === null) return;
-    const failed = [...failedLegs(), ...this.#unflushed];
+    const failed = failedLegs();
     const alive = this.#alive.filter((number) => !failed.includes(number));
     const table = legs.devices.slice(0, legs.inTable);
     const isAlive = ({ deviceNumber }: RecordedLeg): boolean => alive.includes(deviceNumber ?? '');
@@ -100,12 +100,11 @@ export class SurvivorCheck {
 
   /** Never rejects. Empty for a device that is being removed. */
   async #findAlive(complete: readonly RecordedLeg[]): Promise<string[]> {
-    const { uuid, disk, probe, checkHotWrites } = this.#init;
+    const { uuid, disk, probe, checkHotWrites, recordUnflushed } = this.#init;
     const flush = (leg: RecordedLeg): Promise<void> =>
       probe.flush([leg]).catch(() => {
-        this.#unflushed.push(leg.deviceNumber ?? '');
         disk.distrust(0, 0);
-        this.update();
+        recordUnflushed(leg.deviceNumber ?? '');
       });
     try {
       await checkHotWrites();

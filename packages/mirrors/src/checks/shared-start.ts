@@ -2,7 +2,7 @@
 
 import { sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
-import type { Connection } from '@dmlog/control';
+import type { Connection, DaemonStatus, LogStatus } from '@dmlog/control';
 import { knowsRegions } from '@dmlog/control/internal';
 import { staleReason } from '@dmlog/legs';
 import type { ImageRecord } from '@dmlog/log';
@@ -79,18 +79,19 @@ export async function requireVerifiedTable(
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<void> {
-  const { signal } = environment;
-  let refusal: string | null = null;
-  for (const until = performance.now() + JOINED_MS_MAX; performance.now() < until && !signal.aborted; ) {
-    const answer = await connect()
-      .status()
-      .catch(() => null);
-    const log = answer?.status.logs.find((one) => one.uuid === uuid && one.state !== 'constructed');
-    refusal = log?.cluster?.refusal ?? null;
-    if (refusal !== null) break;
-    if (log !== undefined && knowsRegions(log) && log.cluster?.hasUnverifiedTable !== true) return;
-    await sleep(POLL_MS, { signal });
-  }
+  const log = await awaitLog(
+    uuid,
+    () =>
+      connect()
+        .status()
+        .catch(() => null),
+    environment,
+    (one) =>
+      one.state !== 'constructed' &&
+      (one.cluster?.refusal != null || (knowsRegions(one) && one.cluster?.hasUnverifiedTable !== true)),
+  );
+  const refusal = log?.cluster?.refusal ?? null;
+  if (log !== null && refusal === null) return;
   await removeAgain(name, environment);
   throw new CommandFailure(
     ExitCode.NOT_DONE,
@@ -155,14 +156,23 @@ async function comesUp(name: string, environment: MirrorEnvironment): Promise<bo
 export async function otherMembers(
   uuid: string,
   connection: Connection,
-  { signal }: MirrorEnvironment,
+  environment: MirrorEnvironment,
 ): Promise<number[] | null> {
+  const isJoined = (log: LogStatus) => log.state === 'live' && log.cluster !== undefined && knowsRegions(log);
+  const { cluster } = (await awaitLog(uuid, () => connection.status(), environment, isJoined)) ?? {};
+  return cluster?.members.map(({ nodeId }) => nodeId).filter((id) => id !== cluster.nodeId) ?? null;
+}
+
+/** The status of the log, as soon as it `isDue`. Null: the time for a join is over. */
+async function awaitLog(
+  uuid: string,
+  ask: () => Promise<{ readonly status: DaemonStatus } | null>,
+  { signal }: MirrorEnvironment,
+  isDue: (log: LogStatus) => boolean,
+): Promise<LogStatus | null> {
   for (const until = performance.now() + JOINED_MS_MAX; performance.now() < until && !signal.aborted; ) {
-    const { logs } = (await connection.status()).status;
-    const { cluster } =
-      logs.find((log) => log.uuid === uuid && log.state === 'live' && knowsRegions(log)) ?? {};
-    if (cluster !== undefined)
-      return cluster.members.map(({ nodeId }) => nodeId).filter((id) => id !== cluster.nodeId);
+    const log = (await ask())?.status.logs.find((one) => one.uuid === uuid && isDue(one));
+    if (log !== undefined) return log;
     await sleep(POLL_MS, { signal });
   }
   return null;
