@@ -75,6 +75,17 @@ describe('failed legs', () => {
   });
 
   it.each([
+    ['AB', [''], null],
+    ['AB', ['a', 'b'], 'A|b'],
+    ['ABC', ['a'], 'C|ab'],
+    ['AB', ['a'], 'leg a has failed, and no other leg has all data and a current copy of the log'],
+  ])('%s, where b has lost its copy of the log and nodes report %j: %s', (text, failed, next) => {
+    const legs = legsOf(text);
+    const reports = failed.map((some) => reportOf(legs, some));
+    expect(textOf(planDrop(legs, reports, 7, ['b']))).toBe(next);
+  });
+
+  it.each([
     ['AB', [{ b: false }, { b: false }], 'leg a has failed, and no node reaches b'],
     ['AB', [{ b: false }, {}], 'leg a has failed, and no node reaches b'],
     ['AB', [{ b: false }, { b: true }], 'B|a'],

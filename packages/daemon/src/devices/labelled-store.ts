@@ -110,6 +110,10 @@ class LabelledMirror implements LabelledLegs {
     return this.copies.failedLegs;
   }
 
+  get droppedLegs(): string[] {
+    return this.copies.droppedLegs;
+  }
+
   readonly look = (deviceNumber: string): Promise<NamedLeg> => this.#finder.probe(deviceNumber);
 
   readonly find: LabelledLegs['find'] = async ({ identity, deviceNumber }) =>

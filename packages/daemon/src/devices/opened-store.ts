@@ -125,6 +125,8 @@ export interface LabelledLegs {
   readonly unnamed?: ReadonlySet<string>;
   /** The legs that had left the epoch when the image was last read. */
   readonly leftLegs?: readonly string[];
+  /** See `LogCopies.droppedLegs`. */
+  readonly droppedLegs?: readonly string[];
   /** Probes a device. Rejects if it is gone, or not known to be a leg. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** The number of the device with the leg's label, or null. Writes nothing. */

@@ -48,11 +48,14 @@ export const withAllCopied = (legs: SharedLegs): SharedLegs => ({
  * Drops the legs that have failed on one node, or that most nodes cannot reach. Reports are not added up: two
  * nodes may each have lost another leg. A leg that no node reaches is no survivor (rule: the survivor proves
  * that it works). Null: no leg has failed.
+ *
+ * @param withoutLog labelled legs that have lost their copy of the log. They are no survivors either.
  */
 export function planDrop(
   legs: SharedLegs,
   reports: readonly Report[],
   now: number,
+  withoutLog: readonly string[] = [],
 ): SharedLegs | string | null {
   const isOutOfReach = (leg: SharedLeg): boolean =>
     2 * reports.filter((report) => reachOf(report, legs, leg) === false).length > reports.length;
@@ -60,11 +63,16 @@ export function planDrop(
     ...reports.map(({ failed }) => legs.used.filter(({ identity }) => failed.includes(identity))),
     legs.used.filter(isOutOfReach),
   ].filter((dead) => dead.length > 0);
-  const lost = losses.find((dead) => legs.used.some((leg) => !dead.includes(leg) && isComplete(leg)));
-  if (lost === undefined)
+  const outdated = legs.used.filter(({ identity }) => withoutLog.includes(identity));
+  const lost = losses
+    .map((dead) => [...new Set([...dead, ...outdated])])
+    .find((dead) => legs.used.some((leg) => !dead.includes(leg) && isComplete(leg)));
+  if (lost === undefined) {
+    const needed = outdated.length === 0 ? 'all data' : 'all data and a current copy of the log';
     return losses[0] === undefined
       ? null
-      : `leg ${namesOf(losses[0])} has failed, and no other leg has all data`;
+      : `leg ${namesOf(losses[0])} has failed, and no other leg has ${needed}`;
+  }
   const unproved = legs.used.filter((leg) => {
     const found = reports.map((report) => reachOf(report, legs, leg));
     return !lost.includes(leg) && found.includes(false) && !found.includes(true);

@@ -132,6 +132,11 @@ export class LogCopies {
     return [...(this.#session?.failed.keys() ?? [])];
   }
 
+  /** As of the last read or write: the legs that have left the epoch. Only a member can let them in again. */
+  get droppedLegs(): string[] {
+    return this.#known?.legs.flatMap(({ id, state }) => (state === 'out' ? id : [])) ?? [];
+  }
+
   /** As of the last read or write: the first of these legs has no current copy, and a complete one has. */
   hasBetterFirst([first, ...others]: readonly (string | null)[]): boolean {
     const session = this.#session;

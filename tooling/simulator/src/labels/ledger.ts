@@ -59,6 +59,11 @@ export class LabelLedger extends Ledger {
     return this.#members.filter(({ state }) => state !== 'dead');
   }
 
+  /** No disk that lives has the last settled epoch. */
+  get isLastCopyDead(): boolean {
+    return this.members.every((disk) => this.#wasLeftBehind(disk));
+  }
+
   #look(): void {
     const { disks } = this.#subject;
     const witnesses = this.#subject.witnesses();

@@ -324,7 +324,7 @@ export class LabelWorld implements FaultSite {
     const { mapper } = host;
     // The last complete leg is dead or was pulled, or the last copy of the log is: only a new start helps.
     const lacksSource =
-      ledger.members.length === 0 || this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
+      ledger.isLastCopyDead || this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
     if (lacksSource && harm.sound.length === 0 && random.chance(0.2))
       return this.#faults.powerCut(false, false);
     if (!mapper.isOpen || mapper.isBusy || this.hosts.some(({ command }) => command !== null)) return;

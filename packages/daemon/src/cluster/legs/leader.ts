@@ -42,6 +42,8 @@ export interface Situation {
   readonly hadLegs: boolean;
   /** Regions that a new leg with these identities does not lack. Absent or null: it lacks all. */
   readonly unwritten?: (added: readonly string[]) => RegionBitmap | null;
+  /** Labelled legs that have lost their copy of the log. The next legs have to include another one. */
+  readonly withoutLog?: readonly string[];
   /** Monotonic. */
   readonly nowMs: number;
   /** Since 1970. */
@@ -136,6 +138,12 @@ export class LegLeader {
     return image?.keeper?.hasRecord === true && !image.record.isToChange;
   }
 
+  /** A write that is under way may still cost a labelled leg its copy of the log. */
+  get #mayCommit(): boolean {
+    const { image, parameters } = this.#replica;
+    return this.#isRecorded && (parameters.labelled !== true || image?.isQuiet === true);
+  }
+
   #read(nowMs: number): void {
     const before = this.#legs;
     this.#legs = sharedOf(this.#replica.image?.record.legs ?? null);
@@ -147,10 +155,10 @@ export class LegLeader {
   #advance(recorded: SharedLegs, now: Situation, isRecorded: boolean): void {
     const change = this.#change;
     if (change?.phase === 'doubting') {
-      if (!isRecorded || !change.isDone()) return;
+      if (!this.#mayCommit || !change.isDone()) return;
       // The write of the doubts may have shown a dead leg, which the change was to rely on.
       const failed = dueToDrop(recorded, [now.ownReport, ...now.reports.values()]);
-      if (!failed.some(({ identity }) => keyOf(change.next).includes(identity)))
+      if (!failed.some(({ identity }) => keyOf(change.next).includes(identity)) && keepsLog(change.next, now))
         return this.#commit(change.id, change.next);
     }
     if (change?.phase === 'recording') {
@@ -162,19 +170,20 @@ export class LegLeader {
     // A halt does not put this off: kernels write until they have followed it.
     if (isRecorded && legs.used.some((leg, i) => leg !== recorded.used[i])) this.#record(legs);
     if (next === null) this.#change = null;
-    else this.#halt(legs, next, now, this.#isRecorded);
+    else this.#halt(legs, next, now);
   }
 
   /** The legs to change to, if that can be done now. */
   #plan(legs: SharedLegs, now: Situation): SharedLegs | null {
     const reports = [...now.state.nodes.keys()].flatMap((nodeId) => now.reports.get(nodeId) ?? []);
-    const drop = planDrop(legs, reports, now.seconds);
+    const drop = planDrop(legs, reports, now.seconds, now.withoutLog);
     const blocker = this.#findBlocker(now);
     if (typeof drop === 'string') this.#obstacle = { why: drop, isLasting: true };
     else this.#obstacle = drop !== null || reports.some(({ wish }) => wish !== null) ? blocker : null;
     if (blocker !== null) return null;
     if (drop !== null && typeof drop !== 'string') return drop;
-    return requested(legs, reports) ?? this.#planReturn(legs, reports, now.nowMs);
+    const next = requested(legs, reports);
+    return next !== null && keepsLog(next, now) ? next : this.#planReturn(legs, reports, now.nowMs);
   }
 
   #findBlocker(now: Situation): Directive['obstacle'] {
@@ -198,7 +207,7 @@ export class LegLeader {
     return back.length === 0 ? null : withLegsBack(legs, back);
   }
 
-  #halt(legs: SharedLegs, next: SharedLegs, now: Situation, isRecorded: boolean): void {
+  #halt(legs: SharedLegs, next: SharedLegs, now: Situation): void {
     const { state, reports, nowMs } = now;
     const change = this.#change;
     const nodes = [...state.nodes.keys()];
@@ -213,7 +222,7 @@ export class LegLeader {
     const isQuiesced = [...state.nodes.values()].every(
       ({ nodeId, marks }) => reports.get(nodeId)?.halted === id && (copy === null || marks.count === 0),
     );
-    if (isQuiesced && isRecorded) {
+    if (isQuiesced && this.#mayCommit) {
       if (copy === null) return this.#commit(id, next);
       const added = next.used.map(({ identity }) => identity).filter((leg) => !keyOf(legs).includes(leg));
       const isDone = doubtLacking(this.#replica, copy === 'all', now.unwritten?.(added));
@@ -236,6 +245,10 @@ export class LegLeader {
     this.wantsStep = true;
   }
 }
+
+/** Only a leg with a current copy of the log can give one to the others (rule: a copy leaves by an epoch). */
+const keepsLog = ({ used }: SharedLegs, { withoutLog = [] }: Situation): boolean =>
+  used.some((leg) => leg.staleSince === null && !withoutLog.includes(leg.identity));
 
 /** The first request that can be met: every node has to reach a leg that is added. */
 function requested(legs: SharedLegs, reports: readonly Report[]): SharedLegs | null {

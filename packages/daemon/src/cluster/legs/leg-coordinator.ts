@@ -383,6 +383,8 @@ export class LegCoordinator {
       hadLegs: this.#lastWithLegs !== null || this.#follower.followed !== null,
       agreed: this.#log.agreed,
       unwritten: (added) => this.devices.labelled?.unwritten(added) ?? null,
+      // Before this node has read the image as its writer, it may know an earlier epoch.
+      withoutLog: host.replica.image?.keeper == null ? [] : (this.devices.labelled?.droppedLegs ?? []),
       nowMs: performance.now(),
       seconds: Math.floor(Date.now() / 1000),
     });

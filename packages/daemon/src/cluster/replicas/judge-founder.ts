@@ -46,7 +46,9 @@ export function judgeFounder(
     if (
       coordinator !== null &&
       doubt?.rightFirst !== undefined &&
-      !isLvmUuid((await founder.mapperDevice())?.uuid)
+      !isLvmUuid((await founder.mapperDevice())?.uuid) &&
+      // Otherwise another node has founded the log meanwhile, and its writes have spoilt these reads.
+      replica.member?.phase === 'founding'
     ) {
       const { ask, actAlone: act } = coordinator.devices;
       await stopStart({ ask, act }, logger, { uuid, why: doubt.reason, rightFirst: doubt.rightFirst });
