@@ -39,7 +39,8 @@ async function withDisk<Result>(
  * Zeroes the places where the disk, or the mirror on it, could show a signature. Returns whether the disk holds
  * anything else, judging by samples.
  */
-export function wipeDisk({ number, sizeBytes }: Disk, label: Label): Promise<boolean> {
+export function wipeDisk(device: Disk, label: Label): Promise<boolean> {
+  const { number, sizeBytes } = device;
   const start = label.dataOffsetSectors * SECTOR_BYTES;
   const end = start + label.lengthSectors * SECTOR_BYTES;
   const spans: Span[] = [[Math.max(0, wholeBlocks(sizeBytes) - MIB), sizeBytes]];
@@ -62,7 +63,10 @@ export function wipeDisk({ number, sizeBytes }: Disk, label: Label): Promise<boo
       for (let at = from; at < to; at += MIB) {
         const length = Math.min(MIB, to - at);
         if (await isZeros(at, length)) continue;
-        hasData = true;
+        // An interrupted command may have left a part of a label, and nothing else.
+        hasData ||=
+          at > 0 ||
+          Buffer.compare(buffer.subarray(0, COPY_BLOCK_BYTES), protectionOf(sectorsOf(device))) !== 0;
         await disk.write(zeros.subarray(0, length), at);
       }
     for (let i = 0; i < SAMPLES && !hasData; i++)
@@ -73,13 +77,18 @@ export function wipeDisk({ number, sizeBytes }: Disk, label: Label): Promise<boo
 
 const wholeBlocks = (bytes: number): number => Math.floor(bytes / COPY_BLOCK_BYTES) * COPY_BLOCK_BYTES;
 
+const sectorsOf = ({ sizeBytes, sectorBytes = SECTOR_BYTES }: Disk): number =>
+  Math.floor(sizeBytes / sectorBytes);
+
+function protectionOf(sectors: number): Uint8Array {
+  const head = alignedBuffer(COPY_BLOCK_BYTES);
+  encodeProtection(head, sectors);
+  return head;
+}
+
 /** Labels a disk that was wiped. `content`: its first copy of the log, if it is to be a member at once. */
-export function labelDisk(
-  { number, sizeBytes, sectorBytes = SECTOR_BYTES }: Disk,
-  label: Label,
-  content: CopyContent | null,
-): Promise<void> {
-  return withDisk(number, (disk) => labelOpenDisk(disk, Math.floor(sizeBytes / sectorBytes), label, content));
+export function labelDisk(device: Disk, label: Label, content: CopyContent | null): Promise<void> {
+  return withDisk(device.number, (disk) => labelOpenDisk(disk, sectorsOf(device), label, content));
 }
 
 /** The same for an open disk. `sectors` is its size in its own logical sectors. */
@@ -90,9 +99,7 @@ export async function labelOpenDisk(
   content: CopyContent | null,
 ): Promise<void> {
   for (const { bytes, position } of content?.pieces ?? []) await disk.write(bytes, position);
-  const head = alignedBuffer(COPY_BLOCK_BYTES);
-  encodeProtection(head, sectors);
-  await disk.write(head, 0);
+  await disk.write(protectionOf(sectors), 0);
   await writeFirstLabel(disk, { ...label, sequence: 0 }, alignedBuffer);
 }
 
