@@ -126,6 +126,22 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: 'true',
   },
   {
+    name: 'a clustered table stays after its failed FLUSH',
+    seed: 8_761_051,
+    on: 'shared labels',
+    file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
+    find: '!steering.failsFlush',
+    replace: 'false',
+  },
+  {
+    name: 'a part of a label counts as old data',
+    seed: 8_760_306,
+    on: 'shared labels',
+    file: 'packages/mirrors/src/labels/format.ts',
+    find: 'at > 0 ||',
+    replace: 'true ||',
+  },
+  {
     name: 'a lone leg starts without a witness',
     seed: 7_000_002,
     on: 'labels',

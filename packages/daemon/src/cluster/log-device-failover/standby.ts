@@ -89,15 +89,10 @@ export class SharedStandby {
     return this.outage?.state === 'memory' ? (this.#saved?.failedLog?.since ?? null) : null;
   }
 
-  /**
-   * After a failed FLUSH the kernel holds writes until it has another table. The next FLUSH would succeed.
-   */
-  get wantsReload(): boolean {
-    const { replica } = this.#init.host;
-    if (!replica.hasFailedFlush || replica.mayHaveLostWrites || this.#init.coordinator?.isOn !== true)
-      return false;
+  /** The writer has the image on its device, or all nodes go on without it. */
+  get answersFlushes(): boolean {
     const image = this.#votes.get(this.#seen.writer)?.image;
-    return replica.member?.disk.failed === 0 && (image === 'memory' || image === 'current');
+    return image === 'memory' || image === 'current';
   }
 
   /**

@@ -213,8 +213,17 @@ export class ReplicaHost {
     if (steering.holdsMarks || this.io.interrupted?.isComparing === true) return false;
     const isIdle = steering.wasDeniedWork && steering.recoveryHolds.size === 0 && state.hasWork();
     const isWanted = isIdle || this.#marksUnknown || state.needReload.has(member.self.nodeId);
-    const isStuck = this.coordinator?.wantsRetry === true || this.standby?.wantsReload === true;
+    const isStuck = this.coordinator?.wantsRetry === true || this.#isLogBack;
     return (isWanted || isStuck) && this.coordinator?.holdsReload !== true;
+  }
+
+  /** After a failed FLUSH the kernel holds writes until it has another table. The next FLUSH would succeed. */
+  get #isLogBack(): boolean {
+    const { hasFailedFlush, mayHaveLostWrites, member, parameters, steering } = this.replica;
+    if (!hasFailedFlush || mayHaveLostWrites || this.coordinator?.isOn !== true) return false;
+    const answersFlushes =
+      this.standby?.answersFlushes ?? (parameters.labelled === true && !steering.failsFlush);
+    return member?.disk.failed === 0 && answersFlushes;
   }
 
   /** The nodes of a log reload their tables in turn, lowest id first. */
