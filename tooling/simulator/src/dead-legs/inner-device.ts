@@ -129,6 +129,8 @@ export abstract class InnerDevice<Table extends { readonly line: string }> {
     const untilMs = site.nowMs + ORPHAN_MS_MAX;
     if (this.#deaths > deaths && site.random.chance(0.5))
       yield () => site.nowMs > untilMs || this.isWorstMoment(kernel.live !== table);
+    // The kernel gives a name to one device only.
+    while (verb === 'create' && this.#isBeingMade) yield () => !this.#isBeingMade;
     const isRefused = (this.live === null) !== (verb === 'create');
     const result = isRefused ? new DmsetupError(`cannot ${verb} ${this.name}`) : yield* body();
     const state = `${this.isSuspended ? 'suspended, ' : ''}${this.live?.line ?? 'gone'}`;
@@ -138,6 +140,10 @@ export abstract class InnerDevice<Table extends { readonly line: string }> {
 
   /** For a command whose daemon is dead. */
   protected abstract isWorstMoment(hasMirrorChanged: boolean): boolean;
+
+  get #isBeingMade(): boolean {
+    return this.live === null && this.#inactive !== null;
+  }
 
   *#create(line: string): Body<string | Error> {
     const result = yield* this.#load(line);
