@@ -13,6 +13,8 @@ const lab = useLab();
 const ROUNDS = Number(process.env['DMLOG_LABELLED_ROUNDS'] ?? 0);
 const STREAM_MIB = 64;
 const WRITTEN = 8 << 20;
+/** For less than 50 ms a recent dm-delay spins, and takes the one processor from the daemon. */
+const DISK_MS = 60;
 
 const UNASKED = ROUNDS > 0 ? null : 'takes minutes, and an idle machine: set DMLOG_LABELLED_ROUNDS';
 
@@ -64,19 +66,19 @@ describeUnless(UNASKED, { optional: true })('a labelled mirror', () => {
     await rig.ctl(
       'mirror create bare --leg /dev/mapper/c /dev/mapper/d --log /dev/mapper/log --sync nosync --direct-reads',
     );
-    for (const name of names) await rig.delay(name, 4);
+    for (const name of names) await rig.delay(name, DISK_MS);
     const script = `for region in $(seq 0 3 110); do for mirror in m bare; do echo $mirror $(dd if=/dev/zero of=/dev/mapper/$mirror bs=4k count=1 seek=$((region * 128)) oflag=direct 2>&1 | sed -n 's/.*copied, \\(\\S*\\) s.*/\\1/p'); done; done`;
     const lines = (await rig.machine.run(script)).stdout.trim().split('\n');
     const [labelled = 0, bare = 0] = ['m', 'bare'].map((mirror) => {
       const times = lines
         .flatMap((line) => (line.startsWith(`${mirror} `) ? 1000 * Number(line.split(' ')[1]) : []))
         .sort((a, b) => a - b);
-      expect(times.filter((ms) => ms >= 8)).toHaveLength(37);
+      expect(times.filter((ms) => ms >= 2 * DISK_MS)).toHaveLength(37);
       console.log(`${mirror}: least ${times[0]} ms, median ${times[18]} ms`);
       return times[18] as number;
     });
-    // A further write in a row would add 4 ms.
-    expect(labelled - bare).toBeLessThan(2);
+    // A further write in a row would add the time of a disk.
+    expect(labelled - bare).toBeLessThan(DISK_MS / 2);
     await rig.machine.powerCut();
   });
 

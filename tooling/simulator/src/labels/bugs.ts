@@ -192,7 +192,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a reload calls a leg complete that has lost its copy',
-    seed: 7_700_437,
+    seed: 7_700_115,
     given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS],
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
