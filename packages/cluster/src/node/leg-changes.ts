@@ -2,9 +2,14 @@
 
 import { RegionBitmap } from '@dmlog/bitmap';
 import { EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
+import type { ImageWriter } from '../image/image-writer.js';
+import type { Member } from '../membership/member.js';
 import type { Replica } from './replica.js';
 
-type ReplicaView = Pick<Replica, 'member' | 'state' | 'image' | 'mirror'>;
+interface ReplicaView extends Pick<Replica, 'state' | 'mirror'> {
+  readonly member: Pick<Member, 'self' | 'committed' | 'submit'> | null;
+  readonly image: Pick<ImageWriter, 'record'> | null;
+}
 
 /**
  * The writer makes regions dirty that a leg lacks: all for a new leg, else those that missing legs have
