@@ -1,17 +1,27 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Replica } from '@dmlog/cluster';
+import { Presence } from '@dmlog/cluster/internal';
 import { fencingTroubles } from '@dmlog/control/internal';
 import { RequestType } from '@dmlog/protocol';
+import pino from 'pino';
 import { describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
+import { ReplicaControls } from '../../cluster/src/node/replica-controls.js';
 import { operatorMethods } from '../src/admin/methods.js';
 import type { Operable } from '../src/admin/operable.js';
 import { type ConfirmFenced, confirmationOf } from '../src/cluster/fencing/fencing.js';
+import { FenceGate } from '../src/cluster/fencing/gate.js';
 import { Losses } from '../src/cluster/fencing/losses.js';
 import { parseConfig } from '../src/config/load.js';
 import { clusterOf, replyTo } from './cluster-nodes.js';
 import { ask, becomes, expectOk, isLive, KINDS, Machines, value, write } from './clustered-machines.js';
 import { errnoOf, type Kernel, u64s, values } from './kernel.js';
+
+interface Gated {
+  readonly steering: ReplicaControls;
+  readonly gate: FenceGate;
+}
 
 const byHand = ({ daemon }: Kernel, node: number): unknown =>
   operatorMethods(daemon.operable as Operable, () => daemon.status())['fenced']?.({ node });
@@ -142,6 +152,40 @@ it.each([
   losses.lose(3, ring);
   for (const loss of asked) losses.settle(loss);
   expect(losses.open).toMatchObject([{ nodeId: 3 }]);
+});
+
+it('on used disks no mark is answered until a lost writer is back, and its write has ended', () => {
+  const nodes = new Map<number, { presence: Presence }>();
+  const [lost, other] = [1, 2].map(() => {
+    const steering = new ReplicaControls();
+    const member = { ring: { seq: 8 }, ringNodes: [2, 3] };
+    const replica = { steering, member, operational: true, state: { nodes } } as unknown as Replica;
+    const host = { uuid: 'm', replica, hasUsedDisks: true, wake() {}, hurryReload() {} };
+    const logger = pino({ level: 'silent' });
+    return {
+      steering,
+      gate: new FenceGate({ host, losses: new Losses(), kept: null, logger, onLoss() {}, onClose() {} }),
+    };
+  }) as [Gated, Gated];
+  const holdsAfterNotes = (): boolean => {
+    for (const note of lost.steering.notes.take(false))
+      other.steering.notes.hear({ nodeId: 1, pid: 1 }, note);
+    other.gate.afterStep();
+    return other.steering.holdsMarks;
+  };
+  other.steering.onRing([1]);
+  expect(holdsAfterNotes()).toBe(true);
+  let endWrite = (): void => {};
+  lost.gate.beforeRing({
+    isWriting: true,
+    whenWritten: (run) => {
+      endWrite = run;
+    },
+  });
+  nodes.set(1, { presence: Presence.LIVE });
+  expect(holdsAfterNotes()).toBe(true);
+  endWrite();
+  expect(holdsAfterNotes()).toBe(false);
 });
 
 it('a fence command gets node and time, and confirms by its exit code', async () => {

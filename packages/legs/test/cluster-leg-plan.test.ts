@@ -75,7 +75,7 @@ describe('failed legs', () => {
   });
 
   it.each([
-    ['AB', [''], null],
+    ['AB', [''], 'A|b'],
     ['AB', ['a', 'b'], 'A|b'],
     ['ABC', ['a'], 'C|ab'],
     ['AB', ['a'], 'leg a has failed, and no other leg has all data and a current copy of the log'],

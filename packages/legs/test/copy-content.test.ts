@@ -21,7 +21,11 @@ describe.for([0, 24_576, 57_343, regionCountOf(LAYOUT) - 1])(
 
     it('counts as written if all images have it', () => {
       const content = marked();
-      expect(content.merge([marked()])).toMatchObject([{ position: writtenAtOf(LAYOUT) + block }]);
+      expect(content.merge([marked()])).toEqual([]);
+      const cleaned = new Uint8Array(content.image.byteLength).fill(0xff);
+      expect(content.takeDue(cleaned, [0, cleaned.byteLength], 1)).toMatchObject([
+        { position: writtenAtOf(LAYOUT) + block },
+      ]);
       expect([content.written.count, content.written.get(region)]).toEqual([1, true]);
     });
 

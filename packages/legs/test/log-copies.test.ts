@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { firstContent } from '../src/labels/copy-content.js';
 import type { Label } from '../src/labels/label.js';
 import { type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
-import { IMAGE_AT, legBytesOf } from '../src/labels/layout.js';
+import { IMAGE_AT, legBytesOf, writtenAtOf } from '../src/labels/layout.js';
 import { type CopiesAccess, LogCopies } from '../src/labels/log-copies.js';
 
 const LAYOUT = { dataOffsetSectors: 4096, lengthSectors: 64, regionSectors: 8 };
@@ -143,4 +143,116 @@ it('a first write without a leg never leaves its region written and clean', asyn
   image[BITMAP_OFFSET] = 0xfe;
   await expect(copies.write(image, [0, image.byteLength], 1)).rejects.toThrow();
   expect([isCleanIn((await copies.read()).image, 0), copies.written?.get(0)]).toEqual([true, false]);
+});
+
+const DATA_AT = LAYOUT.dataOffsetSectors * 512;
+const REGION_BYTES = LAYOUT.regionSectors * 512;
+
+/** Legs whose data is filled with these bytes. 0 is a blank disk. `writes`: the leg and position of each write. */
+async function filledLegs(fills: readonly number[], isClustered: boolean) {
+  const writes: [string, number][] = [];
+  const disks = await Promise.all(
+    LEGS.map(async (leg, i): Promise<RawDisk> => {
+      const disk = await newLeg(leg, { ...LABEL, isClustered, hasOldData: fills[i] !== 0 });
+      await disk.write(allocate(8 * REGION_BYTES).fill(fills[i] as number), DATA_AT);
+      return {
+        ...disk,
+        write: (source, at) => disk.write(source, at).then(() => void writes.push([leg[0] as string, at])),
+      };
+    }),
+  );
+  const copies = await newCopies(undefined, { openLegs: async () => disks });
+  await copies.beginEpoch({});
+  const image = (await copies.read()).image.slice();
+  return {
+    disks,
+    copies,
+    /** Writes the image with these clean bits, and returns the writes that this took. */
+    async store(clean: number): Promise<[string, number][]> {
+      writes.length = 0;
+      image[BITMAP_OFFSET] = clean;
+      await copies.write(image, [0, image.byteLength], 1);
+      return [...writes];
+    },
+    /** The last byte of the region on each leg. */
+    async bytesIn(region: number): Promise<unknown[]> {
+      const pages = disks.map(() => allocate(REGION_BYTES));
+      await Promise.all(
+        disks.map((disk, i) => disk.read(pages[i] as Uint8Array, DATA_AT + region * REGION_BYTES)),
+      );
+      return pages.map((page) => page.at(-1));
+    },
+  };
+}
+
+const onBoth = (at: number): [string, number][] => [
+  ['a', at],
+  ['b', at],
+];
+
+it('a first mark costs one write on each leg, and its region is on record as written before it is clean', async () => {
+  const { copies, store } = await filledLegs([0, 0], false);
+  expect(await store(0xfe)).toEqual(onBoth(IMAGE_AT));
+  expect((await copies.read()).isSteady).toBe(true);
+  expect(await store(0xfc)).toEqual(onBoth(IMAGE_AT));
+  expect(await store(0xff)).toEqual([...onBoth(writtenAtOf(LAYOUT)), ...onBoth(IMAGE_AT)]);
+  await copies.close();
+  await copies.read();
+  expect(copies.written?.count).toBe(2);
+});
+
+it.for([
+  [false, [1, 2], [0, 0], 'ab'],
+  [false, [0, 2], [0, 0], 'b'],
+  [true, [1, 2], [1, 1], 'b'],
+  [true, [1, 0], [0, 0], 'a'],
+  [true, [0, 0], [0, 0], ''],
+] as const)(
+  'clustered %s: legs that held %j hold %j in a region before its first mark',
+  async ([isClustered, fills, equal, changed]) => {
+    const { store, bytesIn } = await filledLegs(fills, isClustered);
+    expect(await store(0xfd)).toEqual([
+      ...[...changed].map((leg) => [leg, DATA_AT + REGION_BYTES]),
+      ...onBoth(IMAGE_AT),
+    ]);
+    expect([await bytesIn(1), await bytesIn(2)]).toEqual([equal, fills]);
+    await store(0xff);
+    expect(await store(0xfd)).toEqual(onBoth(IMAGE_AT));
+  },
+);
+
+it('a cluster copies a region from the next leg if the first cannot read it, and keeps both', async () => {
+  const { disks, copies, store, bytesIn } = await filledLegs([1, 2], true);
+  const first = disks[0] as RawDisk;
+  const { read } = first;
+  first.read = (target, at) => (at >= DATA_AT ? Promise.reject(new Error('bad sector')) : read(target, at));
+  await store(0xfe);
+  first.read = read;
+  expect([await bytesIn(0), copies.members]).toEqual([[2, 2], LEGS]);
+});
+
+it("a lost writer's late write does not make a region unwritten again", async () => {
+  const { disks, copies, store } = await filledLegs([1, 2], true);
+  const late = (await copies.read()).image.slice();
+  await store(0xfe);
+  for (const disk of disks) await disk.write(late, IMAGE_AT);
+  expect((await copies.read()).isSteady).toBe(false);
+  expect(await store(0xfe)).toEqual([...onBoth(writtenAtOf(LAYOUT)), ...onBoth(IMAGE_AT)]);
+});
+
+it('a copy that has missed a clear is not cleaned before it records the region as written', async () => {
+  const { disks, copies, store } = await filledLegs([0, 0], false);
+  const [a, b] = disks as [RawDisk, RawDisk];
+  await store(0xfe);
+  const dirty = (await copies.read()).image.slice();
+  await store(0xff);
+  await b.write(dirty, IMAGE_AT);
+  await b.write(allocate(dirty.byteLength), writtenAtOf(LAYOUT));
+  const cut: RawDisk['write'] = (source, at) =>
+    at === writtenAtOf(LAYOUT) ? Promise.reject(new Error('the power is cut')) : b.write(source, at);
+  const both = await newCopies(undefined, { openLegs: async () => [a, { ...b, write: cut }] });
+  await both.beginEpoch({});
+  const alone = await newCopies(undefined, { openLegs: async () => [b] });
+  await alone.read();
+  expect(alone.written?.get(0)).toBe(true);
 });

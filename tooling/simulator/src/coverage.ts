@@ -101,7 +101,7 @@ export const SITUATIONS = [
   'power cut under a hot write',
   'write of a label torn',
   'write of a copy of the log torn',
-  'region zeroed before its first write',
+  'region made equal before its first write',
   'witness failed',
   'disks moved to another machine',
   'command killed',

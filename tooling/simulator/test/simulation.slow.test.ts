@@ -205,7 +205,7 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     'hot write went through the mirror',
     'daemon died while an extent was hot',
     'write of a label torn',
-    'region zeroed before its first write',
+    'region made equal before its first write',
     'start without a member, by the witness',
     'late write while recovery waits for fencing',
   ] as const)

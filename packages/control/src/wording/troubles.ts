@@ -70,7 +70,7 @@ export function fencingTroubles(logs: readonly LogStatus[]): FencingTrouble[] {
   if (clusters.some(({ fencing }) => fencing === false)) return [NO_FENCING];
   return [...new Set(clusters.flatMap(({ unfenced = [] }) => unfenced))].map((nodeId) => ({
     isUrgent: true,
-    what: `node ${nodeId} is lost and not fenced: no region is recovered, and writes to regions in doubt wait`,
+    what: `node ${nodeId} is lost and not fenced: no region is recovered, and writes may wait`,
     advice: `clusterd's log says why. If you are sure that the node is powered off: dmlogctl fenced ${nodeId}`,
   }));
 }

@@ -106,12 +106,8 @@ class LabelledMirror implements LabelledLegs {
     for (const deviceNumber of unnamed) notify(deviceNumber);
   }
 
-  get failedLegs(): string[] {
-    return this.copies.failedLegs;
-  }
-
-  get droppedLegs(): string[] {
-    return this.copies.droppedLegs;
+  get members(): string[] | null {
+    return this.copies.members;
   }
 
   readonly look = (deviceNumber: string): Promise<NamedLeg> => this.#finder.probe(deviceNumber);
@@ -147,9 +143,13 @@ class LabelledMirror implements LabelledLegs {
     return this.#finder.labelOf(identity)?.dataOffsetSectors ?? 0;
   }
 
-  unwritten(added: readonly string[] = []): RegionBitmap | null {
+  isBlank(identity: string): boolean {
+    return this.#finder.labelOf(identity)?.hasOldData === false;
+  }
+
+  unwritten(): RegionBitmap | null {
     const { written } = this.copies;
-    if (written === null || added.some((id) => this.#finder.labelOf(id)?.hasOldData !== false)) return null;
+    if (written === null) return null;
     const unwritten = new RegionBitmap(written.regionCount);
     unwritten.fill(true);
     unwritten.andNot(written);

@@ -125,8 +125,8 @@ export interface LabelledLegs {
   readonly unnamed?: ReadonlySet<string>;
   /** The legs that had left the epoch when the image was last read. */
   readonly leftLegs?: readonly string[];
-  /** See `LogCopies.droppedLegs`. */
-  readonly droppedLegs?: readonly string[];
+  /** See `LogCopies.members`. */
+  readonly members?: readonly string[] | null;
   /** Probes a device. Rejects if it is gone, or not known to be a leg. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** The number of the device with the leg's label, or null. Writes nothing. */
@@ -149,15 +149,12 @@ export interface LabelledLegs {
   hasBetterFirst(legs: readonly (string | null)[]): boolean;
   /** The data offset in sectors of a leg that was probed. */
   offsetOf(identity: string): number;
-  /**
-   * The regions that were never written, as of the image's last read or write. Null: unknown, or one of the legs
-   * `added` holds old data there.
-   */
-  unwritten(added?: readonly string[]): RegionBitmap | null;
+  /** The leg was probed, and its disk held no other data. */
+  isBlank?(identity: string): boolean;
+  /** The regions that were never written, as of the image's last read or write. Null: unknown. */
+  unwritten(): RegionBitmap | null;
   /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */
   onFailed: (deviceNumber: string) => void;
-  /** The identities of such legs, also of those that only the next table will have. */
-  readonly failedLegs: readonly string[];
   /** Called when the image has to be written again: a write has failed, or the labels have to change. The table in use sets it. */
   onWriteDue: () => void;
 }

@@ -49,7 +49,7 @@ export const withAllCopied = (legs: SharedLegs): SharedLegs => ({
  * nodes may each have lost another leg. A leg that no node reaches is no survivor (rule: the survivor proves
  * that it works). Null: no leg has failed.
  *
- * @param withoutLog labelled legs that have lost their copy of the log. They are no survivors either.
+ * @param withoutLog labelled legs that have no copy of the log. They are no survivors, and need no report.
  */
 export function planDrop(
   legs: SharedLegs,
@@ -59,11 +59,13 @@ export function planDrop(
 ): SharedLegs | string | null {
   const isOutOfReach = (leg: SharedLeg): boolean =>
     2 * reports.filter((report) => reachOf(report, legs, leg) === false).length > reports.length;
+  const outdated = legs.used.filter(({ identity }) => withoutLog.includes(identity));
   const losses = [
     ...reports.map(({ failed }) => legs.used.filter(({ identity }) => failed.includes(identity))),
     legs.used.filter(isOutOfReach),
   ].filter((dead) => dead.length > 0);
-  const outdated = legs.used.filter(({ identity }) => withoutLog.includes(identity));
+  // Never in favour of a leg that has failed: it may have lost its cache.
+  if (losses.length === 0 && outdated.length > 0) losses.push(outdated);
   const lost = losses
     .map((dead) => [...new Set([...dead, ...outdated])])
     .find((dead) => legs.used.some((leg) => !dead.includes(leg) && isComplete(leg)));

@@ -17,6 +17,15 @@ const CLEAN_BLOCK = new Uint8Array(COPY_BLOCK_BYTES).fill(0xff);
 export interface Piece {
   readonly bytes: Uint8Array;
   readonly position: number;
+  /** It has to be stored before the other pieces, which may clean a region that it records as written. */
+  readonly isFirst?: boolean;
+}
+
+export async function writePieces(disk: RawDisk, pieces: readonly Piece[]): Promise<void> {
+  const write = ({ bytes, position }: Piece): Promise<void> => disk.write(bytes, position);
+  const first = pieces.filter(({ isFirst }) => isFirst);
+  if (first.length > 0) await allEnded(first.map(write));
+  await allEnded(pieces.filter(({ isFirst }) => !isFirst).map(write));
 }
 
 /**
@@ -33,19 +42,23 @@ export interface CopyChange {
 }
 
 /** What `LogCopies` keeps equal on all its disks. {@link CopyContent} says what the members mean. */
-export interface LogContent extends Pick<CopyContent, 'image' | 'record' | 'pieces' | 'apply'> {
+export interface LogContent extends Pick<CopyContent, 'image' | 'record' | 'pieces' | 'takeDue' | 'apply'> {
   readonly written: RegionBitmap | null;
-  /** The others are of the same class. */
-  merge(others: readonly LogContent[]): Piece[];
+  /** All are of the same class. */
+  merge(others: readonly LogContent[], earlier?: LogContent): Piece[];
 }
 
 /**
  * What a copy of the log holds: the image, and the regions that were ever dirty on it. A region is dirty before
  * it is written, so the others hold no data (rule: dirty once is written).
+ *
+ * A dirty region counts as written. So its bit is stored only before its clear, and a mark costs one block.
  */
 export class CopyContent {
   readonly image: Uint8Array;
   readonly #written: Uint8Array;
+  /** Offsets of the blocks of {@link #written} that the copies lack. */
+  readonly #due = new Set<number>();
   readonly #layout: Layout;
   readonly #regionCount: number;
 
@@ -81,8 +94,8 @@ export class CopyContent {
     return bitmap;
   }
 
-  /** The image calls all regions dirty. They are all written from now on. */
-  recordAllWritten(): void {
+  /** The regions that the image calls dirty are written from now on. */
+  recordDirtyAsWritten(): void {
     this.#recordDirty(0, this.image.byteLength, null);
   }
 
@@ -92,8 +105,10 @@ export class CopyContent {
    * Copies differ only by a write that was never acknowledged. Where they do, the copy that shows more as
    * clean or complete wins. The log then writes what it needs again, and never relies on a mark that one copy
    * lacks.
+   *
+   * @param earlier what this process knew before. A lost node's late write may have undone some of it.
    */
-  merge(others: readonly CopyContent[]): Piece[] {
+  merge(others: readonly CopyContent[], earlier?: CopyContent): Piece[] {
     const pieces: Piece[] = [];
     for (let from = 0; from < this.image.byteLength; from += COPY_BLOCK_BYTES) {
       const to = from + COPY_BLOCK_BYTES;
@@ -102,9 +117,10 @@ export class CopyContent {
         hasImage = !mergeImageBlock(this, other, from) && hasImage;
         hasWritten = !orInto(this.#written, other.#written, Math.max(from, BITMAP_OFFSET), to) && hasWritten;
       }
-      const isClean = Buffer.compare(this.image.subarray(from, to), CLEAN_BLOCK) === 0;
-      if ((!isClean && this.#recordDirty(from, to, null)) || !hasWritten)
-        pieces.push(this.#writtenPiece(from, to));
+      if (Buffer.compare(this.image.subarray(from, to), CLEAN_BLOCK) !== 0) this.#recordDirty(from, to, null);
+      if (earlier !== undefined && hasMoreBits(earlier.#written, this.#written, from, to))
+        hasWritten = !orInto(this.#written, earlier.#written, from, to);
+      if (!hasWritten) pieces.push(this.#writtenPiece(from, to));
       if (!hasImage) pieces.push(this.#imagePiece(from, to));
     }
     return pieces;
@@ -121,6 +137,21 @@ export class CopyContent {
     return hasChanged ? [this.#imagePiece(0, this.image.byteLength)] : [];
   }
 
+  /** What every copy needs before {@link apply}, if that cleans regions for the first time. */
+  takeDue(image: Uint8Array, runs: readonly number[], count: number): Piece[] {
+    const pieces: Piece[] = [];
+    for (let run = 0; run < count && this.#due.size > 0; run++) {
+      const start = runs[2 * run] as number;
+      for (let from = start; from < start + (runs[2 * run + 1] as number); from += COPY_BLOCK_BYTES) {
+        const to = from + COPY_BLOCK_BYTES;
+        if (!this.#due.has(from) || !hasMoreBits(image, this.image, from, to)) continue;
+        this.#due.delete(from);
+        pieces.push(this.#writtenPiece(from, to));
+      }
+    }
+    return pieces;
+  }
+
   /** Takes in `count` pairs of offset and length of the log's image. */
   apply(image: Uint8Array, runs: readonly number[], count: number, isMarked: IsMarked): CopyChange {
     const pieces: Piece[] = [];
@@ -133,27 +164,25 @@ export class CopyContent {
       const to = from + (runs[2 * run + 1] as number);
       this.image.set(image.subarray(from, to), from);
       pieces.push(this.#imagePiece(from, to));
-      if (this.#recordDirty(from, to, onNew)) pieces.push(this.#writtenPiece(from, to));
+      this.#recordDirty(from, to, onNew);
     }
     return { pieces, fresh };
   }
 
-  /** True if a region in these bytes of the image is dirty for the first time. */
-  #recordDirty(from: number, to: number, onNew: ((region: number) => void) | null): boolean {
+  /** Finds the regions in these bytes of the image that are dirty for the first time. */
+  #recordDirty(from: number, to: number, onNew: ((region: number) => void) | null): void {
     const [clean, written] = [wordsOf(this.image), wordsOf(this.#written)];
     const first = BITMAP_OFFSET / 4;
     const end = Math.min(to / 4, first + Math.ceil(this.#regionCount / 32));
-    let hasChanged = false;
     for (let word = Math.max(from / 4, first); word < end; word++) {
       const left = this.#regionCount - (word - first) * 32;
       const bits = ~((clean[word] as number) | (written[word] as number)) & (left < 32 ? 2 ** left - 1 : -1);
       if (bits === 0) continue;
-      hasChanged = true;
+      this.#due.add(4 * word - ((4 * word) % COPY_BLOCK_BYTES));
       (written[word] as number) |= bits;
       for (let bit = 0; onNew !== null && bit < 32; bit++)
         if ((bits >>> bit) & 1) onNew((word - first) * 32 + bit);
     }
-    return hasChanged;
   }
 
   #imagePiece(from: number, to: number): Piece {
@@ -161,7 +190,11 @@ export class CopyContent {
   }
 
   #writtenPiece(from: number, to: number): Piece {
-    return { bytes: this.#written.subarray(from, to), position: writtenAtOf(this.#layout) + from };
+    return {
+      bytes: this.#written.subarray(from, to),
+      position: writtenAtOf(this.#layout) + from,
+      isFirst: true,
+    };
   }
 }
 
@@ -177,7 +210,7 @@ export function firstContent(
 ): CopyContent {
   const content = new CopyContent(layout, allocate);
   const regionCount = regionCountOf(layout);
-  if (state !== 'empty') content.recordAllWritten();
+  if (state !== 'empty') content.recordDirtyAsWritten();
   if (state !== 'unequal') {
     const end = BITMAP_OFFSET + (regionCount >>> 3);
     content.image.fill(0xff, BITMAP_OFFSET, end).fill(2 ** (regionCount & 7) - 1, end, end + 1);
@@ -217,6 +250,15 @@ function orInto(target: Uint8Array, source: Uint8Array, from: number, to: number
   const [own, other] = [wordsOf(target), wordsOf(source)];
   for (let word = from / 4; word < to / 4; word++) (own[word] as number) |= other[word] as number;
   return true;
+}
+
+/** Whether `a` has a region's bit in these bytes that `b` lacks. */
+function hasMoreBits(a: Uint8Array, b: Uint8Array, from: number, to: number): boolean {
+  if (isSame(a, b, from, to)) return false;
+  const [own, other] = [wordsOf(a), wordsOf(b)];
+  for (let word = Math.max(from, BITMAP_OFFSET) / 4; word < to / 4; word++)
+    if (((own[word] as number) & ~(other[word] as number)) !== 0) return true;
+  return false;
 }
 
 const claimsOf = ({ devices, tracksLegs }: ImageRecord): number =>

@@ -1,8 +1,8 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
 import { type ImageRecord, type RecordedLeg, writeImageRecord } from '@dmlog/log';
-import { BITMAP_OFFSET, isComplete, SECTOR_BYTES } from '@dmlog/log/internal';
+import { BITMAP_OFFSET, isComplete } from '@dmlog/log/internal';
 import type { ClusterClaim } from './cluster.js';
-import { CopyContent, type IsMarked, type LogContent, type Piece } from './copy-content.js';
+import { CopyContent, type IsMarked, type LogContent, type Piece, writePieces } from './copy-content.js';
 import {
   absentOf,
   covers,
@@ -13,19 +13,9 @@ import {
   sortLabels,
   whyNotBehind,
 } from './epochs.js';
+import { FirstWrites } from './first-writes.js';
 import { type Label, LISTED_LEGS_MAX } from './label.js';
-import {
-  type Allocate,
-  allEnded,
-  CopiesError,
-  LabelledDisk,
-  type RawDisk,
-  writeFirstLabel,
-} from './labelled-disk.js';
-import { writtenAtOf } from './layout.js';
-
-/** Regions that are zeroed at once on one leg. */
-const ZEROED_AT_ONCE = 8;
+import { type Allocate, CopiesError, LabelledDisk, type RawDisk, writeFirstLabel } from './labelled-disk.js';
 
 /** The machine on which the copies are used. What it opens, {@link LogCopies} closes. */
 export interface CopiesAccess {
@@ -80,6 +70,13 @@ export interface ReadLog {
   readonly isSteady: boolean;
 }
 
+interface LoadOptions {
+  /** Also opens the members that the table lacks. */
+  readonly seeksMembers?: boolean;
+  /** Of the session before, unless that has failed. */
+  readonly earlier?: LogContent | undefined;
+}
+
 interface Session {
   /** The newest. */
   label: Label;
@@ -114,12 +111,13 @@ export class LogCopies {
   #wasWitnessThere: boolean | null = null;
   #isWitnessToChange = false;
   #last: Promise<unknown> = Promise.resolve();
-  #zeros: Uint8Array | null = null;
+  readonly #firstWrites: FirstWrites;
 
   /** `known`: a label that was seen before. Legs that are behind it are not trusted. */
   constructor(access: CopiesAccess, known: Label | null = null) {
     this.#access = access;
     this.#known = known;
+    this.#firstWrites = new FirstWrites(access.allocate);
   }
 
   /** As of the last read or write. Null: that has failed. */
@@ -127,14 +125,9 @@ export class LogCopies {
     return this.#session?.content.written ?? null;
   }
 
-  /** As of the last write: the legs that the record has in the table, and whose copies are out. */
-  get failedLegs(): string[] {
-    return [...(this.#session?.failed.keys() ?? [])];
-  }
-
-  /** As of the last read or write: the legs that have left the epoch. Only a member can let them in again. */
-  get droppedLegs(): string[] {
-    return this.#known?.legs.flatMap(({ id, state }) => (state === 'out' ? id : [])) ?? [];
+  /** As of the last read or write: the legs that have a current copy. Null: no label was read yet. */
+  get members(): string[] | null {
+    return this.#known?.legs.flatMap(({ id, state }) => (state === 'member' ? id : [])) ?? null;
   }
 
   /** As of the last read or write: the first of these legs has no current copy, and a complete one has. */
@@ -170,7 +163,7 @@ export class LogCopies {
   /** The complete legs whose copies are current, also those that the table lacks. Writes nothing. */
   findSources(): Promise<RecordedLeg[]> {
     const found = this.#last.then(async () => {
-      const session = await this.#load(true);
+      const session = await this.#load({ seeksMembers: true });
       await closeAll(session.copies);
       return sourcesOf(session);
     });
@@ -186,13 +179,7 @@ export class LogCopies {
     isMarked: IsMarked = () => true,
   ): Promise<void> {
     return this.#enqueue(false, async (session) => {
-      await this.#repair(session);
-      const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
-      if (runs[0] === 0) await this.#updateWanted(session);
-      // First: a region that any copy calls written is never zeroed again, whatever ends this write.
-      if (fresh.length > 0) await this.#onEach(session, session.copies, (copy) => this.#zero(copy, fresh));
-      if (fresh.length > 0) await this.#markFirst(session, pieces);
-      await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, pieces));
+      await this.#store(session, image, runs, count, isMarked);
       if (this.#needsEpoch(session)) await this.#change(session, {});
     });
   }
@@ -267,8 +254,9 @@ export class LogCopies {
 
   #enqueue<Result>(rereads: boolean, work: (session: Session) => Promise<Result>): Promise<Result> {
     const result = this.#last.then(async () => {
+      const earlier = this.#session?.content;
       if (rereads) await this.#end();
-      this.#session ??= await this.#load();
+      this.#session ??= await this.#load({ earlier });
       return work(this.#session);
     });
     // After a failure nothing is known of the disks.
@@ -282,7 +270,7 @@ export class LogCopies {
     await closeAll(copies);
   }
 
-  async #load(seeksMembers = false): Promise<Session> {
+  async #load({ seeksMembers = false, earlier }: LoadOptions): Promise<Session> {
     const disks = await this.#openLegs(seeksMembers);
     try {
       const { newest, usable } = sortLabels(disks);
@@ -306,7 +294,7 @@ export class LogCopies {
       if (content === undefined) throw (reads[0] as PromiseRejectedResult).reason;
       const copies = current.filter((_, i) => reads[i]?.status === 'fulfilled');
       await closeAll(disks.filter((disk) => !copies.includes(disk)));
-      const repairs = content.merge(others);
+      const repairs = content.merge(others, earlier);
       if (content instanceof CopyContent && hasEmptyLeg(label, content.record))
         repairs.push(...content.doubtWritten());
       this.#recordEpoch(label);
@@ -374,30 +362,43 @@ export class LogCopies {
 
   /** Before any other write: a clear must not overtake the bit that says that its region was written. */
   async #repair(session: Session): Promise<void> {
-    const { repairs } = session;
-    if (repairs.length === 0) return;
-    await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, repairs));
+    await this.#writeCopies(session, session.repairs);
     session.repairs = [];
   }
 
-  /**
-   * A leg without a copy has not been zeroed, and gets only dirty regions later. So no power cut may leave a fresh
-   * region written and clean.
-   */
-  async #markFirst(session: Session, pieces: readonly Piece[]): Promise<void> {
-    const { label, copies, content } = session;
-    if (label.isClustered || copies.length >= content.record.devices.length) return;
-    const marks = pieces.filter(({ position }) => position < writtenAtOf(label));
-    await this.#onEach(session, copies, ({ disk }) => writeAll(disk, marks));
+  async #store(
+    session: Session,
+    image: Uint8Array,
+    runs: readonly number[],
+    count: number,
+    isMarked: IsMarked,
+  ): Promise<void> {
+    await this.#repair(session);
+    await this.#writeCopies(session, session.content.takeDue(image, runs, count));
+    const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
+    if (runs[0] === 0) await this.#updateWanted(session);
+    // First: a region that any copy calls written is never made equal again, whatever ends this write.
+    if (fresh.length > 0)
+      await this.#firstWrites.prepare(fresh, session.copies, sourcesOf(session), (copies, work) =>
+        this.#onEach(
+          session,
+          copies.filter((copy) => session.copies.includes(copy)),
+          work,
+        ),
+      );
+    await this.#writeCopies(session, pieces);
   }
 
-  /** One piece after the other: a region that counts as written and is clean would never be made equal. */
-  async #dirtyAll(session: Session): Promise<void> {
-    const { content } = session;
-    const dirty = new Uint8Array(content.image.byteLength);
-    dirty.set(content.image.subarray(0, BITMAP_OFFSET));
-    for (const piece of content.apply(dirty, [0, dirty.byteLength], 1, () => false).pieces)
-      await this.#onEach(session, session.copies, ({ disk }) => writeAll(disk, [piece]));
+  async #writeCopies(session: Session, pieces: readonly Piece[]): Promise<void> {
+    if (pieces.length > 0)
+      await this.#onEach(session, session.copies, ({ disk }) => writePieces(disk, pieces));
+  }
+
+  #dirtyAll(session: Session): Promise<void> {
+    const { image } = session.content;
+    const dirty = new Uint8Array(image.byteLength);
+    dirty.set(image.subarray(0, BITMAP_OFFSET));
+    return this.#store(session, dirty, [0, dirty.byteLength], 1, () => false);
   }
 
   /** The record may have changed. A leg that it does not want is not written any more. */
@@ -433,23 +434,6 @@ export class LogCopies {
     return !hasFailed;
   }
 
-  /**
-   * A first write fills only a part of its region, and the legs must be equal in the rest. No kernel writes the
-   * region before this has ended. A node of a cluster could be late with it, so clustered legs are never zeroed.
-   */
-  async #zero({ disk, label }: LabelledDisk, regions: readonly number[]): Promise<void> {
-    if (!label.hasOldData || label.isClustered) return;
-    const { dataOffsetSectors, lengthSectors, regionSectors } = label;
-    this.#zeros ??= this.#access.allocate(regionSectors * SECTOR_BYTES);
-    const zeros = this.#zeros;
-    const pieces = regions.map((region) => ({
-      bytes: zeros.subarray(0, (lengthSectors - region * regionSectors) * SECTOR_BYTES),
-      position: (dataOffsetSectors + region * regionSectors) * SECTOR_BYTES,
-    }));
-    for (let at = 0; at < pieces.length; at += ZEROED_AT_ONCE)
-      await writeAll(disk, pieces.slice(at, at + ZEROED_AT_ONCE));
-  }
-
   /** Makes the copies that work the members of a settled epoch. Each round that fails has one copy less. */
   async #change(session: Session, change: EpochChange): Promise<void> {
     await this.#updateWanted(session);
@@ -483,7 +467,7 @@ export class LogCopies {
       }
     }
     session.copies = [...session.copies, ...joiners];
-    await this.#onEach(session, joiners, ({ disk }) => writeAll(disk, content.pieces));
+    await this.#onEach(session, joiners, ({ disk }) => writePieces(disk, content.pieces));
   }
 
   async #beginAndSettle(
@@ -576,9 +560,6 @@ const idOf = ({ label }: LabelledDisk): string => label.leg;
 
 const wantedOf = ({ legs, inTable }: ImageRecord): string[] =>
   legs.slice(0, inTable).filter((id) => id !== null);
-
-const writeAll = (disk: RawDisk, pieces: readonly Piece[]): Promise<void> =>
-  allEnded(pieces.map(({ bytes, position }) => disk.write(bytes, position)));
 
 const closeAll = (copies: readonly LabelledDisk[]): Promise<unknown> =>
   Promise.all(copies.map(({ disk }) => disk.close()));

@@ -67,6 +67,10 @@ export class ImageContent implements LogContent {
     return pieces;
   }
 
+  takeDue(): Piece[] {
+    return [];
+  }
+
   apply(image: Uint8Array, runs: readonly number[], count: number): CopyChange {
     const pieces: Piece[] = [];
     for (let run = 0; run < count; run++) {

@@ -59,9 +59,7 @@ export async function createLabelled(
     flags.clustered === true ? await ownClaim(environment) : null,
   );
   const { label } = wiped;
-  // The daemon zeroes a region of such a disk before its first write, but not in a cluster.
-  const copiesAll = label.isClustered && wiped.legs.some(({ own }) => own.hasOldData);
-  await labelNewDisks(wiped, copiesAll ? 'unequal' : 'empty');
+  await labelNewDisks(wiped, 'empty');
   const declaration = declarationOf(name, label);
   await writeDeclaration(directory, name, formatDeclaration(declaration));
   await startLabelled(declaration, { wait: 0 }, connect, environment).catch((cause: Error) => {
@@ -71,7 +69,6 @@ export async function createLabelled(
   await updateUdevRules(environment);
   const size = formatBytes(layout.lengthSectors * SECTOR_BYTES);
   environment.out(`/dev/mapper/${name} is ready: ${size} on ${paths.join(' and ')}\n`);
-  if (copiesAll) environment.out('the disks held other data, so the first is being copied to the others\n');
   if (label.isClustered) environment.out(`on each other node: dmlogctl import ${name}\n`);
   return ExitCode.OK;
 }
@@ -181,7 +178,7 @@ export async function wipeNewDisks(
 /** @throws CommandFailure if two of the paths lead to the same disk. */
 export async function labelNewDisks(
   { label, legs, witness }: WipedDisks,
-  state: 'empty' | 'full' | 'unequal',
+  state: 'empty' | 'full',
 ): Promise<void> {
   const named = legs.map(({ device, own }) => ({ identity: own.leg, name: device.leg?.name ?? '' }));
   const content = firstLog(label, named, state);

@@ -34,9 +34,10 @@ export async function examineDisk(
 async function contentOn(deviceNumber: string, label: Label): Promise<CopyContent | null> {
   if (isWitness(label) || label.epoch === 0) return null;
   const disk = await openDirectDisk(deviceNumber, false);
-  return CopyContent.on(disk, label, alignedBuffer)
-    .catch(() => null)
-    .finally(() => disk.close());
+  const content = await CopyContent.on(disk, label, alignedBuffer).catch(() => null);
+  await disk.close();
+  content?.recordDirtyAsWritten();
+  return content;
 }
 
 function reportOf(label: Label, content: CopyContent | null) {

@@ -1,4 +1,16 @@
 import { CHECK_WITHIN_FLUSH, type Mutation, WITHOUT_WAIT } from '../mutate.js';
+import {
+  CHECK_BEFORE_DROPS,
+  EARLY_WRITTEN,
+  FIRST_COPY,
+  LATE_EPOCH,
+  MARKS_FIRST,
+  REPORTED_COPIES,
+  UNCHECKED_TABLES,
+  UNORDERED_PIECES,
+  WITHOUT_RETRY,
+  WITHOUT_SCAN,
+} from './variants.js';
 
 const LABELS = 'packages/legs/src/labels';
 
@@ -10,42 +22,11 @@ const WITHOUT_PROOF: Mutation = {
   replace: 'found',
 };
 
-const change = (file: string, find: string, replace: string): Mutation => ({
-  name: `without a guard in ${file}`,
-  file: `packages/${file}`,
-  find,
-  replace,
-});
-
-/** As `WITHOUT_WAIT`: the guards below change the course of the runs that find rare bugs. */
-const CHECK_BEFORE_DROPS = change(
-  'daemon/src/failover/survivor-check.ts',
-  'complete.length < 2',
-  'complete.length < 2 || complete.length === inTable',
-);
-const WITHOUT_RETRY = change('daemon/src/logs/write-retry.ts', 'if (!this.#hasFailed ||', 'if (true ||');
-const UNCHECKED_TABLES = [
-  change('daemon/src/cluster/replicas/leg-events.ts', 'if (!isDue ||', 'if (true ||'),
-  change(
-    'mirrors/src/operations/start-labelled.ts',
-    'if (isClustered) await requireVerifiedTable',
-    'if (false) await requireVerifiedTable',
-  ),
-];
-const LATE_EPOCH = [
-  change('legs/src/labels/log-copies.ts', 'have left.\n    this.#recordEpoch(label);', 'have left.'),
-  change('legs/src/labels/log-copies.ts', '&&= leaves;', '&&= leaves; this.#recordEpoch(label);'),
-];
-const WITHOUT_SCAN = [
-  change('legs/src/labels/log-copies.ts', 'disks.length === 0 ?', 'false ?'),
-  change('daemon/src/cluster/legs/leader.ts', ' ?? undefined)', ')'),
-];
-
 /** Bugs that the worlds with labels have to find. */
 export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'an epoch is written after the acknowledgement',
-    seed: 7_000_001,
+    seed: 7_000_004,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'if (this.#needsEpoch(session)) await this.#change(session, {});',
@@ -64,14 +45,21 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 8_680_393,
     given: [...CHECK_WITHIN_FLUSH, ...UNCHECKED_TABLES],
     on: 'shared labels',
-    file: 'packages/legs/src/labels/log-copies.ts',
-    find: 'this.#session?.failed.keys() ?? []',
-    replace: '[]',
+    file: 'packages/daemon/src/devices/labelled-store.ts',
+    find: 'return this.copies.members;',
+    replace: 'return null;',
   },
   {
     name: 'a pulled leg hides the others from a writer that is being removed',
     seed: 8_681_638,
-    given: [WITHOUT_PROOF, ...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN],
+    given: [
+      WITHOUT_PROOF,
+      ...UNCHECKED_TABLES,
+      ...LATE_EPOCH,
+      ...WITHOUT_SCAN,
+      ...FIRST_COPY,
+      ...REPORTED_COPIES,
+    ],
     on: 'shared labels',
     file: 'packages/daemon/src/devices/labelled-store.ts',
     find: 'skipsPulled: true',
@@ -87,7 +75,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a writer leaves the group during its write',
     seed: 8_730_202,
-    given: [...UNCHECKED_TABLES, ...LATE_EPOCH],
+    given: [...UNCHECKED_TABLES, ...LATE_EPOCH, ...FIRST_COPY, ...REPORTED_COPIES],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: 'this.io.whenWritten(run)',
@@ -96,6 +84,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'up accepts a table that clusterd has refused',
     seed: 8_731_118,
+    given: [...FIRST_COPY],
     on: 'shared labels',
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);',
@@ -112,14 +101,33 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'the nodes keep only a leg without a copy of the log',
     seed: 8_751_048,
+    given: [...FIRST_COPY],
     on: 'shared labels',
-    file: 'packages/daemon/src/devices/labelled-store.ts',
-    find: 'return this.copies.droppedLegs;',
-    replace: 'return [];',
+    file: 'packages/legs/src/cluster/leg-changes.ts',
+    find: '[...dead, ...outdated]',
+    replace: 'dead',
+  },
+  {
+    name: 'a leg without its copy of the log stays in the table',
+    seed: 8_766_570,
+    given: UNORDERED_PIECES,
+    on: 'shared labels',
+    file: 'packages/legs/src/cluster/leg-changes.ts',
+    find: 'losses.push(outdated);',
+    replace: ';',
+  },
+  {
+    name: 'a cluster leaves old data beside a first write',
+    seed: 8_000_002,
+    on: 'shared labels',
+    file: `${LABELS}/first-writes.ts`,
+    find: 'label.isClustered && legs.length === 1',
+    replace: 'label.isClustered',
   },
   {
     name: 'a node judges its table after another has founded the log',
     seed: 8_750_953,
+    given: [...FIRST_COPY],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/judge-founder.ts',
     find: "      replica.member?.phase === 'founding'\n",
@@ -128,18 +136,11 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a clustered table stays after its failed FLUSH',
     seed: 8_761_051,
+    given: [...FIRST_COPY],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: '!steering.failsFlush',
     replace: 'false',
-  },
-  {
-    name: 'a part of a label counts as old data',
-    seed: 8_760_306,
-    on: 'shared labels',
-    file: 'packages/mirrors/src/labels/format.ts',
-    find: 'at > 0 ||',
-    replace: 'true ||',
   },
   {
     name: 'a lone leg starts without a witness',
@@ -153,13 +154,13 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a written region is not on record as written',
     on: 'labels',
     file: `${LABELS}/copy-content.ts`,
-    find: 'onNew)) pieces.push(this.#writtenPiece(from, to));',
-    replace: 'onNew));',
+    find: 'this.#due.size > 0',
+    replace: 'false',
   },
   {
     name: 'stale legs may be the only members',
     seed: 7_700_448,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS],
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN],
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#isInUse && hasOnlyStale(session)',
@@ -184,7 +185,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a restart forgets the epoch',
     seed: 7_700_298,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS],
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN],
     on: 'labels',
     file: 'packages/daemon/src/state/epoch-store.ts',
     find: 'reached: isRestored ?',
@@ -193,7 +194,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a reload calls a leg complete that has lost its copy',
     seed: 7_700_115,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS],
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, MARKS_FIRST],
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
     find: 'if (this.labelled !== undefined) this.#disk?.distrust(0, 0);',
@@ -202,7 +203,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a new leg meets the clean bits of before',
     seed: 7_804_115,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS],
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN],
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'repairs.push(...content.doubtWritten());',

@@ -93,11 +93,12 @@ export class DiskIo {
         () => isWhole || random.chance(share),
       );
     const [region, isLabel] = [disk.regionAt(position), LABEL_SLOTS.includes(position)];
-    if (region !== null && source.length === PAGE_BYTES) coverage.saw('region zeroed before its first write');
+    if (region !== null && source.length === PAGE_BYTES)
+      coverage.saw('region made equal before its first write');
     else if (share === 0.5)
       coverage.saw(isLabel ? 'write of a label torn' : 'write of a copy of the log torn');
     story?.(
-      `node ${this.#nodeId}   ${disk.name} ${isWhole ? 'takes' : 'tears'} ${region !== null ? `zeros in region ${region}` : isLabel ? this.#describeLabel(disk) : `byte ${position}: ${this.#describeCopy(disk)}`}`,
+      `node ${this.#nodeId}   ${disk.name} ${isWhole ? 'takes' : 'tears'} ${region !== null ? `region ${region}` : isLabel ? this.#describeLabel(disk) : `byte ${position}: ${this.#describeCopy(disk)}`}`,
     );
     return isWhole;
   }

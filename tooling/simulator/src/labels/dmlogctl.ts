@@ -59,7 +59,7 @@ export class Dmlogctl {
 
   /** The part of `create` that writes labels. Its wipe would leave no old data on disks as small as these. */
   async create(): Promise<void> {
-    const { parameters, disks, otherDisks, ledger } = this.#site;
+    const { parameters, disks, otherDisks } = this.#site;
     const [ids, witness] = [disks.map(() => newId()), otherDisks.length === 0 ? null : newId()];
     const where = { witnessDevice: witness, cluster: parameters.clustered ? '' : null };
     const label = {
@@ -71,11 +71,9 @@ export class Dmlogctl {
       own: { ...label, leg, hasOldData: disk.visible.includes(OLD_DATA) },
     });
     const legs = await Promise.all(disks.map((disk, i) => wiped(disk, ids[i] as string)));
-    const copiesAll = parameters.clustered && legs.some(({ own }) => own.hasOldData);
-    ledger.isAllWritten = copiesAll;
     await labelNewDisks(
       { label, legs, witness: witness === null ? null : await wiped(otherDisks[0] as LabelledDisk, witness) },
-      copiesAll ? 'unequal' : 'empty',
+      'empty',
     );
   }
 

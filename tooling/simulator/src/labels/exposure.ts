@@ -28,8 +28,7 @@ export class Exposure {
       if (table === null) continue;
       if (harm.sound.length === 0 && table.paths[0]?.works === false) {
         this.#failedAtMs.set(table, nowMs);
-        // Regions are not zeroed after a failed FLUSH. A log that cannot be read calls all regions dirty.
-        ledger.hasLeftovers = true;
+        // A log that cannot be read calls all regions dirty.
         ledger.isAllWritten ||= kernel.suspended || daemon?.running == null;
       }
       const lacksWitness = machine.witnessFile.fails || otherDisks.some(({ worksForAll }) => !worksForAll);

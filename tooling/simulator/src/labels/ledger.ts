@@ -22,7 +22,7 @@ interface Subject {
 export class LabelLedger extends Ledger {
   /** There was a reason to take every region for written. */
   isAllWritten = false;
-  /** Regions have become written without being zeroed. Blocks that no write has reached may differ. */
+  /** Regions have become written without being made equal. Blocks that no write has reached may differ. */
   hasLeftovers = false;
   /** A daemon has lost its state. Until the next table the kernel writes dirty regions to one leg. */
   isStateLost = false;

@@ -116,14 +116,13 @@ export class LabelOperator {
 
   /** `leg replace`, or `leg add`. The new disk may be a former leg. */
   async replace(host: LabelHost, old: LabelledDisk | null): Promise<void> {
-    const { disks, legs, hosts, harm, ledger, coverage } = this.#site;
+    const { disks, legs, hosts, harm, coverage } = this.#site;
     if (!this.#mayChange(host)) return;
     const disk = disks.find((one) => one.worksForAll && !legs.includes(one)) ?? this.newDisk();
     if (!disks.includes(disk)) disks.push(disk);
     for (const { mapper } of hosts) mapper.plug(disk);
     if (old !== null) harm.hit(old);
     harm.noteRebuild();
-    ledger.isAllWritten ||= disk.label !== null || disk.visible.includes(OLD_DATA);
     const change = {
       new: host.mapper.pathTo(disk)?.number as string,
       ...(old === null ? {} : { old: old.label?.leg as string }),

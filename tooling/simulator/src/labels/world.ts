@@ -171,7 +171,7 @@ export class LabelWorld implements FaultSite {
     const host = this.hosts[0] as LabelHost;
     await this.operator.create(host);
     for (let step = 0; host.command !== null && step < GOAL_STEPS_MAX; step++) await this.#move(SLEEP_MS_MAX);
-    if (!this.ledger.isAllWritten) this.harm.sawWhole([...this.disks]);
+    this.harm.sawWhole([...this.disks]);
     // A file hears of the mirror at its first start.
     this.harm.isWitnessHarmed = this.parameters.witness === 'file';
   }

@@ -1,7 +1,9 @@
 import { parseJson } from '@dmlog/base';
 import type { Replica } from '@dmlog/cluster';
 import { Presence, Topic } from '@dmlog/cluster/internal';
+import * as z from 'zod';
 import type { Logger } from '../../base/logging.js';
+import type { DeviceIo } from '../../logs/device-io.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import { type Losses, LossList, type OpenLoss } from './losses.js';
 
@@ -17,8 +19,16 @@ export interface ReplicaHandle {
   hurryReload(): void;
 }
 
+export interface FencedHost extends ReplicaHandle {
+  /** The writer of the image may copy regions of the legs (rule: first writes wait for fencing). */
+  readonly hasUsedDisks?: boolean;
+}
+
+/** A write of the image has begun before the ring, and has not ended. */
+const LateWrite = z.object({ isUnderWay: z.boolean() });
+
 interface FenceGateInit {
-  readonly host: ReplicaHandle;
+  readonly host: FencedHost;
   readonly losses: Losses;
   readonly kept: RuntimeRecord | null;
   readonly logger: Logger;
@@ -76,10 +86,21 @@ export class FenceGate {
     }
     if (losses.revision === this.#lossRevision && this.#open.length === 0) return;
     // A node that takes part again has another kernel, or has announced what its kernel is writing.
-    for (const loss of replica.operational ? losses.open : [])
-      if ((replica.state?.nodes.get(loss.nodeId)?.presence ?? Presence.ABSENT) !== Presence.ABSENT)
+    for (const loss of replica.operational ? losses.open : []) {
+      const isBack = (replica.state?.nodes.get(loss.nodeId)?.presence ?? Presence.ABSENT) !== Presence.ABSENT;
+      if (isBack && parseJson(LateWrite, notes.heard(Topic.LATE_WRITE).get(loss.nodeId))?.isUnderWay !== true)
         losses.settle(loss);
+    }
     this.#follow();
+  }
+
+  /** Call it before the replica learns of a ring. A node that was lost counts as back only after its write. */
+  beforeRing(io: Pick<DeviceIo, 'isWriting' | 'whenWritten'>): void {
+    const { host } = this.#init;
+    if (!io.isWriting || host.hasUsedDisks !== true) return;
+    const { notes } = host.replica.steering;
+    notes.say(Topic.LATE_WRITE, { isUnderWay: true });
+    io.whenWritten(() => notes.say(Topic.LATE_WRITE, { isUnderWay: false }));
   }
 
   /** The node cannot write any more. */
@@ -94,13 +115,15 @@ export class FenceGate {
   }
 
   #follow(): void {
-    const { steering, member } = this.#init.host.replica;
+    const { host } = this.#init;
+    const { steering, member } = host.replica;
     if (this.#init.losses.revision !== this.#lossRevision) this.#changed();
     const isHeld = this.#open.length > 0;
     if (isHeld) steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
     // With `two_node` the lost node has quorum, too, and would mark regions that this node never learns of.
-    steering.holdsMarks = isHeld && (member?.ringNodes.length ?? 0) <= 1;
+    const isAlone = (member?.ringNodes.length ?? 0) <= 1;
+    steering.holdsMarks = isHeld && (isAlone || host.hasUsedDisks === true);
   }
 
   #changed(): void {

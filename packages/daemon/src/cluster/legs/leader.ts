@@ -1,4 +1,3 @@
-import type { RegionBitmap } from '@dmlog/bitmap';
 import type { Replica, ReplicatedState } from '@dmlog/cluster';
 import { doubtLacking, Presence } from '@dmlog/cluster/internal';
 import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
@@ -20,6 +19,8 @@ import {
   withFirstAhead,
   withLegsBack,
 } from '@dmlog/legs/internal';
+import { isComplete } from '@dmlog/log/internal';
+import type { LabelledLegs } from '../../devices/opened-store.js';
 
 /** The mirror stays suspended this long at most for a node that does not suspend it. */
 export const HALT_MS_MAX = 60_000;
@@ -40,10 +41,8 @@ export interface Situation {
   readonly agreed: SharedLegs | null;
   /** This node has followed a directive with legs. */
   readonly hadLegs: boolean;
-  /** Regions that a new leg with these identities does not lack. Absent or null: it lacks all. */
-  readonly unwritten?: (added: readonly string[]) => RegionBitmap | null;
-  /** Labelled legs that have lost their copy of the log. The next legs have to include another one. */
-  readonly withoutLog?: readonly string[];
+  /** Absent: the legs have no labels. */
+  readonly labelled?: Pick<LabelledLegs, 'members' | 'unwritten'> | undefined;
   /** Monotonic. */
   readonly nowMs: number;
   /** Since 1970. */
@@ -158,7 +157,8 @@ export class LegLeader {
       if (!this.#mayCommit || !change.isDone()) return;
       // The write of the doubts may have shown a dead leg, which the change was to rely on.
       const failed = dueToDrop(recorded, [now.ownReport, ...now.reports.values()]);
-      if (!failed.some(({ identity }) => keyOf(change.next).includes(identity)) && keepsLog(change.next, now))
+      const lost = [...failed.map(({ identity }) => identity), ...this.#withoutLog(recorded, now)];
+      if (!lost.some((identity) => keyOf(change.next).includes(identity)))
         return this.#commit(change.id, change.next);
     }
     if (change?.phase === 'recording') {
@@ -176,14 +176,26 @@ export class LegLeader {
   /** The legs to change to, if that can be done now. */
   #plan(legs: SharedLegs, now: Situation): SharedLegs | null {
     const reports = [...now.state.nodes.keys()].flatMap((nodeId) => now.reports.get(nodeId) ?? []);
-    const drop = planDrop(legs, reports, now.seconds, now.withoutLog);
+    const withoutLog = this.#withoutLog(legs, now);
+    const drop = planDrop(legs, reports, now.seconds, withoutLog);
     const blocker = this.#findBlocker(now);
     if (typeof drop === 'string') this.#obstacle = { why: drop, isLasting: true };
     else this.#obstacle = drop !== null || reports.some(({ wish }) => wish !== null) ? blocker : null;
     if (blocker !== null) return null;
     if (drop !== null && typeof drop !== 'string') return drop;
     const next = requested(legs, reports);
-    return next !== null && keepsLog(next, now) ? next : this.#planReturn(legs, reports, now.nowMs);
+    // Only a leg with a current copy of the log can give one to the others (rule: a copy leaves by an epoch).
+    const keepsLog = next?.used.some((leg) => isComplete(leg) && !withoutLog.includes(leg.identity)) === true;
+    return keepsLog ? next : this.#planReturn(legs, reports, now.nowMs);
+  }
+
+  /**
+   * The labelled legs that have lost their copy of the log, or have not taken it. Before this node has read the
+   * image as its writer, it may know an earlier epoch.
+   */
+  #withoutLog({ used }: SharedLegs, { labelled }: Situation): string[] {
+    const members = this.#replica.image?.keeper == null ? null : labelled?.members;
+    return used.flatMap(({ identity }) => (members?.includes(identity) === false ? identity : []));
   }
 
   #findBlocker(now: Situation): Directive['obstacle'] {
@@ -224,8 +236,7 @@ export class LegLeader {
     );
     if (isQuiesced && this.#mayCommit) {
       if (copy === null) return this.#commit(id, next);
-      const added = next.used.map(({ identity }) => identity).filter((leg) => !keyOf(legs).includes(leg));
-      const isDone = doubtLacking(this.#replica, copy === 'all', now.unwritten?.(added));
+      const isDone = doubtLacking(this.#replica, copy === 'all', now.labelled?.unwritten());
       this.#change = { phase: 'doubting', id, next, isDone };
       this.wantsStep = true;
     } else if (nowMs >= change.untilMs) {
@@ -245,10 +256,6 @@ export class LegLeader {
     this.wantsStep = true;
   }
 }
-
-/** Only a leg with a current copy of the log can give one to the others (rule: a copy leaves by an epoch). */
-const keepsLog = ({ used }: SharedLegs, { withoutLog = [] }: Situation): boolean =>
-  used.some((leg) => leg.staleSince === null && !withoutLog.includes(leg.identity));
 
 /** The first request that can be met: every node has to reach a leg that is added. */
 function requested(legs: SharedLegs, reports: readonly Report[]): SharedLegs | null {

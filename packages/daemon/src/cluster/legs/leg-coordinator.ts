@@ -161,6 +161,13 @@ export class LegCoordinator {
     return this.directive?.obstacle?.isLasting === true;
   }
 
+  /** The writer may copy a region before its first write, as far as this node knows. */
+  get hasUsedDisks(): boolean {
+    const { labelled } = this.devices;
+    const legs = this.#lastWithLegs?.legs?.used;
+    return labelled !== undefined && legs?.every(({ identity }) => labelled.isBlank?.(identity)) !== true;
+  }
+
   get #isFirstAhead(): boolean {
     return this.#follower.report.isAhead === true;
   }
@@ -372,8 +379,6 @@ export class LegCoordinator {
     if (this.#leader?.ring !== member.ring.seq)
       this.#leader = new LegLeader(host.replica, graceMs, this.#flaps);
     const leader = this.#leader;
-    // The store names a failed leg only after the write, when the leader would have gone on already.
-    if (leader.isBusy) this.#follower.recordFailed(this.devices.labelled?.failedLegs ?? []);
     const directive = leader.decide({
       state,
       reports: this.reports,
@@ -382,9 +387,7 @@ export class LegCoordinator {
       isFirstAhead: this.#isFirstAhead,
       hadLegs: this.#lastWithLegs !== null || this.#follower.followed !== null,
       agreed: this.#log.agreed,
-      unwritten: (added) => this.devices.labelled?.unwritten(added) ?? null,
-      // Before this node has read the image as its writer, it may know an earlier epoch.
-      withoutLog: host.replica.image?.keeper == null ? [] : (this.devices.labelled?.droppedLegs ?? []),
+      labelled: this.devices.labelled,
       nowMs: performance.now(),
       seconds: Math.floor(Date.now() / 1000),
     });
@@ -416,8 +419,6 @@ export class LegCoordinator {
     if (follower.receiveLegs(legs)) {
       this.#probeAtMs = performance.now() + LEG_PROBE_MS;
       this.#init.host.hurryReload();
-      // The write of this record may have failed on a leg that no table has yet. Only the writer knows that.
-      if (this.#leader !== null) follower.recordFailed(this.devices.labelled?.failedLegs ?? []);
     }
     const task = this.#tableTask;
     if (follower.next(directive, legs, this.#allReports) !== null)

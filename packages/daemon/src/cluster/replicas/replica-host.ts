@@ -155,6 +155,11 @@ export class ReplicaHost {
     return this.#current?.reads !== undefined;
   }
 
+  /** See `LegCoordinator.hasUsedDisks`. */
+  get hasUsedDisks(): boolean {
+    return this.coordinator?.hasUsedDisks === true;
+  }
+
   /** Some requests wait to be repeated once the replica can answer. */
   get hasUnanswered(): boolean {
     return !this.#unanswered.isEmpty;
@@ -433,6 +438,7 @@ export class ReplicaHost {
       confchg: (members, left, joined) =>
         this.#event((effects) => this.replica.confchg(members, left, joined, effects)),
       ring: (ring, nodes, quorate) => {
+        this.fence?.beforeRing(this.io);
         this.#event((effects) => this.replica.ringChanged(ring, nodes, quorate, effects));
         if (!quorate) this.#parts.onIsolated(this.uuid);
       },

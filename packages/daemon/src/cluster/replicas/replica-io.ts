@@ -2,10 +2,13 @@ import type { ClusterEffects, KeptReplica, Replica, ReplicatedState } from '@dml
 import { type NodeState, Presence } from '@dmlog/cluster/internal';
 import { readImageRecord } from '@dmlog/log';
 import { withoutNosync } from '@dmlog/log/internal';
-import type { DeviceIo, ImageRead } from '../../logs/device-io.js';
+import type { DeviceIo, ImageRead, ImageRuns } from '../../logs/device-io.js';
 import { InterruptedFlush, type LogRegions } from '../../logs/interrupted-flush.js';
 import { ClearChecks } from './clear-checks.js';
 import type { HostedLog } from './parts.js';
+
+/** A node that has to reload, and holds more marks, has lost its state and marked all regions. */
+const KNOWN_MARKS_MAX = 4096;
 
 interface ReplicaIoInit {
   readonly replica: Replica;
@@ -74,7 +77,7 @@ export class ReplicaIo {
   write(): void {
     const { replica, io, step } = this.#init;
     io.write(
-      () => replica.image?.keeper ?? null,
+      () => runsOf(replica),
       (errno) => step((effects) => replica.written(errno, effects)),
     );
   }
@@ -136,6 +139,20 @@ export class ReplicaIo {
       step((effects) => replica.legsSeen(failure !== null, effects));
     });
   }
+}
+
+function runsOf({ image, state, parameters }: Replica): ImageRuns | null {
+  const keeper = image?.keeper ?? null;
+  if (keeper === null || state === null || parameters.labelled !== true) return keeper;
+  const areMarksKnown = [...state.needReload].every(
+    (nodeId) => (state.nodes.get(nodeId)?.marks.count ?? 0) <= KNOWN_MARKS_MAX,
+  );
+  return {
+    image: keeper.image,
+    runs: keeper.runs,
+    runCount: keeper.runCount,
+    marksInWrite: (region) => areMarksKnown && state.inSync.get(region) && !state.stale.get(region),
+  };
 }
 
 /** The other nodes keep their marks until this one has checked, so the shared state has all suspects. */

@@ -1,0 +1,101 @@
+/** For `given`, as `WITHOUT_WAIT`: variants of the product under which known seeds find rare bugs. */
+
+import type { Mutation } from '../mutate.js';
+
+const change = (file: string, find: string, replace: string): Mutation => ({
+  name: `a variant of ${file}`,
+  file: file.startsWith('tooling/') ? file : `packages/${file}`,
+  find,
+  replace,
+});
+
+export const CHECK_BEFORE_DROPS = change(
+  'daemon/src/failover/survivor-check.ts',
+  'complete.length < 2',
+  'complete.length < 2 || complete.length === inTable',
+);
+
+export const WITHOUT_RETRY = change(
+  'daemon/src/logs/write-retry.ts',
+  'if (!this.#hasFailed ||',
+  'if (true ||',
+);
+
+export const UNCHECKED_TABLES = [
+  change('daemon/src/cluster/replicas/leg-events.ts', 'if (!isDue ||', 'if (true ||'),
+  change(
+    'mirrors/src/operations/start-labelled.ts',
+    'if (isClustered) await requireVerifiedTable',
+    'if (false) await requireVerifiedTable',
+  ),
+];
+
+export const LATE_EPOCH = [
+  change('legs/src/labels/log-copies.ts', 'have left.\n    this.#recordEpoch(label);', 'have left.'),
+  change('legs/src/labels/log-copies.ts', '&&= leaves;', '&&= leaves; this.#recordEpoch(label);'),
+];
+
+export const WITHOUT_SCAN = [
+  change('legs/src/labels/log-copies.ts', 'disks.length === 0 ?', 'false ?'),
+  change('daemon/src/cluster/legs/leader.ts', ' ?? undefined)', ')'),
+];
+
+export const UNORDERED_PIECES = change('legs/src/labels/copy-content.ts', 'isFirst: true', 'isFirst: false');
+
+/** A region's written bit is stored beside its first mark. */
+export const EARLY_WRITTEN = [
+  UNORDERED_PIECES,
+  change(
+    'legs/src/labels/copy-content.ts',
+    'this.#recordDirty(from, to, onNew);',
+    'this.#recordDirty(from, to, onNew); if (this.#due.delete(from)) pieces.push(this.#writtenPiece(from, to));',
+  ),
+  change('legs/src/labels/copy-content.ts', 'if (!hasWritten)', 'if (this.#due.delete(from) || !hasWritten)'),
+];
+
+/** While a leg has no copy, that mark is stored before the bit. */
+export const MARKS_FIRST = change(
+  'legs/src/labels/log-copies.ts',
+  'await this.#writeCopies(session, pieces);',
+  `if (fresh.length > 0 && session.copies.length < session.content.record.devices.length)
+    await this.#writeCopies(session, pieces.slice(0, 1));
+  await this.#writeCopies(session, pieces);`,
+);
+
+/** A cluster begins with a copy of used disks, and so holds no marks for them. */
+export const FIRST_COPY = [
+  ...EARLY_WRITTEN,
+  change('daemon/src/cluster/replicas/replica-host.ts', 'this.coordinator?.hasUsedDisks === true', 'false'),
+  change(
+    'tooling/simulator/src/labels/dmlogctl.ts',
+    "'empty',",
+    "(this.#site.ledger.isAllWritten = legs.some(({ own }) => own.hasOldData)) ? 'unequal' : 'empty',",
+  ),
+  change(
+    'tooling/simulator/src/labels/world.ts',
+    'this.harm.sawWhole([...this.disks]);',
+    'if (!this.ledger.isAllWritten) this.harm.sawWhole([...this.disks]);',
+  ),
+];
+
+const REPORT = 'this.#follower.recordFailed(this.devices.labelled.copies.failedLegs);';
+
+/** The leader learns of a leg without a copy by its own report. */
+export const REPORTED_COPIES = [
+  change('legs/src/cluster/leg-changes.ts', 'losses.push(outdated);', ';'),
+  change(
+    'legs/src/labels/log-copies.ts',
+    'get members()',
+    'get failedLegs() { return [...(this.#session?.failed.keys() ?? [])]; } get members()',
+  ),
+  change(
+    'daemon/src/cluster/legs/leg-coordinator.ts',
+    'const directive = leader.decide({',
+    `if (leader.isBusy) ${REPORT} const directive = leader.decide({`,
+  ),
+  change(
+    'daemon/src/cluster/legs/leg-coordinator.ts',
+    'this.#init.host.hurryReload();',
+    `this.#init.host.hurryReload(); if (this.#leader !== null) ${REPORT}`,
+  ),
+];
