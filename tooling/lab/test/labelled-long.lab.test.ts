@@ -13,8 +13,24 @@ const lab = useLab();
 const ROUNDS = Number(process.env['DMLOG_LABELLED_ROUNDS'] ?? 0);
 const STREAM_MIB = 64;
 const WRITTEN = 8 << 20;
-/** For less than 50 ms a recent dm-delay spins, and takes the one processor from the daemon. */
-const DISK_MS = 60;
+/** After Linux 6.1 dm-delay spins for less than 50 ms, and takes the one processor from the daemon. */
+const DISK_MS = process.env['DMLOG_LAB_SUITE'] === 'bookworm' ? 4 : 60;
+
+/** Prints the milliseconds of each write. The devices stay open, because udev probes one that a writer closes. */
+const FIRST_WRITES = `
+const { constants, openSync, writeSync } = require('node:fs');
+const block = new Uint8Array(new WebAssembly.Memory({ initial: 1 }).buffer, 0, 4096);
+const open = (name) => [name, openSync('/dev/mapper/' + name, constants.O_RDWR | constants.O_DIRECT)];
+const mirrors = ['m', 'bare'].map(open);
+const lines = [];
+for (let region = 0; region <= 110; region += 3)
+  for (const [name, descriptor] of mirrors) {
+    const began = performance.now();
+    writeSync(descriptor, block, 0, block.length, region * 2 ** 19);
+    lines.push(name + ' ' + (performance.now() - began));
+  }
+console.log(lines.join('\\n'));
+`;
 
 const UNASKED = ROUNDS > 0 ? null : 'takes minutes, and an idle machine: set DMLOG_LABELLED_ROUNDS';
 
@@ -64,14 +80,14 @@ describeUnless(UNASKED, { optional: true })('a labelled mirror', () => {
     await rig.wrap(...names);
     await rig.ctl('create m /dev/mapper/a /dev/mapper/b');
     await rig.ctl(
-      'mirror create bare --leg /dev/mapper/c /dev/mapper/d --log /dev/mapper/log --sync nosync --direct-reads',
+      'mirror create bare --leg /dev/mapper/c /dev/mapper/d --log /dev/mapper/log --sync nosync --direct-reads --direct-writes',
     );
     for (const name of names) await rig.delay(name, DISK_MS);
-    const script = `for region in $(seq 0 3 110); do for mirror in m bare; do echo $mirror $(dd if=/dev/zero of=/dev/mapper/$mirror bs=4k count=1 seek=$((region * 128)) oflag=direct 2>&1 | sed -n 's/.*copied, \\(\\S*\\) s.*/\\1/p'); done; done`;
-    const lines = (await rig.machine.run(script)).stdout.trim().split('\n');
+    const { stdout } = await rig.machine.run('node', { input: FIRST_WRITES });
+    const lines = stdout.trim().split('\n');
     const [labelled = 0, bare = 0] = ['m', 'bare'].map((mirror) => {
       const times = lines
-        .flatMap((line) => (line.startsWith(`${mirror} `) ? 1000 * Number(line.split(' ')[1]) : []))
+        .flatMap((line) => (line.startsWith(`${mirror} `) ? Number(line.split(' ')[1]) : []))
         .sort((a, b) => a - b);
       expect(times.filter((ms) => ms >= 2 * DISK_MS)).toHaveLength(37);
       console.log(`${mirror}: least ${times[0]} ms, median ${times[18]} ms`);
