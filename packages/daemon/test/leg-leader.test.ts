@@ -1,4 +1,5 @@
 import type { Replica, ReplicatedState } from '@dmlog/cluster';
+import { Presence } from '@dmlog/cluster/internal';
 import { isCopying, keyOf, recordedOf, type SharedLeg, type SharedLegs } from '@dmlog/legs/internal';
 import type { RecordedLegs } from '@dmlog/log';
 import { LEG_IDENTITY_BYTES } from '@dmlog/log/internal';
@@ -47,6 +48,16 @@ function writerOf(legs: SharedLegs, labelled?: true) {
       image.deviceStatus = 'D';
     },
     directedLegs,
+    /** The obstacle of the directive while the daemon of node 2 is down, and has reported these legs last. */
+    obstacleAfter(failed: string[]): string | undefined {
+      const nodes = new Map([[2, { nodeId: 2, presence: Presence.ABSENT }]]);
+      const absent = {
+        state: { ...state, nodes } as unknown as ReplicatedState,
+        absentReports: [{ ...ownReport, failed }],
+      };
+      return leader.decide({ ...quiet, ...absent, isFirstAhead: false, nowMs: 0, seconds: 100 })?.obstacle
+        ?.why;
+    },
     /** Whether the directive calls a leg stale. The nodes may then write the first leg alone. */
     directsStale: (isFirstAhead = false): boolean => isCopying(directedLegs(isFirstAhead) as SharedLegs),
   };
@@ -80,4 +91,10 @@ it("a labelled mirror keeps its legs if the founder's first write fails", () => 
   expect(writer.directedLegs()).toBeUndefined();
   writer.failWrite();
   expect(writer.directedLegs()).toEqual(legs);
+});
+
+it('joining nodes hear that a drop waits for the dead daemon that has reported the failure', () => {
+  const writer = writerOf({ used: [legOf(1, null), legOf(2, null)], missing: [] });
+  expect(writer.obstacleAfter([])).toBeUndefined();
+  expect(writer.obstacleAfter([legOf(1, null).identity])).toBe('clusterd of node 2 does not take part');
 });

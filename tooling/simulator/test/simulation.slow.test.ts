@@ -135,6 +135,8 @@ const STORY_SEEDS = [
   8_732_209,
   // A leg loses its copy of the log just before a hand-over, and works again.
   7_750_436,
+  // A node starts while the only daemon that knows of a lost cache is down.
+  8_780_262,
   // The last member dies under a held table, and the operator forces a start.
   7_750_799,
   // Legs fail under a table without handle_errors.

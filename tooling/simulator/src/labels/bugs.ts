@@ -117,6 +117,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: ';',
   },
   {
+    name: 'a starting node forgets the failure that a dead daemon has reported',
+    seed: 8_780_262,
+    on: 'shared labels',
+    file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
+    find: 'isStarting ? this.#lastReports',
+    replace: 'false ? this.#lastReports',
+  },
+  {
     name: 'a cluster leaves old data beside a first write',
     seed: 8_000_002,
     on: 'shared labels',

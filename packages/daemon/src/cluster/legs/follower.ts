@@ -224,7 +224,9 @@ export class LegFollower {
     // The legs do not change before each node that the writer waits for has halted.
     const isAwaited = halt?.nodes.includes(member?.self.nodeId ?? 0) && this.report.halted !== halt.id;
     if (halt !== null && !isAwaited) return null;
-    if (this.followed !== null || toDrop.length === 0) return (table) => this.#admit(table, legs);
+    // The writer may know of a failure that was reported before this node joined.
+    const isChangeDue = toDrop.length > 0 || obstacle?.isLasting === false;
+    if (this.followed !== null || !isChangeDue) return (table) => this.#admit(table, legs);
     // A failed leg may work for a new mirror, and lack data.
     if (obstacle?.isLasting === true) return (table) => this.#admit(table, legs, toDrop);
     if (halt === null) return null;

@@ -33,6 +33,8 @@ export interface Situation {
   readonly reports: ReadonlyMap<number, Report>;
   /** The group may not have received it yet. */
   readonly ownReport: Report;
+  /** The last reports of nodes whose daemons are down. */
+  readonly absentReports?: readonly Report[];
   /** Lost nodes that may still read a leg. */
   readonly unfenced: readonly number[];
   /** A region was given up since all were in sync last: kernels may have written it on the first leg alone. */
@@ -179,8 +181,9 @@ export class LegLeader {
     const withoutLog = this.#withoutLog(legs, now);
     const drop = planDrop(legs, reports, now.seconds, withoutLog);
     const blocker = this.#findBlocker(now);
+    const isDue = drop !== null || dueToDrop(legs, now.absentReports ?? []).length > 0;
     if (typeof drop === 'string') this.#obstacle = { why: drop, isLasting: true };
-    else this.#obstacle = drop !== null || reports.some(({ wish }) => wish !== null) ? blocker : null;
+    else this.#obstacle = isDue || reports.some(({ wish }) => wish !== null) ? blocker : null;
     if (blocker !== null) return null;
     if (drop !== null && typeof drop !== 'string') return drop;
     const next = requested(legs, reports);

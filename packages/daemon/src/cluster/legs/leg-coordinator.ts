@@ -67,6 +67,8 @@ export class LegCoordinator {
   readonly #table: OwnTable;
   readonly #follower: LegFollower;
   readonly #flaps = new Map<string, FlapState>();
+  /** Also of the nodes whose daemons have left. */
+  readonly #lastReports = new Map<number, Report>();
   readonly #directives = new Map<number, Directive | null>();
   readonly #tasks = new TaskRunner<Task>({
     wake: () => this.#wake(),
@@ -179,6 +181,14 @@ export class LegCoordinator {
   /** The reports with this node's own, which the group may not have received yet. */
   get #allReports(): Report[] {
     return [this.#follower.report, ...this.reports.values()];
+  }
+
+  /** The last reports of nodes whose daemons are down. Only they may know that a leg has lost its cache. */
+  get #absentReports(): Report[] {
+    const nodeIds = [...(this.#init.host.replica.state?.nodes.keys() ?? [])];
+    return nodeIds.flatMap((nodeId) =>
+      this.reports.has(nodeId) ? [] : (this.#lastReports.get(nodeId) ?? []),
+    );
   }
 
   /** A leg may have failed. */
@@ -339,7 +349,7 @@ export class LegCoordinator {
 
   #receiveNotes(): Directive | null {
     const { host, logger } = this.#init;
-    const { steering, member, operational } = host.replica;
+    const { steering, member, operational, mirror } = host.replica;
     if (this.#seen.revision !== steering.notes.revision) {
       this.#seen.revision = steering.notes.revision;
       this.reports.clear();
@@ -348,8 +358,13 @@ export class LegCoordinator {
         const note = parseJson(LegsNote, text);
         if (note === null) continue;
         this.reports.set(nodeId, note.report);
+        this.#lastReports.set(nodeId, note.report);
         this.#directives.set(nodeId, note.order);
       }
+      // A starting node may have to found the log without the daemon that has reported a failure.
+      const isStarting = mirror === 'resuming' && this.#follower.followed === null;
+      for (const [nodeId, { failed }] of isStarting ? this.#lastReports : [])
+        if (!this.reports.has(nodeId)) this.#follower.recordFailed(failed);
     }
     this.directive =
       member !== null && operational ? this.#directiveOf(member.writer, member.ring.seq) : null;
@@ -383,6 +398,7 @@ export class LegCoordinator {
       state,
       reports: this.reports,
       ownReport: this.#follower.report,
+      absentReports: this.#absentReports,
       unfenced: unfenced(),
       isFirstAhead: this.#isFirstAhead,
       hadLegs: this.#lastWithLegs !== null || this.#follower.followed !== null,
