@@ -137,6 +137,8 @@ const STORY_SEEDS = [
   7_750_436,
   // A node starts while the only daemon that knows of a lost cache is down.
   8_780_262,
+  // The first two of three legs die while a cluster starts.
+  8_782_861,
   // The last member dies under a held table, and the operator forces a start.
   7_750_799,
   // Legs fail under a table without handle_errors.

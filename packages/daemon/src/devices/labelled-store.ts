@@ -106,6 +106,10 @@ class LabelledMirror implements LabelledLegs {
     for (const deviceNumber of unnamed) notify(deviceNumber);
   }
 
+  get failedLegs(): string[] {
+    return this.copies.failedLegs;
+  }
+
   get members(): string[] | null {
     return this.copies.members;
   }

@@ -155,6 +155,8 @@ export interface LabelledLegs {
   unwritten(): RegionBitmap | null;
   /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */
   onFailed: (deviceNumber: string) => void;
+  /** The identities of such legs, also of those that only the next table will have. */
+  readonly failedLegs: readonly string[];
   /** Called when the image has to be written again: a write has failed, or the labels have to change. The table in use sets it. */
   onWriteDue: () => void;
 }

@@ -49,7 +49,8 @@ export const withAllCopied = (legs: SharedLegs): SharedLegs => ({
  * nodes may each have lost another leg. A leg that no node reaches is no survivor (rule: the survivor proves
  * that it works). Null: no leg has failed.
  *
- * @param withoutLog labelled legs that have no copy of the log. They are no survivors, and need no report.
+ * @param withoutLog labelled legs that have no copy of the log. They are no survivors, and are dropped even if a
+ * reload has withdrawn their report.
  */
 export function planDrop(
   legs: SharedLegs,

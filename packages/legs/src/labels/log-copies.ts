@@ -125,6 +125,11 @@ export class LogCopies {
     return this.#session?.content.written ?? null;
   }
 
+  /** As of the last write: the legs that the record has in the table, and whose copies are out. */
+  get failedLegs(): string[] {
+    return [...(this.#session?.failed.keys() ?? [])];
+  }
+
   /** As of the last read or write: the legs that have a current copy. Null: no label was read yet. */
   get members(): string[] | null {
     return this.#known?.legs.flatMap(({ id, state }) => (state === 'member' ? id : [])) ?? null;

@@ -1,11 +1,10 @@
-import { CHECK_WITHIN_FLUSH, type Mutation, WITHOUT_WAIT } from '../mutate.js';
+import { type Mutation, WITHOUT_WAIT } from '../mutate.js';
 import {
   CHECK_BEFORE_DROPS,
   EARLY_WRITTEN,
   FIRST_COPY,
   LATE_EPOCH,
   MARKS_FIRST,
-  REPORTED_COPIES,
   UNCHECKED_TABLES,
   UNORDERED_PIECES,
   WITHOUT_RETRY,
@@ -41,25 +40,9 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'a leg comes back without its copy of the log',
-    seed: 8_680_393,
-    given: [...CHECK_WITHIN_FLUSH, ...UNCHECKED_TABLES],
-    on: 'shared labels',
-    file: 'packages/daemon/src/devices/labelled-store.ts',
-    find: 'return this.copies.members;',
-    replace: 'return null;',
-  },
-  {
     name: 'a pulled leg hides the others from a writer that is being removed',
     seed: 8_681_638,
-    given: [
-      WITHOUT_PROOF,
-      ...UNCHECKED_TABLES,
-      ...LATE_EPOCH,
-      ...WITHOUT_SCAN,
-      ...FIRST_COPY,
-      ...REPORTED_COPIES,
-    ],
+    given: [WITHOUT_PROOF, ...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN, ...FIRST_COPY],
     on: 'shared labels',
     file: 'packages/daemon/src/devices/labelled-store.ts',
     find: 'skipsPulled: true',
@@ -75,7 +58,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a writer leaves the group during its write',
     seed: 8_730_202,
-    given: [...UNCHECKED_TABLES, ...LATE_EPOCH, ...FIRST_COPY, ...REPORTED_COPIES],
+    given: [...UNCHECKED_TABLES, ...LATE_EPOCH, ...FIRST_COPY],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: 'this.io.whenWritten(run)',
@@ -123,6 +106,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
     find: 'isStarting ? this.#lastReports',
     replace: 'false ? this.#lastReports',
+  },
+  {
+    name: 'a node copies from a first leg that has no copy of the log',
+    seed: 8_782_861,
+    on: 'shared labels',
+    file: `${LABELS}/log-copies.ts`,
+    find: 'this.#session?.failed.keys() ?? []',
+    replace: '[]',
   },
   {
     name: 'a cluster leaves old data beside a first write',

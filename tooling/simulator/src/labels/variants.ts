@@ -77,25 +77,3 @@ export const FIRST_COPY = [
     'if (!this.ledger.isAllWritten) this.harm.sawWhole([...this.disks]);',
   ),
 ];
-
-const REPORT = 'this.#follower.recordFailed(this.devices.labelled.copies.failedLegs);';
-
-/** The leader learns of a leg without a copy by its own report. */
-export const REPORTED_COPIES = [
-  change('legs/src/cluster/leg-changes.ts', 'losses.push(outdated);', ';'),
-  change(
-    'legs/src/labels/log-copies.ts',
-    'get members()',
-    'get failedLegs() { return [...(this.#session?.failed.keys() ?? [])]; } get members()',
-  ),
-  change(
-    'daemon/src/cluster/legs/leg-coordinator.ts',
-    'const directive = leader.decide({',
-    `if (leader.isBusy) ${REPORT} const directive = leader.decide({`,
-  ),
-  change(
-    'daemon/src/cluster/legs/leg-coordinator.ts',
-    'this.#init.host.hurryReload();',
-    `this.#init.host.hurryReload(); if (this.#leader !== null) ${REPORT}`,
-  ),
-];

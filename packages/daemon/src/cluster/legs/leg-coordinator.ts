@@ -394,6 +394,8 @@ export class LegCoordinator {
     if (this.#leader?.ring !== member.ring.seq)
       this.#leader = new LegLeader(host.replica, graceMs, this.#flaps);
     const leader = this.#leader;
+    // A report also keeps the other nodes from starting with such a leg, or copying from it.
+    if (leader.isBusy) this.#follower.recordFailed(this.devices.labelled?.failedLegs ?? []);
     const directive = leader.decide({
       state,
       reports: this.reports,
@@ -435,6 +437,8 @@ export class LegCoordinator {
     if (follower.receiveLegs(legs)) {
       this.#probeAtMs = performance.now() + LEG_PROBE_MS;
       this.#init.host.hurryReload();
+      // The write of this record may have failed on a leg that no table has yet. Only the writer knows that.
+      if (this.#leader !== null) follower.recordFailed(this.devices.labelled?.failedLegs ?? []);
     }
     const task = this.#tableTask;
     if (follower.next(directive, legs, this.#allReports) !== null)
