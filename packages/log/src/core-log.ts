@@ -196,7 +196,12 @@ export class CoreLog implements DirtyLog {
    */
   restore(memory: LogMemory): string | null {
     const found = this.#store.find(memory, this.sections());
-    if (found === null || typeof found === 'string') return found;
+    if (typeof found === 'string') return found;
+    if (typeof found === 'number') {
+      // Each RESUME of a labelled log is planned, and the plan of an interrupted one names the complete legs.
+      if (this.parameters.labelled === true) this.#resyncState = found >>> RESYNC_STATE_SHIFT;
+      return null;
+    }
     this.#state = found.state;
     this.adoptKept(found.kept, found.flags);
     this.#resyncState = (found.flags & ~this.keptFlags) >>> RESYNC_STATE_SHIFT;

@@ -60,15 +60,15 @@ export class StateStore {
   }
 
   /**
-   * Takes `memory` over. Returns what it holds, or why it cannot be trusted; null if the log was not resumed
-   * yet.
+   * Takes `memory` over. Returns what it holds, or why it cannot be trusted. Of a log that was not resumed
+   * yet only the flags are returned.
    */
-  find(memory: LogMemory, sections: readonly Section[]): FoundState | string | null {
+  find(memory: LogMemory, sections: readonly Section[]): FoundState | string | number {
     const record = readRecord(memory.control);
     if (record === null) return 'its record is damaged';
     const found = readKeptValues(record.subarray(1));
     const state = found?.state ?? 'destroyed';
-    if (state === 'constructed' || state === 'resuming') return null;
+    if (state === 'constructed' || state === 'resuming') return found?.flags ?? 0;
     if (found === null || (state !== 'live' && state !== 'suspended')) return 'its record makes no sense';
     if (memory.body.byteLength !== bodyBytes(sections)) return 'it was cut, or belongs to another geometry';
     const kept = new KeptState(memory, sections);

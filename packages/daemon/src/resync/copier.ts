@@ -152,6 +152,11 @@ export class Copier implements ServedCopier {
     return this.#isOnDemand ? this.#onDemand.failed : failedLegsOf(this.#state);
   }
 
+  /** The legs that the plan copies from. It outlives the daemon. */
+  get sourceCount(): number {
+    return isDaemonCopying(this.#state) ? this.#state.legs.length : 0;
+  }
+
   get #isOnDemand(): boolean {
     return this.#state.mode === ResyncMode.ON_DEMAND;
   }
