@@ -2,6 +2,7 @@ import { isCleanIn } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { expect, it } from 'vitest';
 import { firstContent } from '../src/labels/copy-content.js';
+import { covers, doubtOf, nextEpoch } from '../src/labels/epochs.js';
 import type { Label } from '../src/labels/label.js';
 import { type RawDisk, writeFirstLabel } from '../src/labels/labelled-disk.js';
 import { IMAGE_AT, legBytesOf, writtenAtOf } from '../src/labels/layout.js';
@@ -255,4 +256,16 @@ it('a copy that has missed a clear is not cleaned before it records the region a
   const alone = await newCopies(undefined, { openLegs: async () => [b] });
   await alone.read();
   expect(alone.written?.get(0)).toBe(true);
+});
+
+it('a leg that was coming back when the power failed does not cover what is written without it', async () => {
+  const [stays, returns] = LEGS as [string, string];
+  const leaving = nextEpoch(LABEL, [stays], null, '2'.repeat(16));
+  const back = { ...nextEpoch(leaving, LEGS, null, '3'.repeat(16)), leg: returns };
+  const disk = await newLeg(stays, leaving);
+  const copies = await newCopies(undefined, { openLegs: async () => [disk] });
+  const label = await copies.beginEpoch({});
+  expect([covers(label, back), covers(back, label)]).toEqual([true, false]);
+  // With the new label on the witness, the returning leg does not start alone either.
+  expect(doubtOf(back, [returns], label)).toBe('overtaken');
 });

@@ -139,6 +139,12 @@ const STORY_SEEDS = [
   8_780_262,
   // The first two of three legs die while a cluster starts.
   8_782_861,
+  // All legs fail during a replacement, and the held table acknowledges an fsync without the old leg.
+  7_780_185,
+  // The daemon dies between the record of a new table and the answer to its RESUME.
+  7_981_046,
+  // Power cuts interrupt the drop of a leg, and then its return.
+  7_981_339,
   // The last member dies under a held table, and the operator forces a start.
   7_750_799,
   // Legs fail under a table without handle_errors.

@@ -59,18 +59,23 @@ export function doubtOf(
   return lacksLeg || witness.epoch > label.epoch ? 'overtaken' : null;
 }
 
-/** The label that begins an epoch with these members. An epoch that was begun for them already is kept. */
+/**
+ * The label that begins an epoch with these members. With `mayKeep`, an epoch that was begun for them already is
+ * kept, so that retries use up no tags. It must not be settled: an absent leg may have a later epoch that builds
+ * on it, and would seem to have all that is written under it.
+ */
 export function nextEpoch(
   label: Label,
   members: readonly string[],
   witness: string | null,
   tag: string,
+  mayKeep = true,
 ): Label {
   const stateOf = ({ id, state }: ListedLeg): ListedLeg['state'] =>
     members.includes(id) ? 'member' : state === 'out' ? 'out' : 'leaving';
   const added = members.filter((member) => !label.legs.some(({ id }) => id === member));
   const isBegun = added.length === 0 && label.legs.every((leg) => leg.state === stateOf(leg));
-  if (label.settled < label.epoch && isBegun && witness === label.witness) return label;
+  if (mayKeep && label.settled < label.epoch && isBegun && witness === label.witness) return label;
   const legs = [
     ...label.legs.map((leg) => ({ ...leg, state: stateOf(leg) })),
     ...added.map((id): ListedLeg => ({ id, state: 'member', epoch: 0 })),

@@ -479,6 +479,7 @@ export class LogCopies {
     session: Session,
     joiners: readonly LabelledDisk[],
     change: EpochChange,
+    mayKeep = true,
   ): Promise<boolean> {
     const { owner = session.label.owner, claim, isForced = false } = change;
     const members = session.copies.map(idOf);
@@ -489,7 +490,11 @@ export class LogCopies {
     );
     if (unmoved !== undefined && !isForced) throw unwritableWitness(unmoved);
     const begin = async (witness: string | null): Promise<boolean> => {
-      const label = { ...nextEpoch(session.label, members, witness, this.#access.newTag()), owner, ...claim };
+      const label = {
+        ...nextEpoch(session.label, members, witness, this.#access.newTag(), mayKeep),
+        owner,
+        ...claim,
+      };
       session.label = label;
       // A joiner must not know of an epoch that the others could go on without.
       for (const isJoiner of [false, true]) {
@@ -500,7 +505,7 @@ export class LogCopies {
     };
     // A leg that leaves trusts the last witness that its own label names. After an unsettled change that may
     // be any witness.
-    const { witness: known, witnessSince, settled } = session.label;
+    const { witness: known, witnessSince, settled, epoch } = session.label;
     const witnesses = leaves ? [known] : this.#witnessesFor(session.label);
     const earlier = leaves && witnessSince > settled ? this.#witnessesFor(session.label) : [];
     for (const witness of [...witnesses, null]) {
@@ -514,6 +519,7 @@ export class LogCopies {
     for (const witness of earlier)
       if (!(await this.#writeWitness(witness, session.label)) && !isForced)
         throw unwritableWitness({ ...session.label, witness });
+    if (session.label.epoch === epoch) return this.#beginAndSettle(session, joiners, change, false);
     const label = settle(session.label);
     session.label = label;
     // A write that fails may have reached its disk, which would then start without the legs that have left.

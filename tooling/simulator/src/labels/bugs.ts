@@ -182,6 +182,22 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'a restart in RESUME forgets the survivors',
+    seed: 7_981_046,
+    on: 'labels',
+    file: 'packages/daemon/src/resync/local-resync.ts',
+    find: 'this.copier.sourceCount > 1',
+    replace: 'false',
+  },
+  {
+    name: 'an interrupted epoch is settled later',
+    seed: 7_981_339,
+    on: 'labels',
+    file: `${LABELS}/log-copies.ts`,
+    find: 'session.label.epoch === epoch',
+    replace: 'false',
+  },
+  {
     name: 'a restart forgets the epoch',
     seed: 7_700_298,
     given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN],
