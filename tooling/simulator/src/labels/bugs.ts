@@ -5,6 +5,7 @@ import {
   FIRST_COPY,
   LATE_EPOCH,
   MARKS_FIRST,
+  SETTLED_LATER,
   UNCHECKED_TABLES,
   UNORDERED_PIECES,
   WITHOUT_RETRY,
@@ -67,7 +68,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'up accepts a table that clusterd has refused',
     seed: 8_731_118,
-    given: [...FIRST_COPY],
+    given: [...FIRST_COPY, SETTLED_LATER],
     on: 'shared labels',
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);',
@@ -84,7 +85,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'the nodes keep only a leg without a copy of the log',
     seed: 8_751_048,
-    given: [...FIRST_COPY],
+    given: [...FIRST_COPY, SETTLED_LATER],
     on: 'shared labels',
     file: 'packages/legs/src/cluster/leg-changes.ts',
     find: '[...dead, ...outdated]',
@@ -189,14 +190,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     find: 'this.copier.sourceCount > 1',
     replace: 'false',
   },
-  {
-    name: 'an interrupted epoch is settled later',
-    seed: 7_981_339,
-    on: 'labels',
-    file: `${LABELS}/log-copies.ts`,
-    find: 'session.label.epoch === epoch',
-    replace: 'false',
-  },
+  { ...SETTLED_LATER, name: 'an interrupted epoch is settled later', seed: 7_981_339, on: 'labels' },
   {
     name: 'a restart forgets the epoch',
     seed: 7_700_298,

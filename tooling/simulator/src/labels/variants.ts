@@ -77,3 +77,9 @@ export const FIRST_COPY = [
     'if (!this.ledger.isAllWritten) this.harm.sawWhole([...this.disks]);',
   ),
 ];
+
+export const SETTLED_LATER = change(
+  'legs/src/labels/log-copies.ts',
+  'session.label.epoch === epoch',
+  'false',
+);
