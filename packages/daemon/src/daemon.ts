@@ -18,7 +18,7 @@ import type { DaemonConfig } from './config/schema.js';
 import { dmsetupOnThread } from './devices/dmsetup-shell.js';
 import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, hidesFailedLeg, openStore, queryDmsetup } from './devices/store.js';
-import { DAEMON_TABLE_LOCK } from './devices/table-lock.js';
+import { commandEnded, DAEMON_TABLE_LOCK } from './devices/table-lock.js';
 import { permitted } from './devices/table-permits.js';
 import { type LegFailover, openLegFailover } from './failover/leg-failover.js';
 import { type LegSearch, SEARCH } from './failover/leg-search.js';
@@ -196,7 +196,8 @@ class Daemon implements RunningDaemon {
     // Requests of user processes come from no mirror, so there is no table to reload.
     const reloads = config.cluster.reload !== 'off' && !config.unsafeAcceptUserRequests;
     const run = reloads ? permitted(parts.dmsetup ?? dmsetupOnThread) : null;
-    this.#reloads = new LocalReloads(run, logger, parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK);
+    const tableLock = parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK;
+    this.#reloads = new LocalReloads(run, logger, tableLock);
     this.#failover = run === null || config.deadLegs === 'hold' ? null : openLegFailover(parts, logger);
     this.#stateFiles = openLegsDirectory(config, this.#failover !== null, logger);
     const { logs, counters, replyLate } = this.#dispatcher;
@@ -227,6 +228,7 @@ class Daemon implements RunningDaemon {
         onTableNeeded: this.#reloads.want,
         failover: this.#failover,
         survivorProbe: { ask: parts.dmsetup ?? queryDmsetup, flush: (parts.legDevices ?? SEARCH).flush },
+        commandEnded: () => commandEnded(tableLock),
         legsDirectory: this.#stateFiles,
         state: this.#state,
         tablesOf: (uuid) => logs.withUuid(uuid),

@@ -195,11 +195,13 @@ export class CoreLog implements DirtyLog {
    * cannot be trusted: the caller must then discard the log.
    */
   restore(memory: LogMemory): string | null {
-    const found = this.#store.find(memory, this.sections());
+    const isLabelled = this.parameters.labelled === true;
+    // A damaged bitmap would make all regions dirty, and a labelled mirror would take them for written.
+    const found = this.#store.find(memory, this.sections(), isLabelled);
     if (typeof found === 'string') return found;
-    if (typeof found === 'number') {
+    if (found.kept === null) {
       // Each RESUME of a labelled log is planned, and the plan of an interrupted one names the complete legs.
-      if (this.parameters.labelled === true) this.#resyncState = found >>> RESYNC_STATE_SHIFT;
+      if (isLabelled) this.#resyncState = found.flags >>> RESYNC_STATE_SHIFT;
       return null;
     }
     this.#state = found.state;

@@ -121,6 +121,11 @@ export class DiskLog extends CoreLog {
     return this.#core.doubts.marksUnknown;
   }
 
+  /** The kernel has used this log with a daemon whose state is gone, or damaged. */
+  get hasLostState(): boolean {
+    return this.reconnected || this.marksUnknown;
+  }
+
   /** Regions that the kernel cleared and that are kept dirty for a while. */
   get lazyCount(): number {
     return this.#core.lazy.count;
@@ -190,6 +195,16 @@ export class DiskLog extends CoreLog {
     this.#legRecord.change(legs);
     this.#writes.beginMarks(effects);
     return true;
+  }
+
+  /** While this is set, no stale leg is recorded as complete. The log keeps it for the next process. */
+  get hasLeavingLeg(): boolean {
+    return this.#core.doubts.legLeaving;
+  }
+
+  set hasLeavingLeg(isLeaving: boolean) {
+    this.#core.doubts.legLeaving = isLeaving;
+    this.commit();
   }
 
   /**

@@ -73,6 +73,8 @@ export interface ImageSubject {
   readonly renewal?: ImageRenewal;
   /** Regions that hold no data. No leg lacks them, even if the image is not trusted. Absent: unknown. */
   readonly unwritten?: RegionBitmap;
+  /** For a kernel that has reconnected: each region that it has marked is dirty on the image. */
+  readonly hasAllMarks?: boolean;
   /** Seconds since 1970. */
   readonly now?: number;
   /**

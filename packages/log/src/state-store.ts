@@ -29,9 +29,10 @@ export function coreSections(bits: number): Section[] {
   ];
 }
 
-interface FoundState extends KeptValues {
-  readonly kept: KeptState;
-}
+/** Of a log that was not resumed yet only the flags count. */
+type FoundState =
+  | (KeptValues & { readonly kept: KeptState })
+  | { readonly kept: null; readonly flags: number };
 
 /** Keeps a local log's bitmaps and record for the next process, and finds what an earlier process kept. */
 export class StateStore {
@@ -60,19 +61,21 @@ export class StateStore {
   }
 
   /**
-   * Takes `memory` over. Returns what it holds, or why it cannot be trusted. Of a log that was not resumed
-   * yet only the flags are returned.
+   * Takes `memory` over. Returns what it holds, or why it cannot be trusted.
+   *
+   * @param needsAll no bitmap may be damaged.
    */
-  find(memory: LogMemory, sections: readonly Section[]): FoundState | string | number {
+  find(memory: LogMemory, sections: readonly Section[], needsAll: boolean): FoundState | string {
     const record = readRecord(memory.control);
     if (record === null) return 'its record is damaged';
     const found = readKeptValues(record.subarray(1));
     const state = found?.state ?? 'destroyed';
-    if (state === 'constructed' || state === 'resuming') return found?.flags ?? 0;
+    if (state === 'constructed' || state === 'resuming') return { kept: null, flags: found?.flags ?? 0 };
     if (found === null || (state !== 'live' && state !== 'suspended')) return 'its record makes no sense';
     if (memory.body.byteLength !== bodyBytes(sections)) return 'it was cut, or belongs to another geometry';
     const kept = new KeptState(memory, sections);
     if (!kept.isWhole(CORE_SECTIONS.inSync)) return 'the record of what is in sync is damaged';
+    if (needsAll && sections.some((_, index) => !kept.isWhole(index))) return 'one of its bitmaps is damaged';
     this.#kept = kept;
     this.#daemonValues.set(kept.values.subarray(DAEMON_VALUES_AT, DAEMON_VALUES_AT + DAEMON_VALUES));
     return { ...found, kept };

@@ -1,5 +1,6 @@
 import type { DaemonStatus } from '@dmlog/control';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { startClusterd } from '../src/clusterd.js';
 import { bootCluster, type Cluster, type Disk, disk } from '../src/index.js';
 import { DATA_AT } from './labelled-rig.js';
 import { Rig, SLOW } from './legs-rig.js';
@@ -24,10 +25,11 @@ const writtenRegions = async (): Promise<number> =>
   JSON.parse((await second.ctl(`examine ${pathOf('a')} --json`)).stdout).writtenRegions;
 const oldDataLeft = (): string[] =>
   LEGS.map((name) => disks[name].read(DATA_AT + UNTOUCHED_MIB * MIB, 1).toString());
-const scrubs = () =>
-  expect
-    .poll(async () => (await second.ctl('scrub m --rate max', false)).stdout, SLOW)
-    .toBe('m: all legs are equal\n');
+
+async function scrubs(): Promise<void> {
+  await second.ctl('wait m');
+  expect((await second.ctl('scrub m --rate max')).stdout).toBe('m: all legs are equal\n');
+}
 
 beforeAll(async () => {
   for (const name of LEGS) disks[name].write(8 * MIB, Buffer.alloc(56 * MIB, name));
@@ -56,6 +58,16 @@ describe('a clustered mirror on disks that held other data', () => {
     expect([await writtenRegions(), oldDataLeft()]).toEqual([3, LEGS]);
   });
 
+  it('takes no other region for written after a node has lost its state', async () => {
+    await third.singled.stop('SIGKILL');
+    await third.machine.run('rm -r /run/dmlog/state');
+    third.singled = await startClusterd(third.machine, { args: ['--log-level', 'info'] });
+    await write(third, 27);
+    await third.singled.process.waitFor('log destroyed by the kernel', SLOW.timeout);
+    await scrubs();
+    expect([await writtenRegions(), oldDataLeft()]).toEqual([4, LEGS]);
+  });
+
   it('holds a first write until the lost writer is fenced', async () => {
     await cluster.node(1).kill();
     await expect
@@ -63,7 +75,7 @@ describe('a clustered mirror on disks that held other data', () => {
       .toEqual([1]);
     const written = write(third, 30);
     // The new writer has stored the mark.
-    await expect.poll(writtenRegions, SLOW).toBe(4);
+    await expect.poll(writtenRegions, SLOW).toBe(5);
     // A command takes the node longer than a write would.
     await third.ctl('status', false);
     expect(disks.a.read(DATA_AT + 30 * MIB, 4096)).toEqual(Buffer.alloc(4096, 'a'));

@@ -105,6 +105,30 @@ describe('a labelled mirror', () => {
     await machine.powerCut();
   });
 
+  it('on used disks keeps its unwritten regions when the runtime state is lost under writes', async () => {
+    const [a, b] = [disk('16M'), disk('16M')];
+    a.randomize(1);
+    b.randomize(2);
+    const rig = await LabelledRig.boot(lab(), { a, b, copy: disk('4M') });
+    const { machine } = rig;
+    onTestFailed(() => console.log(rig.daemon.process.output().slice(-6000)));
+    await rig.ctl(`create m ${machine.device('a')} ${machine.device('b')} --force`);
+    const writers: Writer[] = [];
+    const writer = await rig.write(writers, 4 * MIB);
+    await rig.daemon.stop('SIGKILL');
+    await machine.run('rm -r /run/dmlog/state');
+    await rig.restartDaemon();
+    await machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=2304 oflag=direct');
+    await rig.daemon.process.waitFor('log destroyed by the kernel', SLOW.timeout);
+    await writer.more(20);
+    await writer.end();
+    await rig.ctl('wait m');
+    expect((await rig.ctl('scrub m --rate max')).stdout).toBe('m: all legs are equal\n');
+    expect(lostWrites(await rig.readBack(), writers)).toEqual([]);
+    expect((await examined(machine, machine.device('a'))).writtenRegions).toBeLessThan(22);
+    await machine.powerCut();
+  });
+
   it('is taken from another machine only by the resource agent, and not through a path of multipath', async () => {
     const rig = await LabelledRig.boot(lab(), { a: disk('16M'), b: disk('16M') });
     const { machine } = rig;

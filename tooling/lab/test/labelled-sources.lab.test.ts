@@ -147,6 +147,21 @@ describe('a labelled table that has no log', () => {
     await machine.powerCut();
   });
 
+  it('leaves a replaced leg stale that could not be flushed', async () => {
+    const { rig, machine } = await boot(['a', 'b'], 'leave', ['c']);
+    await machine.run(WRITE);
+    const replace = 'leg replace m /dev/mapper/b /dev/mapper/c --no-wait';
+    const { stderr } = await duringReload(machine, replace, () => Promise.all(['a', 'b'].map(rig.kill)));
+    expect(stderr).toContain('keep all disks');
+    await rig.ctl('down m');
+    await rig.heal('b');
+    expect((await rig.ctl('up m --wait 0', false)).stderr).toContain('data that only the leg that was a has');
+    await rig.heal('a');
+    await rig.ctl('up m');
+    await rig.becomes('complete', 'complete');
+    await machine.powerCut();
+  });
+
   it('is read, and takes no write before the next table', async () => {
     const { rig, machine, legs, restart } = await boot(['a', 'b'], 'hold');
     const written = () => legs.map((leg) => leg.read(DATA_AT, BLOCK.length).equals(BLOCK));

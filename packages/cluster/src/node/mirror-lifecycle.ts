@@ -407,8 +407,18 @@ export class MirrorLifecycle {
       return [entry(EntryType.RESUMED)];
     const marksUnknown = isResuming && this.#reconnected;
     this.#adoptsMarks = marksUnknown;
+    const presence = marksUnknown ? this.#unknownMarks(state) : [entry(EntryType.RECONNECTED, [0])];
     // Behind RECONNECTED: the group waits only for nodes with a live mirror.
-    return [entry(EntryType.RECONNECTED, [marksUnknown ? 1 : 0]), ...this.#unknownToState(state)];
+    return [...presence, ...this.#unknownToState(state)];
+  }
+
+  /** RECONNECTED comes last, because {@link adoptMarks} takes the marks that the state has by then. */
+  #unknownMarks({ inSync }: ReplicatedState): Entry[] {
+    const { markable } = this.#core.controls;
+    if (markable === null) return [entry(EntryType.RECONNECTED, [1])];
+    const regions: number[] = [];
+    for (let r = markable.nextOne(0); r >= 0; r = markable.nextOne(r + 1)) if (inSync.get(r)) regions.push(r);
+    return [...regionEntries(EntryType.MARK, regions), entry(EntryType.RECONNECTED, [0])];
   }
 
   /**

@@ -1,3 +1,4 @@
+import type { RegionBitmap } from '@dmlog/bitmap';
 import { Notes } from '../membership/notes.js';
 
 /**
@@ -29,6 +30,8 @@ export class ReplicaControls {
   writesAllLegs = false;
   /** RESUME is not answered, so no I/O of that table begins. */
   holdsResume = false;
+  /** For a table that has reconnected: the regions that its kernel may have marked. Null: any. */
+  markable: RegionBitmap | null = null;
   /** This node joins the group though its mirror is suspended: the daemon needs the group to resume it. */
   joinsSuspended = false;
   /** Why this node gives a joining node no state; null: it does. */

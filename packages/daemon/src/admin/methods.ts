@@ -55,6 +55,7 @@ const LegsParams = z.strictObject({
   isNew: z.boolean().optional(),
   loseWrites: z.boolean().default(false),
 });
+const OutdateParams = z.strictObject({ log: LogRef, leg: Identity });
 const TypeName = z.enum(Object.keys(RequestType) as [keyof typeof RequestType]);
 const TraceParams = z.strictObject({ log: LogRef.optional(), types: z.array(TypeName).min(1).optional() });
 
@@ -72,6 +73,7 @@ export function operatorMethods(daemon: Operable, status: () => DaemonStatus): R
     distrust: (params) => distrust(daemon, checked(DistrustParams, params)),
     fenced: (params) => fenced(daemon, checked(FencedParams, params).node),
     legs: (params) => changeLegs(daemon, checked(LegsParams, params)),
+    outdate: (params) => outdate(daemon, checked(OutdateParams, params)),
     permit: () => ({ permit: newPermit() }),
     watch: () => new ControlStream((emit) => new EventWatch(status, emit).start()),
     trace: (params) => trace(daemon, checked(TraceParams, params ?? {})),
@@ -244,6 +246,15 @@ async function changeLegs(
   throw new ControlError(
     'ERR_CONTROL_NOT_DONE',
     `the legs of ${namesOf([served])} were not changed: ${problem}`,
+  );
+}
+
+async function outdate(daemon: Operable, { log, leg }: z.infer<typeof OutdateParams>): Promise<unknown> {
+  const served = theLog(daemon, log);
+  if ((await served.outdate?.(leg)) === true) return {};
+  throw new ControlError(
+    'ERR_CONTROL_NOT_DONE',
+    `the leg of ${namesOf([served])} cannot be recorded as stale: that takes a local labelled mirror whose log works, and another complete leg`,
   );
 }
 

@@ -10,7 +10,7 @@ import {
   siblingsOf,
   surveyLine,
 } from '@dmlog/block-device/internal';
-import { legsIn } from '@dmlog/device-mapper';
+import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { logUuidOf } from '@dmlog/device-mapper/internal';
 import { COPY_BLOCK_BYTES, type EpochStore, type Label, LogCopies, whyNotBehind } from '@dmlog/legs/internal';
 import { readImageRecord } from '@dmlog/log';
@@ -112,6 +112,25 @@ class LabelledMirror implements LabelledLegs {
 
   get members(): string[] | null {
     return this.copies.members;
+  }
+
+  get hasDurableMarks(): boolean {
+    const line = parseMirrorLine(this.#lastLine);
+    return line?.log.integratedFlush === true && line.rest.includes('handle_errors');
+  }
+
+  /** A cluster may have cleaned a region while this node had no daemon, but that region stays written. */
+  async findMarkable(): Promise<RegionBitmap | null> {
+    const { copies } = this;
+    try {
+      // One read misses a region that the writer cleans between its two bitmaps. The next keeps what this one saw.
+      await copies.read();
+      if (!this.hasDurableMarks) return null;
+      await copies.read();
+      return (await copies.isProven()) ? copies.written : null;
+    } catch {
+      return null;
+    }
   }
 
   readonly look = (deviceNumber: string): Promise<NamedLeg> => this.#finder.probe(deviceNumber);

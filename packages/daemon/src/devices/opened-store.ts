@@ -127,6 +127,13 @@ export interface LabelledLegs {
   readonly leftLegs?: readonly string[];
   /** See `LogCopies.members`. */
   readonly members?: readonly string[] | null;
+  /**
+   * As of the last read: the kernel has no mark, and makes no write, that the log has not stored (rule: marks ride
+   * in the flush).
+   */
+  readonly hasDurableMarks?: boolean;
+  /** Reads the regions that the kernel may have marked. Null: any. Never rejects. */
+  findMarkable?(): Promise<RegionBitmap | null>;
   /** Probes a device. Rejects if it is gone, or not known to be a leg. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** The number of the device with the leg's label, or null. Writes nothing. */

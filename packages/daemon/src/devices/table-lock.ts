@@ -1,4 +1,10 @@
-import { openTableLock, TABLE_LOCK_PATH, type TableLock, withTableLock } from '@dmlog/mirrors/internal';
+import {
+  NO_TABLE_LOCK,
+  openTableLock,
+  TABLE_LOCK_PATH,
+  type TableLock,
+  withTableLock,
+} from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 
 /**
@@ -6,6 +12,9 @@ import type { Logger } from '../base/logging.js';
  * or waits for these writes.
  */
 const LOCK_MS_MAX = 20_000;
+
+/** A command's reload may wait for a dying disk, and for its other paths. */
+const COMMAND_MS_MAX = 300_000;
 
 /** All mirrors of this process share it, so none waits for another. */
 export const DAEMON_TABLE_LOCK: TableLock = openTableLock();
@@ -24,3 +33,7 @@ export function withDaemonLock<Result>(
     );
   return withTableLock(lock, { waitMs: LOCK_MS_MAX, onLate }, change);
 }
+
+/** Resolves when dmlogctl changes no table, or has been stopped in the middle of that. */
+export const commandEnded = (lock: TableLock = NO_TABLE_LOCK): Promise<void> =>
+  withTableLock(lock, { waitMs: COMMAND_MS_MAX, onLate: () => {} }, async () => {});

@@ -30,6 +30,7 @@ import type { LateReply, Served } from '../requests/served.js';
 import { EVENT_CHECK_MS_MAX, EventPoll } from './event-poll.js';
 import { HeldFailures } from './held-failures.js';
 import { survivorsOfDrop } from './held-table.js';
+import { LeavingLeg } from './leaving-leg.js';
 import type { LegFailover } from './leg-failover.js';
 import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
@@ -58,6 +59,8 @@ export interface ServedLegsInit {
   readonly checkHotWrites?: () => Promise<void> | undefined;
   readonly failover: LegFailover | null;
   readonly survivorProbe?: SurvivorProbe | undefined;
+  /** See `LeavingLegInit`. */
+  readonly commandEnded?: (() => Promise<void>) | undefined;
   readonly reply: LateReply;
   readonly replyCount: LateValues;
   /** Whether this process may still do anything for the log. */
@@ -65,7 +68,7 @@ export interface ServedLegsInit {
   /** Runs `run` now, or after a hand-over that fails; never once the log is closed. */
   readonly whenServed: (run: () => void) => void;
   /** Runs a step of the log, and performs its effects. */
-  readonly step: (change: (effects: Effects) => boolean) => boolean;
+  readonly step: <Result>(change: (effects: Effects) => Result) => Result;
 }
 
 /** The leg handling of a served log. Connects the log, the kernel's requests and the {@link LegFailover}. */
@@ -75,6 +78,8 @@ export class ServedLegs implements WatchedMirror {
   readonly facts: TableFacts;
   /** Null for a bare mirror. */
   readonly survivors: SurvivorCheck | null;
+  /** Null for a bare mirror. */
+  readonly leaving: LeavingLeg | null;
   /** Null: the legs are left to the operator, or to LVM. */
   failover: LegFailover | null;
   /**
@@ -136,6 +141,7 @@ export class ServedLegs implements WatchedMirror {
         : new SurvivorCheck({
             uuid,
             disk: this.#disk,
+            legs: () => this.#withLeaving,
             probe,
             checkHotWrites: () => init.checkHotWrites?.(),
             failedLegs: () => this.#unsoundLegs,
@@ -144,6 +150,7 @@ export class ServedLegs implements WatchedMirror {
             mayLackLetters: () => this.#fullCounts > 1,
             again: (seq, port) => init.whenServed(() => init.reply(seq, port, Errno.EAGAIN)),
           });
+    this.leaving = this.#openLeaving();
     // A core log is exempt: its letters are read after each restart, and its sync count would be one short
     // meanwhile.
     const isFoundAgain = init.log.state === 'live' || init.log.state === 'suspended';
@@ -153,6 +160,14 @@ export class ServedLegs implements WatchedMirror {
     this.#wasFoundStopped = forgetsFailed && this.#disk?.needsTable === 'lost-writes';
     this.hasReportedFullSync = isFoundAgain && this.isInSync;
     this.#fullCounts = Number(this.hasReportedFullSync);
+  }
+
+  #openLeaving(): LeavingLeg | null {
+    const { labelled, commandEnded, whenServed, step } = this.#init;
+    const disk = this.#disk;
+    if (disk === null || labelled === undefined || commandEnded === undefined) return null;
+    const flushLegs = (): void => step((effects) => disk.checkLegs(effects));
+    return new LeavingLeg({ disk, mirror: this, commandEnded, whenServed, flushLegs });
   }
 
   get hasDirectReads(): boolean {
@@ -220,9 +235,15 @@ export class ServedLegs implements WatchedMirror {
     return this.isLive && !this.facts.hasWrongFirst && this.survivors?.defers(seq, port, effects) === true;
   }
 
+  /** The record, in which a leg that a command is about to remove still counts as complete. */
+  get #withLeaving(): RecordedLegs | null {
+    const { recorded } = this;
+    return recorded && (this.leaving?.restoredIn(recorded) ?? recorded);
+  }
+
   /** Legs whose drop is on record and was not carried out, as when a daemon ended between the two. */
   get #droppedLegs(): string[] {
-    const { recorded } = this;
+    const recorded = this.#withLeaving;
     if (recorded === null || this.#disk?.needsTable !== 'lost-writes') return [];
     if (!this.isInSync && !this.#wasFoundStopped) return [];
     const inTable = recorded.devices.slice(0, recorded.inTable);
@@ -510,7 +531,8 @@ export class ServedLegs implements WatchedMirror {
   /** The kernel has resumed a table with this log, or this process has restored the log. */
   resumed(findAcknowledges: () => Promise<boolean> | undefined): void {
     if (!this.#isWatched || !this.isLive) return;
-    if (this.#disk?.marksUnknown !== false) this.survivors?.giveUp();
+    if (this.#disk?.hasLostState !== false) this.survivors?.giveUp();
+    this.leaving?.restoreAfterCommand();
     this.failover?.resumed(this);
     this.#watching = this.#watch().finally(() => {
       this.#watching = null;

@@ -1,6 +1,6 @@
 import { withTimeout } from '@dmlog/base';
 import type { Dmsetup } from '@dmlog/device-mapper';
-import type { DiskLog, Effects, RecordedLeg } from '@dmlog/log';
+import type { DiskLog, Effects, RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import type { LegSearch } from './leg-search.js';
 import { deviceOf, readLegHealth } from './tables.js';
@@ -17,6 +17,8 @@ export interface SurvivorProbe {
 interface SurvivorCheckInit {
   readonly uuid: string;
   readonly disk: DiskLog;
+  /** The legs that may be complete, if they pass the check. */
+  readonly legs: () => RecordedLegs | null;
   readonly probe: SurvivorProbe;
   /** See `DeviceIoInit`. */
   readonly checkHotWrites: () => Promise<void> | undefined;
@@ -59,7 +61,7 @@ export class SurvivorCheck {
 
   /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
   defers(seq: number, port: number, effects: Effects): boolean {
-    const { devices = [], inTable = 0 } = this.#init.disk.legs ?? {};
+    const { devices = [], inTable = 0 } = this.#init.legs() ?? {};
     const complete = devices.slice(0, inTable).filter(isComplete);
     if (this.#isVoid || this.#alive !== null || complete.length < 2) {
       this.update();
@@ -78,7 +80,7 @@ export class SurvivorCheck {
   /** Call it when a leg has failed a flush. That flush may have begun before the check. */
   update(): void {
     const { disk, failedLegs, mayLackLetters } = this.#init;
-    const { legs } = disk;
+    const legs = this.#init.legs();
     if (this.#alive === null || legs === null) return;
     const failed = failedLegs();
     const alive = this.#alive.filter((number) => !failed.includes(number));

@@ -47,6 +47,8 @@ export interface LocalLogsInit {
   /** Reloads tables when a leg dies. Null: that is left to the operator. */
   readonly failover: LegFailover | null;
   readonly survivorProbe?: SurvivorProbe | undefined;
+  /** Resolves when no command is changing a table. */
+  readonly commandEnded: () => Promise<void>;
   /** Records the stale legs of logs in memory. Null: nothing does. */
   readonly legsDirectory: LegsDirectory | null;
   /** The runtime state. Null: there is none. */
@@ -139,6 +141,7 @@ export class LocalLogs implements LogKind {
       onTableNeeded,
       failover,
       survivorProbe: this.#init.survivorProbe,
+      commandEnded: this.#init.commandEnded,
       // The copies on the legs need no state file, and no log in memory stands in for them.
       memoryLegs: log.parameters.labelled
         ? null

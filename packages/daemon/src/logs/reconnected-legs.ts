@@ -2,6 +2,7 @@
 
 import type { DiskLog } from '@dmlog/log';
 import { distrustReason, type ImageSubject } from '@dmlog/log/internal';
+import type { LabelledLegs } from '../devices/opened-store.js';
 import type { ImageRead } from './device-io.js';
 
 /**
@@ -22,7 +23,8 @@ export function reconnectCheck({ image, parameters }: DiskLog): Pick<ImageRead, 
 }
 
 /** The kernel is about to write dirty regions to one leg. No other labelled leg may start alone after that. */
-export function reconnectedSubject({ needsTable, parameters }: DiskLog): ImageSubject | null {
-  if (needsTable !== 'reconnected' || parameters.labelled !== true) return null;
-  return { legs: [], doubt: null, recordsResync: true, now: Math.floor(Date.now() / 1000) };
+export function reconnectedSubject({ needsTable }: DiskLog, labelled?: LabelledLegs): ImageSubject | null {
+  if (needsTable !== 'reconnected' || labelled === undefined) return null;
+  const now = Math.floor(Date.now() / 1000);
+  return { legs: [], doubt: null, recordsResync: true, hasAllMarks: labelled.hasDurableMarks === true, now };
 }

@@ -64,6 +64,8 @@ interface ServedLogInit {
   failover?: LegFailover | null;
   /** Absent: the legs are not checked when a table ends. */
   survivorProbe?: SurvivorProbe | undefined;
+  /** See `LeavingLegInit`. */
+  commandEnded?: () => Promise<void>;
   /** Records stale legs while no log device does. */
   memoryLegs?: MemoryLegs | null;
   /** The logs of all tables with this uuid. */
@@ -145,6 +147,7 @@ export class ServedLog implements Served, IoTable {
       checkHotWrites: () => this.hot && init.checkHotWrites?.(),
       failover: init.failover ?? null,
       survivorProbe: init.survivorProbe,
+      commandEnded: init.commandEnded,
       replyCount: init.replyCount,
     });
     this.#resync =
@@ -349,6 +352,10 @@ export class ServedLog implements Served, IoTable {
     this.#mirrorLegs.survivors?.giveUp();
     this.#disk?.distrust(from, to);
     return this.#disk !== null;
+  }
+
+  async outdate(identity: string): Promise<boolean> {
+    return this.#mirrorLegs.leaving?.outdate(identity) ?? false;
   }
 
   pause(): void {
@@ -556,7 +563,7 @@ export class ServedLog implements Served, IoTable {
       ...(disk.needsTable === 'reconnected' ? reconnectCheck(disk) : this.#startCheck(disk)),
     };
     this.#io.read(disk.image, read, (errno, subject) =>
-      this.#imageRead(disk, errno, subject ?? reconnectedSubject(disk)),
+      this.#imageRead(disk, errno, subject ?? reconnectedSubject(disk, this.store?.labelled)),
     );
   }
 

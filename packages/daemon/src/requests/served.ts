@@ -198,6 +198,8 @@ export interface Served {
    * log does not support this.
    */
   distrust?(from: number, to: number): boolean;
+  /** See `LeavingLeg.outdate`. */
+  outdate?(identity: string): Promise<boolean>;
   /**
    * No I/O begins until {@link resume}, because another process may be about to take over. I/O that becomes
    * due meanwhile begins at the resume.

@@ -243,8 +243,7 @@ export class LogCopies {
   /** Begins an epoch. Clones from before it are old copies afterwards. */
   beginEpoch(change: EpochChange): Promise<Label> {
     return this.#enqueue(false, async (session) => {
-      await this.#repair(session);
-      if (change.mayBeOutdated === true) await this.#dirtyAll(session);
+      await (change.mayBeOutdated === true ? this.#dirtyAll(session) : this.#repair(session));
       await this.#change(session, change);
       return session.label;
     });
@@ -383,7 +382,7 @@ export class LogCopies {
     const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
     if (runs[0] === 0) await this.#updateWanted(session);
     // First: a region that any copy calls written is never made equal again, whatever ends this write.
-    if (fresh.length > 0)
+    if (fresh.length > 0 && session.copies.some(({ label }) => label.hasOldData))
       await this.#firstWrites.prepare(fresh, session.copies, sourcesOf(session), (copies, work) =>
         this.#onEach(
           session,

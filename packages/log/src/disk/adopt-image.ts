@@ -25,7 +25,7 @@ export function adoptImage(
     core.doubts.untrustedReason = keepTrustedRegions(image, parameters, subject, core.clean);
   if (subject?.unwritten !== undefined) core.clean.or(subject.unwritten);
   core.inSync.copyFrom(core.clean);
-  if (reconnected) {
+  if (reconnected && subject?.hasAllMarks !== true) {
     core.doubts.marksUnknown = true;
     core.clean.fill(false);
   }
@@ -50,9 +50,14 @@ export function adoptImage(
 /** Records all legs but the first as stale, as {@link ImageSubject.recordsResync} asks. True if it has. */
 function recordResync({ shadow, log, isAllInSync }: DiskCore, subject: ImageSubject | null): boolean {
   const record = readImageRecord(shadow.image);
-  if (subject?.recordsResync !== true || isAllInSync || record?.devices[0]?.staleSince !== null) return false;
+  if (subject?.recordsResync !== true || isAllInSync || record === null) return false;
+  const [first] = record.devices;
+  // No table begins with a new leg. Such a first leg has had every write, and a command was about to remove it.
+  if (first === undefined || (first.staleSince !== null && !first.isNew)) return false;
   const devices = record.devices.map((leg, i) =>
-    i === 0 ? leg : { ...leg, staleSince: leg.staleSince ?? subject.now ?? 1 },
+    i === 0
+      ? { ...leg, staleSince: null, isNew: false }
+      : { ...leg, staleSince: leg.staleSince ?? subject.now ?? 1 },
   );
   changeLegs(shadow.image, log.parameters, { ...record, devices });
   return true;

@@ -9,6 +9,7 @@ const KEPT_ONE_LEG = 64;
 const KEPT_FLUSH_UNCONFIRMED = 128;
 const KEPT_NO_HOT_WRITES = 256;
 const KEPT_HOT_UNCONFIRMED = 512;
+const KEPT_LEG_LEAVING = 1024;
 
 /** The reasons for which a disk log distrusts its marks, its log device or its legs. */
 export class Doubts {
@@ -41,6 +42,8 @@ export class Doubts {
    * nothing becomes clean before the next table.
    */
   legMissing = false;
+  /** A leg with all data is on record as stale, because the next table will lack it. */
+  legLeaving = false;
   /** There is no leg to copy to. */
   oneLeg = false;
   /** See `DiskLog.isFlushUnconfirmed`. */
@@ -65,7 +68,8 @@ export class Doubts {
       (this.oneLeg ? KEPT_ONE_LEG : 0) |
       (this.flushUnconfirmed ? KEPT_FLUSH_UNCONFIRMED : 0) |
       (this.noHotWrites ? KEPT_NO_HOT_WRITES : 0) |
-      (this.hotUnconfirmed ? KEPT_HOT_UNCONFIRMED : 0)
+      (this.hotUnconfirmed ? KEPT_HOT_UNCONFIRMED : 0) |
+      (this.legLeaving ? KEPT_LEG_LEAVING : 0)
     );
   }
 
@@ -84,6 +88,7 @@ export class Doubts {
     this.flushUnconfirmed = (flags & KEPT_FLUSH_UNCONFIRMED) !== 0;
     this.noHotWrites = (flags & KEPT_NO_HOT_WRITES) !== 0;
     this.hotUnconfirmed = (flags & KEPT_HOT_UNCONFIRMED) !== 0;
+    this.legLeaving = (flags & KEPT_LEG_LEAVING) !== 0;
     if (this.refused) this.deviceStatus = 'D';
   }
 

@@ -87,9 +87,9 @@ export class LegRecord {
   }
 
   get hasStaleLegs(): boolean {
-    const { flushFailed, writesLost } = this.#core.doubts;
+    const { flushFailed, writesLost, legLeaving } = this.#core.doubts;
     const { legs } = this;
-    return !flushFailed && !writesLost && legs !== null && isCopying(legs);
+    return !flushFailed && !writesLost && !legLeaving && legs !== null && isCopying(legs);
   }
 
   /** The table's legs have all data, on stable media: none is stale any more. */

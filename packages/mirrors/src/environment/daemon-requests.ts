@@ -32,13 +32,19 @@ export const askingPermits = (run: Dmsetup, connect: () => Connection): Dmsetup 
   withPermits(run, () =>
     connect()
       .request('permit')
-      .then(
-        (answer) => Answer.parse(answer).permit,
-        // An older daemon relies on the table lock.
-        (error: { code?: unknown }) =>
-          error.code === 'ERR_CONTROL_UNKNOWN_METHOD' ? null : Promise.reject(error),
-      ),
+      // An older daemon relies on the table lock.
+      .then((answer) => Answer.parse(answer).permit, unlessOlderDaemon),
   );
+
+/**
+ * Has the daemon record a complete leg as stale. Call it under the table lock, and reload the table without that
+ * leg. An older daemon records it when that table begins.
+ */
+export const outdateLeg = (connection: Connection, log?: string, leg?: string | null): Promise<unknown> =>
+  connection.request('outdate', { log, leg }).catch(unlessOlderDaemon);
+
+const unlessOlderDaemon = (error: { code?: unknown }): Promise<null> =>
+  error.code === 'ERR_CONTROL_UNKNOWN_METHOD' ? Promise.resolve(null) : Promise.reject(error);
 
 /**
  * One entry of `refusals` in the daemon's status: a log that it did not make. Older daemons have no such

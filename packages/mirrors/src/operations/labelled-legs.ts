@@ -16,7 +16,7 @@ import { requireFit } from '../checks/device-fit.js';
 import { liveSectorBytes, requireLabelFit } from '../checks/new-legs.js';
 import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
 import { numberOf, probeDevice, type TypedDevice } from '../devices/block-device.js';
-import { LEG_CHANGE_TIMEOUT_MS } from '../environment/daemon-requests.js';
+import { LEG_CHANGE_TIMEOUT_MS, outdateLeg } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { newId, readLiveLog } from '../labels/disks.js';
@@ -186,8 +186,9 @@ async function reloadLocal(
   ];
   if (places.length < 2) throw refusal(`${name} would have only one working leg`, ExitCode.NOT_DONE);
   // Only a new log forgets a stale leg, and copies all written regions to a new leg.
-  const isNew =
-    added !== null || legs.find(({ identity }) => identity === old?.identity)?.state !== 'complete';
+  const leaving = legs.find(({ identity, state }) => identity === old?.identity && state === 'complete');
+  const isNew = added !== null || leaving === undefined;
+  if (leaving !== undefined) await outdateLeg(mirror.connect(), mirror.line.log.uuid, leaving.identity);
   const line = parseMirrorLine(text) as MirrorLine;
   const args = isNew ? [...line.log.args, 'sync'] : line.log.args;
   const next = withLegs(formatMirrorLine({ ...line, log: { ...line.log, args } }), places, true);

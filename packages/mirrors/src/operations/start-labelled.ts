@@ -253,5 +253,5 @@ function refusalText(
   const away = names.length === 0 ? 'another disk' : `the leg that was ${names.join(' and ')}`;
   if (plan.kind === 'unproven')
     return `${away} is missing, and no witness shows whether the mirror ran on it without ${there}. Bring that disk back. To start anyway: ${force}`;
-  return `${there} lacks data that only ${away} has. Bring that disk back. To start with the available legs, and lose the rest: ${force}`;
+  return `${there} ${legs.length === 1 ? 'lacks' : 'lack'} data that only ${away} has. Bring that disk back. To start with the available legs, and lose the rest: ${force}`;
 }

@@ -63,7 +63,7 @@ export interface LabelledLegs {
 
 /** The line of a labelled mirror. `standIn` is the second leg if there is no other. */
 export function labelledLine(
-  { uuid = '', integratedFlush = false, directWrites = false, directReads = directWrites }: Declaration,
+  { uuid = '', integratedFlush = true, directWrites = false, directReads = directWrites }: Declaration,
   { lengthSectors, regionSectors, dataOffsetSectors, isClustered }: Label,
   { numbers, copiesAll }: Omit<LabelledLegs, 'lacksLeg'>,
   { anchor, standIn = null }: { readonly anchor: string; readonly standIn?: string | null },

@@ -227,6 +227,29 @@ export const LABEL_BUGS: readonly Mutation[] = [
     find: 'this.labelled !== undefined && this.recorded === null',
     replace: 'false',
   },
+  {
+    name: 'a lost state makes all regions written',
+    seed: 7_980_149,
+    on: 'labels',
+    file: 'packages/log/src/disk/adopt-image.ts',
+    find: 'reconnected && subject?.hasAllMarks !== true',
+    replace: 'reconnected',
+  },
+  {
+    name: 'a node that has lost its state marks all regions',
+    on: 'shared labels',
+    file: 'packages/cluster/src/node/mirror-lifecycle.ts',
+    find: 'if (markable === null)',
+    replace: 'if (true)',
+  },
+  {
+    name: 'a replaced leg leaves before it is stale',
+    seed: 7_780_185,
+    on: 'labels',
+    file: 'packages/mirrors/src/operations/labelled-legs.ts',
+    find: 'if (leaving !== undefined)',
+    replace: 'if (false)',
+  },
 ];
 
 /** Bugs that `play.ts` has to find. */

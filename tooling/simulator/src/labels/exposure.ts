@@ -14,8 +14,6 @@ export class Exposure {
   isUncovered = false;
   /** When that was last seen under a table. */
   readonly #failedAtMs = new WeakMap<Table, number>();
-  /** Of the last step, by node. */
-  readonly #lastFailedAtMs = new Map<number, number | undefined>();
   readonly #site: OperatorSite;
 
   constructor(site: OperatorSite) {
@@ -25,7 +23,7 @@ export class Exposure {
   check(): void {
     const { hosts, harm, ledger, otherDisks, nowMs } = this.#site;
     let isExcused = false;
-    for (const { mapper, kernel, daemon, machine, nodeId } of hosts) {
+    for (const { mapper, kernel, daemon, machine } of hosts) {
       const { table } = mapper;
       if (table === null) continue;
       if (harm.sound.length === 0 && table.paths[0]?.works === false) {
@@ -39,11 +37,7 @@ export class Exposure {
       if (lacksCopy && kernel.live?.inSync === false && isFailing) this.#failedAtMs.set(table, nowMs);
       if (lacksWitness && (this.isUncovered || this.#failedAtMs.has(table)))
         this.#failedAtMs.set(table, nowMs);
-      // The next table writes the log before it begins. Until then the deadline of the last one holds.
-      const inherited = this.isUncovered && kernel.suspended ? this.#lastFailedAtMs.get(nodeId) : undefined;
-      const failedAtMs = this.#failedAtMs.get(table) ?? inherited;
-      this.#lastFailedAtMs.set(nodeId, failedAtMs);
-      isExcused ||= nowMs < (failedAtMs ?? Number.NEGATIVE_INFINITY) + COVERED_MS_MAX;
+      isExcused ||= nowMs < (this.#failedAtMs.get(table) ?? Number.NEGATIVE_INFINITY) + COVERED_MS_MAX;
     }
     try {
       ledger.checkDisks();

@@ -111,7 +111,9 @@ export class LabelFaults {
     for (const path of memoryFiles.list(`/run/${nodeId}`)) memoryFiles.remove(path);
     for (const disk of harm.sound) harm.hit(disk);
     for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault = true;
-    ledger.isAllWritten = ledger.hasLeftovers = ledger.isStateLost = true;
+    ledger.isStateLost = true;
+    // A table that is declared without `integrated_flush` may have any marks.
+    if (!this.#site.parameters.integratedFlush) ledger.isAllWritten = ledger.hasLeftovers = true;
   }
 
   /** The disk works again with what it had, unless it is dead. */

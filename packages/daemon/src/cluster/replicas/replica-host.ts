@@ -201,7 +201,7 @@ export class ReplicaHost {
     if (reconnected && !this.#marksUnknown) {
       this.#parts.logger.warn(
         { uuid: this.uuid },
-        'the kernel was using this log before this daemon started: every region counts as marked by this node until its table is reloaded, or the mirror suspended and resumed',
+        'the kernel was using this log before this daemon started: the regions that it may have marked count as marked by this node until its table is reloaded, or the mirror suspended and resumed',
       );
     }
     this.#marksUnknown = reconnected;

@@ -7,8 +7,8 @@ import { InterruptedFlush, type LogRegions } from '../../logs/interrupted-flush.
 import { ClearChecks } from './clear-checks.js';
 import type { HostedLog } from './parts.js';
 
-/** A node that has to reload, and holds more marks, has lost its state and marked all regions. */
-const KNOWN_MARKS_MAX = 4096;
+/** A node that holds more marks beyond the written regions has lost its state, and has marked all regions. */
+const FIRST_MARKS_MAX = 4096;
 
 interface ReplicaIoInit {
   readonly replica: Replica;
@@ -77,9 +77,33 @@ export class ReplicaIo {
   write(): void {
     const { replica, io, step } = this.#init;
     io.write(
-      () => runsOf(replica),
+      () => this.#runs(),
       (errno) => step((effects) => replica.written(errno, effects)),
     );
+  }
+
+  #runs(): ImageRuns | null {
+    const { image, parameters } = this.#init.replica;
+    const keeper = image?.keeper ?? null;
+    if (keeper === null || parameters.labelled !== true) return keeper;
+    const runs = { image: keeper.image, runs: keeper.runs, runCount: keeper.runCount };
+    return this.#hasMarkedAll ? runs : { ...runs, marksInWrite: this.#isInSync };
+  }
+
+  readonly #isInSync = (region: number): boolean => {
+    const { state } = this.#init.replica;
+    return state?.inSync.get(region) === true && !state.stale.get(region);
+  };
+
+  /** Writes would wait for hours if each of those regions were copied as for a first write. */
+  get #hasMarkedAll(): boolean {
+    const { replica, table } = this.#init;
+    const { state, parameters } = replica;
+    if (state === null || state.needReload.size === 0) return false;
+    const marks = Math.max(...[...state.needReload].map((id) => state.nodes.get(id)?.marks.count ?? 0));
+    if (marks <= FIRST_MARKS_MAX) return false;
+    const unwritten = table()?.store?.labelled?.unwritten()?.count ?? parameters.regionCount;
+    return marks > parameters.regionCount - unwritten + FIRST_MARKS_MAX;
   }
 
   readImage(): void {
@@ -139,20 +163,6 @@ export class ReplicaIo {
       step((effects) => replica.legsSeen(failure !== null, effects));
     });
   }
-}
-
-function runsOf({ image, state, parameters }: Replica): ImageRuns | null {
-  const keeper = image?.keeper ?? null;
-  if (keeper === null || state === null || parameters.labelled !== true) return keeper;
-  const areMarksKnown = [...state.needReload].every(
-    (nodeId) => (state.nodes.get(nodeId)?.marks.count ?? 0) <= KNOWN_MARKS_MAX,
-  );
-  return {
-    image: keeper.image,
-    runs: keeper.runs,
-    runCount: keeper.runCount,
-    marksInWrite: (region) => areMarksKnown && state.inSync.get(region) && !state.stale.get(region),
-  };
 }
 
 /** The other nodes keep their marks until this one has checked, so the shared state has all suspects. */

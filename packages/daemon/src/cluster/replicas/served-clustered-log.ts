@@ -1,7 +1,8 @@
+import { withTimeout } from '@dmlog/base';
 import { ClusteredLog } from '@dmlog/cluster';
 import type { Effects, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import type { SavedLegs } from '@dmlog/log/internal';
-import { type FrameView, RequestType } from '@dmlog/protocol';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import type { ImageStore, Legs } from '../../devices/opened-store.js';
 import type { NameLookup } from '../../logs/name-lookup.js';
@@ -14,6 +15,9 @@ import { clusterStatusOf } from './cluster-status.js';
 import { LegEvents } from './leg-events.js';
 import type { ClusterParts, HostedLog } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
+
+/** RESUME waits for this read, and the kernel repeats a request after 15 s. */
+const MARKABLE_MS_MAX = 5000;
 
 /** A clustered log as one table of this node sees it. Tables share a {@link ReplicaHost}. */
 export class ServedClusteredLog implements Served, HostedLog {
@@ -32,6 +36,9 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly #onDiscard: () => void;
   readonly #file: { discard(): void } | null;
   readonly #events: LegEvents;
+  readonly #reply: ClusterParts['reply'];
+  /** The regions for the next RESUME were read. */
+  #hasMarkable = false;
   #closed = false;
 
   constructor(init: {
@@ -60,6 +67,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.#file = init.file;
     this.#lookup = init.lookup;
     this.#onDiscard = init.onDiscard;
+    this.#reply = init.replies.reply;
     const { log, host, legs } = this;
     this.#events = new LegEvents({ log, legs, host, replies: init.replies });
     this.shared = {
@@ -125,6 +133,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
     if (view.type === RequestType.RESUME && !this.log.ignoresResume) {
+      if (this.#defersResume(view.seq, port)) return effects.later();
       this.#lookup.lookUp();
       const previous = this.host.table?.log;
       this.host.use(this, this.log.marksUnknown);
@@ -137,6 +146,24 @@ export class ServedClusteredLog implements Served, HostedLog {
     else if (view.type === RequestType.DTR && this.host.replica.isOwner(this.log)) this.#endMirror();
     this.host.request(this.log, view, port, effects);
     if (effects.destroyed) this.discard();
+  }
+
+  /**
+   * After a loss of state this node marks only the regions that its kernel may have marked, so that the others
+   * stay unwritten. True: they are being read, and the kernel is to repeat this RESUME.
+   */
+  #defersResume(seq: number, port: number): boolean {
+    const { host, log } = this;
+    const labelled = this.store?.labelled;
+    const isDue = log.marksUnknown && !this.#hasMarkable;
+    this.#hasMarkable = false;
+    if (!isDue || labelled?.findMarkable === undefined) return false;
+    void withTimeout(labelled.findMarkable(), MARKABLE_MS_MAX).then((markable = null) => {
+      host.replica.steering.markable = markable;
+      this.#hasMarkable = true;
+      host.io.whenServing(() => this.#closed || this.#reply(seq, port, Errno.EAGAIN));
+    });
+    return true;
   }
 
   /**
