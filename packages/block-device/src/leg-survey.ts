@@ -112,6 +112,7 @@ export function subjectOf(
     legs: devices.map(({ identity }) => identity),
     devices,
     hasStandIn: devices.length < found.length,
+    ...(found.some(({ holdsWrites }) => holdsWrites === false) && { hidesFailures: true }),
     boot: currentBoot(),
     now: Math.floor(Date.now() / 1000),
     doubt: null,

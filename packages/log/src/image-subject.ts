@@ -48,6 +48,8 @@ export interface ImageSubject {
    * written from now on.
    */
   readonly hasStandIn?: boolean;
+  /** The table lacks `handle_errors`, so the kernel writes even if a FLUSH fails. */
+  readonly hidesFailures?: boolean;
   /** See {@link ImageRecord.boot}. */
   readonly boot?: string | null;
   /**

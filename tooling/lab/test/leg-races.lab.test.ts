@@ -113,3 +113,18 @@ it.for([
   await rig.machine.run(WRITE);
   await rig.becomes(/^b m-missing/);
 });
+
+it.for(['disk', 'core'])(
+  'a %s log that is reloaded while no leg works goes on with the second leg',
+  async (type) => {
+    const uuid = `no-leg-${type}`;
+    await begin(uuid, type === 'core' ? `3 ${uuid} core` : undefined);
+    await Promise.all([rig.kill('a'), rig.kill('b')]);
+    await rig.ctl('refresh m');
+    await rig.heal('b');
+    await rig.machine.run(WRITE);
+    await rig.becomes('b m-missing');
+    await rig.heal('a');
+    await rig.becomes('b a in sync');
+  },
+);

@@ -60,6 +60,8 @@ const STORY_SEEDS = [
   1_901_124, 1_902_850,
   // Such a table's first leg is dead at its start, and then works again.
   1_865_212,
+  // The first leg of a table without `handle_errors` dies during a reload.
+  1_994_371,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

@@ -149,11 +149,16 @@ export class LegFailover {
   async learn(mirror: WatchedMirror, start: SyncMode | null = null): Promise<void> {
     const { memory, uuid } = mirror;
     const isWhole = mirror.isInSync || mirror.facts.wasWhole;
-    const isJudged = start === null && mirror.facts.hasWrongFirst;
+    const isJudged = start === null && mirror.facts.hasWrongFirst && !mirror.facts.isHeld;
     if (memory == null || memory.legs !== null || isJudged || this.#isClosed) return;
     try {
       const found = await surveyTable(this.#duringResume.ask, uuid, this.#search.look);
       if (found === null || isLvmUuid(await mapperUuidOf(this.#duringResume.ask, found.name))) return;
+      if (start === null && mirror.facts.isHeld) {
+        // A table is held only if all its legs are complete. The next table has to know that.
+        mirror.facts.inherited ??= completeLegsOf(subjectOf(found.legs, memory.saved));
+        return;
+      }
       mirror.facts.inherited = mirror.previousLegs ?? null;
       const before = memory.saved ?? mirror.previousLegs ?? null;
       // The previous daemon may have died between RESUME and its record.
@@ -236,7 +241,7 @@ export class LegFailover {
   demote(mirror: WatchedMirror, doubt: ImageDoubt): void {
     this.#logger.warn(
       { uuid: mirror.uuid },
-      `${doubt.reason}: the mirror gets a table with another leg first`,
+      `${doubt.reason}: ${doubt.rightFirst === undefined ? 'writes wait until one works' : 'the mirror gets a table with another leg first'}`,
     );
     mirror.facts.recordWrongFirst(doubt);
     this.resumed(mirror);
@@ -452,6 +457,12 @@ export class LegFailover {
 }
 
 const seconds = (): number => Math.floor(Date.now() / 1000);
+
+const completeLegsOf = ({ devices, boot }: ReturnType<typeof subjectOf>): RecordedLegs => ({
+  devices: devices.map((leg) => ({ ...leg, staleSince: null, isNew: false })),
+  inTable: devices.length,
+  boot,
+});
 
 const namesOf = (legs: readonly RecordedLeg[]): string => legs.map(legName).join(' and ');
 

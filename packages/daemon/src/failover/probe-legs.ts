@@ -1,5 +1,5 @@
 import { withTimeout } from '@dmlog/base';
-import { canRead } from '@dmlog/block-device/internal';
+import { canRead, findLeg } from '@dmlog/block-device/internal';
 import type { LossPlan, SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { type ImageDoubt, type ImageSubject, matchLegs } from '@dmlog/log/internal';
@@ -56,18 +56,29 @@ export const isReadable = ({
 
 /**
  * Finds a first leg that has died unnoticed. Once the table has begun, the other legs count as being copied
- * from it, and the mirror cannot go on with them. Null: the table may begin. Never rejects.
+ * from it, and the mirror cannot go on with them. If no leg works, any may be the one that comes back. Null: the
+ * table may begin. Never rejects.
  */
 export async function doubtDeadFirst(
   record: RecordedLegs | null,
-  { devices = [], boot = null }: ImageSubject,
+  { devices = [], boot = null, hidesFailures = false }: ImageSubject,
 ): Promise<ImageDoubt | null> {
   const [first, ...others] = devices;
   if (record === null || first === undefined || others.length === 0) return null;
   // Until the next table, the kernel reads from any of the others.
   if (matchLegs(record, devices, boot).some((leg) => leg?.staleSince !== null)) return null;
   if ((await isReadable(first)) !== false) return null;
-  const rightFirst = (await Promise.all(others.map(isReadable))).indexOf(true) + 1;
+  const readable = await Promise.all(others.map(isReadable));
+  if (readable.every((is) => is === false) && !hidesFailures && (await areAllPlugged(devices)))
+    return { reason: 'no leg can be read', copies: false, areOthersComplete: true };
+  const rightFirst = readable.indexOf(true) + 1;
   const reason = `the first leg, ${first.name || first.deviceNumber}, cannot be read`;
   return rightFirst === 0 ? null : { reason, copies: false, rightFirst, areOthersComplete: true };
 }
+
+/** A pulled disk comes back under another number, and `refresh` finds it only by the record of a table that began. */
+const areAllPlugged = (legs: readonly Pick<RecordedLeg, 'deviceNumber'>[]): Promise<boolean> =>
+  Promise.all(legs.map(({ deviceNumber }) => findLeg(deviceNumber ?? ''))).then(
+    () => true,
+    () => false,
+  );

@@ -318,7 +318,8 @@ export class ServedLegs implements WatchedMirror {
     else if (former && survivorsOfDrop(subject.devices ?? [], readImageRecord(former)))
       this.facts.recordHeld(false);
     else if (doubt === null && isRead && !subject.renewal && this.#disk?.parameters.syncMode === 'default') {
-      const dead = await doubtDeadFirst(this.#disk.legs, subject);
+      // A refused log stores no mark, so the kernel must hold its writes.
+      const dead = subject.hidesFailures === true ? null : await doubtDeadFirst(this.#disk.legs, subject);
       if (dead !== null) failover.demote(this, dead);
       return { ...subject, doubt: dead, recordsResync: true };
     }

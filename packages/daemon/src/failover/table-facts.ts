@@ -62,7 +62,7 @@ export class TableFacts {
     return (this.#word & STALE_FIRST) !== 0;
   }
 
-  /** A labelled table has not begun, though its first leg is not known to be stale. */
+  /** The table has not begun, though its first leg is not known to be stale. */
   get isHeld(): boolean {
     return (this.#word & HELD) !== 0;
   }
@@ -87,7 +87,8 @@ export class TableFacts {
   }
 
   recordWrongFirst({ rightFirst, areOthersComplete, absent }: ImageDoubt): void {
-    if (rightFirst == null && absent === undefined) return;
+    if (rightFirst == null && absent === undefined)
+      return areOthersComplete ? this.recordHeld(true) : undefined;
     this.absent = absent;
     this.#record(
       (rightFirst ?? 0) | (absent === undefined ? 0 : STALE_FIRST) | (areOthersComplete ? HOLDS_WRITES : 0),

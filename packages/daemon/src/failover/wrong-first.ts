@@ -5,7 +5,8 @@ import { planLoss, type SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import { byLabels, type LegSearch, requireSameDisks } from './leg-search.js';
-import { putBack, putFirst, reloadWithLegs } from './tables.js';
+import { isReadable } from './probe-legs.js';
+import { putBack, putFirst, reloadWithLegs, surveyTable } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 /** Returns the reload that puts a complete leg first. Null: no such leg is present. */
@@ -22,6 +23,12 @@ export async function planRightFirst(
       (facts.isHeld ? await withSourceFirst(table, labelled) : null);
     if (legs !== null) return (device) => reloadWithLegs(run, device, uuid, legs);
     if (facts.isHeld) return null;
+  }
+  if (facts.isHeld) {
+    const legs =
+      (await surveyTable(run, uuid, search.look))?.legs.filter(({ isStandIn }) => !isStandIn) ?? [];
+    const first = (await Promise.all(legs.map(isReadable))).indexOf(true);
+    return first < 0 ? null : (device) => putFirst(run, device, uuid, first, search.look);
   }
   // A restart has lost the absent legs. The RESUME of the same table names them again.
   if (rightFirst !== null || absent === undefined)

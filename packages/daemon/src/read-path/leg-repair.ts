@@ -1,6 +1,13 @@
 import { errorText, SECTOR_BYTES, sleep } from '@dmlog/base';
 import { alignedBuffer } from '@dmlog/block-device';
-import { BLOCK_BYTES, type LegPlace, piecesOf, type Range, unreadableOf } from '@dmlog/block-device/internal';
+import {
+  BLOCK_BYTES,
+  canRead,
+  type LegPlace,
+  piecesOf,
+  type Range,
+  unreadableOf,
+} from '@dmlog/block-device/internal';
 import type { RepairStatus } from '@dmlog/control/internal';
 import type { Logger } from '../base/logging.js';
 import type { DirectReads, Rewrite, Served } from '../requests/served.js';
@@ -223,7 +230,7 @@ export class Repairs {
   /** By device number, in the order of the last failures. */
   readonly #repairs = new Map<string, LegRepair>();
 
-  /** Legs that have failed a read through the mirror. */
+  /** Legs that have failed a read, and may not be complete now. */
   readonly #due = new Set<string>();
 
   constructor(init: Omit<LegRepairInit, 'deviceNumber'>) {
@@ -250,6 +257,11 @@ export class Repairs {
   /** Collects the legs that have failed a read through this table of the mirror. */
   collectUnread({ reads }: Served): void {
     for (const leg of reads?.takeUnreadLegs() ?? []) this.#due.add(leg);
+  }
+
+  /** See {@link beginDue}. A leg that was only out of reach is not worth a search. Never rejects. */
+  async beginLater({ device, offsetSectors }: { device: string; offsetSectors: number }): Promise<void> {
+    if (await canRead(device, offsetSectors).catch(() => false)) this.#due.add(device);
   }
 
   /**

@@ -227,7 +227,7 @@ export class ReadPath {
     });
     if (reads !== null && step !== null) {
       if (step === 'suspend') await this.#shell.run(['suspend', '--noflush', '--nolockfs', reads.name]);
-      else await this.#reload(reads, wanted);
+      else await this.#keepUnread(reads).then(() => this.#reload(reads, wanted));
       return 0;
     }
     this.#lastProblem = '';
@@ -297,12 +297,26 @@ export class ReadPath {
   }
 
   async #readLetters(reads: InspectedDevice): Promise<number> {
-    const status = parseMirrorStatus(await this.#shell.run(['status', '--noflush', reads.name]));
-    this.#events = reads.events;
-    const failed = (status?.legs ?? []).filter((leg) => leg.health !== 'A' && !hasLostWrites(leg));
-    for (const { device } of failed) this.#repairs.begin(device);
+    const failed = await this.#unreadLegs(reads);
+    for (const leg of failed) this.#repairs.begin(leg);
     this.#hasFailedRead = failed.length > 0;
     return 0;
+  }
+
+  /** The next table would forget which legs have failed a read. Never rejects. */
+  async #keepUnread(reads: InspectedDevice): Promise<void> {
+    const legs = legsIn(reads.lines[0] ?? '');
+    if (reads.events === this.#events || legs.length < 2) return;
+    const failed = await this.#unreadLegs(reads).catch((): string[] => []);
+    for (const leg of legs) if (failed.includes(leg.device)) void this.#repairs.beginLater(leg);
+  }
+
+  async #unreadLegs(reads: InspectedDevice): Promise<string[]> {
+    const status = parseMirrorStatus(await this.#shell.run(['status', '--noflush', reads.name]));
+    this.#events = reads.events;
+    return (status?.legs ?? []).flatMap((leg) =>
+      leg.health === 'A' || hasLostWrites(leg) ? [] : leg.device,
+    );
   }
 
   /** Runs in the background, because it may wait for writes, which wait for the polls. */

@@ -187,4 +187,20 @@ export const LEG_BUGS: readonly Mutation[] = [
     find: '    commits.awaitLeases(this.#core.marks.regions);\n',
     replace: '',
   },
+  {
+    name: 'legs: begin a table while no leg works',
+    seed: 1_670_527,
+    file: 'packages/daemon/src/failover/probe-legs.ts',
+    on: 'dead legs',
+    find: 'readable.every((is) => is === false)',
+    replace: 'false',
+  },
+  {
+    name: 'reads: forget a failed read at a reload',
+    seed: 6_991_008,
+    file: 'packages/daemon/src/read-path/read-path.ts',
+    on: 'hot extents and shared dead legs',
+    find: 'if (reads.events === this.#events ||',
+    replace: 'if (true ||',
+  },
 ];

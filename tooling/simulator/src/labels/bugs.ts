@@ -8,6 +8,8 @@ import {
   SETTLED_LATER,
   UNCHECKED_TABLES,
   UNORDERED_PIECES,
+  UNREAD_LETTERS,
+  WITHOUT_OUTDATE,
   WITHOUT_RETRY,
   WITHOUT_SCAN,
 } from './variants.js';
@@ -85,7 +87,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'the nodes keep only a leg without a copy of the log',
     seed: 8_751_048,
-    given: [...FIRST_COPY, SETTLED_LATER],
+    given: [...FIRST_COPY, SETTLED_LATER, UNREAD_LETTERS],
     on: 'shared labels',
     file: 'packages/legs/src/cluster/leg-changes.ts',
     find: '[...dead, ...outdated]',
@@ -185,6 +187,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a restart in RESUME forgets the survivors',
     seed: 7_981_046,
+    given: UNREAD_LETTERS,
     on: 'labels',
     file: 'packages/daemon/src/resync/local-resync.ts',
     find: 'this.copier.sourceCount > 1',
@@ -203,7 +206,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a reload calls a leg complete that has lost its copy',
     seed: 7_700_115,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, MARKS_FIRST],
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, MARKS_FIRST, WITHOUT_OUTDATE],
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
     find: 'if (this.labelled !== undefined) this.#disk?.distrust(0, 0);',
@@ -237,19 +240,13 @@ export const LABEL_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a node that has lost its state marks all regions',
+    seed: 8_000_022,
     on: 'shared labels',
     file: 'packages/cluster/src/node/mirror-lifecycle.ts',
     find: 'if (markable === null)',
     replace: 'if (true)',
   },
-  {
-    name: 'a replaced leg leaves before it is stale',
-    seed: 7_780_185,
-    on: 'labels',
-    file: 'packages/mirrors/src/operations/labelled-legs.ts',
-    find: 'if (leaving !== undefined)',
-    replace: 'if (false)',
-  },
+  { ...WITHOUT_OUTDATE, name: 'a replaced leg leaves before it is stale', seed: 7_780_185, on: 'labels' },
 ];
 
 /** Bugs that `play.ts` has to find. */

@@ -83,3 +83,15 @@ export const SETTLED_LATER = change(
   'session.label.epoch === epoch',
   'false',
 );
+
+export const WITHOUT_OUTDATE = change(
+  'mirrors/src/operations/labelled-legs.ts',
+  'if (leaving !== undefined)',
+  'if (false)',
+);
+
+export const UNREAD_LETTERS = change(
+  'daemon/src/read-path/read-path.ts',
+  'if (reads.events === this.#events ||',
+  'if (true ||',
+);
