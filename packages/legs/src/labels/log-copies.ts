@@ -15,22 +15,15 @@ import {
 } from './epochs.js';
 import { FirstWrites } from './first-writes.js';
 import { type Label, LISTED_LEGS_MAX } from './label.js';
-import { type Allocate, CopiesError, LabelledDisk, type RawDisk, writeFirstLabel } from './labelled-disk.js';
+import { CopiesError, LabelledDisk, type RawDisk } from './labelled-disk.js';
+import { unwritableWitness, type WitnessAccess, Witnesses } from './witnesses.js';
 
 /** The machine on which the copies are used. What it opens, {@link LogCopies} closes. */
-export interface CopiesAccess {
-  readonly mirror: string;
-  /** The id under which this machine is the witness of a mirror that is not clustered. */
-  readonly machine: string;
+export interface CopiesAccess extends WitnessAccess {
   /** The disks to begin with. */
   openLegs(): Promise<RawDisk[]>;
-  /** The leg or the witness device with this id. Null: it is not there. Never rejects. */
-  open(id: string): Promise<RawDisk | null>;
   /** The labels of the mirror on any disk, for a node that can read no leg of its table. Never rejects. */
   findLabels?(): Promise<readonly Label[]>;
-  /** This machine's file; an empty one if there was none. Null: it cannot be had. Never rejects. */
-  openFile(): Promise<RawDisk | null>;
-  readonly allocate: Allocate;
   /** Random, and hexadecimal. */
   newTag(): string;
   /** Reads a copy. Default: as a leg has it. */
@@ -112,12 +105,14 @@ export class LogCopies {
   #isWitnessToChange = false;
   #last: Promise<unknown> = Promise.resolve();
   readonly #firstWrites: FirstWrites;
+  readonly #witnesses: Witnesses;
 
   /** `known`: a label that was seen before. Legs that are behind it are not trusted. */
   constructor(access: CopiesAccess, known: Label | null = null) {
     this.#access = access;
     this.#known = known;
     this.#firstWrites = new FirstWrites(access.allocate);
+    this.#witnesses = new Witnesses(access);
   }
 
   /** As of the last read or write. Null: that has failed. */
@@ -352,16 +347,8 @@ export class LogCopies {
   }
 
   /** The label that the witness of `label` has. Null: there is none, or it cannot be read. */
-  async witnessOf(label: Label): Promise<Label | null> {
-    const witness = await this.#labelled(await this.#openWitness(label, label.witness));
-    await witness?.disk.close();
-    return witness?.label ?? null;
-  }
-
-  async #openWitness({ witnessDevice }: Label, id: string | null): Promise<RawDisk | null> {
-    if (id === null) return null;
-    if (id === witnessDevice) return this.#access.open(id);
-    return id === this.#access.machine ? this.#access.openFile() : null;
+  witnessOf(label: Label): Promise<Label | null> {
+    return this.#witnesses.labelOf(label);
   }
 
   /** Before any other write: a clear must not overtake the bit that says that its region was written. */
@@ -485,7 +472,7 @@ export class LogCopies {
     const leaves = absentOf(session.label, members).length > 0;
     // The disks were moved, and this leg has failed before it could learn that.
     const unmoved = session.dropped.find(
-      ({ witness }) => witness !== null && !this.#witnessesFor(session.label).includes(witness),
+      ({ witness }) => witness !== null && !this.#witnesses.candidates(session.label).includes(witness),
     );
     if (unmoved !== undefined && !isForced) throw unwritableWitness(unmoved);
     const begin = async (witness: string | null): Promise<boolean> => {
@@ -505,18 +492,18 @@ export class LogCopies {
     // A leg that leaves trusts the last witness that its own label names. After an unsettled change that may
     // be any witness.
     const { witness: known, witnessSince, settled, epoch } = session.label;
-    const witnesses = leaves ? [known] : this.#witnessesFor(session.label);
-    const earlier = leaves && witnessSince > settled ? this.#witnessesFor(session.label) : [];
+    const witnesses = leaves ? [known] : this.#witnesses.candidates(session.label);
+    const earlier = leaves && witnessSince > settled ? this.#witnesses.candidates(session.label) : [];
     for (const witness of [...witnesses, null]) {
       // An epoch that is broken off would make every later one wait for this witness.
       const hasFailedBefore = witness !== null && known === null && witnessSince > 1;
-      if (hasFailedBefore && !(await this.#canOpen(session.label, witness))) continue;
+      if (hasFailedBefore && !(await this.#witnesses.canOpen(session.label, witness))) continue;
       if (!(await begin(witness))) return false;
-      if (witness === null || (await this.#writeWitness(witness, session.label))) break;
+      if (witness === null || (await this.#witnesses.write(witness, session.label))) break;
       if (leaves && !isForced) throw unwritableWitness(session.label);
     }
     for (const witness of earlier)
-      if (!(await this.#writeWitness(witness, session.label)) && !isForced)
+      if (!(await this.#witnesses.write(witness, session.label)) && !isForced)
         throw unwritableWitness({ ...session.label, witness });
     if (session.label.epoch === epoch) return this.#beginAndSettle(session, joiners, change, false);
     const label = settle(session.label);
@@ -533,36 +520,7 @@ export class LogCopies {
   /** The mirror has given up the file of this machine, which may work again. */
   async #hasFileAgain(label: Label): Promise<boolean> {
     const lacksFile = label.witness === null && !label.isClustered && this.#access.wanted === undefined;
-    return lacksFile && this.#isInUse && this.#canOpen(label, this.#access.machine);
-  }
-
-  async #canOpen(label: Label, witness: string): Promise<boolean> {
-    const disk = await this.#openWitness(label, witness);
-    await disk?.close();
-    return disk !== null;
-  }
-
-  /** The possible witnesses, the best first. */
-  #witnessesFor({ witnessDevice, isClustered }: Label): string[] {
-    return [witnessDevice ?? [], isClustered ? [] : this.#access.machine].flat();
-  }
-
-  /** Writes the label to the witness. Returns whether that succeeded. */
-  async #writeWitness(id: string, label: Label): Promise<boolean> {
-    const { allocate } = this.#access;
-    const witness = await this.#labelled(await this.#openWitness(label, id));
-    // A device without the label is not the witness. A file without it is new.
-    const disk = witness?.disk ?? (id === label.witnessDevice ? null : await this.#openWitness(label, id));
-    if (disk === null) return false;
-    const write = async (): Promise<boolean> => {
-      if (witness === null) await writeFirstLabel(disk, { ...label, leg: id }, allocate);
-      // Both slots: a damaged one must not bring an earlier epoch back.
-      else for (let slot = 0; slot < 2; slot++) await witness.write(label);
-      return true;
-    };
-    return write()
-      .catch(() => false)
-      .finally(() => disk.close());
+    return lacksFile && this.#isInUse && this.#witnesses.canOpen(label, this.#access.machine);
   }
 }
 
@@ -606,11 +564,4 @@ function noCopy({ failed }: Session): CopiesError {
   return new CopiesError(`no leg takes a copy of the log: ${(cause as Error | undefined)?.message}`, {
     cause,
   });
-}
-
-function unwritableWitness({ witness, witnessDevice }: Label): CopiesError {
-  const what = witness === witnessDevice ? 'the witness device' : 'the file of the witness';
-  return new CopiesError(
-    `a leg has to leave, and ${what} cannot be written: it would still show that leg as current`,
-  );
 }
