@@ -75,8 +75,12 @@ it('a dead log device costs nothing, and its outdated copy is never trusted', as
   expect(rig.errors()).toEqual([expect.stringMatching(/^LEG a IS DEAD/)]);
   await rig.machine.powerCut();
 
+  // With this checksum the kernel finds partitions on the disk, and one of them shows its copy.
+  const sum = disks.log2.read(0, 511).reduce((all, byte) => all + byte, 0x2a);
+  disks.log2.write(511, Buffer.from([sum & 0xff]));
   // The outdated copy calls both legs complete.
   rig = await Rig.boot(lab(), disks, ['log2', 'log', 'a', 'b'], NEEDS);
+  expect((await rig.machine.run('cat /sys/block/*/*/start')).stdout).toMatch(/^0$/m);
   await rig.fail('log2');
   await rig.machine.run('echo one >/etc/machine-id');
   expect((await rig.ctl('up m', false)).stderr).toContain('have an outdated copy of its log');

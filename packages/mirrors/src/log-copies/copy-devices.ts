@@ -1,7 +1,7 @@
 /** The log devices that have copies of a bare mirror's log, on this machine. */
 
 import { alignedBuffer, blockFacts } from '@dmlog/block-device';
-import { openDirectDisk } from '@dmlog/block-device/internal';
+import { openDirectDisk, readAttribute } from '@dmlog/block-device/internal';
 import { type CopiesAccess, CopyDisk, type Label, type Roster, type SeenCopy } from '@dmlog/legs/internal';
 import { copiesAccess } from '../labels/disks.js';
 import { LegFinder } from '../labels/leg-finder.js';
@@ -56,11 +56,20 @@ export async function withCopyDisk(
   await use(disk).finally(() => disk.close());
 }
 
+/**
+ * The kernel takes one header in 256 for an Acorn partition table, whose only signature is a checksum. A partition
+ * from sector 0 on then shows the disk's copy a second time.
+ */
+const isPhantom = async (deviceNumber: string): Promise<boolean> =>
+  (await readAttribute(`/sys/dev/block/${deviceNumber}/start`)) === '0';
+
 /** Searches for the log devices of one log among all that nothing is built on. */
 export const copyFinder = (id: string, tableOf: TableOf, onDuplicates: (names: readonly string[]) => void) =>
   new LegFinder(id, tableOf, onDuplicates, async (deviceNumber) => {
     const copy = await readCopy(deviceNumber);
-    return copy === null ? { kind: 'none' } : { kind: 'label', label: copy.label, slot: 0 };
+    return copy === null || (await isPhantom(deviceNumber))
+      ? { kind: 'none' }
+      : { kind: 'label', label: copy.label, slot: 0 };
   });
 
 export interface LogDevices extends Required<Pick<CopiesAccess, 'contentOn'>> {
