@@ -317,6 +317,14 @@ describe('damaged state', () => {
     host.later(R.POSTSUSPEND);
     expect(host.cleanOnMedia()).toHaveLength(REGIONS);
   });
+
+  it('of a labelled log counts as lost, so that not all regions become dirty', () => {
+    const host = start(`${DISK} labelled`);
+    const memory = copyOf(host.memory);
+    expect(restored(host, copyOf(memory))).toBeNull();
+    memory.body[REGIONS / 8 + 40] = 0;
+    expect(restored(host, memory)).toBe('one of its bitmaps is damaged');
+  });
 });
 
 describe('the record', () => {
