@@ -70,6 +70,11 @@ export class DiskLog extends CoreLog {
   readonly blockBytes: number;
   /** (offset, length) pairs in bytes, {@link runCount} of them: what the current write consists of. */
   readonly runs: number[];
+  /**
+   * The daemon is about to record which leg has lost writes. A record that only says that some leg has would
+   * leave the first leg alone complete after a power cut, though it may be the failed one.
+   */
+  awaitsVerdict = false;
 
   readonly #deviceNumber: string;
   readonly #core: DiskCore;
@@ -419,7 +424,8 @@ export class DiskLog extends CoreLog {
   imageRestored(errno: number, effects: Effects): void {
     this.#writes.restore(errno, effects);
     const isWithdrawn = this.state === 'live' && this.#legRecord.withdrawSurvivors();
-    if (this.#legRecord.recordLostWrites() || isWithdrawn) this.#writes.beginMarks(effects);
+    this.recordLostWrites(effects);
+    if (isWithdrawn) this.#writes.beginMarks(effects);
   }
 
   /**
@@ -473,8 +479,14 @@ export class DiskLog extends CoreLog {
   legsFlushed(flushed: boolean, effects: Effects): void {
     if (flushed && !this.#core.doubts.writesLost) this.#release.cleanOld();
     else this.#core.loseWrites();
-    if (this.#legRecord.recordLostWrites()) this.#writes.beginMarks(effects);
+    this.recordLostWrites(effects);
     this.#legsEnded(flushed, effects);
+  }
+
+  /** Records that some leg may have lost writes, if that is so. See {@link awaitsVerdict}. */
+  recordLostWrites(effects: Effects): void {
+    if (this.awaitsVerdict && this.state === 'live') return;
+    if (this.#legRecord.recordLostWrites()) this.#writes.beginMarks(effects);
   }
 
   #legsEnded(flushed: boolean, effects: Effects): void {

@@ -74,3 +74,11 @@ export const CHECK_WITHIN_FLUSH: readonly Mutation[] = [
     }));`,
   },
 ];
+
+/** The read path replaces a table without reading its letters. */
+export const UNREAD_LETTERS: Mutation = {
+  name: 'reads: forget a failed read at a reload',
+  file: 'packages/daemon/src/read-path/read-path.ts',
+  find: 'if (reads.events === this.#events ||',
+  replace: 'if (true ||',
+};

@@ -62,6 +62,10 @@ const STORY_SEEDS = [
   1_865_212,
   // The first leg of a table without `handle_errors` dies during a reload.
   1_994_371,
+  // The daemon restarts with a refused table, and with the table that it has replaced.
+  7_765_158,
+  // The first leg fails a hot write, the daemon dies, and the power is cut before the drop.
+  7_765_151,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

@@ -111,6 +111,8 @@ export class LegFailover {
   /** A leg of the mirror may have failed. Cheap. Calls `onNoFailure` if the kernel shows no failed leg. */
   suspect(mirror: WatchedMirror, onNoFailure: (() => void) | null = null): void {
     if (mirror.facts.isHeld) return;
+    // A replaced table must not take the watch from the live one: its DTR would end that watch.
+    if (!mirror.isLive && this.#watches.get(mirror.uuid)?.mirror.isLive === true) return;
     // A mirror cannot go on without its last leg.
     const isFutile = (mirror.recorded?.inTable ?? 0) < 2 && mirror.hasDroppedLog !== true;
     if (this.#isClosed || isFutile) return onNoFailure?.();

@@ -158,6 +158,7 @@ export class ServedLegs implements WatchedMirror {
     const { mode } = decodeResync(this.#core?.resyncNote ?? 0);
     const forgetsFailed = init.labelled !== undefined || mode === ResyncMode.ON_DEMAND;
     this.#wasFoundStopped = forgetsFailed && this.#disk?.needsTable === 'lost-writes';
+    if (this.#wasFoundStopped) this.#awaitVerdict();
     this.hasReportedFullSync = isFoundAgain && this.isInSync;
     this.#fullCounts = Number(this.hasReportedFullSync);
   }
@@ -341,6 +342,15 @@ export class ServedLegs implements WatchedMirror {
   failuresRecorded(): void {
     this.#lastFailure = this.recorded;
     this.#held.answer();
+    const disk = this.#disk;
+    if (disk?.awaitsVerdict !== true) return;
+    disk.awaitsVerdict = false;
+    if (this.isLive) this.#init.step((effects) => disk.recordLostWrites(effects));
+  }
+
+  /** Until {@link failuresRecorded}. */
+  #awaitVerdict(): void {
+    if (this.#disk !== null && this.labelled !== undefined) this.#disk.awaitsVerdict = this.failover !== null;
   }
 
   lettersRead(hasDead = false): void {
@@ -367,6 +377,7 @@ export class ServedLegs implements WatchedMirror {
   /** The leg has bad sectors that cannot be repaired, or has lost its copy of the log. */
   failLeg(deviceNumber: string): void {
     this.#beyondRepair.push(deviceNumber);
+    this.#awaitVerdict();
     // Otherwise the next flush of a log that is in sync would record the leg as complete again.
     if (this.labelled !== undefined) this.#disk?.distrust(0, 0);
     if (!this.failed() && this.labelled !== undefined) this.#recordFailed();
@@ -553,6 +564,8 @@ export class ServedLegs implements WatchedMirror {
       return this.#held.answer();
     }
     await this.#events.start(() => findEvents(this.uuid, below), this.#disk?.notes);
+    // The read device may be the only one to show which leg has failed.
+    if (this.#disk?.awaitsVerdict === true) await this.#init.checkHotWrites?.()?.catch(() => {});
     // A leg may have failed before the first check. A disk log has counted events since its RESUME, but the
     // previous daemon may have ended between a failure and the next table.
     const isLeftOver =

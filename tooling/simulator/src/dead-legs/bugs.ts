@@ -1,4 +1,4 @@
-import { CHECK_WITHIN_FLUSH, type Mutation, WITHOUT_WAIT } from '../mutate.js';
+import { CHECK_WITHIN_FLUSH, type Mutation, UNREAD_LETTERS, WITHOUT_WAIT } from '../mutate.js';
 
 /** Planted bugs of legs that die. */
 export const LEG_BUGS: readonly Mutation[] = [
@@ -195,12 +195,5 @@ export const LEG_BUGS: readonly Mutation[] = [
     find: 'readable.every((is) => is === false)',
     replace: 'false',
   },
-  {
-    name: 'reads: forget a failed read at a reload',
-    seed: 6_991_008,
-    file: 'packages/daemon/src/read-path/read-path.ts',
-    on: 'hot extents and shared dead legs',
-    find: 'if (reads.events === this.#events ||',
-    replace: 'if (true ||',
-  },
+  { ...UNREAD_LETTERS, seed: 6_991_008, on: 'hot extents and shared dead legs' },
 ];

@@ -1,4 +1,4 @@
-import { type Mutation, WITHOUT_WAIT } from '../mutate.js';
+import { type Mutation, UNREAD_LETTERS, WITHOUT_WAIT } from '../mutate.js';
 import {
   CHECK_BEFORE_DROPS,
   EARLY_WRITTEN,
@@ -8,7 +8,6 @@ import {
   SETTLED_LATER,
   UNCHECKED_TABLES,
   UNORDERED_PIECES,
-  UNREAD_LETTERS,
   WITHOUT_OUTDATE,
   WITHOUT_RETRY,
   WITHOUT_SCAN,

@@ -89,9 +89,3 @@ export const WITHOUT_OUTDATE = change(
   'if (leaving !== undefined)',
   'if (false)',
 );
-
-export const UNREAD_LETTERS = change(
-  'daemon/src/read-path/read-path.ts',
-  'if (reads.events === this.#events ||',
-  'if (true ||',
-);
