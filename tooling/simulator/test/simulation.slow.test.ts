@@ -66,6 +66,8 @@ const STORY_SEEDS = [
   7_765_158,
   // The first leg fails a hot write, the daemon dies, and the power is cut before the drop.
   7_765_151,
+  // A daemon restarts while the only leg, a used disk, cannot be read.
+  7_842_808,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.
