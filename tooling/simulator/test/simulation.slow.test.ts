@@ -68,6 +68,8 @@ const STORY_SEEDS = [
   7_765_151,
   // A daemon restarts while the only leg, a used disk, cannot be read.
   7_842_808,
+  // `up` is killed after clusterd has refused its table, and is run again.
+  8_840_021,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

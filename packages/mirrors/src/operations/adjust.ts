@@ -60,7 +60,7 @@ export function adjust(
 ): Promise<number> {
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
-    await finishInterruptedSwitch(name, flags, environment);
+    await finishInterruptedSwitch(declaration, flags, connect, environment);
     if (!(await isUp(name, environment)))
       return declaration.atBoot === false
         ? leaveDown(name, environment)

@@ -82,12 +82,12 @@ export class Dmlogctl {
     const { clustered, integratedFlush, hotNodeIds } = this.#site.parameters;
     const { mapper, kernel } = this.#host;
     const directWrites = hotNodeIds.length > 0;
-    const declaration = { name: MIRROR_NAME, legs: [], labelled: true, uuid: LOG_UUID };
-    await finishInterruptedSwitch(MIRROR_NAME, {}, this.#environment);
+    const declaration = { name: MIRROR_NAME, legs: [], labelled: true, uuid: LOG_UUID, clustered };
+    await finishInterruptedSwitch(declaration, {}, this.#connect, this.#environment);
     if (kernel.live !== null) return;
     if (mapper.exists) await this.#environment.dmsetup(['remove', mapper.name]);
     await start(
-      { ...declaration, clustered, integratedFlush, directWrites, directReads: directWrites },
+      { ...declaration, integratedFlush, directWrites, directReads: directWrites },
       { wait: 0, ...flags },
       this.#connect,
       this.#environment,
