@@ -70,6 +70,8 @@ const STORY_SEEDS = [
   7_842_808,
   // `up` is killed after clusterd has refused its table, and is run again.
   8_840_021,
+  // A node starts on a stale leg, whose label cannot be read when clusterd checks the table.
+  8_842_496,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

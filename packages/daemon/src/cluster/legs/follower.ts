@@ -281,7 +281,9 @@ export class LegFollower {
 
   /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
   async #admit(table: SeenTable, legs: SharedLegs, toDrop: SharedLeg[] = []): Promise<void> {
-    const fit = fitOf(table, legs);
+    // A disk whose label cannot be read is taken for the expected leg, and may be a stale one that recovers.
+    const isGuess = this.#init.host.replica.parameters.labelled && pulledOf(table).length > 0;
+    const fit = isGuess && !this.wasVerified ? 'other' : fitOf(table, legs);
     this.#admissions++;
     if (toDrop.length > 0) await this.#refuse(table, legs, toDrop);
     else if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
