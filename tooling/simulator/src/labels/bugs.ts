@@ -3,14 +3,17 @@ import {
   CHECK_BEFORE_DROPS,
   EARLY_WRITTEN,
   FIRST_COPY,
+  GUESSED_LEGS,
   LATE_EPOCH,
   MARKS_FIRST,
   SETTLED_LATER,
+  UNCHECKED_RESTART,
   UNCHECKED_TABLES,
   UNORDERED_PIECES,
   WITHOUT_OUTDATE,
   WITHOUT_RETRY,
   WITHOUT_SCAN,
+  WITHOUT_VERDICT,
 } from './variants.js';
 
 const LABELS = 'packages/legs/src/labels';
@@ -112,6 +115,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a node copies from a first leg that has no copy of the log',
     seed: 8_782_861,
+    given: GUESSED_LEGS,
     on: 'shared labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#session?.failed.keys() ?? []',
@@ -137,7 +141,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a clustered table stays after its failed FLUSH',
     seed: 8_761_051,
-    given: [...FIRST_COPY],
+    given: [...FIRST_COPY, UNCHECKED_RESTART],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: '!steering.failsFlush',
@@ -186,7 +190,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a restart in RESUME forgets the survivors',
     seed: 7_981_046,
-    given: UNREAD_LETTERS,
+    given: [UNREAD_LETTERS, WITHOUT_VERDICT],
     on: 'labels',
     file: 'packages/daemon/src/resync/local-resync.ts',
     find: 'this.copier.sourceCount > 1',
@@ -205,7 +209,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a reload calls a leg complete that has lost its copy',
     seed: 7_700_115,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, MARKS_FIRST, WITHOUT_OUTDATE],
+    given: [
+      WITHOUT_WAIT,
+      CHECK_BEFORE_DROPS,
+      ...EARLY_WRITTEN,
+      MARKS_FIRST,
+      WITHOUT_OUTDATE,
+      WITHOUT_VERDICT,
+    ],
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
     find: 'if (this.labelled !== undefined) this.#disk?.distrust(0, 0);',

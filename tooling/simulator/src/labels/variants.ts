@@ -89,3 +89,17 @@ export const WITHOUT_OUTDATE = change(
   'if (leaving !== undefined)',
   'if (false)',
 );
+
+export const WITHOUT_VERDICT = change(
+  'daemon/src/failover/served-legs.ts',
+  'this.#disk.awaitsVerdict = this.failover !== null',
+  'this.#disk.awaitsVerdict = false',
+);
+
+export const GUESSED_LEGS = change(
+  'daemon/src/cluster/legs/follower.ts',
+  'isGuess && !this.wasVerified',
+  'false',
+);
+
+export const UNCHECKED_RESTART = change('mirrors/src/operations/up.ts', 'if (isUnchecked &&', 'if (false &&');
