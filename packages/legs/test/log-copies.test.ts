@@ -232,6 +232,18 @@ it('a cluster copies a region from the next leg if the first cannot read it, and
   expect([await bytesIn(0), copies.members]).toEqual([[2, 2], LEGS]);
 });
 
+it('a complete leg whose copy is out gets the first writes of the next writer', async () => {
+  const { disks, bytesIn } = await filledLegs([1, 2], true);
+  const [a, b] = disks as [RawDisk, RawDisk];
+  await (await newCopies(undefined, { openLegs: async () => [a] })).beginEpoch({});
+  const next = await newCopies(undefined, { openLegs: async () => disks, open: async () => b });
+  const image = (await next.read()).image.slice();
+  expect(next.members).toEqual([LEGS[0]]);
+  image[BITMAP_OFFSET] = 0xfe;
+  await next.write(image, [0, image.byteLength], 1);
+  expect([await bytesIn(0), next.members]).toEqual([[1, 1], LEGS]);
+});
+
 it("a lost writer's late write does not make a region unwritten again", async () => {
   const { disks, copies, store } = await filledLegs([1, 2], true);
   const late = (await copies.read()).image.slice();

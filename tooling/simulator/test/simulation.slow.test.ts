@@ -72,6 +72,10 @@ const STORY_SEEDS = [
   8_840_021,
   // A node starts on a stale leg, whose label cannot be read when clusterd checks the table.
   8_842_496,
+  // A used disk loses its copy of the log, and another node writes a region for the first time before the drop.
+  8_810_880,
+  // `up` is killed between load and resume.
+  8_811_003,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

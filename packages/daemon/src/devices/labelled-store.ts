@@ -11,7 +11,7 @@ import {
   surveyLine,
 } from '@dmlog/block-device/internal';
 import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
-import { logUuidOf } from '@dmlog/device-mapper/internal';
+import { acknowledgesWithout, logUuidOf } from '@dmlog/device-mapper/internal';
 import { COPY_BLOCK_BYTES, type EpochStore, type Label, LogCopies, whyNotBehind } from '@dmlog/legs/internal';
 import { readImageRecord } from '@dmlog/log';
 import { outdateHeader } from '@dmlog/log/internal';
@@ -116,7 +116,7 @@ class LabelledMirror implements LabelledLegs {
 
   get hasDurableMarks(): boolean {
     const line = parseMirrorLine(this.#lastLine);
-    return line?.log.integratedFlush === true && line.rest.includes('handle_errors');
+    return line?.log.integratedFlush === true && !acknowledgesWithout(line);
   }
 
   /** A cluster may have cleaned a region while this node had no daemon, but that region stays written. */

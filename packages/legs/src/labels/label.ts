@@ -251,8 +251,11 @@ const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes
 
 const printable = (text: string): string => text.replace(/[^\x20-\x7e]/g, '?');
 
+const bufferAt = (bytes: Uint8Array, at: number, length: number): Buffer =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).subarray(at, at + length);
+
 function hexAt(bytes: Uint8Array, at: number, length: number): string {
-  return Array.from(bytes.subarray(at, at + length), (byte) => byte.toString(16).padStart(2, '0')).join('');
+  return bufferAt(bytes, at, length).toString('hex');
 }
 
 function putHex(target: Uint8Array, at: number, hex: string): void {
@@ -260,7 +263,7 @@ function putHex(target: Uint8Array, at: number, hex: string): void {
 }
 
 function textAt(bytes: Uint8Array, at: number, length: number): string {
-  return String.fromCharCode(...bytes.subarray(at, at + length)).split('\0', 1)[0] as string;
+  return bufferAt(bytes, at, length).toString('latin1').split('\0', 1)[0] as string;
 }
 
 function putText(target: Uint8Array, at: number, length: number, text: string): void {

@@ -57,7 +57,11 @@ export class LabelledDisk {
   }
 
   /** Null, and the disk is closed, unless it has a label of this mirror. Never rejects. */
-  static async of(disk: RawDisk, mirror: string, allocate: Allocate): Promise<LabelledDisk | null> {
+  static async of(
+    disk: RawDisk | null,
+    { mirror, allocate }: { readonly mirror: string; readonly allocate: Allocate },
+  ): Promise<LabelledDisk | null> {
+    if (disk === null) return null;
     const reading = await labelOn(disk, allocate).catch(() => null);
     if (reading?.kind === 'label' && reading.label.mirror === mirror)
       return new LabelledDisk(disk, reading, allocate);

@@ -1,5 +1,5 @@
 import type { RegionBitmap } from '@dmlog/bitmap';
-import { type ImageRecord, type RecordedLeg, writeImageRecord } from '@dmlog/log';
+import { type ImageRecord, type RecordedLeg, readImageRecord, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, isComplete } from '@dmlog/log/internal';
 import type { ClusterClaim } from './cluster.js';
 import { CopyContent, type IsMarked, type LogContent, type Piece, writePieces } from './copy-content.js';
@@ -307,7 +307,9 @@ export class LogCopies {
 
   /** Another node may have made a leg a member that this node's table lacks. */
   async #openLegs(seeksMembers: boolean): Promise<LabelledDisk[]> {
-    const opened = await Promise.all((await this.#access.openLegs()).map((disk) => this.#labelled(disk)));
+    const opened = await Promise.all(
+      (await this.#access.openLegs()).map((disk) => LabelledDisk.of(disk, this.#access)),
+    );
     const disks = opened.filter((disk) => disk !== null);
     const tried = disks.map(idOf);
     const strays = disks.length === 0 ? ((await this.#access.findLabels?.()) ?? []) : [];
@@ -317,14 +319,10 @@ export class LogCopies {
       const [id] = lists.flatMap((one) => (one == null ? [] : absentOf(one, tried)));
       if (id === undefined) break;
       tried.push(id);
-      const found = await this.#labelled(await this.#access.open(id));
+      const found = await LabelledDisk.of(await this.#access.open(id), this.#access);
       if (found !== null) disks.push(found);
     }
     return disks;
-  }
-
-  async #labelled(disk: RawDisk | null): Promise<LabelledDisk | null> {
-    return disk && LabelledDisk.of(disk, this.#access.mirror, this.#access.allocate);
   }
 
   #recordEpoch(label: Label): void {
@@ -365,6 +363,8 @@ export class LogCopies {
     isMarked: IsMarked,
   ): Promise<void> {
     await this.#repair(session);
+    // Its table still writes such a leg, so it needs the first writes.
+    if (lacksCompleteLeg(session, image)) await this.#join(session);
     await this.#writeCopies(session, session.content.takeDue(image, runs, count));
     const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
     if (runs[0] === 0) await this.#updateWanted(session);
@@ -449,7 +449,7 @@ export class LogCopies {
     const joiners: LabelledDisk[] = [];
     for (const id of wanted) {
       if (failed.has(id) || session.copies.some((copy) => idOf(copy) === id)) continue;
-      const found = await this.#labelled(await this.#access.open(id));
+      const found = await LabelledDisk.of(await this.#access.open(id), this.#access);
       const why = found?.label.leg === id ? whyNotBehind(label, found.label) : 'its label cannot be read';
       if (found !== null && why === null) joiners.push(found);
       else {
@@ -541,6 +541,14 @@ function hasItsMembers({ label, copies, wanted, failed }: Session): boolean {
     absentOf(label, ids).length === 0 &&
     wanted.every((id) => ids.includes(id) || failed.has(id))
   );
+}
+
+/** Whether a wanted leg that `image` calls complete has no copy, and was not tried yet. */
+function lacksCompleteLeg({ copies, wanted, failed }: Session, image: Uint8Array): boolean {
+  if (copies.length + failed.size >= wanted.length) return false;
+  const untried = wanted.filter((id) => !failed.has(id) && !copies.some((copy) => idOf(copy) === id));
+  const devices = readImageRecord(image)?.devices ?? [];
+  return devices.some((leg) => isComplete(leg) && untried.includes(leg.identity ?? ''));
 }
 
 /**

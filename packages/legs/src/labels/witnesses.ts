@@ -27,7 +27,7 @@ export class Witnesses {
 
   /** The label that the witness of `label` has. Null: there is none, or it cannot be read. */
   async labelOf(label: Label): Promise<Label | null> {
-    const witness = await this.#labelled(await this.#open(label, label.witness));
+    const witness = await LabelledDisk.of(await this.#open(label, label.witness), this.#access);
     await witness?.disk.close();
     return witness?.label ?? null;
   }
@@ -41,7 +41,7 @@ export class Witnesses {
   /** Returns whether that succeeded. */
   async write(id: string, label: Label): Promise<boolean> {
     const { allocate } = this.#access;
-    const witness = await this.#labelled(await this.#open(label, id));
+    const witness = await LabelledDisk.of(await this.#open(label, id), this.#access);
     // A device without the label is not the witness. A file without it is new.
     const disk = witness?.disk ?? (id === label.witnessDevice ? null : await this.#open(label, id));
     if (disk === null) return false;
@@ -60,10 +60,6 @@ export class Witnesses {
     if (id === null) return null;
     if (id === witnessDevice) return this.#access.open(id);
     return id === this.#access.machine ? this.#access.openFile() : null;
-  }
-
-  async #labelled(disk: RawDisk | null): Promise<LabelledDisk | null> {
-    return disk && LabelledDisk.of(disk, this.#access.mirror, this.#access.allocate);
   }
 }
 

@@ -190,7 +190,11 @@ export class ReplicaHost {
     this.#copies?.use();
     const labelled = log.store?.labelled;
     if (labelled !== undefined) {
-      labelled.onFailed = (deviceNumber) => this.coordinator?.failLeg(deviceNumber);
+      labelled.onFailed = (deviceNumber) => {
+        this.coordinator?.failLeg(deviceNumber);
+        // A leg without a copy of the log is not prepared for first writes, so no region may become clean.
+        this.losesWrites();
+      };
       labelled.onWriteDue = () => {
         // The writer reads the image again, and so finds that it has to write.
         if (this.replica.image?.keeper == null) return;

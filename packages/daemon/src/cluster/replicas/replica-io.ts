@@ -86,8 +86,13 @@ export class ReplicaIo {
     const { image, parameters } = this.#init.replica;
     const keeper = image?.keeper ?? null;
     if (keeper === null || parameters.labelled !== true) return keeper;
-    const runs = { image: keeper.image, runs: keeper.runs, runCount: keeper.runCount };
-    return this.#hasMarkedAll ? runs : { ...runs, marksInWrite: this.#isInSync };
+    if (this.#hasMarkedAll) return keeper;
+    return {
+      image: keeper.image,
+      runs: keeper.runs,
+      runCount: keeper.runCount,
+      marksInWrite: this.#isInSync,
+    };
   }
 
   readonly #isInSync = (region: number): boolean => {
