@@ -1,16 +1,17 @@
 /** How a clustered mirror starts: with the legs that its log device names, as on all other nodes. */
 
-import { sleep } from '@dmlog/base';
+import { errorText, sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection, DaemonStatus, LogStatus } from '@dmlog/control';
 import { knowsRegions } from '@dmlog/control/internal';
+import { innerName } from '@dmlog/device-mapper/internal';
 import { staleReason } from '@dmlog/legs';
 import type { ImageRecord } from '@dmlog/log';
 import { orderLegs } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { hasMirror, linesOf, logHolderOf } from '../tables/live-table.js';
+import { deviceLinesOf, hasMirror, linesOf, logHolderOf, mapperDirectoryOf } from '../tables/live-table.js';
 import { unsafeStart } from './complete-leg.js';
 import { recordOn } from './known-legs.js';
 import type { MirrorDevices } from './mirror-checks.js';
@@ -68,6 +69,31 @@ export async function requireAdmitted(name: string, environment: MirrorEnvironme
 }
 
 /**
+ * Whether a start may have ended before {@link requireVerifiedTable}. With direct reads the device that users open
+ * is then missing. Without them only clusterd can tell.
+ */
+export async function hasUncheckedTable(
+  name: string,
+  uuid: string,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<boolean> {
+  const inner = innerName(name, 'writes');
+  const isThere = (device: string) => mapperDirectoryOf(device, environment.sysfsRoot) !== undefined;
+  const isLive = async (device: string) => hasMirror((await deviceLinesOf(device, environment)) ?? []);
+  if (isThere(inner)) return !isThere(name) && isLive(inner);
+  if (!isThere(name) || !(await isLive(name))) return false;
+  const answer = await askStatus(connect);
+  const logs = answer?.status.logs.filter((log) => log.uuid === uuid) ?? [];
+  return logs.some(({ cluster }) => cluster?.refusal != null || cluster?.hasUnverifiedTable === true);
+}
+
+const askStatus = (connect: () => Connection): Promise<{ readonly status: DaemonStatus } | null> =>
+  connect()
+    .status()
+    .catch(() => null);
+
+/**
  * The kernel ignores a failed RESUME. A table that clusterd has not compared with the group's legs could read a
  * stale one as soon as this node joins.
  *
@@ -81,10 +107,7 @@ export async function requireVerifiedTable(
 ): Promise<void> {
   const log = await awaitLog(
     uuid,
-    () =>
-      connect()
-        .status()
-        .catch(() => null),
+    () => askStatus(connect),
     environment,
     (one) =>
       one.state !== 'constructed' &&
@@ -92,11 +115,12 @@ export async function requireVerifiedTable(
   );
   const refusal = log?.cluster?.refusal ?? null;
   if (log !== null && refusal === null) return;
-  await removeAgain(name, environment);
-  throw new CommandFailure(
-    ExitCode.NOT_DONE,
-    `${name} was not started: ${refusal ?? "clusterd has not accepted its legs; clusterd's log says why"}`,
-  );
+  const why = refusal ?? "clusterd has not accepted its legs; clusterd's log says why";
+  await removeAgain(name, environment).catch((cause: unknown) => {
+    const message = `${name} may read stale data: ${why}. Stop using it, and take it down (${errorText(cause)})`;
+    throw new CommandFailure(ExitCode.NOT_DONE, message, { cause });
+  });
+  throw new CommandFailure(ExitCode.NOT_DONE, `${name} was not started: ${why}`);
 }
 
 /** clusterd may have removed the device, and be about to make it again with the group's legs. */

@@ -2,7 +2,6 @@ import { errorText, sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { waitForDaemon } from '@dmlog/control/internal';
-import { innerName } from '@dmlog/device-mapper/internal';
 import { recordWithout, staleReason } from '@dmlog/legs';
 import { OUTDATED_LOG } from '@dmlog/legs/internal';
 import { orderLegs } from '@dmlog/log/internal';
@@ -10,7 +9,7 @@ import { chooseLegAdvice, refuseBareLegs, requireChosenLeg } from '../checks/bar
 import { hasNoCompleteLeg, NO_COMPLETE_LEG } from '../checks/complete-leg.js';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
 import { MISSING } from '../checks/mirror-devices.js';
-import { namesEachLeg, requireVerifiedTable } from '../checks/shared-start.js';
+import { hasUncheckedTable, namesEachLeg, requireVerifiedTable } from '../checks/shared-start.js';
 import { chosenSource, knownLegsFirst, whyNoLegIsKnown, withoutUnfitLegs } from '../checks/start-legs.js';
 import { CommandFailure, ExitCode, exitCodeFor } from '../common/failure.js';
 import { declaredNames, MIRRORS_DIRECTORY, readDeclaration } from '../declarations/files.js';
@@ -22,7 +21,7 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { dropLogAnchor } from '../log-copies/anchor.js';
 import { finishSwitch, innerDirectories } from '../tables/direct-reads.js';
-import { deviceLinesOf, hasMirror, isUp, mapperDirectoryOf } from '../tables/live-table.js';
+import { isUp } from '../tables/live-table.js';
 import { updateUdevRules } from '../udev/hide.js';
 import { adjustLogs } from './change-logs.js';
 import { type CreateFlags, createMirror, type DryRun, REGION_SIZE_DEFAULT, takeDown } from './create.js';
@@ -104,10 +103,10 @@ export async function finishInterruptedSwitch(
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<void> {
-  if (dryRun === true || innerDirectories(name, environment).length === 0) return;
-  const isUnchecked = labelled && clustered && mapperDirectoryOf(name, environment.sysfsRoot) === undefined;
-  if (isUnchecked && hasMirror((await deviceLinesOf(innerName(name, 'writes'), environment)) ?? []))
+  if (dryRun === true) return;
+  if (labelled && clustered && (await hasUncheckedTable(name, uuid, connect, environment)))
     await requireVerifiedTable(name, uuid, connect, environment);
+  if (innerDirectories(name, environment).length === 0) return;
   if (await withLockedTables(environment, () => finishSwitch(name, environment)))
     environment.out(
       `${name}: an interrupted command had left its devices half made; they are repaired now\n`,

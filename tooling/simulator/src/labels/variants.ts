@@ -97,9 +97,13 @@ export const WITHOUT_VERDICT = change(
 );
 
 export const GUESSED_LEGS = change(
-  'daemon/src/cluster/legs/follower.ts',
-  'isGuess && !this.wasVerified',
-  'false',
+  'daemon/src/cluster/legs/own-table.ts',
+  'if (table.isGuessed)',
+  'if (false)',
 );
 
-export const UNCHECKED_RESTART = change('mirrors/src/operations/up.ts', 'if (isUnchecked &&', 'if (false &&');
+export const UNCHECKED_RESTART = change(
+  'mirrors/src/operations/up.ts',
+  'if (labelled && clustered &&',
+  'if (false &&',
+);

@@ -18,7 +18,7 @@ import * as z from 'zod';
 import type { Logger } from '../../base/logging.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import type { NamedHost } from './known-device.js';
-import { fitOf, type OwnTable, type SeenTable, type TableFailure } from './own-table.js';
+import { type ExpectedLegs, fitOf, type OwnTable, type SeenTable, type TableFailure } from './own-table.js';
 
 /** In place of a key: the table has to be reloaded, whatever the directive says. */
 const WRONG = 'wrong';
@@ -117,12 +117,11 @@ export class LegFollower {
     return this.followed !== null && this.followed !== WRONG;
   }
 
-  /** The identities of the legs that this node's table should have, in its order. */
-  get expected(): string[] {
-    const { followed } = this.#kept;
-    return (
-      followed === null || followed === WRONG || followed === PADDED ? this.report.key : followed
-    ).split(',');
+  /** The legs that this node's table should have. */
+  get expected(): ExpectedLegs {
+    const { followed, wasVerified } = this;
+    const key = followed === null || followed === WRONG || followed === PADDED ? this.report.key : followed;
+    return { identities: key.split(','), wasVerified };
   }
 
   /**
@@ -271,7 +270,7 @@ export class LegFollower {
    */
   async screen(): Promise<undefined> {
     const { table: own } = this.#init;
-    const table = await own.read().catch(() => null);
+    const table = await own.read({ identities: [], wasVerified: false }).catch(() => null);
     if (table?.repeatsLeg === true) {
       this.isRefused = (await own.removeDuringResume().catch(() => null)) !== null;
       this.#logError(`MIRROR ${nameOf(table)} MUST NOT START: it lacks a leg that the other nodes use`);
@@ -281,9 +280,7 @@ export class LegFollower {
 
   /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
   async #admit(table: SeenTable, legs: SharedLegs, toDrop: SharedLeg[] = []): Promise<void> {
-    // A disk whose label cannot be read is taken for the expected leg, and may be a stale one that recovers.
-    const isGuess = this.#init.host.replica.parameters.labelled && pulledOf(table).length > 0;
-    const fit = isGuess && !this.wasVerified ? 'other' : fitOf(table, legs);
+    const fit = fitOf(table, legs);
     this.#admissions++;
     if (toDrop.length > 0) await this.#refuse(table, legs, toDrop);
     else if (fit === 'same' || fit === 'padded') this.#keep(keyOf(legs), false);
@@ -408,13 +405,13 @@ export class LegFollower {
     retireTable(this.#init.host.replica);
   }
 
-  /** Checks a live table that this daemon has not made. An operator's own choice of legs stands. */
+  /** Checks a live table that this daemon has not made. An operator's own choice of bare legs stands. */
   async #check(table: SeenTable, legs: SharedLegs): Promise<void> {
     const fit = fitOf(table, legs);
     const isOthers = fit === 'other' || fit === 'unrelated';
     this.#isSeen = true;
     this.admitted = keyOf(legs);
-    const isOwnChoice = isOthers && legs.missing.length === 0;
+    const isOwnChoice = isOthers && !table.isLabelled && legs.missing.length === 0;
     this.report.foreign = isOwnChoice ? 'has other legs than the log device names' : table.whyUnsupported;
     this.#keep(fit === 'same' || isOwnChoice ? keyOf(legs) : fit === 'padded' ? PADDED : WRONG, false);
     // A leg may have failed while no daemon ran, or before its events were counted.

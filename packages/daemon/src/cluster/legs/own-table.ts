@@ -35,8 +35,23 @@ export interface SeenTable {
   readonly legs: readonly SeenLeg[];
   /** A leg is named twice, in the place of a missing one. */
   readonly repeatsLeg: boolean;
+  /** Labels name its legs, alike on all nodes and by any path. Only dmlog chooses such legs. */
+  readonly isLabelled: boolean;
+  /**
+   * A label cannot be read, and the table was never compared with the group's legs. That disk has the identity
+   * of the expected leg, so that its failure can be reported. It may be a stale leg that recovers.
+   */
+  readonly isGuessed: boolean;
   /** Why clusterd cannot reload such a table safely. */
   readonly whyUnsupported: string | null;
+}
+
+/** What is known of a table without reading it. */
+export interface ExpectedLegs {
+  /** By place in the table, for disks that were pulled before this process saw them. */
+  readonly identities: readonly string[];
+  /** The table has, or had, the legs of a directive. */
+  readonly wasVerified: boolean;
 }
 
 /** The legs that a table shows as failed. */
@@ -51,14 +66,14 @@ export interface TableFailure {
  * `unrelated`: none of the legs is known, as when this node sees the disks through another kind of device.
  */
 export function fitOf(table: SeenTable, legs: SharedLegs): 'same' | 'padded' | 'unrelated' | 'other' {
+  if (table.isGuessed) return 'other';
   const real = table.legs.filter(({ isStandIn }) => !isStandIn).map(({ identity }) => identity);
   if ([...new Set(real)].join() === keyOf(legs) && table.legs[0]?.isStandIn === false)
     return real.length === table.legs.length && real.length === Math.max(2, legs.used.length)
       ? 'same'
       : 'padded';
-  return [...legs.used, ...legs.missing].some(({ identity }) => real.includes(identity))
-    ? 'other'
-    : 'unrelated';
+  const hasKnownLeg = [...legs.used, ...legs.missing].some(({ identity }) => real.includes(identity));
+  return hasKnownLeg || table.isLabelled ? 'other' : 'unrelated';
 }
 
 /** Reads, suspends and reloads this node's table of one clustered mirror, and finds its legs. */
@@ -89,12 +104,8 @@ export class OwnTable {
     this.#check = new ReturnCheck(devices.search, logger, host.uuid);
   }
 
-  /**
-   * Null: no device has this log in its live table.
-   *
-   * @param expected identities, by place in the table, for disks that were pulled before this process saw them.
-   */
-  async read(expected: readonly string[] = []): Promise<SeenTable | null> {
+  /** Null: no device has this log in its live table. */
+  async read({ identities: expected, wasVerified }: ExpectedLegs): Promise<SeenTable | null> {
     const { search } = this.#devices;
     this.#devices.prepare?.();
     const device = await this.device.read();
@@ -118,7 +129,9 @@ export class OwnTable {
       device.lines.length > 1 ? 'has several segments' : lacksHandleErrors ? LACKS_HANDLE_ERRORS : null;
     const whyUnsupported = this.device.belongsToLvm ? 'belongs to LVM' : flaw;
     const places = new Set(legsIn(line).map((leg) => `${leg.device} ${leg.offsetSectors}`));
-    return { device, legs, repeatsLeg: places.size < legs.length, whyUnsupported };
+    const isLabelled = this.#devices.labelled !== undefined;
+    const isGuessed = isLabelled && !wasVerified && legs.some(({ isPulled }) => isPulled);
+    return { device, legs, repeatsLeg: places.size < legs.length, isLabelled, isGuessed, whyUnsupported };
   }
 
   #found(identity: string, deviceNumber: string): void {
