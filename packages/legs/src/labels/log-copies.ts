@@ -179,8 +179,11 @@ export class LogCopies {
     isMarked: IsMarked = () => true,
   ): Promise<void> {
     return this.#enqueue(false, async (session) => {
+      // The table still writes such a leg, so it must not miss a first write.
+      const joinsFirst = lacksCompleteLeg(session, image);
+      if (joinsFirst) await this.#join(session);
       await this.#store(session, image, runs, count, isMarked);
-      if (this.#needsEpoch(session)) await this.#change(session, {});
+      if (joinsFirst || this.#needsEpoch(session)) await this.#change(session, {});
     });
   }
 
@@ -363,8 +366,6 @@ export class LogCopies {
     isMarked: IsMarked,
   ): Promise<void> {
     await this.#repair(session);
-    // Its table still writes such a leg, so it needs the first writes.
-    if (lacksCompleteLeg(session, image)) await this.#join(session);
     await this.#writeCopies(session, session.content.takeDue(image, runs, count));
     const { pieces, fresh } = session.content.apply(image, runs, count, isMarked);
     if (runs[0] === 0) await this.#updateWanted(session);
