@@ -76,6 +76,10 @@ const STORY_SEEDS = [
   8_810_880,
   // `up` is killed between load and resume.
   8_811_003,
+  // A leg loses its copy of the log at the end of a table, and still fails when the next one begins.
+  7_770_046,
+  // The only member is pulled, the daemon is upgraded, and the disk comes back under another number.
+  7_810_859,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.
