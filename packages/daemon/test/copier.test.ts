@@ -188,6 +188,17 @@ describe('in a rebuild of c from a and b, the kernel asks about a region', () =>
     await mirror.runUntil(() => mirror.answers, [1]);
   });
 
+  it('c has died, the drop of a is on record, and c recovers: c gets a region before it can be read', async () => {
+    const mirror = new Mirror({ ...REBUILD, legs: [0, 1] }, ['a', 'b', 'c']);
+    mirror.isFirstDropped = true;
+    mirror.dead.add('a').add('c');
+    mirror.ask(IN_SYNC, 20);
+    await mirror.runUntil(() => mirror.answers, [1]);
+    mirror.dead.delete('c');
+    expect(mirror.ask(IN_SYNC, 20)).toBe(ReplyKind.LATER);
+    await mirror.runUntil(() => [mirror.answers, [...mirror.copied]], [[1, 1], [20]]);
+  });
+
   it('after a failed write: the next daemon copies that region, and no other', async () => {
     const mirror = new Mirror({ ...REBUILD, legs: [0, 1] }, ['a', 'b', 'c']);
     mirror.ask(RequestType.SET_REGION_SYNC, 3, 0);

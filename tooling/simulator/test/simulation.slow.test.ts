@@ -80,6 +80,8 @@ const STORY_SEEDS = [
   7_770_046,
   // The only member is pulled, the daemon is upgraded, and the disk comes back under another number.
   7_810_859,
+  // The first of three legs and the target of a rebuild fail together, and the target recovers.
+  7_812_779,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

@@ -316,7 +316,7 @@ export class Copier implements ServedCopier {
   #answer(region: number, effects: Effects): boolean {
     const { log } = this.#init;
     if (region !== WORK) {
-      const isEqual = log.isInSync(region) || this.#answersEarly();
+      const isEqual = log.isInSync(region) || this.#answersEarly() || this.#onDemand.takeMissed(region);
       if (!isEqual && (copiesQueried(this.#state) || this.#runs.has(region))) return false;
       effects.value(isEqual || this.#state.mode === ResyncMode.HALTED ? 1 : 0);
       return true;
@@ -371,7 +371,7 @@ export class Copier implements ServedCopier {
     void this.#onDemand.end(hasSource).then((state) =>
       whenServed(() => {
         this.#onDemand.isEnding = false;
-        if (log.state === 'live') this.plan(state);
+        if (log.state === 'live' && state !== null) this.plan(state);
         this.#advance();
       }),
     );
@@ -436,6 +436,7 @@ export class Copier implements ServedCopier {
   #failed({ from, to }: Run, failure: CopyFailure): void {
     const { log, onFailed, wakeKernel } = this.#init;
     const places = failure.kind === 'write' ? failure.places : [];
+    if (failure.kind === 'write' && this.#onDemand.excuses(from, places)) return;
     // The sequence matters: the next daemon must not give the kernel work while a leg is failing.
     log.copyFailed();
     this.plan(withoutCopier(this.#state, places));

@@ -15,6 +15,10 @@ export class OnDemand {
   /** {@link end} is under way. */
   isEnding = false;
   readonly #recordFirstAlone: () => Promise<boolean>;
+  /** The kernel cannot take over, so each copy tries the failed stale legs again. They may have recovered. */
+  #retriesStale = false;
+  /** Regions whose last copy has reached all legs but those. */
+  readonly #missed = new Set<number>();
 
   constructor(recordFirstAlone: () => Promise<boolean>) {
     this.#recordFirstAlone = recordFirstAlone;
@@ -26,19 +30,34 @@ export class OnDemand {
 
   /** The legs for the next copy. Null: a stale leg would miss it. */
   usable({ legs, sources }: OpenLegs): OpenLegs | null {
-    const skipped = legs.filter((_, place) => this.failed.includes(place));
-    if (!skipped.every((leg) => sources.includes(leg))) return null;
+    const failed = legs.filter((_, place) => this.failed.includes(place));
+    const skipped = failed.filter((leg) => sources.includes(leg));
+    if (skipped.length < failed.length && !this.#retriesStale) return null;
     return { legs, skipped, sources: sources.filter((leg) => !skipped.includes(leg)) };
+  }
+
+  /** Takes a copy that has failed to write these places. True: they had failed before, and the kernel may go on. */
+  excuses(region: number, places: readonly number[]): boolean {
+    const isExcused = this.#retriesStale && places.every((place) => this.failed.includes(place));
+    if (isExcused) this.#missed.add(region);
+    return isExcused;
+  }
+
+  /** True once after {@link excuses}. The next query of the region begins another copy. */
+  takeMissed(region: number): boolean {
+    return this.#missed.delete(region);
   }
 
   /**
    * Returns the state for a kernel that waits for a region which cannot be copied. The kernel takes over once only
-   * the first leg is recorded as complete. If that cannot be recorded, it has to write all legs. But without a
-   * readable source it would then read a stale leg.
+   * the first leg is recorded as complete. If that cannot be recorded, it has to write all legs, and the mode stays:
+   * null. But without a readable source it would then read a stale leg.
    */
-  async end(hasSource: boolean): Promise<ResyncState> {
+  async end(hasSource: boolean): Promise<ResyncState | null> {
     this.isEnding = true;
     const isRecorded = (await withTimeout(this.#recordFirstAlone(), RECORD_MS_MAX)) === true;
-    return { mode: isRecorded || !hasSource ? ResyncMode.KERNEL : ResyncMode.HALTED, legs: this.failed };
+    if (isRecorded || !hasSource) return { mode: ResyncMode.KERNEL, legs: this.failed };
+    this.#retriesStale = true;
+    return null;
   }
 }

@@ -33,8 +33,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 7_000_004,
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
-    find: 'if (this.#needsEpoch(session)) await this.#change(session, {});',
-    replace: 'if (this.#needsEpoch(session)) queueMicrotask(() => void this.beginEpoch({}).catch(() => {}));',
+    find: 'this.#needsEpoch(session)) await this.#change(session, {});',
+    replace: 'this.#needsEpoch(session)) queueMicrotask(() => void this.beginEpoch({}).catch(() => {}));',
   },
   {
     name: 'a new writer trusts a leg that has left',
