@@ -82,6 +82,8 @@ const STORY_SEEDS = [
   7_810_859,
   // The first of three legs and the target of a rebuild fail together, and the target recovers.
   7_812_779,
+  // A stale leg fails during `up`, the complete one is pulled before RESUME, and the stale one recovers.
+  7_815_294,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

@@ -44,6 +44,11 @@ export interface StartFlags {
   readonly takeOver?: boolean;
 }
 
+interface Attempt extends StartFlags {
+  /** Legs that have failed in this start, and count as absent. */
+  readonly failed?: readonly string[];
+}
+
 interface Survey {
   readonly disks: MirrorDisks;
   /** The disks whose labels count. */
@@ -59,7 +64,7 @@ const notStarted = (name: string, why: string): CommandFailure =>
 /** Finds the legs of a labelled mirror, and starts it if they are known to have all data. */
 export async function startLabelled(
   declaration: Declaration,
-  flags: StartFlags,
+  flags: Attempt,
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<void> {
@@ -103,8 +108,14 @@ export async function startLabelled(
   if (isClustered && away.length > 0) await requireSharedLegSupport(name, connect());
   // Other nodes may be writing the labels. clusterd begins the epoch of an ordinary start.
   const moves = foreign === null ? {} : { claim: await ownClaim(environment) };
-  if (!isClustered || plan.isOverruled || copiesAll || foreign !== null)
-    await beginEpoch(found, legs, { isForced, mayBeOutdated: plan.isOverruled, ...moves });
+  if (!isClustered || plan.isOverruled || copiesAll || foreign !== null) {
+    const members = await beginEpoch(found, legs, { isForced, mayBeOutdated: plan.isOverruled, ...moves });
+    // Rule: a table begins with members. Each attempt has one leg less.
+    const out = isClustered ? [] : plan.legs.filter((id) => !members.includes(id));
+    // If the complete leg has failed, the operator did not mean to force a stale one.
+    const next = { ...flags, wait: 0, force: plan.copiesAll, failed: [...(flags.failed ?? []), ...out] };
+    if (out.length > 0) return startLabelled(declaration, next, connect, environment);
+  }
   for (const { deviceNumber, label } of others)
     if (whyNotBehind(facts.label, label) !== null)
       await relabelDisk(deviceNumber, newLegLabel(facts.label, newId(), true));
@@ -136,7 +147,7 @@ export async function startLabelled(
 /** Surveys the disks until all members are present, or the time is over. */
 async function waitForDevices(
   declaration: Declaration,
-  flags: StartFlags,
+  flags: Attempt,
   seconds: number,
   environment: MirrorEnvironment,
 ): Promise<Survey> {
@@ -155,11 +166,12 @@ async function waitForDevices(
 
 async function survey(
   { name, uuid = '', clustered }: Declaration,
-  { from }: StartFlags,
+  { from, failed = [] }: Attempt,
   environment: MirrorEnvironment,
 ): Promise<Survey> {
   const scan = await scanDisks(environment);
-  const disks = new MirrorDisks(labelledMirrorOf(uuid), scan.disks);
+  const working = scan.disks.filter(({ label }) => !failed.includes(label.leg));
+  const disks = new MirrorDisks(labelledMirrorOf(uuid), working);
   const legs = from === undefined ? disks.legs : [await chosen(name, disks, from)];
   const found = { disks, legs, unusable: scan.unusable };
   if (from === undefined && disks.newest === null) return { ...found, facts: null };
@@ -191,22 +203,24 @@ function othersOf({ disks, legs: [source] }: Survey, { label, record }: StartFac
   );
 }
 
-/** Records on the disks and the witness, before the start, that the absent legs become stale. */
+/** Records on the disks and the witness, before the start, that the absent legs become stale. Returns the members. */
 function beginEpoch(
   { disks, legs: known }: Survey,
   legs: readonly FoundDisk[],
   change: { readonly isForced: boolean; readonly mayBeOutdated: boolean; readonly claim?: ClusterClaim },
-): Promise<unknown> {
+): Promise<string[]> {
   return disks.withCopies({ legs: known, isWritable: true }, async (copies) => {
     const { label, image, record } = await copies.read();
     await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), ...change });
     const present = legs.map((disk) => ({ ...disk, identity: disk.label.leg }));
     const without = recordWithout(record, present, currentBoot(), Math.floor(Date.now() / 1000));
     const next = withReturning(without ?? record, legs) ?? without;
-    if (next === null || label.isClustered) return;
-    const changed = image.slice();
-    writeImageRecord(changed, next);
-    await copies.write(changed, [0, COPY_BLOCK_BYTES], 1);
+    if (next !== null && !label.isClustered) {
+      const changed = image.slice();
+      writeImageRecord(changed, next);
+      await copies.write(changed, [0, COPY_BLOCK_BYTES], 1);
+    }
+    return copies.members ?? [];
   });
 }
 
