@@ -84,6 +84,8 @@ const STORY_SEEDS = [
   7_812_779,
   // A stale leg fails during `up`, the complete one is pulled before RESUME, and the stale one recovers.
   7_815_294,
+  // A leg that is being replaced is the last member, and is pulled and plugged again.
+  7_771_886,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

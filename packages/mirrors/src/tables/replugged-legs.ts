@@ -32,18 +32,25 @@ export async function withPluggedLegs(
 ): Promise<string> {
   const mirror = parseMirrorLine(line);
   if (mirror === null || isClustered(mirror.log) || acknowledgesWithout(mirror)) return line;
+  if (!isLabelled(mirror.log)) return withKnownLegs(line, known, null, true);
+  const finder = new LegFinder(labelledMirrorOf(mirror.log.uuid ?? ''), tablesBy(dmsetup), () => {});
+  const next = await withKnownLegs(line, known, finder, !lacksLog);
+  return lacksLog && next === line ? withMembers(line, finder) : next;
+}
+
+const presentOf = (places: readonly TableLeg[]) =>
+  Promise.all(places.map(({ device }) => findLeg(device).catch(() => null)));
+
+/** `mayGoOn`: the daemon can go on with a complete leg that has stayed. */
+async function withKnownLegs(
+  line: string,
+  known: readonly LegStatus[],
+  finder: LegFinder | null,
+  mayGoOn: boolean,
+): Promise<string> {
   const places = legsIn(line);
-  const present = await Promise.all(places.map(({ device }) => findLeg(device).catch(() => null)));
+  const present = await presentOf(places);
   if (!present.includes(null)) return line;
-  const finder = isLabelled(mirror.log)
-    ? new LegFinder(labelledMirrorOf(mirror.log.uuid ?? ''), tablesBy(dmsetup), () => {})
-    : null;
-  if (finder !== null && known.every(({ identity }) => identity == null))
-    return withPluggedMembers(
-      line,
-      places.filter((_, i) => present[i] === null),
-      finder,
-    );
   const legs = await Promise.all(
     places.map(async ({ device, offsetSectors }, i) => {
       const { identity = null, state } = known.find(({ deviceNumber }) => deviceNumber === device) ?? {};
@@ -51,40 +58,40 @@ export async function withPluggedLegs(
       const search =
         finder === null || present[i] !== null
           ? findReadable({ ...sought, offsetSectors }, currentBoot())
-          : finder.find(identity ?? '');
+          : identity === null
+            ? Promise.resolve(null)
+            : finder.find(identity);
       const found = (await withTimeout(search, PROBE_MS_MAX)) ?? null;
       const isSource = state === 'complete' && found !== null;
       return { device: found ?? device, offsetSectors, isSource, hasStayed: found === device };
     }),
   );
   const ordered = sourceFirst(legs, ({ isSource }) => isSource);
-  const goesOn =
-    !(lacksLog && finder !== null) && legs.some(({ isSource, hasStayed }) => isSource && hasStayed);
-  if (ordered === null || goesOn) return line;
-  return withLegs(line, ordered, true);
+  const goesOn = mayGoOn && legs.some(({ isSource, hasStayed }) => isSource && hasStayed);
+  return ordered === null || goesOn ? line : withLegs(line, ordered, true);
 }
 
 /**
- * For a daemon that has started while it could read no log, and so knows no leg. The members that the table lacks
- * take the places of the `pulled` disks. The daemon holds the table until its first leg is complete.
+ * Adds the disks that have the current log, by their labels. The daemon knows no leg if it could never read the
+ * log, and the last member may be a leg that was being replaced. The daemon holds the table until its first leg
+ * is complete.
  */
-async function withPluggedMembers(
-  line: string,
-  pulled: readonly TableLeg[],
-  finder: LegFinder,
-): Promise<string> {
+async function withMembers(line: string, finder: LegFinder): Promise<string> {
   const labels = (await withTimeout(finder.findLabels(), PROBE_MS_MAX)) ?? [];
-  const { newest } = sortLabels(labels.map((label) => ({ label })));
-  const ids = newest === null ? [] : absentOf(newest.label, []);
-  const found = await Promise.all(ids.map((id) => withTimeout(finder.find(id), PROBE_MS_MAX)));
+  const label = sortLabels(labels.map((label) => ({ label }))).newest?.label;
+  if (label === undefined) return line;
+  const found = await Promise.all(
+    absentOf(label, []).map((id) => withTimeout(finder.find(id), PROBE_MS_MAX)),
+  );
   const places = legsIn(line);
-  const plugged = found.filter((number) => number != null && !places.some(({ device }) => device === number));
-  const gone = [...new Set(pulled.map(({ device }) => device))];
-  const legs = places.map((leg) => ({ ...leg, device: plugged[gone.indexOf(leg.device)] ?? leg.device }));
-  if (plugged.length === 0) return line;
-  // A member that has stayed has kept its cache.
-  const ordered =
-    sourceFirst(legs, ({ device }) => found.includes(device) && !plugged.includes(device)) ??
-    sourceFirst(legs, ({ device }) => plugged.includes(device));
-  return withLegs(line, ordered ?? legs, true);
+  const present = await presentOf(places);
+  const kept = places.filter((_, i) => present[i] !== null);
+  const stayed = kept.filter(({ device }) => found.includes(device));
+  const plugged = found
+    .flatMap((device) => (device == null || stayed.some((leg) => leg.device === device) ? [] : device))
+    .map((device): TableLeg => ({ device, offsetSectors: label.dataOffsetSectors }));
+  if (plugged.length === 0 || (stayed.length > 0 && kept.length === places.length)) return line;
+  // A member that has stayed has kept its cache. The kernel needs two legs, so a pulled one may have to stay.
+  const legs = [...new Set([...stayed, ...plugged, ...kept, ...places])];
+  return withLegs(line, legs.slice(0, Math.max(2, kept.length + plugged.length)), true);
 }
