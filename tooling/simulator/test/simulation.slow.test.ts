@@ -86,6 +86,8 @@ const STORY_SEEDS = [
   7_815_294,
   // A leg that is being replaced is the last member, and is pulled and plugged again.
   7_771_886,
+  // The log has failed, and `refresh` finds a former leg outside the table.
+  7_772_168,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

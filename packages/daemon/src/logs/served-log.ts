@@ -6,6 +6,7 @@ import {
   Effects,
   type LogName,
   type LogParameters,
+  type RecordedLeg,
   type RecordedLegs,
   ReplyKind,
 } from '@dmlog/log';
@@ -352,6 +353,10 @@ export class ServedLog implements Served, IoTable {
     this.#mirrorLegs.survivors?.giveUp();
     this.#disk?.distrust(from, to);
     return this.#disk !== null;
+  }
+
+  async findSources(): Promise<readonly RecordedLeg[]> {
+    return this.store?.labelled?.findSources() ?? [];
   }
 
   async outdate(identity: string): Promise<boolean> {

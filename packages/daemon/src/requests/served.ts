@@ -1,6 +1,6 @@
 import type { LegPlace, Range } from '@dmlog/block-device/internal';
 import type { ClusterStatus, LogStatus } from '@dmlog/control';
-import type { DirtyLog, Effects, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
+import type { DirtyLog, Effects, LogName, LogParameters, RecordedLeg, RecordedLegs } from '@dmlog/log';
 import type { RegionRuns, SavedLegs } from '@dmlog/log/internal';
 import type { FrameView } from '@dmlog/protocol';
 import type { MapperDevice } from '../devices/mapper-control.js';
@@ -198,6 +198,8 @@ export interface Served {
    * log does not support this.
    */
   distrust?(from: number, to: number): boolean;
+  /** See `LogCopies.findSources`. None unless the mirror is labelled and local. */
+  findSources?(): Promise<readonly RecordedLeg[]>;
   /** See `LeavingLeg.outdate`. */
   outdate?(identity: string): Promise<boolean>;
   /**

@@ -43,6 +43,15 @@ export const askingPermits = (run: Dmsetup, connect: () => Connection): Dmsetup 
 export const outdateLeg = (connection: Connection, log?: string, leg?: string | null): Promise<unknown> =>
   connection.request('outdate', { log, leg }).catch(unlessOlderDaemon);
 
+const Sources = z.object({ legs: z.array(z.string()) });
+
+/** The complete legs of a labelled mirror whose copies of the log are current. None if the daemon cannot tell. */
+export const askSources = (connection: Connection, log?: string): Promise<string[]> =>
+  connection.request('sources', { log }).then(
+    (answer) => Sources.parse(answer).legs,
+    () => [],
+  );
+
 const unlessOlderDaemon = (error: { code?: unknown }): Promise<null> =>
   error.code === 'ERR_CONTROL_UNKNOWN_METHOD' ? Promise.resolve(null) : Promise.reject(error);
 

@@ -22,7 +22,7 @@ import {
 } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
-import { refusalOf } from '../environment/daemon-requests.js';
+import { askSources, refusalOf } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { namedLogs, requireQuorum } from '../tables/named-logs.js';
@@ -61,7 +61,9 @@ export async function refresh(
     const next = await Promise.all(
       ordered.map((line) => {
         const log = liveLogOf(line, chosen);
-        return withPluggedLegs(line, log?.legs ?? [], log?.deviceStatus === 'D');
+        return withPluggedLegs(line, log?.legs ?? [], log?.deviceStatus === 'D', () =>
+          askSources(connection, log?.luid),
+        );
       }),
     );
     if (next.some((line, i) => line !== ordered[i])) plugged.add(name);

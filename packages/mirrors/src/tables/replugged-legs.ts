@@ -8,8 +8,7 @@ import {
   isLabelled,
   labelledMirrorOf,
 } from '@dmlog/device-mapper/internal';
-import { absentOf, sortLabels } from '@dmlog/legs/internal';
-import { sourceFirst } from '@dmlog/log/internal';
+import { RECORD_LEGS_MAX, sourceFirst } from '@dmlog/log/internal';
 import { LegFinder } from '../labels/leg-finder.js';
 import { tablesBy } from '../labels/scan.js';
 
@@ -24,18 +23,20 @@ const PROBE_MS_MAX = 5000;
  *
  * @param known the legs in the status of the line's log.
  * @param lacksLog the copies of a labelled log have failed. The daemon cannot go on with a leg that has none.
+ * @param findSources the complete legs whose copies of a labelled log are current.
  */
 export async function withPluggedLegs(
   line: string,
   known: readonly LegStatus[],
   lacksLog = false,
+  findSources: () => Promise<readonly string[]> = async () => [],
 ): Promise<string> {
   const mirror = parseMirrorLine(line);
   if (mirror === null || isClustered(mirror.log) || acknowledgesWithout(mirror)) return line;
   if (!isLabelled(mirror.log)) return withKnownLegs(line, known, null, true);
   const finder = new LegFinder(labelledMirrorOf(mirror.log.uuid ?? ''), tablesBy(dmsetup), () => {});
   const next = await withKnownLegs(line, known, finder, !lacksLog);
-  return lacksLog && next === line ? withMembers(line, finder) : next;
+  return lacksLog && next === line ? withSource(line, await findSources(), finder) : next;
 }
 
 const presentOf = (places: readonly TableLeg[]) =>
@@ -72,26 +73,22 @@ async function withKnownLegs(
 }
 
 /**
- * Adds the disks that have the current log, by their labels. The daemon knows no leg if it could never read the
- * log, and the last member may be a leg that was being replaced. The daemon holds the table until its first leg
- * is complete.
+ * Puts one of these legs first, if the table has none of them. The status names no legs if the daemon could never
+ * read the log, and the last source may be a leg that was being replaced.
  */
-async function withMembers(line: string, finder: LegFinder): Promise<string> {
-  const labels = (await withTimeout(finder.findLabels(), PROBE_MS_MAX)) ?? [];
-  const label = sortLabels(labels.map((label) => ({ label }))).newest?.label;
-  if (label === undefined) return line;
-  const found = await Promise.all(
-    absentOf(label, []).map((id) => withTimeout(finder.find(id), PROBE_MS_MAX)),
-  );
+async function withSource(line: string, sources: readonly string[], finder: LegFinder): Promise<string> {
+  if (sources.length === 0) return line;
   const places = legsIn(line);
+  const labels = await Promise.all(
+    places.map(({ device }) => withTimeout(finder.read(device), PROBE_MS_MAX)),
+  );
+  if (labels.some((label) => typeof label === 'object' && sources.includes(label?.leg ?? ''))) return line;
+  const found = await Promise.all(sources.map((id) => withTimeout(finder.find(id), PROBE_MS_MAX)));
+  const device = found.find((number) => number != null && !places.some((leg) => leg.device === number));
+  if (device == null) return line;
   const present = await presentOf(places);
   const kept = places.filter((_, i) => present[i] !== null);
-  const stayed = kept.filter(({ device }) => found.includes(device));
-  const plugged = found
-    .flatMap((device) => (device == null || stayed.some((leg) => leg.device === device) ? [] : device))
-    .map((device): TableLeg => ({ device, offsetSectors: label.dataOffsetSectors }));
-  if (plugged.length === 0 || (stayed.length > 0 && kept.length === places.length)) return line;
-  // A member that has stayed has kept its cache. The kernel needs two legs, so a pulled one may have to stay.
-  const legs = [...new Set([...stayed, ...plugged, ...kept, ...places])];
-  return withLegs(line, legs.slice(0, Math.max(2, kept.length + plugged.length)), true);
+  // The kernel needs two legs, so a pulled one may have to stay.
+  const others = kept.length > 0 ? kept : places.slice(0, 1);
+  return withLegs(line, [{ ...(places[0] as TableLeg), device }, ...others].slice(0, RECORD_LEGS_MAX), true);
 }
