@@ -1,4 +1,4 @@
-import { isCleanIn } from '@dmlog/log';
+import { isCleanIn, writeImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { expect, it } from 'vitest';
 import { firstContent } from '../src/labels/copy-content.js';
@@ -120,6 +120,18 @@ it('lets no leg leave that still trusts the file of another machine', async () =
   await expect(copies.beginEpoch({})).rejects.toThrow('the file of the witness cannot be written');
   const { legs } = await copies.beginEpoch({ isForced: true });
   expect(legs.map(({ state }) => state)).toEqual(['member', 'out']);
+});
+
+it('does not record the only leg with a copy as stale', async () => {
+  const disk = await newLeg(LEGS[0] as string);
+  const copies = await newCopies(undefined, { openLegs: async () => [disk], onFailed: () => {} });
+  await copies.beginEpoch({});
+  const { image, record } = await copies.read();
+  const next = image.slice();
+  const devices = record.devices.map((leg, i) => (i === 0 ? { ...leg, staleSince: 7 } : leg));
+  writeImageRecord(next, { ...record, devices });
+  await expect(copies.write(next, [0, next.byteLength], 1)).rejects.toThrow('no leg takes a copy');
+  expect((await copies.findSources()).map(({ identity }) => identity)).toEqual([LEGS[0]]);
 });
 
 it.for([

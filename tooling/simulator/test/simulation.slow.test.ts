@@ -88,6 +88,8 @@ const STORY_SEEDS = [
   7_771_886,
   // The log has failed, and `refresh` finds a former leg outside the table.
   7_772_168,
+  // `leg replace` records the old leg as stale while the other leg is losing its copy of the log.
+  7_772_251,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

@@ -178,10 +178,22 @@ export class LogCopies {
     count: number,
     isMarked: IsMarked = () => true,
   ): Promise<void> {
+    return this.#write(image, runs, count, isMarked, false);
+  }
+
+  /** `isFact`: the kernel acts as the record says, even if the write fails. */
+  #write(
+    image: Uint8Array,
+    runs: readonly number[],
+    count: number,
+    isMarked: IsMarked,
+    isFact: boolean,
+  ): Promise<void> {
     return this.#enqueue(false, async (session) => {
       // The table still writes such a leg, so it must not miss a first write.
       const joinsFirst = lacksCompleteLeg(session, image);
       if (joinsFirst) await this.#join(session);
+      if (this.#isInUse && !isFact && outdatesLastSource(session, image)) throw noCopy(session);
       await this.#store(session, image, runs, count, isMarked);
       if (joinsFirst || this.#needsEpoch(session)) await this.#change(session, {});
     });
@@ -205,7 +217,7 @@ export class LogCopies {
       throw new CopiesError('the first leg of the table is stale');
     writeImageRecord(next, { ...record, devices });
     if (next.some((byte, i) => byte !== image[i]))
-      await this.write(next, [0, next.byteLength], 1, () => false);
+      await this.#write(next, [0, next.byteLength], 1, () => false, true);
   }
 
   /** No command starts a clustered mirror for all nodes, so its writer begins the epoch of a start. */
@@ -567,6 +579,15 @@ const sourcesOf = ({ content, copies }: Session): RecordedLeg[] =>
 /** Copies on stale legs have no data to go on with, and an epoch of theirs would make the labels diverge. */
 const hasOnlyStale = (session: Session): boolean =>
   session.content.record.devices.some(isComplete) && sourcesOf(session).length === 0;
+
+/** A record that was planned before a copy failed may call only that leg complete. No leg could start then. */
+function outdatesLastSource(session: Session, image: Uint8Array): boolean {
+  if (session.failed.size === 0 || session.label.isClustered) return false;
+  const complete = readImageRecord(image)?.devices.filter(isComplete) ?? [];
+  const hasCopy = ({ identity }: RecordedLeg): boolean =>
+    session.copies.some((copy) => idOf(copy) === identity);
+  return sourcesOf(session).length > 0 && complete.length > 0 && !complete.some(hasCopy);
+}
 
 function noCopy({ failed }: Session): CopiesError {
   const [cause] = failed.values();
