@@ -90,6 +90,8 @@ const STORY_SEEDS = [
   7_772_168,
   // `leg replace` records the old leg as stale while the other leg is losing its copy of the log.
   7_772_251,
+  // A leg is dropped while the letters of the suspended read device are being read.
+  7_772_735,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

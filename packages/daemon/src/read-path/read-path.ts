@@ -227,7 +227,7 @@ export class ReadPath {
     });
     if (reads !== null && step !== null) {
       if (step === 'suspend') await this.#shell.run(['suspend', '--noflush', '--nolockfs', reads.name]);
-      else await this.#keepUnread(reads).then(() => this.#reload(reads, wanted));
+      else await this.#reload(reads, wanted);
       return 0;
     }
     this.#lastProblem = '';
@@ -280,10 +280,12 @@ export class ReadPath {
 
   async #reload(reads: InspectedDevice, wanted: WantedPath): Promise<void> {
     if (wanted.path === 'closed') return;
+    // Before any wait: the mirror's table must not change under this plan.
     if (wanted.path === 'direct') this.#path = 'direct';
-    this.#events ??= reads.events;
     this.#isReloading = true;
     try {
+      await this.#keepUnread(reads);
+      this.#events ??= reads.events;
       await this.#shell.run(loadCommand(reads), `${wanted.line}\n`).catch((error: unknown) => {
         if (wanted.path === 'direct')
           this.#refused = { line: wanted.line, untilMs: performance.now() + REFUSED_MS };
