@@ -92,6 +92,8 @@ const STORY_SEEDS = [
   7_772_251,
   // A leg is dropped while the letters of the suspended read device are being read.
   7_772_735,
+  // A leg fails an fsync as a resync ends, and the daemon dies before it has read the letters.
+  7_816_029,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

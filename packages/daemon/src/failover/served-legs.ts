@@ -23,6 +23,7 @@ import {
 import { type ImageSubject, isComplete, isCopying } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../devices/mapper-control.js';
+import { isSyncEventDue } from '../devices/mirror-events.js';
 import type { LabelledLegs } from '../devices/opened-store.js';
 import { findEvents, mapperControl } from '../devices/store.js';
 import type { LateValues } from '../requests/late-values.js';
@@ -563,7 +564,15 @@ export class ServedLegs implements WatchedMirror {
       this.#areLettersDue = false;
       return this.#held.answer();
     }
-    await this.#events.start(() => findEvents(this.uuid, below), this.#disk?.notes);
+    const notes = this.#disk?.notes;
+    // The previous daemon may have withheld the full count. An event that looks like its result is a failure then.
+    const isAmbiguous =
+      this.#areLettersDue &&
+      this.#keepsLetters &&
+      this.isInSync &&
+      notes !== undefined &&
+      isSyncEventDue(notes);
+    await this.#events.start(() => findEvents(this.uuid, below), notes);
     // The read device may be the only one to show which leg has failed.
     if (this.#disk?.awaitsVerdict === true) await this.#init.checkHotWrites?.()?.catch(() => {});
     // A leg may have failed before the first check. A disk log has counted events since its RESUME, but the
@@ -571,7 +580,7 @@ export class ServedLegs implements WatchedMirror {
     const isLeftOver =
       this.#disk?.needsTable === 'lost-writes' || (recorded !== null && isCopying(recorded) && this.isInSync);
     if (!this.isLive) return;
-    const isSuspect = this.memory !== null || isLeftOver || this.#events.hasFailed;
+    const isSuspect = this.memory !== null || isLeftOver || isAmbiguous || this.#events.hasFailed;
     // Without failover the letters are never read.
     this.#areLettersDue &&= this.failover === null ? this.#disk?.needsTable === 'lost-writes' : isSuspect;
     if (isSuspect) this.failed();
