@@ -19,6 +19,8 @@ const LABEL: Label = {
 
 const allocate = (bytes: number): Uint8Array => new Uint8Array(bytes);
 
+const ALL_DIRTY = allocate(0);
+
 async function newLeg(leg: string, label = LABEL): Promise<RawDisk> {
   const media = allocate(legBytesOf(LAYOUT));
   const disk: RawDisk = {
@@ -48,16 +50,26 @@ async function newCopies(known?: Label, site: Partial<CopiesAccess> = {}): Promi
 
 it('a log that could not be read leaves all regions dirty, and the first leg of its table complete', async () => {
   const copies = await newCopies();
-  await copies.doubtAll(LEGS[1] as string, 7);
+  await copies.writeWithoutRecord(ALL_DIRTY, LEGS[1] as string, 7);
   const { image, record } = await copies.read();
   expect(record.devices.map(({ staleSince }) => staleSince)).toEqual([7, null]);
   expect([0, 7].map((region) => isCleanIn(image, region))).toEqual([false, false]);
 });
 
+it("such a log with an earlier daemon's state adds only its own marks, and cleans nothing", async () => {
+  const copies = await newCopies();
+  const own = (await copies.read()).image.slice();
+  for (const clean of [0xfe, 0xfd]) {
+    own[BITMAP_OFFSET] = clean;
+    await copies.writeWithoutRecord(own, LEGS[0] as string, 7);
+  }
+  expect([(await copies.read()).image[BITMAP_OFFSET], copies.written?.count]).toEqual([0xfc, 2]);
+});
+
 it('such a log never makes the last complete leg stale', async () => {
   const copies = await newCopies();
-  await copies.doubtAll(LEGS[1] as string, 7);
-  await expect(copies.doubtAll(LEGS[0] as string, 8)).rejects.toThrow('stale');
+  await copies.writeWithoutRecord(ALL_DIRTY, LEGS[1] as string, 7);
+  await expect(copies.writeWithoutRecord(ALL_DIRTY, LEGS[0] as string, 8)).rejects.toThrow('stale');
 });
 
 it('begins no epoch on legs that are behind a label that was seen before', async () => {

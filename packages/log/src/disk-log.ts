@@ -423,9 +423,9 @@ export class DiskLog extends CoreLog {
    */
   imageRestored(errno: number, effects: Effects): void {
     this.#writes.restore(errno, effects);
-    // Without its record a labelled log stores all regions as dirty, and so as written. None may become clean
-    // before it was copied: used disks differ there.
-    if (errno !== 0 && this.parameters.labelled === true) this.distrust(0, this.regionCount);
+    // Without its record a labelled log makes no used disks equal before a first write. So no region may become
+    // clean before it was copied.
+    if (errno !== 0 && this.parameters.labelled === true) this.distrust(0, 0);
     const isWithdrawn = this.state === 'live' && this.#legRecord.withdrawSurvivors();
     this.recordLostWrites(effects);
     if (isWithdrawn) this.#writes.beginMarks(effects);

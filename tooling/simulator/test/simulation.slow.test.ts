@@ -94,6 +94,8 @@ const STORY_SEEDS = [
   7_772_735,
   // A leg fails an fsync as a resync ends, and the daemon dies before it has read the letters.
   7_816_029,
+  // A daemon restarts while it can read only a leg that has left.
+  7_817_627,
   // A reload overtakes the table that puts a dead first leg last.
   1_700_934,
   // The founder of a cluster dies before it has recorded the legs.

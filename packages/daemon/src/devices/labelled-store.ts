@@ -202,7 +202,7 @@ class LabelledMirror implements LabelledLegs {
       if (readImageRecord(image) !== null) return await this.copies.write(image, runs, count, isMarked);
       const first = (await this.survey())?.[0]?.identity ?? null;
       if (first === null) throw new Error('the label of the first leg cannot be read');
-      await this.copies.doubtAll(first, Math.floor(Date.now() / 1000));
+      await this.copies.writeWithoutRecord(image, first, Math.floor(Date.now() / 1000));
     } catch (error) {
       if (this.users > 0) this.#retryTimer = setTimeout(() => this.onWriteDue(), RETRY_MS).unref();
       throw error;

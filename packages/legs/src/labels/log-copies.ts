@@ -200,16 +200,19 @@ export class LogCopies {
   }
 
   /**
-   * In the place of a write by a log that could not read its image. Such a log has no record and nothing in sync,
-   * so the kernel writes the leg `first` alone, whatever a FLUSH says. All regions become dirty, and the other
-   * legs stale. `now`: seconds since 1970.
+   * In the place of a write by a log that could not read its image. Such a log has no record, so the kernel may
+   * write the leg `first` alone, whatever a FLUSH says. The other legs become stale, and no region clean.
+   *
+   * @param own that log's image. All its regions are dirty, unless it has an earlier daemon's state.
+   * @param now seconds since 1970.
    */
-  async doubtAll(first: string, now: number): Promise<void> {
+  async writeWithoutRecord(own: Uint8Array, first: string, now: number): Promise<void> {
     const { label, content } = await this.#enqueue(false, async (session) => session);
     const { image, record } = content;
     if (label.isClustered) throw new CopiesError('the log began while its copies could not be read');
     const next = this.#access.allocate(image.byteLength);
-    next.set(image.subarray(0, BITMAP_OFFSET));
+    next.set(image);
+    for (let at = BITMAP_OFFSET; at < next.length; at++) (next[at] as number) &= own[at] ?? 0;
     const devices = record.devices.map((leg) =>
       leg.identity === first ? leg : { ...leg, staleSince: leg.staleSince ?? now },
     );

@@ -28,8 +28,8 @@ export class Exposure {
       if (table === null) continue;
       if (harm.sound.length === 0 && table.paths[0]?.works === false) {
         this.#failedAtMs.set(table, nowMs);
-        // A log that cannot be read calls all regions dirty.
-        ledger.isAllWritten ||= kernel.suspended || daemon?.running == null;
+        // A log that can read neither its copies nor its state calls all regions dirty.
+        ledger.isAllWritten ||= kernel.suspended || (daemon?.running == null && ledger.isStateLost);
       }
       const lacksWitness = machine.witnessFile.fails || otherDisks.some(({ worksForAll }) => !worksForAll);
       const lacksCopy = lacksWitness || (hosts.length > 1 && harm.sound.length === 0);
