@@ -82,3 +82,10 @@ export const UNREAD_LETTERS: Mutation = {
   find: 'if (reads.events === this.#events ||',
   replace: 'if (true ||',
 };
+
+export const TRUSTED_EVENT: Mutation = {
+  name: 'a restart takes any event for the end of the resync',
+  file: 'packages/daemon/src/failover/served-legs.ts',
+  find: '|| isAmbiguous ',
+  replace: '',
+};

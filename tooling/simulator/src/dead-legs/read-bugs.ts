@@ -1,4 +1,4 @@
-import { type Mutation, UNREAD_LETTERS, WITHOUT_WAIT } from '../mutate.js';
+import { type Mutation, TRUSTED_EVENT, UNREAD_LETTERS, WITHOUT_WAIT } from '../mutate.js';
 import type { LegParameters } from './parameters.js';
 
 const READ_PATH = 'packages/daemon/src/read-path/read-path.ts';
@@ -78,7 +78,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: insist on a table that the kernel refuses',
     seed: 1_001_297,
-    given: UNREAD_LETTERS,
+    given: [UNREAD_LETTERS, TRUSTED_EVENT],
     file: READ_PATH,
     on: 'dead legs',
     needs: (world) => world.shares.reads === 1 && world.faults.includes('unplug') && world.meetsResyncs,

@@ -1,18 +1,22 @@
-import { type Mutation, UNREAD_LETTERS, WITHOUT_WAIT } from '../mutate.js';
+import { type Mutation, TRUSTED_EVENT, UNREAD_LETTERS, WITHOUT_WAIT } from '../mutate.js';
 import {
   CHECK_BEFORE_DROPS,
+  CLEARS_WITHOUT_COPY,
   EARLY_WRITTEN,
   FIRST_COPY,
   GUESSED_LEGS,
   LATE_EPOCH,
+  LATE_JOIN,
   MARKS_FIRST,
   SETTLED_LATER,
+  STARTS_WITH_ANY_LEG,
   UNCHECKED_RESTART,
   UNCHECKED_TABLES,
   UNORDERED_PIECES,
   WITHOUT_OUTDATE,
   WITHOUT_RETRY,
   WITHOUT_SCAN,
+  WITHOUT_SOURCES,
   WITHOUT_VERDICT,
 } from './variants.js';
 
@@ -63,7 +67,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a writer leaves the group during its write',
     seed: 8_730_202,
-    given: [...UNCHECKED_TABLES, ...LATE_EPOCH, ...FIRST_COPY],
+    given: [...UNCHECKED_TABLES, ...LATE_EPOCH, ...FIRST_COPY, CLEARS_WITHOUT_COPY],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: 'this.io.whenWritten(run)',
@@ -89,7 +93,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'the nodes keep only a leg without a copy of the log',
     seed: 8_751_048,
-    given: [...FIRST_COPY, SETTLED_LATER, UNREAD_LETTERS],
+    given: [...FIRST_COPY, SETTLED_LATER, UNREAD_LETTERS, LATE_JOIN],
     on: 'shared labels',
     file: 'packages/legs/src/cluster/leg-changes.ts',
     find: '[...dead, ...outdated]',
@@ -165,7 +169,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'stale legs may be the only members',
     seed: 7_700_448,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN],
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, WITHOUT_SOURCES],
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#isInUse && hasOnlyStale(session)',
@@ -200,7 +204,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a restart forgets the epoch',
     seed: 7_700_298,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN],
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, LATE_JOIN],
     on: 'labels',
     file: 'packages/daemon/src/state/epoch-store.ts',
     find: 'reached: isRestored ?',
@@ -225,7 +229,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a new leg meets the clean bits of before',
     seed: 7_804_115,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN],
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, TRUSTED_EVENT],
     on: 'labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'repairs.push(...content.doubtWritten());',
@@ -234,7 +238,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a lone leg without its record gets a full count',
     seed: 7_804_164,
-    given: [CHECK_BEFORE_DROPS, WITHOUT_RETRY],
+    given: [CHECK_BEFORE_DROPS, WITHOUT_RETRY, STARTS_WITH_ANY_LEG],
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
     find: 'this.labelled !== undefined && this.recorded === null',

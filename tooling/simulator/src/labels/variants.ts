@@ -107,3 +107,27 @@ export const UNCHECKED_RESTART = change(
   'if (labelled && clustered &&',
   'if (false &&',
 );
+
+export const LATE_JOIN = change(
+  'legs/src/labels/log-copies.ts',
+  '= lacksCompleteLeg(session, image);',
+  '= false;',
+);
+
+export const CLEARS_WITHOUT_COPY = change(
+  'daemon/src/cluster/replicas/replica-host.ts',
+  'so no region may become clean.\n        this.losesWrites();',
+  '',
+);
+
+export const STARTS_WITH_ANY_LEG = change(
+  'mirrors/src/operations/start-labelled.ts',
+  'if (out.length > 0)',
+  'if (false)',
+);
+
+export const WITHOUT_SOURCES = change(
+  'mirrors/src/tables/replugged-legs.ts',
+  'lacksLog && next === line',
+  'false',
+);
