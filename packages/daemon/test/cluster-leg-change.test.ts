@@ -1,21 +1,8 @@
-import {
-  type Directive,
-  type LegChangeRequest,
-  planChange,
-  type Report,
-  type SharedLeg,
-} from '@dmlog/legs/internal';
+import { type Directive, type LegChangeRequest, planChange, type Report } from '@dmlog/legs/internal';
 import { expect, it } from 'vitest';
 import { type ChangeCoordinator, changeSharedLegs } from '../src/cluster/legs/change-request.js';
 import { leg } from './helpers/mirror-machine.js';
-
-const legOf = (name: string): SharedLeg => ({
-  identity: name,
-  name,
-  offsetSectors: 0,
-  staleSince: null,
-  isNew: false,
-});
+import { sharedLeg } from './helpers/shared-leg.js';
 
 it.each([
   [
@@ -28,12 +15,12 @@ it.each([
   ['can be forced then', 'b', true, null, 'bc'],
   ['needs nothing of a', 'a', false, null, 'bc'],
 ])('replacing leg a of a cluster %s', async (_, dead, loseWrites, refusal, names) => {
-  const legs = { used: [legOf('a'), legOf('b')], missing: [] };
+  const legs = { used: [sharedLeg('a'), sharedLeg('b')], missing: [] };
   const directive: Directive = { ring: 1, legs, off: null, halt: null, obstacle: null, missed: 0 };
   const coordinator: ChangeCoordinator = {
     directive,
     reports: new Map(),
-    devices: { search: { look: async () => ({ ...leg(0), ...legOf('c'), isStandIn: false }) } },
+    devices: { search: { look: async () => ({ ...leg(0), ...sharedLeg('c'), isStandIn: false }) } },
     reaches: async ({ name }) => name !== dead,
     requestChange: (wish: LegChangeRequest | null) =>
       void Object.assign(legs, wish && planChange(legs, wish)),
@@ -50,7 +37,7 @@ it('a disk with the identity of a missing leg is not added beside a clusterd tha
       [1, { ...report, mismatches: ['b'] }],
       [2, report],
     ]),
-    devices: { search: { look: async () => ({ ...leg(0), ...legOf('b'), isStandIn: false }) } },
+    devices: { search: { look: async () => ({ ...leg(0), ...sharedLeg('b'), isStandIn: false }) } },
     reaches: async () => true,
     requestChange: () => expect.unreachable(),
   };

@@ -1,15 +1,7 @@
-import type { SharedLeg } from '@dmlog/legs/internal';
 import { expect, it } from 'vitest';
 import { fitOf, type SeenTable } from '../src/cluster/legs/own-table.js';
 import { leg } from './helpers/mirror-machine.js';
-
-const sharedLeg = (name: string): SharedLeg => ({
-  identity: name,
-  name,
-  offsetSectors: 0,
-  staleSince: null,
-  isNew: false,
-});
+import { sharedLeg } from './helpers/shared-leg.js';
 
 const tableOf = (names: string, more: Partial<SeenTable>): SeenTable => ({
   device: {} as SeenTable['device'],

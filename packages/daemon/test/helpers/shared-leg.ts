@@ -1,0 +1,10 @@
+import type { SharedLeg } from '@dmlog/legs/internal';
+
+/** A complete leg of a cluster, whose identity is its name. */
+export const sharedLeg = (name: string): SharedLeg => ({
+  identity: name,
+  name,
+  offsetSectors: 0,
+  staleSince: null,
+  isNew: false,
+});
