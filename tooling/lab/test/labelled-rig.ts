@@ -28,10 +28,18 @@ export class LabelledRig {
   }
 
   /** The disks get their names in the order of their keys. */
-  static async boot(lab: Lab, disks: Readonly<Record<string, Disk>>): Promise<LabelledRig> {
+  static async boot(
+    lab: Lab,
+    disks: Readonly<Record<string, Disk>>,
+    flags: readonly string[] = [],
+  ): Promise<LabelledRig> {
     const machine = await lab.boot({ disks, modules: ['dm-delay', 'dm-flakey'] });
     if ('system' in disks) await machine.run(mountSystem(machine.device('system')));
-    return new LabelledRig(machine, await startSingled(machine, { args: ['--log-level', 'info'] }), disks);
+    return new LabelledRig(
+      machine,
+      await startSingled(machine, { args: ['--log-level', 'info', ...flags] }),
+      disks,
+    );
   }
 
   async restartDaemon(): Promise<void> {

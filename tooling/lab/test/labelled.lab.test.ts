@@ -11,6 +11,8 @@ const lab = useLab();
 
 const WRITTEN = 4 << 20;
 const OLD = Buffer.alloc(1 << 20, 'old data');
+/** Regions that are marked ahead count as written. By default one window could cover all of so small a mirror. */
+const MARK_AHEAD = ['--mark-ahead-bytes', String(1 << 20)];
 
 describe('a labelled mirror', () => {
   const [a, b, c, clone] = [disk('32M'), disk('32M'), disk('32M'), disk('32M')] as const;
@@ -20,7 +22,7 @@ describe('a labelled mirror', () => {
 
   async function boot(disks: Record<string, Disk>): Promise<void> {
     await rig?.machine.powerCut();
-    rig = await LabelledRig.boot(lab(), { ...disks, system, copy });
+    rig = await LabelledRig.boot(lab(), { ...disks, system, copy }, MARK_AHEAD);
   }
   const hasAll = async () => expect(lostWrites(await rig.readBack(), writers)).toEqual([]);
   const refusal = async (command: string): Promise<string> => {
