@@ -7,8 +7,6 @@ import { liesOnMirror, type TableOf, topDevices, tryLabelOf } from './scan.js';
 
 /** A device that could not be read is tried again after this time. */
 const RETRY_MS = 10_000;
-/** In the place of a leg's id. */
-const ANY_LEG = '';
 
 interface CachedLabel {
   readonly sequence: number | null;
@@ -28,8 +26,8 @@ export class LegFinder {
   readonly #readLabel: typeof readLabelOf;
   /** By device number. */
   readonly #seen = new Map<string, CachedLabel>();
-  /** By the id that is sought: devices that do not have it, and until when that holds. */
-  readonly #ruledOut = new Map<string, Map<string, number>>();
+  /** By the id that is sought, or null for any leg: devices that do not have it, and until when that holds. */
+  readonly #ruledOut = new Map<string | null, Map<string, number>>();
   #duplicates = '';
 
   constructor(
@@ -108,13 +106,13 @@ export class LegFinder {
 
   /** The labels of this mirror on all disks of the machine. */
   async findLabels(): Promise<Label[]> {
-    const matches = await this.#scan(ANY_LEG, (found) => found !== null && found !== 'other');
+    const matches = await this.#scan(null, (found) => found !== null && found !== 'other');
     return matches.flatMap(({ deviceNumber }) => this.#seen.get(deviceNumber)?.label ?? []);
   }
 
   /** Reads all disks but those that were `tried` just now, or ruled out by the last scan for `id`. */
   async #scan(
-    id: string,
+    id: string | null,
     hasIt: (found: Label | 'other' | null) => boolean,
     hint: string | null = null,
     tried: ReadonlySet<string> = new Set(),

@@ -5,7 +5,7 @@ import { timeoutsByKey } from '@dmlog/base';
 import { deviceNumberOf, holdersOf } from '@dmlog/block-device';
 import { findLeg, type NamedLeg, readAttribute, stackedDevicesOf } from '@dmlog/block-device/internal';
 import { type Dmsetup, parseLines } from '@dmlog/device-mapper';
-import { isInnerUuid, uuidsOf } from '@dmlog/device-mapper/internal';
+import { innerName, isInnerUuid, uuidsOf } from '@dmlog/device-mapper/internal';
 import type { LabelReading } from '@dmlog/legs/internal';
 import { readLabelOf } from './disks.js';
 
@@ -46,7 +46,13 @@ export async function isLeftToMultipath(deviceNumber: string): Promise<boolean> 
   );
 }
 
-/** The devices that nothing is built on. Paths of a multipath device are left out. */
+const isReadDevice = (uuid: string | null): boolean =>
+  uuid !== null && isInnerUuid(uuid) && uuid.endsWith(innerName('', 'reads'));
+
+/**
+ * The devices that nothing is built on. Paths of a multipath device are left out. A mirror's read device does not
+ * count: it keeps a dropped leg for as long as it stays suspended.
+ */
 export async function topDevices(): Promise<BlockDevice[]> {
   const found = await Promise.all(
     (await readdir(BLOCK_DEVICES)).map(async (deviceNumber) => {
@@ -57,7 +63,9 @@ export async function topDevices(): Promise<BlockDevice[]> {
       if (await isLeftToMultipath(deviceNumber)) return [];
       const device = await findLeg(deviceNumber).catch(() => null);
       const holders = await holdersOf(deviceNumber).catch(() => []);
-      return device === null || device.isStandIn || holders.length > 0 ? [] : { ...device, deviceNumber };
+      const uuids = await Promise.all(holders.map((holder) => attribute(`holders/${holder}/dm/uuid`)));
+      const isHeld = !uuids.every(isReadDevice);
+      return device === null || device.isStandIn || isHeld ? [] : { ...device, deviceNumber };
     }),
   );
   return found.flat().sort((a, b) => a.name.localeCompare(b.name));

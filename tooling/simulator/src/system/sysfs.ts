@@ -1,4 +1,5 @@
 /** In the place of `node:fs` and `node:fs/promises`, where the daemon reads /sys and /proc. */
+import { innerUuid } from '@dmlog/device-mapper/internal';
 import { caller, currentSystem, LOG_NUMBER, MIRROR_NUMBER, NO_ENTRY, READS_NUMBER } from './system.js';
 
 const BLOCK = '/sys/dev/block';
@@ -27,6 +28,7 @@ export async function readFile(path: string): Promise<string> {
   if (file === 'stat') return `0 0 0 0 ${caller().system.devices.get(number)?.writesEnded ?? 0}`;
   if (file === 'holders/dm-0/dev') return MIRROR_NUMBER;
   if (file === 'holders/dm-100/dev') return READS_NUMBER;
+  if (file === 'holders/dm-100/dm/uuid') return innerUuid('', 'reads');
   const slave = /^holders\/dm-0\/slaves\/(.*)\/dev$/.exec(file)?.[1];
   if (slave === LOG_NUMBER) return slave;
   const device = caller().system.devices.get(slave ?? number);
