@@ -29,6 +29,7 @@ import { LogConstructor } from './logs/construct.js';
 import { LocalLogs, type LogTypes } from './logs/local-logs.js';
 import { LocalReloads } from './logs/local-reloads.js';
 import { LogFactory } from './logs/log-factory.js';
+import { LostLogs } from './logs/lost-logs.js';
 import { drainLegIo } from './logs/pending-io.js';
 import { LogRestorer } from './logs/restore.js';
 import { openRequestTransport } from './process/transport.js';
@@ -102,6 +103,8 @@ class Daemon implements RunningDaemon {
   readonly #readPaths: ReadPaths;
   readonly #stateFiles: LegsDirectory | null;
   readonly #health: HealthWatch | null;
+  /** Null: the devices are not this machine's. */
+  readonly #lostLogs: LostLogs | null;
   readonly #startedAt = performance.now();
   readonly #ticker = new Ticker((nowMs) => this.#tick(nowMs));
   readonly #pending: PendingRequests;
@@ -152,6 +155,7 @@ class Daemon implements RunningDaemon {
       restoring: (name) => this.#restorer.pending(name),
       restoringTables: (uuid) => this.#restorer.pendingTables(uuid),
       defers: (served, view, port) => this.#readPaths.defers(served, view, port),
+      onUnknown: (view) => this.#lostLogs?.requested(view),
       lastSeq,
     });
     const bytesPerSecond = (): number => settings.read().resyncRateMax ?? 0;
@@ -205,6 +209,14 @@ class Daemon implements RunningDaemon {
     const hasOwnDevices = !config.unsafeAcceptUserRequests && parts.legDevices === undefined;
     const hasOwnMirrors = hasOwnDevices && parts.openStore === undefined;
     this.#health = hasOwnDevices ? new HealthWatch(served, logger) : null;
+    this.#lostLogs = hasOwnDevices
+      ? new LostLogs({
+          run: parts.dmsetup ?? dmsetupOnThread,
+          hasCluster: this.#cluster !== null,
+          askAgainAround: (seq) => askAgain(seq, [], (bytes, port) => transport.send(bytes, port)),
+          logger,
+        })
+      : null;
     const logTypes: LogTypes = parts.logTypes ?? new Map();
     this.#factory = new LogFactory({
       logs,
@@ -294,6 +306,10 @@ class Daemon implements RunningDaemon {
       this.#start.onServing?.();
       this.#factory.begun();
       this.#health?.start();
+      const { unserved } = this.#restorer;
+      this.#lostLogs?.start(
+        (uuid) => this.#dispatcher.logs.withUuid(uuid).length > 0 || unserved.includes(uuid),
+      );
     });
     if (pendingAround !== null)
       askAgain(pendingAround, pendingBefore, (bytes, port) => transport.send(bytes, port));

@@ -47,6 +47,7 @@ export {
   LOG_COPIES,
   logArguments,
   logDeviceOf,
+  PERMIT,
   withLegFirst,
   withLogOn,
   withoutSyncMode,

@@ -99,6 +99,11 @@ export class CoreLog implements DirtyLog {
     return this.reconnected ? 'reconnected' : null;
   }
 
+  /** The kernel has used this log with a daemon whose state is gone. */
+  get hasLostState(): boolean {
+    return this.reconnected;
+  }
+
   /** False for all regions until RESUME. */
   isInSync(region: number): boolean {
     return this.#state !== 'constructed' && this.inSync.get(region);

@@ -70,11 +70,6 @@ export class DiskLog extends CoreLog {
   readonly blockBytes: number;
   /** (offset, length) pairs in bytes, {@link runCount} of them: what the current write consists of. */
   readonly runs: number[];
-  /**
-   * The daemon is about to record which leg has lost writes. A record that only says that some leg has would
-   * leave the first leg alone complete after a power cut, though it may be the failed one.
-   */
-  awaitsVerdict = false;
 
   readonly #deviceNumber: string;
   readonly #core: DiskCore;
@@ -91,6 +86,7 @@ export class DiskLog extends CoreLog {
     const shadow = new ShadowImage(init.image, this.regionCount, init.blockBytes);
     const core = new DiskCore(this, shadow, () => this.commit());
     core.doubts.noHotWrites = init.parameters.directWrites === true && !this.reconnected;
+    core.doubts.lettersUnknown = init.parameters.labelled === true && this.reconnected;
     this.#core = core;
     this.#legRecord = new LegRecord(core);
     this.#writes = new ImageWrites(core, this.#legRecord);
@@ -126,8 +122,8 @@ export class DiskLog extends CoreLog {
     return this.#core.doubts.marksUnknown;
   }
 
-  /** The kernel has used this log with a daemon whose state is gone, or damaged. */
-  get hasLostState(): boolean {
+  /** Also if that state is damaged. */
+  override get hasLostState(): boolean {
     return this.reconnected || this.marksUnknown;
   }
 
@@ -168,6 +164,18 @@ export class DiskLog extends CoreLog {
   set isFlushUnconfirmed(isUnconfirmed: boolean) {
     this.#core.doubts.flushUnconfirmed = isUnconfirmed;
     this.commit();
+  }
+
+  /**
+   * The daemon records which leg has lost writes, or has done so. A record that only says that some leg has would
+   * leave the first leg alone complete after a power cut, though it may be the failed one.
+   */
+  get awaitsVerdict(): boolean {
+    return this.#legRecord.awaitsVerdict;
+  }
+
+  set awaitsVerdict(awaits: boolean) {
+    this.#legRecord.awaitsVerdict = awaits;
   }
 
   /** The log's own bitmaps. They must not be changed. */

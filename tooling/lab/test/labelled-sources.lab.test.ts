@@ -55,6 +55,24 @@ describe('the source of a copy in a labelled mirror', () => {
     },
   );
 
+  it('may be any leg after the runtime state was lost, which an idle daemon notices by itself', async () => {
+    const { rig, machine, legs, restart } = await boot(['a', 'b'], 'leave');
+    await machine.run(WRITE);
+    await rig.daemon.stop('SIGKILL');
+    await machine.run('rm -r /run/dmlog/state');
+    await restart();
+    await rig.daemon.process.waitFor('THE STATE OF A LOG IN USE IS GONE', SLOW.timeout);
+    await rig.kill('a');
+    legs[0]?.write(DATA_AT, Buffer.alloc(BLOCK.length));
+    await machine.run(`${WRITE} seek=1`);
+    await rig.becomes('complete', 'missing');
+    await rig.heal('a');
+    await rig.becomes('complete', 'complete');
+    const both = Buffer.concat([BLOCK, BLOCK]);
+    expect(legs.map((leg) => leg.read(DATA_AT, both.length).equals(both))).toEqual([true, true]);
+    await machine.powerCut();
+  });
+
   it('is no first leg that loses its cache during the reload', async () => {
     const { rig, machine, legs } = await boot(['a', 'b'], 'hold');
     await machine.run(WRITE);

@@ -74,6 +74,20 @@ const STORY_SEEDS = [
   8_842_496,
   // A used disk loses its copy of the log, and another node writes a region for the first time before the drop.
   8_810_880,
+  // The power is cut during the drop of one of three legs, and the first leg dies in the resync.
+  7_773_056,
+  // The state is lost during a reload, so both tables reconnect.
+  7_600_365, 7_600_516,
+  // The state is lost while no complete leg works, and a stale one does.
+  7_600_763, 7_601_419, 7_602_749,
+  // A daemon without state can read only a leg that is on its way back.
+  7_601_566,
+  // A stray RESUME withdraws the survivors of a drop.
+  7_603_436,
+  // A node loses its state during a halt, with an outdated table, and during `down`.
+  8_600_012, 8_600_201, 8_600_554,
+  // The suspended read device still holds a leg that is to come back.
+  8_600_716,
   // `up` is killed between load and resume.
   8_811_003,
   // A leg loses its copy of the log at the end of a table, and still fails when the next one begins.

@@ -66,6 +66,12 @@ export class Member {
     return this.#core.ring.nodes;
   }
 
+  /** Each node of the ring has a daemon in the group. */
+  get hasAllNodes(): boolean {
+    const { ring } = this.#core;
+    return ring.nodes.every((nodeId) => ring.hasNode(nodeId));
+  }
+
   get quorate(): boolean {
     return this.#core.ring.isQuorate;
   }

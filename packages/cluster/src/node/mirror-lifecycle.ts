@@ -349,7 +349,8 @@ export class MirrorLifecycle {
     const { commits, image, nodeId } = this.#core;
     const here = state.nodes.get(nodeId);
     if (this.#mirrorState !== 'resuming' || here?.presence !== Presence.LIVE || !commits.isEmpty) return;
-    if (this.#core.controls.holdsResume && !this.#reconnected) return;
+    const { holdsResume, holdsReconnect } = this.#core.controls;
+    if (this.#reconnected ? holdsReconnect : holdsResume) return;
     const errno = image?.deviceStatus === 'D' && image.outage.policy === 'fail' ? Errno.EIO : 0;
     if (errno === 0 && image !== null && member.writer === nodeId && member.disk.marks === 0) return;
     this.#mirrorState = 'live';
@@ -413,12 +414,24 @@ export class MirrorLifecycle {
   }
 
   /** RECONNECTED comes last, because {@link adoptMarks} takes the marks that the state has by then. */
-  #unknownMarks({ inSync }: ReplicatedState): Entry[] {
-    const { markable } = this.#core.controls;
-    if (markable === null) return [entry(EntryType.RECONNECTED, [1])];
+  #unknownMarks({ inSync, nodes }: ReplicatedState): Entry[] {
+    const { controls, nodeId, bootId } = this.#core;
+    const { markable, areMarksDurable } = controls;
+    const here = nodes.get(nodeId);
+    const isKnown = here?.bootId === bootId && !here.stranger;
+    // The group keeps the marks of a node that it knows.
+    if (markable === null) return [entry(EntryType.RECONNECTED, [isKnown && areMarksDurable ? 0 : 1])];
     const regions: number[] = [];
     for (let r = markable.nextOne(0); r >= 0; r = markable.nextOne(r + 1)) if (inSync.get(r)) regions.push(r);
-    return [...regionEntries(EntryType.MARK, regions), entry(EntryType.RECONNECTED, [0])];
+    const marks = [...regionEntries(EntryType.MARK, regions), entry(EntryType.RECONNECTED, [0])];
+    if (isKnown) return marks;
+    // The group would give up all regions for a kernel that it does not know. After a second READY it knows it.
+    const boot = bootIdWords(bootId);
+    return [
+      entry(EntryType.READY, boot),
+      ...marks,
+      ...runEntries(EntryType.BROUGHT_GIVEN_UP, markable, boot),
+    ];
   }
 
   /**

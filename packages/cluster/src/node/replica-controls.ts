@@ -30,8 +30,12 @@ export class ReplicaControls {
   writesAllLegs = false;
   /** RESUME is not answered, so no I/O of that table begins. */
   holdsResume = false;
+  /** The same for a kernel that has reconnected: its RESUME is answered, and its queries wait. */
+  holdsReconnect = false;
   /** For a table that has reconnected: the regions that its kernel may have marked. Null: any. */
   markable: RegionBitmap | null = null;
+  /** That kernel has written no region before the group had its mark. */
+  areMarksDurable = false;
   /** This node joins the group though its mirror is suspended: the daemon needs the group to resume it. */
   joinsSuspended = false;
   /** Why this node gives a joining node no state; null: it does. */

@@ -11,7 +11,7 @@ import {
   surveyLine,
 } from '@dmlog/block-device/internal';
 import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
-import { acknowledgesWithout, logUuidOf } from '@dmlog/device-mapper/internal';
+import { acknowledgesWithout, logUuidOf, PERMIT } from '@dmlog/device-mapper/internal';
 import { COPY_BLOCK_BYTES, type EpochStore, type Label, LogCopies, whyNotBehind } from '@dmlog/legs/internal';
 import { readImageRecord } from '@dmlog/log';
 import { outdateHeader } from '@dmlog/log/internal';
@@ -59,6 +59,7 @@ class LabelledMirror implements LabelledLegs {
   /** Devices of the table whose labels could not be read, since the image was last read. */
   readonly unnamed = new Set<string>();
   leftLegs: readonly string[] = [];
+  hasLostState = false;
   #onFailed: LabelledLegs['onFailed'] = () => {};
   onWriteDue: () => void = () => {};
   readonly copies: LogCopies;
@@ -66,6 +67,8 @@ class LabelledMirror implements LabelledLegs {
   #retryTimer: NodeJS.Timeout | undefined;
   /** A device that is being removed shows no table any more, and its log is still to be written. */
   #lastLine = '';
+  #isRemoved = false;
+  #lacksFirstLeg = false;
   /** Other nodes depend on this node's access to the log, whatever legs its own table has. */
   #isShared = false;
   readonly #finder: LabelledDisks['finder'];
@@ -90,6 +93,8 @@ class LabelledMirror implements LabelledLegs {
     this.copies = new LogCopies({
       ...access,
       findLabels: async () => (this.#isShared ? (this.#finder.findLabels?.().catch(() => []) ?? []) : []),
+      // The other legs of a table may be on their way back, with an old log that calls them complete.
+      mayBeOutdated: () => this.hasLostState && this.#lacksFirstLeg,
       onFailed: (leg, error) => void this.#failed(leg, error),
     });
   }
@@ -115,6 +120,8 @@ class LabelledMirror implements LabelledLegs {
   }
 
   get hasDurableMarks(): boolean {
+    // The device is being removed, so its writes have ended. Each had its FLUSH, as clusters have `handle_errors`.
+    if (this.#isShared && this.#isRemoved) return true;
     const line = parseMirrorLine(this.#lastLine);
     return line?.log.integratedFlush === true && !acknowledgesWithout(line);
   }
@@ -132,6 +139,9 @@ class LabelledMirror implements LabelledLegs {
       return null;
     }
   }
+
+  readonly findPermit = async (): Promise<string | null> =>
+    parseMirrorLine((await this.#findLine()) ?? '')?.log.permit?.slice(PERMIT.length) ?? null;
 
   readonly look = (deviceNumber: string): Promise<NamedLeg> => this.#finder.probe(deviceNumber);
 
@@ -239,6 +249,7 @@ class LabelledMirror implements LabelledLegs {
   async #findLine(): Promise<string | null> {
     const line = await this.#init.findLine();
     this.#lastLine = line ?? this.#lastLine;
+    this.#isRemoved = line === null;
     return line;
   }
 
@@ -255,6 +266,7 @@ class LabelledMirror implements LabelledLegs {
     const numbers = await this.#numbers();
     const labels = await Promise.all(numbers.map((number) => this.#finder.read(number)));
     const legs = numbers.filter((_, i) => labels[i] !== null);
+    this.#lacksFirstLeg = labels[0] === null;
     await Promise.allSettled(legs.map(this.look));
     return legs;
   }

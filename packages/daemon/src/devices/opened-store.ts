@@ -140,6 +140,8 @@ export interface LabelledLegs {
   readonly find: (leg: FoundLeg) => Promise<string | null>;
   /** Why a missing leg must not be taken back, or null. Rejects if a label cannot be read. */
   readonly whyNotLeg: (subject: LegReturn) => Promise<string | null>;
+  /** Set by a local log whose kernel has reconnected. */
+  hasLostState?: boolean;
   /** Sets the store of the mirror's epoch. Only the first call counts. */
   keepEpochs(store: EpochStore): void;
   /** Replaces that store with the one of a cluster's group. */
@@ -158,6 +160,8 @@ export interface LabelledLegs {
   offsetOf(identity: string): number;
   /** The leg was probed, and its disk held no other data. */
   isBlank?(identity: string): boolean;
+  /** The permit of the live table. Null: the device has none. */
+  readonly findPermit?: () => Promise<string | null>;
   /** The regions that were never written, as of the image's last read or write. Null: unknown. */
   unwritten(): RegionBitmap | null;
   /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */

@@ -404,7 +404,7 @@ export class LegFailover {
     const record = hidesFailures(found.lines) ? withFirstAlone(plan.record, seconds()) : plan.record;
     // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
     if (!(await mirror.record(record))) return RETRY_MS;
-    mirror.failuresRecorded();
+    mirror.failuresRecorded(true);
     const device = mirror.hasDroppedLog === true ? withLogInMemory(found, uuid) : found;
     const { legs } = plan;
     if (!(await this.#withLock(mirror, () => reloadWithLegs(this.#run, device, uuid, legs)))) return BUSY_MS;

@@ -1,5 +1,5 @@
 import { withTimeout } from '@dmlog/base';
-import { LostWritesError } from '@dmlog/block-device/internal';
+import { LostWritesError, mayHaveLostWrites } from '@dmlog/block-device/internal';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
 import {
   decodeResync,
@@ -160,7 +160,7 @@ export class ServedLegs implements WatchedMirror {
     const forgetsFailed = init.labelled !== undefined || mode === ResyncMode.ON_DEMAND;
     this.#wasFoundStopped = forgetsFailed && this.#disk?.needsTable === 'lost-writes';
     if (this.#wasFoundStopped) this.#awaitVerdict();
-    this.hasReportedFullSync = isFoundAgain && this.isInSync;
+    this.hasReportedFullSync = isFoundAgain && this.isInSync && !this.#withholdsFullCount;
     this.#fullCounts = Number(this.hasReportedFullSync);
   }
 
@@ -179,6 +179,11 @@ export class ServedLegs implements WatchedMirror {
   /** The kernel must not forget a failed leg before the next table, even if the leg cannot be dropped. */
   get #keepsLetters(): boolean {
     return this.hasDirectReads || this.labelled !== undefined;
+  }
+
+  /** The letters of a table that was in use without this log may show a failure that no event will repeat. */
+  get #withholdsFullCount(): boolean {
+    return this.labelled !== undefined && this.#disk?.hasLostState === true;
   }
 
   get sectors(): number {
@@ -316,7 +321,10 @@ export class ServedLegs implements WatchedMirror {
     if (failover === null) return this.labelled === undefined ? subject : { ...subject, recordsResync: true };
     const { doubt } = subject;
     const former = isRead && this.#init.previous() !== null ? this.#disk?.image : undefined;
-    if (doubt?.rightFirst !== undefined) await failover.refuse(this, doubt);
+    if (this.#disk?.hasLostState === true) {
+      // This table may have begun long ago, and is replaced instead of removed.
+      if (doubt?.rightFirst !== undefined) failover.demote(this, doubt);
+    } else if (doubt?.rightFirst !== undefined) await failover.refuse(this, doubt);
     else if (former && survivorsOfDrop(subject.devices ?? [], readImageRecord(former)))
       this.facts.recordHeld(false);
     else if (doubt === null && isRead && !subject.renewal && this.#disk?.parameters.syncMode === 'default') {
@@ -340,13 +348,23 @@ export class ServedLegs implements WatchedMirror {
     for (const resolve of this.#onRecorded.splice(0)) resolve(isRecorded);
   }
 
-  failuresRecorded(): void {
+  failuresRecorded(isDrop = false): void {
     this.#lastFailure = this.recorded;
     this.#held.answer();
     const disk = this.#disk;
-    if (disk?.awaitsVerdict !== true) return;
+    if (disk?.awaitsVerdict !== true || (isDrop && this.#areFailedLegsStale)) return;
     disk.awaitsVerdict = false;
     if (this.isLive) this.#init.step((effects) => disk.recordLostWrites(effects));
+  }
+
+  /** The record names each leg that may have lost writes, so the others stay complete. */
+  get #areFailedLegsStale(): boolean {
+    const failed = this.#unsoundLegs;
+    const complete = this.recorded?.devices.filter(isComplete) ?? [];
+    return (
+      this.survivors?.areLettersReliable === true &&
+      !complete.some(({ deviceNumber }) => failed.includes(deviceNumber ?? ''))
+    );
   }
 
   /** Until {@link failuresRecorded}. */
@@ -371,6 +389,7 @@ export class ServedLegs implements WatchedMirror {
       return false;
     }
     this.#areLettersDue ||= this.#keepsLetters && this.recorded.inTable > 1;
+    this.#awaitVerdict();
     failover.suspect(this);
     return true;
   }
@@ -378,7 +397,6 @@ export class ServedLegs implements WatchedMirror {
   /** The leg has bad sectors that cannot be repaired, or has lost its copy of the log. */
   failLeg(deviceNumber: string): void {
     this.#beyondRepair.push(deviceNumber);
-    this.#awaitVerdict();
     // Otherwise the next flush of a log that is in sync would record the leg as complete again.
     if (this.labelled !== undefined) this.#disk?.distrust(0, 0);
     if (!this.failed() && this.labelled !== undefined) this.#recordFailed();
@@ -400,6 +418,7 @@ export class ServedLegs implements WatchedMirror {
 
   /** A leg reports lost writes once. If the daemon's own flush has met them, no letter names that leg. */
   flushFailed(failure: Error): void {
+    if (mayHaveLostWrites(failure)) this.#awaitVerdict();
     if (!(failure instanceof LostWritesError)) return;
     if (failure.legs.length === 0) this.survivors?.giveUp();
     else this.#recordUnflushed(failure.legs);
@@ -489,7 +508,7 @@ export class ServedLegs implements WatchedMirror {
     this.#wasCountFull = false;
     if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount) return;
     if (!this.#isWatched) return void this.#recordCount(regionCount);
-    if (this.recorded?.inTable === 1) return effects.value(regionCount - 1);
+    if (this.recorded?.inTable === 1 || this.#withholdsFullCount) return effects.value(regionCount - 1);
     // After a restart, a lone leg that has failed has taken the record with it.
     if (this.labelled !== undefined && this.recorded === null) return effects.value(regionCount - 1);
     const watching = this.#areLettersDue ? this.#watching : null;
@@ -544,7 +563,6 @@ export class ServedLegs implements WatchedMirror {
   /** The kernel has resumed a table with this log, or this process has restored the log. */
   resumed(findAcknowledges: () => Promise<boolean> | undefined): void {
     if (!this.#isWatched || !this.isLive) return;
-    if (this.#disk?.hasLostState !== false) this.survivors?.giveUp();
     this.leaving?.restoreAfterCommand();
     this.failover?.resumed(this);
     this.#watching = this.#watch().finally(() => {

@@ -54,6 +54,12 @@ export class SurvivorCheck {
     this.update();
   }
 
+  /** Each leg that lacks writes has a letter that says so, or has failed I/O of the daemon. */
+  get areLettersReliable(): boolean {
+    // After a failed FLUSH the kernel may have written one leg alone.
+    return !this.#isVoid && !this.#init.disk.hasFailedFlush && !this.#init.mayLackLetters();
+  }
+
   /** The same table takes writes again. */
   resumes(): void {
     this.#alive = this.#checking = null;
@@ -79,7 +85,7 @@ export class SurvivorCheck {
 
   /** Call it when a leg has failed a flush. That flush may have begun before the check. */
   update(): void {
-    const { disk, failedLegs, mayLackLetters } = this.#init;
+    const { disk, failedLegs } = this.#init;
     const legs = this.#init.legs();
     if (this.#alive === null || legs === null) return;
     const failed = failedLegs();
@@ -89,8 +95,7 @@ export class SurvivorCheck {
     const survivors = table.filter((leg) => isComplete(leg) && isAlive(leg));
     // Only an earlier daemon knew which leg has lost writes.
     const isUnexplained = disk.needsTable === 'lost-writes' && survivors.length === table.length;
-    // After a failed FLUSH the kernel may have written one leg alone.
-    const isUnsure = this.#isVoid || isUnexplained || disk.hasFailedFlush || mayLackLetters();
+    const isUnsure = isUnexplained || !this.areLettersReliable;
     if (isUnsure || survivors.length === 0) return disk.withdrawSurvivors();
     if (!table.every(isAlive)) disk.distrust(0, 0);
     const staleSince = Math.floor(Date.now() / 1000);

@@ -72,6 +72,11 @@ export class TableFacts {
     return (this.#word & (RIGHT_FIRST | STALE_FIRST | HELD)) !== 0;
   }
 
+  /** The table is to be replaced, and a leg behind its first may be stale. */
+  get mayReadStale(): boolean {
+    return this.hasWrongFirst && (this.#word & HOLDS_WRITES) === 0;
+  }
+
   /** All legs of this core log's table have had all data. What is out of sync since is due to a failure. */
   get wasWhole(): boolean {
     return (this.#word & WAS_WHOLE) !== 0;
@@ -114,9 +119,10 @@ export class TableFacts {
   guard(type: number, effects: Effects): void {
     if (!this.hasWrongFirst) return;
     if (effects.reply === ReplyKind.SILENT || effects.reply === ReplyKind.UNKNOWN) return;
-    if ((this.#word & HOLDS_WRITES) === 0 && !this.#gate.holds(type, effects))
-      this.#record(this.#word | HOLDS_WRITES);
-    if (type === RequestType.IN_SYNC) effects.value((this.#word & HOLDS_WRITES) === 0 ? 0 : 1);
+    if (this.mayReadStale && !this.#gate.holds(type, effects)) this.#record(this.#word | HOLDS_WRITES);
+    // A kernel that has reconnected keeps its `in_sync_hint`, and does not ask the gate about regions below it.
+    const hasGate = this.mayReadStale && this.#log?.hasLostState !== true;
+    if (type === RequestType.IN_SYNC) effects.value(hasGate ? 0 : 1);
     else if (type === RequestType.GET_RESYNC_WORK) effects.pair(0, 0);
     else if (type === RequestType.FLUSH) effects.fail(Errno.EIO);
   }

@@ -42,8 +42,8 @@ export interface WatchedMirror {
    * written.
    */
   record(legs: RecordedLegs): Promise<boolean>;
-  /** The record of the failed legs is on stable media, or cannot be written. The kernel may go on. */
-  failuresRecorded(): void;
+  /** The kernel may go on. `isDrop`: the failed legs are stale on stable media. Otherwise none can be dropped. */
+  failuresRecorded(isDrop?: boolean): void;
   /** The legs' letters were read, and call for no other table. `hasDead`: one of them is `D`. */
   lettersRead?(hasDead: boolean): void;
 }

@@ -21,14 +21,15 @@ type Table = Served & { readonly copier: Copier | undefined };
  * first). The kernel ignores a failed RESUME. It would write the first leg alone, while other legs can still start
  * the mirror. So such a table is held: it takes no write, and its log writes nothing.
  *
- * A table with a stand-in cannot hold writes, and a kernel that reconnects has begun already.
+ * A table with a stand-in cannot hold writes. A kernel that reconnects is treated alike: no daemon may have seen
+ * the RESUME of its table.
  */
 export class LabelledStart {
   readonly #table: Table;
   readonly #disk: DiskLog;
   readonly #mirror: ServedLegs;
   readonly #logger: Logger;
-  /** RESUME is not answered yet, and the table can be held. */
+  /** The record is not written yet, and the table can be held. */
   #mayHold = false;
 
   /** Null for a bare mirror. */
@@ -75,13 +76,13 @@ export class LabelledStart {
     if (this.#mirror.facts.isHeld) this.#hold(effects);
     else if (obstacle !== null) this.#fail(obstacle, effects);
     else {
-      const unproven = [...(this.#mirror.labelled?.unnamed ?? [])];
+      const { unnamed = [], hasDurableMarks = false } = this.#mirror.labelled ?? {};
       const refusal = this.#disk.imageRead(
         errno,
         effects,
-        subject && { ...subject, unproven, isLabelled: true },
+        subject && { ...subject, unproven: [...unnamed], isLabelled: true, hasAllMarks: hasDurableMarks },
       );
-      this.#mayHold = mayHold && effects.write;
+      this.#mayHold = mayHold && this.#disk.awaitsRecord;
       return refusal;
     }
     return null;
@@ -91,7 +92,7 @@ export class LabelledStart {
   written(errno: number, effects: Effects): void {
     if (errno !== 0 && this.#mayHold) this.#fail('its log cannot be written', effects);
     this.#disk.written(errno, effects);
-    this.#mayHold &&= errno === 0 && effects.late.count === 0;
+    this.#mayHold &&= errno === 0 && this.#disk.awaitsRecord;
   }
 
   #obstacleOf(errno: number, subject: ImageSubject | null): string | null {
@@ -105,6 +106,8 @@ export class LabelledStart {
     const first = facts.former.legs?.devices.find(({ identity }) => identity === legs[0]);
     if (this.#disk.parameters.syncMode === 'sync' && first?.staleSince != null)
       return 'its first leg has become stale';
+    // A table in use is better off with the copier, which keeps reads from a stale leg until the drop.
+    if (this.#disk.hasLostState && (this.#table.copier?.sourceCount ?? 0) > 1) return null;
     // With a failed first leg, the table's record would call the working legs stale.
     return failover !== null && labelled?.hasBetterFirst(legs) === true ? 'its first leg has failed' : null;
   }

@@ -95,8 +95,10 @@ export class LocalLogs implements LogKind {
 
   #log({ parameters, opened, blockBytes, reconnected }: LogInit, home: MemoryHome | null): DirtyLog {
     if (opened !== null) {
+      // A `sync` in the table was meant for its start. The record tells whether that has taken place.
+      const isStarted = reconnected && parameters.labelled === true;
       return new DiskLog({
-        parameters,
+        parameters: isStarted ? { ...parameters, syncMode: 'default' } : parameters,
         deviceNumber: opened.store.deviceNumber,
         blockBytes,
         image: this.#init.allocateImage(imageBytes(parameters.regionCount, blockBytes)),
@@ -112,8 +114,13 @@ export class LocalLogs implements LogKind {
   }
 
   /** The epoch of a labelled mirror is kept until its last table goes. */
-  #keep({ name: { uuid }, opened, file }: LogInit, log: DirtyLog, isRestored: boolean): KeptLog | null {
+  #keep(
+    { name: { uuid }, opened, file, reconnected }: LogInit,
+    log: DirtyLog,
+    isRestored: boolean,
+  ): KeptLog | null {
     const labelled = opened?.store.labelled;
+    if (labelled !== undefined && reconnected) labelled.hasLostState = true;
     const record = labelled && this.#init.state?.note?.(uuid, 'epoch');
     if (labelled === undefined || record === undefined) return file;
     labelled.keepEpochs(openEpochStore(record, isRestored));

@@ -29,9 +29,10 @@ export class LocalReloads {
       this.#reloader === null
         ? `reload the table: dmlogctl refresh ${uuid}`
         : 'the table is reloaded now, and then they are copied';
+    const writes = served.copier?.isActive === true ? '' : ', and writes to them go to the first leg alone';
     this.#logger.error(
       { uuid, device: served.device, regions: regionCount, outOfSync: regionCount - inSyncCount },
-      `THE STATE OF A LOG IN USE IS GONE: ${regionCount - inSyncCount} of ${regionCount} regions are not known to be in sync, the kernel copies none of them, and writes to them go to the first leg alone; ${next}`,
+      `THE STATE OF A LOG IN USE IS GONE: ${regionCount - inSyncCount} of ${regionCount} regions are not known to be in sync, the kernel copies none of them${writes}; ${next}`,
     );
   };
 

@@ -35,7 +35,8 @@ import { EventWatch } from './event-watch.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
-import { reconnectCheck, reconnectedSubject } from './reconnected-legs.js';
+import { ReconnectGate } from './reconnect-gate.js';
+import { reconnectCheck } from './reconnected-legs.js';
 import { WriteRetry } from './write-retry.js';
 
 /** Keeps a log's state for the next daemon. */
@@ -89,6 +90,7 @@ export class ServedLog implements Served, IoTable {
   readonly reads: LocalReads | undefined;
   readonly hot: LocalWrites | undefined;
   readonly #start: LabelledStart | null;
+  readonly #reconnect: ReconnectGate | null;
   readonly #retry: WriteRetry | null;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
@@ -166,6 +168,19 @@ export class ServedLog implements Served, IoTable {
           });
     this.copier = this.#resync?.copier;
     this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
+    const findPermit = this.store?.labelled?.findPermit;
+    this.#reconnect =
+      this.#disk?.hasLostState === true && findPermit !== undefined
+        ? new ReconnectGate({
+            ...serving,
+            disk: this.#disk,
+            facts: this.#mirrorLegs.facts,
+            probe: init.survivorProbe,
+            replyInSync: init.copies?.replyValue,
+            findPermit,
+            otherTables: this.#otherTables,
+          })
+        : null;
     this.#retry =
       this.#start &&
       new WriteRetry({
@@ -322,6 +337,7 @@ export class ServedLog implements Served, IoTable {
 
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
+    if (this.#reconnect?.takes(view, port, effects) === true) return;
     if (this.#isRecordDue && view.type === RequestType.IN_SYNC) {
       this.#unanswered.add(view.seq, port);
       return effects.later();
@@ -565,11 +581,9 @@ export class ServedLog implements Served, IoTable {
         disk.note(firstEvents(mirror));
         this.#mirrorLegs.recordOwner(mirror);
       },
-      ...(disk.needsTable === 'reconnected' ? reconnectCheck(disk) : this.#startCheck(disk)),
+      ...(disk.hasLostState && this.#start === null ? reconnectCheck(disk) : this.#startCheck(disk)),
     };
-    this.#io.read(disk.image, read, (errno, subject) =>
-      this.#imageRead(disk, errno, subject ?? reconnectedSubject(disk, this.store?.labelled)),
-    );
+    this.#io.read(disk.image, read, (errno, subject) => this.#imageRead(disk, errno, subject));
   }
 
   #startCheck(disk: DiskLog): Pick<ImageRead, 'subjectOf' | 'judge'> {
@@ -589,7 +603,7 @@ export class ServedLog implements Served, IoTable {
   #imageRead(disk: DiskLog, errno: number, subject: ImageSubject | null): void {
     const about = { uuid: this.uuid, device: this.device };
     const refused = this.#step((effects) => (this.#start ?? disk).imageRead(errno, effects, subject));
-    this.#isRecordDue = disk.awaitsRecord && disk.needsTable === 'reconnected';
+    this.#isRecordDue = disk.awaitsRecord && disk.hasLostState;
     if (refused !== null) this.#logger.error(about, refused);
     else if (errno === 0 && !this.#mirrorLegs.facts.isHeld) {
       const { notBelieved: reason, needsTable } = disk.summary();

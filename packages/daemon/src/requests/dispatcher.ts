@@ -77,6 +77,7 @@ export class Dispatcher {
   readonly #restoring: (name: LogName) => Promise<void> | null;
   readonly #restoringTables: (uuid: string) => Promise<unknown> | null;
   readonly #defers: Defers;
+  readonly #onUnknown: (view: FrameView) => void;
   readonly #lastSeq: Uint32Array;
   readonly #reads: ReadRuns;
   #answersCtr: Constructor | null = null;
@@ -92,6 +93,8 @@ export class Dispatcher {
     /** The same for all tables with this uuid. */
     restoringTables?: (uuid: string) => Promise<unknown> | null;
     defers?: Defers;
+    /** Called with a request for a log that is neither served nor being restored. */
+    onUnknown?: (view: FrameView) => void;
     /** `[0]` is set to the sequence number of each request of the kernel. */
     lastSeq?: Uint32Array;
     transport?: Pick<Transport, 'repeatReply'>;
@@ -104,6 +107,7 @@ export class Dispatcher {
     this.#restoring = init.restoring ?? (() => null);
     this.#restoringTables = init.restoringTables ?? (() => null);
     this.#defers = init.defers ?? (() => false);
+    this.#onUnknown = init.onUnknown ?? (() => {});
     this.#lastSeq = init.lastSeq ?? new Uint32Array(1);
     this.#reads = new ReadRuns(init.transport ?? {}, this.counters.requests);
     this.handle = (offset, length, port) => this.#handle(offset, length, port);
@@ -237,7 +241,9 @@ export class Dispatcher {
   #notServed(view: FrameView, port: number): number {
     const { seq, type, luidLow, luidHigh } = view;
     const restored = this.#restoring({ uuid: view.uuidText(), luidLow, luidHigh });
-    return restored === null ? this.#unknown(type) : this.#askAgainAfter(restored, seq, port);
+    if (restored !== null) return this.#askAgainAfter(restored, seq, port);
+    this.#onUnknown(view);
+    return this.#unknown(type);
   }
 
   #askAgainAfter(restored: Promise<unknown>, seq: number, port: number): number {

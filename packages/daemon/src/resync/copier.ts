@@ -111,7 +111,7 @@ export class Copier implements ServedCopier {
   #whenIdle: (() => void)[] = [];
   /** Marks that wait for a copy. */
   #heldMarks: Omit<Query, 'region'>[] = [];
-  /** The previous daemon has answered early, and only it knew which of those regions are being written. */
+  /** Only the previous daemon knew which of the regions that are out of sync are being written. */
   readonly #areMarksUnknown: boolean;
   #isHeld = false;
   #isClosed = false;
@@ -119,7 +119,7 @@ export class Copier implements ServedCopier {
   constructor(init: CopierInit) {
     this.#init = init;
     this.#state = decodeResync(init.log.resyncNote);
-    this.#areMarksUnknown = this.hasAnsweredEarly;
+    this.#areMarksUnknown = this.hasAnsweredEarly || init.log.hasLostState;
     this.#report = new CopyReport(init.uuid, init.logger);
     this.#onDemand = new OnDemand(init.recordFirstAlone);
     this.#runs = new CopyRuns({

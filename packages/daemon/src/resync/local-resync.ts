@@ -121,10 +121,11 @@ export class LocalResync {
       void mirror.failover?.askLiveLog(uuid, () => this.copier.deviceIsResumed());
   }
 
-  /** A kernel that has reconnected may be writing regions that are out of sync. */
+  /** A kernel that has reconnected may be writing regions that are out of sync. Only labelled logs record that. */
   get #isWanted(): boolean {
-    const log = this.#log;
-    return this.#init.mirror.failover !== null && log.needsTable === null && suitsCopier(log.parameters);
+    const { needsTable, parameters } = this.#log;
+    const isFit = needsTable === null || (needsTable === 'reconnected' && parameters.labelled === true);
+    return this.#init.mirror.failover !== null && isFit && suitsCopier(parameters);
   }
 
   /**

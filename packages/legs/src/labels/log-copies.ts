@@ -24,6 +24,8 @@ export interface CopiesAccess extends WitnessAccess {
   openLegs(): Promise<RawDisk[]>;
   /** The labels of the mirror on any disk, for a node that can read no leg of its table. Never rejects. */
   findLabels?(): Promise<readonly Label[]>;
+  /** The disks of `openLegs` may all be outdated. Unless an epoch is known, a witness has to show that they are not. */
+  mayBeOutdated?(): boolean;
   /** Random, and hexadecimal. */
   newTag(): string;
   /** Reads a copy. Default: as a leg has it. */
@@ -353,8 +355,14 @@ export class LogCopies {
       (one) => one != null && !covers(label, one),
     );
     const needsWitness = !isBehind && this.#isInUse && absentOf(label, present).length > 0;
-    if (isBehind || (needsWitness && doubtOf(label, present, await this.witnessOf(label)) === 'overtaken'))
+    const doubt = needsWitness ? doubtOf(label, present, await this.witnessOf(label)) : null;
+    if (isBehind || doubt === 'overtaken')
       throw new CopiesError('the legs that can be read have an outdated copy of the log');
+    const isUnknown = (this.#known ?? this.epochStore?.reached ?? null) === null;
+    if (doubt !== null && isUnknown && this.#access.mayBeOutdated?.() === true)
+      throw new CopiesError(
+        'the first leg cannot be read, and no witness shows that the others have all data',
+      );
   }
 
   /** A command that starts a mirror has checked the witness itself, and may overrule it. */

@@ -1,12 +1,6 @@
 import { adoptBits } from '../image.js';
 import { readImageRecord } from '../image-record.js';
-import {
-  changeLegs,
-  describeImage,
-  type ImageSubject,
-  keepTrustedRegions,
-  stopTrackingLegs,
-} from '../image-subject.js';
+import { describeImage, type ImageSubject, keepTrustedRegions, stopTrackingLegs } from '../image-subject.js';
 import type { DiskCore } from './disk-core.js';
 
 /** Null when the image in memory was taken over, else why it must be left alone. */
@@ -18,10 +12,12 @@ export function adoptImage(
   const { image } = core.shadow;
   const { parameters } = core.log;
   const mode = reconnected ? 'default' : parameters.syncMode;
+  // The daemon has checked the table against the image.
+  const isJudged = !reconnected || subject?.isLabelled === true;
   const refusal = adoptBits(image, core.log.regionCount, mode, core.clean);
   if (refusal !== null) return refusal;
   if (subject?.renewal !== undefined) core.clean.fill(subject.renewal.isInSync);
-  else if (reconnected ? subject?.doubt != null : mode === 'default')
+  else if (isJudged ? mode === 'default' : subject?.doubt != null)
     core.doubts.untrustedReason = keepTrustedRegions(image, parameters, subject, core.clean);
   if (subject?.unwritten !== undefined) core.clean.or(subject.unwritten);
   core.inSync.copyFrom(core.clean);
@@ -33,10 +29,10 @@ export function adoptImage(
   const isOld = mode === 'default' && core.inSync.count > 0;
   const isTrusted = mode === 'default' && core.doubts.untrustedReason === null;
   const isWhole = core.isAllInSync;
-  // A kernel that has reconnected writes dirty regions to its first leg alone.
-  const isNewRecord = reconnected
-    ? [stopTrackingLegs(image), recordResync(core, subject)].includes(true)
-    : describeImage(image, parameters, subject, { isOld, isBelieved: isTrusted, isWhole });
+  // Otherwise the kernel writes dirty regions to its first leg alone.
+  const isNewRecord = isJudged
+    ? describeImage(image, parameters, subject, { isOld, isBelieved: isTrusted, isWhole })
+    : stopTrackingLegs(image);
   core.awaitsRecord = isNewRecord && (subject?.recordsResync === true || subject?.tracksLegs === true);
   const record = readImageRecord(image);
   core.doubts.legMissing = record !== null && record.devices.length > record.inTable;
@@ -45,22 +41,6 @@ export function adoptImage(
   // A labelled log may have its record already, from a write whose epoch was never settled.
   core.awaitsRecord ||= parameters.labelled === true && !reconnected && core.shadow.hasMarks;
   return null;
-}
-
-/** Records all legs but the first as stale, as {@link ImageSubject.recordsResync} asks. True if it has. */
-function recordResync({ shadow, log, isAllInSync }: DiskCore, subject: ImageSubject | null): boolean {
-  const record = readImageRecord(shadow.image);
-  if (subject?.recordsResync !== true || isAllInSync || record === null) return false;
-  const [first] = record.devices;
-  // No table begins with a new leg. Such a first leg has had every write, and a command was about to remove it.
-  if (first === undefined || (first.staleSince !== null && !first.isNew)) return false;
-  const devices = record.devices.map((leg, i) =>
-    i === 0
-      ? { ...leg, staleSince: null, isNew: false }
-      : { ...leg, staleSince: leg.staleSince ?? subject.now ?? 1 },
-  );
-  changeLegs(shadow.image, log.parameters, { ...record, devices });
-  return true;
 }
 
 /** What is on the device is unknown: everything is out of sync, and every block has to be written. */

@@ -19,6 +19,11 @@ export class Doubts {
    * kernel clears it, or POSTSUSPEND says that no write is under way.
    */
   marksUnknown = false;
+  /**
+   * A leg may have failed before this log began, and would raise no further event. So CLEARs are ignored. The daemon
+   * reads the legs' letters when the table ends.
+   */
+  lettersUnknown = false;
   deviceStatus: 'A' | 'D' | 'F' = 'A';
   /** The image is of a kind that must not be overwritten: nothing is ever written. */
   refused = false;

@@ -50,7 +50,7 @@ export class LazyRelease {
   /** The kernel has cleared a region that is in sync and not clean. */
   hold(region: number, effects: Effects): void {
     const core = this.#core;
-    if (core.doubts.staysDirty) return;
+    if (core.doubts.staysDirty || core.doubts.lettersUnknown) return;
     core.lazy.add(region);
     if (this.#lazyTimer.isUrgent(core.lazy)) this.#beginRelease(effects);
   }

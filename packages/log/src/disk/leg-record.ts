@@ -10,11 +10,15 @@ const HEAD_BYTES = 512;
  * first).
  */
 export class LegRecord {
+  /** See `DiskLog.awaitsVerdict`. */
+  awaitsVerdict = false;
   /** The legs that the next write puts into the record. Null: no change is pending. */
   #newLegs: RecordedLegs | null = null;
   #writingLegs = false;
   /** Each write of the record sets `hasSurvivors`. */
   #hasSurvivors = false;
+  /** `tracksLegs` was taken out only for the survivors. */
+  #tracksAgain = false;
   /** A cache: the daemon reads the record many times a second. */
   #parsed: { readonly head: Uint8Array; readonly legs: RecordedLegs | null } | null = null;
   readonly #core: DiskCore;
@@ -63,11 +67,27 @@ export class LegRecord {
     if (this.#newLegs === null) return;
     const { image } = this.#core.shadow;
     changeLegs(image, this.#core.log.parameters, this.#newLegs);
-    if (this.#core.doubts.writesLost) stopTrackingLegs(image);
+    if (this.#core.doubts.writesLost) this.#stageLoss();
     const record = this.#hasSurvivors ? readImageRecord(image) : null;
     if (record !== null) writeImageRecord(image, { ...record, hasSurvivors: true });
     this.#newLegs = null;
     this.#writingLegs = true;
+  }
+
+  /**
+   * The record goes on tracking the legs while the daemon names those that fail. A table that has ended shows its
+   * loss to the next one by survivors without `tracksLegs`, until it is resumed.
+   */
+  #stageLoss(): void {
+    const { doubts, log, shadow } = this.#core;
+    const record = readImageRecord(shadow.image);
+    // After a failed FLUSH the kernel may write one leg alone.
+    const isNamed = this.awaitsVerdict && !doubts.flushFailed;
+    const tracksLegs = isNamed && (record?.tracksLegs === true || this.#tracksAgain);
+    this.#tracksAgain = tracksLegs && this.#hasSurvivors;
+    if (record === null || !tracksLegs || this.#hasSurvivors || log.state !== 'live')
+      stopTrackingLegs(shadow.image);
+    else writeImageRecord(shadow.image, { ...record, tracksLegs });
   }
 
   /**

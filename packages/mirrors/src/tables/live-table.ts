@@ -52,6 +52,10 @@ export const mapperDirectoryOf = (name: string, sysfsRoot: string): string | und
     .map((device) => `${sysfsRoot}/block/${device}`)
     .find((directory) => textIn(`${directory}/dm/name`) === mangledName(name));
 
+/** The uuids of all device-mapper devices. */
+export const mapperUuidsIn = (sysfsRoot: string): string[] =>
+  namesIn(`${sysfsRoot}/block`).map((device) => textIn(`${sysfsRoot}/block/${device}/dm/uuid`));
+
 /** The device that has the mirror's legs and log: with direct reads an inner one, else the mirror's own. */
 export async function logHolderOf(name: string, mapper: Mapper): Promise<string> {
   const inner = innerName(name, 'writes');

@@ -26,6 +26,8 @@ export class Exposure {
     for (const { mapper, kernel, daemon, machine } of hosts) {
       const { table } = mapper;
       if (table === null) continue;
+      // Such a kernel writes even if the log fails. Only the lost state had those marks.
+      ledger.isAllWritten ||= ledger.isStateLost && !table.line.endsWith('handle_errors');
       if (harm.sound.length === 0 && table.paths[0]?.works === false) {
         this.#failedAtMs.set(table, nowMs);
         // A log that can read neither its copies nor its state calls all regions dirty.

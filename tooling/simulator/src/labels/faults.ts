@@ -34,7 +34,7 @@ export class LabelFaults {
   draw(): LabelFault | null {
     const { random, parameters, hosts, harm, ledger, exposure } = this.#site;
     if (random.chance(REPAIR_CHANCE)) return 'repair';
-    if (ledger.isStateLost || exposure.isUncovered) return null;
+    if ((ledger.isStateLost && parameters.losesStateAlone) || exposure.isUncovered) return null;
     const isReloading = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.suspended);
     if (isReloading && parameters.reloadFaultRate > 0 && random.chance(parameters.reloadFaultRate))
       return random.pick(['cutPath', 'cutPath', 'repair']);
@@ -101,19 +101,20 @@ export class LabelFaults {
     }
   }
 
-  /** Only of a whole mirror. No fault follows until it is whole again. */
   #loseState({ nodeId }: LabelHost): void {
-    const { ledger, harm, coverage, hosts } = this.#site;
-    if (ledger.faultCount > 1 || hosts.some(({ command, mapper }) => command !== null || !mapper.isOpen))
-      return;
+    const { ledger, harm, coverage, hosts, parameters } = this.#site;
+    const isBusy = hosts.some(({ command, mapper }) => command !== null || !mapper.isOpen);
+    if (parameters.losesStateAlone && (ledger.faultCount > 1 || isBusy)) return;
     this.#count(`node ${nodeId}: its daemon's state is lost`);
     coverage.saw('daemon state lost');
     for (const path of memoryFiles.list(`/run/${nodeId}`)) memoryFiles.remove(path);
-    for (const disk of harm.sound) harm.hit(disk);
+    // Without a witness nothing shows any more which legs are current. A cluster may copy from its first leg.
+    const lacksWitness = parameters.witness === 'none' || harm.isWitnessHarmed;
+    if (hosts.length > 1 || lacksWitness) for (const disk of harm.sound) harm.hit(disk);
     for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault = true;
     ledger.isStateLost = true;
     // A table that is declared without `integrated_flush` may have any marks.
-    if (!this.#site.parameters.integratedFlush) ledger.isAllWritten = ledger.hasLeftovers = true;
+    if (!parameters.integratedFlush) ledger.isAllWritten = ledger.hasLeftovers = true;
   }
 
   /** The disk works again with what it had, unless it is dead. */

@@ -36,6 +36,8 @@ export interface LabelParameters extends LegParameters {
   readonly reloadFaultRate: number;
   /** Programs write much, and most faults wait until an extent is hot. */
   readonly waitsForHeat: boolean;
+  /** Only the daemon of a whole mirror loses its state, and no fault follows until the mirror is whole again. */
+  readonly losesStateAlone: boolean;
 }
 
 const STREAM = -1;
@@ -45,6 +47,10 @@ const DATA_OFFSET_SECTORS = 4096;
 
 /** These seeds change tables often, and aim their faults at that. */
 const meetsReloads = (seed: number): boolean => seed > 7_700_000 && seed <= 7_800_000;
+
+/** In these seeds daemons lose their state often, and at any moment. */
+const losesStates = (seed: number): boolean =>
+  (seed > 7_600_300 && seed <= 7_650_000) || (seed > 8_600_000 && seed <= 8_650_000);
 
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
@@ -83,6 +89,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     steps: steps ?? fullStepsOf(clustered),
     load: waitsForHeat ? 0.2 : random.pick([0.02, 0.05, 0.15]),
     waitsForHeat,
+    losesStateAlone: !losesStates(seed),
     shares: random.pick([
       { reads: 0.4, fsyncs: 0.3 },
       { reads: 0.1, fsyncs: 0.1 },
@@ -92,6 +99,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     reloadFaultRate: meetsReloads(seed) ? 0.03 : 0,
     labelFaults: [
       ...(meetsReloads(seed) ? (['replace', 'replace', 'reload', 'reload'] as const) : []),
+      ...(losesStates(seed) ? (['loseState', 'loseState'] as const) : []),
       ...(['cutPath', 'repair', 'powerCut'] as const),
       ...[...FAULTS, clustered ? ('crash' as const) : ('move' as const)].flatMap(weighted),
     ],

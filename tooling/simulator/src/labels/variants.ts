@@ -131,3 +131,16 @@ export const WITHOUT_SOURCES = change(
   'lacksLog && next === line',
   'false',
 );
+
+export const KERNEL_AFTER_RECONNECT = change(
+  'daemon/src/resync/local-resync.ts',
+  "needsTable === 'reconnected' && parameters.labelled === true",
+  'false',
+);
+
+/** A clusterd without state waits for a request, and takes the table as it is. */
+export const UNNOTICED_RECONNECT = [
+  change('daemon/src/logs/lost-logs.ts', '!isKnown(uuid)', 'false'),
+  change('daemon/src/cluster/legs/follower.ts', 'return isReturning &&', 'return false &&'),
+  change('daemon/src/cluster/legs/leg-coordinator.ts', '&& parameters.labelled !== true', ''),
+];

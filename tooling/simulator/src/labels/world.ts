@@ -340,6 +340,9 @@ export class LabelWorld implements FaultSite {
     // With a sound leg and its witness the daemon needs no help to take the others back.
     else if (harm.sound.length === 0 || harm.isWitnessHarmed || mapper.kernel.hasInactive)
       await operator.refresh(host);
+    // Only a table that has seen no fault is taken for whole.
+    else if (ledger.isStateLost && !parameters.losesStateAlone && mapper.table?.hasSeenFault === true)
+      await operator.refresh(host);
   }
 
   /** Says what an idle mirror has not given back, or is null. */

@@ -4,7 +4,7 @@
  */
 import { FAILURE } from '../store-io.js';
 import { PAGE_BYTES } from './pages.js';
-import { caller, labelledSystem, NO_ENTRY } from './system.js';
+import { caller, currentSystem, labelledSystem, NO_ENTRY } from './system.js';
 
 export { constants } from 'node:fs';
 
@@ -14,7 +14,7 @@ const WITNESS = /\/witness\/[0-9a-f]+$/;
 export const hostname = (): string => labelledSystem().machineId;
 
 export const namesIn = (path: string): string[] =>
-  path === BLOCK ? [...labelledSystem().mapperUuids.keys()] : [];
+  path === BLOCK ? [...(currentSystem()?.labelled?.mapperUuids.keys() ?? [])] : [];
 
 export function textIn(path: string): string {
   const { machineId, mapperUuids } = labelledSystem();

@@ -136,9 +136,18 @@ export class LegFollower {
   /** Call it when the mirror's state has changed. */
   afterStep(): void {
     const { mirror, steering } = this.#init.host.replica;
+    steering.holdsReconnect = this.#hasLostState;
+    // The previous daemon may have halted the mirror. Its table has to be replaced anyway.
+    this.#isSuspending ||= this.#hasLostState;
     // The device looks suspended, too, while a resume is ending. Then the suspend that follows is clusterd's.
     if (this.#isSuspending && mirror !== 'suspended' && !this.isHalted) this.#store(this.followed, true);
     steering.joinsSuspended = this.isHalted;
+  }
+
+  /** A labelled table is in use, and nothing is known of its legs. The group may have changed them since. */
+  get #hasLostState(): boolean {
+    const { isReturning, parameters } = this.#init.host.replica;
+    return isReturning && parameters.labelled === true && (this.followed ?? this.admitted) === null;
   }
 
   get isHalted(): boolean {
@@ -201,6 +210,7 @@ export class LegFollower {
     const { halt, off } = directive;
     const { mirror } = this.#init.host.replica;
     if (this.isRefused) return null;
+    if (this.#hasLostState) return (table) => this.#check(table, legs);
     if (mirror === 'resuming') return this.#nextInResume(directive, legs, dueToDrop(legs, reports));
     const key = keyOf(legs);
     const isAwaited = halt !== null && this.report.halted !== halt.id;
@@ -413,7 +423,10 @@ export class LegFollower {
     this.admitted = keyOf(legs);
     const isOwnChoice = isOthers && !table.isLabelled && legs.missing.length === 0;
     this.report.foreign = isOwnChoice ? 'has other legs than the log device names' : table.whyUnsupported;
-    this.#keep(fit === 'same' || isOwnChoice ? keyOf(legs) : fit === 'padded' ? PADDED : WRONG, false);
+    this.#keep(
+      fit === 'same' || isOwnChoice ? keyOf(legs) : fit === 'padded' ? PADDED : WRONG,
+      this.isHalted,
+    );
     // A leg may have failed while no daemon ran, or before its events were counted.
     this.isSuspect = true;
   }

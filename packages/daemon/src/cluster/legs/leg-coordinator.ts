@@ -539,9 +539,10 @@ function restrictWrites(
   follower: LegFollower,
   { directive, reports, isAgreed }: GroupView,
 ): void {
-  const { state, steering, image, mirror, isReturning } = replica;
+  const { state, steering, image, mirror, isReturning, parameters } = replica;
   const { followed, report } = follower;
-  const isInherited = followed === null && (mirror === 'live' || isReturning);
+  // Every daemon that serves a labelled mirror follows directives.
+  const isInherited = followed === null && (mirror === 'live' || isReturning) && parameters.labelled !== true;
   const facts: AheadFacts = {
     givenUp: state?.givenUp.count ?? 0,
     work: state?.work.count ?? 0,

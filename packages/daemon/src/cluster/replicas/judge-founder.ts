@@ -16,6 +16,11 @@ import type { SharedStandby } from '../log-device-failover/standby.js';
  * node joins instead.
  */
 const RESTART_MS = 3000;
+/**
+ * Other daemons may have lost their state too. Each has its kernel reconnect when it starts, which takes 2 s. The
+ * kernel repeats a request after 15 s.
+ */
+const RECONNECT_MS = 10_000;
 const POLL_MS = 100;
 
 interface Founder extends NamedHost {
@@ -66,10 +71,13 @@ export function judgeFounder(
  * Labelled tables are checked before they are loaded.
  */
 async function judgeReconnect(
-  { replica: { parameters }, coordinator }: Founder,
+  { replica, coordinator }: Founder,
   image: Uint8Array | null,
   check: () => Promise<ImageSubject | null>,
 ): Promise<ImageSubject | null> {
+  const { parameters } = replica;
+  const mayFound = (): boolean => replica.member?.phase !== 'founding' || replica.member.hasAllNodes;
+  if (parameters.labelled === true) await waitUntil(mayFound, RECONNECT_MS, POLL_MS);
   if (image === null || parameters.labelled === true || recordFault(image) !== null) return null;
   // The table of a degraded mirror is replaced if it has other legs than the record.
   if (coordinator !== null && (sharedOf(readImageRecord(image))?.missing.length ?? 0) > 0) return null;

@@ -155,11 +155,13 @@ export class ServedClusteredLog implements Served, HostedLog {
   #defersResume(seq: number, port: number): boolean {
     const { host, log } = this;
     const labelled = this.store?.labelled;
-    const isDue = log.marksUnknown && !this.#hasMarkable;
+    // Each thread of the kernel reconnects by itself. A late repetition could resume a suspended table.
+    const isDue = log.marksUnknown && log.state === 'constructed' && !this.#hasMarkable;
     this.#hasMarkable = false;
     if (!isDue || labelled?.findMarkable === undefined) return false;
     void withTimeout(labelled.findMarkable(), MARKABLE_MS_MAX).then((markable = null) => {
       host.replica.steering.markable = markable;
+      host.replica.steering.areMarksDurable = labelled.hasDurableMarks === true;
       this.#hasMarkable = true;
       host.io.whenServing(() => this.#closed || this.#reply(seq, port, Errno.EAGAIN));
     });
