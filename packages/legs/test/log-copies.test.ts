@@ -274,7 +274,15 @@ it("a lost writer's late write does not make a region unwritten again", async ()
   await store(0xfe);
   for (const disk of disks) await disk.write(late, IMAGE_AT);
   expect((await copies.read()).isSteady).toBe(false);
-  expect(await store(0xfe)).toEqual([...onBoth(writtenAtOf(LAYOUT)), ...onBoth(IMAGE_AT)]);
+  // The region is dirty again first, and its data is not touched.
+  expect(await store(0xff)).toEqual([
+    ...onBoth(IMAGE_AT),
+    ...onBoth(writtenAtOf(LAYOUT)),
+    ...onBoth(IMAGE_AT),
+  ]);
+  const next = await newCopies(undefined, { openLegs: async () => disks });
+  await next.read();
+  expect(next.written?.get(0)).toBe(true);
 });
 
 it('a copy that has missed a clear is not cleaned before it records the region as written', async () => {

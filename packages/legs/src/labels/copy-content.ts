@@ -113,10 +113,13 @@ export class CopyContent {
     for (let from = 0; from < this.image.byteLength; from += COPY_BLOCK_BYTES) {
       const to = from + COPY_BLOCK_BYTES;
       let [hasImage, hasWritten] = [true, true];
+      const halfMarked = this.#halfMarked(others, earlier, from);
       for (const other of others) {
         hasImage = !mergeImageBlock(this, other, from) && hasImage;
         hasWritten = !orInto(this.#written, other.#written, Math.max(from, BITMAP_OFFSET), to) && hasWritten;
       }
+      for (const [word, bits] of halfMarked) (wordsOf(this.image)[word] as number) &= ~bits;
+      hasImage &&= halfMarked.length === 0;
       if (Buffer.compare(this.image.subarray(from, to), CLEAN_BLOCK) !== 0) this.#recordDirty(from, to, null);
       if (earlier !== undefined && hasMoreBits(earlier.#written, this.#written, from, to))
         hasWritten = !orInto(this.#written, earlier.#written, from, to);
@@ -124,6 +127,32 @@ export class CopyContent {
       if (!hasImage) pieces.push(this.#imagePiece(from, to));
     }
     return pieces;
+  }
+
+  /**
+   * Words and bits of the regions in this block that are known as written, and that some copy has never had dirty.
+   * That leg has missed their first mark, and was not made equal there. So they have to be copied.
+   */
+  #halfMarked(
+    others: readonly CopyContent[],
+    earlier: CopyContent | undefined,
+    from: number,
+  ): (readonly [number, number])[] {
+    const [start, to] = [Math.max(from, BITMAP_OFFSET), from + COPY_BLOCK_BYTES];
+    const known = earlier === undefined ? others : [...others, earlier];
+    if (known.every((other) => isSame(this.#written, other.#written, start, to))) return [];
+    const before = earlier === undefined ? null : wordsOf(earlier.#written);
+    const copies = [this, ...others].map((one) => [wordsOf(one.image), wordsOf(one.#written)] as const);
+    const found: (readonly [number, number])[] = [];
+    for (let word = start / 4; word < to / 4; word++) {
+      let [written, unmarked] = [before?.[word] ?? 0, 0];
+      for (const [cleanWords, writtenWords] of copies) {
+        written |= writtenWords[word] as number;
+        unmarked |= (cleanWords[word] as number) & ~(writtenWords[word] as number);
+      }
+      if ((written & unmarked) !== 0) found.push([word, written & unmarked]);
+    }
+    return found;
   }
 
   /** Makes all regions dirty that were ever written, and returns what has changed. */
