@@ -79,9 +79,15 @@ const STORY_SEEDS = [
   // The state is lost during a reload, so both tables reconnect.
   7_600_365, 7_600_516,
   // The state is lost while no complete leg works, and a stale one does.
-  7_600_763, 7_601_419, 7_602_749,
+  7_600_763, 7_601_419, 7_601_593, 7_602_749,
   // A daemon without state can read only a leg that is on its way back.
   7_601_566,
+  // The state is lost before the epoch of a replaced leg is settled, and the new leg fails.
+  7_604_543,
+  // A used disk misses the first mark of a region, and then is the only complete leg.
+  7_605_013,
+  // The state is lost during `leg replace`, and the first of two complete legs fails in the rebuild.
+  7_605_618,
   // A stray RESUME withdraws the survivors of a drop.
   7_603_436,
   // A node loses its state during a halt, with an outdated table, and during `down`.

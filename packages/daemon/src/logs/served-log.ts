@@ -111,7 +111,7 @@ export class ServedLog implements Served, IoTable {
   readonly #drain: WriteDrain | null;
   readonly #lastCopy: LastCopy | null;
   readonly #otherTables: () => readonly Served[];
-  /** After a reconnect no RESUME waits for the record of legs. IN_SYNC does: a "no" sends a write to one leg. */
+  /** After a reconnect no RESUME waits for the record of legs. The queries before a write do. */
   #isRecordDue = false;
   #closed = false;
 
@@ -338,7 +338,7 @@ export class ServedLog implements Served, IoTable {
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
     if (this.#reconnect?.takes(view, port, effects) === true) return;
-    if (this.#isRecordDue && view.type === RequestType.IN_SYNC) {
+    if (this.#isRecordDue && routesWrite(view.type)) {
       this.#unanswered.add(view.seq, port);
       return effects.later();
     }
@@ -619,6 +619,10 @@ export class ServedLog implements Served, IoTable {
     this.#inspectTable();
   }
 }
+
+/** The answer may send a write to one leg, or past the gate of a table that is then held. */
+const routesWrite = (type: number): boolean =>
+  type === RequestType.IN_SYNC || type === RequestType.IS_REMOTE_RECOVERING;
 
 function interruptedFlushOf(disk: DiskLog, uuid: string): InterruptedFlush {
   const regions = () => ({ ...disk.bitmaps, leased: [disk.summary().recovering ?? []].flat() });

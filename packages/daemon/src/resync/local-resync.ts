@@ -195,7 +195,8 @@ function failingLeg(place: LegPlace, error: unknown): LegIo {
 }
 
 const hasMetFailure = ({ counters, log }: Served): boolean =>
-  counters.legFailures + counters.legFlushFailures > 0 || log.summary().needsTable != null;
+  counters.legFailures + counters.legFlushFailures > 0 ||
+  (log.summary().needsTable ?? 'reconnected') !== 'reconnected';
 
 /** The legs that the table has, or null if a device number is not known. */
 function placesOf({ devices, inTable }: RecordedLegs): LegPlace[] | null {

@@ -39,7 +39,7 @@ export function adoptImage(
   core.doubts.oneLeg = record?.inTable === 1;
   core.shadow.adopt(core.clean, isNewRecord);
   // A labelled log may have its record already, from a write whose epoch was never settled.
-  core.awaitsRecord ||= parameters.labelled === true && !reconnected && core.shadow.hasMarks;
+  core.awaitsRecord ||= parameters.labelled === true && core.shadow.hasMarks;
   return null;
 }
 

@@ -187,6 +187,9 @@ export class Mapper {
     if (verb === 'table') return path.attributes['table'] as string;
     if (verb === 'info') return path.number;
     if (verb !== 'remove') return this.#unknown(args);
+    // A removed table holds its anchor until its threads have ended.
+    if (path.number === LOG_NUMBER && this.kernel.wide.lostThreads > 0)
+      return new DmsetupError(`${name} is busy`);
     this.#doomed.add(path);
     this.#reap();
     return '';

@@ -14,7 +14,7 @@ export interface KernelShared {
 export function bootKernel(init: { send: Send; firstLuid: number; firstSeq?: number }): KernelShared {
   return {
     proxy: new RequestProxy(init.send, init.firstSeq),
-    wide: { nowMs: 0, remoteLimitMs: -1, onReconnect: () => {}, reconnecting: 0 },
+    wide: { nowMs: 0, remoteLimitMs: -1, onReconnect: () => {}, reconnecting: 0, lostThreads: 0 },
     nextLuid: init.firstLuid,
   };
 }

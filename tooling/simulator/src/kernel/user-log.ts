@@ -20,6 +20,8 @@ export interface KernelWide {
   onReconnect: () => void;
   /** Threads that reconnect: from their CTR, if it is heard, to the answer to their RESUME. */
   reconnecting: number;
+  /** Threads that sleep before they reconnect. */
+  lostThreads: number;
 }
 
 /** dm-log-userspace-base.c, Linux 6.1: the log of one table. Methods are named as there. */
@@ -223,7 +225,9 @@ export class UserLog {
       const reply = yield request;
       if (reply.error !== -Errno.ESRCH) return reply;
       for (;;) {
+        this.#wide.lostThreads++;
         yield RECONNECT_MS;
+        this.#wide.lostThreads--;
         this.#wide.reconnecting++;
         const made = yield this.consult(RequestType.CTR, NO_WORDS, 0, `${this.arguments}\0`);
         if (made.error === 0) break;

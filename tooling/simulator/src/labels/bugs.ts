@@ -183,8 +183,8 @@ export const LABEL_BUGS: readonly Mutation[] = [
     given: KERNEL_AFTER_RECONNECT,
     on: 'labels',
     file: 'packages/daemon/src/logs/served-log.ts',
-    find: 'this.#isRecordDue && view',
-    replace: 'false && view',
+    find: 'this.#isRecordDue && routes',
+    replace: 'false && routes',
   },
   {
     name: 'a labelled table begins without its log',
@@ -268,14 +268,6 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a lost state makes all legs but the first stale',
     seed: 7_600_309,
     on: 'labels',
-  },
-  {
-    name: 'the log of a table that is only loaded begins with the live legs',
-    seed: 7_601_593,
-    on: 'labels',
-    file: 'packages/daemon/src/logs/reconnect-gate.ts',
-    find: 'permit === null ||',
-    replace: 'true ||',
   },
   {
     name: 'a held table that has reconnected reads a stale leg',

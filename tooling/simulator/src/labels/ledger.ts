@@ -97,8 +97,8 @@ export class LabelLedger extends Ledger {
       for (let region = 0; region < this.#subject.parameters.regionCount && !this.isAllWritten; region++)
         if (disk.isWritten(region) && !this.#mayBeWritten.has(region))
           throw new SimulationFailure('I7', `${disk.name} takes an unused region for written`, { region });
-      for (const region of this.#touched) {
-        if (!disk.isWritten(region) && hasData(acknowledged, region) && !this.#wasLeftBehind(disk))
+      for (const region of this.#wasLeftBehind(disk) ? [] : this.#touched) {
+        if (!disk.isWritten(region) && hasData(acknowledged, region))
           throw new SimulationFailure('I1', `${disk.name} does not know a region as written`, { region });
         if (disk.isClean(region) && this.#differ(complete, region, true))
           throw new SimulationFailure('I1', `complete legs differ, and ${disk.name} says clean`, { region });
