@@ -88,6 +88,8 @@ const STORY_SEEDS = [
   7_605_013,
   // The state is lost during `leg replace`, and the first of two complete legs fails in the rebuild.
   7_605_618,
+  // The daemon restarts in the RESUME of `leg replace`, after the record has the new leg.
+  7_823_724,
   // A stray RESUME withdraws the survivors of a drop.
   7_603_436,
   // A node loses its state during a halt, with an outdated table, and during `down`.

@@ -98,7 +98,7 @@ export class LocalResync {
     const state = planResync(
       record,
       subject,
-      verdict.kind !== 'other' && disk.parameters.syncMode === 'default',
+      this.#wasBegun || (verdict.kind !== 'other' && disk.parameters.syncMode === 'default'),
     );
     this.copier.plan(state);
     if (this.#init.otherTables().some(({ copier }) => copier?.isFinishing)) this.copier.finishOnly();
@@ -148,6 +148,11 @@ export class LocalResync {
     return true;
   }
 
+  /** The previous daemon has begun this table. Its record has no survivors any more, and may list a new leg. */
+  get #wasBegun(): boolean {
+    return this.#log.parameters.labelled === true && this.copier.sourceCount > 1;
+  }
+
   /** The image's record, unless a leg that it calls complete may lack acknowledged data. */
   #trustedRecord(disk: DiskLog, { doubt, renewal }: ImageSubject): ImageRecord | null {
     const record = doubt === null && renewal === undefined ? readImageRecord(disk.image) : null;
@@ -155,8 +160,7 @@ export class LocalResync {
     // With `sync` a new device may have a log of other data.
     if (disk.parameters.syncMode !== 'default' && others.length === 0) return null;
     if (record?.hasSurvivors === true) return { ...record, tracksLegs: true };
-    // The previous daemon has begun this table, and its record has replaced the one with the survivors.
-    if (disk.parameters.labelled === true && this.copier.sourceCount > 1) return record;
+    if (this.#wasBegun) return record;
     // A leg that fails may lose its cache, and the record may not know of that yet. The end of a device is
     // like a power cut: it takes from each leg only what no fsync has covered.
     return others.some(hasMetFailure) ? null : record;
