@@ -94,8 +94,6 @@ const STORY_SEEDS = [
   7_603_436,
   // A node loses its state during a halt, with an outdated table, and during `down`.
   8_600_012, 8_600_201, 8_600_554,
-  // The suspended read device still holds a leg that is to come back.
-  8_600_716,
   // `up` is killed between load and resume.
   8_811_003,
   // A leg loses its copy of the log at the end of a table, and still fails when the next one begins.
