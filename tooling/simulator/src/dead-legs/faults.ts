@@ -103,7 +103,7 @@ export class LegFaults {
         if (parameters.clustered) return operator.replaceShared(host, broken ?? disk, hosts);
         return operator.replace(host, [broken ?? disk], parameters.startsByHand && parameters.haveIdentities);
       case 'powerCut':
-        return this.#powerCut();
+        return this.powerCut();
       case 'killDaemon':
         if (host.daemon === null || host.kernel.wide.reconnecting > 0) return;
         this.#count(`node ${host.nodeId}: the daemon dies`);
@@ -239,7 +239,7 @@ export class LegFaults {
     );
   }
 
-  #powerCut(): void {
+  powerCut(): void {
     const site = this.#site;
     const { hosts, disks, random, ledger, coverage } = site;
     this.#count('the power is cut');

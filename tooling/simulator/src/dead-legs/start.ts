@@ -3,7 +3,7 @@
 import type { NamedLeg } from '@dmlog/block-device/internal';
 import { chooseLegs, recordWithout } from '@dmlog/legs';
 import { type ImageRecord, writeImageRecord } from '@dmlog/log';
-import { orderLegs } from '@dmlog/log/internal';
+import { isComplete, orderLegs } from '@dmlog/log/internal';
 import type { Disk, DiskPath } from './disk.js';
 import type { Site } from './site.js';
 
@@ -37,6 +37,14 @@ export function prepareStart(site: Site, survey: Survey): Start {
           ? random.shuffled(legs)
           : sharedLegs(site, { ...survey, legs }, record),
     };
+  }
+  // While the kernel copies only the first leg is complete. If that has died, the operator has to overrule the record.
+  const isDead = ({ name }: { name: string }): boolean =>
+    disks.some((disk) => disk.name === name && disk.state === 'dead');
+  if (!parameters.handlesErrors && record?.devices.filter(isComplete).every(isDead) === true) {
+    const first = legs.find(({ path }) => ledger.isPastLimit || ledger.hasAllData(path.disk as Disk));
+    ledger.copyAll();
+    return { legs: first ? [first, ...legs.filter((leg) => leg !== first)] : [], copiesAll: true };
   }
   const isKnown = record !== null || (ledger.wasWhole && isWhole);
   if (parameters.startsByHand && parameters.haveIdentities && isKnown && (isWhole || legs.length === 1)) {

@@ -278,6 +278,13 @@ export class LegWorld implements FaultSite {
   /** The operator does what no daemon can. */
   async #help(host: Host): Promise<void> {
     if (!host.mapper.isOpen || host.mapper.isBusy) return;
+    // No reload finds a nameless disk that was plugged again. If the mirror needs it, only a new start helps.
+    const isStranded = !this.parameters.haveIdentities && host.mapper.table?.paths[0]?.disk === null;
+    if (isStranded && this.ledger.faultCount > 1 && host.kernel.live?.letters[0] === 'S') {
+      this.#faults.powerCut();
+      for (const disk of this.disks) this.#faults.repair(disk);
+      return;
+    }
     // The read path of a whole mirror is the daemon's alone, unless its status asks for another table.
     const asksForTable = host.daemon?.running?.status().logs.some(({ needsTable }) => needsTable != null);
     if (this.#unfinished() === null && this.#slowReads() !== null && asksForTable !== true) return;

@@ -19,7 +19,7 @@ export interface MirrorIo {
   requeued(bio: Bio): void;
   /** The log has handed out this region. */
   recovers?(region: number): void;
-  /** Without `handle_errors`: some leg has failed this bio, or a copy (null), which counts as done. */
+  /** Without `handle_errors`: some leg has failed this bio, or a copy (null), which counts as done. Also null: only a failed leg took a write. */
   hidesFailure?(bio: Bio | null): void;
   readonly nowMs: number;
   readonly random: Random;
@@ -323,7 +323,12 @@ export class Mirror {
 
   /** map_bio(get_default_mirror(ms), bio) */
   #writeDefault(bio: Bio): void {
-    this.legs.io.write(this.defaultLeg, bio, (ok) => this.#end(bio, ok));
+    const leg = this.defaultLeg;
+    this.legs.io.write(leg, bio, (ok) => {
+      // The log is not asked, so it cannot keep the write from a leg that has failed and works again.
+      if (ok && !this.#handlesErrors && this.#errorTypes[leg] !== 0) this.#io.hidesFailure?.(null);
+      this.#end(bio, ok);
+    });
   }
 
   #end(bio: Bio, ok: boolean): void {
