@@ -25,6 +25,15 @@ interface RefusedStart {
   readonly again: (change?: (lines: readonly string[]) => string[]) => Promise<void>;
 }
 
+interface StaleStart {
+  readonly uuid: string;
+  readonly why: string;
+  readonly rightFirst: number | null;
+  /** The caller searches for a complete leg that the table lacks. */
+  readonly waits?: boolean;
+  readonly isLabelled?: boolean;
+}
+
 export interface DmsetupPair {
   readonly ask: Dmsetup;
   readonly act: Dmsetup;
@@ -34,13 +43,12 @@ export interface DmsetupPair {
  * Stops a mirror that must not start, logs why, and corrects its table if possible. False: the mirror was not
  * removed, as it is in use. Never rejects.
  *
- * @param waits the caller searches for a complete leg that the table lacks.
  * @param leavesOpen the caller corrects the table of a mirror that is in use.
  */
 export async function stopStart(
   dmsetup: DmsetupPair,
   logger: Logger,
-  { uuid, why, rightFirst, waits }: { uuid: string; why: string; rightFirst: number | null; waits?: boolean },
+  { uuid, why, rightFirst, waits, isLabelled }: StaleStart,
   leavesOpen = false,
 ): Promise<boolean> {
   try {
@@ -56,10 +64,14 @@ export async function stopStart(
       waits === true && kind === 'in-use'
         ? 'writes wait until a leg with all data is found and put first; '
         : '';
+    const force =
+      isLabelled === true
+        ? `take it down, then dmlogctl up ${name} --force`
+        : `dmlogctl mirror create ${name} --sync sync, that leg first`;
     const next =
       rightFirst !== null
         ? 'it gets the same table with the right leg first'
-        : `${meanwhile}to begin with what the first leg of a table has all the same, and lose the rest: dmlogctl mirror create ${name} --sync sync, that leg first`;
+        : `${meanwhile}to begin with what the first leg of a table has all the same, and lose the rest: ${force}`;
     logger.error({ uuid, mirror: name }, `${what}: ${why}; ${next}`);
     // The correction is deferred, because both creation and reload wait until RESUME is answered.
     if (rightFirst !== null && (kind === 'removed' || !leavesOpen))

@@ -61,6 +61,8 @@ interface Watch {
   /** The log of the live table. */
   mirror: WatchedMirror;
   isBusy: boolean;
+  /** A failure is on record, and the reload without that leg is under way. */
+  isDropping: boolean;
   /** A leg may have failed since the last check. */
   isSuspect: boolean;
   /** When the suspicion began. */
@@ -120,7 +122,25 @@ export class LegFailover {
     watch.onNoFailure = onNoFailure ?? watch.onNoFailure;
     if (!watch.isSuspect && !watch.isBusy) watch.suspectSince = performance.now();
     watch.isSuspect = true;
+    if (watch.isDropping && mirror.acknowledgesFailed === true) void this.#recordDuringReload(mirror);
     this.#work(watch);
+  }
+
+  /**
+   * Without `handle_errors` a failed write waits only for its record, and a reload that is under way waits for that
+   * write. So a further failure is recorded beside the reload. Never rejects.
+   */
+  async #recordDuringReload(mirror: WatchedMirror): Promise<void> {
+    const { ask } = this.#duringResume;
+    try {
+      const device = await deviceOf(ask, mirror.uuid);
+      if (device === null || !hidesFailures(device.lines)) return;
+      const seen = await readLegHealth(ask, device, mirror.uuid);
+      const plan = mirror.recorded && planLoss(seen, mirror.recorded, false, seconds());
+      if (plan?.kind !== 'leave' || (await mirror.record(plan.record))) mirror.failuresRecorded();
+    } catch (error) {
+      this.#logger.debug({ uuid: mirror.uuid, err: error }, 'the letters of a mirror cannot be read');
+    }
   }
 
   /** The mirror has a new table, or this process has restored its log. */
@@ -233,7 +253,13 @@ export class LegFailover {
     const isRemoved = await stopStart(
       this.#duringResume,
       this.#logger,
-      { uuid: mirror.uuid, why, rightFirst, waits: mirror.facts.isFirstStale },
+      {
+        uuid: mirror.uuid,
+        why,
+        rightFirst,
+        waits: mirror.facts.isFirstStale,
+        isLabelled: mirror.labelled !== undefined,
+      },
       true,
     );
     if (!isRemoved && mirror.facts.hasWrongFirst) this.resumed(mirror);
@@ -273,6 +299,7 @@ export class LegFailover {
     const watch: Watch = {
       mirror,
       isBusy: false,
+      isDropping: false,
       isSuspect: false,
       suspectSince: 0,
       onNoFailure: null,
@@ -315,7 +342,7 @@ export class LegFailover {
         return RETRY_MS;
       })
       .then((nextMs) => {
-        watch.isBusy = false;
+        watch.isBusy = watch.isDropping = false;
         // Work that was put off keeps its suspicion for the next attempt.
         if (nextMs !== null && isSuspect) watch.isSuspect = true;
         const { recorded: legs } = watch.mirror;
@@ -405,6 +432,7 @@ export class LegFailover {
     // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
     if (!(await mirror.record(record))) return RETRY_MS;
     mirror.failuresRecorded(true);
+    watch.isDropping = true;
     const device = mirror.hasDroppedLog === true ? withLogInMemory(found, uuid) : found;
     const { legs } = plan;
     if (!(await this.#withLock(mirror, () => reloadWithLegs(this.#run, device, uuid, legs)))) return BUSY_MS;
