@@ -109,7 +109,8 @@ export async function startLabelled(
   // Other nodes may be writing the labels. clusterd begins the epoch of an ordinary start.
   const moves = foreign === null ? {} : { claim: await ownClaim(environment) };
   if (!isClustered || plan.isOverruled || copiesAll || foreign !== null) {
-    const members = await beginEpoch(found, legs, { isForced, mayBeOutdated: plan.isOverruled, ...moves });
+    const change = { isForced, mayBeOutdated: plan.isOverruled || copiesAll, ...moves };
+    const members = await beginEpoch(found, legs, change, copiesAll);
     // Rule: a table begins with members. Each attempt has one leg less.
     const out = isClustered ? [] : plan.legs.filter((id) => !members.includes(id));
     // If the complete leg has failed, the operator did not mean to force a stale one.
@@ -203,25 +204,44 @@ function othersOf({ disks, legs: [source] }: Survey, { label, record }: StartFac
   );
 }
 
-/** Records on the disks and the witness, before the start, that the absent legs become stale. Returns the members. */
+/**
+ * Records on the disks and the witness, before the start, that the absent legs become stale. Returns the members.
+ *
+ * @param isFirstAlone only the first of `legs` is to be complete. The table says so too, but a daemon that has lost
+ *   its state goes by the record.
+ */
 function beginEpoch(
   { disks, legs: known }: Survey,
   legs: readonly FoundDisk[],
   change: { readonly isForced: boolean; readonly mayBeOutdated: boolean; readonly claim?: ClusterClaim },
+  isFirstAlone: boolean,
 ): Promise<string[]> {
   return disks.withCopies({ legs: known, isWritable: true }, async (copies) => {
-    const { label, image, record } = await copies.read();
+    const { label, image, record: before } = await copies.read();
     await copies.beginEpoch({ owner: label.isClustered ? null : thisOwner(), ...change });
     const present = legs.map((disk) => ({ ...disk, identity: disk.label.leg }));
-    const without = recordWithout(record, present, currentBoot(), Math.floor(Date.now() / 1000));
-    const next = withReturning(without ?? record, legs) ?? without;
-    if (next !== null && !label.isClustered) {
+    const now = Math.floor(Date.now() / 1000);
+    // A source that has just failed gets no record: the next attempt chooses another.
+    const source = isFirstAlone ? copies.members?.find((id) => id === legs[0]?.label.leg) : undefined;
+    const record = source === undefined ? before : withSoleSource(before, source, now);
+    const without = recordWithout(record, present, currentBoot(), now) ?? record;
+    const next = withReturning(without, legs) ?? without;
+    if (next !== before && !label.isClustered) {
       const changed = image.slice();
       writeImageRecord(changed, next);
       await copies.write(changed, [0, COPY_BLOCK_BYTES], 1);
     }
     return copies.members ?? [];
   });
+}
+
+function withSoleSource(record: ImageRecord, source: string, now: number): ImageRecord {
+  const devices = record.devices.map((leg) =>
+    leg.identity === source
+      ? { ...leg, staleSince: null, isNew: false }
+      : { ...leg, staleSince: leg.staleSince ?? now },
+  );
+  return { ...record, devices };
 }
 
 /**
