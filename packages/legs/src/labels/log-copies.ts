@@ -127,6 +127,11 @@ export class LogCopies {
     return [...(this.#session?.failed.keys() ?? [])];
   }
 
+  /** The next write tries those legs again. */
+  retryFailed(): void {
+    this.#last = this.#last.then(() => this.#session?.failed.clear());
+  }
+
   /** As of the last read or write: the legs that have a current copy. Null: no label was read yet. */
   get members(): string[] | null {
     return this.#known?.legs.flatMap(({ id, state }) => (state === 'member' ? id : [])) ?? null;
@@ -193,7 +198,7 @@ export class LogCopies {
   ): Promise<void> {
     return this.#enqueue(false, async (session) => {
       // The table still writes such a leg, so it must not miss a first write.
-      const joinsFirst = lacksCompleteLeg(session, image);
+      const joinsFirst = lacksTableLeg(session, image);
       if (joinsFirst) await this.#join(session);
       if (this.#isInUse && !isFact && outdatesLastSource(session, image)) throw noCopy(session);
       await this.#store(session, image, runs, count, isMarked);
@@ -567,12 +572,12 @@ function hasItsMembers({ label, copies, wanted, failed }: Session): boolean {
   );
 }
 
-/** Whether a wanted leg that `image` calls complete has no copy, and was not tried yet. */
-function lacksCompleteLeg({ copies, wanted, failed }: Session, image: Uint8Array): boolean {
+/** Whether a wanted leg that `image` keeps in the table has no copy, and was not tried yet. */
+function lacksTableLeg({ copies, wanted, failed }: Session, image: Uint8Array): boolean {
   if (copies.length + failed.size >= wanted.length) return false;
   const untried = wanted.filter((id) => !failed.has(id) && !copies.some((copy) => idOf(copy) === id));
-  const devices = readImageRecord(image)?.devices ?? [];
-  return devices.some((leg) => isComplete(leg) && untried.includes(leg.identity ?? ''));
+  const record = readImageRecord(image);
+  return record !== null && wantedOf(record).some((id) => untried.includes(id));
 }
 
 /**
