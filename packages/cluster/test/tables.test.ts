@@ -54,6 +54,15 @@ it('a suspended table stays suspended when it says RESUME again for its last FLU
   expect([daemon.ask(log, 'RESUME'), daemon.replica.mirror]).toEqual([0, 'live']);
 });
 
+it('… also if two threads of the kernel reconnect together', () => {
+  const { daemon, log } = inUse();
+  for (const type of ['PRESUSPEND', 'POSTSUSPEND'] as const) expect(daemon.ask(log, type)).toBe(0);
+  log.reconnects();
+  reconnect(daemon, log);
+  expect([daemon.ask(log, 'RESUME'), daemon.replica.mirror]).toEqual([0, 'suspended']);
+  expect([daemon.ask(log, 'RESUME'), daemon.replica.mirror]).toEqual([0, 'live']);
+});
+
 it('… but one that was resumed while no daemon heard it is taken for live as soon as it is used', () => {
   const { daemon, log } = inUse();
   for (const type of ['PRESUSPEND', 'POSTSUSPEND'] as const) expect(daemon.ask(log, type)).toBe(0);

@@ -26,7 +26,8 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   readonly #table: TableRecord;
   /** The table was not live, yet the kernel sent a request that it sends only for a table in use. */
   #isUsed = false;
-  #reconnects = false;
+  /** Repeated CTRs whose RESUME has not come yet. Each thread of the kernel reconnects by itself. */
+  #reconnects = 0;
 
   /** @param memory outlives the process; the table's state is kept there. Null: nowhere. */
   constructor(replica: Replica, reconnected: boolean, memory: LogMemory | null = null) {
@@ -56,7 +57,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
    */
   get ignoresResume(): boolean {
     if (this.#isUsed) return false;
-    if (this.#reconnects && this.#table.state === 'suspended') return true;
+    if (this.#reconnects > 0 && this.#table.state === 'suspended') return true;
     return (
       (this.#table.replaced || this.#table.state === 'constructed') && !this.#owns && this.replica.isInUse
     );
@@ -64,7 +65,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
 
   /** The kernel has repeated its CTR. A RESUME follows. */
   reconnects(): void {
-    this.#reconnects = true;
+    this.#reconnects++;
   }
 
   /**
@@ -371,7 +372,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   #resume(view: FrameView, port: number, effects: ClusterEffects): void {
     const isLive = this.#table.state === 'live' && this.#owns && this.replica.mirror === 'live';
     const isIgnored = this.ignoresResume;
-    this.#reconnects = false;
+    this.#reconnects = isIgnored ? Math.max(0, this.#reconnects - 1) : 0;
     if (isLive || isIgnored) return effects.ack();
     this.#table.replaced = false;
     this.#isUsed = false;
