@@ -6,6 +6,7 @@ import {
   isFirstAhead,
   losesFirst,
   mayWriteAll,
+  needsLogBack,
   planChange,
   planDrop,
   supportOf,
@@ -53,6 +54,18 @@ const reportOf = (legs: SharedLegs, failed: string, reaches: Report['reaches'] =
 });
 
 describe('failed legs', () => {
+  it.each([
+    ['AB', 'b', 'a', true],
+    ['AB', '', 'a', false],
+    ['AB', 'ab', 'a', false],
+    ['aB', 'b', 'a', false],
+    ['ABC', 'b', 'a', false],
+  ])('of %s with "%s" pulled, "%s" has to take the log again: %s', (text, pulled, withoutLog, expected) => {
+    const legs = legsOf(text);
+    const report = { ...reportOf(legs, pulled), pulled: [...pulled] };
+    expect(needsLogBack(legs, [report], [...withoutLog])).toBe(expected);
+  });
+
   it.each([
     ['AB', ['', ''], null],
     ['AB', ['a', ''], 'B|a'],

@@ -115,6 +115,10 @@ class LabelledMirror implements LabelledLegs {
     return this.copies.failedLegs;
   }
 
+  retryFailed(): void {
+    this.copies.retryFailed();
+  }
+
   get members(): string[] | null {
     return this.copies.members;
   }

@@ -133,7 +133,7 @@ export interface LabelledLegs {
    */
   readonly hasDurableMarks?: boolean;
   /** Reads the regions that the kernel may have marked. Null: any. Never rejects. */
-  findMarkable?(): Promise<RegionBitmap | null>;
+  findMarkable(): Promise<RegionBitmap | null>;
   /** Probes a device. Rejects if it is gone, or not known to be a leg. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
   /** The number of the device with the leg's label, or null. Writes nothing. */
@@ -161,13 +161,15 @@ export interface LabelledLegs {
   /** The leg was probed, and its disk held no other data. */
   isBlank?(identity: string): boolean;
   /** The permit of the live table. Null: the device has none. */
-  readonly findPermit?: () => Promise<string | null>;
+  readonly findPermit: () => Promise<string | null>;
   /** The regions that were never written, as of the image's last read or write. Null: unknown. */
   unwritten(): RegionBitmap | null;
   /** Called when a leg of the table has lost its copy of the log. The table in use sets it. */
   onFailed: (deviceNumber: string) => void;
   /** The identities of such legs, also of those that only the next table will have. */
   readonly failedLegs: readonly string[];
+  /** See `LogCopies.retryFailed`. */
+  retryFailed?(): void;
   /** Called when the image has to be written again: a write has failed, or the labels have to change. The table in use sets it. */
   onWriteDue: () => void;
 }

@@ -91,6 +91,21 @@ export function planDrop(
   return { used, missing: [...legs.missing, ...gone] };
 }
 
+/**
+ * Whether all legs that have a copy of the log were pulled, and a complete leg was not. Nodes wait until such disks
+ * are dropped, so that leg has to take a copy again.
+ */
+export function needsLogBack(
+  { used }: SharedLegs,
+  reports: readonly Report[],
+  withoutLog: readonly string[],
+): boolean {
+  const pulled = reports.flatMap((report) => report.pulled ?? []);
+  const staying = used.filter((leg) => isComplete(leg) && !pulled.includes(leg.identity));
+  const lacksLog = ({ identity }: SharedLeg): boolean => withoutLog.includes(identity);
+  return pulled.length > 0 && staying.length > 0 && staying.every(lacksLog);
+}
+
 /** Some node has found that the disk with this leg's identity does not hold the mirror's data. */
 const isMismatch = (reports: readonly Report[], { identity }: SharedLeg): boolean =>
   reports.some(({ mismatches }) => mismatches?.includes(identity));

@@ -43,6 +43,8 @@ const Report = z.object({
   key: z.string(),
   /** Legs that have failed in this node's table. */
   failed: z.array(Identity),
+  /** Those of them whose disks were pulled. Absent: an older daemon. */
+  pulled: z.array(Identity).optional(),
   /** Whether this node could use a leg at its last try. Each halt tries the legs that are to stay. */
   reaches: z.record(Identity, z.boolean()),
   /**
@@ -50,6 +52,10 @@ const Report = z.object({
    * compare.
    */
   mismatches: z.array(Identity).optional(),
+  /** Names this node's start of the mirror, while that waits for the others. See `join-check.ts`. */
+  joins: z.string().nullable().optional(),
+  /** The joins since whose beginning this node has checked its legs. Absent: an older daemon. */
+  checkedFor: z.array(z.string()).optional(),
   /** The last halt for which this node has suspended its mirror. */
   halted: z.string().nullable(),
   /** Why clusterd leaves this node's table alone. */

@@ -2,23 +2,29 @@ import { errorText, parseJson } from '@dmlog/base';
 import { retireTable } from '@dmlog/cluster/internal';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
+  awaitsChecks,
   canSpare,
+  checkedJoins,
   type Directive,
   dueToDrop,
-  failedToReport,
+  type Failures,
   keyOf,
   LEG_PROBE_MS,
   namesOf,
   type Report,
   type SharedLeg,
   type SharedLegs,
+  type TableFailure,
+  uncheckedJoins,
+  withFailure,
+  withOnlyFailed,
   withoutNeeded,
 } from '@dmlog/legs/internal';
 import * as z from 'zod';
 import type { Logger } from '../../base/logging.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import type { NamedHost } from './known-device.js';
-import { type ExpectedLegs, fitOf, type OwnTable, type SeenTable, type TableFailure } from './own-table.js';
+import { type ExpectedLegs, fitOf, type OwnTable, type SeenTable } from './own-table.js';
 
 /** In place of a key: the table has to be reloaded, whatever the directive says. */
 const WRONG = 'wrong';
@@ -33,11 +39,9 @@ const Kept = z.object({
   isHalted: z.boolean(),
   /** clusterd's suspend is under way. It outlives the daemon, and may wait behind a resume. */
   isSuspending: z.boolean().default(false),
-  /** As in the report. A leg reports lost writes only once. */
+  /** See {@link Failures}. A leg reports lost writes only once. */
   failed: z.array(z.string()).default([]),
-  /** Those of them whose disks were pulled. */
   pulled: z.array(z.string()).default([]),
-  /** Those of them that have failed only reads. */
   unread: z.array(z.string()).default([]),
 });
 
@@ -70,6 +74,7 @@ export class LegFollower {
   readonly report: Report = {
     key: '',
     failed: [],
+    checkedFor: [],
     reaches: {},
     halted: null,
     foreign: null,
@@ -90,8 +95,6 @@ export class LegFollower {
   #kept: z.infer<typeof Kept>;
   /** The legs of the last directive. */
   #legs: SharedLegs | null = null;
-  #pulled: readonly string[];
-  #unread: readonly string[];
   #isSeen = false;
   #isSuspending: boolean;
   /** The live table holds a device that is gone. */
@@ -104,8 +107,7 @@ export class LegFollower {
     this.#kept = parseJson(Kept, init.kept?.read()) ?? Kept.parse({ followed: null, isHalted: false });
     this.#isSuspending = this.#kept.isSuspending;
     this.report.failed = this.#kept.failed;
-    this.#pulled = this.#kept.pulled;
-    this.#unread = this.#kept.unread;
+    this.report.pulled = this.#kept.pulled;
   }
 
   get followed(): string | null {
@@ -161,7 +163,7 @@ export class LegFollower {
     if (!isRetry) return;
     // A leg that only waits for the survivor's proof gets no second chance, nor does one that has lost its
     // cache.
-    const due = this.isHalted ? this.report.failed : this.#pulled;
+    const due = this.isHalted ? this.#kept.failed : this.#kept.pulled;
     this.#setFailed(this.#legs !== null && canSpare(this.#legs, due) ? due : []);
   }
 
@@ -170,20 +172,18 @@ export class LegFollower {
     this.#recordFailure({ identities, isOfReads: false }, pulled);
   }
 
-  #recordFailure({ identities, isOfReads }: TableFailure, pulled: readonly string[]): void {
-    this.#unread = isOfReads
-      ? [...this.#unread, ...identities.filter((one) => !this.report.failed.includes(one))]
-      : this.#unread.filter((one) => !identities.includes(one));
-    this.#pulled = [...new Set([...this.#pulled, ...pulled.filter((one) => identities.includes(one))])];
-    if (identities.length > 0) this.#setFailed([...new Set([...this.report.failed, ...identities])]);
+  #recordFailure(failure: TableFailure, pulled: readonly string[]): void {
+    if (failure.identities.length > 0) this.#report(withFailure(this.#kept, failure, pulled, this.#legs));
   }
 
   #setFailed(identities: readonly string[]): void {
-    const { report } = this;
-    const failed = identities.filter((identity) => report.key === '' || report.key.includes(identity));
-    this.#pulled = this.#pulled.filter((identity) => failed.includes(identity));
-    report.failed = this.#legs === null ? failed : [...failedToReport(this.#legs, failed, this.#pulled)];
-    this.#unread = this.#unread.filter((identity) => report.failed.includes(identity));
+    this.#report(withOnlyFailed(this.#kept, identities, this.#legs));
+  }
+
+  #report(failures: Failures): void {
+    this.report.failed = failures.failed;
+    this.report.pulled = failures.pulled;
+    this.#kept = { ...this.#kept, ...failures };
     this.#store(this.followed, this.isHalted);
   }
 
@@ -201,6 +201,21 @@ export class LegFollower {
     return true;
   }
 
+  /** Receives the reports of the other nodes. */
+  receiveReports(others: readonly Report[], { ring, off }: Directive): void {
+    const { mirror, isReturning, member, state } = this.#init.host.replica;
+    const { report } = this;
+    const hasWrites = isReturning || mirror === 'live' || mirror === 'suspending';
+    const isJoining = !hasWrites && mirror === 'resuming' && (this.followed ?? this.admitted) === null;
+    if (!isJoining || off !== null || others.length === 0) report.joins = null;
+    else if (report.joins == null) {
+      report.joins = `${member?.self.nodeId}.${ring}.${state?.position}`;
+      const { host, logger } = this.#init;
+      logger.info({ uuid: host.uuid }, 'the mirror starts when the other nodes have checked their legs');
+    }
+    report.checkedFor = checkedJoins(report, others, !hasWrites);
+  }
+
   /**
    * What has to be done next; null: nothing. The caller runs one task at a time, and an admission.
    *
@@ -211,7 +226,7 @@ export class LegFollower {
     const { mirror } = this.#init.host.replica;
     if (this.isRefused) return null;
     if (this.#hasLostState) return (table) => this.#check(table, legs);
-    if (mirror === 'resuming') return this.#nextInResume(directive, legs, dueToDrop(legs, reports));
+    if (mirror === 'resuming') return this.#nextInResume(directive, legs, reports);
     const key = keyOf(legs);
     const isAwaited = halt !== null && this.report.halted !== halt.id;
     if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id, legs, reports) : null;
@@ -220,6 +235,8 @@ export class LegFollower {
       return performance.now() < this.#retryAtMs ? null : (table) => this.#follow(table, legs, reports);
     if (mirror !== 'live') return null;
     if (!this.#isSeen) return (table) => this.#check(table, legs);
+    if (uncheckedJoins(this.report, reports).length > 0)
+      return (table) => this.#checkForJoins(table, legs, reports);
     // After a failure the halt is on its way, and checks the legs again.
     if (off !== null || (this.report.failed.length > 0 && directive.obstacle === null)) return null;
     if (this.isSuspect) return (table) => this.#diagnose(table, legs);
@@ -227,17 +244,23 @@ export class LegFollower {
     return needsPulled && performance.now() >= this.#retryAtMs ? (table) => this.#replug(table, legs) : null;
   }
 
-  #nextInResume({ halt, off, obstacle }: Directive, legs: SharedLegs, toDrop: SharedLeg[]): TableTask | null {
+  #nextInResume(
+    { halt, off, obstacle }: Directive,
+    legs: SharedLegs,
+    reports: readonly Report[],
+  ): TableTask | null {
     const { isReturning, member } = this.#init.host.replica;
     if (isReturning || off !== null || this.admitted === keyOf(legs)) return null;
     // The legs do not change before each node that the writer waits for has halted.
     const isAwaited = halt?.nodes.includes(member?.self.nodeId ?? 0) && this.report.halted !== halt.id;
     if (halt !== null && !isAwaited) return null;
+    const toDrop = dueToDrop(legs, reports);
+    const isUnchecked = awaitsChecks(this.report, reports);
     // The writer may know of a failure that was reported before this node joined.
-    const isChangeDue = toDrop.length > 0 || obstacle?.isLasting === false;
+    const isChangeDue = isUnchecked || toDrop.length > 0 || obstacle?.isLasting === false;
     if (this.followed !== null || !isChangeDue) return (table) => this.#admit(table, legs);
     // A failed leg may work for a new mirror, and lack data.
-    if (obstacle?.isLasting === true) return (table) => this.#admit(table, legs, toDrop);
+    if (obstacle?.isLasting === true && !isUnchecked) return (table) => this.#admit(table, legs, toDrop);
     if (halt === null) return null;
     // A mirror that has not started is quiescent already.
     return async () => {
@@ -401,7 +424,7 @@ export class LegFollower {
   }
 
   #staySuspended(table: SeenTable, legs: SharedLegs, unreachable: readonly SharedLeg[]): void {
-    const failed = withoutNeeded(legs, this.report.failed, this.#unread, unreachable);
+    const failed = withoutNeeded(legs, this.report.failed, this.#kept.unread, unreachable);
     if (failed.length < this.report.failed.length) {
       this.#init.onChange();
       this.#setFailed(failed);
@@ -429,6 +452,13 @@ export class LegFollower {
     );
     // A leg may have failed while no daemon ran, or before its events were counted.
     this.isSuspect = true;
+  }
+
+  async #checkForJoins(table: SeenTable, legs: SharedLegs, reports: readonly Report[]): Promise<void> {
+    const { report } = this;
+    if (pulledOf(table).some((identity) => !report.failed.includes(identity)))
+      await this.#diagnose(table, legs);
+    report.checkedFor = checkedJoins(report, reports, true);
   }
 
   /** Reports the legs that have lost writes under a table that another program is suspending. */
@@ -464,14 +494,7 @@ export class LegFollower {
   }
 
   #store(followed: string | null, isHalted: boolean): void {
-    this.#kept = {
-      followed,
-      isHalted,
-      isSuspending: this.#isSuspending,
-      failed: this.report.failed,
-      pulled: [...this.#pulled],
-      unread: [...this.#unread],
-    };
+    this.#kept = { ...this.#kept, followed, isHalted, isSuspending: this.#isSuspending };
     this.#init.kept?.write(this.#kept);
   }
 

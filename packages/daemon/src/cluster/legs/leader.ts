@@ -7,6 +7,8 @@ import {
   dueToDrop,
   isCopying,
   keyOf,
+  LEG_PROBE_MS,
+  needsLogBack,
   planChange,
   planDrop,
   type Report,
@@ -44,7 +46,7 @@ export interface Situation {
   /** This node has followed a directive with legs. */
   readonly hadLegs: boolean;
   /** Absent: the legs have no labels. */
-  readonly labelled?: Pick<LabelledLegs, 'members' | 'unwritten'> | undefined;
+  readonly labelled?: Pick<LabelledLegs, 'members' | 'unwritten' | 'retryFailed'> | undefined;
   /** Monotonic. */
   readonly nowMs: number;
   /** Since 1970. */
@@ -80,6 +82,7 @@ export class LegLeader {
   #change: Change | null = null;
   #obstacle: Directive['obstacle'] = null;
   #notBeforeMs = 0;
+  #retryLogAtMs = 0;
   #halts = 0;
 
   /** `graceMs`: how long a leg stays out that only some nodes reach. `flaps` outlive the leader. */
@@ -185,6 +188,7 @@ export class LegLeader {
     if (typeof drop === 'string') this.#obstacle = { why: drop, isLasting: true };
     else this.#obstacle = isDue || reports.some(({ wish }) => wish !== null) ? blocker : null;
     if (blocker !== null) return null;
+    if (needsLogBack(legs, reports, withoutLog)) this.#retryLog(legs, now);
     if (drop !== null && typeof drop !== 'string') return drop;
     const next = requested(legs, reports);
     // Only a leg with a current copy of the log can give one to the others (rule: a copy leaves by an epoch).
@@ -199,6 +203,14 @@ export class LegLeader {
   #withoutLog({ used }: SharedLegs, { labelled }: Situation): string[] {
     const members = this.#replica.image?.keeper == null ? null : labelled?.members;
     return used.flatMap(({ identity }) => (members?.includes(identity) === false ? identity : []));
+  }
+
+  /** The next write gives a copy of the log to each leg that takes it. */
+  #retryLog(legs: SharedLegs, { labelled, nowMs }: Situation): void {
+    if (nowMs < this.#retryLogAtMs || !this.#mayCommit) return;
+    this.#retryLogAtMs = nowMs + LEG_PROBE_MS;
+    labelled?.retryFailed?.();
+    this.#record(legs);
   }
 
   #findBlocker(now: Situation): Directive['obstacle'] {

@@ -440,6 +440,11 @@ export class LegCoordinator {
       // The write of this record may have failed on a leg that no table has yet. Only the writer knows that.
       if (this.#leader !== null) follower.recordFailed(this.devices.labelled?.failedLegs ?? []);
     }
+    const self = this.#init.host.replica.member?.self.nodeId;
+    follower.receiveReports(
+      [...this.reports].flatMap(([nodeId, report]) => (nodeId === self ? [] : report)),
+      directive,
+    );
     const task = this.#tableTask;
     if (follower.next(directive, legs, this.#allReports) !== null)
       this.#tasks.run(task, () => this.#runTableTask(task));

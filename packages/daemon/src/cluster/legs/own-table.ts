@@ -8,7 +8,7 @@ import {
   resumeCommand,
   withLogDevice,
 } from '@dmlog/device-mapper/internal';
-import { keyOf, recordedOf, type SharedLeg, type SharedLegs } from '@dmlog/legs/internal';
+import { keyOf, recordedOf, type SharedLeg, type SharedLegs, type TableFailure } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
 import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
@@ -52,13 +52,6 @@ export interface ExpectedLegs {
   readonly identities: readonly string[];
   /** The table has, or had, the legs of a directive. */
   readonly wasVerified: boolean;
-}
-
-/** The legs that a table shows as failed. */
-export interface TableFailure {
-  readonly identities: readonly string[];
-  /** They have failed reads, and nothing else. */
-  readonly isOfReads: boolean;
 }
 
 /**

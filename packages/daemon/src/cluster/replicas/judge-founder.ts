@@ -1,8 +1,8 @@
 import { waitUntil } from '@dmlog/base';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
 import { keyOf, sharedOf } from '@dmlog/legs/internal';
-import { readImageRecord } from '@dmlog/log';
-import { distrustReason, type ImageSubject, recordFault } from '@dmlog/log/internal';
+import { isCleanIn, type LogParameters, readImageRecord } from '@dmlog/log';
+import { BITMAP_OFFSET, distrustReason, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import { stopStart } from '../../failover/block-stale-start.js';
 import type { ImageRead } from '../../logs/device-io.js';
@@ -56,13 +56,31 @@ export function judgeFounder(
       replica.member?.phase === 'founding'
     ) {
       const { ask, actAlone: act } = coordinator.devices;
-      await stopStart({ ask, act }, logger, { uuid, why: doubt.reason, rightFirst: doubt.rightFirst });
+      const { reason: why, rightFirst } = doubt;
+      const isLabelled = replica.parameters.labelled === true;
+      await stopStart({ ask, act }, logger, { uuid, why, rightFirst, isLabelled });
     }
     const isAlone = replica.member?.ringNodes.length === 1;
     if (subject !== null && doubt?.copies !== false && !isAlone && changesLegs(image, subject))
       await waitUntil(() => replica.member?.phase !== 'founding', RESTART_MS, POLL_MS);
+    // Another kernel writes such regions without its daemon. Their resync would make them clean under those writes.
+    if (subject !== null && doubt?.copies !== false && hasDirtyRegion(image, replica.parameters))
+      await waitForOthers(replica);
     return subject;
   };
+}
+
+/** Gives the daemons of a labelled mirror time to restart, and their kernels to reconnect. */
+async function waitForOthers(replica: Founder['replica']): Promise<void> {
+  const mayFound = (): boolean => replica.member?.phase !== 'founding' || replica.member.hasAllNodes;
+  if (replica.parameters.labelled === true) await waitUntil(mayFound, RECONNECT_MS, POLL_MS);
+}
+
+function hasDirtyRegion(image: Uint8Array, { regionCount }: LogParameters): boolean {
+  const wholeBytes = regionCount >>> 3;
+  for (let region = 8 * wholeBytes; region < regionCount; region++)
+    if (!isCleanIn(image, region)) return true;
+  return image.subarray(BITMAP_OFFSET, BITMAP_OFFSET + wholeBytes).some((byte) => byte !== 0xff);
 }
 
 /**
@@ -76,8 +94,7 @@ async function judgeReconnect(
   check: () => Promise<ImageSubject | null>,
 ): Promise<ImageSubject | null> {
   const { parameters } = replica;
-  const mayFound = (): boolean => replica.member?.phase !== 'founding' || replica.member.hasAllNodes;
-  if (parameters.labelled === true) await waitUntil(mayFound, RECONNECT_MS, POLL_MS);
+  await waitForOthers(replica);
   if (image === null || parameters.labelled === true || recordFault(image) !== null) return null;
   // The table of a degraded mirror is replaced if it has other legs than the record.
   if (coordinator !== null && (sharedOf(readImageRecord(image))?.missing.length ?? 0) > 0) return null;

@@ -1,0 +1,47 @@
+/** What a node remembers of the failed legs of its table, until they are dropped. Pure. */
+
+import { failedToReport } from './leg-changes.js';
+import { keyOf, type SharedLegs } from './shared-legs.js';
+
+/** Legs by identity. */
+export interface Failures {
+  readonly failed: string[];
+  /** Those of them whose disks were pulled. */
+  readonly pulled: string[];
+  /** Those of them that have failed only reads. */
+  readonly unread: string[];
+}
+
+/** The legs that a table shows as failed. */
+export interface TableFailure {
+  readonly identities: readonly string[];
+  /** They have failed reads, and nothing else. */
+  readonly isOfReads: boolean;
+}
+
+/** These legs count as failed, as far as the mirror uses them. `legs` is null before the first directive. */
+export function withOnlyFailed(
+  before: Failures,
+  identities: readonly string[],
+  legs: SharedLegs | null,
+): Failures {
+  const used = identities.filter((identity) => legs === null || keyOf(legs).includes(identity));
+  const pulled = before.pulled.filter((identity) => used.includes(identity));
+  const failed = legs === null ? used : [...failedToReport(legs, used, pulled)];
+  return { failed, pulled, unread: before.unread.filter((identity) => failed.includes(identity)) };
+}
+
+/** Adds a failure. `pulled`: the legs of the table whose disks are gone. */
+export function withFailure(
+  before: Failures,
+  { identities, isOfReads }: TableFailure,
+  pulled: readonly string[],
+  legs: SharedLegs | null,
+): Failures {
+  const failed = [...new Set([...before.failed, ...identities])];
+  const unread = isOfReads
+    ? [...before.unread, ...identities.filter((identity) => !before.failed.includes(identity))]
+    : before.unread.filter((identity) => !identities.includes(identity));
+  const gone = new Set([...before.pulled, ...pulled.filter((identity) => identities.includes(identity))]);
+  return withOnlyFailed({ failed, pulled: [...gone], unread }, failed, legs);
+}
