@@ -308,7 +308,9 @@ class Daemon implements RunningDaemon {
       this.#health?.start();
       const { unserved } = this.#restorer;
       this.#lostLogs?.start(
-        (uuid) => this.#dispatcher.logs.withUuid(uuid).length > 0 || unserved.includes(uuid),
+        (uuid) =>
+          unserved.includes(uuid) ||
+          this.#dispatcher.logs.withUuid(uuid).some(({ awaitsReconnect }) => awaitsReconnect !== true),
       );
     });
     if (pendingAround !== null)

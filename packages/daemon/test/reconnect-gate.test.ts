@@ -1,22 +1,20 @@
-import { DiskLog, Effects, imageBytes, parseConstructor, ReplyKind } from '@dmlog/log';
+import { Effects, type LogState, ReplyKind } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
-import { TableFacts } from '../src/failover/table-facts.js';
 import { ReconnectGate } from '../src/logs/reconnect-gate.js';
 
-/** A gate whose kernel has sent RESUME for the table with the permit `aa`, and the answer to that. */
-async function resumedUnder(livePermit: string | null) {
-  const parameters = parseConstructor('64 disk 7:0 8 labelled permit=aa');
-  const image = new Uint8Array(imageBytes(8, 512));
-  const disk = new DiskLog({ parameters, deviceNumber: '7:0', blockBytes: 512, image, reconnected: true });
+/** The gate of the table with the permit `aa`. */
+function gateUnder(livePermit: string | null) {
+  const log = { state: 'constructed' as LogState };
   let reply = (_errno: number): void => {};
   const answered = new Promise<number>((resolve) => {
     reply = resolve;
   });
   const gate = new ReconnectGate({
-    ...{ uuid: 'm', disk, facts: new TableFacts(disk), probe: undefined, replyInSync: undefined },
+    log,
+    permit: 'aa',
+    prepare: async () => {},
     findPermit: async () => livePermit,
-    otherTables: () => [],
     reply: (_seq, _port, errno) => reply(errno),
     whenServed: (run) => run(),
   });
@@ -25,21 +23,38 @@ async function resumedUnder(livePermit: string | null) {
     const effects = new Effects();
     return gate.takes({ type, seq: 1, regionCount } as FrameView, 0, effects) ? effects.reply : null;
   };
-  expect(ask(RequestType.RESUME)).toBe(ReplyKind.LATER);
-  return { ask, errno: await answered };
+  return { log, ask, answered };
 }
+
+function resumedUnder(livePermit: string | null) {
+  const gate = gateUnder(livePermit);
+  expect(gate.ask(RequestType.RESUME)).toBe(ReplyKind.LATER);
+  return gate;
+}
+
+it('a kernel that asks for the status reconnects, unless this daemon has seen its RESUME', () => {
+  expect(gateUnder('aa').ask(RequestType.GET_SYNC_COUNT)).toBe(ReplyKind.UNKNOWN);
+  expect(resumedUnder('aa').ask(RequestType.GET_SYNC_COUNT)).toBeNull();
+});
 
 it.each([
   ['is live', 'aa'],
   ['is being removed', null],
 ])('the log gets the repeated RESUME of a table that %s', async (_, permit) => {
-  const { ask, errno } = await resumedUnder(permit);
-  expect([errno, ask(RequestType.RESUME), ask(RequestType.FLUSH)]).toEqual([Errno.EAGAIN, null, null]);
+  const { ask, answered } = resumedUnder(permit);
+  expect(await answered).toBe(Errno.EAGAIN);
+  expect([ask(RequestType.RESUME), ask(RequestType.FLUSH)]).toEqual([null, null]);
 });
 
 it('the log of another table does not begin, and acknowledges no mark', async () => {
-  const { ask, errno } = await resumedUnder('bb');
-  expect(errno).toBe(0);
+  const { ask, answered } = resumedUnder('bb');
+  expect(await answered).toBe(0);
   expect([ask(RequestType.CLEAR_REGION, 1), ask(RequestType.FLUSH)]).toEqual([ReplyKind.ACK, ReplyKind.ACK]);
   expect([ask(RequestType.FLUSH, 1), ask(RequestType.MARK_REGION, 1)]).toEqual([null, null]);
+});
+
+it('a RESUME is not repeated if the table was resumed and suspended during its check', async () => {
+  const { log, answered } = resumedUnder('aa');
+  log.state = 'suspended';
+  expect(await answered).toBe(0);
 });

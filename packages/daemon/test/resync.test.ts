@@ -1,3 +1,4 @@
+import { RegionBitmap } from '@dmlog/bitmap';
 import { type CopyJob, copyRange, type LegIo } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
@@ -5,6 +6,7 @@ import {
   encodeResync,
   FROM_FIRST_LEG,
   planResync,
+  planUnfinishedDrop,
   ResyncMode,
   withoutCopier,
 } from '@dmlog/legs/internal';
@@ -12,6 +14,8 @@ import type { ImageRecord, RecordedLeg } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { describe, expect, it } from 'vitest';
 import { BUFFER_BYTES_MAX, CopySlots, Pace } from '../src/resync/copy-limits.js';
+import { OnDemand } from '../src/resync/on-demand.js';
+import { StaleCopies } from '../src/resync/stale-copies.js';
 
 const PAGE = 4096;
 const PAGES = 8;
@@ -136,6 +140,35 @@ describe('the plan of a resync', () => {
     tracksLegs: true,
   });
 
+  it('goes on from the complete legs if the first leg of the table in use is being dropped', () => {
+    const subject = { ...subjectOf('abc'), boot: null };
+    const unread = { ...subject, devices: [{ ...found('a'), identity: null }, found('b'), found('c')] };
+    for (const table of [subject, unread])
+      expect(planUnfinishedDrop(recordOf('abc', 'ac'), table)).toMatchObject({
+        sources: [1],
+        legs: subject.legs,
+        devices: subject.devices,
+      });
+    const state = { mode: ResyncMode.ON_DEMAND, legs: [1] };
+    expect(withoutCopier(state, [0])).toEqual(state);
+    for (const record of [
+      recordOf('abc', 'c'),
+      recordOf('ab', 'a'),
+      recordOf('abd', 'a'),
+      { ...recordOf('abc', 'a'), tracksLegs: false },
+      { ...recordOf('abc', 'a'), boot: 'another' },
+    ])
+      expect(planUnfinishedDrop(record, subject)).toBeNull();
+  });
+
+  it('never lets the kernel write a stale first leg alone', async () => {
+    const end = (isFirstSource: boolean) => new OnDemand(async () => false).end(false, isFirstSource);
+    expect([(await end(true))?.mode, (await end(false))?.mode]).toEqual([
+      ResyncMode.KERNEL,
+      ResyncMode.HALTED,
+    ]);
+  });
+
   it('keeps all legs complete, in any order, if the record calls them so', () => {
     expect(planResync(recordOf('ab'), subjectOf('ba'), true)).toEqual({
       mode: ResyncMode.RESYNC,
@@ -214,6 +247,31 @@ describe('the plan of a resync', () => {
     expect(encodeResync(state)).toBe(0b100_0010_0110);
     expect(decodeResync(encodeResync(state))).toEqual(state);
     expect(decodeResync(0)).toEqual(BY_KERNEL);
+  });
+});
+
+describe('the copies of a held table', () => {
+  it('give a written region to each stale leg that works, and change no complete one', async () => {
+    const legs = [new Leg('dead', 1), new Leg('bad', 2, 1), new Leg('good', 3), new Leg('target', 4)];
+    (legs[0] as Leg).failsWrites = true;
+    const table = legs.map(({ place }) => ({ ...place, identity: place.name, sequence: null }));
+    const devices = table.map((leg, i) => ({ ...leg, staleSince: i % 3 === 0 ? 1 : null, isNew: false }));
+    const unwritten = new RegionBitmap(PAGES);
+    unwritten.set(2);
+    const copies = new StaleCopies({
+      parameters: { regionSizeSectors: 8, targetSectors: 8 * PAGES },
+      labelled: {
+        survey: async () => table,
+        readRecord: async () => ({ devices }) as unknown as ImageRecord,
+        unwritten: () => unwritten,
+      },
+      openLegs: async (places) => legs.filter(({ place }) => place.name === places[0]?.name),
+    });
+    const copied = Promise.all([0, 1, 2].map((region) => copies.copy(region)));
+    expect(copies.isBusy).toBe(true);
+    await copied;
+    expect(copies.isBusy).toBe(false);
+    expect(legs.map(({ pages }) => pages)).toEqual(['11111111', '22222222', '33333333', '23444444']);
   });
 });
 

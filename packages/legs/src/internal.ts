@@ -114,6 +114,7 @@ export {
   isDaemonCopying,
   mayAnswerEarly,
   planResync,
+  planUnfinishedDrop,
   ResyncMode,
   type ResyncState,
   suitsCopier,

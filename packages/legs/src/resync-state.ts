@@ -1,6 +1,7 @@
 /** Decides who copies a table's regions, from which legs, and how the kernel is answered meanwhile. Pure. */
 import type { FoundLeg, ImageRecord, LogParameters, RecordedLeg } from '@dmlog/log';
-import { type ImageSubject, type LegIdentity, RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { type ImageSubject, isComplete, type LegIdentity, RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import { describes } from './leg-loss.js';
 
 /** Append only: the next daemon reads these numbers. */
 export const ResyncMode = {
@@ -15,7 +16,7 @@ export const ResyncMode = {
    */
   HALTED: 3,
   /**
-   * A rebuild from several sources has met a failure. The kernel must neither write the first leg alone nor read
+   * A table with several sources has met a failure. The kernel must neither write the first leg alone nor read
    * a stale one. So the daemon still copies each region that the kernel asks about.
    */
   ON_DEMAND: 4,
@@ -65,7 +66,7 @@ export const mayAnswerEarly = ({ mode, legs }: ResyncState, areReadsDirect: () =
 
 /** The state in which the daemon copies no more by itself, though regions are out of sync. */
 export function withoutCopier(state: ResyncState, failed: readonly number[] = []): ResyncState {
-  if (state.mode !== ResyncMode.RESYNC && copiesQueried(state) && state.legs.length > 1)
+  if (state.mode === ResyncMode.ON_DEMAND || (state.mode === ResyncMode.REBUILD && state.legs.length > 1))
     return { mode: ResyncMode.ON_DEMAND, legs: state.legs };
   const isHalted = state.mode === ResyncMode.RESYNC || state.mode === ResyncMode.HALTED;
   const legs = [...new Set([...failedLegsOf(state), ...failed])];
@@ -96,6 +97,23 @@ export function planResync(
   const isGrown = sources.length === record.inTable && devices.length > record.inTable;
   const hasNewLeg = devices.some(({ identity }) => identity !== null && !record.legs.includes(identity));
   return isGrown || hasNewLeg ? { mode: ResyncMode.REBUILD, legs: sources } : FROM_FIRST_LEG;
+}
+
+/**
+ * How a table goes on that is in use, and whose first leg was recorded as stale under it. That leg is in the table
+ * still, so it lacks only dirty regions. Returns the subject for the next record, whose `sources` are copied on
+ * demand. Null: the record is not of this table, or may not know of all failures.
+ */
+export function planUnfinishedDrop(record: ImageRecord | null, subject: ImageSubject): ImageSubject | null {
+  const { devices: found = [], boot } = subject;
+  if (record?.tracksLegs !== true || record.boot !== boot || !describes(record, found)) return null;
+  if (found.some(({ identity }, at) => identity !== null && identity !== record.legs[at])) return null;
+  // A failed leg may have no label to read. The record would take it for a new leg, and call the first one complete.
+  const devices = record.devices.slice(0, record.inTable);
+  const sources = devices.flatMap((leg, at) => (isComplete(leg) ? at : []));
+  if (sources.length === 0 || sources[0] === 0) return null;
+  const legs = devices.map(({ identity }) => identity);
+  return { ...subject, devices, legs, sources, doubt: null, tracksLegs: true };
 }
 
 /** A disk is never taken for a complete leg by its place in the table: it could be an empty one. */

@@ -107,7 +107,7 @@ export class LabelledStart {
     if (this.#disk.parameters.syncMode === 'sync' && first?.staleSince != null)
       return 'its first leg has become stale';
     // A table in use is better off with the copier, which keeps reads from a stale leg until the drop.
-    if (this.#disk.hasLostState && (this.#table.copier?.sourceCount ?? 0) > 1) return null;
+    if (this.#disk.hasLostState && subject.sources !== undefined) return null;
     // With a failed first leg, the table's record would call the working legs stale.
     return failover !== null && labelled?.hasBetterFirst(legs) === true ? 'its first leg has failed' : null;
   }

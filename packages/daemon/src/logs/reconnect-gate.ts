@@ -1,27 +1,16 @@
-import { waitUntil } from '@dmlog/base';
-import type { DiskLog, Effects } from '@dmlog/log';
+import { type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
-import type { SurvivorProbe } from '../failover/survivor-check.js';
-import type { TableFacts } from '../failover/table-facts.js';
-import { deviceOf, readLegHealth } from '../failover/tables.js';
-import type { LateValues } from '../requests/late-values.js';
-import type { LateReply, Served } from '../requests/served.js';
-
-/** The kernel repeats a request after 15 s. */
-const WAIT_MS_MAX = 10_000;
-const POLL_MS = 20;
+import type { LateReply } from '../requests/served.js';
 
 interface ReconnectGateInit {
-  readonly uuid: string;
-  readonly disk: DiskLog;
-  readonly facts: TableFacts;
-  /** Absent: the legs' letters cannot be read. */
-  readonly probe: SurvivorProbe | undefined;
+  readonly log: Pick<DirtyLog, 'state'>;
+  /** Of this table. A clustered log has the parameters of the table that came first. */
+  readonly permit: string | undefined;
+  /** What has to precede the log's RESUME. Never rejects. */
+  readonly prepare: () => Promise<void>;
   /** The permit of the mirror's live table. Null: the device is being removed. */
   readonly findPermit: () => Promise<string | null>;
-  readonly otherTables: () => readonly Served[];
   readonly reply: LateReply;
-  readonly replyInSync: LateValues | undefined;
   /** Runs `run` now, or after a hand-over that fails. */
   readonly whenServed: (run: () => void) => void;
 }
@@ -32,72 +21,54 @@ interface ReconnectGateInit {
  */
 export class ReconnectGate {
   readonly #init: ReconnectGateInit;
-  /** As of the last RESUME. */
-  #table: 'unknown' | 'live' | 'idle' = 'unknown';
-  #hasFailedLeg = false;
+  /** As of the last RESUME that the gate took. `unasked`: there was none. */
+  #table: 'unasked' | 'unknown' | 'live' | 'idle' = 'unasked';
 
   constructor(init: ReconnectGateInit) {
     this.#init = init;
   }
 
+  /** The kernel may have finished its reconnect with the previous daemon, and would not repeat the RESUME. */
+  get awaitsReconnect(): boolean {
+    return this.#table === 'unasked' && this.#init.log.state === 'constructed';
+  }
+
   /** True: the request is answered by `effects`, and the log must not see it. */
   takes(view: FrameView, port: number, effects: Effects): boolean {
-    const { disk } = this.#init;
+    const { log, reply, whenServed } = this.#init;
     const { type, seq } = view;
-    if (disk.state === 'resuming' && type === RequestType.POSTSUSPEND) {
-      // The table has to end with a check of its legs.
-      this.#later(seq, port, effects, async () => {
-        await waitUntil(() => disk.state !== 'resuming', WAIT_MS_MAX, POLL_MS);
-        return Errno.EAGAIN;
-      });
+    if (log.state !== 'constructed') return false;
+    if (type === RequestType.GET_SYNC_COUNT && this.awaitsReconnect) {
+      effects.reply = ReplyKind.UNKNOWN;
       return true;
     }
-    if (type === RequestType.IN_SYNC && this.#init.facts.mayReadStale)
-      return this.#answerHeld(seq, port, effects);
-    if (disk.state !== 'constructed') return false;
-    if (type === RequestType.RESUME && this.#table !== 'live') {
-      this.#later(seq, port, effects, () => this.#checkTable());
+    if (type !== RequestType.RESUME) {
+      if (this.#table !== 'idle' || !endsWork(view)) return false;
+      effects.ack();
       return true;
     }
-    if (this.#table !== 'idle' || !endsWork(view)) return false;
-    effects.ack();
+    if (this.#table === 'live') {
+      this.#table = 'unknown';
+      return false;
+    }
+    if (this.#table === 'unasked') this.#table = 'unknown';
+    effects.later();
+    void this.#isLive().then((isLive) => whenServed(() => reply(seq, port, this.#answer(isLive))));
     return true;
   }
 
-  /**
-   * Answers IN_SYNC for a table that is to be replaced. While all letters are good, "yes" sends a read to the first
-   * leg, and a write to the failing FLUSH. After a failure it could send a read to a stale leg. "No" is safe then,
-   * because the kernel holds such writes (dm-raid1.c, do_writes).
-   */
-  #answerHeld(seq: number, port: number, effects: Effects): boolean {
-    const { uuid, probe, replyInSync, whenServed } = this.#init;
-    if (probe === undefined || replyInSync === undefined) return false;
-    const readLetters = async (): Promise<void> => {
-      const device = this.#hasFailedLeg ? null : await deviceOf(probe.ask, uuid);
-      const legs = device === null ? [] : await readLegHealth(probe.ask, device, uuid);
-      this.#hasFailedLeg ||= legs.some(({ health }) => health !== 'A');
-    };
-    effects.later();
-    void readLetters()
-      .catch(() => {})
-      .then(() => whenServed(() => replyInSync(seq, port, this.#hasFailedLeg ? 0 : 1)));
-    return true;
+  async #isLive(): Promise<boolean> {
+    const { permit, prepare, findPermit } = this.#init;
+    await prepare();
+    const live = await findPermit().catch(() => null);
+    return live === null || live === permit;
   }
 
-  /** Returns the answer to RESUME. */
-  async #checkTable(): Promise<number> {
-    const { disk, findPermit, otherTables } = this.#init;
-    const isAlone = (): boolean => otherTables().every(({ log }) => log.state !== 'resuming');
-    await waitUntil(isAlone, WAIT_MS_MAX, POLL_MS);
-    const permit = await findPermit().catch(() => null);
-    this.#table = permit === null || permit === disk.parameters.permit ? 'live' : 'idle';
-    return this.#table === 'live' ? Errno.EAGAIN : 0;
-  }
-
-  #later(seq: number, port: number, effects: Effects, answer: () => Promise<number>): void {
-    const { reply, whenServed } = this.#init;
-    effects.later();
-    void answer().then((errno) => whenServed(() => reply(seq, port, errno)));
+  #answer(isLive: boolean): number {
+    // Each thread of the kernel reconnects by itself. A late repetition could resume a suspended table.
+    if (this.#init.log.state !== 'constructed') return 0;
+    this.#table = isLive ? 'live' : 'idle';
+    return isLive ? Errno.EAGAIN : 0;
   }
 }
 

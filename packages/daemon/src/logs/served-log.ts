@@ -35,8 +35,8 @@ import { EventWatch } from './event-watch.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
-import { ReconnectGate } from './reconnect-gate.js';
 import { reconnectCheck } from './reconnected-legs.js';
+import { ReconnectedTable } from './reconnected-table.js';
 import { WriteRetry } from './write-retry.js';
 
 /** Keeps a log's state for the next daemon. */
@@ -90,7 +90,7 @@ export class ServedLog implements Served, IoTable {
   readonly reads: LocalReads | undefined;
   readonly hot: LocalWrites | undefined;
   readonly #start: LabelledStart | null;
-  readonly #reconnect: ReconnectGate | null;
+  readonly #reconnect: ReconnectedTable | null;
   readonly #retry: WriteRetry | null;
   readonly #disk: DiskLog | null;
   readonly #io: DeviceIo;
@@ -168,16 +168,16 @@ export class ServedLog implements Served, IoTable {
           });
     this.copier = this.#resync?.copier;
     this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
-    const findPermit = this.store?.labelled?.findPermit;
+    const { labelled, facts } = this.#mirrorLegs;
     this.#reconnect =
-      this.#disk?.hasLostState === true && findPermit !== undefined
-        ? new ReconnectGate({
+      this.#disk?.hasLostState === true && labelled !== undefined && init.copies !== undefined
+        ? new ReconnectedTable({
             ...serving,
             disk: this.#disk,
-            facts: this.#mirrorLegs.facts,
+            labelled,
+            facts,
             probe: init.survivorProbe,
-            replyInSync: init.copies?.replyValue,
-            findPermit,
+            copies: init.copies,
             otherTables: this.#otherTables,
           })
         : null;
@@ -273,12 +273,17 @@ export class ServedLog implements Served, IoTable {
       this.#io.isWriting ||
       this.#io.isReading ||
       this.#memory?.isWriting === true ||
-      this.copier?.isBusy === true
+      this.copier?.isBusy === true ||
+      this.#reconnect?.isCopying === true
     );
   }
 
   get flushing(): boolean {
     return this.#io.isFlushing;
+  }
+
+  get awaitsReconnect(): boolean {
+    return this.#reconnect?.awaitsReconnect === true;
   }
 
   get owes(): boolean {
@@ -593,7 +598,10 @@ export class ServedLog implements Served, IoTable {
     const judge: ImageRead['judge'] = async (isRead, check) => {
       const previous = this.#previous();
       await this.#start?.prepare(isRead, previous instanceof ServedLog ? previous.#start : null);
-      const subject = await this.#mirrorLegs.judge(isRead, check);
+      const subject = await this.#mirrorLegs.judge(isRead, async () => {
+        const checked = await check();
+        return this.#resync === null ? checked : this.#resync.resumeDrop(disk, checked);
+      });
       await this.#start?.flushLeavingLegs(subject);
       return this.#resync === null ? subject : this.#resync.plan(disk, isRead, subject);
     };

@@ -175,6 +175,8 @@ export interface Served {
   restoreImage?(holder?: MapperDevice): Promise<void>;
   /** The kernel has repeated its CTR, and sends RESUME next. The table may or may not be in use. */
   reconnects?(): void;
+  /** See `ReconnectGate.awaitsReconnect`. */
+  readonly awaitsReconnect?: boolean;
   /** The legs as the log device records them. Absent or null: there is no record. */
   readonly recordedLegs?: RecordedLegs | null;
   /** If this table was refused at its RESUME: the legs of the previous table. */

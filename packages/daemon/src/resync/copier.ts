@@ -368,7 +368,7 @@ export class Copier implements ServedCopier {
   #endOnDemand(hasSource: boolean): void {
     const { log, whenServed } = this.#init;
     if (!this.#isOnDemand || this.#onDemand.isEnding) return;
-    void this.#onDemand.end(hasSource).then((state) =>
+    void this.#onDemand.end(hasSource, this.#state.legs.includes(0)).then((state) =>
       whenServed(() => {
         this.#onDemand.isEnding = false;
         if (log.state === 'live' && state !== null) this.plan(state);

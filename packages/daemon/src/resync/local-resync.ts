@@ -5,6 +5,7 @@ import {
   describes,
   FROM_FIRST_LEG,
   planResync,
+  planUnfinishedDrop,
   ResyncMode,
   suitsCopier,
 } from '@dmlog/legs/internal';
@@ -87,8 +88,25 @@ export class LocalResync {
     return 'now';
   }
 
+  /**
+   * The runtime state may have been lost between the record of a failed first leg and its drop. The table then goes
+   * on as it would have, and the subject has sources in place of its doubt. Never rejects.
+   */
+  async resumeDrop(disk: DiskLog, subject: ImageSubject | null): Promise<ImageSubject | null> {
+    if (subject?.doubt?.rightFirst == null || !disk.hasLostState) return subject;
+    const resumed = planUnfinishedDrop(readImageRecord(disk.image), subject);
+    if (resumed?.sources === undefined || !(await this.#mayCopy())) return subject;
+    // A leg whose label cannot be read becomes stale, and the record needs a complete one.
+    const { unnamed } = this.#init.mirror.labelled ?? {};
+    if (resumed.sources.every((at) => unnamed?.has(resumed.devices?.[at]?.deviceNumber ?? '')))
+      return subject;
+    this.copier.plan({ mode: ResyncMode.ON_DEMAND, legs: resumed.sources });
+    return resumed;
+  }
+
   /** Plans the resync of a disk log, and returns the subject that its record must describe. Never rejects. */
   async plan(disk: DiskLog, isRead: boolean, subject: ImageSubject | null): Promise<ImageSubject | null> {
+    if (subject?.sources !== undefined) return subject;
     if (subject === null || subject.doubt?.copies === false || !(await this.#mayCopy())) {
       this.copier.plan(BY_KERNEL);
       return subject;

@@ -51,12 +51,13 @@ export class OnDemand {
   /**
    * Returns the state for a kernel that waits for a region which cannot be copied. The kernel takes over once only
    * the first leg is recorded as complete. If that cannot be recorded, it has to write all legs, and the mode stays:
-   * null. But without a readable source it would then read a stale leg.
+   * null. But without a readable source it would then read a stale leg. It never takes over with a stale leg first.
    */
-  async end(hasSource: boolean): Promise<ResyncState | null> {
+  async end(hasSource: boolean, isFirstSource: boolean): Promise<ResyncState | null> {
     this.isEnding = true;
     const isRecorded = (await withTimeout(this.#recordFirstAlone(), RECORD_MS_MAX)) === true;
-    if (isRecorded || !hasSource) return { mode: ResyncMode.KERNEL, legs: this.failed };
+    const mode = isFirstSource ? ResyncMode.KERNEL : ResyncMode.HALTED;
+    if (isRecorded || !hasSource) return { mode, legs: this.failed };
     this.#retriesStale = true;
     return null;
   }

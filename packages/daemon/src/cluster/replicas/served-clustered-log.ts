@@ -2,10 +2,11 @@ import { withTimeout } from '@dmlog/base';
 import { ClusteredLog } from '@dmlog/cluster';
 import type { Effects, LogMemory, LogName, LogParameters, RecordedLegs } from '@dmlog/log';
 import type { SavedLegs } from '@dmlog/log/internal';
-import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
-import type { ImageStore, Legs } from '../../devices/opened-store.js';
+import type { ImageStore, LabelledLegs, Legs } from '../../devices/opened-store.js';
 import type { NameLookup } from '../../logs/name-lookup.js';
+import { ReconnectGate } from '../../logs/reconnect-gate.js';
 import { LEGS_BY_HAND, newServedCounters, type Served, type SharedLog } from '../../requests/served.js';
 import { changeSharedLegs } from '../legs/change-request.js';
 import { copySharedRegions } from '../legs/repair.js';
@@ -36,9 +37,8 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly #onDiscard: () => void;
   readonly #file: { discard(): void } | null;
   readonly #events: LegEvents;
-  readonly #reply: ClusterParts['reply'];
-  /** The regions for the next RESUME were read. */
-  #hasMarkable = false;
+  /** Null for a bare mirror. */
+  readonly #gate: ReconnectGate | null;
   #closed = false;
 
   constructor(init: {
@@ -67,8 +67,19 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.#file = init.file;
     this.#lookup = init.lookup;
     this.#onDiscard = init.onDiscard;
-    this.#reply = init.replies.reply;
     const { log, host, legs } = this;
+    const labelled = this.store?.labelled;
+    this.#gate =
+      labelled === undefined
+        ? null
+        : new ReconnectGate({
+            log,
+            permit: init.parameters.permit,
+            prepare: () => this.#readMarkable(labelled),
+            findPermit: labelled.findPermit,
+            reply: init.replies.reply,
+            whenServed: (run) => host.io.whenServing(() => this.#closed || run()),
+          });
     this.#events = new LegEvents({ log, legs, host, replies: init.replies });
     this.shared = {
       status: () => clusterStatusOf(host),
@@ -104,6 +115,10 @@ export class ServedClusteredLog implements Served, HostedLog {
     return this.host.io.isFlushing;
   }
 
+  get awaitsReconnect(): boolean {
+    return this.log.marksUnknown && this.#gate?.awaitsReconnect === true;
+  }
+
   get owes(): boolean {
     return this.host.hasUnanswered;
   }
@@ -132,8 +147,8 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
+    if (this.log.marksUnknown && this.#gate?.takes(view, port, effects) === true) return;
     if (view.type === RequestType.RESUME && !this.log.ignoresResume) {
-      if (this.#defersResume(view.seq, port)) return effects.later();
       this.#lookup.lookUp();
       const previous = this.host.table?.log;
       this.host.use(this, this.log.marksUnknown);
@@ -148,24 +163,12 @@ export class ServedClusteredLog implements Served, HostedLog {
     if (effects.destroyed) this.discard();
   }
 
-  /**
-   * After a loss of state this node marks only the regions that its kernel may have marked, so that the others
-   * stay unwritten. True: they are being read, and the kernel is to repeat this RESUME.
-   */
-  #defersResume(seq: number, port: number): boolean {
-    const { host, log } = this;
-    const labelled = this.store?.labelled;
-    // Each thread of the kernel reconnects by itself. A late repetition could resume a suspended table.
-    const isDue = log.marksUnknown && log.state === 'constructed' && !this.#hasMarkable;
-    this.#hasMarkable = false;
-    if (!isDue || labelled?.findMarkable === undefined) return false;
-    void withTimeout(labelled.findMarkable(), MARKABLE_MS_MAX).then((markable = null) => {
-      host.replica.steering.markable = markable;
-      host.replica.steering.areMarksDurable = labelled.hasDurableMarks === true;
-      this.#hasMarkable = true;
-      host.io.whenServing(() => this.#closed || this.#reply(seq, port, Errno.EAGAIN));
-    });
-    return true;
+  /** After a loss of state this node marks only what its kernel may have marked, so the rest stays unwritten. */
+  async #readMarkable(labelled: LabelledLegs): Promise<void> {
+    const markable = (await withTimeout(labelled.findMarkable(), MARKABLE_MS_MAX)) ?? null;
+    const { steering } = this.host.replica;
+    steering.markable = markable;
+    steering.areMarksDurable = labelled.hasDurableMarks === true;
   }
 
   /**

@@ -1,0 +1,98 @@
+import { waitUntil } from '@dmlog/base';
+import { openLegs } from '@dmlog/block-device/internal';
+import type { DiskLog, Effects } from '@dmlog/log';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import type { LabelledLegs } from '../devices/opened-store.js';
+import type { SurvivorProbe } from '../failover/survivor-check.js';
+import type { TableFacts } from '../failover/table-facts.js';
+import { deviceOf, readLegHealth } from '../failover/tables.js';
+import type { LateReply, Served } from '../requests/served.js';
+import type { CopierParts } from '../resync/copier.js';
+import { StaleCopies } from '../resync/stale-copies.js';
+import { ReconnectGate } from './reconnect-gate.js';
+
+/** The kernel repeats a request after 15 s. */
+const WAIT_MS_MAX = 10_000;
+const POLL_MS = 20;
+
+interface ReconnectedTableInit {
+  readonly uuid: string;
+  readonly disk: DiskLog;
+  readonly labelled: Pick<LabelledLegs, 'survey' | 'readRecord' | 'unwritten' | 'findPermit'>;
+  readonly facts: TableFacts;
+  /** Absent: the legs' letters cannot be read. */
+  readonly probe: SurvivorProbe | undefined;
+  readonly copies: Pick<CopierParts, 'replyValue' | 'openLegs'>;
+  readonly otherTables: () => readonly Served[];
+  readonly reply: LateReply;
+  /** Runs `run` now, or after a hand-over that fails. */
+  readonly whenServed: (run: () => void) => void;
+}
+
+/** Takes the requests that a local labelled log cannot answer by itself after its runtime state was lost. */
+export class ReconnectedTable {
+  readonly #init: ReconnectedTableInit;
+  readonly #gate: ReconnectGate;
+  readonly #copies: StaleCopies;
+  #hasFailedLeg = false;
+
+  constructor(init: ReconnectedTableInit) {
+    const { disk, labelled, otherTables, copies } = init;
+    const isAlone = (): boolean => otherTables().every(({ log }) => log.state !== 'resuming');
+    this.#init = init;
+    this.#gate = new ReconnectGate({
+      ...init,
+      log: disk,
+      permit: disk.parameters.permit,
+      prepare: async () => void (await waitUntil(isAlone, WAIT_MS_MAX, POLL_MS)),
+      findPermit: labelled.findPermit,
+    });
+    const { parameters } = disk;
+    this.#copies = new StaleCopies({ parameters, labelled, openLegs: copies.openLegs ?? openLegs });
+  }
+
+  get awaitsReconnect(): boolean {
+    return this.#gate.awaitsReconnect;
+  }
+
+  get isCopying(): boolean {
+    return this.#copies.isBusy;
+  }
+
+  /** True: the request is answered by `effects`, and the log must not see it. */
+  takes(view: FrameView, port: number, effects: Effects): boolean {
+    const { disk, facts, copies, reply, whenServed } = this.#init;
+    const { type, seq } = view;
+    if (type === RequestType.POSTSUSPEND && disk.state === 'resuming') {
+      // The table has to end with a check of its legs.
+      void waitUntil(() => disk.state !== 'resuming', WAIT_MS_MAX, POLL_MS).then(() =>
+        whenServed(() => reply(seq, port, Errno.EAGAIN)),
+      );
+    } else if (type === RequestType.IN_SYNC && facts.mayReadStale && view.region(0) < disk.regionCount) {
+      void this.#callsInSync(view.region(0)).then((isInSync) =>
+        whenServed(() => copies.replyValue(seq, port, Number(isInSync))),
+      );
+    } else return this.#gate.takes(view, port, effects);
+    effects.later();
+    return true;
+  }
+
+  /**
+   * Answers IN_SYNC for a table that is to be replaced. Its kernel keeps an `in_sync_hint`, so only "yes" and a
+   * failing FLUSH hold a write. But the kernel reads such a region from any leg once the first has failed, so the
+   * stale legs get it first. After a failure "no" is safe, because the kernel holds those writes too (dm-raid1.c,
+   * do_writes).
+   */
+  async #callsInSync(region: number): Promise<boolean> {
+    if (!this.#hasFailedLeg) await this.#copies.copy(region);
+    this.#hasFailedLeg ||= await this.#showsFailedLeg().catch(() => false);
+    return !this.#hasFailedLeg;
+  }
+
+  async #showsFailedLeg(): Promise<boolean> {
+    const { uuid, probe } = this.#init;
+    const device = probe && (await deviceOf(probe.ask, uuid));
+    const legs = probe && device ? await readLegHealth(probe.ask, device, uuid) : [];
+    return legs.some(({ health }) => health !== 'A');
+  }
+}

@@ -1,0 +1,67 @@
+import { SECTOR_BYTES } from '@dmlog/base';
+import { alignedBuffer } from '@dmlog/block-device';
+import { BLOCK_BYTES, copyRange, type LegIo, type openLegs } from '@dmlog/block-device/internal';
+import type { LogParameters } from '@dmlog/log';
+import { isComplete } from '@dmlog/log/internal';
+import type { LabelledLegs } from '../devices/opened-store.js';
+import { BUFFER_BYTES_MAX } from './copy-limits.js';
+
+interface StaleCopiesInit {
+  readonly parameters: Pick<LogParameters, 'regionSizeSectors' | 'targetSectors'>;
+  readonly labelled: Pick<LabelledLegs, 'survey' | 'readRecord' | 'unwritten'>;
+  readonly openLegs: typeof openLegs;
+}
+
+/**
+ * Copies single regions to the stale legs of a labelled table that takes no write. The log records nothing of
+ * that, so the next table copies them again.
+ */
+export class StaleCopies {
+  readonly #init: StaleCopiesInit;
+  readonly #underWay = new Map<number, Promise<void>>();
+  #buffer: Uint8Array | null = null;
+  #last: Promise<void> = Promise.resolve();
+
+  constructor(init: StaleCopiesInit) {
+    this.#init = init;
+  }
+
+  get isBusy(): boolean {
+    return this.#underWay.size > 0;
+  }
+
+  /** Resolves when each stale leg that works has the region, or no complete leg can be read. Never rejects. */
+  copy(region: number): Promise<void> {
+    const known = this.#underWay.get(region);
+    if (known !== undefined) return known;
+    this.#last = this.#last
+      .then(() => this.#copy(region))
+      .catch(() => {})
+      .finally(() => this.#underWay.delete(region));
+    this.#underWay.set(region, this.#last);
+    return this.#last;
+  }
+
+  async #copy(region: number): Promise<void> {
+    const { labelled, parameters, openLegs } = this.#init;
+    const [table, { devices }] = await Promise.all([labelled.survey(), labelled.readRecord()]);
+    if (labelled.unwritten()?.get(region) === true) return;
+    const sources: LegIo[] = [];
+    const stale: LegIo[] = [];
+    for (const { identity, deviceNumber, offsetSectors, name = '' } of table ?? []) {
+      if (identity === null || deviceNumber === null) continue;
+      const isSource = devices.some((one) => one.identity === identity && isComplete(one));
+      const opened = await openLegs([{ name, deviceNumber, offsetSectors }]).catch(() => []);
+      (isSource ? sources : stale).push(...opened);
+    }
+    const regionBytes = parameters.regionSizeSectors * SECTOR_BYTES;
+    const from = region * regionBytes;
+    const length = Math.min(regionBytes, parameters.targetSectors * SECTOR_BYTES - from);
+    this.#buffer ??= alignedBuffer(Math.max(BLOCK_BYTES, Math.min(regionBytes, BUFFER_BYTES_MAX)));
+    const job = { sources, buffer: this.#buffer, isAborted: () => false, onRewritten: () => {} };
+    // One at a time, because a leg that fails would end the copy for the others.
+    for (const leg of sources.length > 0 ? stale : [])
+      await copyRange({ ...job, legs: [leg] }, { from, length });
+    await Promise.allSettled([...sources, ...stale].map((leg) => leg.close()));
+  }
+}
