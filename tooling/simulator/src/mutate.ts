@@ -89,3 +89,24 @@ export const TRUSTED_EVENT: Mutation = {
   find: '|| isAmbiguous ',
   replace: '',
 };
+
+export const UNCHECKED_JOINS: Mutation = {
+  name: 'a joining node does not wait until the others have checked their legs',
+  file: 'packages/daemon/src/cluster/legs/follower.ts',
+  find: 'if (!isJoining ||',
+  replace: 'if (true ||',
+};
+
+export const UNRECORDED_IN_DROP: Mutation = {
+  name: 'legs: acknowledge a write that a second leg fails during a drop',
+  file: 'packages/daemon/src/failover/leg-failover.ts',
+  find: 'watch.isDropping = true;',
+  replace: '',
+};
+
+export const UNSHARED_PULLS: Mutation = {
+  name: 'a node does not tell the others which disks were pulled',
+  file: 'packages/daemon/src/cluster/legs/follower.ts',
+  find: 'this.report.pulled = failures.pulled;',
+  replace: '',
+};

@@ -84,6 +84,24 @@ const STORY_SEEDS = [
   7_601_566,
   // The state is lost before the epoch of a replaced leg is settled, and the new leg fails.
   7_604_543,
+  // The state is lost between the record of a dead first leg and its drop.
+  7_606_499, 7_608_168, 7_608_909, 7_650_003, 7_650_295,
+  // The daemon dies after it has answered the RESUME of a reconnect, and only direct reads follow.
+  7_651_108,
+  // The state is lost during a forced start.
+  7_607_919,
+  // Both legs of a cluster fail, and only the one that was pulled has the log.
+  8_600_716,
+  // The writer reads the log while only an inactive table has the new leg, which then misses a first write.
+  8_605_044,
+  // A node joins with a disk that has lost its cache.
+  8_603_590,
+  // A table that is suspended, or was replaced, reconnects.
+  8_603_105, 8_603_475, 8_603_847, 8_604_761,
+  // A node starts the mirror while the only other clusterd restarts without its state.
+  8_602_012,
+  // Without `handle_errors`, a second leg fails during the drop of the first.
+  1_999_738,
   // A used disk misses the first mark of a region, and then is the only complete leg.
   7_605_013,
   // The state is lost during `leg replace`, and the first of two complete legs fails in the rebuild.

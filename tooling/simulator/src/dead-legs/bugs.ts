@@ -1,4 +1,12 @@
-import { CHECK_WITHIN_FLUSH, type Mutation, UNREAD_LETTERS, WITHOUT_WAIT } from '../mutate.js';
+import {
+  CHECK_WITHIN_FLUSH,
+  type Mutation,
+  UNCHECKED_JOINS,
+  UNREAD_LETTERS,
+  UNRECORDED_IN_DROP,
+  UNSHARED_PULLS,
+  WITHOUT_WAIT,
+} from '../mutate.js';
 
 /** Planted bugs of legs that die. */
 export const LEG_BUGS: readonly Mutation[] = [
@@ -13,7 +21,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: end a resync though a copy has failed unheard',
     seed: 1_000_420,
-    given: WITHOUT_WAIT,
+    given: [WITHOUT_WAIT, UNRECORDED_IN_DROP],
     file: 'packages/daemon/src/resync/last-copy.ts',
     on: 'dead legs',
     needs: ({ handlesErrors }) => !handlesErrors,
@@ -23,6 +31,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: trust a third leg while the kernel writes the first alone',
     seed: 1_000_663,
+    given: UNRECORDED_IN_DROP,
     file: 'packages/daemon/src/failover/leg-failover.ts',
     on: 'dead legs',
     find: 'hidesFailures(found.lines) ?',
@@ -115,7 +124,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   },
   {
     name: 'legs: begin with the stale leg first after a boot',
-    seed: 1_000_084,
+    seed: 1_000_031,
     file: 'packages/daemon/src/logs/image-check.ts',
     on: 'dead legs',
     find: 'order !== null && order.order?.[0] !== 0',
@@ -172,7 +181,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
-    given: CHECK_WITHIN_FLUSH,
+    given: [...CHECK_WITHIN_FLUSH, UNCHECKED_JOINS, UNSHARED_PULLS],
     file: 'packages/daemon/src/cluster/legs/own-table.ts',
     on: 'shared dead legs',
     find: 'if (added.length > 0) await',
@@ -181,7 +190,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'let a restarted node write a region that another node copies',
     seed: 3_650_476,
-    given: WITHOUT_WAIT,
+    given: [WITHOUT_WAIT, UNCHECKED_JOINS],
     file: 'packages/cluster/src/node/participation.ts',
     on: 'shared dead legs',
     find: '    commits.awaitLeases(this.#core.marks.regions);\n',
@@ -195,5 +204,6 @@ export const LEG_BUGS: readonly Mutation[] = [
     find: 'readable.every((is) => is === false)',
     replace: 'false',
   },
-  { ...UNREAD_LETTERS, seed: 6_991_008, on: 'hot extents and shared dead legs' },
+  { ...UNRECORDED_IN_DROP, seed: 1_999_738, on: 'dead legs' },
+  { ...UNREAD_LETTERS, given: UNCHECKED_JOINS, seed: 6_991_008, on: 'hot extents and shared dead legs' },
 ];

@@ -1,4 +1,4 @@
-import type { Mutation } from '../mutate.js';
+import { type Mutation, UNCHECKED_JOINS } from '../mutate.js';
 import { LARGE_HOT_BYTES, type LegParameters } from './parameters.js';
 
 const HOT_STATE = 'packages/daemon/src/hot-extents/hot-state.ts';
@@ -35,6 +35,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   {
     name: 'hot extents: hot before the mark is durable (cluster)',
     seed: 6_000_816,
+    given: UNCHECKED_JOINS,
     file: 'packages/cluster/src/node/hot-marks.ts',
     on: SHARED,
     needs: hasSlowMarks,

@@ -1,9 +1,17 @@
-import { type Mutation, TRUSTED_EVENT, UNREAD_LETTERS, WITHOUT_WAIT } from '../mutate.js';
+import {
+  type Mutation,
+  TRUSTED_EVENT,
+  UNCHECKED_JOINS,
+  UNREAD_LETTERS,
+  UNSHARED_PULLS,
+  WITHOUT_WAIT,
+} from '../mutate.js';
 import {
   CHECK_BEFORE_DROPS,
   CLEARS_WITHOUT_COPY,
   EARLY_WRITTEN,
   FIRST_COPY,
+  FOUNDS_AT_ONCE,
   GUESSED_LEGS,
   KERNEL_AFTER_RECONNECT,
   LATE_EPOCH,
@@ -16,6 +24,7 @@ import {
   UNNOTICED_RECONNECT,
   UNORDERED_PIECES,
   WITHOUT_OUTDATE,
+  WITHOUT_RESUMED_DROP,
   WITHOUT_RETRY,
   WITHOUT_SCAN,
   WITHOUT_SOURCES,
@@ -23,6 +32,13 @@ import {
 } from './variants.js';
 
 const LABELS = 'packages/legs/src/labels';
+
+const WITHOUT_STALE_COPY: Mutation = {
+  name: 'a held table calls a region in sync that a stale leg lacks',
+  file: 'packages/daemon/src/logs/reconnected-table.ts',
+  find: 'if (!this.#hasFailedLeg) await this.#copies.copy(region);',
+  replace: '',
+};
 
 /** A founder leaves the check of the witness to `dmlogctl up`. */
 const WITHOUT_PROOF: Mutation = {
@@ -69,7 +85,15 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a writer leaves the group during its write',
     seed: 8_730_202,
-    given: [...UNCHECKED_TABLES, ...LATE_EPOCH, ...FIRST_COPY, CLEARS_WITHOUT_COPY],
+    given: [
+      ...UNCHECKED_TABLES,
+      ...LATE_EPOCH,
+      ...FIRST_COPY,
+      CLEARS_WITHOUT_COPY,
+      UNSHARED_PULLS,
+      UNCHECKED_JOINS,
+      FOUNDS_AT_ONCE,
+    ],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: 'this.io.whenWritten(run)',
@@ -78,7 +102,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'up accepts a table that clusterd has refused',
     seed: 8_731_118,
-    given: [...FIRST_COPY, SETTLED_LATER],
+    given: [...FIRST_COPY, SETTLED_LATER, UNCHECKED_JOINS],
     on: 'shared labels',
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);',
@@ -95,7 +119,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'the nodes keep only a leg without a copy of the log',
     seed: 8_751_048,
-    given: [...FIRST_COPY, SETTLED_LATER, UNREAD_LETTERS, LATE_JOIN],
+    given: [...FIRST_COPY, SETTLED_LATER, UNREAD_LETTERS, LATE_JOIN, UNCHECKED_JOINS],
     on: 'shared labels',
     file: 'packages/legs/src/cluster/leg-changes.ts',
     find: '[...dead, ...outdated]',
@@ -113,6 +137,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a starting node forgets the failure that a dead daemon has reported',
     seed: 8_780_262,
+    given: [UNCHECKED_JOINS, FOUNDS_AT_ONCE],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/legs/leg-coordinator.ts',
     find: 'isStarting ? this.#lastReports',
@@ -121,7 +146,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a node copies from a first leg that has no copy of the log',
     seed: 8_782_861,
-    given: [GUESSED_LEGS, ...UNNOTICED_RECONNECT],
+    given: [GUESSED_LEGS, ...UNNOTICED_RECONNECT, UNCHECKED_JOINS, FOUNDS_AT_ONCE],
     on: 'shared labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#session?.failed.keys() ?? []',
@@ -147,7 +172,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a clustered table stays after its failed FLUSH',
     seed: 8_761_051,
-    given: [...FIRST_COPY, UNCHECKED_RESTART],
+    given: [...FIRST_COPY, UNCHECKED_RESTART, UNCHECKED_JOINS],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: '!steering.failsFlush',
@@ -273,9 +298,48 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a held table that has reconnected reads a stale leg',
     seed: 7_601_500,
     on: 'labels',
-    file: 'packages/daemon/src/logs/reconnect-gate.ts',
-    find: 'this.#hasFailedLeg ? 0 : 1',
-    replace: '1',
+    given: WITHOUT_STALE_COPY,
+    file: 'packages/daemon/src/logs/reconnected-table.ts',
+    find: 'return !this.#hasFailedLeg;',
+    replace: 'return true;',
+  },
+  { ...WITHOUT_STALE_COPY, seed: 7_606_499, on: 'labels', given: WITHOUT_RESUMED_DROP },
+  {
+    ...FOUNDS_AT_ONCE,
+    name: 'a log is founded beside a kernel that reconnects',
+    seed: 8_602_012,
+    on: 'labels',
+    given: UNCHECKED_JOINS,
+  },
+  {
+    ...UNCHECKED_JOINS,
+    name: 'a node joins with a disk that was plugged again',
+    seed: 8_603_590,
+    on: 'labels',
+  },
+  {
+    name: 'a stale leg takes the log only after a first write',
+    seed: 8_605_044,
+    on: 'labels',
+    file: `${LABELS}/log-copies.ts`,
+    find: 'wantedOf(record).some((id) => untried.includes(id))',
+    replace: "record.devices.some((leg) => isComplete(leg) && untried.includes(leg.identity ?? ''))",
+  },
+  {
+    name: 'only the table tells of a forced start',
+    seed: 7_607_919,
+    on: 'labels',
+    file: 'packages/mirrors/src/operations/start-labelled.ts',
+    find: 'await beginEpoch(found, legs, change, copiesAll)',
+    replace: 'await beginEpoch(found, legs, change, false)',
+  },
+  {
+    name: 'a cluster waits for the drop of the only leg that has the log',
+    seed: 8_600_716,
+    on: 'labels',
+    file: 'packages/daemon/src/cluster/legs/leader.ts',
+    find: 'if (needsLogBack(legs, reports, withoutLog))',
+    replace: 'if (false)',
   },
   {
     ...WITHOUT_VERDICT,

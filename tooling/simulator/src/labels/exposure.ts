@@ -36,6 +36,9 @@ export class Exposure {
       const lacksWitness = machine.witnessFile.fails || otherDisks.some(({ worksForAll }) => !worksForAll);
       const lacksCopy = lacksWitness || (hosts.length > 1 && harm.sound.length === 0);
       const isFailing = hosts.some((host) => host.mapper.table?.paths.some(({ works }) => !works));
+      // Nothing shows a reconnecting clusterd that the leg which it cannot read has no later marks.
+      const isUnproven = hosts.length > 1 && isFailing && (lacksWitness || otherDisks.length === 0);
+      ledger.isAllWritten ||= isUnproven && ledger.isStateLost && kernel.wide.reconnecting > 0;
       if (lacksCopy && kernel.live?.inSync === false && isFailing) this.#failedAtMs.set(table, nowMs);
       if (lacksWitness && (this.isUncovered || this.#failedAtMs.has(table)))
         this.#failedAtMs.set(table, nowMs);

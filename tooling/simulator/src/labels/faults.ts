@@ -38,6 +38,10 @@ export class LabelFaults {
     const isReloading = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.suspended);
     if (isReloading && parameters.reloadFaultRate > 0 && random.chance(parameters.reloadFaultRate))
       return random.pick(['cutPath', 'cutPath', 'repair']);
+    const isDropDue = (): boolean =>
+      harm.sound.length > 0 && hosts.some(({ mapper }) => mapper.table?.paths.some(({ works }) => !works));
+    if (parameters.dropFaultRate > 0 && isDropDue() && random.chance(parameters.dropFaultRate))
+      return 'loseState';
     const isCold = hosts.every(({ mapper }) => mapper.routes?.isHot !== true);
     if (parameters.waitsForHeat && isCold && harm.sound.length > 1 && !random.chance(COLD_CHANCE))
       return null;

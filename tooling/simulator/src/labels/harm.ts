@@ -10,6 +10,8 @@ export class Harm {
   needsWord = false;
   /** Disks that have lost their cache while the power was on. */
   readonly forgetful = new Set<Disk>();
+  /** The first leg of the last table. */
+  first: Disk | null = null;
   /** The legs that nothing has happened to. The mirror must go on with them. */
   #sound: readonly Disk[] = [];
   /** A leg has come back or was added. */
@@ -34,12 +36,14 @@ export class Harm {
 
   /** The legs that stay sound if this disk fails. */
   soundWithout(disk: Disk): readonly Disk[] {
-    return this.#isFirstAlone && this.#sound.includes(disk) ? [] : this.#sound.filter((one) => one !== disk);
+    const mayBeSource = disk === this.first || this.#sound.includes(disk);
+    return this.#isFirstAlone && mayBeSource ? [] : this.#sound.filter((one) => one !== disk);
   }
 
   hit(disk: Disk): void {
-    this.#isFirstAlone ||= this.#mayRebuild && !this.#sound.includes(disk);
+    const isTarget = this.#mayRebuild && !this.#sound.includes(disk);
     this.#sound = this.soundWithout(disk);
+    this.#isFirstAlone ||= isTarget;
   }
 
   noteRebuild(): void {

@@ -34,6 +34,8 @@ export interface LabelParameters extends LegParameters {
   readonly aimedFaultRate: number;
   /** Chance per step that a disk fails or returns, while a table ends or begins. */
   readonly reloadFaultRate: number;
+  /** Chance per step that the state is lost while a table has a leg that does not work. */
+  readonly dropFaultRate: number;
   /** Programs write much, and most faults wait until an extent is hot. */
   readonly waitsForHeat: boolean;
   /** Only the daemon of a whole mirror loses its state, and no fault follows until the mirror is whole again. */
@@ -51,6 +53,9 @@ const meetsReloads = (seed: number): boolean => seed > 7_700_000 && seed <= 7_80
 /** In these seeds daemons lose their state often, and at any moment. */
 const losesStates = (seed: number): boolean =>
   (seed > 7_600_300 && seed <= 7_650_000) || (seed > 8_600_000 && seed <= 8_650_000);
+
+/** These seeds have three legs, and lose the state while a leg is being dropped. */
+const meetsDrops = (seed: number): boolean => seed > 7_650_000 && seed <= 7_660_000;
 
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
@@ -73,7 +78,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
       lengthSectors: regionCount * REGION_SECTORS,
       regionSectors: REGION_SECTORS,
     },
-    legCount: random.pick([2, 2, 3]),
+    legCount: random.pick(meetsDrops(seed) ? [3, 3, 3] : [2, 2, 3]),
     hotRegions: [...new Set(Array.from({ length: regionCount }, () => random.below(regionCount)))],
     witness: random.pick(clustered ? ['device', 'none'] : ['device', 'device', 'file', 'file', 'none']),
     oldDataChance: random.pick([0, 0, 0.5, 1]),
@@ -89,7 +94,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     steps: steps ?? fullStepsOf(clustered),
     load: waitsForHeat ? 0.2 : random.pick([0.02, 0.05, 0.15]),
     waitsForHeat,
-    losesStateAlone: !losesStates(seed),
+    losesStateAlone: !losesStates(seed) && !meetsDrops(seed),
     shares: random.pick([
       { reads: 0.4, fsyncs: 0.3 },
       { reads: 0.1, fsyncs: 0.1 },
@@ -97,6 +102,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     faultRate: random.pick([0.001, 0.002, 0.005]) / (clustered ? 3 : 1),
     aimedFaultRate: random.pick([0, 0.005, 0.02]),
     reloadFaultRate: meetsReloads(seed) ? 0.03 : 0,
+    dropFaultRate: meetsDrops(seed) ? 0.01 : 0,
     labelFaults: [
       ...(meetsReloads(seed) ? (['replace', 'replace', 'reload', 'reload'] as const) : []),
       ...(losesStates(seed) ? (['loseState', 'loseState'] as const) : []),

@@ -110,7 +110,7 @@ export const UNCHECKED_RESTART = change(
 
 export const LATE_JOIN = change(
   'legs/src/labels/log-copies.ts',
-  '= lacksCompleteLeg(session, image);',
+  '= lacksTableLeg(session, image);',
   '= false;',
 );
 
@@ -144,3 +144,17 @@ export const UNNOTICED_RECONNECT = [
   change('daemon/src/cluster/legs/follower.ts', 'return isReturning &&', 'return false &&'),
   change('daemon/src/cluster/legs/leg-coordinator.ts', '&& parameters.labelled !== true', ''),
 ];
+
+export const WITHOUT_RESUMED_DROP: Mutation = {
+  name: 'a reconnected table whose first leg is being dropped is held',
+  file: 'packages/daemon/src/resync/local-resync.ts',
+  find: 'if (resumed?.sources === undefined || !(await this.#mayCopy())) return subject;',
+  replace: 'return subject;',
+};
+
+/** A node that starts a log with dirty regions does not wait for other nodes. */
+export const FOUNDS_AT_ONCE = change(
+  'daemon/src/cluster/replicas/judge-founder.ts',
+  'hasDirtyRegion(image, replica.parameters))',
+  'false)',
+);

@@ -224,6 +224,7 @@ export class LabelWorld implements FaultSite {
       if (mapper.outer !== null) ledger.checkReadPath(nodeId, mapper.reads?.readable ?? []);
       ledger.checkHotWrites(nodeId, unloggedRegions);
       if (mapper.table === null) continue;
+      if (hosts.length === 1) this.harm.first = mapper.table.paths[0]?.disk ?? this.harm.first;
       mapper.table.hasSeenFault ||=
         machine.witnessFile.fails ||
         this.otherDisks.some(({ worksForAll }) => !worksForAll) ||
@@ -268,21 +269,13 @@ export class LabelWorld implements FaultSite {
     }
     if (host.daemon === null) return host.startDaemon();
     if (host.daemon.running === null || host.command !== null || mapper.isBusy || host.isGoing) return;
-    if (!mapper.exists && (this.#isRingForming || this.#isLogUnattended)) return;
+    if (!mapper.exists && this.#isRingForming) return;
     if (kernel.live === null || mapper.lacksOuter) {
       if (this.random.chance(START_CHANCE)) await this.operator.up(host);
     } else if (!kernel.suspended) {
       mapper.isOpen = true;
       for (let region = 0; region < this.parameters.regionCount; region++) host.submit(region, false);
     }
-  }
-
-  /** Kernels have the mirror up, and no daemon knows its log yet. The manual forbids a start on another node then. */
-  get #isLogUnattended(): boolean {
-    const users = this.hosts.filter(({ kernel }) => kernel.live !== null);
-    const knowsLog = ({ daemon }: LabelHost): boolean =>
-      daemon?.running?.status().logs.some(({ state }) => state !== 'constructed') === true;
-    return this.ledger.isStateLost && users.length > 0 && !users.some(knowsLog);
   }
 
   /** I3: with a sound leg the mirror goes on by itself. After the repairs it becomes whole. */
