@@ -88,6 +88,7 @@ export {
   missingLegs,
   planLoss,
   type SeenLeg,
+  staleInTable,
   withFailed,
   withFirstAlone,
   withStaleKept,

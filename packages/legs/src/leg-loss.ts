@@ -97,3 +97,9 @@ export function describes(
 export function missingLegs({ devices, inTable }: RecordedLegs): readonly RecordedLeg[] {
   return devices.slice(inTable);
 }
+
+/** `major:minor` of the table's legs that are recorded as stale. */
+export const staleInTable = ({ devices, inTable }: RecordedLegs): string[] =>
+  devices
+    .slice(0, inTable)
+    .flatMap(({ staleSince, deviceNumber }) => (staleSince === null ? [] : (deviceNumber ?? [])));

@@ -10,6 +10,7 @@ import {
   missingLegs,
   planLoss,
   planStart,
+  staleInTable,
   withFailed,
   withFirstAlone,
 } from '@dmlog/legs/internal';
@@ -199,7 +200,10 @@ export class LegFailover {
       );
       mirror.acknowledgesFailed = found.legs.some(({ holdsWrites }) => holdsWrites === false);
       this.resumed(mirror);
-      if (mirror.isInSync) this.synced(mirror);
+      // A leg that became stale after its table was whole is being dropped. A table without it may be on its way.
+      const dropped = mirror.facts.wasWhole && start === null ? staleInTable(plan.legs) : [];
+      for (const deviceNumber of dropped) mirror.failLeg?.(deviceNumber);
+      if (mirror.isInSync && dropped.length === 0) this.synced(mirror);
     } catch (error) {
       this.#logger.warn(
         { uuid, err: error },

@@ -6,6 +6,7 @@ import {
   missingLegs,
   planLoss,
   ResyncMode,
+  staleInTable,
   withFailed,
   withFirstAlone,
   withStaleKept,
@@ -253,10 +254,7 @@ export class ServedLegs implements WatchedMirror {
     const recorded = this.#withLeaving;
     if (recorded === null || this.#disk?.needsTable !== 'lost-writes') return [];
     if (!this.isInSync && !this.#wasFoundStopped) return [];
-    const inTable = recorded.devices.slice(0, recorded.inTable);
-    return inTable.flatMap(({ staleSince, deviceNumber }) =>
-      staleSince === null ? [] : (deviceNumber ?? []),
-    );
+    return staleInTable(recorded);
   }
 
   get hasWaitingTable(): boolean {

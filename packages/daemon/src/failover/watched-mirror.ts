@@ -46,4 +46,6 @@ export interface WatchedMirror {
   failuresRecorded(isDrop?: boolean): void;
   /** The legs' letters were read, and call for no other table. `hasDead`: one of them is `D`. */
   lettersRead?(hasDead: boolean): void;
+  /** Has this leg dropped, though the kernel may show no failure. */
+  failLeg?(deviceNumber: string): void;
 }
