@@ -334,12 +334,12 @@ export class LegFollower {
     const unreachable = toDrop ?? (await this.probe(legs.used));
     const again = await this.#init.table.removeDuringResume();
     const what = `the other nodes use ${namesOf(legs.used)}, in this order`;
-    if (again === null) {
-      this.#keep(WRONG, false);
+    // The removal may outlast this daemon. The next one would take the table for an operator's choice.
+    this.#keep(WRONG, false);
+    if (again === null)
       return this.#logError(
         `MIRROR ${name} HAS A TABLE THAT MAY READ STALE DATA: ${what}; it gets their table`,
       );
-    }
     const why = toDrop === undefined ? 'this node cannot reach' : 'they cannot yet drop the failed leg';
     const next = unreachable.length > 0 ? `${why} ${namesOf(unreachable)}` : 'it is made again with those';
     this.#logError(`MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS: ${what}; ${next}`);
