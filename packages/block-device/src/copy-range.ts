@@ -30,7 +30,7 @@ export type CopyFailure =
   | { readonly kind: 'aborted' };
 
 export interface CopyJob {
-  /** All legs of the table. */
+  /** The legs to make equal. A source that is not among them is only read. */
   readonly legs: readonly LegIo[];
   /** Those that have all acknowledged data, in the order in which they are tried. */
   readonly sources: readonly LegIo[];
@@ -64,7 +64,10 @@ async function copyPart(job: CopyJob, range: Range): Promise<CopyFailure | null>
       continue;
     }
     const failure = await writeOthers(job, source, data, range.from);
-    if (failure === null) for (const leg of job.sources.slice(0, tried)) job.onRewritten(leg, source, range);
+    const rewritten = job.sources
+      .slice(0, failure === null ? tried : 0)
+      .filter((leg) => job.legs.includes(leg));
+    for (const leg of rewritten) job.onRewritten(leg, source, range);
     return failure;
   }
   if (range.length <= BLOCK_BYTES) return { kind: 'read', range, error };

@@ -159,6 +159,7 @@ class Daemon implements RunningDaemon {
       lastSeq,
     });
     const bytesPerSecond = (): number => settings.read().resyncRateMax ?? 0;
+    const copyLimits = new CopyLimits(bytesPerSecond);
     this.#readPaths = new ReadPaths({
       logs: this.#dispatcher.logs,
       openReadAccess: () => parts.readSite ?? openReadDevices(config.runtimeDir),
@@ -183,6 +184,7 @@ class Daemon implements RunningDaemon {
         lazyClear: () => settings.lazyClear,
         logger,
         allocateImage,
+        copyLimits,
         state: this.#state,
         reply: this.#dispatcher.replyLate,
         again,
@@ -227,7 +229,7 @@ class Daemon implements RunningDaemon {
         reply: replyLate,
         replyCount: lateCounts(sendLate),
         copies: {
-          limits: new CopyLimits(bytesPerSecond),
+          limits: copyLimits,
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
           openLegs: parts.legDevices?.open,

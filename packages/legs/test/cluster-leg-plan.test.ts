@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { legsForResync, planCopies } from '../src/cluster/copy-plan.js';
 import {
   type AheadFacts,
   copyOf,
@@ -219,6 +220,8 @@ describe('the first leg', () => {
     ['all legs in use are complete', {}, true, false],
     ['there is no directive', { directive: null }, false, false],
     ['a leg is being copied', { directive: directiveOf('ABc') }, false, true],
+    ['the daemon copies from two legs', { directive: directiveOf('ABc'), copiesByDaemon: true }, true, false],
+    ['the daemon copies from one leg', { directive: directiveOf('Ab'), copiesByDaemon: true }, false, true],
     ['the legs are left to the operator', { directive: { ...directiveOf('AB'), off: 'why' } }, false, true],
     ['a daemon is older', { reports: [older] }, false, true],
     ['the record may be outdated', { isUnsure: true }, false, true],
@@ -239,6 +242,39 @@ describe('the first leg', () => {
     ['AB', 'ab', false],
   ])('of %s is no source when %s has failed: %s', (text, failed, isLost) => {
     expect(losesFirst(directiveOf(text), [reportOf(legsOf(text), failed)])).toBe(isLost);
+  });
+
+  const planOf = (text: string, failed = '', isAhead = false) =>
+    planCopies(legsOf(text), {
+      ...well,
+      directive: directiveOf(text),
+      reports: [{ ...reportOf(legsOf(text), failed), isAhead }],
+    });
+  const names = (legs: readonly SharedLeg[] = []) => legs.map(({ name }) => name).join('');
+
+  it.each([
+    ['ABc', '', false, 'ab', true],
+    ['ABc', 'a', false, 'b', true],
+    ['ABc', 'ab', false, 'a', true],
+    ['ABc', '', true, 'a', false],
+    ['ABc', 'a', true, '', false],
+    ['AB', '', false, 'ab', false],
+    ['Ab', 'a', false, 'a', false],
+  ])(
+    'of %s, with "%s" failed and ahead %s, leaves the sources "%s"',
+    (text, failed, isAhead, ...expected) => {
+      const plan = planOf(text, failed, isAhead);
+      expect([names(plan.sources), plan.copiesBeforeReads]).toEqual(expected);
+    },
+  );
+
+  it.each([
+    ['a', 'b to bc'],
+    ['c', ' to '],
+    ['ab', ' to '],
+  ])('may miss a copy, and a stale leg may not: "%s" has failed a write', (failed, expected) => {
+    const chosen = legsForResync(planOf('ABc'), [...failed]);
+    expect(`${names(chosen?.sources)} to ${names(chosen?.legs)}`).toBe(expected);
   });
 });
 

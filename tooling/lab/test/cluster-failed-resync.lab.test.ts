@@ -16,7 +16,8 @@ it('writes go on with the first leg, on all nodes', async () => {
   );
   const onAll = <T>(act: (rig: Rig, index: number) => Promise<T>) => Promise.all(nodes.map(act));
   await onAll((rig) => rig.delay('b', 500));
-  // With 256 regions the resync takes minutes at that delay.
+  // Only the regions that programs wait for are copied.
+  await onAll((rig) => rig.singled.set({ resyncRateMax: 1 }));
   for (const rig of nodes)
     await rig.machine.dmCreate(
       'm',
@@ -31,6 +32,7 @@ it('writes go on with the first leg, on all nodes', async () => {
   expect(await nodes[0]?.look()).toBe('a b');
   await onAll((rig) => rig.failWrites('b'));
   await onAll((rig) => rig.becomes(/^a a/));
+  await onAll((rig) => rig.singled.set({ resyncRateMax: 0 }));
   await Promise.all(endLoads.map((end) => end()));
   await onAll((rig) => rig.heal('b'));
   await onAll((rig) => rig.becomes('a b in sync'));

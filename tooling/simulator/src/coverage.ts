@@ -75,6 +75,7 @@ export const SITUATIONS = [
   'leg came back stale',
   'region copied by the daemon',
   'fault during the resync after a power cut',
+  'fault during the rebuild of a third leg',
   'leg replaced',
   'power cut while a table is exchanged',
   'boot with a leg missing',

@@ -4,6 +4,7 @@ import { LOG_BUGS } from './dead-legs/log-bugs.js';
 import { READ_BUGS } from './dead-legs/read-bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
 import { LABEL_BUGS } from './labels/bugs.js';
+import { COPIER_BUGS } from './labels/copier-bugs.js';
 import { type Mutation, WITHOUT_WAIT } from './mutate.js';
 
 /** Older daemons clear regions while another daemon is away, and compare no legs after a node's death. */
@@ -361,4 +362,5 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...READ_BUGS,
   ...HOT_BUGS,
   ...LABEL_BUGS,
+  ...COPIER_BUGS,
 ];

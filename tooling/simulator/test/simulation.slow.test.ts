@@ -54,6 +54,13 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // clusterd is upgraded between its refusal of a table and the removal of that mirror.
+  3_977_717,
+  // The first leg dies during a cluster's rebuild of a third, while another node has leased the region of a read.
+  8_650_023,
+  8_650_208,
+  // The daemon of a core log restarts during a drop, and the remaining leg fails before the next table.
+  1_977_013,
   // The daemon dies while it stops a mirror that begins with a stale leg.
   1_950_573,
   // An open mirror gets a table without a complete leg.

@@ -246,7 +246,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     // The region is out of range, or there is no state at the moment: no reply (rule: silence, not a wrong
     // answer).
     if (this.replica.state === null || !(region < this.parameters.regionCount)) return;
-    const isInSync = this.replica.isInSync(region);
+    const isInSync = this.replica.steering.readsAnyLeg || this.replica.isInSync(region);
     if (!isInSync && this.replica.state.givenUp.get(region)) {
       // No reply until the image shows the region as dirty. The request is repeated then.
       if (!this.replica.imageShowsGivenUp) return;

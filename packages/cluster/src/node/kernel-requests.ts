@@ -78,19 +78,28 @@ export class KernelRequests {
     if (state === null || !core.operational || this.#lifecycle.mirrorState !== 'live') return;
     if (core.controls.defersWork) return;
     timeouts.asksForWork(nowMs);
-    core.controls.wasDeniedWork = core.controls.recoveryHolds.size > 0 && state.work.count > 0;
+    const { recoveryHolds, copiesByDaemon } = core.controls;
+    core.controls.wasDeniedWork = recoveryHolds.size > 0 && state.work.count > 0 && !copiesByDaemon;
     core.recovery.ask(state, nodeId, seq, port, effects, (entries) => core.submit(entries));
   }
 
   setRegionSync(region: number, inSync: boolean, seq: number, port: number, effects: ClusterEffects): void {
-    const { state, marks, timeouts, nodeId, nowMs } = this.#core;
-    if (state === null) return;
+    if (this.#core.state === null) return;
     if (!inSync) return this.#group.legFailed(region, seq, port, effects);
+    this.recovered(region);
+    effects.ack();
+  }
+
+  /** The region was copied. True if it is in sync now, and marked by this node. */
+  recovered(region: number): boolean {
+    const { state, marks, timeouts, nodeId, nowMs } = this.#core;
+    if (state === null) return false;
     timeouts.recovers(nowMs);
-    if (this.#core.recovery.done(state, nodeId, region)) marks.add(region);
+    const isInSync = this.#core.recovery.done(state, nodeId, region);
+    if (isInSync) marks.add(region);
     // Another node may wait for the end of this recovery, if the region was given up meanwhile.
     this.#core.announce(state.givenUp.get(region));
-    effects.ack();
+    return isInSync;
   }
 
   stopRecovery(effects: ClusterEffects): void {

@@ -14,6 +14,8 @@ const LEASE_IDLE_MS = 5000;
  * for others, and how long others wait for it.
  */
 export class RecoveryTimeouts {
+  /** Since the start of this process, the last resume and the last change of state. */
+  hasAskedForWork = false;
   #stopped: boolean;
   /** Since when a write waits and the kernel has not asked for work; −1 otherwise. */
   #idleSinceMs = -1;
@@ -43,6 +45,7 @@ export class RecoveryTimeouts {
   }
 
   asksForWork(nowMs: number): void {
+    this.hasAskedForWork = true;
     this.#idleSinceMs = -1;
     this.#leasesInherited = false;
     this.#lastWorkMs = nowMs;
@@ -58,12 +61,14 @@ export class RecoveryTimeouts {
   }
 
   resumes(): void {
+    this.hasAskedForWork = false;
     this.#stopped = false;
     this.#idleSinceMs = -1;
   }
 
   /** The state was replaced, and has leases that this daemon does not know. */
   inherits(nowMs: number): void {
+    this.hasAskedForWork = false;
     this.#leasesInherited = true;
     this.#lastWorkMs = nowMs;
   }
@@ -97,7 +102,7 @@ export class RecoveryTimeouts {
    */
   dropIdleLeases(leases: readonly number[], recovery: Recovery, nowMs: number): Entry[] {
     if (leases.length === 0 || recovery.handedOut >= 0 || recovery.recovered.size > 0) return [];
-    if (nowMs < this.#lastWorkMs + LEASE_IDLE_MS) return [];
+    if (recovery.copying.size > 0 || nowMs < this.#lastWorkMs + LEASE_IDLE_MS) return [];
     this.#lastWorkMs = nowMs;
     return this.#leasesInherited ? regionEntries(EntryType.FAILED, leases) : [entry(EntryType.RELEASE)];
   }

@@ -25,6 +25,10 @@ export class Recovery {
   readonly recovered = new Set<number>();
   /** Grows with each change of {@link recovered}, so that the owner of a copy need not compare. */
   revision = 0;
+  /** Regions that the daemon is writing (`DaemonCopies`). No lease is given back meanwhile. */
+  readonly copying = new Set<number>();
+  /** This node has left the group's state since those copies began. */
+  areCopiesVoid = false;
   #toAnnounce: number[] = [];
   /** Leases that this node has given back because the regions were given up. The state still has them. */
   readonly #givenBack = new Set<number>();
@@ -38,10 +42,17 @@ export class Recovery {
   #preferred = -1;
   #waiters: { seq: number; port: number }[] = [];
   readonly #holds: ReadonlySet<string>;
+  readonly #isDaemonCopying: () => boolean;
 
-  /** `holds`: no further region is handed out while this set is not empty. */
-  constructor(holds: ReadonlySet<string> = new Set()) {
+  /** No further region is handed out while `holds` is not empty, or the daemon copies. */
+  constructor(holds: ReadonlySet<string> = new Set(), isDaemonCopying: () => boolean = () => false) {
     this.#holds = holds;
+    this.#isDaemonCopying = isDaemonCopying;
+  }
+
+  /** A LEASE or RELEASE of this node is on its way. */
+  get isLeasing(): boolean {
+    return this.#leaseNumber !== 0 || this.#releaseNumber !== 0;
   }
 
   get isHeld(): boolean {
@@ -67,6 +78,7 @@ export class Recovery {
     effects: ClusterEffects,
     submit: Submit,
   ): void {
+    if (this.#isDaemonCopying()) return effects.pair(this.handedOut < 0 ? 0 : 1, Math.max(this.handedOut, 0));
     if (this.isHeld) return this.#deny(state, nodeId, effects, submit);
     const region = this.#next(state, nodeId);
     if (region >= 0) {
@@ -84,9 +96,32 @@ export class Recovery {
   /** Ends the region under way, and gives the other leases back: a suspend of another node would wait. */
   #deny(state: ReplicatedState, nodeId: number, effects: ClusterEffects, submit: Submit): void {
     if (this.handedOut >= 0) return effects.pair(1, this.handedOut);
-    if (this.#releaseNumber === 0 && (state.nodes.get(nodeId)?.leases.length ?? 0) > 0)
+    if (this.#releaseNumber === 0 && this.#mayRelease(state, nodeId))
       this.releases(submit([entry(EntryType.RELEASE)]));
     effects.pair(0, 0);
+  }
+
+  /** This node's message `number` asks for leases. */
+  leases(number: number): void {
+    this.#leaseNumber = number;
+  }
+
+  /** The leased regions whose copy may begin. */
+  uncopied(state: ReplicatedState, nodeId: number): number[] {
+    if (this.#releaseNumber !== 0) return [];
+    const leases = state.nodes.get(nodeId)?.leases ?? [];
+    return leases.filter((region) => region !== this.handedOut && this.#isUncopied(state, region));
+  }
+
+  #isUncopied(state: ReplicatedState, region: number): boolean {
+    return !this.recovered.has(region) && !this.copying.has(region) && state.work.get(region);
+  }
+
+  /** The daemon has stopped writing the region. */
+  endCopy(state: ReplicatedState | null, nodeId: number, region: number): void {
+    this.copying.delete(region);
+    if (this.copying.size === 0) this.areCopiesVoid = false;
+    if (state?.givenUp.get(region) === true) this.#giveBack(state, nodeId);
   }
 
   /** This node's message `number` gives all leases back: no region is handed out any more. */
@@ -102,7 +137,8 @@ export class Recovery {
     if (number === this.#releaseNumber) this.#releaseNumber = 0;
     if (number !== this.#leaseNumber) return;
     this.#leaseNumber = 0;
-    this.#answer(this.#next(state, nodeId), effects);
+    // A write may pass while a region is handed out, so only a kernel that waits gets one.
+    if (this.#waiters.length > 0) this.#answer(this.#next(state, nodeId), effects);
   }
 
   /** No node recovers a region that was given up. Writes wait until this kernel has stopped copying it. */
@@ -111,6 +147,7 @@ export class Recovery {
     for (const region of this.#givenBack) if (!leases.includes(region)) this.#givenBack.delete(region);
     for (const region of leases) {
       if (state.work.get(region) || region === this.handedOut || this.#givenBack.has(region)) continue;
+      if (this.copying.has(region)) continue;
       this.#givenBack.add(region);
       this.#toAnnounce.push(region);
     }
@@ -159,7 +196,11 @@ export class Recovery {
   stop(state: ReplicatedState | null, nodeId: number, effects: ClusterEffects): boolean {
     this.handedOut = -1;
     this.#answer(-1, effects);
-    return (state?.nodes.get(nodeId)?.leases.length ?? 0) > 0;
+    return !this.#isDaemonCopying() && this.#mayRelease(state, nodeId);
+  }
+
+  #mayRelease(state: ReplicatedState | null, nodeId: number): boolean {
+    return this.copying.size === 0 && (state?.nodes.get(nodeId)?.leases.length ?? 0) > 0;
   }
 
   /**
@@ -177,6 +218,7 @@ export class Recovery {
    * state decides which of them count.
    */
   announceAgain(): void {
+    this.areCopiesVoid = this.copying.size > 0;
     this.#leaseNumber = 0;
     this.#toAnnounce = [...this.recovered];
   }
@@ -199,9 +241,9 @@ export class Recovery {
     this.announceAgain();
   }
 
-  /** Regions that the kernel may be recovering, or has recovered without the group knowing. */
+  /** Regions that this node may be recovering, or has recovered without the group knowing. */
   get underWay(): number[] {
-    return this.handedOut < 0 ? [...this.recovered] : [...this.recovered, this.handedOut];
+    return [...this.recovered, ...this.copying, ...(this.handedOut < 0 ? [] : [this.handedOut])];
   }
 
   /**
@@ -210,8 +252,7 @@ export class Recovery {
    */
   forget(effects: ClusterEffects): void {
     for (const region of this.recovered) this.#unrecover(region);
-    this.#toAnnounce = [];
-    this.#leaseNumber = 0;
+    this.announceAgain();
     this.#answer(-1, effects);
   }
 
@@ -226,8 +267,9 @@ export class Recovery {
 
   #next(state: ReplicatedState, nodeId: number): number {
     if (this.handedOut >= 0 || this.#releaseNumber !== 0 || this.isHeld) return this.handedOut;
+    if (this.#isDaemonCopying()) return -1;
     const leases = state.nodes.get(nodeId)?.leases ?? [];
-    const free = (region: number) => !this.recovered.has(region) && state.work.get(region);
+    const free = (region: number) => this.#isUncopied(state, region);
     const chosen = leases.includes(this.#preferred) && free(this.#preferred) ? this.#preferred : undefined;
     this.handedOut = chosen ?? leases.find(free) ?? -1;
     return this.handedOut;

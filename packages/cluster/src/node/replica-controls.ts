@@ -28,6 +28,10 @@ export class ReplicaControls {
    * may read any leg then, so each must have every acknowledged write.
    */
   writesAllLegs = false;
+  /** Every leg has every acknowledged write. So the kernel may read any leg of a region that is out of sync. */
+  readsAnyLeg = false;
+  /** The kernel gets no region to recover, because the daemon copies (`Replica.copies`). */
+  copiesByDaemon = false;
   /** RESUME is not answered, so no I/O of that table begins. */
   holdsResume = false;
   /** The same for a kernel that has reconnected: its RESUME is answered, and its queries wait. */

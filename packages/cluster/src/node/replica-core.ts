@@ -40,7 +40,7 @@ export class ReplicaCore {
   readonly marks: HeldMarks;
   readonly commits = new Commits();
   readonly controls = new ReplicaControls();
-  readonly recovery = new Recovery(this.controls.recoveryHolds);
+  readonly recovery = new Recovery(this.controls.recoveryHolds, () => this.controls.copiesByDaemon);
   readonly lostWrites: LostWrites;
   readonly timeouts: RecoveryTimeouts;
   readonly kernelView: KernelView;

@@ -7,6 +7,7 @@ import type { ImageWriter } from '../image/image-writer.js';
 import type { MirrorState } from '../kept/kept-replica.js';
 import type { Member } from '../membership/member.js';
 import type { Geometry } from '../membership/messages.js';
+import { DaemonCopies } from './daemon-copies.js';
 import { HotMarks } from './hot-marks.js';
 import { IoCompletions } from './io-completions.js';
 import { KernelRequests } from './kernel-requests.js';
@@ -33,6 +34,7 @@ export class Replica {
   /** The switches by which the daemon controls this replica. */
   readonly steering: ReplicaControls;
   readonly hot: HotMarks;
+  readonly copies: DaemonCopies;
   readonly image: ImageWriter | null;
   /** `major:minor` of the log device; null for core logs. */
   readonly deviceNumber: string | null;
@@ -56,6 +58,7 @@ export class Replica {
     this.hot = new HotMarks(this.#core, this.#lifecycle);
     this.#group = new Participation(this.#core, this.#lifecycle, this.geometry);
     this.#requests = new KernelRequests(this.#core, this.#lifecycle, this.#group);
+    this.copies = new DaemonCopies(this.#core, this.#lifecycle, this.#requests);
     this.#io = new IoCompletions(this.#core, this.#lifecycle, this.#group);
   }
 

@@ -74,6 +74,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     replyPair: latePairs(send),
     replyCount: lateCounts(send),
     onTickNeeded,
+    copyLimits: daemon.copyLimits,
     onReloadNeeded: (host) => reloader?.want(host),
     onReloadUrgent: (host) => reloader?.resetDelay(host),
     onIsolated: (uuid) => void daemon.stopDirectReads(uuid),
@@ -92,6 +93,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],
         isReloading: () => reloader?.isReloading(host) === true,
+        canCopy: () => host.table?.copier?.isAble === true,
         stopDirectReads: () => daemon.stopDirectReads(host.uuid),
         logger,
       });

@@ -4,6 +4,7 @@ import type { LazyClearOptions } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
 import type { DaemonConfig } from '../config/schema.js';
 import type { LateReply } from '../requests/served.js';
+import type { CopyLimits } from '../resync/copy-limits.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 import type { LogKind } from './log-factory.js';
 
@@ -14,6 +15,7 @@ export interface ClusterDaemon {
   readonly lazyClear: () => LazyClearOptions;
   readonly logger: Logger;
   readonly allocateImage: (bytes: number) => Uint8Array;
+  readonly copyLimits: CopyLimits;
   /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   readonly reply: LateReply;

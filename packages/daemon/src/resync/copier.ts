@@ -18,8 +18,9 @@ import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, ServedCopier } from '../requests/served.js';
 import type { CopyLimits } from './copy-limits.js';
 import { CopyReport } from './copy-report.js';
-import { CopyRuns, type OpenLegs, type Run } from './copy-runs.js';
+import { CopyRuns } from './copy-runs.js';
 import { OnDemand } from './on-demand.js';
+import type { OpenLegs, Run } from './running-copies.js';
 import type { LegTraffic } from './write-drain.js';
 
 /** What the copiers of one daemon share. */

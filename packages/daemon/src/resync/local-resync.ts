@@ -25,6 +25,7 @@ import { wakeMirror } from '../devices/wake-mirror.js';
 import type { ServedLegs } from '../failover/served-legs.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
+import { openAnyLegs } from './open-legs.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
 const LEARN_MS_MAX = 5000;
@@ -188,14 +189,7 @@ export class LocalResync {
     const open = this.#init.openLegs ?? openLegs;
     const places = await this.#findLegs();
     if (places === null) return null;
-    try {
-      return await open(places);
-    } catch (error) {
-      if (!mayLackLegs) throw error;
-      const openOne = (place: LegPlace) =>
-        open([place]).catch((cause: unknown) => [failingLeg(place, cause)]);
-      return (await Promise.all(places.map(openOne))).flat();
-    }
+    return mayLackLegs ? openAnyLegs(open, places) : open(places);
   }
 
   async #findLegs(): Promise<readonly LegPlace[] | null> {
@@ -208,12 +202,6 @@ export class LocalResync {
     if (found !== null) return describes(recorded, found) ? places : null;
     return places !== null && !mirror.acknowledgesFailed && (await mayWriteLegs(places)) ? places : null;
   }
-}
-
-/** Stands in for a leg that cannot be opened. */
-function failingLeg(place: LegPlace, error: unknown): LegIo {
-  const fail = () => Promise.reject(error);
-  return { place, read: fail, write: fail, close: async () => {} };
 }
 
 const hasMetFailure = ({ counters, log }: Served): boolean =>

@@ -1,6 +1,6 @@
 import { withTimeout } from '@dmlog/base';
 import { ResyncMode, type ResyncState } from '@dmlog/legs/internal';
-import type { OpenLegs } from './copy-runs.js';
+import type { OpenLegs } from './running-copies.js';
 
 /** All I/O of the mirror waits for the record, and so does the reload that drops a failed leg. */
 const RECORD_MS_MAX = 2000;

@@ -223,12 +223,23 @@ export interface AheadFacts {
    * The record may be outdated, or this node's kernel was answered by a daemon that followed no directives.
    */
   readonly isUnsure: boolean;
+  /** This node's daemon can give a region to the stale legs before its kernel uses that region. */
+  readonly copiesByDaemon?: boolean;
 }
 
-/** Kernels can write given-up regions on all legs: each leg has all data, and each daemon does the same. */
-export function mayWriteAll({ directive, reports, isUnsure }: AheadFacts): boolean {
-  if (directive?.legs == null || directive.off !== null || isUnsure) return false;
-  return !isCopying(directive.legs) && reports.every(({ isAhead }) => isAhead === false);
+/** The legs, if each that is recorded as complete has all acknowledged data. */
+export function trustedLegs({ directive, reports, isUnsure }: AheadFacts): SharedLegs | null {
+  if (directive === null || directive.off !== null || isUnsure) return null;
+  return reports.every(({ isAhead }) => isAhead === false) ? directive.legs : null;
+}
+
+/**
+ * Kernels can write given-up regions on all legs: each leg has all data or gets it first, and each daemon does the
+ * same. If only the first leg is complete, nothing is lost by writing it alone.
+ */
+export function mayWriteAll(facts: AheadFacts): boolean {
+  const legs = trustedLegs(facts);
+  return legs !== null && (!isCopying(legs) || (facts.copiesByDaemon === true && trustsOthers(legs)));
 }
 
 /**

@@ -1,4 +1,3 @@
-import { isCopying } from '@dmlog/log/internal';
 import type { Disk } from './disk.js';
 import type { Host } from './host.js';
 import type { LegOperator } from './operator.js';
@@ -212,12 +211,8 @@ export class LegFaults {
     const { disks, ledger, hosts, operator } = this.#site;
     if (ledger.isEveryLegComplete) return true;
     const record = hosts[0]?.record;
-    // While dirty regions are copied, a cluster writes no leg alone.
-    const isShared =
-      this.#site.parameters.logFaultRate === 0 &&
-      this.#site.parameters.clustered &&
-      record != null &&
-      !isCopying(record);
+    // While regions are copied, a cluster writes no leg alone.
+    const isShared = this.#site.parameters.logFaultRate === 0 && this.#site.parameters.clustered;
     const isSource = (other: Disk, { kernel: { live }, mapper, turns }: Host): boolean => {
       const at = mapper.table?.paths.findIndex((path) => path.disk === other) ?? -1;
       return (

@@ -6,6 +6,7 @@ import type { Ground } from '../ground.js';
 import { type Bio, FLUSH } from '../kernel/bio.js';
 import { Kernel } from '../kernel/kernel.js';
 import type { MirrorIo } from '../kernel/mirror.js';
+import { RegionState } from '../kernel/region-hash.js';
 import { bootKernel } from '../kernel/shared.js';
 import type { Thread } from '../kernel/thread.js';
 import type { BlockWrite, LogDisk } from '../log-disk.js';
@@ -211,10 +212,18 @@ export class Host implements System, MirrorIo {
     if (ok) {
       this.coverage.saw(bio.isWrite ? 'write acknowledged' : 'read checked');
       if (bio.isWrite) ledger.checkRecord(this.logDisk, disks);
-    } else if (ledger.faultCount <= 1 && parameters.handlesErrors)
+    } else if (
+      ledger.faultCount - (this.#isFirstLegOnly(bio) ? 0 : ledger.survivedCount) <= 1 &&
+      parameters.handlesErrors
+    )
       throw new SimulationFailure('I/O', `${describeBio(bio)} ended with an error after a single fault`, {
         node: this.nodeId,
       });
+  }
+
+  /** After a failed write the kernel reads that region from its first leg, and does not ask the log. */
+  #isFirstLegOnly({ region, isWrite }: Bio): boolean {
+    return !isWrite && this.kernel.live?.hash.lookup(region)?.state === RegionState.NOSYNC;
   }
 
   /** An fsync that fails now would hang the mirror for ever. That is too rare to wait for. */

@@ -18,6 +18,8 @@ export class Ledger {
   faultCount = Number.POSITIVE_INFINITY;
   /** Of those, the ones that harm no leg: power cuts, and deaths of the daemon. */
   harmlessCount = 0;
+  /** Of those, the ones after which the mirror has a leg to spare again. */
+  survivedCount = 0;
   /** The daemon has seen all legs in sync, and so can tell which of them falls behind. */
   wasWhole = false;
   /** All nodes have noted that the log device is right about the first leg only. */
@@ -76,7 +78,7 @@ export class Ledger {
   /** All these disks work, are in every table, and are in sync on the log device. */
   sawWhole(disks: readonly Disk[], hasTableSeenFault: boolean): void {
     this.faultCount = 0;
-    this.harmlessCount = 0;
+    this.harmlessCount = this.survivedCount = 0;
     if (!hasTableSeenFault) this.failedSinceWhole.clear();
     this.#isUnharmed = !hasTableSeenFault;
     this.wasWhole = true;

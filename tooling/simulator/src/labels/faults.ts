@@ -42,6 +42,12 @@ export class LabelFaults {
       harm.sound.length > 0 && hosts.some(({ mapper }) => mapper.table?.paths.some(({ works }) => !works));
     if (parameters.dropFaultRate > 0 && isDropDue() && random.chance(parameters.dropFaultRate))
       return 'loseState';
+    if (parameters.rebuildFaultRate > 0) {
+      if (ledger.faultCount === 0 && random.chance(parameters.rebuildFaultRate))
+        return random.pick(['cutPath', 'unplug', 'replace']);
+      if (this.#isRebuilding && random.chance(parameters.rebuildFaultRate)) return this.#drawForRebuild();
+      if (harm.sound.length > 0 && ledger.faultCount <= 2 && !random.chance(COLD_CHANCE)) return null;
+    }
     const isCold = hosts.every(({ mapper }) => mapper.routes?.isHot !== true);
     if (parameters.waitsForHeat && isCold && harm.sound.length > 1 && !random.chance(COLD_CHANCE))
       return null;
@@ -49,6 +55,26 @@ export class LabelFaults {
     const aimed = hosts.some(({ diskIo }) => diskIo.isWriting) ? parameters.aimedFaultRate : 0;
     const rate = parameters.faultRate * (isBusy ? BUSY_FACTOR : 1) + aimed;
     return random.chance(rate) ? random.pick(parameters.labelFaults) : null;
+  }
+
+  /** Every table has all legs, they work, and two of them were never harmed. */
+  get #isRebuilding(): boolean {
+    const { hosts, harm, legs } = this.#site;
+    const isLive = ({ mapper, kernel }: LabelHost): boolean =>
+      mapper.isOpen &&
+      !mapper.isBusy &&
+      kernel.live?.inSync === false &&
+      !kernel.live.legFailure &&
+      legs.every((disk) => disk.worksForAll && mapper.table?.paths.some((path) => path.disk === disk));
+    return harm.sound.length > 1 && harm.sound.length < legs.length && hosts.every(isLive);
+  }
+
+  /** The mirror has survived the fault that caused the rebuild, and must hide the next one too. */
+  #drawForRebuild(): LabelFault {
+    const { random, ledger, coverage, parameters } = this.#site;
+    if (ledger.faultCount === 1) ledger.survivedCount = 1;
+    coverage.saw('fault during the rebuild of a third leg');
+    return random.pick(['cutPath', 'unplug', 'destroy', random.pick(parameters.labelFaults)]);
   }
 
   async happen(name: LabelFault): Promise<void> {

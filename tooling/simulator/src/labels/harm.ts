@@ -16,7 +16,7 @@ export class Harm {
   #sound: readonly Disk[] = [];
   /** A leg has come back or was added. */
   #mayRebuild = false;
-  /** The kernel may write the first leg alone: during a cluster's rebuild, or once a rebuild's target has failed. */
+  /** On one machine the kernel may write the first leg alone once a rebuild's target has failed. */
   #isFirstAlone = false;
   readonly #isClustered: boolean;
 
@@ -43,11 +43,10 @@ export class Harm {
   hit(disk: Disk): void {
     const isTarget = this.#mayRebuild && !this.#sound.includes(disk);
     this.#sound = this.soundWithout(disk);
-    this.#isFirstAlone ||= isTarget;
+    this.#isFirstAlone ||= isTarget && !this.#isClustered;
   }
 
   noteRebuild(): void {
     this.#mayRebuild = true;
-    this.#isFirstAlone ||= this.#isClustered;
   }
 }

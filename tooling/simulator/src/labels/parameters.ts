@@ -36,6 +36,8 @@ export interface LabelParameters extends LegParameters {
   readonly reloadFaultRate: number;
   /** Chance per step that the state is lost while a table has a leg that does not work. */
   readonly dropFaultRate: number;
+  /** Chance per step of a fault while all legs work and one is being rebuilt. */
+  readonly rebuildFaultRate: number;
   /** Programs write much, and most faults wait until an extent is hot. */
   readonly waitsForHeat: boolean;
   /** Only the daemon of a whole mirror loses its state, and no fault follows until the mirror is whole again. */
@@ -57,6 +59,9 @@ const losesStates = (seed: number): boolean =>
 /** These seeds have three legs, and lose the state while a leg is being dropped. */
 const meetsDrops = (seed: number): boolean => seed > 7_650_000 && seed <= 7_660_000;
 
+/** These seeds have three legs and slow rebuilds, and aim their faults at those. */
+const meetsRebuilds = (seed: number): boolean => seed > 8_650_000 && seed <= 8_700_000;
+
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
 
@@ -67,7 +72,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   const regionCount = random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off.
   const directNodeIds = random.chance(0.85) ? nodeIds : [];
-  const waitsForHeat = directNodeIds.length > 0 && random.chance(0.35);
+  const waitsForHeat = directNodeIds.length > 0 && random.chance(0.35) && !meetsRebuilds(seed);
   const weighted = (name: LabelFault): LabelFault[] => Array(random.pick([0, 0, 1, 2])).fill(name);
   return {
     ...{ kind: 'disk', clustered, nodeIds, regionCount, handlesErrors: true },
@@ -78,7 +83,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
       lengthSectors: regionCount * REGION_SECTORS,
       regionSectors: REGION_SECTORS,
     },
-    legCount: random.pick(meetsDrops(seed) ? [3, 3, 3] : [2, 2, 3]),
+    legCount: random.pick(meetsDrops(seed) || meetsRebuilds(seed) ? [3, 3, 3] : [2, 2, 3]),
     hotRegions: [...new Set(Array.from({ length: regionCount }, () => random.below(regionCount)))],
     witness: random.pick(clustered ? ['device', 'none'] : ['device', 'device', 'file', 'file', 'none']),
     oldDataChance: random.pick([0, 0, 0.5, 1]),
@@ -89,8 +94,8 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
       regionsMax: random.pick([2, 1000]),
     },
     logWriteMsMax: random.pick([1, 10, 60]),
-    legWriteMsMax: clustered ? 0 : random.pick([0, 30, 300]),
-    resyncRateMax: random.pick([0, 0, REGION_BYTES]),
+    legWriteMsMax: clustered ? ([0, 30, 300][seed % 3] as number) : random.pick([0, 30, 300]),
+    resyncRateMax: random.pick([0, meetsRebuilds(seed) ? REGION_BYTES : 0, REGION_BYTES]),
     steps: steps ?? fullStepsOf(clustered),
     load: waitsForHeat ? 0.2 : random.pick([0.02, 0.05, 0.15]),
     waitsForHeat,
@@ -100,9 +105,10 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
       { reads: 0.1, fsyncs: 0.1 },
     ]),
     faultRate: random.pick([0.001, 0.002, 0.005]) / (clustered ? 3 : 1),
-    aimedFaultRate: random.pick([0, 0.005, 0.02]),
+    aimedFaultRate: random.pick(meetsRebuilds(seed) ? [0, 0, 0] : [0, 0.005, 0.02]),
     reloadFaultRate: meetsReloads(seed) ? 0.03 : 0,
     dropFaultRate: meetsDrops(seed) ? 0.01 : 0,
+    rebuildFaultRate: meetsRebuilds(seed) ? 0.005 : 0,
     labelFaults: [
       ...(meetsReloads(seed) ? (['replace', 'replace', 'reload', 'reload'] as const) : []),
       ...(losesStates(seed) ? (['loseState', 'loseState'] as const) : []),

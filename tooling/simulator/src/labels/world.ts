@@ -241,7 +241,7 @@ export class LabelWorld implements FaultSite {
     if (ledger.faultCount === 0 || hasSeenFault || this.#isWitnessReturning()) return;
     this.story?.('the mirror is whole');
     this.coverage.saw('labelled mirror seen whole');
-    ledger.faultCount = 0;
+    ledger.faultCount = ledger.survivedCount = 0;
     ledger.isStateLost = false;
     this.harm.sawWhole(legs);
   }

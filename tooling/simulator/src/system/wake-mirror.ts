@@ -2,8 +2,8 @@
 import { REGION_SECTORS } from '../parameters.js';
 import { caller } from './system.js';
 
-export async function wakeMirror(_uuid: string, _legs: readonly string[], sector: number): Promise<void> {
+export async function wakeMirror(_uuid: string, legs: readonly string[], sector: number): Promise<void> {
   const process = caller();
-  await process.later(() => process.system.readMirror(sector / REGION_SECTORS));
+  await process.later(() => legs.length > 0 && process.system.readMirror(sector / REGION_SECTORS));
   await process.later(() => {});
 }

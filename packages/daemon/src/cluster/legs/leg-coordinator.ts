@@ -5,6 +5,7 @@ import { Topic } from '@dmlog/cluster/internal';
 import type { FlapState } from '@dmlog/legs';
 import {
   type AheadFacts,
+  type CopyPlan,
   type Directive,
   directiveKey,
   isCopying,
@@ -16,6 +17,7 @@ import {
   losesFirst,
   mayWriteAll,
   namesOf,
+  planCopies,
   type Report,
   recordedOf,
   type SharedLeg,
@@ -29,7 +31,7 @@ import type { RuntimeRecord } from '../../state/runtime-record.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
 import type { NodeDevices } from './node-devices.js';
-import { LACKS_HANDLE_ERRORS, OwnTable } from './own-table.js';
+import { LACKS_HANDLE_ERRORS, OwnTable, type TablePlace } from './own-table.js';
 import { TaskRunner } from './task-runner.js';
 
 const HOLD = 'legs';
@@ -47,6 +49,8 @@ export interface LegCoordinatorInit {
   readonly unfenced: () => readonly number[];
   /** Whether clusterd is reloading this table. */
   readonly isReloading: () => boolean;
+  /** Whether the daemon can copy for this node's table. Absent: no. */
+  readonly canCopy?: () => boolean;
   /** Resolves when no read of the mirror reaches a leg directly. */
   readonly stopDirectReads?: () => Promise<void>;
   readonly logger: Logger;
@@ -60,6 +64,8 @@ export interface LegCoordinatorInit {
 export class LegCoordinator {
   /** Null while this node has no valid directive. */
   directive: Directive | null = null;
+  /** Null while the daemon must not copy. */
+  copyPlan: CopyPlan | null = null;
   /** By node. */
   readonly reports = new Map<number, Report>();
   readonly devices: NodeDevices;
@@ -210,6 +216,24 @@ export class LegCoordinator {
     this.#wake();
   }
 
+  /** Call it when `canCopy` has changed. */
+  review(): void {
+    this.#wake();
+  }
+
+  /** `major:minor` of the legs of this node's table. Empty: it is suspended or gone. Never rejects. */
+  async liveLegs(): Promise<string[]> {
+    const table = await this.#table.read(this.#follower.expected).catch(() => null);
+    if (table === null || table.device.state === 'busy') return [];
+    return table.legs.flatMap(({ deviceNumber }) => deviceNumber ?? []);
+  }
+
+  /** See `OwnTable.places`. */
+  async tablePlaces(): Promise<TablePlace[] | null> {
+    const legs = this.#lastWithLegs?.legs;
+    return legs == null ? null : this.#table.places(this.#follower.expected, legs);
+  }
+
   /** See `LegFollower.readLastLetters`. Never rejects. */
   async readLastLetters(): Promise<void> {
     await this.#follower.readLastLetters().catch(() => {});
@@ -313,7 +337,8 @@ export class LegCoordinator {
     follower.afterStep();
     const directive = this.#receiveNotes();
     const isAgreed = this.#log.agreed !== null;
-    restrictWrites(this.#init.host.replica, follower, {
+    if (directive !== null) steering.copiesByDaemon = this.isOn && this.#init.canCopy?.() === true;
+    const facts = restrictWrites(this.#init.host.replica, follower, {
       directive,
       reports: [...this.reports.values()],
       isAgreed,
@@ -329,9 +354,11 @@ export class LegCoordinator {
     // A table with other legs would copy in another direction, or leave a leg out.
     steering.defersWork = directive === null && follower.followed !== null;
     const isOther = key !== null && (follower.followed ?? key) !== key;
-    if (follower.isRefused || this.#isRemoved || isOther || losesFirst(directive, this.#allReports))
-      steering.recoveryHolds.add(HOLD);
+    const lacksSource = !steering.copiesByDaemon && losesFirst(directive, this.#allReports);
+    if (follower.isRefused || this.#isRemoved || isOther || lacksSource) steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
+    const legs = steering.copiesByDaemon && this.followsDirective ? directive?.legs : null;
+    this.copyPlan = legs == null ? null : planCopies(legs, { ...facts, reports: this.#allReports });
     this.#keepTicking();
     const wantsStep = this.#leader?.wantsStep === true;
     if (this.#leader !== null) this.#leader.wantsStep = false;
@@ -543,7 +570,7 @@ function restrictWrites(
   replica: Replica,
   follower: LegFollower,
   { directive, reports, isAgreed }: GroupView,
-): void {
+): AheadFacts {
   const { state, steering, image, mirror, isReturning, parameters } = replica;
   const { followed, report } = follower;
   // Every daemon that serves a labelled mirror follows directives.
@@ -554,6 +581,7 @@ function restrictWrites(
     directive,
     reports,
     isUnsure: isInherited || image?.outage.isOutdated === true,
+    copiesByDaemon: steering.copiesByDaemon,
   };
   const wasAhead = report.isAhead === true;
   report.isAhead = state === null ? wasAhead : isFirstAhead(wasAhead, facts);
@@ -563,4 +591,6 @@ function restrictWrites(
   steering.failsFlush = follower.missesLeg(directiveKey(directive));
   // A write to one leg would need no FLUSH.
   steering.writesAllLegs = writesAll || steering.failsFlush;
+  steering.readsAnyLeg = !report.isAhead && mayWriteAll({ ...facts, copiesByDaemon: false });
+  return facts;
 }

@@ -1,5 +1,5 @@
 import { withTimeout } from '@dmlog/base';
-import type { NamedLeg } from '@dmlog/block-device/internal';
+import type { LegPlace, NamedLeg } from '@dmlog/block-device/internal';
 import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg, withLegs } from '@dmlog/device-mapper';
 import {
   acknowledgesWithout,
@@ -45,6 +45,9 @@ export interface SeenTable {
   /** Why clusterd cannot reload such a table safely. */
   readonly whyUnsupported: string | null;
 }
+
+/** Where this node's table has a leg of the group. */
+export type TablePlace = LegPlace & { readonly identity: string; readonly isPulled: boolean };
 
 /** What is known of a table without reading it. */
 export interface ExpectedLegs {
@@ -125,6 +128,18 @@ export class OwnTable {
     const isLabelled = this.#devices.labelled !== undefined;
     const isGuessed = isLabelled && !wasVerified && legs.some(({ isPulled }) => isPulled);
     return { device, legs, repeatsLeg: places.size < legs.length, isLabelled, isGuessed, whyUnsupported };
+  }
+
+  /** The devices that the live table holds for these legs. Null: it has other legs, or is gone. */
+  async places(expected: ExpectedLegs, legs: SharedLegs): Promise<TablePlace[] | null> {
+    const table = await this.read(expected);
+    if (table === null || fitOf(table, legs) !== 'same') return null;
+    const { lines } = table.device;
+    const held = legsIn(lines[lineOf(lines, this.#uuid)] ?? '');
+    return legs.used.map(({ identity, name }, at) => {
+      const { device: deviceNumber, offsetSectors } = held[at] as TableLeg;
+      return { identity, name, deviceNumber, offsetSectors, isPulled: table.legs[at]?.isPulled === true };
+    });
   }
 
   #found(identity: string, deviceNumber: string): void {

@@ -40,10 +40,7 @@ export class SharedReads implements DirectReads {
     if (directive.off !== null) return unsure(directive.off);
     if (recorded === null || !coordinator.followsDirective) return unsure('its table is changing');
     if (coordinator.mayHaveFailedLeg) return verdictOf(recorded, 'a leg has failed');
-    return verdictOf(
-      recorded,
-      replica.steering.writesAllLegs ? null : 'a node may write the first leg alone',
-    );
+    return verdictOf(recorded, replica.steering.readsAnyLeg ? null : 'a node may write the first leg alone');
   }
 
   /** Other nodes may write the blocks. So the group has a kernel copy their regions, from the first leg. */

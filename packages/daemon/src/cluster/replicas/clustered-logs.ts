@@ -112,7 +112,7 @@ export class ClusteredLogs implements LogKind {
       store: opened?.store ?? null,
       legs: opened?.legs ?? null,
       lookup: new NameLookup(name.uuid, init.findName, this.#parts.logger),
-      replies: this.#parts,
+      parts: this.#parts,
       onDiscard: () => {
         if (host.logCount === 0) this.#forget(host, true);
       },

@@ -5,12 +5,14 @@ import type { LabelledLegs } from '../../devices/opened-store.js';
 import type { IoTable } from '../../logs/device-io.js';
 import type { Reloadable } from '../../logs/reloader.js';
 import type { LateReply, Served } from '../../requests/served.js';
+import type { CopyLimits } from '../../resync/copy-limits.js';
 import type { RuntimeState } from '../../state/runtime-state.js';
 import type { Fencing } from '../fencing/fencing.js';
 import type { FenceGate } from '../fencing/gate.js';
 import type { LegHost } from '../legs/follower.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
+import type { SharedCopier } from '../resync/shared-copier.js';
 
 /** The services that all replicas of a daemon share. */
 export interface ClusterParts {
@@ -21,6 +23,7 @@ export interface ClusterParts {
   /** The present settings, for a new log. */
   readonly lazyClear: () => LazyClearOptions;
   readonly allocateImage: (bytes: number) => Uint8Array;
+  readonly copyLimits: CopyLimits;
   /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   readonly reply: LateReply;
@@ -44,7 +47,7 @@ export interface ClusterParts {
   readonly fencing: Fencing | null;
   /** For a replica with a log device. Null: its legs are left to the operator. */
   readonly coordinatorOf: (
-    host: LegHost & Reloadable & { readonly fence: FenceGate | null },
+    host: LegHost & Reloadable & { readonly fence: FenceGate | null; readonly table: HostedLog | null },
     logDevice: string,
     labelled?: LabelledLegs,
   ) => LegCoordinator | null;
@@ -62,4 +65,5 @@ export interface HostedLog extends IoTable {
   readonly log: ClusteredLog;
   readonly reads?: Served['reads'];
   readonly hot?: Served['hot'];
+  readonly copier?: SharedCopier | undefined;
 }

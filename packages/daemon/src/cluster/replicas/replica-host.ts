@@ -112,7 +112,7 @@ export class ReplicaHost {
       io: this.io,
       allocateImage: parts.allocateImage,
       table: () => this.#current,
-      step: (run) => this.#step(run),
+      step: (run) => this.step(run),
       wake: () => this.wake(),
       judge: (read) => judgeFounder(this, read, parts.logger),
       cannotRead:
@@ -184,8 +184,9 @@ export class ReplicaHost {
    * before and marked regions that this daemon does not know.
    */
   use(log: HostedLog, reconnected: boolean): void {
-    this.coordinator?.resumes(this.#current !== log);
+    const isOther = this.#current !== log;
     this.#current = log;
+    this.coordinator?.resumes(isOther);
     log.legs?.invalidate();
     this.#copies?.use();
     const labelled = log.store?.labelled;
@@ -269,7 +270,7 @@ export class ReplicaHost {
 
   /** Leaves the group. A later RESUME joins it again. */
   yieldConnection(): void {
-    this.#step((effects) => this.replica.abandon(effects));
+    this.step((effects) => this.replica.abandon(effects));
   }
 
   /** The log is given up, and no event of it counts any more. `isGone`: by the kernel, too. */
@@ -314,7 +315,7 @@ export class ReplicaHost {
   tick(nowMs: number): void {
     if (nowMs === this.#lastTickMs) return;
     this.#lastTickMs = nowMs;
-    this.#step((effects) => this.replica.tick(nowMs, effects));
+    this.step((effects) => this.replica.tick(nowMs, effects));
     const store = this.#current?.store ?? null;
     if (store === null || this.io.isPaused || this.#closed) return;
     const written = () => {
@@ -325,11 +326,11 @@ export class ReplicaHost {
   }
 
   wake(): void {
-    this.#step((effects) => this.replica.tick(performance.now(), effects));
+    this.step((effects) => this.replica.tick(performance.now(), effects));
   }
 
   losesWrites(): void {
-    this.#step((effects) => this.replica.legsSeen(true, effects));
+    this.step((effects) => this.replica.legsSeen(true, effects));
   }
 
   mapperDevice(): Promise<MapperDevice | null> {
@@ -340,7 +341,8 @@ export class ReplicaHost {
     this.#parts.onReloadUrgent(this);
   }
 
-  #step(run: (effects: ClusterEffects) => void): void {
+  /** Runs a step of the replica, and performs its effects. */
+  step(run: (effects: ClusterEffects) => void): void {
     if (this.#closed) return;
     this.#effects.reset();
     run(this.#effects);
@@ -410,6 +412,7 @@ export class ReplicaHost {
       this.#copies?.afterStep();
       this.#epoch?.afterStep();
       this.#replicaIo.afterStep();
+      this.#current?.copier?.afterStep();
     }
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();
     const joinMs = this.times.afterStep(replica.member);
@@ -454,7 +457,7 @@ export class ReplicaHost {
       },
       lost: (error) => {
         const what = `this node is out of the log's group, and writes to the mirror may wait, until it can join again: ${error.message}`;
-        this.#step((effects) => this.replica.lostGroup(effects, what));
+        this.step((effects) => this.replica.lostGroup(effects, what));
         this.#parts.onIsolated(this.uuid);
       },
     });

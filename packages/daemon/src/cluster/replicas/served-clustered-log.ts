@@ -12,6 +12,7 @@ import { changeSharedLegs } from '../legs/change-request.js';
 import { copySharedRegions } from '../legs/repair.js';
 import { SharedReads } from '../legs/shared-reads.js';
 import { SharedWrites } from '../legs/shared-writes.js';
+import { SharedCopier } from '../resync/shared-copier.js';
 import { clusterStatusOf } from './cluster-status.js';
 import { LegEvents } from './leg-events.js';
 import type { ClusterParts, HostedLog } from './parts.js';
@@ -31,6 +32,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   readonly counters = newServedCounters();
   readonly reads: SharedReads | undefined;
   readonly hot: SharedWrites | undefined;
+  readonly copier: SharedCopier | undefined;
   readonly shared: SharedLog;
   orphans: readonly Served[] = [];
   readonly #lookup: NameLookup;
@@ -52,7 +54,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     store: ImageStore | null;
     legs: Legs | null;
     lookup: NameLookup;
-    replies: Pick<ClusterParts, 'reply' | 'replyCount'>;
+    parts: Pick<ClusterParts, 'reply' | 'replyCount' | 'copyLimits' | 'logger'>;
     /** The kernel does not have the log any more. */
     onDiscard: () => void;
   }) {
@@ -68,6 +70,10 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.#lookup = init.lookup;
     this.#onDiscard = init.onDiscard;
     const { log, host, legs } = this;
+    const { reply, copyLimits: limits, logger } = init.parts;
+    const { coordinator } = host;
+    this.copier =
+      coordinator === null ? undefined : new SharedCopier({ host, coordinator, limits, reply, logger });
     const labelled = this.store?.labelled;
     this.#gate =
       labelled === undefined
@@ -77,10 +83,10 @@ export class ServedClusteredLog implements Served, HostedLog {
             permit: init.parameters.permit,
             prepare: () => this.#readMarkable(labelled),
             findPermit: labelled.findPermit,
-            reply: init.replies.reply,
+            reply,
             whenServed: (run) => host.io.whenServing(() => this.#closed || run()),
           });
-    this.#events = new LegEvents({ log, legs, host, replies: init.replies });
+    this.#events = new LegEvents({ log, legs, host, replies: init.parts });
     this.shared = {
       status: () => clusterStatusOf(host),
       missedRegions: () => host.coordinator?.directive?.missed ?? 0,
@@ -108,7 +114,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   }
 
   get writing(): boolean {
-    return this.host.io.isWriting;
+    return this.host.io.isWriting || this.copier?.isBusy === true;
   }
 
   get flushing(): boolean {
@@ -148,6 +154,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   request(view: FrameView, port: number, effects: Effects): void {
     this.counters.requests++;
     if (this.log.marksUnknown && this.#gate?.takes(view, port, effects) === true) return;
+    if (this.host.table === this && this.copier?.takes(view, port, effects) === true) return;
     if (view.type === RequestType.RESUME && !this.log.ignoresResume) {
       this.#lookup.lookUp();
       const previous = this.host.table?.log;
@@ -228,6 +235,8 @@ export class ServedClusteredLog implements Served, HostedLog {
   }
 
   giveUpImage(): boolean {
+    // The leases would go with this node.
+    if (this.copier?.isBusy === true) return false;
     this.host.yieldConnection();
     if (this.host.io.isWriting) return false;
     this.log.loseImage();
@@ -235,6 +244,7 @@ export class ServedClusteredLog implements Served, HostedLog {
   }
 
   #closeDevice(): void {
+    this.copier?.close();
     this.#events.close();
     this.store?.close();
     this.legs?.close();

@@ -1,0 +1,326 @@
+import type { CopyFailure } from '@dmlog/block-device/internal';
+import type { ClusterEffects, Replica } from '@dmlog/cluster';
+import { type CopyPlan, legsForResync, suitsCopier } from '@dmlog/legs/internal';
+import type { Effects } from '@dmlog/log';
+import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import type { Logger } from '../../base/logging.js';
+import { wakeMirror } from '../../devices/wake-mirror.js';
+import type { DeviceIo } from '../../logs/device-io.js';
+import type { LateReply, ServedCopier } from '../../requests/served.js';
+import type { CopyLimits } from '../../resync/copy-limits.js';
+import { CopyReport } from '../../resync/copy-report.js';
+import { BACKGROUND_RUNS, type OpenLegs, type Run, RunningCopies } from '../../resync/running-copies.js';
+import type { LegCoordinator } from '../legs/leg-coordinator.js';
+import { HeldQueries, type Query, type Wait } from './held-queries.js';
+import { IdleKernel, type WakeKernel } from './idle-kernel.js';
+import { TableLegs } from './table-legs.js';
+
+/** Beyond this many, regions are copied to the stale legs again. */
+const UNLEASED_MAX = 4096;
+
+interface CopierHost {
+  readonly uuid: string;
+  readonly replica: Replica;
+  readonly io: Pick<DeviceIo, 'isPaused' | 'whenServing'>;
+  /** Runs a step of the replica. {@link SharedCopier.afterStep} follows. */
+  step(run: (effects: ClusterEffects) => void): void;
+  losesWrites(): void;
+}
+
+interface SharedCopierInit {
+  readonly host: CopierHost;
+  readonly coordinator: Pick<LegCoordinator, 'copyPlan' | 'liveLegs' | 'tablePlaces' | 'failLeg' | 'review'>;
+  readonly limits: CopyLimits;
+  readonly reply: LateReply;
+  readonly logger: Logger;
+}
+
+type SharedRun = Run & { readonly isUnleased?: true };
+
+/**
+ * Copies regions for one table of a clustered mirror, in the kernel's place (rule: every write goes to every
+ * leg). It reads from any complete leg, and goes on while the first leg is dead or the mirror is being suspended.
+ *
+ * Each copy has a lease, with one exception. A given-up region cannot be leased, yet the kernel writes it to all
+ * legs, and may then read any. So the stale legs get it first, and get it again after the reload.
+ */
+export class SharedCopier implements ServedCopier {
+  readonly isFinishing = false;
+  /** False: the kernel copies for the rest of this table's life. */
+  isAble: boolean;
+  readonly #init: SharedCopierInit;
+  readonly #running: RunningCopies;
+  readonly #queries: HeldQueries;
+  readonly #kernel: IdleKernel;
+  readonly #report: CopyReport;
+  #legs: TableLegs | 'closed' | 'opening' = 'closed';
+  /** The identities of the legs that have failed a write. */
+  readonly #failed: string[] = [];
+  /** Given-up regions that were offered to the stale legs. */
+  readonly #unleased = new Set<number>();
+  readonly #whenIdle: (() => void)[] = [];
+  /**
+   * The last run of a resync, if it is copied and not yet reported. The kernel must be the first to see a full
+   * count, so that a program that waits for the end finds the mirror closed again.
+   */
+  #last: Run | null = null;
+  #isHeld = false;
+  #isClosed = false;
+
+  constructor(init: SharedCopierInit) {
+    const { host, limits, logger } = init;
+    const { parameters, copies } = host.replica;
+    this.#init = init;
+    this.isAble = suitsCopier(parameters);
+    this.#report = new CopyReport(host.uuid, logger);
+    this.#kernel = new IdleKernel(host.replica, this.#wake);
+    this.#queries = new HeldQueries({
+      waitOf: (query) => this.#waitOf(query),
+      giveUp: (region) => copies.giveUp(region),
+      reply: (seq, port, errno) => host.io.whenServing(() => init.reply(seq, port, errno)),
+    });
+    this.#running = new RunningCopies({
+      parameters,
+      limits,
+      isAborted: () => this.#isClosed || copies.areVoid,
+      onRewritten: (...found) => this.#report.rewritten(...found),
+      onEnded: (run, failure) => this.#ended(run, failure),
+      onReady: () => this.#step(),
+    });
+  }
+
+  get isBusy(): boolean {
+    return !this.#running.isIdle;
+  }
+
+  get nextRegion(): number | null {
+    const { state } = this.#init.host.replica;
+    const region = this.#plan === null ? -1 : (state?.work.nextOne(0) ?? -1);
+    return region < 0 ? null : region;
+  }
+
+  get failure(): string | null {
+    return this.isAble ? this.#report.failure : null;
+  }
+
+  /** Call it for the requests of the table that has the mirror. True: the log must not see this one yet. */
+  takes(view: FrameView, port: number, effects: Effects): boolean {
+    const { type } = view;
+    if (type === RequestType.POSTSUSPEND) return this.stopFor(view.seq, port, effects);
+    if (type === RequestType.GET_RESYNC_WORK) {
+      this.#kernel.asksForWork();
+      this.#finish();
+      return false;
+    }
+    const isWrite = type === RequestType.IS_REMOTE_RECOVERING;
+    if (!isWrite && type !== RequestType.IN_SYNC) return false;
+    const { state } = this.#init.host.replica;
+    if (state === null || (state.inSync.count === state.regionCount && !this.isBusy)) return false;
+    this.#finish();
+    const region = view.region(0);
+    if (!(region < state.regionCount && this.#queries.hold({ seq: view.seq, port, region, isWrite })))
+      return false;
+    effects.later();
+    queueMicrotask(() => this.#step());
+    return true;
+  }
+
+  stopFor(seq: number, port: number, effects: Effects): boolean {
+    this.#finish();
+    if (!this.isBusy) return false;
+    this.#whenIdle.push(() => this.#init.reply(seq, port, Errno.EAGAIN));
+    effects.later();
+    return true;
+  }
+
+  hold(isHeld: boolean): void {
+    this.#isHeld = isHeld;
+    this.#finish();
+    if (!isHeld) this.#step();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#closeLegs();
+  }
+
+  /** Call it after each step of the replica, while this table has the mirror. It begins what has become possible. */
+  afterStep(): void {
+    const { replica, io } = this.#init.host;
+    const isAtRest = this.#queries.isEmpty && this.#whenIdle.length === 0 && this.#legs === 'closed';
+    if ((isAtRest && replica.copies.left === 0) || this.#isClosed || io.isPaused) return;
+    this.#queries.review();
+    this.#kernel.afterStep();
+    const plan = this.#plan;
+    if (plan === null || !this.#canResync(plan)) replica.copies.release();
+    if (plan !== null && this.#hasWork(plan)) this.#copy(plan);
+    else this.#closeLegs();
+    if (!replica.copies.areUnderWay) for (const run of this.#whenIdle.splice(0)) run();
+  }
+
+  get #plan(): CopyPlan | null {
+    return this.isAble ? this.#init.coordinator.copyPlan : null;
+  }
+
+  #canResync(plan: CopyPlan): boolean {
+    return this.#init.host.replica.copies.mayCopy && legsForResync(plan, this.#failed) !== null;
+  }
+
+  #hasFailure({ isFailing }: CopyPlan): boolean {
+    return isFailing || this.#failed.length > 0 || this.#init.host.replica.mayHaveLostWrites;
+  }
+
+  /** After a failure only the regions that the kernel waits for are leased, so that the drop comes first. */
+  #leasesMore(plan: CopyPlan): boolean {
+    const { copies } = this.#init.host.replica;
+    return !this.#hasFailure(plan) && !copies.isSuspending && copies.left > 0;
+  }
+
+  #hasWork(plan: CopyPlan): boolean {
+    if (!this.#queries.isEmpty) return true;
+    return (
+      this.#canResync(plan) && (this.#leasesMore(plan) || this.#init.host.replica.copies.ready.length > 0)
+    );
+  }
+
+  #waitOf({ region, isWrite }: Query): Wait | null {
+    if (this.#running.has(region)) return 'running';
+    const { copies } = this.#init.host.replica;
+    const plan = this.#plan;
+    if (plan === null || !(isWrite || plan.copiesBeforeReads)) return null;
+    if (copies.isWrittenUncopied(region)) return isWrite || this.#unleased.has(region) ? null : 'unleased';
+    if (copies.isCopiedElsewhere(region)) return isWrite ? null : 'elsewhere';
+    if (this.#canResync(plan) && copies.isAvailable(region)) return 'leased';
+    if (!this.#hasFailure(plan) || !copies.isDue(region)) return null;
+    // A failure marks the regions that were leased then. A write would hold up the suspend for the drop.
+    return (isWrite ? copies.isSuspending : this.#canResync(plan)) ? 'giving-up' : null;
+  }
+
+  #copy(plan: CopyPlan): void {
+    const open = this.#legs;
+    if (open === 'closed') void this.#open();
+    const { copies } = this.#init.host.replica;
+    if (typeof open === 'string' || this.#isHeld || this.#last !== null || copies.areVoid) return;
+    // Other nodes may be writing, so such a copy must not touch a complete leg.
+    for (const from of this.#queries.regions('unleased'))
+      this.#begin({ from, to: from + 1, isUnleased: true }, open.select({ ...plan, legs: plan.stale }), true);
+    const chosen = legsForResync(plan, this.#failed);
+    if (chosen === null || !copies.mayCopy) return;
+    const legs = open.select(chosen);
+    for (const from of this.#queries.regions('leased'))
+      if (copies.ready.includes(from)) this.#begin({ from, to: from + 1 }, legs, true);
+      else copies.lease(1, from);
+    const waiting = this.#copyLeased(legs);
+    if (this.#leasesMore(plan)) this.#leaseMore(waiting);
+  }
+
+  /** Other nodes wait for leased regions, so no limit delays them. Returns how many have not begun. */
+  #copyLeased(legs: OpenLegs): number {
+    const { ready } = this.#init.host.replica.copies;
+    const running = this.#running;
+    while (ready.length > 0 && running.hasRoom) {
+      const from = ready[0] as number;
+      let count = 1;
+      while (count < running.runRegionsMax && ready[count] === from + count) count++;
+      if (!this.#begin({ from, to: from + count }, legs, false)) break;
+      ready.splice(0, count);
+    }
+    return ready.length;
+  }
+
+  /** Without a limit the next leases are on their way while the last ones are copied. */
+  #leaseMore(waiting: number): void {
+    const { host, limits } = this.#init;
+    const { copies } = host.replica;
+    const running = this.#running;
+    const rate = limits.bytesPerSecond() / copies.liveNodes;
+    const ahead = rate > 0 || limits.percent < 100 ? 0 : BACKGROUND_RUNS * running.runRegionsMax;
+    if (waiting > ahead || (ahead === 0 && !running.hasRoom) || running.pauses(rate)) return;
+    copies.lease(Math.max(running.runRegionsMax, ahead), -1);
+  }
+
+  #begin(run: SharedRun, legs: OpenLegs, isUrgent: boolean): boolean {
+    const isBegun = !this.#running.has(run.from) && this.#running.begin(run, legs, isUrgent);
+    if (isBegun) this.#init.host.replica.copies.begin(run.from, run.to);
+    return isBegun;
+  }
+
+  #ended(run: SharedRun, failure: CopyFailure | null): void {
+    if (this.#isClosed) return this.#closeLegs();
+    const { host } = this.#init;
+    const { copies } = host.replica;
+    if (run.isUnleased && failure?.kind !== 'aborted') {
+      if (this.#unleased.size >= UNLEASED_MAX) this.#unleased.clear();
+      this.#unleased.add(run.from);
+    }
+    const isCopied = failure === null && !run.isUnleased;
+    const isLast = isCopied && copies.left === run.to - run.from && !copies.isSuspending;
+    if (isLast && this.#queries.isEmpty && !this.#isHeld) {
+      this.#last = run;
+      void this.#wake(() => this.#last === run).then(() => host.io.whenServing(() => this.#finish()));
+      return;
+    }
+    if (failure !== null) this.#fail(failure);
+    host.step((effects) => copies.end(run.from, run.to, isCopied, effects));
+  }
+
+  #finish(): void {
+    const { host } = this.#init;
+    const last = this.#last;
+    if (last === null || this.#isClosed) return;
+    this.#last = null;
+    host.step((effects) => host.replica.copies.end(last.from, last.to, true, effects));
+  }
+
+  #fail(failure: CopyFailure): void {
+    const { host, coordinator } = this.#init;
+    this.#report.failed(failure);
+    // The kernel has to see a dead source itself. Past a bad sector it goes on with the other regions.
+    if (failure.kind === 'read') return this.#leaveToKernel();
+    if (failure.kind !== 'write' || typeof this.#legs === 'string') return;
+    const places = this.#legs
+      .placesOf(failure.legs)
+      .filter(({ identity }) => !this.#failed.includes(identity));
+    this.#failed.push(...places.map(({ identity }) => identity));
+    // Later copies skip these legs, so their regions must stay dirty.
+    host.losesWrites();
+    for (const { deviceNumber } of places) coordinator.failLeg(deviceNumber);
+  }
+
+  #leaveToKernel(): void {
+    this.isAble = false;
+    this.#init.coordinator.review();
+  }
+
+  async #open(): Promise<void> {
+    const { coordinator, limits, host } = this.#init;
+    this.#legs = 'opening';
+    const opening = TableLegs.open(() => coordinator.tablePlaces());
+    const [legs] = await Promise.all([
+      opening.catch((error: unknown) => void this.#report.notOpened(error, false)),
+      limits.readPercent(),
+    ]);
+    this.#legs = legs ?? 'closed';
+    if (this.#isClosed || host.replica.mirror !== 'live') this.#closeLegs();
+    host.io.whenServing(() => (legs == null && !this.#isClosed ? this.#leaveToKernel() : this.#step()));
+  }
+
+  /** Closes the legs, because an open leg could not be removed after its table. */
+  #closeLegs(): void {
+    const legs = this.#legs;
+    if (typeof legs === 'string' || this.isBusy) return;
+    this.#legs = 'closed';
+    legs.close();
+  }
+
+  readonly #wake: WakeKernel = async (isNeeded) => {
+    const { host, coordinator } = this.#init;
+    // A read of a suspended mirror would keep it open.
+    const legs = await coordinator.liveLegs();
+    await wakeMirror(host.uuid, legs, 0, () => !this.#isClosed && isNeeded());
+  };
+
+  #step(): void {
+    if (!this.#isClosed) this.#init.host.step(() => {});
+  }
+}

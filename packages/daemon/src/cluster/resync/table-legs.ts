@@ -1,0 +1,46 @@
+import { type LegIo, openLegs } from '@dmlog/block-device/internal';
+import type { CopyLegs, SharedLeg } from '@dmlog/legs/internal';
+import { mayWriteLegs } from '../../devices/store.js';
+import { openAnyLegs } from '../../resync/open-legs.js';
+import type { OpenLegs } from '../../resync/running-copies.js';
+import type { TablePlace } from '../legs/own-table.js';
+
+/**
+ * The legs of one clustered table, open for copies. They are the devices that the table holds: a disk that was
+ * plugged again has another number, and has lost its cache.
+ */
+export class TableLegs {
+  readonly #places: readonly TablePlace[];
+  readonly #legs: readonly LegIo[];
+
+  /** Null: the daemon must leave these legs to the kernel. */
+  static async open(findPlaces: () => Promise<readonly TablePlace[] | null>): Promise<TableLegs | null> {
+    // A leg that is pulled meanwhile fails the check, and is no reason to leave the others. Each round has one less.
+    for (let asked = Number.POSITIVE_INFINITY; ; ) {
+      const places = await findPlaces();
+      const present = places?.filter(({ isPulled }) => !isPulled) ?? [];
+      if (places === null || present.length >= asked) return null;
+      if (await mayWriteLegs(present)) return new TableLegs(places, await openAnyLegs(openLegs, places));
+      asked = present.length;
+    }
+  }
+
+  private constructor(places: readonly TablePlace[], legs: readonly LegIo[]) {
+    this.#places = places;
+    this.#legs = legs;
+  }
+
+  select({ legs, sources }: CopyLegs): OpenLegs {
+    const open = ({ identity }: SharedLeg): LegIo[] =>
+      this.#legs.filter((_, at) => this.#places[at]?.identity === identity);
+    return { legs: legs.flatMap(open), sources: sources.flatMap(open) };
+  }
+
+  placesOf(legs: readonly LegIo[]): TablePlace[] {
+    return this.#places.filter((_, at) => legs.includes(this.#legs[at] as LegIo));
+  }
+
+  close(): void {
+    for (const leg of this.#legs) void leg.close();
+  }
+}

@@ -1,0 +1,90 @@
+import { SECTOR_BYTES } from '@dmlog/base';
+import { BLOCK_BYTES, type CopyFailure, type CopyJob, copyRange } from '@dmlog/block-device/internal';
+import type { LogParameters } from '@dmlog/log';
+import { BUFFER_BYTES_MAX, type CopyLimits, Pace } from './copy-limits.js';
+
+/** Background copies of one mirror that are under way: some read while others write. */
+export const BACKGROUND_RUNS = 3;
+/** A read or write may have to wait for a whole run. */
+const RUN_REGIONS_MAX = 4;
+
+/** Regions `from..to-1`, which are copied together. */
+export interface Run {
+  readonly from: number;
+  readonly to: number;
+}
+
+export interface RunningCopiesInit extends Pick<CopyJob, 'isAborted' | 'onRewritten'> {
+  readonly parameters: Pick<LogParameters, 'regionSizeSectors' | 'targetSectors'>;
+  readonly limits: CopyLimits;
+  /** A copy has ended, and {@link RunningCopies.has} no longer knows its regions. */
+  readonly onEnded: (run: Run, failure: CopyFailure | null) => void;
+  /** A copy that had to wait may begin now. */
+  readonly onReady: () => void;
+}
+
+export type OpenLegs = Pick<CopyJob, 'legs' | 'sources' | 'skipped'>;
+
+/** The copies of one table that are under way, and their limits. */
+export class RunningCopies {
+  readonly runRegionsMax: number;
+  readonly #init: RunningCopiesInit;
+  readonly #runs = new Set<Run>();
+  readonly #pace = new Pace();
+  readonly #regionBytes: number;
+  #timer: NodeJS.Timeout | null = null;
+
+  constructor(init: RunningCopiesInit) {
+    this.#init = init;
+    this.#regionBytes = init.parameters.regionSizeSectors * SECTOR_BYTES;
+    const inBuffer = Math.floor(BUFFER_BYTES_MAX / this.#regionBytes);
+    this.runRegionsMax = Math.max(1, Math.min(RUN_REGIONS_MAX, inBuffer));
+  }
+
+  get isIdle(): boolean {
+    return this.#runs.size === 0;
+  }
+
+  /** Few enough copies are under way for another one in the background, and no pause has begun. */
+  get hasRoom(): boolean {
+    const most = this.#init.limits.percent < 100 ? 1 : BACKGROUND_RUNS;
+    return this.#runs.size < most && this.#timer === null;
+  }
+
+  has(region: number): boolean {
+    for (const { from, to } of this.#runs) if (region >= from && region < to) return true;
+    return false;
+  }
+
+  /** Whether background copies have to pause for their limits. `onReady` is called at the end of the pause. */
+  pauses(bytesPerSecond: number): boolean {
+    const waitMs = this.#pace.waitMs(performance.now(), bytesPerSecond);
+    if (waitMs === 0) return false;
+    this.#timer ??= setTimeout(() => {
+      this.#timer = null;
+      this.#init.onReady();
+    }, waitMs).unref();
+    return true;
+  }
+
+  /** `isUrgent`: the kernel waits for it. False: the daemon has too many copies under way. */
+  begin(run: Run, legs: OpenLegs, isUrgent: boolean): boolean {
+    const { parameters, limits, isAborted, onRewritten, onEnded, onReady } = this.#init;
+    const from = run.from * this.#regionBytes;
+    const length = Math.min(run.to * this.#regionBytes, parameters.targetSectors * SECTOR_BYTES) - from;
+    const buffer = limits.slots.take(Math.ceil(length / BLOCK_BYTES) * BLOCK_BYTES, isUrgent, onReady);
+    if (buffer === null) return false;
+    const beganMs = performance.now();
+    if (!isUrgent) this.#pace.began(length);
+    this.#runs.add(run);
+    void copyRange({ ...legs, buffer, isAborted, onRewritten }, { from, length }).then((failure) => {
+      if (isUrgent) this.#pace.endedUrgent(beganMs, performance.now());
+      else this.#pace.ended(beganMs, performance.now(), limits.percent);
+      // Other mirrors that wait come first. This run still counts meanwhile.
+      limits.slots.give(buffer);
+      this.#runs.delete(run);
+      onEnded(run, failure);
+    });
+    return true;
+  }
+}

@@ -1,0 +1,50 @@
+/** From which legs clusterd copies, and to which. Pure. */
+
+import { isComplete } from '@dmlog/log/internal';
+import { type AheadFacts, dueToDrop, trustedLegs } from './leg-changes.js';
+import type { SharedLeg, SharedLegs } from './shared-legs.js';
+
+export interface CopyLegs {
+  /** The legs to make equal. */
+  readonly legs: readonly SharedLeg[];
+  /** In the order in which they are tried. Empty: nothing is copied before the next drop. */
+  readonly sources: readonly SharedLeg[];
+}
+
+export interface CopyPlan extends CopyLegs {
+  /** The legs that may lack acknowledged data. */
+  readonly stale: readonly SharedLeg[];
+  /**
+   * A region is copied before it is read. The kernel reads an uncopied region from the first leg or from any, and
+   * neither suits a stale leg beside several complete ones.
+   */
+  readonly copiesBeforeReads: boolean;
+  /** A leg is about to be dropped. */
+  readonly isFailing: boolean;
+}
+
+/** A leg that has failed on any node may have lost its cache. It is the source only if the mirror has no other. */
+export function planCopies(legs: SharedLegs, facts: AheadFacts): CopyPlan {
+  const { used } = legs;
+  const complete = trustedLegs(facts) === null ? used.slice(0, 1) : used.filter(isComplete);
+  const failed = facts.reports.flatMap((report) => report.failed);
+  const toDrop = dueToDrop(legs, facts.reports);
+  const sound = complete.filter(({ identity }) => !failed.includes(identity));
+  return {
+    legs: used,
+    sources: sound.length > 0 ? sound : used.slice(0, 1).filter((leg) => !toDrop.includes(leg)),
+    stale: used.filter((leg) => !complete.includes(leg)),
+    copiesBeforeReads: complete.length > 1 && complete.length < used.length,
+    isFailing: toDrop.length > 0,
+  };
+}
+
+/**
+ * The legs for the next copy, after those of these identities have failed a write. A complete leg may miss a copy,
+ * because it has all acknowledged data anyway. Null: a stale leg would miss it, or no source is left.
+ */
+export function legsForResync(plan: CopyPlan, failed: readonly string[]): CopyLegs | null {
+  const works = ({ identity }: SharedLeg): boolean => !failed.includes(identity);
+  const sources = plan.sources.filter(works);
+  return sources.length > 0 && plan.stale.every(works) ? { legs: plan.legs.filter(works), sources } : null;
+}
