@@ -49,6 +49,14 @@ export function mutatedFile(root: string, mutation: Mutation): string {
   return mutate(readFileSync(`${root}/${mutation.file}`, 'utf8'), mutation);
 }
 
+/** A variant for `given`. `file` is in `packages`, unless it begins with `tooling/`. */
+export const change = (file: string, find: string, replace: string): Mutation => ({
+  name: `a variant of ${file}`,
+  file: file.startsWith('tooling/') ? file : `packages/${file}`,
+  find,
+  replace,
+});
+
 /**
  * As `given`: the daemon checks the legs without waiting for earlier writes. The wait changes the course of
  * every run, and seeds that find a rare bug are costly to find again.
@@ -110,3 +118,15 @@ export const UNSHARED_PULLS: Mutation = {
   find: 'this.report.pulled = failures.pulled;',
   replace: '',
 };
+
+export const UNFINISHED_CORE_DROP = change(
+  'daemon/src/failover/leg-failover.ts',
+  'mirror.facts.wasWhole && start === null ?',
+  'false ?',
+);
+
+export const UNKEPT_REFUSAL = change(
+  'daemon/src/cluster/legs/follower.ts',
+  'this.#keep(WRONG, false);',
+  'if (again === null) this.#keep(WRONG, false);',
+);

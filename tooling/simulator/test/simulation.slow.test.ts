@@ -54,8 +54,6 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
-  // clusterd is upgraded between its refusal of a table and the removal of that mirror.
-  3_977_717,
   // The first leg dies during a cluster's rebuild of a third, while another node has leased the region of a read.
   8_650_023,
   8_650_208,

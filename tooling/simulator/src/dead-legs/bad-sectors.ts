@@ -10,9 +10,6 @@ export class BadSectors {
   /** Also those that were replaced: a cluster may get one of them back. */
   readonly #spoilt = new Set<Disk>();
 
-  /** The last ones have covered a whole disk. Writes may have mended some since. */
-  #wereEverywhere = false;
-
   constructor(site: FaultSite) {
     this.#site = site;
   }
@@ -29,7 +26,6 @@ export class BadSectors {
       return;
     for (let i = random.below(3); i >= 0; i--) disk.bad.add(random.below(parameters.regionCount));
     this.#spoilt.add(disk);
-    this.#wereEverywhere = disk.bad.size === parameters.regionCount;
     story?.(`*** ${disk.name} cannot read region ${[...disk.bad].join(', ')}`);
     // A leg that failed one flush may have been dropped after the mirror was seen whole again.
     ledger.faultCount += hosts[0]?.mapper.table?.paths.some((path) => path.disk == null) ? 2 : 1;
@@ -42,7 +38,7 @@ export class BadSectors {
   get mustBeRepaired(): boolean {
     const { ledger, hosts, disks, parameters } = this.#site;
     if (parameters.clustered && disks.some(({ bad }) => bad.has(0))) return false;
-    if (this.#wereEverywhere) return false;
+    if (disks.some(({ bad }) => bad.size === parameters.regionCount)) return false;
     return (
       this.left !== null && ledger.faultCount === 1 && hosts.every(({ mapper }) => mapper.reads !== null)
     );

@@ -1,7 +1,11 @@
+import { KERNEL_COPIES } from '../kernel-copies.js';
 import {
   CHECK_WITHIN_FLUSH,
+  change,
   type Mutation,
   UNCHECKED_JOINS,
+  UNFINISHED_CORE_DROP,
+  UNKEPT_REFUSAL,
   UNREAD_LETTERS,
   UNRECORDED_IN_DROP,
   UNSHARED_PULLS,
@@ -165,6 +169,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: stay out of the group after a restart during a halt',
     seed: 3_000_023,
+    given: KERNEL_COPIES,
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
     find: 'steering.joinsSuspended = this.isHalted;',
@@ -181,7 +186,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
-    given: [...CHECK_WITHIN_FLUSH, UNCHECKED_JOINS, UNSHARED_PULLS],
+    given: [...KERNEL_COPIES, ...CHECK_WITHIN_FLUSH, UNCHECKED_JOINS, UNSHARED_PULLS],
     file: 'packages/daemon/src/cluster/legs/own-table.ts',
     on: 'shared dead legs',
     find: 'if (added.length > 0) await',
@@ -190,7 +195,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'let a restarted node write a region that another node copies',
     seed: 3_650_476,
-    given: [WITHOUT_WAIT, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS],
     file: 'packages/cluster/src/node/participation.ts',
     on: 'shared dead legs',
     find: '    commits.awaitLeases(this.#core.marks.regions);\n',
@@ -205,5 +210,27 @@ export const LEG_BUGS: readonly Mutation[] = [
     replace: 'false',
   },
   { ...UNRECORDED_IN_DROP, seed: 1_999_738, on: 'dead legs' },
-  { ...UNREAD_LETTERS, given: UNCHECKED_JOINS, seed: 6_991_008, on: 'hot extents and shared dead legs' },
+  {
+    ...UNREAD_LETTERS,
+    given: [...KERNEL_COPIES, UNCHECKED_JOINS],
+    seed: 6_991_008,
+    on: 'hot extents and shared dead legs',
+  },
+  {
+    ...UNFINISHED_CORE_DROP,
+    name: 'legs: a restart undoes the drop of a core log',
+    seed: 1_977_013,
+    on: 'dead legs',
+  },
+  {
+    ...UNKEPT_REFUSAL,
+    name: 'legs: an upgrade forgets a refused table',
+    seed: 3_977_717,
+    given: change(
+      'daemon/src/cluster/resync/shared-copier.ts',
+      'await coordinator.liveLegs()',
+      'coordinator.recorded?.devices ?? []',
+    ),
+    on: 'shared dead legs',
+  },
 ];

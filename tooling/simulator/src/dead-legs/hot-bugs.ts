@@ -1,3 +1,4 @@
+import { KERNEL_COPIES } from '../kernel-copies.js';
 import { type Mutation, UNCHECKED_JOINS } from '../mutate.js';
 import { LARGE_HOT_BYTES, type LegParameters } from './parameters.js';
 
@@ -35,7 +36,7 @@ export const HOT_BUGS: readonly Mutation[] = [
   {
     name: 'hot extents: hot before the mark is durable (cluster)',
     seed: 6_000_816,
-    given: UNCHECKED_JOINS,
+    given: [...KERNEL_COPIES, UNCHECKED_JOINS],
     file: 'packages/cluster/src/node/hot-marks.ts',
     on: SHARED,
     needs: hasSlowMarks,

@@ -1,3 +1,4 @@
+import { KERNEL_COPIES } from '../kernel-copies.js';
 import { type Mutation, UNCHECKED_JOINS, WITHOUT_WAIT } from '../mutate.js';
 
 const on = 'dead log and shared dead legs';
@@ -7,7 +8,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
     seed: 4_000_004,
-    given: [WITHOUT_WAIT, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS],
     file: 'packages/legs/src/cluster/outage-agreement.ts',
     on,
     find: 'nodes?.every((nodeId) => votes.has',
@@ -24,7 +25,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'let a lone node write one leg before the other is fenced',
     seed: 4_660_080,
-    given: [WITHOUT_WAIT, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS],
     file: 'packages/cluster/src/node/replica.ts',
     on,
     find: '(holdsOneLeg || holdsMarks)',

@@ -1,4 +1,10 @@
-import { type Mutation, TRUSTED_EVENT, UNREAD_LETTERS, WITHOUT_WAIT } from '../mutate.js';
+import {
+  type Mutation,
+  TRUSTED_EVENT,
+  UNFINISHED_CORE_DROP,
+  UNREAD_LETTERS,
+  WITHOUT_WAIT,
+} from '../mutate.js';
 import type { LegParameters } from './parameters.js';
 
 const READ_PATH = 'packages/daemon/src/read-path/read-path.ts';
@@ -88,6 +94,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: 'read path: let the kernel forget a failed fsync after a restart',
     seed: 1_002_967,
+    given: UNFINISHED_CORE_DROP,
     file: 'packages/daemon/src/failover/served-legs.ts',
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.haveCaches && world.shares.fsyncs > 0.5 && world.meetsResyncs,

@@ -1,3 +1,4 @@
+import { KERNEL_COPIES } from '../kernel-copies.js';
 import {
   type Mutation,
   TRUSTED_EVENT,
@@ -65,11 +66,19 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: 'init.labelled.shareEpochs?.(this.#epoch);',
     replace: '',
+    given: KERNEL_COPIES,
   },
   {
     name: 'a pulled leg hides the others from a writer that is being removed',
     seed: 8_681_638,
-    given: [WITHOUT_PROOF, ...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN, ...FIRST_COPY],
+    given: [
+      ...KERNEL_COPIES,
+      WITHOUT_PROOF,
+      ...UNCHECKED_TABLES,
+      ...LATE_EPOCH,
+      ...WITHOUT_SCAN,
+      ...FIRST_COPY,
+    ],
     on: 'shared labels',
     file: 'packages/daemon/src/devices/labelled-store.ts',
     find: 'skipsPulled: true',
@@ -79,13 +88,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...WITHOUT_PROOF,
     name: 'a stale leg founds the log beside a waiting node',
     seed: 8_720_386,
-    given: [...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN],
+    given: [...KERNEL_COPIES, ...UNCHECKED_TABLES, ...LATE_EPOCH, ...WITHOUT_SCAN],
     on: 'shared labels',
   },
   {
     name: 'a writer leaves the group during its write',
     seed: 8_730_202,
     given: [
+      ...KERNEL_COPIES,
       ...UNCHECKED_TABLES,
       ...LATE_EPOCH,
       ...FIRST_COPY,
@@ -102,7 +112,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'up accepts a table that clusterd has refused',
     seed: 8_731_118,
-    given: [...FIRST_COPY, SETTLED_LATER, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, ...FIRST_COPY, SETTLED_LATER, UNCHECKED_JOINS],
     on: 'shared labels',
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);',
@@ -119,7 +129,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'the nodes keep only a leg without a copy of the log',
     seed: 8_751_048,
-    given: [...FIRST_COPY, SETTLED_LATER, UNREAD_LETTERS, LATE_JOIN, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, ...FIRST_COPY, SETTLED_LATER, UNREAD_LETTERS, LATE_JOIN, UNCHECKED_JOINS],
     on: 'shared labels',
     file: 'packages/legs/src/cluster/leg-changes.ts',
     find: '[...dead, ...outdated]',
@@ -146,7 +156,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a node copies from a first leg that has no copy of the log',
     seed: 8_782_861,
-    given: [GUESSED_LEGS, ...UNNOTICED_RECONNECT, UNCHECKED_JOINS, FOUNDS_AT_ONCE],
+    given: [...KERNEL_COPIES, GUESSED_LEGS, ...UNNOTICED_RECONNECT, UNCHECKED_JOINS, FOUNDS_AT_ONCE],
     on: 'shared labels',
     file: `${LABELS}/log-copies.ts`,
     find: 'this.#session?.failed.keys() ?? []',
@@ -172,7 +182,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a clustered table stays after its failed FLUSH',
     seed: 8_761_051,
-    given: [...FIRST_COPY, UNCHECKED_RESTART, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, ...FIRST_COPY, UNCHECKED_RESTART, UNCHECKED_JOINS],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: '!steering.failsFlush',
@@ -316,6 +326,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a node joins with a disk that was plugged again',
     seed: 8_603_590,
     on: 'labels',
+    given: KERNEL_COPIES,
   },
   {
     name: 'a stale leg takes the log only after a first write',
@@ -324,6 +335,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: `${LABELS}/log-copies.ts`,
     find: 'wantedOf(record).some((id) => untried.includes(id))',
     replace: "record.devices.some((leg) => isComplete(leg) && untried.includes(leg.identity ?? ''))",
+    given: KERNEL_COPIES,
   },
   {
     name: 'only the table tells of a forced start',
@@ -340,6 +352,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/cluster/legs/leader.ts',
     find: 'if (needsLogBack(legs, reports, withoutLog))',
     replace: 'if (false)',
+    given: KERNEL_COPIES,
   },
   {
     ...WITHOUT_VERDICT,

@@ -60,7 +60,7 @@ const losesStates = (seed: number): boolean =>
 const meetsDrops = (seed: number): boolean => seed > 7_650_000 && seed <= 7_660_000;
 
 /** These seeds have three legs and slow rebuilds, and aim their faults at those. */
-const meetsRebuilds = (seed: number): boolean => seed > 8_650_000 && seed <= 8_700_000;
+const meetsRebuilds = (seed: number): boolean => seed > 8_650_000 && seed <= 8_660_000;
 
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);

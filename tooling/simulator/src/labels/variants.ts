@@ -1,13 +1,6 @@
 /** For `given`, as `WITHOUT_WAIT`: variants of the product under which known seeds find rare bugs. */
 
-import type { Mutation } from '../mutate.js';
-
-const change = (file: string, find: string, replace: string): Mutation => ({
-  name: `a variant of ${file}`,
-  file: file.startsWith('tooling/') ? file : `packages/${file}`,
-  find,
-  replace,
-});
+import { change, type Mutation } from '../mutate.js';
 
 export const CHECK_BEFORE_DROPS = change(
   'daemon/src/failover/survivor-check.ts',

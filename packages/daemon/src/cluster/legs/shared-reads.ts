@@ -43,7 +43,7 @@ export class SharedReads implements DirectReads {
     return verdictOf(recorded, replica.steering.readsAnyLeg ? null : 'a node may write the first leg alone');
   }
 
-  /** Other nodes may write the blocks. So the group has a kernel copy their regions, from the first leg. */
+  /** Other nodes may write the blocks. So the group copies their regions, from the first leg. */
   async rewrite({ leg, source, blocks, buffer, isStopped }: Rewrite): Promise<Range[]> {
     const { coordinator, replica } = this.#host;
     const copied: Range[] = [];

@@ -1,0 +1,27 @@
+import { change, type Mutation, UNKEPT_REFUSAL } from './mutate.js';
+
+/** As `given`: the kernels of a cluster copy, and the faults spare the first leg of a rebuild. */
+export const KERNEL_COPIES: readonly Mutation[] = [
+  change('cluster/src/node/recovery.ts', 'if (this.#waiters.length > 0) this.#answer(', 'this.#answer('),
+  UNKEPT_REFUSAL,
+  change('daemon/src/cluster/resync/shared-copier.ts', 'suitsCopier(parameters);', 'false;'),
+  change('cluster/src/node/clustered-log.ts', 'this.replica.steering.readsAnyLeg || ', ''),
+  change('tooling/simulator/src/labels/harm.ts', 'isTarget && !this.#isClustered', 'isTarget'),
+  change(
+    'tooling/simulator/src/labels/harm.ts',
+    'this.#mayRebuild = true;',
+    'this.#mayRebuild = true; this.#isFirstAlone ||= this.#isClustered;',
+  ),
+  change(
+    'tooling/simulator/src/dead-legs/faults.ts',
+    'logFaultRate === 0 && ',
+    'logFaultRate === 0 && record?.devices.every((leg, at) => at >= record.inTable || leg.staleSince === null) === true && ',
+  ),
+  change(
+    'tooling/simulator/src/dead-legs/parameters.ts',
+    'legWriteMsMax: [',
+    'legWriteMsMax: clustered ? 0 : [',
+  ),
+  change('tooling/simulator/src/dead-legs/parameters.ts', 'seed % 11 === 1', '!clustered && seed % 11 === 1'),
+  change('tooling/simulator/src/labels/parameters.ts', '([0, 30, 300][seed % 3] as number)', '0'),
+];
