@@ -4,7 +4,7 @@ import { PACKAGE_DIRECTORY } from '../src/constants.js';
 import { corosyncConf, startCorosync } from '../src/corosync.js';
 import { bootCluster, disk, type Machine } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
-import { areEqual, DATA_AT, LabelledRig, refusesTablesByHand } from './labelled-rig.js';
+import { areEqual, DATA_AT, FINE_GRAINED, LabelledRig, refusesTablesByHand } from './labelled-rig.js';
 import { DMLOGCTL, Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -109,7 +109,7 @@ describe('a labelled mirror', () => {
     const [a, b] = [disk('16M'), disk('16M')];
     a.randomize(1);
     b.randomize(2);
-    const rig = await LabelledRig.boot(lab(), { a, b, copy: disk('4M') });
+    const rig = await LabelledRig.boot(lab(), { a, b, copy: disk('4M') }, FINE_GRAINED);
     const { machine } = rig;
     onTestFailed(() => console.log(rig.daemon.process.output().slice(-6000)));
     await rig.ctl(`create m ${machine.device('a')} ${machine.device('b')} --force`);

@@ -1,5 +1,4 @@
 import { describeUnless } from '@dmlog/config/describe-unless';
-import type { DaemonStatus } from '@dmlog/control';
 import { expect, it, onTestFailed } from 'vitest';
 import { type Disk, disk } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
@@ -11,7 +10,7 @@ const lab = useLab();
 
 /** `DMLOG_LABELLED_ROUNDS=100` plays these, with so many power cuts. */
 const ROUNDS = Number(process.env['DMLOG_LABELLED_ROUNDS'] ?? 0);
-const STREAM_MIB = 64;
+const STREAM_MIB = 1024;
 const WRITTEN = 8 << 20;
 /** After Linux 6.1 dm-delay spins for less than 50 ms, and takes the one processor from the daemon. */
 const DISK_MS = process.env['DMLOG_LAB_SUITE'] === 'bookworm' ? 4 : 60;
@@ -55,13 +54,9 @@ describeUnless(UNASKED, { optional: true })('a labelled mirror', () => {
       const { writtenRegions, regionSectors } = JSON.parse((await rig.ctl(`examine ${first} --json`)).stdout);
       return (writtenRegions * regionSectors) / 2048;
     };
-    const hotBytes = async () => ((await rig.daemon.status()) as DaemonStatus).logs[0]?.hot?.bytes;
-    await expect.poll(hotBytes, SLOW).toBe(0);
+    await expect.poll(() => rig.hotBytes(), SLOW).toBe(0);
     const ofStream = await writtenMib();
-    // One busy region makes its extent hot.
-    const busy = await rig.write([], 1 << 19);
-    await expect.poll(hotBytes, SLOW).toBeGreaterThan(0);
-    await busy.end();
+    await rig.heatFirstExtent();
     const ofRegion = (await writtenMib()) - ofStream;
     console.log(
       `counted as written: ${ofStream} MiB for ${STREAM_MIB} MiB in a row, ${ofRegion} MiB for a busy region`,

@@ -1,3 +1,4 @@
+import type { DaemonStatus } from '@dmlog/control';
 import { expect } from 'vitest';
 import { guestProgram } from '../src/guest-program.js';
 import type { Disk, Lab, Machine, RunResult } from '../src/index.js';
@@ -7,6 +8,12 @@ import { DMLOGCTL, SLOW } from './legs-rig.js';
 
 /** Where the mirror begins on a small leg. */
 export const DATA_AT = 4 << 20;
+
+/**
+ * Hot extents and regions that are marked ahead count as written. By default either could cover most of a small
+ * mirror. With this configuration an extent is one region, and two regions are marked ahead.
+ */
+export const FINE_GRAINED = `hotBytesMax = ${32 << 20}\nmarkAheadBytes = ${1 << 20}\n`;
 
 const mountSystem = (device: string): string => `set -e
 mkdir -p /etc/dmlog; echo one >/etc/machine-id
@@ -28,18 +35,12 @@ export class LabelledRig {
   }
 
   /** The disks get their names in the order of their keys. */
-  static async boot(
-    lab: Lab,
-    disks: Readonly<Record<string, Disk>>,
-    flags: readonly string[] = [],
-  ): Promise<LabelledRig> {
+  static async boot(lab: Lab, disks: Readonly<Record<string, Disk>>, config = ''): Promise<LabelledRig> {
     const machine = await lab.boot({ disks, modules: ['dm-delay', 'dm-flakey'] });
     if ('system' in disks) await machine.run(mountSystem(machine.device('system')));
-    return new LabelledRig(
-      machine,
-      await startSingled(machine, { args: ['--log-level', 'info', ...flags] }),
-      disks,
-    );
+    if (config !== '')
+      await machine.run('mkdir -p /etc/dmlog; cat >/etc/dmlog/singled.toml', { input: config });
+    return new LabelledRig(machine, await startSingled(machine, { args: ['--log-level', 'info'] }), disks);
   }
 
   async restartDaemon(): Promise<void> {
@@ -81,6 +82,17 @@ export class LabelledRig {
         ...(log.legs ?? []).map(({ state }) => state).sort(),
       ]);
     await expect.poll(look, { ...SLOW, interval: 200 }).toEqual([['live', ...states]]);
+  }
+
+  async hotBytes(): Promise<number | undefined> {
+    return ((await this.daemon.status()) as DaemonStatus).logs[0]?.hot?.bytes;
+  }
+
+  /** Writes the first region until its extent is hot. */
+  async heatFirstExtent(): Promise<void> {
+    const writer = await this.write([], 1 << 19);
+    await expect.poll(() => this.hotBytes(), SLOW).toBeGreaterThan(0);
+    await writer.end();
   }
 
   /** Writes the first `bytes` of the mirror until it is ended. Returns when the writer is at work. */
@@ -135,19 +147,28 @@ export async function refusesTablesByHand(machine: Machine): Promise<void> {
 }
 
 /** Runs dmlogctl, and `fault` between the load of its table and the resume. */
-export async function duringReload(
+export const duringReload = (machine: Machine, command: string, fault: () => Promise<unknown>) =>
+  beforeDmsetup('*resume*', machine, command, fault);
+
+/** Runs dmlogctl, and `fault` before its one dmsetup whose arguments match this shell pattern. */
+export async function beforeDmsetup(
+  pattern: string,
   machine: Machine,
   command: string,
-  fault: () => Promise<unknown>,
+  fault: (pid: number) => Promise<unknown>,
 ): Promise<RunResult> {
   const real = (await machine.run('command -v dmsetup')).stdout.trim();
-  const input = `#!/bin/sh\ncase "$*" in *resume*) echo >/run/loaded; read x </run/go;; esac\nexec ${real} "$@"\n`;
-  await machine.run('cd /run; mkfifo loaded go; mkdir slow; cat >slow/dmsetup; chmod +x slow/dmsetup', {
-    input,
-  });
+  const input = `#!/bin/sh\ncase "$*" in ${pattern}) echo $PPID >/run/loaded; read x </run/go;; esac\nexec ${real} "$@"\n`;
+  await machine.run(
+    'cd /run; rm -f loaded go; mkfifo loaded go; mkdir -p slow; cat >slow/dmsetup; chmod +x slow/dmsetup',
+    {
+      input,
+    },
+  );
   const ended = machine.run(`PATH=/run/slow:$PATH ${DMLOGCTL} ${command}`, { check: false });
-  expect((await Promise.race([machine.run('cat /run/loaded'), ended])).stderr).toBe('');
-  await fault();
+  const { stdout: pid, stderr } = await Promise.race([machine.run('cat /run/loaded'), ended]);
+  expect(stderr).toBe('');
+  await fault(Number(pid));
   await machine.run('echo >/run/go');
   return ended;
 }

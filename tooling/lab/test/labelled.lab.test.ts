@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeEach, describe, expect, it, onTestFailed } from 'vitest';
 import { type Disk, disk } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
-import { areEqual, DATA_AT, LabelledRig, refusesTablesByHand } from './labelled-rig.js';
+import { areEqual, DATA_AT, FINE_GRAINED, LabelledRig, refusesTablesByHand } from './labelled-rig.js';
 import { SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
@@ -11,8 +11,6 @@ const lab = useLab();
 
 const WRITTEN = 4 << 20;
 const OLD = Buffer.alloc(1 << 20, 'old data');
-/** Regions that are marked ahead count as written. By default one window could cover all of so small a mirror. */
-const MARK_AHEAD = ['--mark-ahead-bytes', String(1 << 20)];
 
 describe('a labelled mirror', () => {
   const [a, b, c, clone] = [disk('32M'), disk('32M'), disk('32M'), disk('32M')] as const;
@@ -22,7 +20,7 @@ describe('a labelled mirror', () => {
 
   async function boot(disks: Record<string, Disk>): Promise<void> {
     await rig?.machine.powerCut();
-    rig = await LabelledRig.boot(lab(), { ...disks, system, copy }, MARK_AHEAD);
+    rig = await LabelledRig.boot(lab(), { ...disks, system, copy }, FINE_GRAINED);
   }
   const hasAll = async () => expect(lostWrites(await rig.readBack(), writers)).toEqual([]);
   const refusal = async (command: string): Promise<string> => {
@@ -51,6 +49,7 @@ describe('a labelled mirror', () => {
   });
 
   it('has no difference where nothing was written, and takes no table from others', async () => {
+    await rig.heatFirstExtent();
     await rig.machine.run(`dd if=/dev/urandom of=/dev/mapper/m bs=4096 count=1 seek=5000 oflag=direct
       dd if=/dev/zero of=/dev/mapper/m bs=1M count=4 oflag=direct`);
     expect(areEqual(a, b, 27 << 20)).toBe(false);
