@@ -25,7 +25,7 @@ import { wakeMirror } from '../devices/wake-mirror.js';
 import type { ServedLegs } from '../failover/served-legs.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
-import { openAnyLegs } from './open-legs.js';
+import { openAnyLegs, writableLegs } from './open-legs.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
 const LEARN_MS_MAX = 5000;
@@ -154,17 +154,11 @@ export class LocalResync {
   async #mayCopy(): Promise<boolean> {
     const { legs, uuid } = this.#init;
     if (!this.#isWanted || legs?.mayWrite === undefined) return false;
-    const found = await legs.survey?.(uuid).catch(() => null);
-    if (found?.every(({ holdsWrites }) => holdsWrites !== false) !== true) return false;
-    // A pulled leg is no reason to let the kernel copy, which makes all legs but the first stale. The copier
-    // fails to open it, and it is dropped. Each round has one leg less.
-    let asked = found;
-    while (!(await legs.mayWrite(asked))) {
-      const present = (await legs.survey?.(uuid).catch(() => null))?.filter((leg) => leg.isPulled !== true);
-      if (present === undefined || present.length >= asked.length) return false;
-      asked = present;
-    }
-    return true;
+    const find = async () => {
+      const found = await legs.survey?.(uuid).catch(() => null);
+      return found?.every(({ holdsWrites }) => holdsWrites !== false) === true ? found : null;
+    };
+    return (await writableLegs(find, legs.mayWrite)) !== null;
   }
 
   /** The previous daemon has begun this table. Its record has no survivors any more, and may list a new leg. */

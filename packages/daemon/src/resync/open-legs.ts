@@ -1,5 +1,22 @@
 import type { LegIo, LegPlace, openLegs } from '@dmlog/block-device/internal';
 
+/**
+ * The result of `find`, if the daemon may write the legs that are not pulled. Else null. A leg that is pulled
+ * meanwhile fails `mayWrite`, and is no reason to leave the others to the kernel. Each round has one leg less.
+ */
+export async function writableLegs<Leg extends { readonly isPulled?: boolean }>(
+  find: () => Promise<readonly Leg[] | null>,
+  mayWrite: (legs: readonly Leg[]) => Promise<boolean>,
+): Promise<readonly Leg[] | null> {
+  for (let asked = Number.POSITIVE_INFINITY; ; ) {
+    const legs = await find();
+    const present = legs?.filter(({ isPulled }) => isPulled !== true) ?? [];
+    if (legs === null || present.length >= asked) return null;
+    if (await mayWrite(present)) return legs;
+    asked = present.length;
+  }
+}
+
 /** Opens the legs. One that cannot be opened fails its I/O instead. Never rejects. */
 export function openAnyLegs(open: typeof openLegs, places: readonly LegPlace[]): Promise<LegIo[]> {
   const openOne = (place: LegPlace) => open([place]).catch((cause: unknown) => [failingLeg(place, cause)]);

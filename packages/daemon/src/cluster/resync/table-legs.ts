@@ -1,7 +1,7 @@
 import { type LegIo, openLegs } from '@dmlog/block-device/internal';
 import type { CopyLegs, SharedLeg } from '@dmlog/legs/internal';
 import { mayWriteLegs } from '../../devices/store.js';
-import { openAnyLegs } from '../../resync/open-legs.js';
+import { openAnyLegs, writableLegs } from '../../resync/open-legs.js';
 import type { OpenLegs } from '../../resync/running-copies.js';
 import type { TablePlace } from '../legs/own-table.js';
 
@@ -15,14 +15,8 @@ export class TableLegs {
 
   /** Null: the daemon must leave these legs to the kernel. */
   static async open(findPlaces: () => Promise<readonly TablePlace[] | null>): Promise<TableLegs | null> {
-    // A leg that is pulled meanwhile fails the check, and is no reason to leave the others. Each round has one less.
-    for (let asked = Number.POSITIVE_INFINITY; ; ) {
-      const places = await findPlaces();
-      const present = places?.filter(({ isPulled }) => !isPulled) ?? [];
-      if (places === null || present.length >= asked) return null;
-      if (await mayWriteLegs(present)) return new TableLegs(places, await openAnyLegs(openLegs, places));
-      asked = present.length;
-    }
+    const places = await writableLegs(findPlaces, mayWriteLegs);
+    return places === null ? null : new TableLegs(places, await openAnyLegs(openLegs, places));
   }
 
   private constructor(places: readonly TablePlace[], legs: readonly LegIo[]) {
