@@ -52,6 +52,7 @@ export {
 } from './log-copies/copy-devices.js';
 export { adjust } from './operations/adjust.js';
 export { attachMirror, handOverMirror } from './operations/attach.js';
+export { finishInterrupted } from './operations/bring-up.js';
 export type { LegChange } from './operations/change-legs.js';
 export { changeLog } from './operations/change-logs.js';
 export { convertMirror } from './operations/convert.js';
@@ -66,7 +67,8 @@ export { mirrorArgument, missingTroubles, recover, replaceAdvice } from './opera
 export { refresh } from './operations/refresh.js';
 export { changeLegsInSteps } from './operations/replace-leg.js';
 export { createAndSave, type SaveFlags } from './operations/save.js';
-export { down, finishInterruptedSwitch, start, up } from './operations/up.js';
+export { startLabelled } from './operations/start-labelled.js';
+export { down, up } from './operations/up.js';
 export { waitInSync } from './operations/wait.js';
 export { SCRUB_RATE_DEFAULT, scrubMirror } from './scrub/scrub-mirror.js';
 export { SLOW_READS } from './tables/direct-reads.js';

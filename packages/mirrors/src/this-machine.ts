@@ -11,6 +11,7 @@ import { sampleLegs } from './devices/leg-samples.js';
 import type { ReadableDevice } from './devices/log-findings.js';
 import { THIS_HOST } from './environment/boot-host.js';
 import { deviceBytes, type MirrorEnvironment } from './environment/environment.js';
+import { openStartLock } from './environment/start-lock.js';
 import { openTableLock } from './environment/table-lock.js';
 import { SCRUB_DIRECTORY } from './scrub/checkpoint.js';
 import { clusterName, isLogServed } from './tables/log-group.js';
@@ -42,6 +43,7 @@ export function thisMachine(signal: AbortSignal): MirrorEnvironment {
     error: () => {},
     dmsetup,
     tableLock: openTableLock(),
+    startLock: openStartLock,
     deviceBytes,
     lookAtDevice: probeSystemDevice,
     sampleLegs,

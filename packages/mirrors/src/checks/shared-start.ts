@@ -11,13 +11,11 @@ import { orderLegs } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { deviceLinesOf, hasMirror, linesOf, logHolderOf, mapperDirectoryOf } from '../tables/live-table.js';
+import { comesUp, deviceLinesOf, hasMirror, logHolderOf, mapperDirectoryOf } from '../tables/live-table.js';
 import { unsafeStart } from './complete-leg.js';
 import { recordOn } from './known-legs.js';
 import type { MirrorDevices } from './mirror-checks.js';
 
-/** clusterd makes a mirror again within this time, if its table had other legs than the group's. */
-const REMADE_MS_MAX = 5000;
 const JOINED_MS_MAX = 60_000;
 const POLL_MS = 200;
 
@@ -163,14 +161,6 @@ export async function requireFounder(
     name,
     others === null ? 'its log has not joined the cluster' : `node ${others.join(', ')} has it up`,
   );
-}
-
-async function comesUp(name: string, environment: MirrorEnvironment): Promise<boolean> {
-  for (let waited = 0; waited <= REMADE_MS_MAX; waited += POLL_MS) {
-    if (hasMirror((await linesOf(name, environment)) ?? [])) return true;
-    await sleep(POLL_MS, { signal: environment.signal });
-  }
-  return false;
 }
 
 /**

@@ -25,6 +25,8 @@ export interface MirrorEnvironment {
   readonly dmsetup: Dmsetup;
   /** Taken while a live table is changed; default: none. */
   readonly tableLock?: TableLock;
+  /** Taken while the mirror of this name is started; default: none. */
+  readonly startLock?: (name: string) => TableLock;
   /** Size in bytes of the block device at this path. */
   readonly deviceBytes: (path: string) => Promise<number>;
   /**

@@ -44,12 +44,13 @@ import { requireDirectReadsPossible, switchDirectReads, untilGrown } from '../ta
 import { areWritesSwitched, switchDirectWrites } from '../tables/direct-writes.js';
 import { requireBare } from '../tables/labelled-tables.js';
 import { nodeOfNumber } from '../tables/live-mirrors.js';
-import { isUp, mirrorLinesOf, readMirror } from '../tables/live-table.js';
+import { mirrorLinesOf, readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { deviceBusy } from './attach.js';
+import { bringUp } from './bring-up.js';
 import { adjustLogs } from './change-logs.js';
 import { adjustLog } from './replace-log.js';
-import { type DeclaredFlags, eachDeclared, finishInterruptedSwitch, leaveDown, start } from './up.js';
+import { type DeclaredFlags, eachDeclared } from './up.js';
 
 /** `adjust`: makes live mirrors match their declarations, and starts those that are down. */
 export function adjust(
@@ -60,11 +61,7 @@ export function adjust(
 ): Promise<number> {
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
-    await finishInterruptedSwitch(declaration, flags, connect, environment);
-    if (!(await isUp(name, environment)))
-      return declaration.atBoot === false
-        ? leaveDown(name, environment)
-        : start(declaration, flags, connect, environment);
+    if (!(await bringUp(declaration, { ...flags, needsAtBoot: true }, connect, environment))) return;
     await requireNotLvm(name, 'adjust', environment);
     const isBare = declaration.labelled !== true;
     if (isBare) requireBare(name, 'its declaration lacks labelled = true', environment);

@@ -24,7 +24,7 @@ import {
 import { ownClaim } from '../labels/own-cluster.js';
 import { linesOf } from '../tables/live-table.js';
 import { updateUdevRules } from '../udev/hide.js';
-import { startLabelled } from './start-labelled.js';
+import { bringUp } from './bring-up.js';
 
 /** The options of `dmlogctl create`. */
 export interface LabelledFlags {
@@ -62,7 +62,7 @@ export async function createLabelled(
   await labelNewDisks(wiped, 'empty');
   const declaration = declarationOf(name, label);
   await writeDeclaration(directory, name, formatDeclaration(declaration));
-  await startLabelled(declaration, { wait: 0 }, connect, environment).catch((cause: Error) => {
+  await bringUp(declaration, { wait: 0 }, connect, environment).catch((cause: Error) => {
     const message = `${cause.message}. The disks are labelled, and ${name} is declared: dmlogctl up ${name} tries again`;
     throw new CommandFailure(ExitCode.NOT_DONE, message, { cause });
   });

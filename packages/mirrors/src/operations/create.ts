@@ -32,6 +32,7 @@ import { parseBytes } from '../common/sizes.js';
 import type { TypedDevice } from '../devices/block-device.js';
 import { refusalOf } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
+import { unlessStarting } from '../environment/start-lock.js';
 import { thisOwner } from '../labels/disks.js';
 import { MirrorDisks, scanDisks } from '../labels/found-disks.js';
 import { anchorLine, dropLogAnchor, makeLogAnchor } from '../log-copies/anchor.js';
@@ -298,6 +299,10 @@ async function releaseDisks(name: string, environment: MirrorEnvironment): Promi
   const mirror = anchoredAs(name, environment);
   if (mirror === null) return;
   await removeAnchor(name, environment);
+  await unlessStarting(name, environment, () => clearOwner(name, mirror, environment));
+}
+
+async function clearOwner(name: string, mirror: string, environment: MirrorEnvironment): Promise<void> {
   const disks = new MirrorDisks(mirror, (await scanDisks(environment)).disks);
   if (disks.newest?.label.owner?.id !== thisOwner().id) return;
   await disks

@@ -13,8 +13,8 @@ import { whyForeign } from '../labels/own-cluster.js';
 import { dmsetupExitCode, linesOf } from '../tables/live-table.js';
 import { newMirrorName } from '../tables/mirror-name.js';
 import { updateUdevRules } from '../udev/hide.js';
+import { bringUp } from './bring-up.js';
 import { declarationOf } from './create-labelled.js';
-import { startLabelled } from './start-labelled.js';
 
 /** The options of `dmlogctl import`. */
 export interface ImportFlags {
@@ -117,7 +117,7 @@ export async function importLabelled(
   );
   environment.out(`${name} is declared\n`);
   const start = { wait: 0, takeOver: flags.force === true };
-  await startLabelled(declaration, start, connect, environment).finally(() => updateUdevRules(environment));
+  await bringUp(declaration, start, connect, environment).finally(() => updateUdevRules(environment));
   environment.out(`/dev/mapper/${name} is ready\n`);
   return ExitCode.OK;
 }

@@ -2,6 +2,7 @@ import { sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { waitForDaemon } from '@dmlog/control/internal';
+import { type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
 import { hasDirectReads, labelledMirrorOf } from '@dmlog/device-mapper/internal';
 import { recordWithout } from '@dmlog/legs';
 import {
@@ -30,17 +31,20 @@ import { newLegLabel, relabelDisk } from '../labels/format.js';
 import { type FoundDisk, MirrorDisks, pathsOf, scanDisks } from '../labels/found-disks.js';
 import { ownClaim, whyForeign } from '../labels/own-cluster.js';
 import { buildOuter } from '../tables/direct-reads.js';
-import { makeLabelledMirror } from '../tables/labelled-tables.js';
-import { withReason } from './create.js';
+import { logHoldersOf, makeLabelledMirror } from '../tables/labelled-tables.js';
+import { comesUp, linesOf } from '../tables/live-table.js';
+import { type DryRun, withReason } from './create.js';
 
 const POLL_MS = 1000;
 
-export interface StartFlags {
+export interface StartFlags extends DryRun {
+  /** Seconds to wait for missing devices; default: as declared. */
   readonly wait?: number;
+  /** Begin with the legs that are there, even if they may be stale. */
   readonly force?: boolean;
+  /** Begin with this leg, and copy it whole to the others. */
   readonly from?: string;
-  readonly dryRun?: boolean;
-  /** The machine or cluster that the labels name does not use the mirror any more. */
+  /** Of a labelled mirror: the machine or cluster that its labels name does not use it any more. */
   readonly takeOver?: boolean;
 }
 
@@ -58,16 +62,56 @@ interface Survey {
   readonly facts: StartFacts | null;
 }
 
+interface Made {
+  readonly line: MirrorLine;
+  readonly copiesAll: boolean;
+  /** For the operator, once the mirror is up. */
+  readonly warning: string | null;
+}
+
 const notStarted = (name: string, why: string): CommandFailure =>
   new CommandFailure(ExitCode.NOT_DONE, `${name} was not started: ${why}`);
 
 /** Finds the legs of a labelled mirror, and starts it if they are known to have all data. */
 export async function startLabelled(
   declaration: Declaration,
-  flags: Attempt,
+  flags: StartFlags,
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<void> {
+  const { name, uuid = '', clustered: isClustered = false } = declaration;
+  const made = await makeFromLabels(declaration, flags, connect, environment).catch(
+    async (error: unknown) => {
+      const isPlain = flags.force !== true && flags.from === undefined && flags.dryRun !== true;
+      const line = isPlain ? await remadeLine(name, environment) : null;
+      if (line === null) throw error;
+      return { line, copiesAll: false, warning: null };
+    },
+  );
+  if (made === null) return;
+  if (isClustered) await requireAdmitted(name, environment);
+  if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);
+  if (isClustered && made.copiesAll) await requireFounder(name, uuid, connect(), environment);
+  if (hasDirectReads(made.line.log)) await buildOuter(name, made.line, environment);
+  if (made.warning !== null) environment.error(`dmlogctl: ${made.warning}\n`);
+}
+
+/**
+ * The daemon removes a mirror whose legs it refuses, and makes it again with the right ones. A start that began
+ * in between has lost the disks and the name to that mirror. Null: there is no such mirror.
+ */
+async function remadeLine(name: string, environment: MirrorEnvironment): Promise<MirrorLine | null> {
+  if (logHoldersOf(name, environment).length === 0 || !(await comesUp(name, environment))) return null;
+  return parseMirrorLine((await linesOf(name, environment))?.[0] ?? '');
+}
+
+/** Makes the device that has the log. Null: this is a dry run. */
+async function makeFromLabels(
+  declaration: Declaration,
+  flags: Attempt,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<Made | null> {
   const { name, uuid = '' } = declaration;
   const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
   if (flags.dryRun !== true) await waitForDaemon(connect, seconds, environment.signal);
@@ -101,8 +145,10 @@ export async function startLabelled(
     ({ identity }) => ![...legs, ...others].some(({ label }) => label.leg === identity),
   );
   const without = away.map((leg) => leg.name).join(' and ');
-  if (flags.dryRun === true)
-    return environment.out(`# ${name} would start with ${pathsOf([...legs, ...others])}\n`);
+  if (flags.dryRun === true) {
+    environment.out(`# ${name} would start with ${pathsOf([...legs, ...others])}\n`);
+    return null;
+  }
   const { isClustered } = facts.label;
   if (isClustered && copiesAll) await requireUnserved(name, uuid, environment);
   if (isClustered && away.length > 0) await requireSharedLegSupport(name, connect());
@@ -115,7 +161,7 @@ export async function startLabelled(
     const out = isClustered ? [] : plan.legs.filter((id) => !members.includes(id));
     // If the complete leg has failed, the operator did not mean to force a stale one.
     const next = { ...flags, wait: 0, force: plan.copiesAll, failed: [...(flags.failed ?? []), ...out] };
-    if (out.length > 0) return startLabelled(declaration, next, connect, environment);
+    if (out.length > 0) return makeFromLabels(declaration, next, connect, environment);
   }
   for (const { deviceNumber, label } of others)
     if (whyNotBehind(facts.label, label) !== null)
@@ -129,20 +175,16 @@ export async function startLabelled(
     { numbers, lacksLeg, copiesAll },
     environment,
   ).catch(async (cause: Error) => {
-    if (!isClustered)
+    if (!isClustered && logHoldersOf(name, environment).length === 0)
       await disks
         .withCopies({ isWritable: true }, (copies) => copies.beginEpoch({ owner: null }))
         .catch(() => {});
     throw await withReason(cause, sinceMs, { connection: connect, uuids: [uuid] });
   });
-  if (isClustered) await requireAdmitted(name, environment);
-  if (isClustered) await requireVerifiedTable(name, uuid, connect, environment);
-  if (isClustered && copiesAll) await requireFounder(name, uuid, connect(), environment);
-  if (hasDirectReads(line.log)) await buildOuter(name, line, environment);
-  if (away.length > 0 && !copiesAll)
-    environment.error(`dmlogctl: ${name} starts without ${without}, and takes it back when it reappears\n`);
-  if (copiesAll && numbers.length === 1)
-    environment.error(`dmlogctl: ${name} has one leg: dmlogctl leg add ${name} <disk>\n`);
+  const lacking =
+    away.length > 0 ? `${name} starts without ${without}, and takes it back when it reappears` : null;
+  const lone = numbers.length === 1 ? `${name} has one leg: dmlogctl leg add ${name} <disk>` : null;
+  return { line, copiesAll, warning: copiesAll ? lone : lacking };
 }
 
 /** Surveys the disks until all members are present, or the time is over. */

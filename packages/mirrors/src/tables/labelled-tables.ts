@@ -20,7 +20,7 @@ import type { Declaration } from '../declarations/schema.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { createInner } from './direct-reads.js';
-import { mapperDirectoryOf, numberCommand } from './live-table.js';
+import { comesUp, deviceLinesOf, mapperDirectoryOf, numberCommand } from './live-table.js';
 
 const BUSY_ATTEMPTS = 10;
 const BUSY_PAUSE_MS = 200;
@@ -46,10 +46,27 @@ export async function makeAnchor(
 }
 
 export async function removeAnchor(name: string, environment: MirrorEnvironment): Promise<void> {
-  if (anchoredAs(name, environment) === null) return;
-  await environment.dmsetup(['remove', '--retry', anchorName(name)]).catch((error: unknown) => {
+  if (anchoredAs(name, environment) !== null) await removeIfPresent(anchorName(name), environment);
+}
+
+async function removeIfPresent(device: string, { dmsetup }: MirrorEnvironment): Promise<void> {
+  await dmsetup(['remove', '--retry', device]).catch((error: unknown) => {
     if (!isDeviceAbsent(error)) throw error;
   });
+}
+
+/** The devices that can hold the log of a labelled mirror, and exist. A start makes one of them first. */
+export function logHoldersOf(name: string, environment: MirrorEnvironment): string[] {
+  const names = anchoredAs(name, environment) === null ? [] : [innerName(name, 'writes'), name];
+  return names.filter((device) => mapperDirectoryOf(device, environment.sysfsRoot) !== undefined);
+}
+
+/** Removes the device of a start that ended before its table was live. Call it under the lock of starts. */
+export async function removeEmptyDevice(name: string, environment: MirrorEnvironment): Promise<void> {
+  const [device, ...others] = logHoldersOf(name, environment);
+  if (device === undefined || others.length > 0) return;
+  const isEmpty = (await deviceLinesOf(device, environment))?.length === 0;
+  if (isEmpty && !(await comesUp(name, environment))) await removeIfPresent(device, environment);
 }
 
 export interface LabelledLegs {
@@ -112,7 +129,7 @@ export async function makeLabelledMirror(
     return line;
   } catch (error) {
     if (isMade) await dmsetup(['remove', '--retry', device]).catch(() => {});
-    await removeAnchor(name, environment).catch(() => {});
+    if (logHoldersOf(name, environment).length === 0) await removeAnchor(name, environment).catch(() => {});
     throw error;
   } finally {
     if (standIn !== null) await dropStandIn(dmsetup, name);

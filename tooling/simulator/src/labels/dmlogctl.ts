@@ -10,12 +10,12 @@ import type { MirrorEnvironment } from '@dmlog/mirrors';
 import {
   askingPermits,
   changeLabelledLegs,
-  finishInterruptedSwitch,
+  finishInterrupted,
   type LegChange,
   labelNewDisks,
   newMirrorLabel,
   refresh,
-  start,
+  startLabelled,
   takeDown,
 } from '@dmlog/mirrors/internal';
 import type { DaemonProcess } from '../daemon-process.js';
@@ -27,7 +27,7 @@ import type { LabelHost } from './host.js';
 import type { LabelSite } from './site.js';
 
 type Device = Awaited<ReturnType<NonNullable<MirrorEnvironment['lookAtDevice']>>>;
-export type StartFlags = Parameters<typeof start>[1] & { readonly takeOver?: boolean };
+export type StartFlags = Parameters<typeof startLabelled>[1];
 
 const newId = (): string => randomBytes(16).toString('hex');
 
@@ -77,16 +77,14 @@ export class Dmlogctl {
     );
   }
 
-  /** What a killed `up` has left is completed. If that is no mirror, the operator takes it down first. */
+  /** What a killed `up` has left is completed or removed. A machine runs one command at a time, so there is no lock. */
   async up(flags: StartFlags): Promise<void> {
     const { clustered, integratedFlush, hotNodeIds } = this.#site.parameters;
-    const { mapper, kernel } = this.#host;
     const directWrites = hotNodeIds.length > 0;
     const declaration = { name: MIRROR_NAME, legs: [], labelled: true, uuid: LOG_UUID, clustered };
-    await finishInterruptedSwitch(declaration, {}, this.#connect, this.#environment);
-    if (kernel.live !== null) return;
-    if (mapper.exists) await this.#environment.dmsetup(['remove', mapper.name]);
-    await start(
+    await finishInterrupted(declaration, {}, this.#connect, this.#environment);
+    if (this.#host.kernel.live !== null) return;
+    await startLabelled(
       { ...declaration, integratedFlush, directWrites, directReads: directWrites },
       { wait: 0, ...flags },
       this.#connect,
