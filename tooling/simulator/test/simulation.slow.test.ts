@@ -54,6 +54,10 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // `up` begins while clusterd makes the mirror of a killed `up` again. It loses the name, or the disks.
+  8_819_569, 8_607_752,
+  // A node without its state reads the labels while the writer drops a leg.
+  8_607_902,
   // The first leg dies during a cluster's rebuild of a third, while another node has leased the region of a read.
   8_650_023,
   8_650_208,

@@ -1,6 +1,6 @@
 /** The "log device" of a labelled mirror: the copies of its log on its legs. */
 
-import { errorText, withTimeout } from '@dmlog/base';
+import { errorText, sleep, withTimeout } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
 import {
   mapperHoldersOf,
@@ -29,6 +29,10 @@ const WITNESS_READ_MS_MAX = 30_000;
  * time.
  */
 const RETRY_MS = 1000;
+
+/** While the writer of a cluster drops a leg, the copies prove nothing to other nodes. They read again. */
+const PROOF_ATTEMPTS = 8;
+const PROOF_PAUSE_MS = 250;
 
 /** Finds and opens the disks that may be legs of the mirror. */
 export interface LabelledDisks {
@@ -133,14 +137,18 @@ class LabelledMirror implements LabelledLegs {
   /** A cluster may have cleaned a region while this node had no daemon, but that region stays written. */
   async findMarkable(): Promise<RegionBitmap | null> {
     const { copies } = this;
-    try {
-      // One read misses a region that the writer cleans between its two bitmaps. The next keeps what this one saw.
-      await copies.read();
-      if (!this.hasDurableMarks) return null;
-      await copies.read();
-      return (await copies.isProven()) ? copies.written : null;
-    } catch {
-      return null;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        // One read misses a region that the writer cleans between its two bitmaps. The next keeps what this one saw.
+        await copies.read();
+        if (!this.hasDurableMarks) return null;
+        await copies.read();
+        if (await copies.isProven()) return copies.written;
+      } catch {
+        // The witness is ahead of the labels just read if the writer is changing the epoch.
+      }
+      if (attempt === PROOF_ATTEMPTS) return null;
+      await sleep(PROOF_PAUSE_MS);
     }
   }
 

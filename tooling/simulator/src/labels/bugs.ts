@@ -8,6 +8,7 @@ import {
   WITHOUT_WAIT,
 } from '../mutate.js';
 import {
+  ASKS_FOR_PULLED_LEGS,
   CHECK_BEFORE_DROPS,
   CLEARS_WITHOUT_COPY,
   EARLY_WRITTEN,
@@ -17,7 +18,9 @@ import {
   KERNEL_AFTER_RECONNECT,
   LATE_EPOCH,
   LATE_JOIN,
+  LOST_STATE_HARMS_LEGS,
   MARKS_FIRST,
+  REMOVED_BY_HAND,
   SETTLED_LATER,
   STARTS_WITH_ANY_LEG,
   UNCHECKED_RESTART,
@@ -182,7 +185,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a clustered table stays after its failed FLUSH',
     seed: 8_761_051,
-    given: [...KERNEL_COPIES, ...FIRST_COPY, UNCHECKED_RESTART, UNCHECKED_JOINS],
+    given: [...REMOVED_BY_HAND, ...KERNEL_COPIES, ...FIRST_COPY, UNCHECKED_RESTART, UNCHECKED_JOINS],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: '!steering.failsFlush',
@@ -276,7 +279,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a lone leg without its record gets a full count',
     seed: 7_804_164,
-    given: [CHECK_BEFORE_DROPS, WITHOUT_RETRY, STARTS_WITH_ANY_LEG],
+    given: [ASKS_FOR_PULLED_LEGS, CHECK_BEFORE_DROPS, WITHOUT_RETRY, STARTS_WITH_ANY_LEG],
     on: 'labels',
     file: 'packages/daemon/src/failover/served-legs.ts',
     find: 'this.labelled !== undefined && this.recorded === null',
@@ -326,7 +329,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a node joins with a disk that was plugged again',
     seed: 8_603_590,
     on: 'labels',
-    given: KERNEL_COPIES,
+    given: [...KERNEL_COPIES, LOST_STATE_HARMS_LEGS],
   },
   {
     name: 'a stale leg takes the log only after a first write',
@@ -336,6 +339,22 @@ export const LABEL_BUGS: readonly Mutation[] = [
     find: 'wantedOf(record).some((id) => untried.includes(id))',
     replace: "record.devices.some((leg) => isComplete(leg) && untried.includes(leg.identity ?? ''))",
     given: KERNEL_COPIES,
+  },
+  {
+    name: 'up fails if the daemon makes the mirror meanwhile',
+    seed: 8_819_569,
+    on: 'shared labels',
+    file: 'packages/mirrors/src/operations/start-labelled.ts',
+    find: 'isPlain ? await remadeLine(name, environment) : null',
+    replace: 'null',
+  },
+  {
+    name: 'a node without its state reads a changing epoch only once',
+    seed: 8_607_902,
+    on: 'shared labels',
+    file: 'packages/daemon/src/devices/labelled-store.ts',
+    find: 'attempt === PROOF_ATTEMPTS',
+    replace: 'true',
   },
   {
     name: 'only the table tells of a forced start',
@@ -352,7 +371,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/cluster/legs/leader.ts',
     find: 'if (needsLogBack(legs, reports, withoutLog))',
     replace: 'if (false)',
-    given: KERNEL_COPIES,
+    given: [...KERNEL_COPIES, LOST_STATE_HARMS_LEGS],
   },
   {
     ...WITHOUT_VERDICT,

@@ -131,17 +131,17 @@ export class LabelFaults {
     }
   }
 
-  #loseState({ nodeId }: LabelHost): void {
+  #loseState({ nodeId, mapper: { table } }: LabelHost): void {
     const { ledger, harm, coverage, hosts, parameters } = this.#site;
     const isBusy = hosts.some(({ command, mapper }) => command !== null || !mapper.isOpen);
     if (parameters.losesStateAlone && (ledger.faultCount > 1 || isBusy)) return;
     this.#count(`node ${nodeId}: its daemon's state is lost`);
     coverage.saw('daemon state lost');
     for (const path of memoryFiles.list(`/run/${nodeId}`)) memoryFiles.remove(path);
-    // Without a witness nothing shows any more which legs are current. A cluster may copy from its first leg.
+    // Without a witness nothing shows any more which legs are current.
     const lacksWitness = parameters.witness === 'none' || harm.isWitnessHarmed;
-    if (hosts.length > 1 || lacksWitness) for (const disk of harm.sound) harm.hit(disk);
-    for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault = true;
+    if (lacksWitness) for (const disk of harm.sound) harm.hit(disk);
+    if (table !== null) table.hasSeenFault = true;
     ledger.isStateLost = true;
     // A table that is declared without `integrated_flush` may have any marks.
     if (!parameters.integratedFlush) ledger.isAllWritten = ledger.hasLeftovers = true;

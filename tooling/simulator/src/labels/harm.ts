@@ -16,7 +16,10 @@ export class Harm {
   #sound: readonly Disk[] = [];
   /** A leg has come back or was added. */
   #mayRebuild = false;
-  /** On one machine the kernel may write the first leg alone once a rebuild's target has failed. */
+  /**
+   * On one machine the kernel may write the first leg alone once a rebuild's target has failed. Until the reload
+   * it waits for an answer about uncopied regions, and "in sync" would let it read them from that target.
+   */
   #isFirstAlone = false;
   readonly #isClustered: boolean;
 

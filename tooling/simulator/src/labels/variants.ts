@@ -96,7 +96,7 @@ export const GUESSED_LEGS = change(
 );
 
 export const UNCHECKED_RESTART = change(
-  'mirrors/src/operations/up.ts',
+  'mirrors/src/operations/bring-up.ts',
   'if (labelled && clustered &&',
   'if (false &&',
 );
@@ -151,3 +151,27 @@ export const FOUNDS_AT_ONCE = change(
   'hasDirtyRegion(image, replica.parameters))',
   'false)',
 );
+
+export const LOST_STATE_HARMS_LEGS = change(
+  'tooling/simulator/src/labels/faults.ts',
+  'if (lacksWitness) for',
+  'for (const { mapper } of hosts) if (mapper.table) mapper.table.hasSeenFault = true; if (hosts.length > 1 || lacksWitness) for',
+);
+
+export const ASKS_FOR_PULLED_LEGS = change(
+  'daemon/src/resync/open-legs.ts',
+  '=> isPulled !== true)',
+  '=> isPulled !== true || asked === Infinity)',
+);
+
+/** The operator, not `up`, removes the empty device of a killed start. */
+export const REMOVED_BY_HAND = [
+  change('mirrors/src/operations/bring-up.ts', 'await removeEmptyDevice(name, environment);', ''),
+  change(
+    'tooling/simulator/src/labels/dmlogctl.ts',
+    'await startLabelled(',
+    `const { exists, name } = this.#host.mapper;
+    if (exists) await this.#environment.dmsetup(['remove', name]);
+    await startLabelled(`,
+  ),
+];
