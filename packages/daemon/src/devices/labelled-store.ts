@@ -137,7 +137,8 @@ class LabelledMirror implements LabelledLegs {
   /** A cluster may have cleaned a region while this node had no daemon, but that region stays written. */
   async findMarkable(): Promise<RegionBitmap | null> {
     const { copies } = this;
-    for (let attempt = 1; ; attempt++) {
+    // A read after the last user's close would leave the disks open.
+    for (let attempt = 1; this.users > 0; attempt++) {
       try {
         // One read misses a region that the writer cleans between its two bitmaps. The next keeps what this one saw.
         await copies.read();
@@ -147,9 +148,10 @@ class LabelledMirror implements LabelledLegs {
       } catch {
         // The witness is ahead of the labels just read if the writer is changing the epoch.
       }
-      if (attempt === PROOF_ATTEMPTS) return null;
+      if (attempt === PROOF_ATTEMPTS) break;
       await sleep(PROOF_PAUSE_MS);
     }
+    return null;
   }
 
   readonly findPermit = async (): Promise<string | null> =>
