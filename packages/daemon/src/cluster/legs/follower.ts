@@ -95,6 +95,8 @@ export class LegFollower {
   #kept: z.infer<typeof Kept>;
   /** The legs of the last directive. */
   #legs: SharedLegs | null = null;
+  /** Legs that the group has taken back although this node did not reach them. Their grace time is over. */
+  #overruled: readonly string[] = [];
   #isSeen = false;
   #isSuspending: boolean;
   /** The live table holds a device that is gone. */
@@ -190,8 +192,10 @@ export class LegFollower {
   /** Receives the legs of a directive. True if they need another table than the previous ones. */
   receiveLegs(legs: SharedLegs): boolean {
     const { report } = this;
+    const missing = this.#legs?.missing.map(({ identity }) => identity) ?? [];
     this.#legs = legs;
     if (report.key === keyOf(legs)) return false;
+    this.#overruled = missing.filter((identity) => report.reaches[identity] !== true);
     report.key = keyOf(legs);
     report.reaches = {};
     report.mismatches = [];
@@ -423,7 +427,17 @@ export class LegFollower {
     await this.#suspend(table);
   }
 
+  /** A path that has failed during a change of legs is reported like one that fails under a live table. */
+  #reportLostPaths(legs: SharedLegs, unreachable: readonly SharedLeg[]): void {
+    const away = unreachable.map(({ identity }) => identity);
+    const identities = away.filter((identity) => !this.#overruled.includes(identity));
+    if (identities.length === 0 || !canSpare(legs, [...this.report.failed, ...away])) return;
+    this.#init.onChange();
+    this.#recordFailure({ identities, isOfReads: true }, []);
+  }
+
   #staySuspended(table: SeenTable, legs: SharedLegs, unreachable: readonly SharedLeg[]): void {
+    this.#reportLostPaths(legs, unreachable);
     const failed = withoutNeeded(legs, this.report.failed, this.#kept.unread, unreachable);
     if (failed.length < this.report.failed.length) {
       this.#init.onChange();
