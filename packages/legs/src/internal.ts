@@ -114,6 +114,7 @@ export {
   FROM_FIRST_LEG,
   failedLegsOf,
   isDaemonCopying,
+  isFirstAloneOnRecord,
   mayAnswerEarly,
   planResync,
   planUnfinishedDrop,

@@ -54,6 +54,10 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // The state is lost during a rebuild, and the only complete leg fails.
+  7_610_210,
+  // One of two nodes loses its path to a new leg while the legs change.
+  8_820_863,
   // `up` begins while clusterd makes the mirror of a killed `up` again. It loses the name, or the disks.
   8_819_569, 8_607_752,
   // A node without its state reads the labels while the writer drops a leg.

@@ -357,6 +357,22 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: 'true',
   },
   {
+    name: 'a rebuild that is on record is held after a loss of state',
+    seed: 7_610_210,
+    on: 'labels',
+    file: 'packages/daemon/src/logs/labelled-start.ts',
+    find: 'mayHold && !isOnRecord',
+    replace: 'mayHold',
+  },
+  {
+    name: 'a node keeps quiet about a path that fails during a change of legs',
+    seed: 8_820_863,
+    on: 'shared labels',
+    file: 'packages/daemon/src/cluster/legs/follower.ts',
+    find: 'this.#reportLostPaths(legs, unreachable);',
+    replace: '',
+  },
+  {
     name: 'only the table tells of a forced start',
     seed: 7_607_919,
     on: 'labels',
