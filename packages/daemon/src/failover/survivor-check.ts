@@ -105,19 +105,23 @@ export class SurvivorCheck {
     disk.recordSurvivors({ ...legs, devices });
   }
 
-  /** Never rejects. Empty for a device that is being removed. */
+  /** Never rejects. A device that is being removed shows no letters, so only a failed flush changes its record. */
   async #findAlive(complete: readonly RecordedLeg[]): Promise<string[]> {
     const { uuid, disk, probe, checkHotWrites, recordUnflushed } = this.#init;
-    const flush = (leg: RecordedLeg): Promise<void> =>
-      probe.flush([leg]).catch(() => {
-        disk.distrust(0, 0);
-        recordUnflushed(leg.deviceNumber ?? '');
-      });
+    const flush = (leg: RecordedLeg): Promise<string[]> =>
+      probe.flush([leg]).then(
+        () => [leg.deviceNumber ?? ''],
+        () => {
+          disk.distrust(0, 0);
+          recordUnflushed(leg.deviceNumber ?? '');
+          return [];
+        },
+      );
     try {
       await checkHotWrites();
       const device = await deviceOf(probe.ask, uuid);
-      if (device === null) return [];
-      await Promise.all(complete.map(flush));
+      const flushed = (await Promise.all(complete.map(flush))).flat();
+      if (device === null) return flushed.length < complete.length ? flushed : [];
       const seen = await readLegHealth(probe.ask, device, uuid);
       return seen.flatMap(({ deviceNumber, health }) =>
         health === 'A' || health === 'R' ? deviceNumber : [],
