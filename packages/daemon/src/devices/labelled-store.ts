@@ -127,6 +127,10 @@ class LabelledMirror implements LabelledLegs {
     return this.copies.members;
   }
 
+  get isSettled(): boolean {
+    return this.copies.isSettled;
+  }
+
   get hasDurableMarks(): boolean {
     // The device is being removed, so its writes have ended. Each had its FLUSH, as clusters have `handle_errors`.
     if (this.#isShared && this.#isRemoved) return true;

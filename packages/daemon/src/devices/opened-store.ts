@@ -125,6 +125,8 @@ export interface LabelledLegs {
   readonly unnamed?: ReadonlySet<string>;
   /** The legs that had left the epoch when the image was last read. */
   readonly leftLegs?: readonly string[];
+  /** See `LogCopies.isSettled`. */
+  readonly isSettled?: boolean;
   /** See `LogCopies.members`. */
   readonly members?: readonly string[] | null;
   /**

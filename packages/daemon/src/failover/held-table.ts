@@ -15,10 +15,16 @@ export const leavingLegs = (before: RecordedLegs, table: readonly Place[]): Reco
 
 /**
  * The legs that a drop would have kept, if a leg failed under the last table and `table` has it all the same. If
- * that leg failed a copy, only the first leg would stay complete. Null: it is no such table.
+ * that leg failed a copy, only the first leg would stay complete. Null: it is no such table, or the leg has not
+ * left the epoch yet. A table without it would acknowledge fsyncs (rule: a copy leaves by an epoch).
  */
-export function survivorsOfDrop(table: readonly Place[], record: ImageRecord | null): Place[] | null {
-  if (record?.hasSurvivors !== true || record.tracksLegs === true) return null;
+export function survivorsOfDrop(
+  table: readonly Place[],
+  record: ImageRecord | null,
+  labelled: Pick<LabelledLegs, 'isSettled'> | undefined,
+): Place[] | null {
+  if (record?.hasSurvivors !== true || record.tracksLegs === true || labelled?.isSettled === false)
+    return null;
   const had = record.devices.slice(0, record.inTable);
   const entryOf = (leg: Place) => had.find(({ deviceNumber }) => deviceNumber === leg.deviceNumber);
   if (!table.every(entryOf)) return null;

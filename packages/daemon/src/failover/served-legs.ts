@@ -323,7 +323,7 @@ export class ServedLegs implements WatchedMirror {
       // This table may have begun long ago, and is replaced instead of removed.
       if (doubt?.rightFirst !== undefined) failover.demote(this, doubt);
     } else if (doubt?.rightFirst !== undefined) await failover.refuse(this, doubt);
-    else if (former && survivorsOfDrop(subject.devices ?? [], readImageRecord(former)))
+    else if (former && survivorsOfDrop(subject.devices ?? [], readImageRecord(former), this.labelled))
       this.facts.recordHeld(false);
     else if (doubt === null && isRead && !subject.renewal && this.#disk?.parameters.syncMode === 'default') {
       // A refused log stores no mark, so the kernel must hold its writes.

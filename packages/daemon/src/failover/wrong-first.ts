@@ -19,7 +19,7 @@ export async function planRightFirst(
   if (labelled !== undefined) {
     const table = (await labelled.survey()) ?? [];
     const legs =
-      survivorsOfDrop(table, await labelled.readRecord().catch(() => null)) ??
+      survivorsOfDrop(table, await labelled.readRecord().catch(() => null), labelled) ??
       (facts.isHeld ? await withSourceFirst(table, labelled) : null);
     if (legs !== null) return (device) => reloadWithLegs(run, device, uuid, legs);
     if (facts.isHeld) return null;

@@ -137,6 +137,11 @@ export class LogCopies {
     return this.#known?.legs.flatMap(({ id, state }) => (state === 'member' ? id : [])) ?? null;
   }
 
+  /** As of the last read or write: no leg is still leaving. Such a leg could start the mirror alone. */
+  get isSettled(): boolean {
+    return this.#known?.legs.every(({ state }) => state !== 'leaving') === true;
+  }
+
   /** As of the last read or write: the first of these legs has no current copy, and a complete one has. */
   hasBetterFirst([first, ...others]: readonly (string | null)[]): boolean {
     const session = this.#session;
