@@ -162,7 +162,8 @@ describe('the plan of a resync', () => {
   });
 
   it('never lets the kernel write a stale first leg alone', async () => {
-    const end = (isFirstSource: boolean) => new OnDemand(async () => false).end(false, isFirstSource);
+    const end = (isFirstSource: boolean) =>
+      new OnDemand({ recordFirstAlone: async () => false }).end(false, isFirstSource ? [0] : [1]);
     expect([(await end(true))?.mode, (await end(false))?.mode]).toEqual([
       ResyncMode.KERNEL,
       ResyncMode.HALTED,

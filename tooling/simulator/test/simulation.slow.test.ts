@@ -54,6 +54,12 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // The first leg is pulled from an idle mirror, loses its cache, and returns after a `down`.
+  7_611_093,
+  // A leg and the witness fail as a table ends, and an fsync waits.
+  7_610_734,
+  // A table that is reloaded after a lost state has a pulled stale leg.
+  7_610_582,
   // The state is lost during a rebuild, and the only complete leg fails.
   7_610_210,
   // One of two nodes loses its path to a new leg while the legs change.

@@ -19,7 +19,7 @@ import type { LateReply, ServedCopier } from '../requests/served.js';
 import type { CopyLimits } from './copy-limits.js';
 import { CopyReport } from './copy-report.js';
 import { CopyRuns } from './copy-runs.js';
-import { OnDemand } from './on-demand.js';
+import { OnDemand, type OnDemandInit } from './on-demand.js';
 import type { OpenLegs, Run } from './running-copies.js';
 import type { LegTraffic } from './write-drain.js';
 
@@ -41,7 +41,7 @@ export interface CopierParts {
   readonly stopDirectReads: (uuid: string) => Promise<void>;
 }
 
-export interface CopierInit extends Omit<CopierParts, 'openLegs' | 'stopDirectReads'> {
+export interface CopierInit extends Omit<CopierParts, 'openLegs' | 'stopDirectReads'>, OnDemandInit {
   readonly uuid: string;
   /** New, or restored. */
   readonly log: CoreLog;
@@ -50,8 +50,6 @@ export interface CopierInit extends Omit<CopierParts, 'openLegs' | 'stopDirectRe
    * that cannot be opened fails its I/O instead.
    */
   readonly openTableLegs: (mayLackLegs: boolean) => Promise<readonly LegIo[] | null>;
-  /** Records all legs but the first as stale, and ends their direct reads. False: the first is stale itself. */
-  readonly recordFirstAlone: () => Promise<boolean>;
   /** Whether this process may do anything for the log now. */
   readonly isServed: () => boolean;
   /** Runs `run` now, or after a hand-over that fails. */
@@ -122,7 +120,7 @@ export class Copier implements ServedCopier {
     this.#state = decodeResync(init.log.resyncNote);
     this.#areMarksUnknown = this.hasAnsweredEarly || init.log.hasLostState;
     this.#report = new CopyReport(init.uuid, init.logger);
-    this.#onDemand = new OnDemand(init.recordFirstAlone);
+    this.#onDemand = new OnDemand(init);
     this.#runs = new CopyRuns({
       log: init.log,
       limits: init.limits,
@@ -369,7 +367,7 @@ export class Copier implements ServedCopier {
   #endOnDemand(hasSource: boolean): void {
     const { log, whenServed } = this.#init;
     if (!this.#isOnDemand || this.#onDemand.isEnding) return;
-    void this.#onDemand.end(hasSource, this.#state.legs.includes(0)).then((state) =>
+    void this.#onDemand.end(hasSource, this.#state.legs).then((state) =>
       whenServed(() => {
         this.#onDemand.isEnding = false;
         if (log.state === 'live' && state !== null) this.plan(state);

@@ -25,13 +25,14 @@ import { wakeMirror } from '../devices/wake-mirror.js';
 import type { ServedLegs } from '../failover/served-legs.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
+import type { OnDemandInit } from './on-demand.js';
 import { openAnyLegs, writableLegs } from './open-legs.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
 const LEARN_MS_MAX = 5000;
 
 export interface LocalResyncInit
-  extends Omit<CopierInit, 'log' | 'openTableLegs' | 'recordFirstAlone' | 'onCopied' | 'wakeKernel'>,
+  extends Omit<CopierInit, 'log' | 'openTableLegs' | keyof OnDemandInit | 'onCopied' | 'wakeKernel'>,
     CopierParts {
   readonly mirror: ServedLegs;
   /** Null for a log in memory. */
@@ -65,6 +66,10 @@ export class LocalResync {
         // Direct reads begin again with the legs of the new record.
         await init.stopDirectReads(init.uuid);
         return true;
+      },
+      arePulled: async (places) => {
+        const table = await init.legs?.survey?.(init.uuid).catch(() => null);
+        return places.every((place) => table?.[place]?.isPulled === true);
       },
       onCopied: () => mirror.copied(),
       wakeKernel: (region, isNeeded) =>

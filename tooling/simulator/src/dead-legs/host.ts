@@ -213,17 +213,22 @@ export class Host implements System, MirrorIo {
       this.coverage.saw(bio.isWrite ? 'write acknowledged' : 'read checked');
       if (bio.isWrite) ledger.checkRecord(this.logDisk, disks);
     } else if (
-      ledger.faultCount - (this.#isFirstLegOnly(bio) ? 0 : ledger.survivedCount) <= 1 &&
-      parameters.handlesErrors
+      ledger.faultCount - ledger.survivedCount <= 1 &&
+      parameters.handlesErrors &&
+      !this.#isFirstLegOnly(bio)
     )
       throw new SimulationFailure('I/O', `${describeBio(bio)} ended with an error after a single fault`, {
         node: this.nodeId,
       });
   }
 
-  /** After a failed write the kernel reads that region from its first leg, and does not ask the log. */
+  /**
+   * After a failed write the kernel reads that region from its default leg, and does not ask the log. During a
+   * resync that stays the first leg, even if it is dead.
+   */
   #isFirstLegOnly({ region, isWrite }: Bio): boolean {
-    return !isWrite && this.kernel.live?.hash.lookup(region)?.state === RegionState.NOSYNC;
+    const { live } = this.kernel;
+    return !isWrite && live?.defaultLeg === 0 && live.hash.lookup(region)?.state === RegionState.NOSYNC;
   }
 
   /** An fsync that fails now would hang the mirror for ever. That is too rare to wait for. */
