@@ -75,8 +75,12 @@ export class KernelRequests {
     // This kernel has nothing to recover here. Without an answer an operator could not remove the mirror for
     // 15 s.
     if (this.#group.refusal !== null) return effects.pair(0, 0);
-    if (state === null || !core.operational || this.#lifecycle.mirrorState !== 'live') return;
-    if (core.controls.defersWork) return;
+    if (state === null || !core.operational) return;
+    const { mirrorState } = this.#lifecycle;
+    // The group refused this table's reconnect, and has admitted the node since. The kernel cannot suspend the
+    // table, as its reload needs, before it has an answer.
+    if (mirrorState === 'suspended') return effects.pair(0, 0);
+    if (mirrorState !== 'live' || core.controls.defersWork) return;
     timeouts.asksForWork(nowMs);
     const { recoveryHolds, copiesByDaemon } = core.controls;
     core.controls.wasDeniedWork = recoveryHolds.size > 0 && state.work.count > 0 && !copiesByDaemon;
