@@ -54,6 +54,10 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // The group refuses a reconnect while no leg works, and admits the node during the removal of its mirror.
+  8_610_659,
+  // `leg replace` is killed, and run again while the cluster is still adding that disk.
+  8_822_770,
   // The first leg is pulled from an idle mirror, loses its cache, and returns after a `down`.
   7_611_093,
   // A leg and the witness fail as a table ends, and an fsync waits.

@@ -59,13 +59,14 @@ export async function changeLabelledLegs(
   if (count < 2)
     throw refusal(`${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>`);
   if (count > RECORD_LEGS_MAX) throw refusal(`a mirror has at most ${RECORD_LEGS_MAX} legs`);
-  const label = device === null || isLeg ? null : await fitLabel(mirror, device, change.old);
+  const label = device === null || isLeg ? null : await fitLabel(mirror, device, legs, change.old);
   if (flags.dryRun === true) {
     environment.out(`# dmlog would change the legs of ${name}\n`);
     return ExitCode.OK;
   }
-  if (device !== null && label !== null) {
-    await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
+  if (device !== null && !isLeg) {
+    if (label !== null)
+      await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
     await applyChange(mirror, device, old);
     environment.out(`${name}: ${device.word} is now a leg, and gets all data that was ever written\n`);
   } else if (old !== null) await applyChange(mirror, null, old);
@@ -119,14 +120,21 @@ async function oldLeg(
   throw refusal(`${path} is not a leg of ${name}: its legs are ${legs.map((leg) => leg.name).join(', ')}`);
 }
 
-/** The label that the new leg is to get. @throws CommandFailure if the disk cannot be one. */
+/**
+ * The label that the new leg is to get. Null: the disk keeps the one that an earlier command gave it. The change
+ * that a command has asked of a cluster outlives that command, and may be adding the disk under that id.
+ *
+ * @throws CommandFailure if the disk cannot be a leg.
+ */
 async function fitLabel(
   { name, line, flags, environment }: LabelledMirror,
   device: TypedDevice,
+  legs: readonly LegStatus[],
   old?: string,
-): Promise<Label> {
-  const { label } = await readLiveLog(line);
+): Promise<Label | null> {
+  // In this order: the members list a new leg before its own label has an epoch.
   const reading = await tryLabelOf(device.number);
+  const { label } = await readLiveLog(line);
   const own = reading?.kind === 'label' && reading.label.mirror === label.mirror ? reading.label : null;
   if (own?.leg === label.witnessDevice) throw refusal(`${device.word} is the witness of ${name}`);
   // A former leg holds nothing that the mirror lacks, unless it was used alone.
@@ -138,8 +146,14 @@ async function fitLabel(
     );
   const sectorBytes = await liveSectorBytes(legsIn(formatMirrorLine(line)), environment);
   requireFit(device, { name, lengthSectors: label.lengthSectors, sectorBytes });
-  return newLegLabel(label, newId(), false);
+  const mayBeJoining = own !== null && label.isClustered && isJoining(own, label, legs);
+  return mayBeJoining ? null : newLegLabel(label, newId(), false);
 }
+
+/** Whether the disk with the label `own` was labelled as a new leg, and is not among `legs` yet. */
+const isJoining = (own: Label, live: Label, legs: readonly LegStatus[]): boolean =>
+  !legs.some(({ identity }) => identity === own.leg) &&
+  (own.epoch === 0 || live.legs.some(({ id, state }) => id === own.leg && state === 'member'));
 
 async function applyChange(
   mirror: LabelledMirror,

@@ -397,6 +397,22 @@ export const LABEL_BUGS: readonly Mutation[] = [
     replace: '=',
   },
   {
+    name: 'a refused table gets no answer about work',
+    seed: 8_610_659,
+    on: 'shared labels',
+    file: 'packages/cluster/src/node/kernel-requests.ts',
+    find: "if (mirrorState === 'suspended') return effects.pair(0, 0);",
+    replace: '',
+  },
+  {
+    name: 'a disk is labelled anew while the cluster adds it',
+    seed: 8_822_770,
+    on: 'shared labels',
+    file: 'packages/mirrors/src/operations/labelled-legs.ts',
+    find: 'mayBeJoining ? null :',
+    replace: '',
+  },
+  {
     name: 'only the table tells of a forced start',
     seed: 7_607_919,
     on: 'labels',
