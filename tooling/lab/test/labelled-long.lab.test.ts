@@ -1,6 +1,7 @@
 import { describeUnless } from '@dmlog/config/describe-unless';
-import { expect, it, onTestFailed } from 'vitest';
+import { expect, it, onTestFailed, vi } from 'vitest';
 import { type Disk, disk } from '../src/index.js';
+import { startSingled } from '../src/singled.js';
 import { lostWrites, type Writer } from './block-writer.js';
 import { areEqual, LabelledRig } from './labelled-rig.js';
 import { SLOW } from './legs-rig.js';
@@ -12,10 +13,14 @@ const lab = useLab();
 const ROUNDS = Number(process.env['DMLOG_LABELLED_ROUNDS'] ?? 0);
 const STREAM_MIB = 1024;
 const WRITTEN = 8 << 20;
-/** After Linux 6.1 dm-delay spins for less than 50 ms, and takes the one processor from the daemon. */
-const DISK_MS = process.env['DMLOG_LAB_SUITE'] === 'bookworm' ? 4 : 60;
+const DISK_MS = 4;
+/** Five disks without a write cache. dm-delay would round their time up to timer ticks of 10 ms. */
+const TIMED_DISKS = `scsi_debug add_host=5 per_host_store=1 vpd_use_hostno=1 dev_size_mb=64 opts=0x1000 ndelay=${DISK_MS * 1e6}`;
 
-/** Prints the milliseconds of each write. The devices stay open, because udev probes one that a writer closes. */
+/**
+ * Prints the milliseconds of each write. The mirrors take turns to go first. They stay open, because udev probes a
+ * device that a writer closes.
+ */
 const FIRST_WRITES = `
 const { constants, openSync, writeSync } = require('node:fs');
 const block = new Uint8Array(new WebAssembly.Memory({ initial: 1 }).buffer, 0, 4096);
@@ -23,7 +28,7 @@ const open = (name) => [name, openSync('/dev/mapper/' + name, constants.O_RDWR |
 const mirrors = ['m', 'bare'].map(open);
 const lines = [];
 for (let region = 0; region <= 110; region += 3)
-  for (const [name, descriptor] of mirrors) {
+  for (const [name, descriptor] of mirrors.reverse()) {
     const began = performance.now();
     writeSync(descriptor, block, 0, block.length, region * 2 ** 19);
     lines.push(name + ' ' + (performance.now() - began));
@@ -70,14 +75,13 @@ describeUnless(UNASKED, { optional: true })('a labelled mirror', () => {
   });
 
   it('costs a first write no more than a log device does', async () => {
-    const names = ['a', 'b', 'c', 'd', 'log'];
-    const rig = await LabelledRig.boot(lab(), Object.fromEntries(names.map((name) => [name, disk('64M')])));
-    await rig.wrap(...names);
-    await rig.ctl('create m /dev/mapper/a /dev/mapper/b');
+    const machine = await lab().boot({ memoryMiB: 1024, modules: ['dm-delay', 'sd_mod', TIMED_DISKS] });
+    const rig = new LabelledRig(machine, await startSingled(machine), {});
+    await vi.waitFor(() => machine.run('ls /dev/sda /dev/sdb /dev/sdc /dev/sdd /dev/sde'), SLOW);
+    await rig.ctl('create m /dev/sda /dev/sdb');
     await rig.ctl(
-      'mirror create bare --leg /dev/mapper/c /dev/mapper/d --log /dev/mapper/log --sync nosync --direct-reads --direct-writes',
+      'mirror create bare --leg /dev/sdc /dev/sdd --log /dev/sde --sync nosync --direct-reads --direct-writes',
     );
-    for (const name of names) await rig.delay(name, DISK_MS);
     const { stdout } = await rig.machine.run('node', { input: FIRST_WRITES });
     const lines = stdout.trim().split('\n');
     const [labelled = 0, bare = 0] = ['m', 'bare'].map((mirror) => {
