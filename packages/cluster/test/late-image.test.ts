@@ -20,7 +20,7 @@ function overwritten() {
   const image = daemon.image as Uint8Array;
   expect(isCleanIn(image, 5)).toBe(false);
   image.fill(0xff, BITMAP_OFFSET, BITMAP_OFFSET + 1);
-  return { daemon, image };
+  return { daemon, image, log };
 }
 
 /** A daemon that has begun with an image on which the first regions are clean. */
@@ -66,6 +66,30 @@ it.each([
   daemon.ask(log, 'MARK_REGION', 4);
   daemon.ask(log, 'FLUSH');
   expect([4, 5].map((region) => isCleanIn(image, region))).toEqual([false, !isFound]);
+});
+
+it.each([
+  ['clean', begunClean],
+  ['dirty', overwritten],
+])('a held image is not written, and is read before the mark of a %s region is answered', (_, begin) => {
+  const { daemon, image, log } = begin();
+  daemon.replica.image?.hold(true);
+  daemon.ask(log, 'MARK_REGION', 5);
+  const flushed = daemon.send(log, 'FLUSH');
+  expect([flushed(), isCleanIn(image, 5)]).toEqual([undefined, true]);
+  daemon.replica.image?.hold(false);
+  daemon.tick(log, 1);
+  expect([flushed(), isCleanIn(image, 5)]).toEqual([0, false]);
+});
+
+it('a held image does not keep a mirror from being suspended', () => {
+  const { daemon, image, log } = begunClean();
+  daemon.ask(log, 'MARK_REGION', 5);
+  daemon.ask(log, 'FLUSH');
+  daemon.replica.image?.hold(true);
+  daemon.ask(log, 'CLEAR_REGION', 5);
+  daemon.ask(log, 'PRESUSPEND');
+  expect([daemon.ask(log, 'POSTSUSPEND'), isCleanIn(image, 5)]).toEqual([0, false]);
 });
 
 it('a write that nobody overtook is not spoken of', () => {

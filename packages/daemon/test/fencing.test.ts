@@ -154,13 +154,20 @@ it.each([
   expect(losses.open).toMatchObject([{ nodeId: 3 }]);
 });
 
-it('on used disks no mark is answered until a lost writer is back, and its write has ended', () => {
+it('in a labelled mirror no mark is answered until a lost writer is back, and its write has ended', () => {
   const nodes = new Map<number, { presence: Presence }>();
   const [lost, other] = [1, 2].map(() => {
     const steering = new ReplicaControls();
     const member = { ring: { seq: 8 }, ringNodes: [2, 3] };
-    const replica = { steering, member, operational: true, state: { nodes } } as unknown as Replica;
-    const host = { uuid: 'm', replica, hasUsedDisks: true, wake() {}, hurryReload() {} };
+    const parameters = { labelled: true };
+    const replica = {
+      steering,
+      member,
+      parameters,
+      operational: true,
+      state: { nodes },
+    } as unknown as Replica;
+    const host = { uuid: 'm', replica, wake() {}, hurryReload() {} };
     const logger = pino({ level: 'silent' });
     return {
       steering,

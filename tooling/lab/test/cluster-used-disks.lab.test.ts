@@ -74,13 +74,13 @@ describe('a clustered mirror on disks that held other data', () => {
       .poll(async () => ((await second.singled.status()) as DaemonStatus).logs[0]?.cluster?.unfenced, SLOW)
       .toEqual([1]);
     const written = write(third, 30);
-    // The new writer has stored the mark.
-    await expect.poll(writtenRegions, SLOW).toBe(5);
     // A command takes the node longer than a write would.
     await third.ctl('status', false);
+    expect(await writtenRegions()).toBe(4);
     expect(disks.a.read(DATA_AT + 30 * MIB, 4096)).toEqual(Buffer.alloc(4096, 'a'));
     await second.ctl('fenced 1');
     await written;
     await scrubs();
+    expect(await writtenRegions()).toBe(5);
   });
 });

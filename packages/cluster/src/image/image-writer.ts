@@ -107,6 +107,7 @@ export class ImageWriter {
   #failed = 0;
   /** A write is under way, perhaps for an earlier {@link keeper}. It continues when the state is replaced. */
   #writeUnderWay = false;
+  #isHeld = false;
 
   constructor(given: ImageWriterInit | PlainImageInit) {
     const init = 'parameters' in given ? given : { ...given, parameters: parametersOf(given) };
@@ -158,6 +159,15 @@ export class ImageWriter {
   lookAgain(): void {
     this.#checkIntervalMs ||= LATE_WRITE_MS_MAX;
     this.#nextCheckMs = 1;
+  }
+
+  /**
+   * While the image is held, a lost node may be writing it. This member then begins no write, and calls no further
+   * mark durable. Afterwards it reads the image first (rule: one writer per image).
+   */
+  hold(isHeld: boolean): void {
+    if (this.#isHeld && !isHeld) this.mistrust();
+    this.#isHeld = isHeld;
   }
 
   dirtied(region: number): void {
@@ -393,9 +403,9 @@ export class ImageWriter {
     this.#nextCheckMs = milliseconds > LATE_WRITE_MS_MAX ? 0 : this.#nowMs + milliseconds;
   }
 
-  /** Everything is on the image, up to now. */
+  /** Everything that this member can write is on the image, up to now. */
   isComplete(member: Member): boolean {
-    if (this.refused || this.#waives || member.writer !== member.self.nodeId) return true;
+    if (this.refused || this.#waives || this.#isHeld || member.writer !== member.self.nodeId) return true;
     return this.keeper?.idle === true && this.keeper.clears >= (member.state?.position ?? 0);
   }
 
@@ -436,13 +446,14 @@ export class ImageWriter {
   }
 
   #write(position: number, effects: ClusterEffects): void {
-    if (this.#retryAtMs > 0 || this.#writeUnderWay || this.paused) return;
+    if (this.#retryAtMs > 0 || this.#writeUnderWay || this.paused || this.#isHeld) return;
     if (this.keeper?.begin(position, true) !== true) return;
     this.#writeUnderWay = true;
     effects.write = true;
   }
 
   #reportPositions(member: Member): void {
+    if (this.#isHeld) return;
     const waives = this.#waives;
     if (waives) this.#waived = member.state?.position ?? 0;
     const marks = waives ? this.#waived : (this.keeper?.marks ?? member.disk.marks);

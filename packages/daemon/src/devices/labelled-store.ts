@@ -194,10 +194,6 @@ class LabelledMirror implements LabelledLegs {
     return this.#finder.labelOf(identity)?.dataOffsetSectors ?? 0;
   }
 
-  isBlank(identity: string): boolean {
-    return this.#finder.labelOf(identity)?.hasOldData === false;
-  }
-
   unwritten(): RegionBitmap | null {
     const { written } = this.copies;
     if (written === null) return null;

@@ -160,8 +160,6 @@ export interface LabelledLegs {
   hasBetterFirst(legs: readonly (string | null)[]): boolean;
   /** The data offset in sectors of a leg that was probed. */
   offsetOf(identity: string): number;
-  /** The leg was probed, and its disk held no other data. */
-  isBlank?(identity: string): boolean;
   /** The permit of the live table. Null: the device has none. */
   readonly findPermit: () => Promise<string | null>;
   /** The regions that were never written, as of the image's last read or write. Null: unknown. */

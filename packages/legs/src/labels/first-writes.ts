@@ -15,7 +15,7 @@ type OnEach = (legs: readonly LabelledDisk[], work: (leg: LabelledDisk) => Promi
  * the region, and scrub could not tell the leftovers from corruption. No kernel writes the region meanwhile.
  *
  * One machine writes zeros. A cluster copies from a complete leg, which a late write of a lost node then cannot
- * harm (rule: first writes wait for fencing).
+ * harm (rule: labels wait for fencing).
  */
 export class FirstWrites {
   readonly #allocate: Allocate;

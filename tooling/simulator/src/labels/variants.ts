@@ -55,10 +55,16 @@ export const MARKS_FIRST = change(
   await this.#writeCopies(session, pieces);`,
 );
 
+export const WITHOUT_FENCED_LABELS = change(
+  'daemon/src/cluster/fencing/gate.ts',
+  'return this.#init.host.replica.parameters.labelled === true;',
+  'return false;',
+);
+
 /** A cluster begins with a copy of used disks, and so holds no marks for them. */
 export const FIRST_COPY = [
   ...EARLY_WRITTEN,
-  change('daemon/src/cluster/replicas/replica-host.ts', 'this.coordinator?.hasUsedDisks === true', 'false'),
+  WITHOUT_FENCED_LABELS,
   change(
     'tooling/simulator/src/labels/dmlogctl.ts',
     "'empty',",

@@ -2,7 +2,7 @@ import { errorText, parseJson, runOnThread } from '@dmlog/base';
 import type { Logger } from '../../base/logging.js';
 import type { ClusterConfig } from '../../config/schema.js';
 import type { RuntimeState } from '../../state/runtime-state.js';
-import { type FencedHost, FenceGate } from './gate.js';
+import { FenceGate, type ReplicaHandle } from './gate.js';
 import { Losses, LossList } from './losses.js';
 import { askPacemaker } from './pacemaker.js';
 
@@ -53,7 +53,7 @@ export class Fencing {
     this.#logger = logger;
   }
 
-  gateOf(host: FencedHost): FenceGate {
+  gateOf(host: ReplicaHandle): FenceGate {
     const { uuid } = host;
     const kept = this.#state?.note?.(uuid, 'fencing') ?? null;
     const losses = this.#losses.get(uuid) ?? new Losses();

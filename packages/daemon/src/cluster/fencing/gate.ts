@@ -19,16 +19,11 @@ export interface ReplicaHandle {
   hurryReload(): void;
 }
 
-export interface FencedHost extends ReplicaHandle {
-  /** The writer of the image may copy regions of the legs (rule: first writes wait for fencing). */
-  readonly hasUsedDisks?: boolean;
-}
-
 /** A write of the image has begun before the ring, and has not ended. */
 const LateWrite = z.object({ isUnderWay: z.boolean() });
 
 interface FenceGateInit {
-  readonly host: FencedHost;
+  readonly host: ReplicaHandle;
   readonly losses: Losses;
   readonly kept: RuntimeRecord | null;
   readonly logger: Logger;
@@ -75,6 +70,11 @@ export class FenceGate {
     return this.#init.host.replica.operational;
   }
 
+  /** The writer also changes epochs, and copies regions of used disks (rule: labels wait for fencing). */
+  get #isLabelled(): boolean {
+    return this.#init.host.replica.parameters.labelled === true;
+  }
+
   /** Call it after each step of the replica. Cheap while no node is lost. */
   afterStep(): void {
     const { host, losses } = this.#init;
@@ -96,9 +96,8 @@ export class FenceGate {
 
   /** Call it before the replica learns of a ring. A node that was lost counts as back only after its write. */
   beforeRing(io: Pick<DeviceIo, 'isWriting' | 'whenWritten'>): void {
-    const { host } = this.#init;
-    if (!io.isWriting || host.hasUsedDisks !== true) return;
-    const { notes } = host.replica.steering;
+    if (!io.isWriting || !this.#isLabelled) return;
+    const { notes } = this.#init.host.replica.steering;
     notes.say(Topic.LATE_WRITE, { isUnderWay: true });
     io.whenWritten(() => notes.say(Topic.LATE_WRITE, { isUnderWay: false }));
   }
@@ -115,15 +114,15 @@ export class FenceGate {
   }
 
   #follow(): void {
-    const { host } = this.#init;
-    const { steering, member } = host.replica;
+    const { steering, member, image } = this.#init.host.replica;
     if (this.#init.losses.revision !== this.#lossRevision) this.#changed();
     const isHeld = this.#open.length > 0;
     if (isHeld) steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
     // With `two_node` the lost node has quorum, too, and would mark regions that this node never learns of.
     const isAlone = (member?.ringNodes.length ?? 0) <= 1;
-    steering.holdsMarks = isHeld && (isAlone || host.hasUsedDisks === true);
+    steering.holdsMarks = isHeld && (isAlone || this.#isLabelled);
+    image?.hold(isHeld && this.#isLabelled);
   }
 
   #changed(): void {

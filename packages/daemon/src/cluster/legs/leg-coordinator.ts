@@ -169,13 +169,6 @@ export class LegCoordinator {
     return this.directive?.obstacle?.isLasting === true;
   }
 
-  /** The writer may copy a region before its first write, as far as this node knows. */
-  get hasUsedDisks(): boolean {
-    const { labelled } = this.devices;
-    const legs = this.#lastWithLegs?.legs?.used;
-    return labelled !== undefined && legs?.every(({ identity }) => labelled.isBlank?.(identity)) !== true;
-  }
-
   get #isFirstAhead(): boolean {
     return this.#follower.report.isAhead === true;
   }

@@ -155,11 +155,6 @@ export class ReplicaHost {
     return this.#current?.reads !== undefined;
   }
 
-  /** See `LegCoordinator.hasUsedDisks`. */
-  get hasUsedDisks(): boolean {
-    return this.coordinator?.hasUsedDisks === true;
-  }
-
   /** Some requests wait to be repeated once the replica can answer. */
   get hasUnanswered(): boolean {
     return !this.#unanswered.isEmpty;
