@@ -54,6 +54,10 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // Two nodes are cut from each other. Both would change the epoch, or one would erase the other's mark.
+  8_660_137, 8_660_227,
+  // Bad sectors in labelled legs, also where nothing was written.
+  7_690_001, 8_690_004,
   // The group refuses a reconnect while no leg works, and admits the node during the removal of its mirror.
   8_610_659,
   // `leg replace` is killed, and run again while the cluster is still adding that disk.

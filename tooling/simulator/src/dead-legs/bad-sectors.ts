@@ -1,16 +1,16 @@
 import type { Disk } from './disk.js';
-import type { FaultSite } from './faults.js';
+import type { MediaSite } from './faults.js';
 
 /**
  * Sectors of a whole mirror's first leg go bad: they fail reads until they are written. Any fault may follow,
  * but no disk is lost for good that has the only readable copy.
  */
 export class BadSectors {
-  readonly #site: FaultSite;
+  readonly #site: MediaSite;
   /** Also those that were replaced: a cluster may get one of them back. */
   readonly #spoilt = new Set<Disk>();
 
-  constructor(site: FaultSite) {
+  constructor(site: MediaSite) {
     this.#site = site;
   }
 
@@ -26,6 +26,7 @@ export class BadSectors {
       return;
     for (let i = random.below(3); i >= 0; i--) disk.bad.add(random.below(parameters.regionCount));
     this.#spoilt.add(disk);
+    this.#site.onMediaFault?.(disk);
     story?.(`*** ${disk.name} cannot read region ${[...disk.bad].join(', ')}`);
     // A leg that failed one flush may have been dropped after the mirror was seen whole again.
     ledger.faultCount += hosts[0]?.mapper.table?.paths.some((path) => path.disk == null) ? 2 : 1;

@@ -13,6 +13,13 @@ export interface FaultSite extends Site {
   boot(host: Host): void;
 }
 
+/** The world as the faults of its media see it. */
+export interface MediaSite extends Site {
+  readonly hosts: readonly Host[];
+  /** Called for each disk that such a fault has hit. */
+  readonly onMediaFault?: (disk: Disk) => void;
+}
+
 /** While a table is being exchanged, faults are so many times as likely. */
 const EXCHANGE_FACTOR = 3;
 const RESYNC_CHANCE = 0.05;

@@ -1,6 +1,6 @@
 import type { Mirror } from '../kernel/mirror.js';
 import type { Disk } from './disk.js';
-import type { FaultSite } from './faults.js';
+import type { MediaSite } from './faults.js';
 
 /**
  * Any leg of a whole mirror loses its cache, fails one flush, and works again. The flush may be the kernel's or
@@ -8,12 +8,12 @@ import type { FaultSite } from './faults.js';
  * next table on. Until then no other fault comes: it could take the only knowledge of the loss with it.
  */
 export class LostCaches {
-  readonly #site: FaultSite;
+  readonly #site: MediaSite;
   /** The tables that were live at the loss. */
   #tables: readonly (Mirror | null)[] = [];
   #daemons: readonly unknown[] = [];
 
-  constructor(site: FaultSite) {
+  constructor(site: MediaSite) {
     this.#site = site;
   }
 
@@ -61,6 +61,7 @@ export class LostCaches {
     ledger.faultCount++;
     ledger.failedSinceWhole.add(disk);
     ledger.lostCache = disk;
+    this.#site.onMediaFault?.(disk);
     for (const { mapper } of hosts) if (mapper.table !== null) mapper.table.hasSeenFault = true;
     return true;
   }

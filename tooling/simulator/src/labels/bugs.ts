@@ -27,6 +27,7 @@ import {
   UNCHECKED_TABLES,
   UNNOTICED_RECONNECT,
   UNORDERED_PIECES,
+  WITHOUT_FENCED_LABELS,
   WITHOUT_OUTDATE,
   WITHOUT_RESUMED_DROP,
   WITHOUT_RETRY,
@@ -347,6 +348,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'isPlain ? await remadeLine(name, environment) : null',
     replace: 'null',
+    given: WITHOUT_FENCED_LABELS,
   },
   {
     name: 'a node without its state reads a changing epoch only once',
@@ -436,6 +438,12 @@ export const LABEL_BUGS: readonly Mutation[] = [
     on: 'labels',
   },
   { ...WITHOUT_OUTDATE, name: 'a replaced leg leaves before it is stale', seed: 7_780_185, on: 'labels' },
+  {
+    ...WITHOUT_FENCED_LABELS,
+    name: 'two nodes write the labels before one is fenced',
+    seed: 8_660_137,
+    on: 'shared labels',
+  },
 ];
 
 /** Bugs that `play.ts` has to find. */

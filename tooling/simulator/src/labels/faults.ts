@@ -48,6 +48,13 @@ export class LabelFaults {
       if (this.#isRebuilding && random.chance(parameters.rebuildFaultRate)) return this.#drawForRebuild();
       if (harm.sound.length > 0 && ledger.faultCount <= 2 && !random.chance(COLD_CHANCE)) return null;
     }
+    if (parameters.partitionFaultRate > 0) {
+      const rate = parameters.partitionFaultRate;
+      if (hosts.some(({ isCutOff }) => isCutOff) && random.chance(rate))
+        return random.pick(parameters.labelFaults);
+      if (random.chance(hosts.some(({ diskIo }) => diskIo.isWriting) ? rate : rate * COLD_CHANCE))
+        return 'cutOff';
+    }
     const isCold = hosts.every(({ mapper }) => mapper.routes?.isHot !== true);
     if (parameters.waitsForHeat && isCold && harm.sound.length > 1 && !random.chance(COLD_CHANCE))
       return null;
@@ -102,9 +109,9 @@ export class LabelFaults {
       case 'move':
         return this.powerCut(name === 'move', true);
       case 'crash':
-        this.#count(`node ${host.nodeId} crashes`);
-        host.crash();
-        return this.#site.boot(host);
+        return this.#crash(host, 'crashes');
+      case 'cutOff':
+        return this.#cutOff(host);
       case 'killDaemon':
       case 'loseState':
         if (host.daemon === null || host.kernel.wide.reconnecting > 0) return;
@@ -129,6 +136,25 @@ export class LabelFaults {
       case 'down':
         return operator.down(host);
     }
+  }
+
+  /** Cuts the power of the node that is cut off, if there is one. */
+  fence(): void {
+    for (const host of this.#site.hosts) if (host.isCutOff) this.#crash(host, 'is fenced');
+  }
+
+  #cutOff(host: LabelHost): void {
+    const { hosts, network } = this.#site;
+    if (hosts.some(({ isCutOff, mapper }) => isCutOff || !mapper.isOpen)) return;
+    this.#count(`node ${host.nodeId} is cut off`);
+    host.isCutOff = true;
+    network?.partition([[host.nodeId]]);
+  }
+
+  #crash(host: LabelHost, how: string): void {
+    this.#count(`node ${host.nodeId} ${how}`);
+    host.crash();
+    this.#site.boot(host);
   }
 
   #loseState({ nodeId, mapper: { table } }: LabelHost): void {
@@ -233,6 +259,7 @@ export class LabelFaults {
         (other) =>
           other !== disk &&
           other.worksForAll &&
+          other.bad.size === 0 &&
           (other.label?.epoch ?? 0) > 0 &&
           hosts.every(({ command }) => command === null) &&
           ledger.hasAllData(other) &&

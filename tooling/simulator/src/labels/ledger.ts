@@ -29,7 +29,7 @@ export class LabelLedger extends Ledger {
   readonly #subject: Subject;
   /** Regions in which a write has begun. */
   readonly #touched = new Set<number>();
-  /** Those, and the others of their extents, which may have been hot. */
+  /** Those, and the others of their extents, which may have been hot. See also {@link allowRepair}. */
   readonly #mayBeWritten = new Set<number>();
   /** What {@link #members} and {@link #loneStarters} were found for. */
   #version = -1;
@@ -51,6 +51,11 @@ export class LabelLedger extends Ledger {
     for (let i = 0; i < extent; i++) this.#mayBeWritten.add(region - (region % extent) + i);
     const from = bio.from + random.below(BLOCKS);
     return random.chance(0.5) ? bio : { ...bio, from, to: from + 1 };
+  }
+
+  /** A cluster repairs a bad sector by a resync of its region, which then counts as written. */
+  allowRepair(regions: Iterable<number>): void {
+    if (this.#subject.parameters.clustered) for (const region of regions) this.#mayBeWritten.add(region);
   }
 
   /** The members of the last settled epoch that are not dead. */
@@ -86,12 +91,14 @@ export class LabelLedger extends Ledger {
   /** I6, I1 and I7, for every disk that a start could rely on. */
   checkDisks(): void {
     const { members, acknowledged } = this;
-    for (const { name, durable, state } of this.#loneStarters)
-      if (state !== 'dead' && !this.hasAllData({ visible: acknowledged, durable }))
-        throw new SimulationFailure('I6', `${name} lacks a write, and would start the mirror alone`);
+    const lacksData = (disk: Disk): boolean =>
+      disk !== this.lostCache && !this.hasAllData({ visible: acknowledged, durable: disk.durable });
+    for (const disk of this.#loneStarters)
+      if (disk.state !== 'dead' && lacksData(disk))
+        throw new SimulationFailure('I6', `${disk.name} lacks a write, and would start the mirror alone`);
     for (const disk of members) {
       const isComplete = members.every((one) => callsComplete(one, disk));
-      if (isComplete && !this.hasAllData({ visible: acknowledged, durable: disk.durable }))
+      if (isComplete && lacksData(disk))
         throw new SimulationFailure('I6', `${disk.name} lacks a write, and all copies call it complete`);
       const complete = members.filter((one) => callsComplete(disk, one));
       for (let region = 0; region < this.#subject.parameters.regionCount && !this.isAllWritten; region++)

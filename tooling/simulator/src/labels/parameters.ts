@@ -19,7 +19,7 @@ const FAULTS = [
   'reload',
   'down',
 ] as const;
-export type LabelFault = (typeof FAULTS)[number] | 'move' | 'crash';
+export type LabelFault = (typeof FAULTS)[number] | 'move' | 'crash' | 'cutOff';
 
 /** What a seed decides once of a world with a labelled mirror. */
 export interface LabelParameters extends LegParameters {
@@ -38,6 +38,10 @@ export interface LabelParameters extends LegParameters {
   readonly dropFaultRate: number;
   /** Chance per step of a fault while all legs work and one is being rebuilt. */
   readonly rebuildFaultRate: number;
+  /** Chance per step that a node is cut off while the log is being written, and of a fault before its fencing. */
+  readonly partitionFaultRate: number;
+  /** Chance per step that a node which is cut off is fenced. */
+  readonly fenceChance: number;
   /** Programs write much, and most faults wait until an extent is hot. */
   readonly waitsForHeat: boolean;
   /** Only the daemon of a whole mirror loses its state, and no fault follows until the mirror is whole again. */
@@ -62,6 +66,13 @@ const meetsDrops = (seed: number): boolean => seed > 7_650_000 && seed <= 7_660_
 /** These seeds have three legs and slow rebuilds, and aim their faults at those. */
 const meetsRebuilds = (seed: number): boolean => seed > 8_650_000 && seed <= 8_660_000;
 
+/** In these seeds nodes are cut off, and go on until they are fenced. */
+const meetsPartitions = (seed: number): boolean => seed > 8_660_100 && seed <= 8_680_000;
+
+/** In these seeds sectors go bad, and legs lose their cache and fail one flush. */
+const meetsMediaFaults = (seed: number): boolean =>
+  (seed > 7_690_000 && seed <= 7_700_000) || (seed > 8_690_000 && seed <= 8_700_000);
+
 /** The length of a run that is not cut short. */
 export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5000);
 
@@ -74,7 +85,7 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
   const directNodeIds = random.chance(0.85) ? nodeIds : [];
   const waitsForHeat = directNodeIds.length > 0 && random.chance(0.35) && !meetsRebuilds(seed);
   const weighted = (name: LabelFault): LabelFault[] => Array(random.pick([0, 0, 1, 2])).fill(name);
-  return {
+  const world: LabelParameters = {
     ...{ kind: 'disk', clustered, nodeIds, regionCount, handlesErrors: true },
     ...{ haveIdentities: false, startsByHand: false, hasStackedLegs: false, meetsResyncs: false },
     ...{ logFaultRate: 0, badSectorRate: 0, cacheLossRate: 0, readErrorChance: 0, faults: [] },
@@ -109,6 +120,8 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     reloadFaultRate: meetsReloads(seed) ? 0.03 : 0,
     dropFaultRate: meetsDrops(seed) ? 0.01 : 0,
     rebuildFaultRate: meetsRebuilds(seed) ? 0.005 : 0,
+    partitionFaultRate: meetsPartitions(seed) ? 0.004 : 0,
+    fenceChance: seed % 2 === 0 ? 0.005 : 0.001,
     labelFaults: [
       ...(meetsReloads(seed) ? (['replace', 'replace', 'reload', 'reload'] as const) : []),
       ...(losesStates(seed) ? (['loseState', 'loseState'] as const) : []),
@@ -120,6 +133,9 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     hotBytesMax: random.pick([REGION_BYTES, regionCount * REGION_BYTES, LARGE_HOT_BYTES]),
     commandMsMax: random.pick([20, 200, 600]),
   };
+  if (!meetsMediaFaults(seed) || directNodeIds.length === 0) return world;
+  const cacheLossRate = world.haveCaches ? random.pick([0, 0.003, 0.03]) : 0;
+  return { ...world, cacheLossRate, badSectorRate: random.pick([0.0005, 0.002, 0.02]) };
 }
 
 export function describeLabelWorld(one: LabelParameters): string {
@@ -130,5 +146,7 @@ export function describeLabelWorld(one: LabelParameters): string {
     ...(one.oldDataChance > 0 ? ['old data'] : []),
     ...(one.haveCaches ? ['volatile caches'] : []),
     ...(one.directNodeIds.length > 0 ? ['direct reads and writes'] : []),
+    ...(one.badSectorRate > 0 ? ['bad sectors'] : []),
+    ...(one.cacheLossRate > 0 ? ['legs that fail one flush'] : []),
   ].join(', ');
 }

@@ -1,5 +1,8 @@
 import { SimulatedNetwork, TAME_NETWORK } from '@dmlog/cluster';
 import { Coverage } from '../coverage.js';
+import { BadSectors } from '../dead-legs/bad-sectors.js';
+import type { Disk } from '../dead-legs/disk.js';
+import { LostCaches } from '../dead-legs/lost-caches.js';
 import { drawFrom } from '../drawn-crypto.js';
 import { asFailure, SimulationFailure } from '../failure.js';
 import { FLUSH } from '../kernel/bio.js';
@@ -57,6 +60,8 @@ export class LabelWorld implements FaultSite {
   readonly story: RunOptions['story'];
   #calm = { serial: 0, sinceMs: 0 };
   readonly #faults = new LabelFaults(this);
+  readonly #badSectors = new BadSectors(this);
+  readonly #lostCaches = new LostCaches(this);
   /** One for each node, and one to which the disks can move. */
   readonly #machines: Machine[];
   readonly #options: RunOptions;
@@ -122,8 +127,18 @@ export class LabelWorld implements FaultSite {
     this.#failure ??= asFailure(error);
   };
 
-  /** A node is lost only by its crash. */
-  readonly askFence: FaultSite['askFence'] = (_, answer) => answer(null);
+  readonly askFence: FaultSite['askFence'] = (_, answer) =>
+    answer(this.#hasUnfencedNode ? new Error('it is not fenced yet') : null);
+
+  onMediaFault(disk: Disk): void {
+    this.harm.serial++;
+    this.harm.hit(disk);
+    this.ledger.allowRepair(disk.bad);
+  }
+
+  get #hasUnfencedNode(): boolean {
+    return this.hosts.some(({ isCutOff }) => isCutOff);
+  }
 
   boot(before: LabelHost, isMoved = false): void {
     const { nodeId, machine, kernel } = before;
@@ -131,6 +146,7 @@ export class LabelWorld implements FaultSite {
     this.hasMoved ||= isMoved;
     this.#requests += kernel.proxy.seq;
     this.network?.crashNode(nodeId);
+    if (before.isCutOff) this.network?.partition([[]]);
     this.hosts[this.hosts.indexOf(before)] = new LabelHost(this, nodeId, ++this.#boots, next);
   }
 
@@ -147,8 +163,7 @@ export class LabelWorld implements FaultSite {
       while (this.stepNumber < parameters.steps) {
         random.begin(++this.stepNumber);
         if (only?.has(this.stepNumber) === false) continue;
-        const fault = this.#faults.draw();
-        if (fault !== null) await this.#faults.happen(fault);
+        if (this.ledger.lostCache === null) await this.#drawFaults();
         if (random.chance(REST_CHANCE)) this.#restUntilMs = this.nowMs + REST_MS;
         const isResting = this.nowMs < this.#restUntilMs;
         if (random.chance(parameters.load) && !isResting) this.#use(random.pick(hosts));
@@ -162,6 +177,13 @@ export class LabelWorld implements FaultSite {
     const requests = hosts.reduce((sum, { kernel }) => sum + kernel.proxy.seq, this.#requests);
     const failure = this.#failure && { step: this.stepNumber, error: this.#failure };
     return { seed, steps: this.stepNumber, requests, coverage, failure };
+  }
+
+  async #drawFaults(): Promise<void> {
+    const fault = this.#faults.draw();
+    if (fault !== null) await this.#faults.happen(fault);
+    if (this.parameters.badSectorRate > 0) this.#badSectors.draw();
+    if (this.parameters.cacheLossRate > 0) this.#lostCaches.draw();
   }
 
   /** Before the first step, and without faults. */
@@ -216,9 +238,13 @@ export class LabelWorld implements FaultSite {
   async #step(sleepMsMax = SLEEP_MS_MAX): Promise<void> {
     const { hosts, ledger } = this;
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
+    if (this.#hasUnfencedNode && this.random.chance(this.parameters.fenceChance)) this.#faults.fence();
     await this.#move(sleepMsMax);
+    this.#lostCaches.check();
     this.exposure.check();
-    if (hosts.length > 1 && hosts.filter(({ diskIo, command }) => diskIo.isDaemonWriting(command)).length > 1)
+    const isWriter = ({ diskIo, command, isCutOff }: LabelHost) =>
+      !isCutOff && diskIo.isDaemonWriting(command);
+    if (hosts.length > 1 && hosts.filter(isWriter).length > 1)
       throw new SimulationFailure('I2', 'two nodes write the copies of the log');
     for (const { mapper, nodeId, unloggedRegions, machine } of hosts) {
       if (mapper.outer !== null) ledger.checkReadPath(nodeId, mapper.reads?.readable ?? []);
@@ -228,7 +254,7 @@ export class LabelWorld implements FaultSite {
       mapper.table.hasSeenFault ||=
         machine.witnessFile.fails ||
         this.otherDisks.some(({ worksForAll }) => !worksForAll) ||
-        mapper.table.paths.some(({ disk }) => disk?.worksForAll !== true);
+        mapper.table.paths.some(({ disk }) => disk?.worksForAll !== true || disk.bad.size > 0);
     }
     if (this.stepNumber % 16 === 0 && this.#unfinished() === null) this.#sawWhole();
   }
@@ -269,13 +295,18 @@ export class LabelWorld implements FaultSite {
     }
     if (host.daemon === null) return host.startDaemon();
     if (host.daemon.running === null || host.command !== null || mapper.isBusy || host.isGoing) return;
-    if (!mapper.exists && this.#isRingForming) return;
+    // A cluster manager starts nothing before a lost node is fenced.
+    if (!mapper.exists && (this.#isRingForming || this.#hasUnfencedNode)) return;
     if (kernel.live === null || mapper.lacksOuter) {
       if (this.random.chance(START_CHANCE)) await this.operator.up(host);
     } else if (!kernel.suspended) {
       mapper.isOpen = true;
-      for (let region = 0; region < this.parameters.regionCount; region++) host.submit(region, false);
+      this.#readAll(host);
     }
+  }
+
+  #readAll(host: LabelHost): void {
+    for (let region = 0; region < this.parameters.regionCount; region++) host.submit(region, false);
   }
 
   /** I3: with a sound leg the mirror goes on by itself. After the repairs it becomes whole. */
@@ -286,6 +317,13 @@ export class LabelWorld implements FaultSite {
       return host === undefined ? null : `reads or writes of node ${host.nodeId} wait`;
     };
     this.story?.('no more faults');
+    this.#lostCaches.repair();
+    await this.#reach(() => this.#lostCaches.left, false);
+    if (this.#badSectors.mustBeRepaired) {
+      for (const host of hosts) if (host.mapper.isOpen) this.#readAll(host);
+      await this.#reach(() => this.#badSectors.left, false);
+    }
+    this.#badSectors.repair();
     if (harm.sound.length > 0 && !harm.isWitnessHarmed) await this.#reach(waiting, false);
     this.story?.('the operator repairs');
     for (const disk of [...this.disks, ...this.otherDisks]) this.#faults.repair(disk);
@@ -363,6 +401,9 @@ export class LabelWorld implements FaultSite {
   #unfinished(): string | null {
     const { legs, ledger, parameters } = this;
     const { members } = ledger;
+    if (this.#hasUnfencedNode) return 'a node is cut off';
+    const mediaFault = this.#badSectors.left ?? this.#lostCaches.left;
+    if (mediaFault !== null) return mediaFault;
     if (legs.length < parameters.legCount) return `the mirror has ${legs.length} legs`;
     for (const { mapper, kernel, nodeId, command } of this.hosts) {
       const { reads, table } = mapper;
