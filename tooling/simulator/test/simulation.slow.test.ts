@@ -54,6 +54,8 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // The first of three legs fails as the mirror starts, and the second as the next table begins.
+  7_691_129,
   // Two nodes are cut from each other. Both would change the epoch, or one would erase the other's mark.
   8_660_137, 8_660_227,
   // Bad sectors in labelled legs, also where nothing was written.

@@ -19,6 +19,8 @@ export interface FormerTable {
   readonly legs: RecordedLegs | null;
   /** Another table was held since. */
   readonly isRetry?: boolean;
+  /** There is no such table since the mirror was started. So no leg can have lost a write. */
+  readonly isUnused?: boolean;
 }
 
 export class TableFacts {

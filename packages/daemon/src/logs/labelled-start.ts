@@ -48,9 +48,10 @@ export class LabelledStart {
   }
 
   /** Call it before a new table is judged. Never rejects. */
-  async prepare(isRead: boolean, previous: LabelledStart | null): Promise<void> {
+  async prepare(isRead: boolean, previous: LabelledStart | null, isOnlyTable: boolean): Promise<void> {
     const { facts, labelled } = this.#mirror;
     if (previous !== null) facts.former = previous.#asFormer();
+    else facts.former = { ...facts.former, isUnused: isOnlyTable && !this.#disk.hasLostState };
     const legs = isRead ? null : await labelled?.survey().catch(() => null);
     this.#mayHold = legs?.[0]?.holdsWrites !== false;
   }

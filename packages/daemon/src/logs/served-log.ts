@@ -597,7 +597,8 @@ export class ServedLog implements Served, IoTable {
       return { subjectOf };
     const judge: ImageRead['judge'] = async (isRead, check) => {
       const previous = this.#previous();
-      await this.#start?.prepare(isRead, previous instanceof ServedLog ? previous.#start : null);
+      const start = previous instanceof ServedLog ? previous.#start : null;
+      await this.#start?.prepare(isRead, start, this.#otherTables().length === 0);
       const subject = await this.#mirrorLegs.judge(isRead, async () => {
         const checked = await check();
         return this.#resync === null ? checked : this.#resync.resumeDrop(disk, checked);

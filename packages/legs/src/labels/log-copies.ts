@@ -172,12 +172,16 @@ export class LogCopies {
     );
   }
 
-  /** The complete legs whose copies are current, also those that the table lacks. Writes nothing. */
+  /**
+   * The complete legs whose copies are current, also those that the table lacks. If there are none, the complete
+   * members that have missed the newest epoch: the next write gives them their copy again. Writes nothing.
+   */
   findSources(): Promise<RecordedLeg[]> {
     const found = this.#last.then(async () => {
       const session = await this.#load({ seeksMembers: true });
       await closeAll(session.copies);
-      return sourcesOf(session);
+      const sources = sourcesOf(session);
+      return sources.length > 0 ? sources : completeMembersOf(session);
     });
     this.#last = found.catch(() => {});
     return found;
@@ -596,6 +600,13 @@ const sourcesOf = ({ content, copies }: Session): RecordedLeg[] =>
   content.record.devices.filter(
     (leg) => isComplete(leg) && copies.some((copy) => idOf(copy) === leg.identity),
   );
+
+function completeMembersOf({ content, label, present }: Session): RecordedLeg[] {
+  const members = label.legs.filter(({ id, state }) => state === 'member' && present.includes(id));
+  return content.record.devices.filter(
+    (leg) => isComplete(leg) && members.some(({ id }) => id === leg.identity),
+  );
+}
 
 /** Copies on stale legs have no data to go on with, and an epoch of theirs would make the labels diverge. */
 const hasOnlyStale = (session: Session): boolean =>

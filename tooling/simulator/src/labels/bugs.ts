@@ -11,6 +11,7 @@ import {
   ASKS_FOR_PULLED_LEGS,
   CHECK_BEFORE_DROPS,
   CLEARS_WITHOUT_COPY,
+  DISTRUSTS_UNUSED,
   EARLY_WRITTEN,
   FIRST_COPY,
   FOUNDS_AT_ONCE,
@@ -20,6 +21,7 @@ import {
   LATE_JOIN,
   LOST_STATE_HARMS_LEGS,
   MARKS_FIRST,
+  ONLY_CURRENT_SOURCES,
   REMOVED_BY_HAND,
   SETTLED_LATER,
   STARTS_WITH_ANY_LEG,
@@ -443,6 +445,20 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'two nodes write the labels before one is fenced',
     seed: 8_660_137,
     on: 'shared labels',
+  },
+  {
+    ...DISTRUSTS_UNUSED,
+    name: 'a first leg that dies at the start leaves only one of the others complete',
+    seed: 7_691_129,
+    on: 'labels',
+    given: ONLY_CURRENT_SOURCES,
+  },
+  {
+    ...ONLY_CURRENT_SOURCES,
+    name: 'a held table waits for good if its source has missed an epoch',
+    seed: 7_691_129,
+    on: 'labels',
+    given: DISTRUSTS_UNUSED,
   },
 ];
 

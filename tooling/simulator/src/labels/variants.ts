@@ -55,6 +55,18 @@ export const MARKS_FIRST = change(
   await this.#writeCopies(session, pieces);`,
 );
 
+export const DISTRUSTS_UNUSED = change(
+  'daemon/src/resync/local-resync.ts',
+  'facts.former.isUnused === true',
+  'facts.former.isUnused === null',
+);
+
+export const ONLY_CURRENT_SOURCES = change(
+  'legs/src/labels/log-copies.ts',
+  'sources : completeMembersOf(session)',
+  'sources : []',
+);
+
 export const WITHOUT_FENCED_LABELS = change(
   'daemon/src/cluster/fencing/gate.ts',
   'return this.#init.host.replica.parameters.labelled === true;',
