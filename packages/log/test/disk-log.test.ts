@@ -129,6 +129,25 @@ describe('FLUSH', () => {
     expect(host.cleanOnMedia()).toContain(4);
   });
 
+  it('that waits for the next write does not count as failed with the current one', () => {
+    const host = manual();
+    const log = host.log as DiskLog;
+    host.ask(R.MARK_REGION, 2);
+    log.writeMarks(new Effects());
+    host.ask(R.MARK_REGION, 3);
+    const flush = host.later(R.FLUSH);
+    const effects = new Effects();
+    log.written(5, effects);
+    expect([flush.errno, effects.late.count, effects.write, log.hasFailedFlush]).toEqual([
+      null,
+      0,
+      true,
+      false,
+    ]);
+    log.written(5, effects);
+    expect([effects.late.count, log.hasFailedFlush]).toEqual([1, true]);
+  });
+
   it('writes only the blocks that changed', () => {
     const host = manual(MANY);
     host.ask(R.MARK_REGION, 0, 4096 * 3, 4096 * 3 + 1, 4096 * 7);

@@ -86,7 +86,9 @@ export class ImageWrites {
         this.unsure.clear(block);
     } else {
       core.doubts.deviceStatus = 'D';
-      if (this.#waitCurrent.count + this.#waitNext.count > 0) core.doubts.flushFailed = true;
+      // Other flushes get the result of the next write.
+      const failing = this.#waitCurrent.count + (shadow.isHeaderLast ? this.#waitNext.count : 0);
+      if (failing > 0) core.doubts.flushFailed = true;
       core.commit();
       core.retryLater();
     }
