@@ -54,7 +54,9 @@ export class LocalReads implements DirectReads {
         if (isStopped() || !this.#isUnmarked(block) || !this.#isComplete(source.deviceNumber)) continue;
         const data = buffer.subarray(0, block.length);
         await withoutRequests(async () => {
-          await from?.read(data, block.from);
+          // The source may have old data there, which a first write would not remove from a blank disk.
+          if (this.#isUnwritten(block)) data.fill(0);
+          else await from?.read(data, block.from);
           // After a failed write the block stays unreadable, which the caller notices.
           await to?.write(data, block.from).catch(() => {});
         });
@@ -76,6 +78,15 @@ export class LocalReads implements DirectReads {
     const isCleared = (region: number): boolean =>
       log.countRegions(region, region + 1).clean === 1 || (log instanceof DiskLog && log.isLazy(region));
     return this.#mirror.isLive && Array.from({ length: to - from }, (_, i) => from + i).every(isCleared);
+  }
+
+  #isUnwritten(block: Range): boolean {
+    const unwritten = this.#mirror.labelled?.unwritten() ?? null;
+    const [from, to] = regionsOf(block, this.#log);
+    return (
+      unwritten !== null &&
+      Array.from({ length: to - from }, (_, i) => from + i).every((region) => unwritten.get(region))
+    );
   }
 
   #isComplete(deviceNumber: string): boolean {

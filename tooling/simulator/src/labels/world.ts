@@ -70,6 +70,8 @@ export class LabelWorld implements FaultSite {
   hasMoved = false;
   #boots = 0;
   #restUntilMs = 0;
+  /** Since the last fault of a medium. A new start may put another leg first, and no read meets a bad sector. */
+  #wasClosed = false;
   /** `wait_for_all`: no mirror is started while a node that has booted may be in a ring of its own. */
   #isRingForming: boolean;
   /** Of earlier boots. */
@@ -131,6 +133,7 @@ export class LabelWorld implements FaultSite {
     answer(this.#hasUnfencedNode ? new Error('it is not fenced yet') : null);
 
   onMediaFault(disk: Disk): void {
+    this.#wasClosed = false;
     this.harm.serial++;
     this.harm.hit(disk);
     this.ledger.allowRepair(disk.bad);
@@ -288,6 +291,7 @@ export class LabelWorld implements FaultSite {
   /** A machine starts its daemon and its mirror. Then it opens the mirror, and reads all of it. */
   async #bringUp(host: LabelHost): Promise<void> {
     const { mapper, kernel } = host;
+    this.#wasClosed = true;
     if (this.network?.nodeState(host.nodeId) === 'down') {
       if (!this.random.chance(BOOT_CHANCE)) return;
       this.network.restartNode(host.nodeId);
@@ -319,8 +323,8 @@ export class LabelWorld implements FaultSite {
     this.story?.('no more faults');
     this.#lostCaches.repair();
     await this.#reach(() => this.#lostCaches.left, false);
-    if (this.#badSectors.mustBeRepaired) {
-      for (const host of hosts) if (host.mapper.isOpen) this.#readAll(host);
+    if (this.#badSectors.mustBeRepaired && !this.#wasClosed) {
+      for (const host of hosts) this.#readAll(host);
       await this.#reach(() => this.#badSectors.left, false);
     }
     this.#badSectors.repair();
