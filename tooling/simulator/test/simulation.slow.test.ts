@@ -54,12 +54,16 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // The only complete leg dies, and the operator would replace it by the former leg that has all data.
+  8_691_705,
+  // A write of clears fails while a FLUSH waits for the next write, which succeeds.
+  7_692_859,
   // The first of three legs fails as the mirror starts, and the second as the next table begins.
   7_691_129,
   // Two nodes are cut from each other. Both would change the epoch, or one would erase the other's mark.
   8_660_137, 8_660_227,
   // Bad sectors in labelled legs, also where nothing was written.
-  7_690_001, 8_690_004,
+  7_690_001, 7_691_672, 8_690_004,
   // The group refuses a reconnect while no leg works, and admits the node during the removal of its mirror.
   8_610_659,
   // `leg replace` is killed, and run again while the cluster is still adding that disk.

@@ -59,7 +59,7 @@ export async function changeLabelledLegs(
   if (count < 2)
     throw refusal(`${name} would have one leg: dmlogctl leg replace ${name} ${change.old} <new disk>`);
   if (count > RECORD_LEGS_MAX) throw refusal(`a mirror has at most ${RECORD_LEGS_MAX} legs`);
-  const label = device === null || isLeg ? null : await fitLabel(mirror, device, legs, change.old);
+  const label = device === null || isLeg ? null : await fitLabel(mirror, device, { legs, old }, change.old);
   if (flags.dryRun === true) {
     environment.out(`# dmlog would change the legs of ${name}\n`);
     return ExitCode.OK;
@@ -75,6 +75,32 @@ export async function changeLabelledLegs(
   if (device === null || !flags.wait) return ExitCode.OK;
   return waitInSync(connect(), [line.log.uuid ?? name], flags, environment);
 }
+
+/**
+ * A new leg is wiped before the change is planned. If it is a former leg, it may have the last copy of the data.
+ *
+ * @throws CommandFailure unless a complete leg stays, which must be readable in that case.
+ */
+async function requireSource(
+  { name, line, flags }: LabelledMirror,
+  legs: readonly LegStatus[],
+  old: LegStatus | null,
+  isFormerLeg: boolean,
+): Promise<void> {
+  const mayLoseWrites = isClustered(line.log);
+  if (mayLoseWrites && flags.loseWrites === true) return;
+  for (const { state, identity, deviceNumber } of legs) {
+    if (state !== 'complete' || identity === old?.identity) continue;
+    if (!isFormerLeg || (await tryLabelOf(deviceNumber ?? ''))?.kind === 'label') return;
+  }
+  throw noSource(name, mayLoseWrites ? ', or give --lose-writes' : '');
+}
+
+const noSource = (name: string, otherwise = ''): CommandFailure =>
+  refusal(
+    `no leg that ${name} would keep has all data: dmlogctl wait ${name}, then try again${otherwise}`,
+    ExitCode.NOT_DONE,
+  );
 
 async function liveLogOf({ line, connect }: LabelledMirror): Promise<LogStatus | undefined> {
   const { logs } = (await connect().status()).status;
@@ -127,18 +153,19 @@ async function oldLeg(
  * @throws CommandFailure if the disk cannot be a leg.
  */
 async function fitLabel(
-  { name, line, flags, environment }: LabelledMirror,
+  mirror: LabelledMirror,
   device: TypedDevice,
-  legs: readonly LegStatus[],
-  old?: string,
+  { legs, old }: { readonly legs: readonly LegStatus[]; readonly old: LegStatus | null },
+  oldPath?: string,
 ): Promise<Label | null> {
+  const { name, line, flags, environment } = mirror;
   // In this order: the members list a new leg before its own label has an epoch.
   const reading = await tryLabelOf(device.number);
   const { label } = await readLiveLog(line);
   const own = reading?.kind === 'label' && reading.label.mirror === label.mirror ? reading.label : null;
   if (own?.leg === label.witnessDevice) throw refusal(`${device.word} is the witness of ${name}`);
   // A former leg holds nothing that the mirror lacks, unless it was used alone.
-  const force = flags.force === true || (own !== null && (covers(label, own) || old === device.word));
+  const force = flags.force === true || (own !== null && (covers(label, own) || oldPath === device.word));
   await requireLabelFit(device, { name, force }, environment);
   if (device.sizeBytes < legBytesOf(label))
     throw refusal(
@@ -147,7 +174,9 @@ async function fitLabel(
   const sectorBytes = await liveSectorBytes(legsIn(formatMirrorLine(line)), environment);
   requireFit(device, { name, lengthSectors: label.lengthSectors, sectorBytes });
   const mayBeJoining = own !== null && label.isClustered && isJoining(own, label, legs);
-  return mayBeJoining ? null : newLegLabel(label, newId(), false);
+  if (mayBeJoining) return null;
+  await requireSource(mirror, legs, old, own !== null);
+  return newLegLabel(label, newId(), false);
 }
 
 /** Whether the disk with the label `own` was labelled as a new leg, and is not among `legs` yet. */
@@ -188,11 +217,7 @@ async function reloadLocal(
     return leg === undefined || leg.identity === old?.identity ? [] : { ...place, isSource };
   });
   const first = kept.find(({ isSource }) => isSource);
-  if (first === undefined)
-    throw refusal(
-      `no leg that ${name} would keep has all data: dmlogctl wait ${name}, then try again`,
-      ExitCode.NOT_DONE,
-    );
+  if (first === undefined) throw noSource(name);
   const places = [
     first,
     ...kept.filter((leg) => leg !== first),
