@@ -27,7 +27,8 @@ async function plan(pulled: readonly number[], onMirror: number | null = null) {
       return asked.every(({ at }) => !isGone(at) && at !== onMirror);
     },
   };
-  const init = { mirror: { failover: {} }, legs, otherTables: () => [] } as unknown as LocalResyncInit;
+  const mirror = { failover: {}, facts: { former: { legs: null } } };
+  const init = { mirror, legs, otherTables: () => [] } as unknown as LocalResyncInit;
   const subject = {
     legs: devices.map(({ identity }) => identity),
     devices,

@@ -413,7 +413,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     seed: 8_822_770,
     on: 'shared labels',
     file: 'packages/mirrors/src/operations/labelled-legs.ts',
-    find: 'mayBeJoining ? null :',
+    find: 'if (mayBeJoining) return null;',
     replace: '',
   },
   {
