@@ -23,6 +23,7 @@ import {
   MARKS_FIRST,
   ONLY_CURRENT_SOURCES,
   REMOVED_BY_HAND,
+  REPAIRS_BY_COPY,
   SETTLED_LATER,
   STARTS_WITH_ANY_LEG,
   UNCHECKED_RESTART,
@@ -451,14 +452,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a first leg that dies at the start leaves only one of the others complete',
     seed: 7_691_129,
     on: 'labels',
-    given: ONLY_CURRENT_SOURCES,
+    given: [ONLY_CURRENT_SOURCES, REPAIRS_BY_COPY],
   },
   {
     ...ONLY_CURRENT_SOURCES,
     name: 'a held table waits for good if its source has missed an epoch',
     seed: 7_691_129,
     on: 'labels',
-    given: DISTRUSTS_UNUSED,
+    given: [DISTRUSTS_UNUSED, REPAIRS_BY_COPY],
   },
 ];
 

@@ -55,6 +55,12 @@ export const MARKS_FIRST = change(
   await this.#writeCopies(session, pieces);`,
 );
 
+export const REPAIRS_BY_COPY = change(
+  'daemon/src/read-path/local-reads.ts',
+  'if (this.#isUnwritten(block))',
+  'if (false)',
+);
+
 export const DISTRUSTS_UNUSED = change(
   'daemon/src/resync/local-resync.ts',
   'facts.former.isUnused === true',
