@@ -1,5 +1,6 @@
 import { MAP_CELLS_MAX, type RegionMap } from '@dmlog/control/internal';
 import type { SettingsChange } from '@dmlog/daemon/internal';
+import { addToReport } from './daemon-report.js';
 import { LabError } from './errors.js';
 import type { GuestProcess } from './guest-process.js';
 import type { Machine } from './machine.js';
@@ -67,7 +68,7 @@ export async function startDaemon<Status>(
   const command = ['node', started, '--log-level', 'debug', ...(options.args ?? [])].join(' ');
   const process = await machine.start(command, { env: options.env ?? {} });
   await process.waitFor(program.ready, options.timeoutMs ?? READY_TIMEOUT_MS);
-  return {
+  const daemon: Daemon<Status> = {
     process,
     status: async () => ask<Status>(machine, program.cli, 'status'),
     regions: (log) => ask(machine, program.cli, 'regions', { log, cells: MAP_CELLS_MAX }),
@@ -78,6 +79,8 @@ export async function startDaemon<Status>(
     },
     lines: () => process.output().split('\n').flatMap(parseLine),
   };
+  addToReport(machine.name, daemon, process.exited);
+  return daemon;
 }
 
 async function ask<Result>(

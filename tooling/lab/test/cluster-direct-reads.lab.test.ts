@@ -18,7 +18,7 @@ import { Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** Direct reads on the nodes of a cluster. Each test builds on the last. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 const shared = (size: string) => disk(size, { shared: true });
 const disks = { a: shared('4M'), b: shared('4M'), c: shared('4M'), log: shared('1M') };
 let cluster: Cluster;

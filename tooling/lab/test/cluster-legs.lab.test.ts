@@ -10,7 +10,7 @@ import { type Leg, Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** Legs of a clustered mirror die, for all nodes or for one, while all nodes write. Each case builds on the last. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 
 const NODES = Number(process.env['DMLOG_CLUSTER_LEGS_NODES'] ?? 2);
 const ROUNDS = Number(process.env['DMLOG_CLUSTER_LEGS'] ?? 1);
@@ -44,8 +44,8 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
   const slowestMs = () => Math.max(...busy.map((writer) => writer.slowestMs));
   const allClean = (log = disks.log) =>
     expect.poll(() => dirtyRegions(readImageState(log)), WAIT).toEqual([]);
-  const outageOf = async (rig: Rig) =>
-    ((await rig.singled.status()) as DaemonStatus).logs[0]?.cluster?.logOutage;
+  const groupOf = async (rig: Rig) => ((await rig.singled.status()) as DaemonStatus).logs[0]?.cluster;
+  const outageOf = async (rig: Rig) => (await groupOf(rig))?.logOutage;
   const isSuspended = ({ machine }: Rig) =>
     expect.poll(async () => (await machine.run('dmsetup info m')).stdout, WAIT).toContain('SUSPENDED');
   /** As a script does. */
@@ -300,6 +300,9 @@ describe.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))('a clustered mirr
 
   it('moves from a dead log device to a new one, and refuses the old one from then on', async () => {
     tell();
+    // The death of a daemon makes the other nodes reload, and dmsetup by hand would run into that.
+    await onAll((rig) => rig.becomes('b b in sync'));
+    await onAll((rig) => expect.poll(async () => (await groupOf(rig))?.needReload, WAIT).toEqual([]));
     const { stdout: old } = await node(2).machine.run('dmsetup table m');
     await onAll((rig) => rig.plug('log2'));
     await onAll((rig) => rig.kill('log'));

@@ -7,7 +7,7 @@ import { Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** A clustered bare mirror has its log on two devices. Each case builds on the last. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 const WRITTEN = 1 << 20;
 const CONFIG = 'markAheadBytes = 0\n[lazyClear]\nmilliseconds = 300\n[cluster]\nlegGraceSeconds = 1\n';
 const WRITE = 'dd if=/dev/urandom of=/dev/mapper/m bs=64k seek=43 count=1 oflag=direct';

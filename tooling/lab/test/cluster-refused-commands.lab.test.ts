@@ -5,7 +5,7 @@ import { Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** Commands that would lose data of a clustered mirror. Each case builds on the last. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 
 const M = '/dev/mapper';
 const DECLARATION = `legs = ["${M}/a", "${M}/b"]\nlog = "${M}/log"\nclustered = true\nwaitSeconds = 0\n`;

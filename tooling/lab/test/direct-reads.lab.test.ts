@@ -10,7 +10,7 @@ import { type Disks, DMLOGCTL, type Leg, Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** A mirror of one machine with direct reads. Each test builds on the last. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 const NEEDS = { modules: ['dm-delay', 'dm-dust', 'dm-flakey', 'loop'] };
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);
 /** From on and from off: after which of its commands a switch is ended. Each of the few leaves another state. */

@@ -23,7 +23,7 @@ import { type Disks, type Leg, Rig } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** A mirror of one machine with direct writes. Each test builds on the last. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 const NEEDS = { modules: ['dm-delay', 'dm-flakey'] };
 const ARGS = ['--lazy-clear-ms', '300'];
 const ALL_FOUR = [...ALL_THREE, 'm-dmlog-routes'].sort();

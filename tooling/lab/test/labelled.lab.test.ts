@@ -7,7 +7,7 @@ import { SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** Each case builds on the last. Every boot gives the disks other names. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 
 const WRITTEN = 4 << 20;
 const OLD = Buffer.alloc(1 << 20, 'old data');

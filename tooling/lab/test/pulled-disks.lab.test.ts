@@ -5,7 +5,7 @@ import { Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** SCSI disks leave the kernel while they are written, and come back as other devices. Each case builds on the last. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 
 /** Each host has one disk, with a WWID and data of its own. */
 const HOSTS = [0, 1];

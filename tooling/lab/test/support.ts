@@ -1,19 +1,27 @@
-import { afterAll, afterEach, beforeAll } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
+import { reportDaemons } from '../src/daemon-report.js';
 import { type Lab, openLab } from '../src/index.js';
 
 /**
  * The lab of one test file: opened before its first test, closed after its last. When a test fails, the
- * machines' consoles are kept and their paths printed.
+ * machines' consoles are kept and their paths printed, and its error gets the daemons' state.
+ * @param isSequence each test builds on the last, so none runs after a failure.
  * @returns a function, since the lab exists only once tests run:
  *   `const lab = useLab(); … await lab().boot()`.
  */
-export function useLab(): () => Lab {
+export function useLab({ isSequence = false } = {}): () => Lab {
   let lab: Lab | undefined;
+  let hasFailed = false;
   beforeAll(async () => {
     lab = await openLab();
   });
-  afterEach((context) => {
-    if (context.task.result?.state === 'fail') lab?.noteFailure();
+  beforeEach(({ skip }) => skip(isSequence && hasFailed, 'it builds on a test that has failed'));
+  afterEach(async ({ task: { result } }) => {
+    if (result?.state !== 'fail') return;
+    hasFailed = true;
+    lab?.noteFailure();
+    const [error] = result.errors ?? [];
+    if (error !== undefined) error.message += `\n${await reportDaemons()}`;
   });
   afterAll(() => lab?.close());
   return () => {
