@@ -1,5 +1,12 @@
 import { change, type Mutation, UNKEPT_REFUSAL } from './mutate.js';
 
+/** As `given`: a lone node writes the image of a bare mirror before the fencing. */
+export const UNHELD_IMAGE = change(
+  'daemon/src/cluster/fencing/gate.ts',
+  'image?.hold(steering.holdsMarks)',
+  'image?.hold(isHeld && this.#isLabelled)',
+);
+
 /** As `given`: the kernels of a cluster copy, and the faults spare the first leg of a rebuild. */
 export const KERNEL_COPIES: readonly Mutation[] = [
   change('cluster/src/node/recovery.ts', 'if (this.#waiters.length > 0) this.#answer(', 'this.#answer('),

@@ -1,4 +1,4 @@
-import { KERNEL_COPIES } from '../kernel-copies.js';
+import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
   CHECK_WITHIN_FLUSH,
   change,
@@ -169,7 +169,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: stay out of the group after a restart during a halt',
     seed: 3_000_023,
-    given: KERNEL_COPIES,
+    given: [...KERNEL_COPIES, UNHELD_IMAGE],
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
     find: 'steering.joinsSuspended = this.isHalted;',

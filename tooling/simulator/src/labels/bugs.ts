@@ -1,4 +1,4 @@
-import { KERNEL_COPIES } from '../kernel-copies.js';
+import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
   type Mutation,
   TRUSTED_EVENT,
@@ -136,7 +136,15 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'the nodes keep only a leg without a copy of the log',
     seed: 8_751_048,
-    given: [...KERNEL_COPIES, ...FIRST_COPY, SETTLED_LATER, UNREAD_LETTERS, LATE_JOIN, UNCHECKED_JOINS],
+    given: [
+      UNHELD_IMAGE,
+      ...KERNEL_COPIES,
+      ...FIRST_COPY,
+      SETTLED_LATER,
+      UNREAD_LETTERS,
+      LATE_JOIN,
+      UNCHECKED_JOINS,
+    ],
     on: 'shared labels',
     file: 'packages/legs/src/cluster/leg-changes.ts',
     find: '[...dead, ...outdated]',
@@ -351,7 +359,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/mirrors/src/operations/start-labelled.ts',
     find: 'isPlain ? await remadeLine(name, environment) : null',
     replace: 'null',
-    given: WITHOUT_FENCED_LABELS,
+    given: [WITHOUT_FENCED_LABELS, UNHELD_IMAGE],
   },
   {
     name: 'a node without its state reads a changing epoch only once',
@@ -445,6 +453,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ...WITHOUT_FENCED_LABELS,
     name: 'two nodes write the labels before one is fenced',
     seed: 8_660_137,
+    given: UNHELD_IMAGE,
     on: 'shared labels',
   },
   {

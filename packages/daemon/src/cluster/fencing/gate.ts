@@ -122,7 +122,7 @@ export class FenceGate {
     // With `two_node` the lost node has quorum, too, and would mark regions that this node never learns of.
     const isAlone = (member?.ringNodes.length ?? 0) <= 1;
     steering.holdsMarks = isHeld && (isAlone || this.#isLabelled);
-    image?.hold(isHeld && this.#isLabelled);
+    image?.hold(steering.holdsMarks);
   }
 
   #changed(): void {
