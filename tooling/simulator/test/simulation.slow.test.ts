@@ -54,6 +54,8 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // Both legs fail a direct read, and work again.
+  1_979_593,
   // The only complete leg dies, and the operator would replace it by the former leg that has all data.
   8_691_705,
   // A write of clears fails while a FLUSH waits for the next write, which succeeds.

@@ -429,8 +429,8 @@ export class LegFailover {
           `LEG ${dead} IS DEAD, and no other leg has all data: writes to ${name} ${plan.dead.length < seen.length ? 'wait' : 'fail'}. Repair it, then: dmlogctl recover ${name}`,
         );
       watch.isStuck = true;
-      // The kernel has seen no failure of the survivor, which may work again.
-      return wouldLeave ? RETRY_MS : null;
+      // The survivor may work again, as the kernel has seen no failure of it. So may a leg that has only failed reads.
+      return wouldLeave || mirror.keepUnreadable?.() === true ? RETRY_MS : null;
     }
     const record = hidesFailures(found.lines) ? withFirstAlone(plan.record, seconds()) : plan.record;
     // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.

@@ -121,8 +121,9 @@ export class ServedLegs implements WatchedMirror {
   #hasDeadLetter = false;
   /** Resolves when the mirror's events were first checked. Null: that check is not under way. */
   #watching: Promise<void> | null = null;
-  /** `major:minor` of legs that a repair has given up. */
-  readonly #beyondRepair: string[] = [];
+  /** `major:minor` of legs that may have lost a write, and of those that have only failed reads. */
+  readonly #failed: string[] = [];
+  readonly #unreadable: string[] = [];
   #learning: Promise<void> | null = null;
   /** Called when the write of the legs' record has ended. */
   readonly #onRecorded: ((isRecorded: boolean) => void)[] = [];
@@ -231,7 +232,7 @@ export class ServedLegs implements WatchedMirror {
   get failedLegs(): string[] {
     const devices = this.recorded?.devices ?? [];
     const failedCopies = this.#init.failedCopies().flatMap((place) => devices[place]?.deviceNumber ?? []);
-    return [...failedCopies, ...this.#beyondRepair, ...this.#droppedLegs];
+    return [...failedCopies, ...this.#failed, ...this.#unreadable, ...this.#droppedLegs];
   }
 
   get #unsoundLegs(): string[] {
@@ -392,9 +393,21 @@ export class ServedLegs implements WatchedMirror {
     return true;
   }
 
-  /** The leg has bad sectors that cannot be repaired, or has lost its copy of the log. */
+  /** The leg cannot be read, and no repair helps. */
+  dropUnreadable(deviceNumber: string): void {
+    // Its copy of the log may be out of reach as well.
+    if (this.labelled !== undefined) return this.failLeg(deviceNumber);
+    this.#unreadable.push(deviceNumber);
+    this.failed();
+  }
+
+  keepUnreadable(): boolean {
+    return this.#unreadable.splice(0).length > 0;
+  }
+
+  /** The leg has failed a write that the kernel does not show, or has lost its copy of the log. */
   failLeg(deviceNumber: string): void {
-    this.#beyondRepair.push(deviceNumber);
+    this.#failed.push(deviceNumber);
     // Otherwise the next flush of a log that is in sync would record the leg as complete again.
     if (this.labelled !== undefined) this.#disk?.distrust(0, 0);
     if (!this.failed() && this.labelled !== undefined) this.#recordFailed();

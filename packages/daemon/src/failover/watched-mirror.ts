@@ -48,4 +48,6 @@ export interface WatchedMirror {
   lettersRead?(hasDead: boolean): void;
   /** Has this leg dropped, though the kernel may show no failure. */
   failLeg?(deviceNumber: string): void;
+  /** Takes the legs that have only failed reads out of {@link failedLegs}. False: there was none. */
+  keepUnreadable?(): boolean;
 }

@@ -69,7 +69,7 @@ export class LocalReads implements DirectReads {
   }
 
   dropLeg(deviceNumber: string): void {
-    this.#mirror.failLeg(deviceNumber);
+    this.#mirror.dropUnreadable(deviceNumber);
   }
 
   #isUnmarked(block: Range): boolean {
