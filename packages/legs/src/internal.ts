@@ -1,6 +1,7 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
 export { CheckNote, type CheckPeer, isConfirmed, requestsDue } from './cluster/clear-check.js';
+export { ClaimNote, type ClaimPeer, claimStep, NO_CLAIMS, withCopied } from './cluster/copy-claims.js';
 export { type CopyLegs, type CopyPlan, legsForResync, planCopies } from './cluster/copy-plan.js';
 export { type Failures, type TableFailure, withFailure, withOnlyFailed } from './cluster/failures.js';
 export { awaitsChecks, checkedJoins, uncheckedJoins } from './cluster/join-check.js';

@@ -2,7 +2,15 @@ import type { GroupMember } from '../group/contract.js';
 import { decodeTarget, encodeTarget } from './messages.js';
 
 /** What a note is about. A member ignores topics that it does not know. */
-export const Topic = { FENCING: 1, LEGS: 2, LOG: 3, LOG_COPIES: 4, CHECKS: 5, LATE_WRITE: 6 } as const;
+export const Topic = {
+  FENCING: 1,
+  LEGS: 2,
+  LOG: 3,
+  LOG_COPIES: 4,
+  CHECKS: 5,
+  LATE_WRITE: 6,
+  CLAIMS: 7,
+} as const;
 export type Topic = (typeof Topic)[keyof typeof Topic];
 
 /** No node has this id, so daemons that know no notes take them for refusals of another member. */

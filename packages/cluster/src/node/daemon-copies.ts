@@ -91,6 +91,16 @@ export class DaemonCopies {
     this.#core.submit([entry(EntryType.FAILED, [region])]);
   }
 
+  /** Whether this node has copied the region, and the group does not know that yet. */
+  isUnannounced(region: number): boolean {
+    return this.#core.recovery.recovered.has(region);
+  }
+
+  /** Reports the finished copies to the group now. */
+  announce(): void {
+    this.#core.announce(true);
+  }
+
   /** Whether a running daemon of another node has the region leased. */
   isCopiedElsewhere(region: number): boolean {
     const { state, nodeId } = this.#core;

@@ -167,7 +167,7 @@ export class RuntimeState {
    * The record that all tables of a log share for `topic`. A program's own `RuntimeState` may lack this
    * method.
    */
-  note?(uuid: string, topic: 'epoch' | 'fencing' | 'legs'): RuntimeRecord {
+  note?(uuid: string, topic: 'claims' | 'epoch' | 'fencing' | 'legs'): RuntimeRecord {
     return new RuntimeRecord(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
   }
 

@@ -140,7 +140,7 @@ export class Host implements System, MirrorIo {
   }
 
   beginCopy(device: BlockDevice): (region: number) => void {
-    const { story, ledger, fail } = this.#site;
+    const { story, ledger, fail, hosts } = this.#site;
     const { nodeId: node, kernel } = this;
     const table = kernel.live;
     return (region) => {
@@ -151,7 +151,9 @@ export class Host implements System, MirrorIo {
         disk?.bad.has(region) ? 'bad sector rewritten by the daemon' : 'region copied by the daemon',
       );
       // The daemon holds a write back by its mark, which the kernel asks for when it has counted the write.
-      const isWritten = [...this.bios].some((bio) => bio.region === region && bio.left > 0);
+      const isWritten = hosts.some(({ bios }) =>
+        [...bios].some((bio) => bio.region === region && bio.left > 0),
+      );
       // The daemon would take an exception for an error of the disk.
       try {
         if (table === null || table.isAtRest || isWritten) {

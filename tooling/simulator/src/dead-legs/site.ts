@@ -1,5 +1,6 @@
 import type { SimulatedNetwork } from '@dmlog/cluster';
 import type { Coverage } from '../coverage.js';
+import type { Bio } from '../kernel/bio.js';
 import type { LogDisk } from '../log-disk.js';
 import type { Random } from '../random.js';
 import type { Disk } from './disk.js';
@@ -18,6 +19,8 @@ export interface Site {
   /** Disks that every boot finds, too. */
   readonly otherDisks?: readonly Disk[];
   readonly ledger: Ledger;
+  /** The machines, with their reads and writes that have not ended. */
+  readonly hosts: readonly { readonly bios: ReadonlySet<Bio> }[];
   readonly nowMs: number;
   /** Null where nobody listens. */
   readonly story: ((line: string) => void) | null;

@@ -11,7 +11,14 @@ const ALWAYS_GIVES_UP: Mutation = {
   replace: "if (!isWrite && copies.isDue(region)) return 'giving-up'; if (this.#canResync(plan) && copies",
 };
 
-/** Bugs in the copies of clusterd. */
+const UNANNOUNCED: Mutation = {
+  name: 'a kernel gets a region before the group knows of its copy',
+  file: COPIER,
+  find: '!isWrite && copies.isUnannounced(region)',
+  replace: 'false',
+};
+
+/** Bugs in the copies of the daemons. */
 export const COPIER_BUGS: readonly Mutation[] = [
   {
     name: "copier: the kernel copies a cluster's rebuild",
@@ -36,14 +43,25 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: COPIER,
     find: 'if (!this.isBusy) return false;',
     replace: 'return false;',
+    given: UNANNOUNCED,
   },
   {
     name: 'copier: a given-up region is read before the stale legs have it',
     seed: 8_650_037,
     on: 'shared labels',
     file: COPIER,
-    find: 'isWrite || this.#unleased.has(region) ?',
+    find: 'isWrite || claims.isCopied(region) ?',
     replace: 'true ?',
     given: ALWAYS_GIVES_UP,
+  },
+  {
+    name: 'copier: two nodes copy one given-up region',
+    seed: 8_650_203,
+    on: 'shared labels',
+    file: 'packages/daemon/src/cluster/resync/copy-claims.ts',
+    find: 'const { member, operational } = this.#init.replica;',
+    replace: `this.copied = (one) => (this.#own = { ...this.#own, copied: [...this.#own.copied, one] });
+      return region !== null; const { member, operational } = this.#init.replica;`,
+    given: [ALWAYS_GIVES_UP, UNANNOUNCED],
   },
 ];

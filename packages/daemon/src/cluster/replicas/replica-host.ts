@@ -13,6 +13,7 @@ import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import { SharedEpoch } from '../legs/shared-epoch.js';
 import { SharedCopies } from '../log-device-failover/shared-copies.js';
 import type { SharedStandby } from '../log-device-failover/standby.js';
+import { CopyClaims } from '../resync/copy-claims.js';
 import { GroupConnection } from './group-connection.js';
 import { JoinTimes } from './join-times.js';
 import { judgeFounder } from './judge-founder.js';
@@ -43,6 +44,7 @@ export class ReplicaHost {
   readonly coordinator: LegCoordinator | null;
   /** Null: a failed log device is left to the operator. */
   readonly standby: SharedStandby | null;
+  readonly claims: CopyClaims;
   readonly times = new JoinTimes();
   readonly #logs = new Set<HostedLog>();
   readonly #effects = new ClusterEffects();
@@ -122,6 +124,11 @@ export class ReplicaHost {
     this.#warnings = new ReplicaWarnings(init.uuid, parts.logger);
     this.fence = parts.fencing?.gateOf(this) ?? null;
     this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
+    this.claims = new CopyClaims({
+      replica: this.replica,
+      kept: parts.state?.note?.(init.uuid, 'claims') ?? null,
+      unfenced: () => this.fence?.unfenced ?? [],
+    });
     this.#copies = init.devices === undefined ? null : new SharedCopies(this, init.devices);
     if (init.labelled !== undefined) {
       this.#epoch = new SharedEpoch(
@@ -407,6 +414,7 @@ export class ReplicaHost {
       this.#copies?.afterStep();
       this.#epoch?.afterStep();
       this.#replicaIo.afterStep();
+      this.claims.afterStep();
       this.#current?.copier?.afterStep();
     }
     if (!this.#unanswered.isEmpty && this.#canAnswer) this.#unanswered.askAgain();

@@ -8,11 +8,12 @@ const ELSEWHERE_MS_MAX = 1000;
  * What a request waits for:
  * - `running`: this daemon's copy, which has begun.
  * - `leased`: this daemon's copy under a lease.
- * - `unleased`: this daemon's copy to the stale legs.
+ * - `unleased`: a copy to the stale legs, under a claim.
+ * - `announcing`: the group, which learns of this daemon's copy.
  * - `elsewhere`: the copy of another node.
  * - `giving-up`: the group, which learns that the region cannot be copied before the next table.
  */
-export type Wait = 'running' | 'leased' | 'unleased' | 'elsewhere' | 'giving-up';
+export type Wait = 'running' | 'leased' | 'unleased' | 'announcing' | 'elsewhere' | 'giving-up';
 
 /** IS_REMOTE_RECOVERING, which comes before a write, or IN_SYNC. */
 export interface Query {
@@ -26,6 +27,7 @@ interface HeldQueriesInit {
   /** Null: the log can answer. */
   readonly waitOf: (query: Query) => Wait | null;
   readonly giveUp: (region: number) => void;
+  readonly announce: () => void;
   readonly reply: LateReply;
 }
 
@@ -73,6 +75,7 @@ export class HeldQueries {
     this.#waits.set(query, wait);
     if (wait === 'elsewhere') setTimeout(() => this.#expire(query), ELSEWHERE_MS_MAX).unref();
     else if (wait === 'giving-up') this.#init.giveUp(query.region);
+    else if (wait === 'announcing') this.#init.announce();
   }
 
   #expire(query: Query): void {

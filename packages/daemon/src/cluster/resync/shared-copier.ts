@@ -11,16 +11,15 @@ import type { CopyLimits } from '../../resync/copy-limits.js';
 import { CopyReport } from '../../resync/copy-report.js';
 import { BACKGROUND_RUNS, type OpenLegs, type Run, RunningCopies } from '../../resync/running-copies.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
+import type { CopyClaims } from './copy-claims.js';
 import { HeldQueries, type Query, type Wait } from './held-queries.js';
 import { IdleKernel, type WakeKernel } from './idle-kernel.js';
 import { TableLegs } from './table-legs.js';
 
-/** Beyond this many, regions are copied to the stale legs again. */
-const UNLEASED_MAX = 4096;
-
 interface CopierHost {
   readonly uuid: string;
   readonly replica: Replica;
+  readonly claims: CopyClaims;
   readonly io: Pick<DeviceIo, 'isPaused' | 'whenServing'>;
   /** Runs a step of the replica. {@link SharedCopier.afterStep} follows. */
   step(run: (effects: ClusterEffects) => void): void;
@@ -42,7 +41,7 @@ type SharedRun = Run & { readonly isUnleased?: true };
  * leg). It reads from any complete leg, and goes on while the first leg is dead or the mirror is being suspended.
  *
  * Each copy has a lease, with one exception. A given-up region cannot be leased, yet the kernel writes it to all
- * legs, and may then read any. So the stale legs get it first, and get it again after the reload.
+ * legs, and may then read any. So the stale legs get it first, under a claim, and get it again after the reload.
  */
 export class SharedCopier implements ServedCopier {
   readonly isFinishing = false;
@@ -56,8 +55,8 @@ export class SharedCopier implements ServedCopier {
   #legs: TableLegs | 'closed' | 'opening' = 'closed';
   /** The identities of the legs that have failed a write. */
   readonly #failed: string[] = [];
-  /** Given-up regions that were offered to the stale legs. */
-  readonly #unleased = new Set<number>();
+  /** A claimed region is being copied. */
+  #isCopyingClaim = false;
   readonly #whenIdle: (() => void)[] = [];
   /**
    * The last run of a resync, if it is copied and not yet reported. The kernel must be the first to see a full
@@ -77,6 +76,7 @@ export class SharedCopier implements ServedCopier {
     this.#queries = new HeldQueries({
       waitOf: (query) => this.#waitOf(query),
       giveUp: (region) => copies.giveUp(region),
+      announce: () => copies.announce(),
       reply: (seq, port, errno) => host.io.whenServing(() => init.reply(seq, port, errno)),
     });
     this.#running = new RunningCopies({
@@ -150,12 +150,23 @@ export class SharedCopier implements ServedCopier {
     const isAtRest = this.#queries.isEmpty && this.#whenIdle.length === 0 && this.#legs === 'closed';
     if ((isAtRest && replica.copies.left === 0) || this.#isClosed || io.isPaused) return;
     this.#queries.review();
+    const claimed = this.#claim();
     this.#kernel.afterStep();
     const plan = this.#plan;
     if (plan === null || !this.#canResync(plan)) replica.copies.release();
-    if (plan !== null && this.#hasWork(plan)) this.#copy(plan);
+    if (plan !== null && this.#hasWork(plan)) this.#copy(plan, claimed);
     else this.#closeLegs();
     if (!replica.copies.areUnderWay) for (const run of this.#whenIdle.splice(0)) run();
+  }
+
+  /** Returns the given-up region that this node has to copy now, or null. */
+  #claim(): number | null {
+    if (this.#isCopyingClaim) return null;
+    const { claims } = this.#init.host;
+    const [region = null] = this.#queries.regions('unleased');
+    if (claims.claim(region)) return region;
+    if (region !== null && claims.isCopied(region)) this.#queries.review();
+    return null;
   }
 
   get #plan(): CopyPlan | null {
@@ -185,10 +196,13 @@ export class SharedCopier implements ServedCopier {
 
   #waitOf({ region, isWrite }: Query): Wait | null {
     if (this.#running.has(region)) return 'running';
-    const { copies } = this.#init.host.replica;
+    const { replica, claims } = this.#init.host;
+    const { copies } = replica;
     const plan = this.#plan;
     if (plan === null || !(isWrite || plan.copiesBeforeReads)) return null;
-    if (copies.isWrittenUncopied(region)) return isWrite || this.#unleased.has(region) ? null : 'unleased';
+    if (copies.isWrittenUncopied(region)) return isWrite || claims.isCopied(region) ? null : 'unleased';
+    // Until then another node could give the region up, and copy it under this kernel's write.
+    if (!isWrite && copies.isUnannounced(region)) return 'announcing';
     if (copies.isCopiedElsewhere(region)) return isWrite ? null : 'elsewhere';
     if (this.#canResync(plan) && copies.isAvailable(region)) return 'leased';
     if (!this.#hasFailure(plan) || !copies.isDue(region)) return null;
@@ -196,14 +210,16 @@ export class SharedCopier implements ServedCopier {
     return (isWrite ? copies.isSuspending : this.#canResync(plan)) ? 'giving-up' : null;
   }
 
-  #copy(plan: CopyPlan): void {
+  #copy(plan: CopyPlan, claimed: number | null): void {
     const open = this.#legs;
     if (open === 'closed') void this.#open();
     const { copies } = this.#init.host.replica;
     if (typeof open === 'string' || this.#isHeld || this.#last !== null || copies.areVoid) return;
-    // Other nodes may be writing, so such a copy must not touch a complete leg.
-    for (const from of this.#queries.regions('unleased'))
-      this.#begin({ from, to: from + 1, isUnleased: true }, open.select({ ...plan, legs: plan.stale }), true);
+    if (claimed !== null) {
+      // A kernel whose daemon has lost its state may be writing, so this copy must not touch a complete leg.
+      const stale = open.select({ ...plan, legs: plan.stale });
+      this.#isCopyingClaim = this.#begin({ from: claimed, to: claimed + 1, isUnleased: true }, stale, true);
+    }
     const chosen = legsForResync(plan, this.#failed);
     if (chosen === null || !copies.mayCopy) return;
     const legs = open.select(chosen);
@@ -249,13 +265,11 @@ export class SharedCopier implements ServedCopier {
     if (this.#isClosed) return this.#closeLegs();
     const { host } = this.#init;
     const { copies } = host.replica;
-    if (run.isUnleased && failure?.kind !== 'aborted') {
-      if (this.#unleased.size >= UNLEASED_MAX) this.#unleased.clear();
-      this.#unleased.add(run.from);
-    }
+    if (run.isUnleased) this.#isCopyingClaim = false;
+    if (run.isUnleased && failure?.kind !== 'aborted') host.claims.copied(run.from);
     const isCopied = failure === null && !run.isUnleased;
     const isLast = isCopied && copies.left === run.to - run.from && !copies.isSuspending;
-    if (isLast && this.#queries.isEmpty && !this.#isHeld) {
+    if (isLast && this.#last === null && this.#queries.isEmpty && !this.#isHeld) {
       this.#last = run;
       void this.#wake(() => this.#last === run).then(() => host.io.whenServing(() => this.#finish()));
       return;
