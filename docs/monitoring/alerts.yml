@@ -70,7 +70,7 @@ groups:
           description: "dmlogctl doctor on the node says how much the leg lacks. Repair the device, its path or its cable: it is taken back by itself. If the disk is dead: dmlogctl leg replace {{ $labels.name }} OLD NEW"
           runbook: docs/operating/monitoring.md#dmloglegmissing
       - alert: DmlogSectorsLost
-        expr: dmlog_leg_lost_sectors > 0
+        expr: dmlog_leg_lost_sectors > 0 or dmlog_log_lost_sectors > 0
         labels: { severity: critical }
         annotations:
           summary: "No leg of {{ $labels.name }} ({{ $labels.uuid }}) can read {{ $value }} sectors"

@@ -210,6 +210,7 @@ export function commandLine(context: Environment, done: (exitCode: number) => vo
       recover(connect(), await logNames(logs, environment), flags, environment),
   )
     .option('--timeout <seconds>', 'wait at most this long', number, 3600)
+    .option('--forget-lost', 'stop reporting the sectors that a copy has lost')
     .option('--dry-run', 'print the dmsetup commands and do nothing');
   add(
     program,

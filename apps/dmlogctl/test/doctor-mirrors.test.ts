@@ -119,6 +119,10 @@ const CASES: Record<Code, readonly (readonly [State, RegExp])[]> = {
       withRepair({ isRunning: true, lostSectors: 8, firstLostSector: 64 }),
       /8 sectors .* starting at sector 64.* backup/,
     ],
+    [
+      { log: { lostBlocks: [{ sector: 64, sectors: 8 }] } },
+      /has lost sectors 64 to 71.* recover m --forget-lost/,
+    ],
   ],
   'read-path': [
     [{ log: { reads: { ...READS, failure: 'no memory' } } }, /cannot change the read path of m.*no memory/],

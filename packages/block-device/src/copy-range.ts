@@ -40,6 +40,8 @@ export interface CopyJob {
   readonly buffer: Uint8Array;
   /** No write begins once this is true. */
   readonly isAborted: () => boolean;
+  /** No source can read this block. True: each leg keeps what it has there, and the copy goes on. Never rejects. */
+  readonly maySkip?: ((job: CopyJob, block: Range) => Promise<boolean>) | undefined;
   /** `leg` could not read the range, and has been given what `source` has there. */
   readonly onRewritten: (leg: LegIo, source: LegIo, range: Range) => void;
 }
@@ -70,7 +72,8 @@ async function copyPart(job: CopyJob, range: Range): Promise<CopyFailure | null>
     for (const leg of rewritten) job.onRewritten(leg, source, range);
     return failure;
   }
-  if (range.length <= BLOCK_BYTES) return { kind: 'read', range, error };
+  if (range.length <= BLOCK_BYTES)
+    return (await job.maySkip?.(job, range)) === true ? null : { kind: 'read', range, error };
   // Each source may have a bad sector in another place.
   const half = Math.ceil(range.length / 2 / BLOCK_BYTES) * BLOCK_BYTES;
   return (

@@ -63,6 +63,7 @@ export {
   printable,
 } from './wording/format.js';
 export { COLUMNS_OF_LEGS, type LegRow, legRowsOf } from './wording/leg-rows.js';
+export { lostBlockTroubles } from './wording/leg-troubles.js';
 export { LATENCY_SAMPLES, quantile, type RequestRow, requestRows } from './wording/request-rows.js';
 export { briefTable, chosenTable, fittingTable, standardDisplay, truncate, wrap } from './wording/tables.js';
 export { type FencingTrouble, fencingTroubles } from './wording/troubles.js';

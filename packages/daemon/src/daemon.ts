@@ -14,7 +14,7 @@ import type { Operable } from './admin/operable.js';
 import { ExitCode } from './base/exit-codes.js';
 import { type Logger, nameMirrors } from './base/logging.js';
 import { Ticker } from './base/ticker.js';
-import type { DaemonConfig } from './config/schema.js';
+import { type DaemonConfig, STATE_DIR } from './config/schema.js';
 import { dmsetupOnThread } from './devices/dmsetup-shell.js';
 import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, hidesFailedLeg, openStore, queryDmsetup } from './devices/store.js';
@@ -41,6 +41,7 @@ import { askAgain, PendingRequests } from './requests/pending-requests.js';
 import { RequestObserver } from './requests/request-observer.js';
 import type { Served } from './requests/served.js';
 import { CopyLimits } from './resync/copy-limits.js';
+import { LostBlocks } from './resync/lost-blocks.js';
 import { type LegTraffic, legTraffic } from './resync/write-drain.js';
 import { RuntimeState } from './state/runtime-state.js';
 import { Quiesce } from './upgrade/quiesce.js';
@@ -102,6 +103,7 @@ class Daemon implements RunningDaemon {
   readonly #failover: LegFailover | null;
   readonly #readPaths: ReadPaths;
   readonly #stateFiles: LegsDirectory | null;
+  readonly #lostBlocks: LostBlocks;
   readonly #health: HealthWatch | null;
   /** Null: the devices are not this machine's. */
   readonly #lostLogs: LostLogs | null;
@@ -160,6 +162,8 @@ class Daemon implements RunningDaemon {
     });
     const bytesPerSecond = (): number => settings.read().resyncRateMax ?? 0;
     const copyLimits = new CopyLimits(bytesPerSecond);
+    const lostBlocks = new LostBlocks(config.stateDir ?? STATE_DIR, logger);
+    this.#lostBlocks = lostBlocks;
     this.#readPaths = new ReadPaths({
       logs: this.#dispatcher.logs,
       openReadAccess: () => parts.readSite ?? openReadDevices(config.runtimeDir),
@@ -185,6 +189,7 @@ class Daemon implements RunningDaemon {
         logger,
         allocateImage,
         copyLimits,
+        lostBlocks,
         state: this.#state,
         reply: this.#dispatcher.replyLate,
         again,
@@ -210,7 +215,7 @@ class Daemon implements RunningDaemon {
     const served = () => [...logs.entries()].map(([, log]) => log);
     const hasOwnDevices = !config.unsafeAcceptUserRequests && parts.legDevices === undefined;
     const hasOwnMirrors = hasOwnDevices && parts.openStore === undefined;
-    this.#health = hasOwnDevices ? new HealthWatch(served, logger) : null;
+    this.#health = hasOwnDevices ? new HealthWatch(served, lostBlocks, logger) : null;
     this.#lostLogs = hasOwnDevices
       ? new LostLogs({
           run: parts.dmsetup ?? dmsetupOnThread,
@@ -230,6 +235,7 @@ class Daemon implements RunningDaemon {
         replyCount: lateCounts(sendLate),
         copies: {
           limits: copyLimits,
+          lostBlocks,
           replyValue: lateInSync(sendLate),
           replyWork: latePairs(sendLate),
           openLegs: parts.legDevices?.open,
@@ -269,7 +275,16 @@ class Daemon implements RunningDaemon {
     this.#dispatcher.constructWith(this.#constructs);
     this.handOver = this.#openHandOver();
     const fencing = this.#cluster?.fencing ?? null;
-    this.operable = { logs, counters, observer, settings, loopDelays: this.#ticker.delays, fencing, logger };
+    this.operable = {
+      logs,
+      counters,
+      observer,
+      settings,
+      loopDelays: this.#ticker.delays,
+      fencing,
+      lostBlocks,
+      logger,
+    };
     nameMirrors(logger, (uuid) => logs.withUuid(uuid).find(({ dmName }) => dmName !== null)?.dmName ?? null);
     parts.inspect?.(logs);
   }
@@ -282,6 +297,7 @@ class Daemon implements RunningDaemon {
     const logger = this.#logger;
     const { pendingAround, pausedAtMs } = await this.#takeOver();
     const takenOverAt = performance.now();
+    this.#lostBlocks.load();
     await withTimeout(this.#restorer.restoreAll(), RESTORE_MS_MAX);
     const foundAt = performance.now();
     const { handle } = this.#dispatcher;
@@ -367,7 +383,7 @@ class Daemon implements RunningDaemon {
 
   status(): DaemonStatus {
     const logs = [...this.#dispatcher.logs.entries()].map(([, served]) =>
-      statusOf(served, this.#health, this.#readPaths.statusOf(served)),
+      statusOf(served, this.#health, this.#readPaths.statusOf(served), this.#lostBlocks.of(served.name.uuid)),
     );
     return {
       version: manifest.version,

@@ -7,7 +7,7 @@ import { pino } from 'pino';
 import { beforeEach, expect, it } from 'vitest';
 import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { exitCodeOf } from '../src/base/exit-codes.js';
-import { StateDirFiles } from '../src/failover/state-dir.js';
+import { SAVED_LEGS, StateFiles } from '../src/failover/state-dir.js';
 import { loadConfig } from '../src/index.js';
 import { RuntimeRecord } from '../src/state/runtime-record.js';
 import { RuntimeState } from '../src/state/runtime-state.js';
@@ -58,7 +58,7 @@ it('a configuration is read to its last byte at the limit, and refused one byte 
 });
 
 it('a state file that is too large, or a pipe, is logged, and the others are read', async () => {
-  const files = new StateDirFiles(folder, logger);
+  const files = new StateFiles(folder, SAVED_LEGS, logger);
   await files.write('good.json', { uuid: 'u', devices: [], inTable: 0, boot: null });
   sparseFile('large.json', 1024 * MIB);
   pipe('pipe.json');

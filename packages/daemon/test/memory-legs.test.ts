@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { LegFailover } from '../src/failover/leg-failover.js';
 import { LegsDirectory, type MemoryLegs } from '../src/failover/memory-legs.js';
-import { StateDirFiles } from '../src/failover/state-dir.js';
+import { SAVED_LEGS, StateFiles } from '../src/failover/state-dir.js';
 import { TableFacts } from '../src/failover/table-facts.js';
 import type { WatchedMirror } from '../src/failover/watched-mirror.js';
 
@@ -53,8 +53,8 @@ it('a note is kept where the next boot sees it before /var is mounted', async ()
   const late = '/proc/no-such-directory';
   const early = join(scratchDirectory(), 'etc');
   const note = { uuid: 'U', ...legs(leg(0, { staleSince: 5 }), leg(1)) };
-  await new StateDirFiles(late, logger, early).write('u.json', note);
-  expect(new StateDirFiles(late, logger, early).read().get('u.json')).toEqual(note);
+  await new StateFiles(late, SAVED_LEGS, logger, early).write('u.json', note);
+  expect(new StateFiles(late, SAVED_LEGS, logger, early).read().get('u.json')).toEqual(note);
 });
 
 it('a note is found by a leg, and for legs without identity by the name of the mirror', async () => {

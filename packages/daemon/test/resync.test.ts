@@ -1,5 +1,4 @@
 import { RegionBitmap } from '@dmlog/bitmap';
-import { type CopyJob, copyRange, type LegIo } from '@dmlog/block-device/internal';
 import {
   BY_KERNEL,
   decodeResync,
@@ -16,62 +15,7 @@ import { describe, expect, it } from 'vitest';
 import { BUFFER_BYTES_MAX, CopySlots, Pace } from '../src/resync/copy-limits.js';
 import { OnDemand } from '../src/resync/on-demand.js';
 import { StaleCopies } from '../src/resync/stale-copies.js';
-
-const PAGE = 4096;
-const PAGES = 8;
-
-/** Eight pages, filled with one byte. A bad page cannot be read until it is written. */
-class Leg implements LegIo {
-  readonly place: LegIo['place'];
-  readonly data: Uint8Array;
-  readonly bad: Set<number>;
-  failsWrites = false;
-
-  constructor(name: string, fill: number, ...bad: number[]) {
-    this.place = { name, deviceNumber: `8:${fill}`, offsetSectors: 0 };
-    this.data = new Uint8Array(PAGES * PAGE).fill(fill);
-    this.bad = new Set(bad);
-  }
-
-  /** The first byte of each page. */
-  get pages(): string {
-    return Array.from({ length: PAGES }, (_, page) => this.data[page * PAGE]).join('');
-  }
-
-  #badIn(position: number, length: number): number[] {
-    return [...this.bad].filter((page) => page * PAGE >= position && page * PAGE < position + length);
-  }
-
-  async read(target: Uint8Array, position: number): Promise<void> {
-    target.fill(9);
-    if (this.#badIn(position, target.length).length > 0) throw new Error('EIO');
-    target.set(this.data.subarray(position, position + target.length));
-  }
-
-  async write(source: Uint8Array, position: number): Promise<void> {
-    if (this.failsWrites) throw new Error('EIO');
-    this.data.set(source, position);
-    for (const page of this.#badIn(position, source.length)) this.bad.delete(page);
-  }
-
-  async close(): Promise<void> {}
-}
-
-async function copy(sources: Leg[], others: Leg[], more: Partial<CopyJob> = {}, length = PAGES * PAGE) {
-  const rewritten: string[] = [];
-  const job: CopyJob = {
-    legs: [...sources, ...others],
-    sources,
-    buffer: new Uint8Array(4 * PAGE),
-    isAborted: () => false,
-    onRewritten: (leg, source, range) =>
-      rewritten.push(
-        `${leg.place.name} from ${source.place.name} at ${range.from / PAGE}+${range.length / PAGE}`,
-      ),
-    ...more,
-  };
-  return { failure: await copyRange(job, { from: 0, length }), rewritten };
-}
+import { copy, Leg, PAGE, PAGES } from './helpers/paged-legs.js';
 
 describe('a copy', () => {
   it('gives all legs what the first source has, up to the last sector of the range', async () => {

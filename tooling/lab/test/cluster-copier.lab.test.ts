@@ -1,12 +1,13 @@
+import type { DaemonStatus } from '@dmlog/control';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startClusterd } from '../src/clusterd.js';
-import { bootCluster, type Cluster, disk, legsEqual } from '../src/index.js';
+import { bootCluster, type Cluster, disk, legsEqual, regionsThatDiffer } from '../src/index.js';
 import { BLOCK_BYTES, interleaved, lostWrites, type Writer } from './block-writer.js';
 import { type Leg, Rig, SLOW } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** clusterd copies the regions of a clustered mirror itself. Each case builds on the last. */
-const lab = useLab();
+const lab = useLab({ isSequence: true });
 
 const MIB = 2 ** 20;
 const REGIONS = 32;
@@ -28,6 +29,9 @@ const log = async () => (await nodes[0].singled.status()).logs[0];
 const legs = async () => (await log())?.legs?.map(({ name, state }) => `${name} ${state}`);
 const limit = (resyncRateMax: number) => onAll((rig) => rig.singled.set({ resyncRateMax }));
 const whole = (...names: Leg[]) => expect.poll(legs, SLOW).toEqual(names.map((name) => `${name} complete`));
+const spoil = ({ machine, sectors }: Rig, leg: Leg, sector: number) =>
+  machine.run(`dmsetup load ${leg} --table "0 ${sectors} dust ${machine.device(leg)} 0 512" && dmsetup resume ${leg}
+    dmsetup message ${leg} 0 addbadblock ${sector} && dmsetup message ${leg} 0 enable`);
 
 beforeAll(async () => {
   disks.a.randomize(1);
@@ -58,9 +62,6 @@ describe('a rebuild in a cluster', () => {
 
   it('takes each block from a leg that can read it', async () => {
     const data = disks.a.read();
-    const spoil = ({ machine, sectors }: Rig, leg: Leg, sector: number) =>
-      machine.run(`dmsetup load ${leg} --table "0 ${sectors} dust ${machine.device(leg)} 0 512" && dmsetup resume ${leg}
-        dmsetup message ${leg} 0 addbadblock ${sector} && dmsetup message ${leg} 0 enable`);
     await onAll((rig) => spoil(rig, 'a', 7 * 2048 + 8));
     await onAll((rig) => spoil(rig, 'b', 7 * 2048 + 900));
     await limit(0);
@@ -71,6 +72,25 @@ describe('a rebuild in a cluster', () => {
     expect(rewritten).toEqual(['a']);
     expect(nodes.flatMap((rig) => rig.errors())).toEqual([]);
     for (const leg of ['a', 'b'] as const) await onAll((rig) => rig.heal(leg));
+  });
+
+  it('skips a block that no leg can read, and names it until it is written', async () => {
+    const lost = async () =>
+      (await onAll((rig) => rig.singled.status())).flatMap(
+        (status) => (status as DaemonStatus).logs[0]?.lostBlocks ?? [],
+      );
+    await nodes[0].ctl('leg remove m /dev/mapper/c');
+    await whole('a', 'b');
+    disks.c.randomize(3);
+    for (const leg of ['a', 'b'] as const) await onAll((rig) => spoil(rig, leg, 5000));
+    await nodes[0].ctl('leg add m /dev/mapper/c --force');
+    await whole('a', 'b', 'c');
+    expect(regionsThatDiffer(disks.a, disks.c, 4096, 4096)).toEqual([625]);
+    expect(await lost()).toEqual([{ sector: 5000, sectors: 8 }]);
+    // Each node has bad sectors of its own, and only its own write mends them.
+    await nodes[1].machine.run('dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=625 oflag=direct');
+    for (const leg of ['a', 'b'] as const) await onAll((rig) => rig.heal(leg));
+    await expect.poll(lost, SLOW).toEqual([]);
   });
 
   it('goes on from the second leg if the first dies, while both nodes write and read', async () => {

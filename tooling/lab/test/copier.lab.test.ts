@@ -1,5 +1,6 @@
+import type { DaemonStatus } from '@dmlog/control';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { disk, legsEqual } from '../src/index.js';
+import { disk, legsEqual, regionsThatDiffer } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
 import { readsFrom } from './direct-rig.js';
 import { type Disks, DMLOGCTL, type Leg, Rig, SLOW } from './legs-rig.js';
@@ -217,20 +218,63 @@ it('a scrub goes on where it was stopped, and rewrites the bad sectors of each l
   expect((await rig.machine.run('ls /var/lib/dmlog/scrub')).stdout).toBe('');
 });
 
-it('a sector that no complete leg has stops a rebuild and is named, and the mirror works on', async () => {
-  await rig.machine.dmRemove('m');
-  await spoil('a', 5000);
-  await rig.machine.dmCreate('m', rig.table('a', 'b').replace(/4 (LVM-m disk \S+ 1024)/, '5 $1 sync'));
-  const { code, stderr } = await rig.ctl('wait m', false);
-  expect([code, stderr]).toEqual([
-    75,
-    expect.stringContaining('no complete leg can read sectors 5000 to 5007'),
-  ]);
-  await rig.machine.run(`set -e
-    dd if=/dev/mapper/m of=/dev/null bs=1M skip=3 iflag=direct
-    dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=625 oflag=direct conv=fsync`);
-  await rig.ctl('recover m');
-  expect(legsEqual(disks.a, disks.b)).toBe(true);
+describe('a sector that no complete leg has', () => {
+  /** The daemon prefers this place for a directory, if it finds that name there. */
+  const STATE = '/etc/dmlog/state';
+  const REWRITE = 'dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 seek=625 oflag=direct conv=fsync';
+  const lost = async () => ((await rig.singled.status()) as DaemonStatus).logs[0]?.lostBlocks;
+
+  async function rebuild(): Promise<void> {
+    await rig.machine.dmRemove('m');
+    await spoil('a', 5000);
+    disks.b.randomize(6);
+    await rig.machine.dmCreate('m', rig.table('a', 'b').replace(/4 (LVM-m disk \S+ 1024)/, '5 $1 sync'));
+  }
+
+  it('stops a rebuild if it cannot be recorded, and the mirror works on', async () => {
+    await rig.machine.run(`mkdir -p ${STATE} && touch ${STATE}/lost`);
+    await rebuild();
+    const { code, stderr } = await rig.ctl('wait m', false);
+    expect([code, stderr]).toEqual([
+      75,
+      expect.stringContaining('no complete leg can read sectors 5000 to 5007'),
+    ]);
+    await rig.machine.run(`set -e
+      dd if=/dev/mapper/m of=/dev/null bs=1M skip=3 iflag=direct
+      ${REWRITE}
+      rm ${STATE}/lost`);
+    await rig.ctl('recover m');
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+
+  it('is skipped by a rebuild, and is named by each daemon until it is written', async () => {
+    await rebuild();
+    expect((await rig.ctl('wait m')).stdout).toMatch(
+      /has lost sectors 5000 to 5007.*\nall regions are in sync/,
+    );
+    expect(regionsThatDiffer(disks.a, disks.b, 4096, 4096)).toEqual([625]);
+    await rig.singled.stop('SIGKILL');
+    await restart();
+    const doctor = await rig.ctl('doctor', false);
+    expect([doctor.code, doctor.stdout]).toEqual([1, expect.stringContaining('lost sectors 5000 to 5007')]);
+    await rig.machine.run(REWRITE);
+    await expect.poll(lost, SLOW).toBeUndefined();
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+    expect((await rig.machine.run('ls /var/lib/dmlog/lost')).stdout).toBe('');
+  });
+
+  it('reads as what the new leg held, and is named until the operator has checked it', async () => {
+    await rebuild();
+    await rig.ctl('wait m');
+    const held = disks.b.read(625 * 4096, 4096);
+    const read = 'dd if=/dev/mapper/m bs=4k count=1 skip=625 iflag=direct status=none | base64 -w0';
+    expect(Buffer.from((await rig.machine.run(read)).stdout, 'base64').equals(held)).toBe(true);
+    expect(await lost()).toEqual([{ sector: 5000, sectors: 8 }]);
+    expect((await rig.ctl('recover m --forget-lost')).stdout).toContain('no longer reported');
+    expect(await lost()).toBeUndefined();
+    await rig.machine.run(REWRITE);
+    await rig.becomes('a b in sync');
+  });
 });
 
 it('during a rebuild from two legs the first may die, and no read or write fails', async () => {

@@ -51,11 +51,7 @@ const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
     /block-device\/src\/(sysfs|device-samples|leg-identity|missing-legs)\.ts/,
     'system/sysfs.ts',
   ],
-  [
-    /^node:fs(\/promises)?$|^@dmlog\/base$/,
-    /daemon\/src\/.*\/(state-dir|outdated-logs)\.ts/,
-    'system/files.ts',
-  ],
+  [/^node:fs(\/promises)?$|^@dmlog\/base$/, /daemon\/src\/failover\/state-dir\.ts/, 'system/files.ts'],
   [/^node:fs\/promises$/, /^base\/src\/files\.ts/, 'system/files.ts'],
   [/^node:fs\/promises$/, /mirrors\/src\/(labels\/scan|devices\/block-device)\.ts/, 'system/sysfs.ts'],
   [/^node:crypto$/, /mirrors\/src\/labels\/|daemon\/src\/devices\/table-permits\.ts/, 'drawn-crypto.ts'],

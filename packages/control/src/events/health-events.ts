@@ -1,6 +1,6 @@
 import type { DeclaredMirror, DeviceFault, LogStatus } from '../status/schema.js';
 import { downTroubles, faultPlace, faultTroubles, isDown } from '../wording/faults.js';
-import { copyName, copyTrouble } from '../wording/leg-troubles.js';
+import { copyName, copyTrouble, lostBlockTroubles } from '../wording/leg-troubles.js';
 
 export const HEALTH_EVENTS = [
   'device-gone',
@@ -49,9 +49,13 @@ export function* copyChanges(before: LogStatus | null, now: LogStatus): Iterable
   }
 }
 
-/** What the daemon has found and done since a leg failed a read. The repairs go on from table to table. */
+/** What the daemon has found and done since a leg failed a read or a copy. The repairs go on from table to table. */
 export function* repairChanges(before: LogStatus | null, now: LogStatus): Iterable<Change> {
   if (before === null || now.state !== 'live') return;
+  const isNew = ({ sector }: { sector: number }): boolean =>
+    before.lostBlocks?.some((block) => block.sector === sector) !== true;
+  for (const { what, advice } of lostBlockTroubles({ ...now, lostBlocks: now.lostBlocks?.filter(isNew) }))
+    yield { event: 'sectors-lost', message: `${what}; ${advice}` };
   for (const { leg, isRunning, repairedSectors, lostSectors } of now.reads?.repairs ?? []) {
     const old = before.reads?.repairs.find((repair) => repair.leg === leg);
     if (isRunning && old?.isRunning !== true)

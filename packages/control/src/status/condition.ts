@@ -39,7 +39,8 @@ function failureOf(log: LogStatus, legs: string): Condition | null {
   // After a reconnect the daemon reloads the table by itself.
   if ((needsTable ?? 'reconnected') !== 'reconnected') return bad('in doubt');
   if (log.reads?.failure !== undefined) return bad('I/O waits');
-  if (log.reads?.repairs.some(({ lostSectors }) => lostSectors > 0)) return bad('sectors lost');
+  if (log.lostBlocks !== undefined || log.reads?.repairs.some(({ lostSectors }) => lostSectors > 0))
+    return bad('sectors lost');
   if (missingCopiesOf(log).length > 0) return bad('log copy missing');
   const [fault] = log.deviceFaults ?? [];
   return fault === undefined ? null : bad(`${fault.role} ${fault.kind}`);

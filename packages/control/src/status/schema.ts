@@ -239,6 +239,8 @@ export const LogStatus = z.object({
   legFailures: Count.default(0),
   /** Why the daemon has stopped its resync of this table. Absent: it has not. */
   copyFailure: z.string().optional(),
+  /** Blocks that a copy of this daemon has skipped, and that were not written since. Absent: none. */
+  lostBlocks: z.array(z.object({ sector: Count, sectors: Count })).optional(),
   /** Marks of regions that lazy clear still kept dirty: none of them cost a write, or a message. */
   lazyHits: Count.default(0),
   /** Of mirrors with direct reads only. */

@@ -12,6 +12,9 @@ import {
 import type { LogCopyStatus, LogStatus } from '../status/schema.js';
 import { type DeviceTrouble, LOG_IN_MEMORY, logAdvice, missingAdvice } from './advice.js';
 
+/** A message names this many lost blocks. */
+const BLOCKS_NAMED_MAX = 8;
+
 /** @param argument the mirror as the operator types it. */
 export function legTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>'): DeviceTrouble[] {
   const name = titleOf(log);
@@ -43,6 +46,7 @@ export function legTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>')
       what: `the resync of ${name} has stopped: ${log.copyFailure}`,
       advice: `repair the leg, or rewrite the unreadable sectors through the mirror; then: dmlogctl recover ${argument}`,
     });
+  found.push(...lostBlockTroubles(log, argument));
   if (copying.length > 0 && log.inSyncCount < log.regionCount && log.legFailures === 0)
     found.push({
       code: 'rebuild',
@@ -51,6 +55,19 @@ export function legTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>')
       advice: `keep the first leg in place until the rebuild ends: dmlogctl wait ${argument}`,
     });
   return found;
+}
+
+/** @param argument the mirror as the operator types it. */
+export function lostBlockTroubles(log: LogStatus, argument = log.dmName ?? '<mirror>'): DeviceTrouble[] {
+  const { lostBlocks = [] } = log;
+  if (lostBlocks.length === 0) return [];
+  const named = lostBlocks
+    .slice(0, BLOCKS_NAMED_MAX)
+    .map(({ sector, sectors }) => `${sector} to ${sector + sectors - 1}`);
+  const more = lostBlocks.length > named.length ? ', and more (dmlogctl status --json)' : '';
+  const what = `${titleOf(log)} has lost sectors ${named.join(', ')}${more}: no complete leg could read them for a copy. Reads fail, or return what the rebuilt leg held before`;
+  const advice = `rewrite them through the mirror, from a backup if you can; if their data is right or unused: dmlogctl recover ${argument} --forget-lost`;
+  return [{ code: 'sectors-lost', isBad: true, what, advice }];
 }
 
 export function withoutLog({ device, since }: NonNullable<LogStatus['failedLog']>): string {

@@ -9,6 +9,7 @@ export function statusOf(
   served: Served,
   health: HealthWatch | null,
   paths: Pick<LogStatus, 'reads' | 'hot'> = {},
+  lostBlocks: LogStatus['lostBlocks'] = [],
 ): LogStatus {
   const { log, name, counters, failedLog, logCopies, copier, shared } = served;
   const summary = log.summary();
@@ -42,6 +43,7 @@ export function statusOf(
     legFlushFailures: counters.legFlushFailures,
     legFailures: counters.legFailures,
     ...(copier?.failure == null ? {} : { copyFailure: copier.failure }),
+    ...(lostBlocks.length === 0 ? {} : { lostBlocks }),
     lazyHits: lazyHitsOf(log),
     ...paths,
     ...(shared === undefined ? {} : { cluster: shared.status() }),

@@ -30,7 +30,7 @@ const RegionsParams = z.strictObject({
   to: z.number().int().min(0).optional(),
   cells: z.number().int().min(1).max(MAP_CELLS_MAX).default(1024),
 });
-const SourcesParams = z.strictObject({ log: LogRef });
+const LogParams = z.strictObject({ log: LogRef });
 const FlushParams = z.strictObject({
   log: LogRef.optional(),
   timeoutMs: z.number().int().min(1).max(600_000).default(FLUSH_MS_DEFAULT),
@@ -75,7 +75,8 @@ export function operatorMethods(daemon: Operable, status: () => DaemonStatus): R
     fenced: (params) => fenced(daemon, checked(FencedParams, params).node),
     legs: (params) => changeLegs(daemon, checked(LegsParams, params)),
     outdate: (params) => outdate(daemon, checked(OutdateParams, params)),
-    sources: (params) => findSources(theLog(daemon, checked(SourcesParams, params).log)),
+    sources: (params) => findSources(theLog(daemon, checked(LogParams, params).log)),
+    forgetLost: (params) => forgetLost(daemon, theLog(daemon, checked(LogParams, params).log)),
     permit: () => ({ permit: newPermit() }),
     watch: () => new ControlStream((emit) => new EventWatch(status, emit).start()),
     trace: (params) => trace(daemon, checked(TraceParams, params ?? {})),
@@ -258,6 +259,12 @@ async function outdate(daemon: Operable, { log, leg }: z.infer<typeof OutdatePar
     'ERR_CONTROL_NOT_DONE',
     `the leg of ${namesOf([served])} cannot be recorded as stale: that takes a local labelled mirror whose log works, and another complete leg`,
   );
+}
+
+async function forgetLost({ lostBlocks, logger }: Operable, { name: { uuid } }: Served): Promise<unknown> {
+  await lostBlocks?.forget(uuid);
+  logger.warn({ uuid }, 'an operator has checked the lost sectors: they are no longer reported');
+  return {};
 }
 
 async function findSources(served: Served): Promise<{ legs: string[] }> {

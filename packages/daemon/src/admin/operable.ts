@@ -5,6 +5,7 @@ import type { ClusterService } from '../logs/cluster-service.js';
 import type { DispatchCounters } from '../requests/dispatcher.js';
 import type { RequestObserver } from '../requests/request-observer.js';
 import type { Served } from '../requests/served.js';
+import type { LostBlocks } from '../resync/lost-blocks.js';
 import type { LiveSettings } from './live-settings.js';
 
 /** The parts of a running daemon that control socket, page and metrics use. */
@@ -16,5 +17,6 @@ export interface Operable {
   readonly loopDelays: LoopDelays;
   /** Absent or null: fencing is off. */
   readonly fencing?: ClusterService['fencing'];
+  readonly lostBlocks?: Pick<LostBlocks, 'forget'>;
   readonly logger: Logger;
 }

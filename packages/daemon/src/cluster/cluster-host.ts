@@ -75,6 +75,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     replyCount: lateCounts(send),
     onTickNeeded,
     copyLimits: daemon.copyLimits,
+    lostBlocks: daemon.lostBlocks,
     onReloadNeeded: (host) => reloader?.want(host),
     onReloadUrgent: (host) => reloader?.resetDelay(host),
     onIsolated: (uuid) => void daemon.stopDirectReads(uuid),

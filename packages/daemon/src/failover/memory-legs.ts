@@ -7,7 +7,7 @@ import type { RecordedLegs } from '@dmlog/log';
 import { findSavedLegs, type MirrorKey, matchLegs, type SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
 import { type DaemonConfig, STATE_DIR } from '../config/schema.js';
-import { StateDirFiles, stateFileNameOf } from './state-dir.js';
+import { SAVED_LEGS, StateFiles, stateFileNameOf } from './state-dir.js';
 
 /** A daemon without failover reads the state files too, because it must not trust an outdated log either. */
 export function openLegsDirectory(
@@ -21,13 +21,13 @@ export function openLegsDirectory(
 
 /** All state files. They are kept in memory too, so that no file is opened for a healthy mirror. */
 export class LegsDirectory {
-  readonly #files: StateDirFiles;
+  readonly #files: StateFiles<SavedLegs>;
   readonly #logger: Logger;
   #all: Map<string, SavedLegs>;
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(path: string, logger: Logger) {
-    this.#files = new StateDirFiles(path, logger);
+    this.#files = new StateFiles(path, SAVED_LEGS, logger);
     this.#logger = logger;
     this.#all = this.#files.read();
   }

@@ -1,10 +1,10 @@
 /**
- * The state files, at most one for each mirror: `<SHA-256 of its first uuid>.json` holds the fields of
- * `SavedLegs` and `"version": 1`.
+ * The files of one directory in `stateDir`, at most one for each mirror: `<SHA-256 of its first uuid>.json` holds
+ * the fields of a schema and `"version": 1`.
  */
 
 import { createHash } from 'node:crypto';
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { readLimitedFile, removeFile, systemCode, writeWhole } from '@dmlog/base';
@@ -15,7 +15,19 @@ import type { Logger } from '../base/logging.js';
 import { STATE_DIR } from '../config/schema.js';
 
 const VERSION = 1;
-const StateFileSchema = SavedLegsSchema.extend({ version: z.literal(VERSION) });
+const Versioned = z.object({ version: z.literal(VERSION) });
+
+export interface StateFormat<Content> {
+  readonly schema: z.ZodType<Content>;
+  /** The log message for a file that cannot be read. */
+  readonly damaged: string;
+}
+
+export const SAVED_LEGS: StateFormat<SavedLegs> = {
+  schema: SavedLegsSchema,
+  damaged:
+    'a file that says which leg of a mirror lacks data cannot be read: find out which leg was in use last before you start mirrors with their log in memory, and remove the file',
+};
 
 /** Takes the place of {@link STATE_DIR} if /var is a file system of its own: mirrors start before its mount. */
 export const EARLY_STATE_DIR = '/etc/dmlog/state';
@@ -23,41 +35,56 @@ export const EARLY_STATE_DIR = '/etc/dmlog/state';
 export const stateFileNameOf = (uuid: string): string =>
   `${createHash('sha256').update(uuid).digest('hex')}.json`;
 
-export class StateDirFiles {
+export function stateSubdirectory<Content>(
+  stateDir: string,
+  name: string,
+  format: StateFormat<Content>,
+  logger: Logger,
+): StateFiles<Content> {
+  return new StateFiles(join(stateDir, name), format, logger, join(earlyOf(stateDir), name));
+}
+
+const earlyOf = (stateDir: string): string => (stateDir === STATE_DIR ? EARLY_STATE_DIR : stateDir);
+
+export class StateFiles<Content> {
+  readonly #format: StateFormat<Content>;
   readonly #path: string;
   readonly #early: string;
   readonly #logger: Logger;
 
-  constructor(path: string, logger: Logger, early = path === STATE_DIR ? EARLY_STATE_DIR : path) {
+  constructor(path: string, format: StateFormat<Content>, logger: Logger, early = earlyOf(path)) {
+    this.#format = format;
     this.#path = path;
     this.#early = early;
     this.#logger = logger;
   }
 
   /** The contents of all state files, by file name. */
-  read(): Map<string, SavedLegs> {
-    const all = new Map<string, SavedLegs>();
+  read(): Map<string, Content> {
+    const all = new Map<string, Content>();
     for (const directory of new Set([this.#path, this.#early])) {
       for (const name of this.#names(directory)) {
         const path = join(directory, name);
         try {
-          const text = readLimitedFile(path, { kind: 'a state file' }).toString();
-          const { version: _version, ...saved } = StateFileSchema.parse(JSON.parse(text));
-          all.set(name, saved);
+          const content: unknown = JSON.parse(readLimitedFile(path, { kind: 'a state file' }).toString());
+          Versioned.parse(content);
+          all.set(name, this.#format.schema.parse(content));
         } catch (error) {
-          this.#logger.error(
-            { err: error, path },
-            'a file that says which leg of a mirror lacks data cannot be read: find out which leg was in use last before you start mirrors with their log in memory, and remove the file',
-          );
+          this.#logger.error({ err: error, path }, this.#format.damaged);
         }
       }
     }
     return all;
   }
 
+  /** Whether there is such a file, readable or not. */
+  has(name: string): boolean {
+    return [this.#path, this.#early].some((directory) => existsSync(join(directory, name)));
+  }
+
   /** The whole state file is on stable media when this resolves. Before that the old file is there. */
-  async write(name: string, saved: SavedLegs): Promise<void> {
-    const text = JSON.stringify({ version: VERSION, ...saved });
+  async write(name: string, content: Content): Promise<void> {
+    const text = JSON.stringify({ version: VERSION, ...content });
     await writeWhole(join(await this.#directory(), name), text, { isPrivate: true });
   }
 
@@ -79,7 +106,7 @@ export class StateDirFiles {
       return readdirSync(directory).filter((name) => name.endsWith('.json'));
     } catch (error) {
       if (systemCode(error) !== 'ENOENT')
-        this.#logger.warn({ err: error }, 'the directory for stale legs cannot be read');
+        this.#logger.warn({ err: error, directory }, 'a directory of state files cannot be read');
       return [];
     }
   }

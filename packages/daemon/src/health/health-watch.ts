@@ -5,27 +5,33 @@ import { DeclaredMirrors } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import { readAttributes } from '../devices/read-attributes.js';
 import { mapperControl } from '../devices/store.js';
+import type { Served } from '../requests/served.js';
+import type { LostBlocks } from '../resync/lost-blocks.js';
 import { DeviceWatch, type LogHealth, type WatchedLog } from './device-watch.js';
 
 /** The pause between two polls. */
 const POLL_MS = 2000;
+/** A bad sector takes seconds to fail, and wears its disk. */
+const LOST_BLOCKS_POLL_MS = 10_000;
 /** With many mirrors the pause is longer, so that polling takes little of the daemon's time. */
 const PAUSE_MS_PER_MIRROR = 50;
 
 /**
- * Polls for faults that no request of the kernel reveals. All reads run on the thread pool. No device is
- * opened, nothing is written, and no process is started.
+ * Polls for faults that no request of the kernel reveals. All reads run on the thread pool, and no process
+ * is started. Only the legs of a mirror with lost blocks are opened.
  */
 export class HealthWatch {
-  readonly #logs: () => readonly WatchedLog[];
+  readonly #logs: () => readonly Served[];
+  readonly #lostBlocks: LostBlocks;
   readonly #logger: Logger;
   readonly #devices: DeviceWatch;
   readonly #declarations = new DeclaredMirrors(`${CONFIG_DIR}/mirrors.d`, SYSTEM_ROOTS.sysfsRoot);
   #declared: DaemonStatus['declaredMirrors'] = [];
   #isClosed = false;
 
-  constructor(logs: () => readonly WatchedLog[], logger: Logger) {
+  constructor(logs: () => readonly Served[], lostBlocks: LostBlocks, logger: Logger) {
     this.#logs = logs;
+    this.#lostBlocks = lostBlocks;
     this.#logger = logger;
     const readTable = async (device: string): Promise<string[]> =>
       (await mapperControl()?.table(device)) ?? [];
@@ -39,6 +45,7 @@ export class HealthWatch {
     this.#repeat('declared mirrors', async () => {
       this.#declared = await this.#declarations.look();
     });
+    this.#repeat('lost sectors', () => this.#reviewLostBlocks(), LOST_BLOCKS_POLL_MS);
   }
 
   close(): void {
@@ -53,7 +60,13 @@ export class HealthWatch {
     return this.#declared?.length ? { declaredMirrors: this.#declared } : {};
   }
 
-  #repeat(subject: string, poll: () => Promise<void>): void {
+  async #reviewLostBlocks(): Promise<void> {
+    for (const { name, log, recordedLegs } of this.#logs())
+      if (log.state === 'live' && recordedLegs != null)
+        await this.#lostBlocks.review(name.uuid, recordedLegs);
+  }
+
+  #repeat(subject: string, poll: () => Promise<void>, pauseMs = POLL_MS): void {
     let hasFailed = false;
     const next = async (): Promise<void> => {
       if (this.#isClosed) return;
@@ -64,7 +77,7 @@ export class HealthWatch {
         if (!hasFailed) this.#logger.warn({ err: error }, `the ${subject} cannot be watched`);
         hasFailed = true;
       }
-      setTimeout(next, Math.max(POLL_MS, this.#logs().length * PAUSE_MS_PER_MIRROR)).unref();
+      setTimeout(next, Math.max(pauseMs, this.#logs().length * PAUSE_MS_PER_MIRROR)).unref();
     };
     setTimeout(next, POLL_MS).unref();
   }

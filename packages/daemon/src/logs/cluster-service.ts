@@ -5,6 +5,7 @@ import type { Logger } from '../base/logging.js';
 import type { DaemonConfig } from '../config/schema.js';
 import type { LateReply } from '../requests/served.js';
 import type { CopyLimits } from '../resync/copy-limits.js';
+import type { LostBlocks } from '../resync/lost-blocks.js';
 import type { RuntimeState } from '../state/runtime-state.js';
 import type { LogKind } from './log-factory.js';
 
@@ -16,6 +17,7 @@ export interface ClusterDaemon {
   readonly logger: Logger;
   readonly allocateImage: (bytes: number) => Uint8Array;
   readonly copyLimits: CopyLimits;
+  readonly lostBlocks: LostBlocks;
   /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   readonly reply: LateReply;

@@ -61,6 +61,11 @@ export const LOG_GAUGES: readonly LogMetric[] = [
     (log) => log.hot?.bytes ?? 0,
   ],
   [
+    'dmlog_log_lost_sectors',
+    'Sectors that a copy has skipped because no complete leg could read them, and that were not written since.',
+    (log) => (log.lostBlocks ?? []).reduce((sum, { sectors }) => sum + sectors, 0),
+  ],
+  [
     'dmlog_log_needs_table',
     '1 where a leg may have lost writes, until another table has copied what is in doubt.',
     (log) => ((log.needsTable ?? 'reconnected') === 'reconnected' ? 0 : 1),

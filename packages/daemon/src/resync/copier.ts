@@ -19,6 +19,7 @@ import type { LateReply, ServedCopier } from '../requests/served.js';
 import type { CopyLimits } from './copy-limits.js';
 import { CopyReport } from './copy-report.js';
 import { CopyRuns } from './copy-runs.js';
+import type { LostBlocks } from './lost-blocks.js';
 import { OnDemand, type OnDemandInit } from './on-demand.js';
 import type { OpenLegs, Run } from './running-copies.js';
 import type { LegTraffic } from './write-drain.js';
@@ -26,6 +27,7 @@ import type { LegTraffic } from './write-drain.js';
 /** What the copiers of one daemon share. */
 export interface CopierParts {
   readonly limits: CopyLimits;
+  readonly lostBlocks?: LostBlocks | undefined;
   /** Late answers to IN_SYNC and to GET_RESYNC_WORK. */
   readonly replyValue: LateValues;
   readonly replyWork: LateValues;
@@ -123,7 +125,9 @@ export class Copier implements ServedCopier {
     this.#onDemand = new OnDemand(init);
     this.#runs = new CopyRuns({
       log: init.log,
+      uuid: init.uuid,
       limits: init.limits,
+      lostBlocks: init.lostBlocks,
       isAborted: () => this.#isClosed,
       onRewritten: (...found) => this.#report.rewritten(...found),
       onEnded: (run, failure) => this.#ended(run, failure),

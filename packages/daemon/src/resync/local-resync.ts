@@ -9,15 +9,7 @@ import {
   ResyncMode,
   suitsCopier,
 } from '@dmlog/legs/internal';
-import {
-  CoreLog,
-  type DirtyLog,
-  DiskLog,
-  type Effects,
-  type ImageRecord,
-  type RecordedLegs,
-  readImageRecord,
-} from '@dmlog/log';
+import { CoreLog, type DirtyLog, DiskLog, type Effects, type ImageRecord, readImageRecord } from '@dmlog/log';
 import { type ImageSubject, judgeRecord } from '@dmlog/log/internal';
 import type { Legs } from '../devices/opened-store.js';
 import { mayWriteLegs } from '../devices/store.js';
@@ -26,7 +18,7 @@ import type { ServedLegs } from '../failover/served-legs.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
 import type { OnDemandInit } from './on-demand.js';
-import { openAnyLegs, writableLegs } from './open-legs.js';
+import { openAnyLegs, placesOf, writableLegs } from './open-legs.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */
 const LEARN_MS_MAX = 5000;
@@ -206,11 +198,3 @@ export class LocalResync {
 const hasMetFailure = ({ counters, log }: Served): boolean =>
   counters.legFailures + counters.legFlushFailures > 0 ||
   (log.summary().needsTable ?? 'reconnected') !== 'reconnected';
-
-/** The legs that the table has, or null if a device number is not known. */
-function placesOf({ devices, inTable }: RecordedLegs): LegPlace[] | null {
-  const places = devices
-    .slice(0, inTable)
-    .flatMap(({ deviceNumber, ...leg }) => (deviceNumber === null ? [] : { ...leg, deviceNumber }));
-  return places.length === inTable ? places : null;
-}

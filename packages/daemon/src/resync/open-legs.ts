@@ -1,4 +1,5 @@
 import type { LegIo, LegPlace, openLegs } from '@dmlog/block-device/internal';
+import type { RecordedLegs } from '@dmlog/log';
 
 /**
  * The result of `find`, if the daemon may write the legs that are not pulled. Else null. A leg that is pulled
@@ -26,4 +27,12 @@ export function openAnyLegs(open: typeof openLegs, places: readonly LegPlace[]):
 function failingLeg(place: LegPlace, error: unknown): LegIo {
   const fail = () => Promise.reject(error);
   return { place, read: fail, write: fail, close: async () => {} };
+}
+
+/** The legs that the table has, or null if a device number is not known. */
+export function placesOf({ devices, inTable }: RecordedLegs): LegPlace[] | null {
+  const places = devices
+    .slice(0, inTable)
+    .flatMap(({ deviceNumber, ...leg }) => (deviceNumber === null ? [] : { ...leg, deviceNumber }));
+  return places.length === inTable ? places : null;
 }

@@ -2,6 +2,7 @@ import { SECTOR_BYTES } from '@dmlog/base';
 import { BLOCK_BYTES, type CopyFailure, type CopyJob, copyRange } from '@dmlog/block-device/internal';
 import type { LogParameters } from '@dmlog/log';
 import { BUFFER_BYTES_MAX, type CopyLimits, Pace } from './copy-limits.js';
+import type { LostBlocks } from './lost-blocks.js';
 
 /** Background copies of one mirror that are under way: some read while others write. */
 export const BACKGROUND_RUNS = 3;
@@ -16,7 +17,10 @@ export interface Run {
 
 export interface RunningCopiesInit extends Pick<CopyJob, 'isAborted' | 'onRewritten'> {
   readonly parameters: Pick<LogParameters, 'regionSizeSectors' | 'targetSectors'>;
+  readonly uuid: string;
   readonly limits: CopyLimits;
+  /** Absent: a block that no source can read fails its copy. */
+  readonly lostBlocks?: LostBlocks | undefined;
   /** A copy has ended, and {@link RunningCopies.has} no longer knows its regions. */
   readonly onEnded: (run: Run, failure: CopyFailure | null) => void;
   /** A copy that had to wait may begin now. */
@@ -69,15 +73,17 @@ export class RunningCopies {
 
   /** `isUrgent`: the kernel waits for it. False: the daemon has too many copies under way. */
   begin(run: Run, legs: OpenLegs, isUrgent: boolean): boolean {
-    const { parameters, limits, isAborted, onRewritten, onEnded, onReady } = this.#init;
+    const { uuid, parameters, limits, lostBlocks, isAborted, onRewritten, onEnded, onReady } = this.#init;
     const from = run.from * this.#regionBytes;
-    const length = Math.min(run.to * this.#regionBytes, parameters.targetSectors * SECTOR_BYTES) - from;
+    const mirrorBytes = parameters.targetSectors * SECTOR_BYTES;
+    const length = Math.min(run.to * this.#regionBytes, mirrorBytes) - from;
     const buffer = limits.slots.take(Math.ceil(length / BLOCK_BYTES) * BLOCK_BYTES, isUrgent, onReady);
     if (buffer === null) return false;
     const beganMs = performance.now();
     if (!isUrgent) this.#pace.began(length);
     this.#runs.add(run);
-    void copyRange({ ...legs, buffer, isAborted, onRewritten }, { from, length }).then((failure) => {
+    const maySkip = lostBlocks?.skip.bind(lostBlocks, uuid, mirrorBytes);
+    void copyRange({ ...legs, buffer, isAborted, onRewritten, maySkip }, { from, length }).then((failure) => {
       if (isUrgent) this.#pace.endedUrgent(beganMs, performance.now());
       else this.#pace.ended(beganMs, performance.now(), limits.percent);
       // Other mirrors that wait come first. This run still counts meanwhile.

@@ -33,12 +33,13 @@ const POLLS_PER_LEG_CHECK = 10;
 export async function recover(
   connection: Connection,
   names: readonly string[],
-  flags: DryRun & { readonly timeout: number },
+  flags: DryRun & { readonly timeout: number; readonly forgetLost?: boolean },
   environment: MirrorEnvironment,
 ): Promise<number> {
   const { dmsetup, out, signal } = environment;
   const { logs } = (await connection.status()).status;
   const named = names.length === 0 ? logs : await namedLogs(logs, names, dmsetup);
+  if (flags.forgetLost === true && flags.dryRun !== true) await forgetLost(connection, named, out);
   // A reload with the same legs would not bring missing legs back.
   const without = named.filter((log) => missingOf(log).length > 0);
   const chosen = named.filter((log) => !without.includes(log) || hasTwoLocalLegs(log));
@@ -79,6 +80,17 @@ export async function recover(
   requireLegs(without);
   out('all regions are in sync\n');
   return ExitCode.OK;
+}
+
+async function forgetLost(
+  connection: Connection,
+  logs: readonly LogStatus[],
+  out: MirrorEnvironment['out'],
+): Promise<void> {
+  for (const log of logs.filter(({ state, lostBlocks }) => state === 'live' && lostBlocks !== undefined)) {
+    await connection.request('forgetLost', { log: log.uuid });
+    out(`${nameOf(log)}: its lost sectors are no longer reported\n`);
+  }
 }
 
 /** A mirror of one machine that has two legs left needs a reload if both fail. */

@@ -1,6 +1,12 @@
 import { sleep } from '@dmlog/base';
-import { type Connection, conditionOf, type Display, type LogStatus } from '@dmlog/control';
-import { formatInSync, knowsRegions, missingOf } from '@dmlog/control/internal';
+import {
+  type Connection,
+  conditionOf,
+  type DeviceTrouble,
+  type Display,
+  type LogStatus,
+} from '@dmlog/control';
+import { formatInSync, knowsRegions, lostBlockTroubles, missingOf } from '@dmlog/control/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { shellQuote } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
@@ -38,6 +44,7 @@ export async function waitInSync(
   const until = performance.now() + timeout * 1000;
   const line = new ProgressLine(out, display);
   let stoppedPolls = 0;
+  let lost: readonly DeviceTrouble[] = [];
   try {
     for (let poll = 0; ; poll++) {
       const all = (await connection.status()).status.logs;
@@ -53,6 +60,7 @@ export async function waitInSync(
           })),
         );
       }
+      lost = logs.filter(({ state }) => state === 'live').flatMap((log) => lostBlockTroubles(log));
       if (waiting.length === 0) break;
       stoppedPolls = waiting.some(({ copyFailure }) => copyFailure !== undefined) ? stoppedPolls + 1 : 0;
       if (leaving === undefined || stoppedPolls > FAILOVER_POLLS) requireResyncs(waiting);
@@ -66,6 +74,7 @@ export async function waitInSync(
   } finally {
     line.clear();
   }
+  for (const { what, advice } of lost) out(`${what}; ${advice}\n`);
   out(uuids.size === 0 ? 'no mirrors\n' : 'all regions are in sync\n');
   return ExitCode.OK;
 }

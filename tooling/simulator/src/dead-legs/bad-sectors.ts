@@ -26,6 +26,7 @@ export class BadSectors {
       return;
     for (let i = random.below(3); i >= 0; i--) disk.bad.add(random.below(parameters.regionCount));
     this.#spoilt.add(disk);
+    for (const region of disk.bad) ledger.badRegions.add(region);
     this.#site.onMediaFault?.(disk);
     story?.(`*** ${disk.name} cannot read region ${[...disk.bad].join(', ')}`);
     // A leg that failed one flush may have been dropped after the mirror was seen whole again.

@@ -11,6 +11,7 @@ import { bootKernel } from '../kernel/shared.js';
 import type { Thread } from '../kernel/thread.js';
 import type { BlockWrite, LogDisk } from '../log-disk.js';
 import { memoryFiles } from '../memory-fs.js';
+import { REGION_SECTORS } from '../parameters.js';
 import type { Random } from '../random.js';
 import { type BlockDevice, MIRROR_NUMBER, READS_NUMBER, type System } from '../system/system.js';
 import { describeRequest } from '../text.js';
@@ -21,6 +22,7 @@ import type { Site } from './site.js';
 import { Turns } from './turns.js';
 
 const OUTDATED = /\/cluster\/.*\.json$/;
+const LOST_BLOCKS = /\/lost\/.*\.json$/;
 
 /** A machine in one boot: its kernel with one mirror, the file system on that, and its daemon. */
 export class Host implements System, MirrorIo {
@@ -116,7 +118,9 @@ export class Host implements System, MirrorIo {
 
   /** What stable media say of the legs: the log device, or the note of a core log. Null: nothing. */
   get record(): RecordedLegs | null {
-    const note = [...this.files].find(([path]) => path.endsWith('.json') && !OUTDATED.test(path));
+    const note = [...this.files].find(
+      ([path]) => path.endsWith('.json') && !OUTDATED.test(path) && !LOST_BLOCKS.test(path),
+    );
     return note === undefined ? readImageRecord(this.logDisk.media) : (JSON.parse(note[1]) as RecordedLegs);
   }
 
@@ -133,6 +137,23 @@ export class Host implements System, MirrorIo {
     );
     story?.(`node ${this.nodeId}  daemon writes the log device at byte ${offset}${said.join('')}`);
     if (offset === 0) ledger.checkRecord(this.logDisk, disks);
+  }
+
+  /** Data may be lost only in a bad sector, and only once the operator is told. */
+  onSaved(path: string): void {
+    if (!LOST_BLOCKS.test(path)) return;
+    const { ledger, fail } = this.#site;
+    const { blocks } = JSON.parse(this.files.get(path) as string) as { blocks: { sector: number }[] };
+    for (const region of blocks.map(({ sector }) => sector / REGION_SECTORS)) {
+      if (ledger.badRegions.has(region)) ledger.lose(region);
+      else
+        fail(
+          new SimulationFailure('I6', 'a copy skips a block that has no bad sector', {
+            node: this.nodeId,
+            region,
+          }),
+        );
+    }
   }
 
   onUnreadable({ number }: BlockDevice, region: number): void {

@@ -1,7 +1,7 @@
 import { readImageRecord } from '@dmlog/log';
 import { SimulationFailure } from '../failure.js';
 import { type Bio, FLUSH } from '../kernel/bio.js';
-import { BLOCKS } from '../legs.js';
+import { BLOCKS, EMPTY } from '../legs.js';
 import type { LogDisk } from '../log-disk.js';
 import type { Disk, DiskPath } from './disk.js';
 import { LARGE_HOT_BYTES, type LegParameters } from './parameters.js';
@@ -33,6 +33,10 @@ export class Ledger {
   lostCache: Disk | null = null;
   /** The disks whose path has failed since the mirror was last whole. A node's report of that outlives a reload. */
   readonly failedSinceWhole = new Set<Disk>();
+  /** Regions in which some disk has had a bad sector. */
+  readonly badRegions = new Set<number>();
+  /** Those that no complete leg could read for a copy. The legs may differ there. */
+  readonly lostRegions = new Set<number>();
   /** Disks that have every region which is never written. Empty while a copy of everything is due. */
   readonly #settled = new Set<Disk>();
   readonly #parameters: LegParameters;
@@ -64,6 +68,13 @@ export class Ledger {
     else
       for (const [block, kept] of floor.entries())
         this.#synced[block] = Math.max(this.#synced[block] as number, kept);
+  }
+
+  /** The region's data is gone. Later writes count again. */
+  lose(region: number): void {
+    this.lostRegions.add(region);
+    for (const floors of [this.acknowledged, this.#synced])
+      floors.fill(EMPTY, region * BLOCKS, (region + 1) * BLOCKS);
   }
 
   /** The caches are gone, and the file system knows that. */
@@ -103,7 +114,7 @@ export class Ledger {
   /** I4. */
   checkRead(node: number, { region, floor }: Bio, name: string, values: readonly number[]): void {
     const at = lacking(values, floor);
-    if (at < 0 || this.isPastLimit || name === this.lostCache?.name) return;
+    if (at < 0 || this.isPastLimit || this.lostRegions.has(region) || name === this.lostCache?.name) return;
     const what = `read write ${values[at]} from ${name}, but ${floor[at]} had been acknowledged`;
     throw new SimulationFailure('I4', what, { node, region });
   }

@@ -4,7 +4,7 @@ import { Coverage } from '../coverage.js';
 import { drawFrom } from '../drawn-crypto.js';
 import { asFailure, SimulationFailure } from '../failure.js';
 import { FLUSH } from '../kernel/bio.js';
-import { EMPTY } from '../legs.js';
+import { BLOCKS, EMPTY } from '../legs.js';
 import { LOG_BLOCK_BYTES, LogDisk } from '../log-disk.js';
 import { memoryFiles } from '../memory-fs.js';
 import { Random } from '../random.js';
@@ -255,7 +255,9 @@ export class LegWorld implements FaultSite {
     for (const disk of disks) {
       hosts[0]?.mapper.pathTo(disk)?.flush();
       const hasData = ledger.isPastLimit || ledger.hasAllData(disk);
-      if (hasData && disk.visible.join() === disks[0]?.visible.join()) continue;
+      const differs = (value: number, block: number): boolean =>
+        value !== disks[0]?.visible[block] && !ledger.lostRegions.has(Math.floor(block / BLOCKS));
+      if (hasData && !disk.visible.some(differs)) continue;
       throw new SimulationFailure(
         'I1',
         `the mirror is in sync, and ${disk.name} lacks data or differs from the others`,

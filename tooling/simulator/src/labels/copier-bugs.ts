@@ -64,4 +64,12 @@ export const COPIER_BUGS: readonly Mutation[] = [
       return region !== null; const { member, operational } = this.#init.replica;`,
     given: [ALWAYS_GIVES_UP, UNANNOUNCED],
   },
+  {
+    name: 'copier: a block of a dead source is skipped',
+    seed: 7_650_099,
+    on: 'labels',
+    file: 'packages/block-device/src/lost-block.ts',
+    find: 'for (const source of sources)',
+    replace: 'for (const source of [])',
+  },
 ];

@@ -155,6 +155,7 @@ export class LabelLedger extends Ledger {
 
   /** A region that no write has reached may differ. `orCould`: also if they could after a power cut. */
   #differ(legs: readonly Disk[], region: number, orCould: boolean): boolean {
+    if (this.lostRegions.has(region)) return false;
     const all = legs.flatMap(({ visible, durable }) => (orCould ? [visible, durable] : [visible]));
     const counts = (block: number): boolean =>
       all.some((blocks) => (this.hasLeftovers ? (blocks[block] as number) > 0 : hasData(blocks, region)));

@@ -53,10 +53,11 @@ export async function open(path: string, flags: string): Promise<OpenFile> {
 }
 
 export function rename(from: string, to: string): Promise<void> {
-  const { files } = caller().system;
+  const { system } = caller();
   return caller().later(() => {
-    files.set(to, readFileSync(from));
-    files.delete(from);
+    system.files.set(to, readFileSync(from));
+    system.files.delete(from);
+    system.onSaved(to);
   });
 }
 

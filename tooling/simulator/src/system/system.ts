@@ -74,6 +74,8 @@ export interface System {
   /** The legs lie on another mirror of the daemon, so it leaves all copies to the kernel. */
   readonly hasStackedLegs: boolean;
   onLogWritten(block: BlockWrite): void;
+  /** A file of {@link files} has got its name. */
+  onSaved(path: string): void;
   /** The daemon has failed to read this one region. */
   onUnreadable(device: BlockDevice, region: number): void;
   /** The daemon begins to write to a leg. Call the result for each region, just before it lands. */

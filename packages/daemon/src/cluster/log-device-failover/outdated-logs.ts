@@ -3,27 +3,21 @@
  * whose `failedLog.device` is the identity of the log device, or empty.
  */
 
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { findSavedLegs, type MirrorKey, type SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
-import { STATE_DIR } from '../../config/schema.js';
-import { EARLY_STATE_DIR, StateDirFiles, stateFileNameOf } from '../../failover/state-dir.js';
+import { SAVED_LEGS, type StateFiles, stateFileNameOf, stateSubdirectory } from '../../failover/state-dir.js';
 
 const LEFT = 'left-';
 
 const leftName = (device: string): string => `${LEFT}${device}.json`;
 
 export class OutdatedLogs {
-  readonly #directories: readonly [string, string];
-  readonly #files: StateDirFiles;
+  readonly #files: StateFiles<SavedLegs>;
   #read: Map<string, SavedLegs> | null = null;
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(stateDir: string, logger: Logger) {
-    const path = join(stateDir, 'cluster');
-    this.#directories = [path, stateDir === STATE_DIR ? join(EARLY_STATE_DIR, 'cluster') : path];
-    this.#files = new StateDirFiles(path, logger, this.#directories[1]);
+    this.#files = stateSubdirectory(stateDir, 'cluster', SAVED_LEGS, logger);
   }
 
   /**
@@ -38,7 +32,7 @@ export class OutdatedLogs {
   /** Call it when a log is made. A damaged file counts, too, and knows no legs. */
   open(uuid: string): void {
     const name = stateFileNameOf(uuid);
-    if (!this.#all.has(name) && this.#directories.some((path) => existsSync(join(path, name))))
+    if (!this.#all.has(name) && this.#files.has(name))
       this.#all.set(name, { uuid, devices: [], inTable: 0, boot: null });
   }
 

@@ -6,6 +6,7 @@ import type { IoTable } from '../../logs/device-io.js';
 import type { Reloadable } from '../../logs/reloader.js';
 import type { LateReply, Served } from '../../requests/served.js';
 import type { CopyLimits } from '../../resync/copy-limits.js';
+import type { LostBlocks } from '../../resync/lost-blocks.js';
 import type { RuntimeState } from '../../state/runtime-state.js';
 import type { Fencing } from '../fencing/fencing.js';
 import type { FenceGate } from '../fencing/gate.js';
@@ -24,6 +25,7 @@ export interface ClusterParts {
   readonly lazyClear: () => LazyClearOptions;
   readonly allocateImage: (bytes: number) => Uint8Array;
   readonly copyLimits: CopyLimits;
+  readonly lostBlocks: LostBlocks;
   /** The runtime state. Null: there is none. */
   readonly state: RuntimeState | null;
   readonly reply: LateReply;

@@ -54,7 +54,7 @@ export class ServedClusteredLog implements Served, HostedLog {
     store: ImageStore | null;
     legs: Legs | null;
     lookup: NameLookup;
-    parts: Pick<ClusterParts, 'reply' | 'replyCount' | 'copyLimits' | 'logger'>;
+    parts: Pick<ClusterParts, 'reply' | 'replyCount' | 'copyLimits' | 'lostBlocks' | 'logger'>;
     /** The kernel does not have the log any more. */
     onDiscard: () => void;
   }) {
@@ -70,10 +70,12 @@ export class ServedClusteredLog implements Served, HostedLog {
     this.#lookup = init.lookup;
     this.#onDiscard = init.onDiscard;
     const { log, host, legs } = this;
-    const { reply, copyLimits: limits, logger } = init.parts;
+    const { reply, copyLimits: limits, lostBlocks, logger } = init.parts;
     const { coordinator } = host;
     this.copier =
-      coordinator === null ? undefined : new SharedCopier({ host, coordinator, limits, reply, logger });
+      coordinator === null
+        ? undefined
+        : new SharedCopier({ host, coordinator, limits, lostBlocks, reply, logger });
     const labelled = this.store?.labelled;
     this.#gate =
       labelled === undefined

@@ -9,6 +9,7 @@ import type { DeviceIo } from '../../logs/device-io.js';
 import type { LateReply, ServedCopier } from '../../requests/served.js';
 import type { CopyLimits } from '../../resync/copy-limits.js';
 import { CopyReport } from '../../resync/copy-report.js';
+import type { LostBlocks } from '../../resync/lost-blocks.js';
 import { BACKGROUND_RUNS, type OpenLegs, type Run, RunningCopies } from '../../resync/running-copies.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import type { CopyClaims } from './copy-claims.js';
@@ -30,6 +31,7 @@ interface SharedCopierInit {
   readonly host: CopierHost;
   readonly coordinator: Pick<LegCoordinator, 'copyPlan' | 'liveLegs' | 'tablePlaces' | 'failLeg' | 'review'>;
   readonly limits: CopyLimits;
+  readonly lostBlocks: LostBlocks;
   readonly reply: LateReply;
   readonly logger: Logger;
 }
@@ -67,7 +69,7 @@ export class SharedCopier implements ServedCopier {
   #isClosed = false;
 
   constructor(init: SharedCopierInit) {
-    const { host, limits, logger } = init;
+    const { host, limits, lostBlocks, logger } = init;
     const { parameters, copies } = host.replica;
     this.#init = init;
     this.isAble = suitsCopier(parameters);
@@ -80,8 +82,10 @@ export class SharedCopier implements ServedCopier {
       reply: (seq, port, errno) => host.io.whenServing(() => init.reply(seq, port, errno)),
     });
     this.#running = new RunningCopies({
+      uuid: host.uuid,
       parameters,
       limits,
+      lostBlocks,
       isAborted: () => this.#isClosed || copies.areVoid,
       onRewritten: (...found) => this.#report.rewritten(...found),
       onEnded: (run, failure) => this.#ended(run, failure),
