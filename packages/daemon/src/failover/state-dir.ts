@@ -30,7 +30,7 @@ export const SAVED_LEGS: StateFormat<SavedLegs> = {
 };
 
 /** Takes the place of {@link STATE_DIR} if /var is a file system of its own: mirrors start before its mount. */
-export const EARLY_STATE_DIR = '/etc/dmlog/state';
+const EARLY_STATE_DIR = '/etc/dmlog/state';
 
 export const stateFileNameOf = (uuid: string): string =>
   `${createHash('sha256').update(uuid).digest('hex')}.json`;
