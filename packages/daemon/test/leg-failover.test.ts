@@ -1,3 +1,4 @@
+import { sleep } from '@dmlog/base';
 import { LEG_PROBE_MS } from '@dmlog/legs/internal';
 import { Effects, type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import type { TableLock } from '@dmlog/mirrors/internal';
@@ -9,7 +10,7 @@ import { EventPoll, POLL_MS } from '../src/failover/event-poll.js';
 import { LegFailover } from '../src/failover/leg-failover.js';
 import { TableFacts } from '../src/failover/table-facts.js';
 import type { WatchedMirror } from '../src/failover/watched-mirror.js';
-import { leg, Machine, mirror } from './helpers/mirror-machine.js';
+import { leg, Machine, mirror, noFailures } from './helpers/mirror-machine.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 
 class FakeMirror implements WatchedMirror {
@@ -17,6 +18,7 @@ class FakeMirror implements WatchedMirror {
   readonly sectors = 16_384;
   readonly logDevice = '254:3';
   readonly facts = new TableFacts(null);
+  readonly failures = noFailures();
   isLive = true;
   isInSync = true;
   hasWaitingTable = false;
@@ -28,10 +30,9 @@ class FakeMirror implements WatchedMirror {
     this.recorded = legs;
     return true;
   }
-  failuresRecorded(): void {}
 }
 
-function setUp(find: () => string | null = () => null, unflushable = '', lock?: TableLock) {
+function setUp(find: () => Promise<null> | string | null = () => null, unflushable = '', lock?: TableLock) {
   const lines: string[] = [];
   const logger = pino({}, { write: (line: string) => void lines.push(JSON.parse(line).msg) });
   const machine = new Machine();
@@ -43,7 +44,7 @@ function setUp(find: () => string | null = () => null, unflushable = '', lock?: 
     logger,
     {
       find: async (_leg, _boot, isLeg) => {
-        const number = find();
+        const number = await find();
         return number === null || (await isLeg?.(number)) === false ? null : number;
       },
       look: async (number) => ({
@@ -145,6 +146,17 @@ describe('a mirror whose leg dies', () => {
     expect(machine.did).toEqual([]);
   });
 
+  it('loses no time if it dies during the search for another leg', async () => {
+    const { machine, failover } = setUp(() => sleep(100).then(() => null));
+    const two = new FakeMirror([leg(0), leg(1), leg(2, { staleSince: 1 })], 2);
+    failover.resumed(two);
+    await vi.advanceTimersByTimeAsync(LEG_PROBE_MS + 50);
+    machine.letters = 'DA';
+    failover.suspect(two);
+    await vi.advanceTimersByTimeAsync(100);
+    expect(machine.did).toContain(`load m ${mirror('2 4008:16 64 254:9 0', '')}`);
+  });
+
   it('is left alone where the log device does not take the record: it is tried again', async () => {
     const { machine, failover } = setUp();
     machine.letters = 'AD';
@@ -227,7 +239,7 @@ describe('a mirror that is resumed with a stale leg first', () => {
 
   it('is removed before anybody can open it, and made again with the right one first', async () => {
     const { machine, failover, lines } = setUp();
-    await failover.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(1));
+    await failover.starts.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(1));
     expect(machine.did).toEqual(['remove m']);
     await vi.waitFor(() => expect(machine.did).toHaveLength(2));
     expect(machine.did[1]).toBe(`create m ${mirror('2 4008:16 64 4008:0 0')}`);
@@ -245,7 +257,7 @@ describe('a mirror that is resumed with a stale leg first', () => {
     machine.isOpen = true;
     const open = new FakeMirror([leg(0), leg(1)]);
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
-    const refused = failover.refuse(open, withoutSource());
+    const refused = failover.starts.refuse(open, withoutSource());
     await vi.advanceTimersByTimeAsync(10_000);
     await refused;
     const answer = new Effects();
@@ -273,11 +285,11 @@ describe('a mirror that is resumed with a stale leg first', () => {
 
   it('stays removed where no leg has the data, and gets the right table where somebody has it open', async () => {
     const none = setUp();
-    await none.failover.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(null));
+    await none.failover.starts.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(null));
     expect(none.machine.did).toEqual(['remove m']);
     const open = setUp();
     open.machine.isOpen = true;
-    await open.failover.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(1));
+    await open.failover.starts.refuse(new FakeMirror([leg(0), leg(1)]), staleFirst(1));
     await vi.waitFor(() =>
       expect(open.machine.did).toEqual([
         'remove m',

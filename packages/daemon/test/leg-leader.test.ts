@@ -1,12 +1,15 @@
 import type { Replica, ReplicatedState } from '@dmlog/cluster';
 import { Presence } from '@dmlog/cluster/internal';
-import { isCopying, keyOf, recordedOf, type SharedLeg, type SharedLegs } from '@dmlog/legs/internal';
+import { isCopying, keyOf, type Leg, type MirrorLegs, recordedOf } from '@dmlog/legs/internal';
 import type { RecordedLegs } from '@dmlog/log';
 import { LEG_IDENTITY_BYTES } from '@dmlog/log/internal';
+import pino from 'pino';
 import { expect, it } from 'vitest';
 import { LegLeader } from '../src/cluster/legs/leader.js';
 
-const legOf = (n: number, staleSince: number | null): SharedLeg => ({
+const logger = pino({ level: 'silent' });
+
+const legOf = (n: number, staleSince: number | null): Leg => ({
   identity: String(n).repeat(2 * LEG_IDENTITY_BYTES),
   name: `disk${n}`,
   offsetSectors: 0,
@@ -15,7 +18,7 @@ const legOf = (n: number, staleSince: number | null): SharedLeg => ({
 });
 
 /** The writer of a log whose device has a record of `legs`. A write of the record ends only when told to. */
-function writerOf(legs: SharedLegs, labelled?: true) {
+function writerOf(legs: MirrorLegs, labelled?: true) {
   let wanted = recordedOf(legs);
   const keeper = { hasRecord: true };
   const record = {
@@ -29,11 +32,18 @@ function writerOf(legs: SharedLegs, labelled?: true) {
   };
   const image = { keeper, record, deviceStatus: 'A', outage: { isOutdated: false } };
   const replica = { member: null, parameters: { regionCount: 8, labelled }, image };
-  const leader = new LegLeader(replica as unknown as Replica, 0, new Map());
+  const leader = new LegLeader({ uuid: 'm', replica: replica as unknown as Replica, graceMs: 0, logger });
   const state = { nodes: new Map(), position: 0 } as unknown as ReplicatedState;
   const ownReport = { key: '', failed: [], reaches: {}, halted: null, foreign: null, wish: null };
-  const quiet = { reports: new Map(), ownReport, unfenced: [], agreed: null, hadLegs: false };
-  const directedLegs = (isFirstAhead = false): SharedLegs | null | undefined =>
+  const quiet = {
+    reports: new Map(),
+    ownReport,
+    absentReports: [],
+    unfenced: [],
+    agreed: null,
+    hadLegs: false,
+  };
+  const directedLegs = (isFirstAhead = false): MirrorLegs | null | undefined =>
     leader.decide({ ...quiet, state, isFirstAhead, nowMs: 0, seconds: 100 })?.legs;
   return {
     leader,
@@ -50,7 +60,7 @@ function writerOf(legs: SharedLegs, labelled?: true) {
     directedLegs,
     /** The obstacle of the directive while the daemon of node 2 is down, and has reported these legs last. */
     obstacleAfter(failed: string[]): string | undefined {
-      const nodes = new Map([[2, { nodeId: 2, presence: Presence.ABSENT }]]);
+      const nodes = new Map([[2, { nodeId: 2, presence: Presence.ABSENT, marks: { count: 0 } }]]);
       const absent = {
         state: { ...state, nodes } as unknown as ReplicatedState,
         absentReports: [{ ...ownReport, failed }],
@@ -59,7 +69,7 @@ function writerOf(legs: SharedLegs, labelled?: true) {
         ?.why;
     },
     /** Whether the directive calls a leg stale. The nodes may then write the first leg alone. */
-    directsStale: (isFirstAhead = false): boolean => isCopying(directedLegs(isFirstAhead) as SharedLegs),
+    directsStale: (isFirstAhead = false): boolean => isCopying(directedLegs(isFirstAhead) as MirrorLegs),
   };
 }
 

@@ -9,6 +9,7 @@ import { LegsDirectory, type MemoryLegs } from '../src/failover/memory-legs.js';
 import { SAVED_LEGS, StateFiles } from '../src/failover/state-dir.js';
 import { TableFacts } from '../src/failover/table-facts.js';
 import type { WatchedMirror } from '../src/failover/watched-mirror.js';
+import { noFailures } from './helpers/mirror-machine.js';
 
 /** Mirrors with their log in memory: which legs lack data stands in a file, as long as one does. */
 const leg = (n: number, more: Partial<RecordedLeg> = {}): RecordedLeg => ({
@@ -110,14 +111,14 @@ describe('a mirror that begins', () => {
         return memory.legs;
       },
       record: (next) => memory.record(next),
-      failuresRecorded: () => {},
+      failures: noFailures(),
       withholdResync: () => void did.push('withhold'),
     };
-    await failover.learn(mirror, start);
+    await failover.starts.learn(mirror, start);
     const first = memory.legs;
     if (memory.legs !== null) {
       Object.assign(mirror, { isInSync: true });
-      failover.synced(mirror);
+      failover.starts.synced(mirror);
       await expect.poll(() => memory.legs?.devices[1]?.staleSince).toBeNull();
     }
     failover.close();

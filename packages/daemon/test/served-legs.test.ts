@@ -54,5 +54,5 @@ it('drops the stale leg of a labelled rebuild that had stopped under the previou
     labelled: {},
     failedCopies: () => [],
   } as unknown as ServedLegsInit);
-  expect([legs.isInSync, legs.failedLegs]).toEqual([false, [leg(1).deviceNumber]]);
+  expect([legs.isInSync, legs.failures.all]).toEqual([false, [leg(1).deviceNumber]]);
 });

@@ -13,5 +13,5 @@ export {
   recordAfterBareUse,
   recordWithout,
 } from './choose-legs.js';
-export { type FlapState, legFailed, legSeen, NO_FLAPS } from './flap-backoff.js';
+export { type FlapState, legFailed, legSeen, NO_FLAPS } from './failover/flap-backoff.js';
 export { staleReason } from './messages.js';

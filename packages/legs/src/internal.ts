@@ -3,28 +3,8 @@
 export { CheckNote, type CheckPeer, isConfirmed, requestsDue } from './cluster/clear-check.js';
 export { ClaimNote, type ClaimPeer, claimStep, NO_CLAIMS, withCopied } from './cluster/copy-claims.js';
 export { type CopyLegs, type CopyPlan, legsForResync, planCopies } from './cluster/copy-plan.js';
-export { type Failures, type TableFailure, withFailure, withOnlyFailed } from './cluster/failures.js';
+export { type AheadFacts, isFirstAhead, losesFirst, mayWriteAll } from './cluster/first-ahead.js';
 export { awaitsChecks, checkedJoins, uncheckedJoins } from './cluster/join-check.js';
-export {
-  type AheadFacts,
-  canSpare,
-  copyOf,
-  dueToDrop,
-  isCopying,
-  isFirstAhead,
-  losesFirst,
-  mayWriteAll,
-  needsLogBack,
-  planChange,
-  planDrop,
-  reachOf,
-  supportOf,
-  trustsOthers,
-  withAllCopied,
-  withFirstAhead,
-  withLegsBack,
-  withoutNeeded,
-} from './cluster/leg-changes.js';
 export {
   isLogFailing,
   NO_VOTE,
@@ -33,20 +13,67 @@ export {
   OutageVote,
 } from './cluster/outage-agreement.js';
 export {
+  type Failures,
+  type TableFailure,
+  withFailure,
+  withOnlyFailed,
+  withoutNeeded,
+} from './failover/failures.js';
+export { LEG_PROBE_MS } from './failover/flap-backoff.js';
+export { dueToDrop, planChange } from './failover/leg-changes.js';
+export {
+  canSpare,
+  Identity,
+  identitiesOf,
+  isCopying,
+  keyOf,
+  type Leg,
+  MirrorLegs,
+  namesOf,
+  trustsOthers,
+  withFirstAhead,
+  without,
+} from './failover/legs.js';
+export {
+  failedInTable,
+  legsWithout,
+  recordOfDrop,
+  type SeenLeg,
+  situationOfOne,
+  withFirstAlone,
+} from './failover/one-machine.js';
+export {
+  describes,
+  entriesOf,
+  identitiesAt,
+  legsOfRecord,
+  missingLegs,
+  recordedOf,
+  sharedOf,
+  staleInTable,
+  withStaleKept,
+  withStaleOf,
+} from './failover/record.js';
+export {
   type Directive,
   directiveKey,
-  Identity,
-  keyOf,
+  emptyReport,
   type LegChangeRequest,
   LegsNote,
-  namesOf,
   type Report,
-  recordedOf,
-  type SharedLeg,
-  SharedLegs,
-  sharedOf,
-} from './cluster/shared-legs.js';
-export { LEG_PROBE_MS } from './flap-backoff.js';
+  reachOf,
+} from './failover/reports.js';
+export type { NodeFacts, RecordFacts, Situation } from './failover/situation.js';
+export {
+  completedLegs,
+  directiveOf,
+  type LegEffect,
+  type LegState,
+  type LegStep,
+  newLegState,
+  stepCopied,
+  stepLegs,
+} from './failover/state-machine.js';
 export { type Cluster, type ClusterClaim, claimOf, whyOtherCluster } from './labels/cluster.js';
 export { CopyContent, firstContent } from './labels/copy-content.js';
 export {
@@ -84,17 +111,6 @@ export {
 } from './labels/layout.js';
 export { type CopiesAccess, type EpochStore, LogCopies, type ReadLog } from './labels/log-copies.js';
 export { type LabelledStart, planLabelledStart, type StartFacts } from './labels/start.js';
-export {
-  describes,
-  type LossPlan,
-  missingLegs,
-  planLoss,
-  type SeenLeg,
-  staleInTable,
-  withFailed,
-  withFirstAlone,
-  withStaleKept,
-} from './leg-loss.js';
 export {
   blankLabel,
   CopyDisk,

@@ -1,7 +1,7 @@
 /** Decides who copies a table's regions, from which legs, and how the kernel is answered meanwhile. Pure. */
 import type { FoundLeg, ImageRecord, LogParameters, RecordedLeg } from '@dmlog/log';
 import { type ImageSubject, isComplete, type LegIdentity, RECORD_LEGS_MAX } from '@dmlog/log/internal';
-import { describes } from './leg-loss.js';
+import { describes } from './failover/record.js';
 
 /** Append only: the next daemon reads these numbers. */
 export const ResyncMode = {

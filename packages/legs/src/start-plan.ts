@@ -9,7 +9,7 @@ import {
   orderLegs,
   withNewLegs,
 } from '@dmlog/log/internal';
-import { describes } from './leg-loss.js';
+import { describes } from './failover/record.js';
 import { staleReason } from './messages.js';
 
 export type StartPlan =

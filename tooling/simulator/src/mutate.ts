@@ -93,7 +93,7 @@ export const UNREAD_LETTERS: Mutation = {
 
 export const TRUSTED_EVENT: Mutation = {
   name: 'a restart takes any event for the end of the resync',
-  file: 'packages/daemon/src/failover/served-legs.ts',
+  file: 'packages/daemon/src/failover/letter-watch.ts',
   find: '|| isAmbiguous ',
   replace: '',
 };
@@ -107,8 +107,8 @@ export const UNCHECKED_JOINS: Mutation = {
 
 export const UNRECORDED_IN_DROP: Mutation = {
   name: 'legs: acknowledge a write that a second leg fails during a drop',
-  file: 'packages/daemon/src/failover/leg-failover.ts',
-  find: 'watch.isDropping = true;',
+  file: 'packages/daemon/src/failover/leg-changer.ts',
+  find: 'this.isDropping = true;',
   replace: '',
 };
 
@@ -120,7 +120,7 @@ export const UNSHARED_PULLS: Mutation = {
 };
 
 export const UNFINISHED_CORE_DROP = change(
-  'daemon/src/failover/leg-failover.ts',
+  'daemon/src/failover/table-starts.ts',
   'mirror.facts.wasWhole && start === null ?',
   'false ?',
 );

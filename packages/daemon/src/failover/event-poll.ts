@@ -7,7 +7,7 @@ export const POLL_MS = 500;
 /** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
 export const EVENT_CHECK_MS_MAX = 200;
 
-interface Polled {
+export interface Polled {
   readonly isLive: boolean;
   /** The kernel may have received a full sync count. Until then each event is a failure. */
   readonly mayKnowSync: boolean;

@@ -1,3 +1,5 @@
+import type { RecordedLegs } from '@dmlog/log';
+import { isComplete } from '@dmlog/log/internal';
 import type { LateReply } from '../requests/served.js';
 
 /** The kernel repeats a request after 15 s, and nothing is written to the mirror meanwhile. */
@@ -11,9 +13,27 @@ export class HeldFailures {
   readonly #reply: LateReply;
   #held: { readonly seq: number; readonly port: number }[] = [];
   #timer: NodeJS.Timeout | null = null;
+  /** The last failure was recorded with one complete leg left, and that is still so. */
+  #hasLastLeg = false;
 
   constructor(reply: LateReply) {
     this.#reply = reply;
+  }
+
+  /** Whether a failure could change this record. The last complete leg is never recorded as stale. */
+  mayChange(recorded: RecordedLegs): boolean {
+    return recorded.inTable > 1 && !(this.#hasLastLeg && hasOneComplete(recorded));
+  }
+
+  /** The failures until now are in this record. */
+  recorded(legs: RecordedLegs | null): void {
+    this.#hasLastLeg = hasOneComplete(legs);
+    this.answer();
+  }
+
+  /** Some leg may have become complete. */
+  forgetRecord(): void {
+    this.#hasLastLeg = false;
   }
 
   hold(seq: number, port: number): void {
@@ -34,3 +54,6 @@ export class HeldFailures {
     this.#held = [];
   }
 }
+
+export const hasOneComplete = (legs: RecordedLegs | null): boolean =>
+  legs?.devices.filter(isComplete).length === 1;

@@ -1,44 +1,25 @@
 import { withTimeout } from '@dmlog/base';
 import { canRead, findLeg } from '@dmlog/block-device/internal';
-import type { LossPlan, SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { type ImageDoubt, type ImageSubject, matchLegs } from '@dmlog/log/internal';
 import type { LegSearch } from './leg-search.js';
 
 /**
  * Flushes each leg of the table, to find a dead one that the kernel's letters do not show. After a failed
- * flush the kernel sets them back to `A` with its next I/O (dm-raid1.c, reset_ms_flags). Empty: no leg works.
+ * flush the kernel sets them back to `A` with its next I/O (dm-raid1.c, reset_ms_flags). Resolves with the device
+ * numbers of those that fail. Null: all do, so the fault may be this process's.
  */
-export async function probeLegs(
+export async function findUnflushable(
   { devices, inTable }: RecordedLegs,
-  flush: (legs: readonly RecordedLeg[]) => Promise<void>,
-): Promise<SeenLeg[]> {
-  const probe = async (leg: RecordedLeg): Promise<SeenLeg> => ({
-    deviceNumber: leg.deviceNumber ?? '',
-    health: await flush([leg]).then(
-      () => 'A' as const,
-      () => 'F' as const,
-    ),
-  });
-  const seen = await Promise.all(devices.slice(0, inTable).map(probe));
-  // If all fail, the fault may be this process's.
-  return seen.some(({ health }) => health === 'A') ? seen : [];
-}
-
-/**
- * Tests the leg that a plan keeps. If it fails, plans again without it (rule: the survivor proves that it
- * works). Each round has one leg less.
- */
-export async function withProvenSurvivor(
-  plan: LossPlan,
-  search: LegSearch,
-  planWithout: (failed: readonly string[]) => LossPlan,
-): Promise<LossPlan> {
-  if (plan.kind !== 'leave') return plan;
-  const survivor = plan.legs[0] as RecordedLeg;
-  if ((await search.fails?.(survivor)) !== true) return plan;
-  const failed = [...plan.dead, survivor].map(({ deviceNumber }) => deviceNumber ?? '');
-  return withProvenSurvivor(planWithout(failed), search, planWithout);
+  flush: LegSearch['flush'],
+): Promise<string[] | null> {
+  const probe = (leg: RecordedLeg): Promise<string[]> =>
+    flush([leg]).then(
+      () => [],
+      () => [leg.deviceNumber ?? ''],
+    );
+  const failed = (await Promise.all(devices.slice(0, inTable).map(probe))).flat();
+  return failed.length < inTable ? failed : null;
 }
 
 /** RESUME waits for the probe. A leg that takes longer counts as neither dead nor working. */

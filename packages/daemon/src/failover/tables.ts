@@ -33,8 +33,7 @@ export async function surveyTable(
 ): Promise<{ name: string; legs: SurveyedLeg[] } | null> {
   const [found] = devicesOf(uuid, await allTables(ask));
   if (found === undefined) return null;
-  const line = found.lines[lineOf(found.lines, uuid)] ?? '';
-  return { name: found.name, legs: await surveyLine(line, probe) };
+  return { name: found.name, legs: await surveyLine(mirrorLineOf(found.lines, uuid), probe) };
 }
 
 /** Whether the device has an inactive table with a leg that the live table lacks. */
@@ -47,7 +46,7 @@ export async function waitsWithMissingLeg(
   const device = await deviceOf(run, uuid);
   if (device?.state !== 'waiting') return false;
   const lines = parseLines(await run(['table', '--inactive', device.name]));
-  const { devices, boot } = subjectOf(await surveyLine(lines[lineOf(lines, uuid)] ?? '', probe), recorded);
+  const { devices, boot } = subjectOf(await surveyLine(mirrorLineOf(lines, uuid), probe), recorded);
   const matched = matchLegs(recorded, devices, boot);
   return missingLegs(recorded).some((leg) => matched.includes(leg));
 }
@@ -86,11 +85,11 @@ export async function reloadWithLegs(
   }));
   const isAlone = legs.length === 1;
   if (isAlone) {
-    const length = Number(parseMirrorLine(lines[lineOf(lines, uuid)] ?? '')?.lengthSectors);
+    const length = Number(parseMirrorLine(mirrorLineOf(lines, uuid))?.lengthSectors);
     places.push({ device: await makeStandIn(run, name, length), offsetSectors: 0 });
   }
   const change = (all: readonly string[]): string[] =>
-    all.map((line) => (parseMirrorLine(line)?.log.uuid === uuid ? withLegs(line, places, !isAlone) : line));
+    withMirrorLine(all, uuid, (line) => withLegs(line, places, !isAlone));
   const isDone = await exchangeTable(run, device, change, verify);
   if (isAlone) await dropStandIn(run, name);
   return isDone;
@@ -130,13 +129,23 @@ async function realLegs(
   uuid: string,
   probe: (deviceNumber: string) => Promise<NamedLeg>,
 ): Promise<SurveyedLeg[]> {
-  const found = await surveyLine(lines[lineOf(lines, uuid)] ?? '', probe);
+  const found = await surveyLine(mirrorLineOf(lines, uuid), probe);
   return found.filter(({ isStandIn }) => isStandIn !== true);
 }
 
 /** Which of a device's lines is the mirror with the log of this uuid; −1: none. */
-export const lineOf = (lines: readonly string[], uuid: string): number =>
+const lineOf = (lines: readonly string[], uuid: string): number =>
   lines.findIndex((line) => parseMirrorLine(line)?.log.uuid === uuid);
+
+export const mirrorLineOf = (lines: readonly string[], uuid: string): string =>
+  lines[lineOf(lines, uuid)] ?? '';
+
+/** A device's lines, after a change to the mirror with the log of this uuid. */
+export const withMirrorLine = (
+  lines: readonly string[],
+  uuid: string,
+  change: (line: string) => string,
+): string[] => lines.map((line) => (parseMirrorLine(line)?.log.uuid === uuid ? change(line) : line));
 
 /** The device as it would be with this log in memory. */
 export function withLogInMemory(
@@ -144,11 +153,7 @@ export function withLogInMemory(
   uuid: string,
   options: readonly string[] = [],
 ): LiveDevice {
-  const index = lineOf(device.lines, uuid);
-  return {
-    ...device,
-    lines: device.lines.map((line, i) => (i === index ? withLogOn(line, null, options) : line)),
-  };
+  return { ...device, lines: withMirrorLine(device.lines, uuid, (line) => withLogOn(line, null, options)) };
 }
 
 /**

@@ -3,6 +3,20 @@ import type { LabelledLegs } from '../devices/opened-store.js';
 import type { MemoryLegs } from './memory-legs.js';
 import type { TableFacts } from './table-facts.js';
 
+/** The failures of a table's legs that the kernel's letters may not show. Legs are named by `major:minor`. */
+export interface MirrorFailures {
+  /** These have to leave the table. */
+  readonly all: readonly string[];
+  /** These have failed a flush by the daemon. They are dropped if the mirror can do without them. */
+  readonly unflushed: readonly string[];
+  /** Has this leg dropped. */
+  add(deviceNumber: string): void;
+  /** Takes the legs that have only failed reads out of {@link all}. False: there was none. */
+  keepUnreadable(): boolean;
+  /** The kernel may go on. `isDrop`: the failed legs are stale on stable media. Otherwise none can be dropped. */
+  settle(isDrop?: boolean): void;
+}
+
 /** A mirror as the failover sees it. Its log records which legs are stale. */
 export interface WatchedMirror {
   readonly uuid: string;
@@ -30,10 +44,7 @@ export interface WatchedMirror {
   readonly hasEqualLegs?: boolean;
   /** The table lacks `handle_errors`. The failover sets this for a core log. */
   acknowledgesFailed?: boolean;
-  /** `major:minor` of legs that have to leave the table, whatever the kernel's letters say. */
-  readonly failedLegs?: readonly string[];
-  /** The legs that have failed a flush by the daemon. They are dropped if the mirror can do without them. */
-  readonly unflushedLegs?: readonly string[];
+  readonly failures: MirrorFailures;
   readonly facts: TableFacts;
   /** Makes a core log hand out no resync work. */
   withholdResync?(): void;
@@ -42,12 +53,6 @@ export interface WatchedMirror {
    * written.
    */
   record(legs: RecordedLegs): Promise<boolean>;
-  /** The kernel may go on. `isDrop`: the failed legs are stale on stable media. Otherwise none can be dropped. */
-  failuresRecorded(isDrop?: boolean): void;
   /** The legs' letters were read, and call for no other table. `hasDead`: one of them is `D`. */
   lettersRead?(hasDead: boolean): void;
-  /** Has this leg dropped, though the kernel may show no failure. */
-  failLeg?(deviceNumber: string): void;
-  /** Takes the legs that have only failed reads out of {@link failedLegs}. False: there was none. */
-  keepUnreadable?(): boolean;
 }

@@ -1,7 +1,7 @@
 /** Corrects an open mirror whose table has a stale or failing leg first. */
 
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
-import { planLoss, type SeenLeg } from '@dmlog/legs/internal';
+import { describes, entriesOf, failedInTable, legsWithout, type SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import { byLabels, type LegSearch, requireSameDisks } from './leg-search.js';
@@ -56,8 +56,9 @@ export async function withUnreadLast(
 ): Promise<RecordedLeg[] | null> {
   if (recorded === null || logDevice === null || (hasDirectReads !== true && labelled === undefined))
     return null;
-  const plan = planLoss(seen, recorded, false, 0);
-  if (plan.kind !== 'leave' || (await search.fails?.(plan.legs[0] as RecordedLeg)) === true) return null;
-  facts.unread.push(...plan.dead.flatMap(({ deviceNumber }) => deviceNumber ?? []));
-  return [...plan.legs, ...plan.dead];
+  const unread = describes(recorded, seen) ? failedInTable(seen, false) : [];
+  const legs = entriesOf(recorded, legsWithout(recorded, unread, 0)?.used ?? []);
+  if (legs[0] === undefined || (await search.fails?.(legs[0])) === true) return null;
+  facts.unread.push(...unread);
+  return [...legs, ...recorded.devices.slice(0, recorded.inTable).filter((leg) => !legs.includes(leg))];
 }

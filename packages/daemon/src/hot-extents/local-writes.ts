@@ -50,8 +50,10 @@ export class LocalWrites implements DirectWrites {
 
   /** Hot regions are in doubt until a reload. If a leg has failed, the failover chooses the next table. */
   get needsTable(): boolean {
-    const { mayHaveFailedLeg, unflushedLegs } = this.#init.mirror;
-    return this.#disk?.areHotWritesUnconfirmed === true && !mayHaveFailedLeg && unflushedLegs.length === 0;
+    const { mayHaveFailedLeg, failures } = this.#init.mirror;
+    return (
+      this.#disk?.areHotWritesUnconfirmed === true && !mayHaveFailedLeg && failures.unflushed.length === 0
+    );
   }
 
   legsFailed(deviceNumbers: readonly string[]): boolean {
@@ -62,12 +64,12 @@ export class LocalWrites implements DirectWrites {
     // The table has lost these legs already.
     if (failed.length === 0) return false;
     // First: once the log distrusts, a stale leg counts as failed, though the failover has not learned of it.
-    const unreported = failed.filter((one) => !mirror.failedLegs.includes(one));
+    const unreported = failed.filter((one) => !mirror.failures.all.includes(one));
     // Such a leg may have lost its cache, too (rule: a failed flush is not forgotten).
     this.#disk?.distrust(0, 0);
     for (const number of unreported) {
       counters.legFailures++;
-      mirror.failLeg(number);
+      mirror.failures.add(number);
       step((effects) => this.#disk?.checkLegs(effects));
     }
     return failover !== null && failed.length < (legs?.length ?? 0);

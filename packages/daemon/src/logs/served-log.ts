@@ -236,7 +236,7 @@ export class ServedLog implements Served, IoTable {
         'log device cannot be written: the kernel is told so at every FLUSH and holds or fails writes to this mirror; repair the device, then reload the table: dmlogctl refresh',
       afterLoss: () =>
         `Regions written since stay dirty until another table has copied them, whatever the next flush says. Repair the leg, then reload the table: dmlogctl refresh ${this.dmName ?? this.uuid}`,
-      onFailedFlush: (failure) => this.#mirrorLegs.flushFailed(failure),
+      onFailedFlush: (failure) => this.#mirrorLegs.failures.flushFailed(failure),
       onLoss: (logLoss) =>
         this.#failover === null ? logLoss() : this.#failover.suspect(this.#mirrorLegs, logLoss),
       checkHotWrites: this.hot && init.checkHotWrites,
@@ -428,7 +428,7 @@ export class ServedLog implements Served, IoTable {
         this.#step((effects) => disk.imageRestored(errno, effects));
         if (mirror !== undefined) this.#mirrorLegs.recordOwner(mirror);
         this.#inspectTable();
-        void this.#mirrorLegs.failUndroppedLegs();
+        void this.#mirrorLegs.failures.findUndropped();
         // A leg may have died just before the process that served this log.
         if (!this.#mirrorLegs.isInSync) this.legFailed();
         resolve();
@@ -517,7 +517,7 @@ export class ServedLog implements Served, IoTable {
           this.#step((effects) => this.#disk?.writeHeader(effects));
       };
     if (labelled !== undefined) {
-      labelled.onFailed = (deviceNumber) => this.#mirrorLegs.failLeg(deviceNumber);
+      labelled.onFailed = (deviceNumber) => this.#mirrorLegs.failures.add(deviceNumber);
       labelled.onWriteDue = () => this.#writeRecordAgain();
     }
     this.#events?.checkSoon();
@@ -537,10 +537,10 @@ export class ServedLog implements Served, IoTable {
   /** An error if the kernel has seen a leg fail since the last check, or null. */
   failureOf(mirror: MapperDevice): Error | null {
     const disk = this.#disk as DiskLog;
-    const { hasReportedFullSync, isInSync, facts } = this.#mirrorLegs;
+    const { syncCount, isInSync, facts } = this.#mirrorLegs;
     // A held log's words hold its `TableFacts`, not an event count.
     if (facts.isHeld) return null;
-    const { words, hasFailed } = judgeEvents(disk.notes, mirror, hasReportedFullSync && isInSync);
+    const { words, hasFailed } = judgeEvents(disk.notes, mirror, syncCount.hasReportedFull && isInSync);
     disk.note(words);
     // A log device that fails makes an event, too.
     return hasFailed && !disk.hasFailedFlush ? legFailure(mirror) : null;

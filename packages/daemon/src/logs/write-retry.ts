@@ -15,7 +15,7 @@ interface WriteRetryInit {
   readonly write: () => boolean;
   readonly reply: LateReply;
   readonly replyCount: LateValues;
-  /** See `ServedLegsInit`. */
+  /** See `LateAnswers`. */
   readonly isServed: () => boolean;
   readonly whenServed: (run: () => void) => void;
 }

@@ -69,7 +69,7 @@ export class LocalReads implements DirectReads {
   }
 
   dropLeg(deviceNumber: string): void {
-    this.#mirror.dropUnreadable(deviceNumber);
+    this.#mirror.failures.addUnreadable(deviceNumber);
   }
 
   #isUnmarked(block: Range): boolean {

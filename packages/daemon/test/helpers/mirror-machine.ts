@@ -1,4 +1,5 @@
 import type { RecordedLeg } from '@dmlog/log';
+import type { MirrorFailures } from '../../src/failover/watched-mirror.js';
 
 export const mirror = (legs: string, features = ' 1 handle_errors') =>
   `0 16384 mirror userspace 4 LVM-m disk 254:3 1024 ${legs}${features}`;
@@ -55,4 +56,13 @@ export const leg = (n: number, more: Partial<RecordedLeg> = {}): RecordedLeg => 
   staleSince: null,
   isNew: false,
   ...more,
+});
+
+/** For a mirror whose legs fail only by the kernel's letters. */
+export const noFailures = (): MirrorFailures => ({
+  all: [],
+  unflushed: [],
+  add: () => {},
+  keepUnreadable: () => false,
+  settle: () => {},
 });

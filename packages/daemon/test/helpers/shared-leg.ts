@@ -1,7 +1,7 @@
-import type { SharedLeg } from '@dmlog/legs/internal';
+import type { Leg } from '@dmlog/legs/internal';
 
 /** A complete leg of a cluster, whose identity is its name. */
-export const sharedLeg = (name: string): SharedLeg => ({
+export const sharedLeg = (name: string): Leg => ({
   identity: name,
   name,
   offsetSectors: 0,

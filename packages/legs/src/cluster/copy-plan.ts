@@ -1,19 +1,20 @@
 /** From which legs clusterd copies, and to which. Pure. */
 
 import { isComplete } from '@dmlog/log/internal';
-import { type AheadFacts, dueToDrop, trustedLegs } from './leg-changes.js';
-import type { SharedLeg, SharedLegs } from './shared-legs.js';
+import { dueToDrop } from '../failover/leg-changes.js';
+import type { Leg, MirrorLegs } from '../failover/legs.js';
+import { type AheadFacts, trustedLegs } from './first-ahead.js';
 
 export interface CopyLegs {
   /** The legs to make equal. */
-  readonly legs: readonly SharedLeg[];
+  readonly legs: readonly Leg[];
   /** In the order in which they are tried. Empty: nothing is copied before the next drop. */
-  readonly sources: readonly SharedLeg[];
+  readonly sources: readonly Leg[];
 }
 
 export interface CopyPlan extends CopyLegs {
   /** The legs that may lack acknowledged data. */
-  readonly stale: readonly SharedLeg[];
+  readonly stale: readonly Leg[];
   /**
    * A region is copied before it is read. The kernel reads an uncopied region from the first leg or from any, and
    * neither suits a stale leg beside several complete ones.
@@ -24,7 +25,7 @@ export interface CopyPlan extends CopyLegs {
 }
 
 /** A leg that has failed on any node may have lost its cache. It is the source only if the mirror has no other. */
-export function planCopies(legs: SharedLegs, facts: AheadFacts): CopyPlan {
+export function planCopies(legs: MirrorLegs, facts: AheadFacts): CopyPlan {
   const { used } = legs;
   const complete = trustedLegs(facts) === null ? used.slice(0, 1) : used.filter(isComplete);
   const failed = facts.reports.flatMap((report) => report.failed);
@@ -44,7 +45,7 @@ export function planCopies(legs: SharedLegs, facts: AheadFacts): CopyPlan {
  * because it has all acknowledged data anyway. Null: a stale leg would miss it, or no source is left.
  */
 export function legsForResync(plan: CopyPlan, failed: readonly string[]): CopyLegs | null {
-  const works = ({ identity }: SharedLeg): boolean => !failed.includes(identity);
+  const works = ({ identity }: Leg): boolean => !failed.includes(identity);
   const sources = plan.sources.filter(works);
   return sources.length > 0 && plan.stale.every(works) ? { legs: plan.legs.filter(works), sources } : null;
 }

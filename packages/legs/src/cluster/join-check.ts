@@ -3,7 +3,7 @@
  * Only the nodes with a live table can tell, so they check their legs for each joining node. Pure.
  */
 
-import type { Report } from './shared-legs.js';
+import type { Report } from '../failover/reports.js';
 
 type Checks = Pick<Report, 'joins' | 'checkedFor'>;
 

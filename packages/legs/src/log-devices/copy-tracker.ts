@@ -1,4 +1,4 @@
-import { type FlapState, legFailed, legSeen, NO_FLAPS } from '../flap-backoff.js';
+import { type FlapState, legFailed, legSeen, NO_FLAPS } from '../failover/flap-backoff.js';
 import { absentOf, sortLabels } from '../labels/epochs.js';
 import { type Label, TAGS_MAX } from '../labels/label.js';
 import type { Roster } from './copy-format.js';

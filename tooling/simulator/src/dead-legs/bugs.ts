@@ -17,10 +17,10 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: record a stale leg after the acknowledgement',
     seed: 1_000_002,
-    file: 'packages/daemon/src/failover/leg-failover.ts',
+    file: 'packages/daemon/src/failover/leg-changer.ts',
     on: 'dead legs',
     find: '    if (!(await mirror.record(record)))',
-    replace: '    mirror.failuresRecorded();\n    if (!(await mirror.record(record)))',
+    replace: '    mirror.failures.settle();\n    if (!(await mirror.record(record)))',
   },
   {
     name: 'legs: end a resync though a copy has failed unheard',
@@ -36,10 +36,10 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: 'legs: trust a third leg while the kernel writes the first alone',
     seed: 1_000_663,
     given: UNRECORDED_IN_DROP,
-    file: 'packages/daemon/src/failover/leg-failover.ts',
+    file: 'packages/daemon/src/failover/leg-changer.ts',
     on: 'dead legs',
-    find: 'hidesFailures(found.lines) ?',
-    replace: 'false ?',
+    find: '= hidesFailures(found.lines)',
+    replace: '= false',
   },
   {
     name: 'legs: go on with the resync after a failure',
@@ -153,10 +153,10 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: "legs: take a new leg for a dead leg's return (cluster)",
     seed: 3_000_008,
-    file: 'packages/daemon/src/cluster/legs/leader.ts',
+    file: 'packages/legs/src/failover/state-machine.ts',
     on: 'shared dead legs',
-    find: "copy === 'all',",
-    replace: "copy === 'all' && legs.missing.length === 0,",
+    find: "kind: 'dirty', regions }",
+    replace: "kind: 'dirty', regions: legs.missing.length === 0 ? regions : 'missed' }",
   },
   {
     name: 'legs: forget what a missing leg lacks (cluster)',

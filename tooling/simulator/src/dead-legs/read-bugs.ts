@@ -98,8 +98,8 @@ export const READ_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/failover/served-legs.ts',
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.haveCaches && world.shares.fsyncs > 0.5 && world.meetsResyncs,
-    find: 'this.#areLettersDue = isFoundAgain &&',
-    replace: 'this.#areLettersDue = false &&',
+    find: 'isInherited: isFoundAgain &&',
+    replace: 'isInherited: false &&',
   },
   {
     name: 'read path: answer requests while a sector is rewritten',

@@ -108,9 +108,9 @@ export const WITHOUT_OUTDATE = change(
 );
 
 export const WITHOUT_VERDICT = change(
-  'daemon/src/failover/served-legs.ts',
-  'this.#disk.awaitsVerdict = this.failover !== null',
-  'this.#disk.awaitsVerdict = false',
+  'daemon/src/failover/failed-legs.ts',
+  'disk.awaitsVerdict = mirror.failover !== null',
+  'disk.awaitsVerdict = false',
 );
 
 export const GUESSED_LEGS = change(
@@ -159,7 +159,7 @@ export const KERNEL_AFTER_RECONNECT = change(
 export const UNNOTICED_RECONNECT = [
   change('daemon/src/logs/lost-logs.ts', '!isKnown(uuid)', 'false'),
   change('daemon/src/cluster/legs/follower.ts', 'return isReturning &&', 'return false &&'),
-  change('daemon/src/cluster/legs/leg-coordinator.ts', '&& parameters.labelled !== true', ''),
+  change('daemon/src/cluster/legs/write-limits.ts', '&& parameters.labelled !== true', ''),
 ];
 
 export const WITHOUT_RESUMED_DROP: Mutation = {

@@ -7,13 +7,15 @@ import {
   checkedJoins,
   type Directive,
   dueToDrop,
+  emptyReport,
   type Failures,
+  identitiesOf,
   keyOf,
   LEG_PROBE_MS,
+  type Leg,
+  type MirrorLegs,
   namesOf,
   type Report,
-  type SharedLeg,
-  type SharedLegs,
   type TableFailure,
   uncheckedJoins,
   withFailure,
@@ -71,16 +73,7 @@ const pulledOf = ({ legs }: SeenTable): string[] =>
 
 /** Makes this node's table match the writer's directive, and reports what this node sees of the legs. */
 export class LegFollower {
-  readonly report: Report = {
-    key: '',
-    failed: [],
-    checkedFor: [],
-    reaches: {},
-    halted: null,
-    foreign: null,
-    wish: null,
-    reorders: true,
-  };
+  readonly report = emptyReport();
   /** The key of the legs under which a RESUME may be answered. */
   admitted: string | null = null;
   /** A leg may have failed. */
@@ -94,7 +87,7 @@ export class LegFollower {
   readonly #init: FollowerInit;
   #kept: z.infer<typeof Kept>;
   /** The legs of the last directive. */
-  #legs: SharedLegs | null = null;
+  #legs: MirrorLegs | null = null;
   /** Legs that the group has taken back although this node did not reach them. Their grace time is over. */
   #overruled: readonly string[] = [];
   #isSeen = false;
@@ -190,9 +183,9 @@ export class LegFollower {
   }
 
   /** Receives the legs of a directive. True if they need another table than the previous ones. */
-  receiveLegs(legs: SharedLegs): boolean {
+  receiveLegs(legs: MirrorLegs): boolean {
     const { report } = this;
-    const missing = this.#legs?.missing.map(({ identity }) => identity) ?? [];
+    const missing = identitiesOf(this.#legs?.missing ?? []);
     this.#legs = legs;
     if (report.key === keyOf(legs)) return false;
     this.#overruled = missing.filter((identity) => report.reaches[identity] !== true);
@@ -225,7 +218,7 @@ export class LegFollower {
    *
    * @param reports those of all nodes.
    */
-  next(directive: Directive, legs: SharedLegs, reports: readonly Report[]): TableTask | null {
+  next(directive: Directive, legs: MirrorLegs, reports: readonly Report[]): TableTask | null {
     const { halt, off } = directive;
     const { mirror } = this.#init.host.replica;
     if (this.isRefused) return null;
@@ -250,7 +243,7 @@ export class LegFollower {
 
   #nextInResume(
     { halt, off, obstacle }: Directive,
-    legs: SharedLegs,
+    legs: MirrorLegs,
     reports: readonly Report[],
   ): TableTask | null {
     const { isReturning, member } = this.#init.host.replica;
@@ -276,7 +269,7 @@ export class LegFollower {
    * Tests legs that are to be added to `legs`, and reports the result. One that reads and fails writes would
    * flap.
    */
-  async probeNew(sought: readonly SharedLeg[], legs: SharedLegs): Promise<void> {
+  async probeNew(sought: readonly Leg[], legs: MirrorLegs): Promise<void> {
     const { report } = this;
     const { key } = report;
     const found = await Promise.all(sought.map((leg) => this.#init.table.fitness(leg, legs)));
@@ -291,7 +284,7 @@ export class LegFollower {
   /**
    * Tests these legs, and reports the result. Returns those that are out of reach. `isProof`: with a flush.
    */
-  async probe(legs: readonly SharedLeg[], isProof = false): Promise<SharedLeg[]> {
+  async probe(legs: readonly Leg[], isProof = false): Promise<Leg[]> {
     const { reaches } = this.report;
     const { table } = this.#init;
     // A leg that has failed a flush may still read.
@@ -316,7 +309,7 @@ export class LegFollower {
   }
 
   /** A table waits in RESUME. With other legs than the group's it could read stale data, so it never begins. */
-  async #admit(table: SeenTable, legs: SharedLegs, toDrop: SharedLeg[] = []): Promise<void> {
+  async #admit(table: SeenTable, legs: MirrorLegs, toDrop: Leg[] = []): Promise<void> {
     const fit = fitOf(table, legs);
     this.#admissions++;
     if (toDrop.length > 0) await this.#refuse(table, legs, toDrop);
@@ -329,11 +322,11 @@ export class LegFollower {
   }
 
   /** A table with none of the group's legs may lead to them by other devices, or name disks that were replaced. */
-  async #isOfOtherDisks({ repeatsLeg }: SeenTable, { used, missing }: SharedLegs): Promise<boolean> {
+  async #isOfOtherDisks({ repeatsLeg }: SeenTable, { used, missing }: MirrorLegs): Promise<boolean> {
     return missing.length > 0 || repeatsLeg || this.#init.table.hasUnused(used);
   }
 
-  async #refuse(table: SeenTable, legs: SharedLegs, toDrop?: SharedLeg[]): Promise<void> {
+  async #refuse(table: SeenTable, legs: MirrorLegs, toDrop?: Leg[]): Promise<void> {
     const name = nameOf(table);
     const unreachable = toDrop ?? (await this.probe(legs.used));
     const again = await this.#init.table.removeDuringResume();
@@ -352,7 +345,7 @@ export class LegFollower {
       again(legs).catch((error: unknown) => this.#logError(`${name} was not made: ${errorText(error)}`));
   }
 
-  async #halt(table: SeenTable, id: string, legs: SharedLegs, reports: readonly Report[]): Promise<void> {
+  async #halt(table: SeenTable, id: string, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
     const admissions = this.#admissions;
     await this.#suspend(table);
     // Rule: the survivor proves that it works.
@@ -387,7 +380,7 @@ export class LegFollower {
     if (failure !== null) this.#recordFailure(failure, pulledOf(table));
   }
 
-  async #follow(table: SeenTable, legs: SharedLegs, reports: readonly Report[]): Promise<void> {
+  async #follow(table: SeenTable, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
     const { host, table: own } = this.#init;
     if (table.device.state !== 'busy' || host.replica.mirror !== 'suspended') {
       // This node has missed the halt, so its last writes may have missed a leg.
@@ -420,7 +413,7 @@ export class LegFollower {
   }
 
   /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */
-  async #replug(table: SeenTable, legs: SharedLegs): Promise<void> {
+  async #replug(table: SeenTable, legs: MirrorLegs): Promise<void> {
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     if ((await this.probe(legs.used)).length > 0) return;
     this.#retryAtMs = 0;
@@ -428,15 +421,15 @@ export class LegFollower {
   }
 
   /** A path that has failed during a change of legs is reported like one that fails under a live table. */
-  #reportLostPaths(legs: SharedLegs, unreachable: readonly SharedLeg[]): void {
-    const away = unreachable.map(({ identity }) => identity);
+  #reportLostPaths(legs: MirrorLegs, unreachable: readonly Leg[]): void {
+    const away = identitiesOf(unreachable);
     const identities = away.filter((identity) => !this.#overruled.includes(identity));
     if (identities.length === 0 || !canSpare(legs, [...this.report.failed, ...away])) return;
     this.#init.onChange();
     this.#recordFailure({ identities, isOfReads: true }, []);
   }
 
-  #staySuspended(table: SeenTable, legs: SharedLegs, unreachable: readonly SharedLeg[]): void {
+  #staySuspended(table: SeenTable, legs: MirrorLegs, unreachable: readonly Leg[]): void {
     this.#reportLostPaths(legs, unreachable);
     const failed = withoutNeeded(legs, this.report.failed, this.#kept.unread, unreachable);
     if (failed.length < this.report.failed.length) {
@@ -453,7 +446,7 @@ export class LegFollower {
   }
 
   /** Checks a live table that this daemon has not made. An operator's own choice of bare legs stands. */
-  async #check(table: SeenTable, legs: SharedLegs): Promise<void> {
+  async #check(table: SeenTable, legs: MirrorLegs): Promise<void> {
     const fit = fitOf(table, legs);
     const isOthers = fit === 'other' || fit === 'unrelated';
     this.#isSeen = true;
@@ -468,7 +461,7 @@ export class LegFollower {
     this.isSuspect = true;
   }
 
-  async #checkForJoins(table: SeenTable, legs: SharedLegs, reports: readonly Report[]): Promise<void> {
+  async #checkForJoins(table: SeenTable, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
     const { report } = this;
     if (pulledOf(table).some((identity) => !report.failed.includes(identity)))
       await this.#diagnose(table, legs);
@@ -486,7 +479,7 @@ export class LegFollower {
     host.losesWrites();
   }
 
-  async #diagnose(table: SeenTable, legs: SharedLegs): Promise<void> {
+  async #diagnose(table: SeenTable, legs: MirrorLegs): Promise<void> {
     const { table: own, onChange } = this.#init;
     this.isSuspect = false;
     const named = await own.failed(table).catch((error: unknown) => {

@@ -1,27 +1,22 @@
-import { errorText, parseJson } from '@dmlog/base';
+import { errorText } from '@dmlog/base';
 import { LostWritesError } from '@dmlog/block-device/internal';
-import type { Replica, ReplicatedState } from '@dmlog/cluster';
-import { Topic } from '@dmlog/cluster/internal';
-import type { FlapState } from '@dmlog/legs';
+import type { ReplicatedState } from '@dmlog/cluster';
 import {
-  type AheadFacts,
   type CopyPlan,
   type Directive,
   directiveKey,
+  identitiesOf,
   isCopying,
-  isFirstAhead,
   keyOf,
   LEG_PROBE_MS,
+  type Leg,
   type LegChangeRequest,
-  LegsNote,
+  type LegState,
   losesFirst,
-  mayWriteAll,
-  namesOf,
+  type MirrorLegs,
   planCopies,
   type Report,
   recordedOf,
-  type SharedLeg,
-  type SharedLegs,
   sharedOf,
   trustsOthers,
 } from '@dmlog/legs/internal';
@@ -30,9 +25,11 @@ import type { Logger } from '../../base/logging.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
+import { joinRefusalOf, LegNotes } from './leg-notes.js';
 import type { NodeDevices } from './node-devices.js';
 import { LACKS_HANDLE_ERRORS, OwnTable, type TablePlace } from './own-table.js';
 import { TaskRunner } from './task-runner.js';
+import { restrictWrites } from './write-limits.js';
 
 const HOLD = 'legs';
 
@@ -62,20 +59,13 @@ export interface LegCoordinatorInit {
  * the replica and time.
  */
 export class LegCoordinator {
-  /** Null while this node has no valid directive. */
-  directive: Directive | null = null;
   /** Null while the daemon must not copy. */
   copyPlan: CopyPlan | null = null;
-  /** By node. */
-  readonly reports = new Map<number, Report>();
   readonly devices: NodeDevices;
   readonly #init: LegCoordinatorInit;
   readonly #table: OwnTable;
   readonly #follower: LegFollower;
-  readonly #flaps = new Map<string, FlapState>();
-  /** Also of the nodes whose daemons have left. */
-  readonly #lastReports = new Map<number, Report>();
-  readonly #directives = new Map<number, Directive | null>();
+  readonly #notes: LegNotes;
   readonly #tasks = new TaskRunner<Task>({
     wake: () => this.#wake(),
     onError: (error, isNew) =>
@@ -85,21 +75,21 @@ export class LegCoordinator {
       ),
   });
   #leader: LegLeader | null = null;
-  #lastDirective: Directive | null = null;
-  #lastWithLegs: Directive | null = null;
-  #log: { readonly fails: boolean; readonly agreed: SharedLegs | null } = { fails: false, agreed: null };
+  #flaps: LegState['flaps'] | undefined;
+  #log: { readonly fails: boolean; readonly agreed: MirrorLegs | null } = { fails: false, agreed: null };
   /** The device was removed before its RESUME was answered. Its legs cannot be determined. */
   #isRemoved = false;
   #probeAtMs = 0;
   #isClosed = false;
   /** What the last update saw. */
-  readonly #seen = { revision: -1, writer: -1, nodes: 0, mirror: '', hasLost: false, regions: '' };
+  readonly #seen = { writer: -1, nodes: 0, mirror: '', hasLost: false, regions: '' };
 
   constructor(init: LegCoordinatorInit) {
     const { host, devices } = init;
     const { steering, image } = host.replica;
     this.#init = init;
     this.devices = devices;
+    this.#notes = new LegNotes(host, init.logger);
     this.#table = new OwnTable(devices, host, init.logDevice, init.logger);
     const onChange = (): void => {
       if (this.#isClosed) throw new Error('the log was given up');
@@ -107,14 +97,23 @@ export class LegCoordinator {
     };
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
     if (image !== null) image.record.keepsMissing = true;
-    steering.objection = (nodeId) =>
-      joinRefusalOf(nodeId, host.replica, this.#lastDirective, this.#log.fails);
+    steering.objection = (nodeId) => joinRefusalOf(nodeId, host.replica, this.#notes.last, this.#log.fails);
     this.#update();
+  }
+
+  /** Null while this node has no valid directive. */
+  get directive(): Directive | null {
+    return this.#notes.directive;
+  }
+
+  /** By node. */
+  get reports(): ReadonlyMap<number, Report> {
+    return this.#notes.reports;
   }
 
   /** The legs as the group had them last. */
   get recorded(): RecordedLegs | null {
-    const legs = this.#lastDirective?.legs;
+    const legs = this.#notes.last?.legs;
     return legs == null ? null : recordedOf(legs, this.#table.numbers);
   }
 
@@ -182,14 +181,6 @@ export class LegCoordinator {
     return [this.#follower.report, ...this.reports.values()];
   }
 
-  /** The last reports of nodes whose daemons are down. Only they may know that a leg has lost its cache. */
-  get #absentReports(): Report[] {
-    const nodeIds = [...(this.#init.host.replica.state?.nodes.keys() ?? [])];
-    return nodeIds.flatMap((nodeId) =>
-      this.reports.has(nodeId) ? [] : (this.#lastReports.get(nodeId) ?? []),
-    );
-  }
-
   /** A leg may have failed. */
   suspect(): void {
     this.#follower.isSuspect = true;
@@ -223,7 +214,7 @@ export class LegCoordinator {
 
   /** See `OwnTable.places`. */
   async tablePlaces(): Promise<TablePlace[] | null> {
-    const legs = this.#lastWithLegs?.legs;
+    const legs = this.#notes.lastWithLegs?.legs;
     return legs == null ? null : this.#table.places(this.#follower.expected, legs);
   }
 
@@ -256,8 +247,8 @@ export class LegCoordinator {
    * The legs, unless they may be changing or are not managed. Until the first directive this node takes those
    * of its file, or those that are `offered` by another node if its own table has them.
    */
-  steadyLegs(saved: SharedLegs | null, offered: readonly SharedLegs[]): SharedLegs | null {
-    const directive = this.#lastWithLegs;
+  steadyLegs(saved: MirrorLegs | null, offered: readonly MirrorLegs[]): MirrorLegs | null {
+    const directive = this.#notes.lastWithLegs;
     const { isHalted, followed } = this.#follower;
     if (directive === null)
       return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? saved);
@@ -271,7 +262,7 @@ export class LegCoordinator {
   }
 
   /** Sets whether the log device fails, and with which legs all nodes go on. True if that has changed. */
-  logFails(fails: boolean, agreed: SharedLegs | null): boolean {
+  logFails(fails: boolean, agreed: MirrorLegs | null): boolean {
     const hasChanged = fails !== this.#log.fails || (agreed === null) !== (this.#log.agreed === null);
     this.#log = { fails, agreed };
     if (hasChanged) this.#seen.writer = -1;
@@ -279,7 +270,7 @@ export class LegCoordinator {
   }
 
   /** Whether this node can read the leg. */
-  reaches(leg: SharedLeg): Promise<boolean> {
+  reaches(leg: Leg): Promise<boolean> {
     return this.#table.reaches(leg);
   }
 
@@ -298,7 +289,7 @@ export class LegCoordinator {
     const nodes = state?.nodes.size ?? 0;
     const regions = state?.givenUp.count ? 'given up' : state?.work.count ? 'work' : '';
     const isSame =
-      seen.revision === replica.steering.notes.revision &&
+      !this.#notes.hasNew &&
       seen.writer === writer &&
       seen.nodes === nodes &&
       seen.mirror === mirror &&
@@ -338,7 +329,7 @@ export class LegCoordinator {
     });
     const own = this.#lead();
     if (directive?.legs != null) this.#act(directive, directive.legs);
-    steering.notes.say(Topic.LEGS, { report: follower.report, order: own });
+    this.#notes.send(follower.report, own);
 
     const key = directiveKey(directive);
     const held = steering.holdsResume;
@@ -368,73 +359,49 @@ export class LegCoordinator {
   }
 
   #receiveNotes(): Directive | null {
-    const { host, logger } = this.#init;
-    const { steering, member, operational, mirror } = host.replica;
-    if (this.#seen.revision !== steering.notes.revision) {
-      this.#seen.revision = steering.notes.revision;
-      this.reports.clear();
-      this.#directives.clear();
-      for (const [nodeId, text] of steering.notes.heard(Topic.LEGS)) {
-        const note = parseJson(LegsNote, text);
-        if (note === null) continue;
-        this.reports.set(nodeId, note.report);
-        this.#lastReports.set(nodeId, note.report);
-        this.#directives.set(nodeId, note.order);
-      }
-      // A starting node may have to found the log without the daemon that has reported a failure.
-      const isStarting = mirror === 'resuming' && this.#follower.followed === null;
-      for (const [nodeId, { failed }] of isStarting ? this.#lastReports : [])
-        if (!this.reports.has(nodeId)) this.#follower.recordFailed(failed);
-    }
-    this.directive =
-      member !== null && operational ? this.#directiveOf(member.writer, member.ring.seq) : null;
-    if (this.directive === null) return null;
-    logChanges(this.#lastDirective, this.directive, host.uuid, logger);
-    this.#lastDirective = this.directive;
-    if (this.directive.legs !== null) this.#lastWithLegs = this.directive;
+    const { hasNew } = this.#notes;
+    this.#notes.receive();
+    // A starting node may have to found the log without the daemon that has reported a failure.
+    const isStarting = this.#init.host.replica.mirror === 'resuming' && this.#follower.followed === null;
+    if (hasNew && isStarting)
+      for (const { failed } of this.#notes.leftReports) this.#follower.recordFailed(failed);
     return this.directive;
-  }
-
-  /** A node's first note comes before it takes part. So a writer without a note will never have one. */
-  #directiveOf(writer: number, ring: number): Directive | null {
-    const directive = this.#directives.get(writer);
-    if (directive !== undefined) return directive?.ring === ring ? directive : null;
-    const off = `clusterd of node ${writer} is older, or is configured not to exchange tables`;
-    return { ring, legs: null, off, halt: null, obstacle: null, missed: 0 };
   }
 
   /** This node's own directive, if it is the writer. */
   #lead(): Directive | null {
-    const { host, graceMs, unfenced } = this.#init;
-    const { member, state, operational } = host.replica;
+    const { host, graceMs, unfenced, logger } = this.#init;
+    const { uuid, replica } = host;
+    const { member, state, operational } = replica;
+    const { labelled } = this.devices;
     if (member === null || state === null || !operational || state.writer !== member.self.nodeId) {
       this.#leader = null;
       return null;
     }
     if (this.#leader?.ring !== member.ring.seq)
-      this.#leader = new LegLeader(host.replica, graceMs, this.#flaps);
+      this.#leader = new LegLeader({ uuid, replica, labelled, graceMs, flaps: this.#flaps, logger });
     const leader = this.#leader;
     // A report also keeps the other nodes from starting with such a leg, or copying from it.
-    if (leader.isBusy) this.#follower.recordFailed(this.devices.labelled?.failedLegs ?? []);
+    if (leader.isBusy) this.#follower.recordFailed(labelled?.failedLegs ?? []);
     const directive = leader.decide({
       state,
       reports: this.reports,
       ownReport: this.#follower.report,
-      absentReports: this.#absentReports,
+      absentReports: this.#notes.absentReports,
       unfenced: unfenced(),
       isFirstAhead: this.#isFirstAhead,
-      hadLegs: this.#lastWithLegs !== null || this.#follower.followed !== null,
+      hadLegs: this.#notes.lastWithLegs !== null || this.#follower.followed !== null,
       agreed: this.#log.agreed,
-      labelled: this.devices.labelled,
       nowMs: performance.now(),
       seconds: Math.floor(Date.now() / 1000),
     });
+    this.#flaps = leader.flaps;
     if (directive?.legs != null && directive.halt === null) this.#completeCopy(leader, directive.legs, state);
     return directive;
   }
 
   /** Under load some region is always dirty. What was copied is safe once all is in sync, and flushed. */
-  #completeCopy(leader: LegLeader, legs: SharedLegs, state: ReplicatedState): void {
+  #completeCopy(leader: LegLeader, legs: MirrorLegs, state: ReplicatedState): void {
     const isCopied = (): boolean => state.inSyncCount === state.regionCount && !this.#hasFailure;
     if (!isCopying(legs) || !isCopied()) return;
     // Such a kernel reports a failed copy as done. The image calls the legs complete once all regions are clean.
@@ -452,7 +419,7 @@ export class LegCoordinator {
     });
   }
 
-  #act(directive: Directive, legs: SharedLegs): void {
+  #act(directive: Directive, legs: MirrorLegs): void {
     const follower = this.#follower;
     if (follower.receiveLegs(legs)) {
       this.#probeAtMs = performance.now() + LEG_PROBE_MS;
@@ -471,7 +438,7 @@ export class LegCoordinator {
     const requested = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
     const { reaches } = follower.report;
     // The probe results for a finished request do not apply to the next one.
-    const known = [...legs.used, ...legs.missing, ...requested].map(({ identity }) => identity);
+    const known = identitiesOf([...legs.used, ...legs.missing, ...requested]);
     for (const identity of Object.keys(reaches)) if (!known.includes(identity)) delete reaches[identity];
     const unproved = legs.used.filter(({ identity }) => reaches[identity] === false);
     const due = performance.now() >= this.#probeAtMs ? [...legs.missing, ...unproved] : [];
@@ -511,79 +478,4 @@ export class LegCoordinator {
     const isAtRest = directive.halt === null && this.#tasks.isIdle && this.#follower.whySuspended === null;
     if (!isHealthy || !isAtRest) this.#tasks.tickLater();
   }
-}
-
-const without = (legs: readonly SharedLeg[], others: readonly SharedLeg[] = []): SharedLeg[] =>
-  legs.filter(({ identity }) => !others.some((leg) => leg.identity === identity));
-
-/** Logs what a directive changes, on every node. */
-export function logChanges(
-  before: Directive | null,
-  { legs, obstacle }: Directive,
-  uuid: string,
-  logger: Logger,
-): void {
-  if (legs === null) return;
-  const dead = namesOf(without(legs.missing, before?.legs?.missing));
-  if (dead !== '')
-    logger.error(
-      { uuid, dead },
-      `LEG ${dead} IS DEAD, or out of reach for a node: all nodes go on with ${namesOf(legs.used)}. If the leg works again, it is taken back and gets what it missed; if it is dead, on one node: dmlogctl leg replace <mirror> <old> <new>`,
-    );
-  const added = namesOf(without(legs.used, before?.legs?.used ?? legs.used));
-  if (added !== '') logger.warn({ uuid, legs: added }, `all nodes use leg ${added}: it gets what it lacks`);
-  if (obstacle !== null && obstacle.why !== before?.obstacle?.why)
-    logger.error(
-      { uuid },
-      `the legs of the mirror cannot change: ${obstacle.why}. Writes that a leg fails wait`,
-    );
-}
-
-/** Why a joining node gets no state; null: it does. `directive`: the last one. */
-export function joinRefusalOf(
-  nodeId: number,
-  { image, steering: { notes } }: Replica,
-  directive: Directive | null,
-  logFails: boolean,
-): string | null {
-  if (logFails && image?.outage.isOutdated === true && !notes.heard(Topic.LOG).has(nodeId))
-    return 'the mirror goes on without its log device: upgrade this clusterd';
-  // A daemon that follows no directives would use a missing leg, and as the writer clean what the leg lacks.
-  const isDegraded =
-    directive !== null && (directive.halt !== null || (directive.legs?.missing.length ?? 0) > 0);
-  if (!isDegraded || notes.heard(Topic.LEGS).has(nodeId)) return null;
-  return 'the mirror goes on without a leg: upgrade this clusterd, and leave deadLegs and cluster.reload at their defaults';
-}
-
-/** `isAgreed`: all nodes go on without the log device, and have recorded that only the first leg counts. */
-type GroupView = Pick<AheadFacts, 'directive' | 'reports'> & { readonly isAgreed: boolean };
-
-/** Keeps this node's kernel from acknowledging a write that misses a leg which counts as complete. */
-function restrictWrites(
-  replica: Replica,
-  follower: LegFollower,
-  { directive, reports, isAgreed }: GroupView,
-): AheadFacts {
-  const { state, steering, image, mirror, isReturning, parameters } = replica;
-  const { followed, report } = follower;
-  // Every daemon that serves a labelled mirror follows directives.
-  const isInherited = followed === null && (mirror === 'live' || isReturning) && parameters.labelled !== true;
-  const facts: AheadFacts = {
-    givenUp: state?.givenUp.count ?? 0,
-    work: state?.work.count ?? 0,
-    directive,
-    reports,
-    isUnsure: isInherited || image?.outage.isOutdated === true,
-    copiesByDaemon: steering.copiesByDaemon,
-  };
-  const wasAhead = report.isAhead === true;
-  report.isAhead = state === null ? wasAhead : isFirstAhead(wasAhead, facts);
-  const writesAll = !report.isAhead && mayWriteAll(facts);
-  const isUnrecorded = directive === null || (directive.off === null && trustsOthers(directive.legs));
-  steering.holdsOneLeg = isUnrecorded && !(report.isAhead && isAgreed) && !writesAll;
-  steering.failsFlush = follower.missesLeg(directiveKey(directive));
-  // A write to one leg would need no FLUSH.
-  steering.writesAllLegs = writesAll || steering.failsFlush;
-  steering.readsAnyLeg = !report.isAhead && mayWriteAll({ ...facts, copiesByDaemon: false });
-  return facts;
 }

@@ -8,7 +8,7 @@ import {
   resumeCommand,
   withLogDevice,
 } from '@dmlog/device-mapper/internal';
-import { keyOf, recordedOf, type SharedLeg, type SharedLegs, type TableFailure } from '@dmlog/legs/internal';
+import { keyOf, type Leg, type MirrorLegs, recordedOf, type TableFailure } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
 import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
@@ -16,7 +16,7 @@ import { refuseStart } from '../../failover/block-stale-start.js';
 import { requireSameDisks } from '../../failover/leg-search.js';
 import { isReadable } from '../../failover/probe-legs.js';
 import { ReturnCheck } from '../../failover/return-check.js';
-import { lineOf, readLegHealth } from '../../failover/tables.js';
+import { mirrorLineOf, readLegHealth, withMirrorLine } from '../../failover/tables.js';
 import { KnownDevice, type NamedHost } from './known-device.js';
 import type { NodeDevices } from './node-devices.js';
 
@@ -61,7 +61,7 @@ export interface ExpectedLegs {
  * `padded`: the right legs, and something in the place of a missing one that is not needed, or fails writes.
  * `unrelated`: none of the legs is known, as when this node sees the disks through another kind of device.
  */
-export function fitOf(table: SeenTable, legs: SharedLegs): 'same' | 'padded' | 'unrelated' | 'other' {
+export function fitOf(table: SeenTable, legs: MirrorLegs): 'same' | 'padded' | 'unrelated' | 'other' {
   if (table.isGuessed) return 'other';
   const real = table.legs.filter(({ isStandIn }) => !isStandIn).map(({ identity }) => identity);
   if ([...new Set(real)].join() === keyOf(legs) && table.legs[0]?.isStandIn === false)
@@ -106,7 +106,7 @@ export class OwnTable {
     this.#devices.prepare?.();
     const device = await this.device.read();
     if (device === null) return null;
-    const line = device.lines[lineOf(device.lines, this.#uuid)] ?? '';
+    const line = mirrorLineOf(device.lines, this.#uuid);
     const numbers = legsIn(line).map((leg) => leg.device);
     const legs: SeenLeg[] = await Promise.all(
       numbers.map((number) =>
@@ -131,11 +131,10 @@ export class OwnTable {
   }
 
   /** The devices that the live table holds for these legs. Null: it has other legs, or is gone. */
-  async places(expected: ExpectedLegs, legs: SharedLegs): Promise<TablePlace[] | null> {
+  async places(expected: ExpectedLegs, legs: MirrorLegs): Promise<TablePlace[] | null> {
     const table = await this.read(expected);
     if (table === null || fitOf(table, legs) !== 'same') return null;
-    const { lines } = table.device;
-    const held = legsIn(lines[lineOf(lines, this.#uuid)] ?? '');
+    const held = legsIn(mirrorLineOf(table.device.lines, this.#uuid));
     return legs.used.map(({ identity, name }, at) => {
       const { device: deviceNumber, offsetSectors } = held[at] as TableLeg;
       return { identity, name, deviceNumber, offsetSectors, isPulled: table.legs[at]?.isPulled === true };
@@ -164,7 +163,7 @@ export class OwnTable {
       legs.map((leg) => search.look(leg.deviceNumber ?? '').catch(() => null)),
     );
     const lost = legs.filter((_, i) => present[i] === null || !'AR'.includes(letters[i] ?? 'A'));
-    const places = legsIn(device.lines[lineOf(device.lines, this.#uuid)] ?? '');
+    const places = legsIn(mirrorLineOf(device.lines, this.#uuid));
     for (const [i, { device: deviceNumber, offsetSectors }] of places.entries())
       if (letters[i] === 'R')
         void isReadable({ deviceNumber, offsetSectors }).then(
@@ -175,13 +174,13 @@ export class OwnTable {
   }
 
   /** The identities of those legs that do not {@link works | work}. */
-  async broken(legs: readonly SharedLeg[]): Promise<string[]> {
+  async broken(legs: readonly Leg[]): Promise<string[]> {
     const working = await Promise.all(legs.map((leg) => this.works(leg)));
     return legs.flatMap(({ identity }, i) => (working[i] ? [] : identity));
   }
 
   /** Whether one of these legs is here with nothing built on it. No table can lead to such a leg. */
-  async hasUnused(legs: readonly SharedLeg[]): Promise<boolean> {
+  async hasUnused(legs: readonly Leg[]): Promise<boolean> {
     for (const leg of legs)
       if ((await this.reaches(leg)) && (await this.#devices.isFree?.(this.numbers.get(leg.identity) ?? '')))
         return true;
@@ -189,7 +188,7 @@ export class OwnTable {
   }
 
   /** Whether the leg can be read and flushed. Never rejects. */
-  async works(leg: SharedLeg): Promise<boolean> {
+  async works(leg: Leg): Promise<boolean> {
     if (!(await this.reaches(leg))) return false;
     return this.#devices.search.flush(recordedOf({ used: [leg], missing: [] }, this.numbers).devices).then(
       () => true,
@@ -198,18 +197,18 @@ export class OwnTable {
   }
 
   /** Whether a leg can be added to `legs`. `mismatch`: it works, but needs a whole copy. Never rejects. */
-  async fitness(leg: SharedLeg, { used, missing }: SharedLegs): Promise<'fit' | 'mismatch' | 'away'> {
+  async fitness(leg: Leg, { used, missing }: MirrorLegs): Promise<'fit' | 'mismatch' | 'away'> {
     if (!(await this.works(leg))) {
       this.#check.forget(leg.identity);
       return 'away';
     }
     const known = missing.find(({ identity }) => identity === leg.identity);
     if (known === undefined) return 'fit';
-    const placeOf = ({ identity, offsetSectors }: SharedLeg) => ({
+    const placeOf = ({ identity, offsetSectors }: Leg) => ({
       deviceNumber: this.numbers.get(identity) ?? '',
       offsetSectors,
     });
-    const source = used[0] as SharedLeg;
+    const source = used[0] as Leg;
     // The source may have been plugged again, under another number.
     if (!(await this.reaches(source))) return 'away';
     const holdsData = await this.#check.holdsData(leg.identity, {
@@ -227,7 +226,7 @@ export class OwnTable {
   }
 
   /** Whether the leg is there, and can be read. Never rejects. */
-  async reaches(leg: SharedLeg): Promise<boolean> {
+  async reaches(leg: Leg): Promise<boolean> {
     const { identity } = leg;
     const deviceNumber = this.numbers.get(identity) ?? null;
     const probe =
@@ -261,7 +260,7 @@ export class OwnTable {
   }
 
   /** All legs must have been {@link reaches | reached}. Rejects if one has become another disk since. */
-  async load({ device, legs: held }: SeenTable, legs: SharedLegs): Promise<void> {
+  async load({ device, legs: held }: SeenTable, legs: MirrorLegs): Promise<void> {
     const { act, search } = this.#devices;
     const added = legs.used
       .map((leg) => ({ ...leg, deviceNumber: this.numbers.get(leg.identity) ?? null, sequence: null }))
@@ -283,7 +282,7 @@ export class OwnTable {
    * Removes the device while its RESUME waits. Returns what makes it anew with other legs, once RESUME was
    * answered. Null: the device is open, and stays.
    */
-  async removeDuringResume(): Promise<((legs: SharedLegs) => Promise<void>) | null> {
+  async removeDuringResume(): Promise<((legs: MirrorLegs) => Promise<void>) | null> {
     const refused = await refuseStart(
       { ask: this.#devices.ask, act: this.#devices.actAlone },
       this.#uuid,
@@ -296,16 +295,15 @@ export class OwnTable {
    * The kernel wants two legs, so a lone leg is named twice. A stand-in that fails would put each written
    * region in doubt for all nodes.
    */
-  #lines(lines: readonly string[], { used }: SharedLegs): string[] {
+  #lines(lines: readonly string[], { used }: MirrorLegs): string[] {
     const places = (used.length === 1 ? [...used, ...used] : used).map(
       ({ identity, offsetSectors }): TableLeg => ({
         device: this.numbers.get(identity) as string,
         offsetSectors,
       }),
     );
-    const own = lineOf(lines, this.#uuid);
-    return lines.map((line, i) =>
-      i === own ? withLogDevice(withLegs(line, places, true), this.#logDevice) : line,
+    return withMirrorLine(lines, this.#uuid, (line) =>
+      withLogDevice(withLegs(line, places, true), this.#logDevice),
     );
   }
 }

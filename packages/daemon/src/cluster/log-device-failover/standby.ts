@@ -5,13 +5,13 @@ import { type LogOutage, outageText } from '@dmlog/control/internal';
 import {
   isLogFailing,
   keyOf,
+  type MirrorLegs,
   NO_VOTE,
   OutageAgreement,
   type OutageStep,
   OutageVote,
   outdatedRefusal,
   recordedOf,
-  type SharedLegs,
   sharedOf,
 } from '@dmlog/legs/internal';
 import { readImageRecord } from '@dmlog/log';
@@ -207,7 +207,7 @@ export class SharedStandby {
   }
 
   /** The legs with which this node would go on. A writer's image has to name the same. */
-  #legsOf(saved: SavedLegs | null): SharedLegs | null {
+  #legsOf(saved: SavedLegs | null): MirrorLegs | null {
     const offered = [...this.#votes.values()].flatMap((vote) => vote.legs ?? []);
     const legs = this.#init.coordinator?.steadyLegs(sharedOf(saved), offered) ?? null;
     if (legs === null || this.#image.keeper === null) return legs;
@@ -238,7 +238,7 @@ export class SharedStandby {
     });
   }
 
-  #updateFile(task: OutageStep['task'], saved: SavedLegs | null, legs: SharedLegs | null): void {
+  #updateFile(task: OutageStep['task'], saved: SavedLegs | null, legs: MirrorLegs | null): void {
     const { files, host } = this.#init;
     const device = this.#device;
     if (device === null) return;

@@ -1,5 +1,5 @@
 import { type LegIo, openLegs } from '@dmlog/block-device/internal';
-import type { CopyLegs, SharedLeg } from '@dmlog/legs/internal';
+import type { CopyLegs, Leg } from '@dmlog/legs/internal';
 import { mayWriteLegs } from '../../devices/store.js';
 import { openAnyLegs, writableLegs } from '../../resync/open-legs.js';
 import type { OpenLegs } from '../../resync/running-copies.js';
@@ -25,7 +25,7 @@ export class TableLegs {
   }
 
   select({ legs, sources }: CopyLegs): OpenLegs {
-    const open = ({ identity }: SharedLeg): LegIo[] =>
+    const open = ({ identity }: Leg): LegIo[] =>
       this.#legs.filter((_, at) => this.#places[at]?.identity === identity);
     return { legs: legs.flatMap(open), sources: sources.flatMap(open) };
   }

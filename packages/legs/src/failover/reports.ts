@@ -1,35 +1,14 @@
 /**
- * What the nodes of a mirror send each other about its legs: docs/internals/failover.md. Legs are named by
- * identity.
+ * The input and output of the state machine of legs. In a cluster the nodes send them to each other:
+ * docs/internals/failover.md. Pure.
  */
 
-import type { RecordedLegs } from '@dmlog/log';
-import { LEG_IDENTITY_BYTES, RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import * as z from 'zod';
-
-const Count = z.number().int().min(0);
-export const Identity = z.string().regex(new RegExp(`^[0-9a-f]{${2 * LEG_IDENTITY_BYTES}}$`));
-
-/** A recorded leg, without what holds on one machine only. */
-const SharedLeg = z.object({
-  identity: Identity,
-  name: z.string(),
-  offsetSectors: Count,
-  staleSince: Count.nullable(),
-  isNew: z.boolean(),
-});
-export type SharedLeg = z.infer<typeof SharedLeg>;
-
-export const SharedLegs = z.object({
-  /** In the order of every node's table. The first has all data. */
-  used: z.array(SharedLeg).min(1).max(RECORD_LEGS_MAX),
-  missing: z.array(SharedLeg).max(RECORD_LEGS_MAX),
-});
-export type SharedLegs = z.infer<typeof SharedLegs>;
+import { Count, Identity, keyOf, Leg, MirrorLegs } from './legs.js';
 
 /** A change that an operator asks for. `force`: also where acknowledged writes may be lost. */
 const LegChangeRequest = z.object({
-  add: SharedLeg.nullable(),
+  add: Leg.nullable(),
   remove: Identity.nullable(),
   force: z.boolean(),
   /** This leg is to be the first, and nothing else changes. */
@@ -76,7 +55,7 @@ const Directive = z.object({
   /** The directive is valid only in the ring with this number. */
   ring: Count,
   /** As the log device has them. Null: unknown, or a leg has no identity. */
-  legs: SharedLegs.nullable(),
+  legs: MirrorLegs.nullable(),
   /** Why the legs are left to the operator. */
   off: z.string().nullable(),
   /** All nodes suspend their mirror. The writer still waits for `nodes`. */
@@ -90,35 +69,22 @@ export type Directive = z.infer<typeof Directive>;
 
 export const LegsNote = z.object({ report: Report, order: Directive.nullable() });
 
-/** Equal for legs that make the same table. */
-export const keyOf = ({ used }: SharedLegs): string => used.map(({ identity }) => identity).join();
+/** The report of a node that has seen nothing yet. */
+export const emptyReport = (key = ''): Report => ({
+  key,
+  failed: [],
+  checkedFor: [],
+  reaches: {},
+  halted: null,
+  foreign: null,
+  wish: null,
+  reorders: true,
+});
+
+/** Whether the node can reach the leg. Undefined: the node has not tried since the legs changed. */
+export const reachOf = (report: Report, legs: MirrorLegs, { identity }: Leg): boolean | undefined =>
+  report.key === keyOf(legs) ? report.reaches[identity] : undefined;
 
 /** The key of the legs that each table must have. Null: no directive prescribes any. */
 export const directiveKey = (directive: Directive | null): string | null =>
   directive?.legs == null || directive.off !== null ? null : keyOf(directive.legs);
-
-export const namesOf = (legs: readonly SharedLeg[]): string =>
-  legs.map(({ name, identity }) => name || identity).join(' and ');
-
-/** Null unless each leg has an identity of its own: nodes could not know which disk is meant. */
-export function sharedOf(record: RecordedLegs | null): SharedLegs | null {
-  if (record === null || record.inTable === 0) return null;
-  const legs = record.devices.flatMap(({ identity, name, offsetSectors, staleSince, isNew }) =>
-    identity === null ? [] : { identity, name, offsetSectors, staleSince, isNew },
-  );
-  if (new Set(legs.map(({ identity }) => identity)).size < record.devices.length) return null;
-  return { used: legs.slice(0, record.inTable), missing: legs.slice(record.inTable) };
-}
-
-/** `numbers`: `major:minor` on this machine, by identity. */
-export function recordedOf(
-  { used, missing }: SharedLegs,
-  numbers: ReadonlyMap<string, string> = new Map(),
-): RecordedLegs {
-  const devices = [...used, ...missing].map((leg) => ({
-    ...leg,
-    deviceNumber: numbers.get(leg.identity) ?? null,
-    sequence: null,
-  }));
-  return { devices, inTable: used.length, boot: null };
-}

@@ -1,58 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { legsForResync, planCopies } from '../src/cluster/copy-plan.js';
-import {
-  type AheadFacts,
-  copyOf,
-  failedToReport,
-  isFirstAhead,
-  losesFirst,
-  mayWriteAll,
-  needsLogBack,
-  planChange,
-  planDrop,
-  supportOf,
-  withFirstAhead,
-  withoutNeeded,
-} from '../src/cluster/leg-changes.js';
-import {
-  type Directive,
-  keyOf,
-  type Report,
-  recordedOf,
-  type SharedLeg,
-  type SharedLegs,
-  sharedOf,
-} from '../src/cluster/shared-legs.js';
-
-/** A capital letter is a leg with all data, a small one is stale. Missing legs follow the bar: `Ab|c`. */
-const legOf = (letter: string): SharedLeg => ({
-  identity: letter.toLowerCase(),
-  name: letter.toLowerCase(),
-  offsetSectors: 0,
-  staleSince: letter === letter.toLowerCase() ? 1 : null,
-  isNew: false,
-});
-
-function legsOf(text: string): SharedLegs {
-  const [used = '', missing = ''] = text.split('|');
-  return { used: [...used].map(legOf), missing: [...missing].map(legOf) };
-}
-
-function textOf(plan: SharedLegs | string | null): string | null {
-  if (plan === null || typeof plan === 'string') return plan;
-  const letters = (legs: SharedLeg[]) =>
-    legs.map(({ name, staleSince }) => (staleSince === null ? name.toUpperCase() : name)).join('');
-  return `${letters(plan.used)}|${letters(plan.missing)}`;
-}
-
-const reportOf = (legs: SharedLegs, failed: string, reaches: Report['reaches'] = {}): Report => ({
-  key: keyOf(legs),
-  failed: [...failed],
-  reaches,
-  halted: null,
-  foreign: null,
-  wish: null,
-});
+import { type AheadFacts, isFirstAhead, losesFirst, mayWriteAll } from '../src/cluster/first-ahead.js';
+import { failedToReport, withoutNeeded } from '../src/failover/failures.js';
+import { copyOf, needsLogBack, planChange, planDrop, supportOf } from '../src/failover/leg-changes.js';
+import { type Leg, type MirrorLegs, withFirstAhead } from '../src/failover/legs.js';
+import { recordedOf, sharedOf } from '../src/failover/record.js';
+import type { Directive, Report } from '../src/failover/reports.js';
+import { legOf, legsOf, reportOf, textOf } from './lettered-legs.js';
 
 describe('failed legs', () => {
   it.each([
@@ -171,7 +125,7 @@ describe('a wish', () => {
     ['A|b', 'c', '', 'Ac|b', 'all'],
     ['ABC', '', 'a', 'BC|', null],
   ])('for %s to add "%s" and remove "%s" gives %s, and copies %s', (text, add, remove, next, copy) => {
-    const plan = planChange(legsOf(text), wishOf(add, remove)) as SharedLegs;
+    const plan = planChange(legsOf(text), wishOf(add, remove)) as MirrorLegs;
     expect([textOf(plan), copyOf(legsOf(text), plan)]).toEqual([next, copy]);
     expect(planChange(plan, wishOf(add, remove))).toBeNull();
   });
@@ -250,7 +204,7 @@ describe('the first leg', () => {
       directive: directiveOf(text),
       reports: [{ ...reportOf(legsOf(text), failed), isAhead }],
     });
-  const names = (legs: readonly SharedLeg[] = []) => legs.map(({ name }) => name).join('');
+  const names = (legs: readonly Leg[] = []) => legs.map(({ name }) => name).join('');
 
   it.each([
     ['ABc', '', false, 'ab', true],

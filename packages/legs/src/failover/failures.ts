@@ -1,7 +1,6 @@
 /** What a node remembers of the failed legs of its table, until they are dropped. Pure. */
 
-import { failedToReport } from './leg-changes.js';
-import { keyOf, type SharedLegs } from './shared-legs.js';
+import { canSpare, has, keyOf, type Leg, type MirrorLegs } from './legs.js';
 
 /** Legs by identity. */
 export interface Failures {
@@ -19,11 +18,37 @@ export interface TableFailure {
   readonly isOfReads: boolean;
 }
 
+/**
+ * The failed legs that a node reports. If the mirror cannot spare them all, the node reports only those that
+ * were pulled: they have lost their cache, and the others may not have.
+ */
+export function failedToReport(
+  legs: MirrorLegs,
+  failed: readonly string[],
+  pulled: readonly string[],
+): readonly string[] {
+  return !canSpare(legs, failed) && pulled.length > 0 && canSpare(legs, pulled) ? pulled : failed;
+}
+
+/**
+ * A node's failed legs, less those that the mirror needs now that the legs `away` are out of reach. Only a leg that
+ * has failed nothing but reads (`unread`) is trusted again: it has lost no write. The next halt tries it.
+ */
+export function withoutNeeded(
+  legs: MirrorLegs,
+  failed: readonly string[],
+  unread: readonly string[],
+  away: readonly Leg[],
+): readonly string[] {
+  if (canSpare(legs, [...failed, ...away.map(({ identity }) => identity)])) return failed;
+  return failed.filter((identity) => !unread.includes(identity) || has(away, identity));
+}
+
 /** These legs count as failed, as far as the mirror uses them. `legs` is null before the first directive. */
 export function withOnlyFailed(
   before: Failures,
   identities: readonly string[],
-  legs: SharedLegs | null,
+  legs: MirrorLegs | null,
 ): Failures {
   const used = identities.filter((identity) => legs === null || keyOf(legs).includes(identity));
   const pulled = before.pulled.filter((identity) => used.includes(identity));
@@ -36,7 +61,7 @@ export function withFailure(
   before: Failures,
   { identities, isOfReads }: TableFailure,
   pulled: readonly string[],
-  legs: SharedLegs | null,
+  legs: MirrorLegs | null,
 ): Failures {
   const failed = [...new Set([...before.failed, ...identities])];
   const unread = isOfReads

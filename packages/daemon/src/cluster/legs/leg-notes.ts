@@ -1,0 +1,123 @@
+import { parseJson } from '@dmlog/base';
+import type { Replica } from '@dmlog/cluster';
+import { Topic } from '@dmlog/cluster/internal';
+import { type Directive, LegsNote, namesOf, type Report, without } from '@dmlog/legs/internal';
+import type { Logger } from '../../base/logging.js';
+import type { NamedHost } from './known-device.js';
+
+/** The reports and directives that the nodes of one mirror have sent each other. */
+export class LegNotes {
+  /** Null while this node has no valid directive. */
+  directive: Directive | null = null;
+  /** The last valid directive, and the last one that named legs. */
+  last: Directive | null = null;
+  lastWithLegs: Directive | null = null;
+  /** By node. */
+  readonly reports = new Map<number, Report>();
+  readonly #host: NamedHost;
+  readonly #logger: Logger;
+  /** Also of the nodes whose daemons have left. */
+  readonly #lastReports = new Map<number, Report>();
+  readonly #directives = new Map<number, Directive | null>();
+  #revision = -1;
+
+  constructor(host: NamedHost, logger: Logger) {
+    this.#host = host;
+    this.#logger = logger;
+  }
+
+  /** The group has delivered notes since the last {@link receive}. */
+  get hasNew(): boolean {
+    return this.#revision !== this.#host.replica.steering.notes.revision;
+  }
+
+  /** The last reports of all daemons that have left. */
+  get leftReports(): Report[] {
+    return [...this.#lastReports].flatMap(([nodeId, report]) => (this.reports.has(nodeId) ? [] : report));
+  }
+
+  /** Those whose kernels still have the mirror. Only they may know that a leg has lost its cache. */
+  get absentReports(): Report[] {
+    const nodeIds = [...(this.#host.replica.state?.nodes.keys() ?? [])];
+    return nodeIds.flatMap((nodeId) =>
+      this.reports.has(nodeId) ? [] : (this.#lastReports.get(nodeId) ?? []),
+    );
+  }
+
+  receive(): void {
+    const { member, operational } = this.#host.replica;
+    if (this.hasNew) this.#parse();
+    this.directive =
+      member !== null && operational ? this.#directiveOf(member.writer, member.ring.seq) : null;
+    if (this.directive === null) return;
+    logChanges(this.last, this.directive, this.#host.uuid, this.#logger);
+    this.last = this.directive;
+    if (this.directive.legs !== null) this.lastWithLegs = this.directive;
+  }
+
+  /** `order`: null unless this node is the writer. */
+  send(report: Report, order: Directive | null): void {
+    this.#host.replica.steering.notes.say(Topic.LEGS, { report, order });
+  }
+
+  #parse(): void {
+    const { notes } = this.#host.replica.steering;
+    this.#revision = notes.revision;
+    this.reports.clear();
+    this.#directives.clear();
+    for (const [nodeId, text] of notes.heard(Topic.LEGS)) {
+      const note = parseJson(LegsNote, text);
+      if (note === null) continue;
+      this.reports.set(nodeId, note.report);
+      this.#lastReports.set(nodeId, note.report);
+      this.#directives.set(nodeId, note.order);
+    }
+  }
+
+  /** A node's first note comes before it takes part. So a writer without a note will never have one. */
+  #directiveOf(writer: number, ring: number): Directive | null {
+    const directive = this.#directives.get(writer);
+    if (directive !== undefined) return directive?.ring === ring ? directive : null;
+    const off = `clusterd of node ${writer} is older, or is configured not to exchange tables`;
+    return { ring, legs: null, off, halt: null, obstacle: null, missed: 0 };
+  }
+}
+
+/** Logs what a directive changes, on every node. */
+function logChanges(
+  before: Directive | null,
+  { legs, obstacle }: Directive,
+  uuid: string,
+  logger: Logger,
+): void {
+  if (legs === null) return;
+  const dead = namesOf(without(legs.missing, before?.legs?.missing));
+  if (dead !== '')
+    logger.error(
+      { uuid, dead },
+      `LEG ${dead} IS DEAD, or out of reach for a node: all nodes go on with ${namesOf(legs.used)}. If the leg works again, it is taken back and gets what it missed; if it is dead, on one node: dmlogctl leg replace <mirror> <old> <new>`,
+    );
+  const added = namesOf(without(legs.used, before?.legs?.used ?? legs.used));
+  if (added !== '') logger.warn({ uuid, legs: added }, `all nodes use leg ${added}: it gets what it lacks`);
+  if (obstacle !== null && obstacle.why !== before?.obstacle?.why)
+    logger.error(
+      { uuid },
+      `the legs of the mirror cannot change: ${obstacle.why}. Writes that a leg fails wait`,
+    );
+}
+
+/** Why a joining node gets no state; null: it does. `directive`: the last one. */
+export function joinRefusalOf(
+  nodeId: number,
+  { image, steering: { notes } }: Replica,
+  directive: Directive | null,
+  logFails: boolean,
+): string | null {
+  if (logFails && image?.outage.isOutdated === true && !notes.heard(Topic.LOG).has(nodeId))
+    return 'the mirror goes on without its log device: upgrade this clusterd';
+  // A daemon that follows no directives would use a missing leg, and as the writer clean what the leg lacks.
+  const isDegraded =
+    directive !== null && (directive.halt !== null || (directive.legs?.missing.length ?? 0) > 0);
+  if (!isDegraded || notes.heard(Topic.LEGS).has(nodeId)) return null;
+  return 'the mirror goes on without a leg: upgrade this clusterd, and leave deadLegs and cluster.reload at their defaults';
+}

@@ -1,0 +1,36 @@
+import type { Replica } from '@dmlog/cluster';
+import { type AheadFacts, directiveKey, isFirstAhead, mayWriteAll, trustsOthers } from '@dmlog/legs/internal';
+import type { LegFollower } from './follower.js';
+
+/** `isAgreed`: all nodes go on without the log device, and have recorded that only the first leg counts. */
+type GroupView = Pick<AheadFacts, 'directive' | 'reports'> & { readonly isAgreed: boolean };
+
+/** Keeps this node's kernel from acknowledging a write that misses a leg which counts as complete. */
+export function restrictWrites(
+  replica: Replica,
+  follower: LegFollower,
+  { directive, reports, isAgreed }: GroupView,
+): AheadFacts {
+  const { state, steering, image, mirror, isReturning, parameters } = replica;
+  const { followed, report } = follower;
+  // Every daemon that serves a labelled mirror follows directives.
+  const isInherited = followed === null && (mirror === 'live' || isReturning) && parameters.labelled !== true;
+  const facts: AheadFacts = {
+    givenUp: state?.givenUp.count ?? 0,
+    work: state?.work.count ?? 0,
+    directive,
+    reports,
+    isUnsure: isInherited || image?.outage.isOutdated === true,
+    copiesByDaemon: steering.copiesByDaemon,
+  };
+  const wasAhead = report.isAhead === true;
+  report.isAhead = state === null ? wasAhead : isFirstAhead(wasAhead, facts);
+  const writesAll = !report.isAhead && mayWriteAll(facts);
+  const isUnrecorded = directive === null || (directive.off === null && trustsOthers(directive.legs));
+  steering.holdsOneLeg = isUnrecorded && !(report.isAhead && isAgreed) && !writesAll;
+  steering.failsFlush = follower.missesLeg(directiveKey(directive));
+  // A write to one leg would need no FLUSH.
+  steering.writesAllLegs = writesAll || steering.failsFlush;
+  steering.readsAnyLeg = !report.isAhead && mayWriteAll({ ...facts, copiesByDaemon: false });
+  return facts;
+}

@@ -1,0 +1,153 @@
+import { LostWritesError, mayHaveLostWrites } from '@dmlog/block-device/internal';
+import { recordOfDrop, staleInTable } from '@dmlog/legs/internal';
+import type { DiskLog, Effects, RecordedLegs } from '@dmlog/log';
+import { isComplete } from '@dmlog/log/internal';
+import type { HeldFailures } from './held-failures.js';
+import type { SurvivorCheck } from './survivor-check.js';
+import type { MirrorFailures, WatchedMirror } from './watched-mirror.js';
+
+interface Mirror extends Pick<WatchedMirror, 'recorded' | 'record' | 'labelled' | 'isLive' | 'isInSync'> {
+  readonly failover: object | null;
+  readonly survivors: SurvivorCheck | null;
+  /** The record, in which a leg that a command is about to remove still counts as complete. */
+  readonly recordWithLeaving: RecordedLegs | null;
+  /** Wakes the failover. False: none handles the failure. */
+  failed(): boolean;
+}
+
+interface FailedLegsInit {
+  readonly mirror: Mirror;
+  /** Null for a core log. */
+  readonly disk: DiskLog | null;
+  readonly held: HeldFailures;
+  /** The places in the table of legs that have failed a copy of the daemon. */
+  readonly failedCopies: () => readonly number[];
+  /**
+   * A failure has stopped this log's copies, and only an earlier daemon knew the leg. The stale legs are dropped,
+   * and their rebuild begins again when they are taken back.
+   */
+  readonly wasFoundStopped: boolean;
+  /** Runs a step of the log, and performs its effects. */
+  readonly step: (change: (effects: Effects) => void) => void;
+}
+
+/** The failures of one table's legs that no letter of the kernel shows. Legs are named by `major:minor`. */
+export class FailedLegs implements MirrorFailures {
+  unflushed: readonly string[] = [];
+  readonly #init: FailedLegsInit;
+  /** Legs that may have lost a write, and those that have only failed reads. */
+  readonly #failed: string[] = [];
+  readonly #unreadable: string[] = [];
+
+  constructor(init: FailedLegsInit) {
+    this.#init = init;
+    if (init.wasFoundStopped) this.awaitVerdict();
+  }
+
+  get all(): string[] {
+    const { mirror, failedCopies } = this.#init;
+    const devices = mirror.recorded?.devices ?? [];
+    const uncopied = failedCopies().flatMap((place) => devices[place]?.deviceNumber ?? []);
+    return [...uncopied, ...this.#failed, ...this.#unreadable, ...this.#dropped];
+  }
+
+  /** The legs that cannot count as complete when the table ends. */
+  get unsound(): string[] {
+    return [...this.all, ...this.unflushed];
+  }
+
+  /** Legs whose drop is on record and was not carried out, as when a daemon ended between the two. */
+  get #dropped(): string[] {
+    const { mirror, disk, wasFoundStopped } = this.#init;
+    const recorded = mirror.recordWithLeaving;
+    if (recorded === null || disk?.needsTable !== 'lost-writes') return [];
+    return mirror.isInSync || wasFoundStopped ? staleInTable(recorded) : [];
+  }
+
+  /** The leg has failed a write that the kernel does not show, or has lost its copy of the log. */
+  add(deviceNumber: string): void {
+    const { mirror, disk } = this.#init;
+    this.#failed.push(deviceNumber);
+    // Otherwise the next flush of a log that is in sync would record the leg as complete again.
+    if (mirror.labelled !== undefined) disk?.distrust(0, 0);
+    if (!mirror.failed() && mirror.labelled !== undefined) this.#recordAsStale();
+  }
+
+  /** The leg cannot be read, and no repair helps. */
+  addUnreadable(deviceNumber: string): void {
+    const { mirror } = this.#init;
+    // Its copy of the log may be out of reach as well.
+    if (mirror.labelled !== undefined) return this.add(deviceNumber);
+    this.#unreadable.push(deviceNumber);
+    mirror.failed();
+  }
+
+  keepUnreadable(): boolean {
+    return this.#unreadable.splice(0).length > 0;
+  }
+
+  addUnflushed(deviceNumbers: readonly string[]): void {
+    this.unflushed = [...new Set([...this.unflushed, ...deviceNumbers])];
+    this.#init.mirror.survivors?.update();
+  }
+
+  /** A leg reports lost writes once. If the daemon's own flush has met them, no letter names that leg. */
+  flushFailed(failure: Error): void {
+    const { mirror } = this.#init;
+    if (mayHaveLostWrites(failure)) this.awaitVerdict();
+    if (!(failure instanceof LostWritesError)) return;
+    if (failure.legs.length === 0) mirror.survivors?.giveUp();
+    else this.addUnflushed(failure.legs);
+    if (mirror.failover === null && mirror.labelled !== undefined) this.#recordAsStale();
+  }
+
+  /**
+   * The previous daemon may have ended before it dropped a leg that had lost its copy of the log. A table may also
+   * begin with a leg whose label cannot be read. The record then takes it for any absent leg.
+   */
+  async findUndropped(): Promise<void> {
+    const { mirror } = this.#init;
+    const { labelled, recorded } = mirror;
+    if (labelled === undefined || recorded === null) return;
+    for (const { deviceNumber, identity } of recorded.devices.slice(0, recorded.inTable)) {
+      const found = await labelled.look(deviceNumber ?? '').catch(() => null);
+      const hasFailed = found?.identity !== identity || labelled.leftLegs?.includes(identity ?? '') === true;
+      if (hasFailed && mirror.isLive) this.add(deviceNumber ?? '');
+    }
+  }
+
+  /** Keeps a labelled log from recording the failure by itself, until {@link settle}. */
+  awaitVerdict(): void {
+    const { mirror, disk } = this.#init;
+    if (disk !== null && mirror.labelled !== undefined) disk.awaitsVerdict = mirror.failover !== null;
+  }
+
+  settle(isDrop = false): void {
+    const { mirror, disk, held, step } = this.#init;
+    held.recorded(mirror.recorded);
+    if (disk?.awaitsVerdict !== true || (isDrop && this.#areAllStale)) return;
+    disk.awaitsVerdict = false;
+    if (mirror.isLive) step((effects) => disk.recordLostWrites(effects));
+  }
+
+  /** The record names each leg that may have lost writes, so the others stay complete. */
+  get #areAllStale(): boolean {
+    const { recorded, survivors } = this.#init.mirror;
+    const { unsound } = this;
+    const complete = recorded?.devices.filter(isComplete) ?? [];
+    return (
+      survivors?.areLettersReliable === true &&
+      !complete.some(({ deviceNumber }) => unsound.includes(deviceNumber ?? ''))
+    );
+  }
+
+  /** The failed legs stay in the table. The record keeps `refresh` and `up` from copying from them. */
+  #recordAsStale(): void {
+    const { mirror, disk } = this.#init;
+    const { recorded, isLive } = mirror;
+    const record = recorded && recordOfDrop(recorded, this.unsound, Math.floor(Date.now() / 1000));
+    if (record === null || !isLive) return;
+    disk?.distrust(0, 0);
+    void mirror.record(record);
+  }
+}

@@ -1,0 +1,307 @@
+import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
+import { mirrorNameOf } from '@dmlog/device-mapper/internal';
+import {
+  describes,
+  emptyReport,
+  entriesOf,
+  failedInTable,
+  identitiesAt,
+  keyOf,
+  legName,
+  legsOfRecord,
+  legsWithout,
+  type MirrorLegs,
+  missingLegs,
+  newLegState,
+  type Report,
+  type SeenLeg,
+  situationOfOne,
+  stepLegs,
+  withFirstAlone,
+  without,
+  withStaleOf,
+} from '@dmlog/legs/internal';
+import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
+import type { TableLock } from '@dmlog/mirrors/internal';
+import type { Logger } from '../base/logging.js';
+import { hidesFailures } from '../devices/mirror-events.js';
+import type { findLiveMirror } from '../devices/quick-commands.js';
+import { withDaemonLock } from '../devices/table-lock.js';
+import { AbandonedTable } from './abandoned-table.js';
+import { LegReturns, logGivenUp } from './leg-returns.js';
+import { byLabels, type LegSearch } from './leg-search.js';
+import { findUnflushable } from './probe-legs.js';
+import {
+  dropLogDevice,
+  readLegHealth,
+  reloadWithLegs,
+  waitsWithMissingLeg,
+  withLogInMemory,
+} from './tables.js';
+import type { WatchedMirror } from './watched-mirror.js';
+import { planRightFirst, withUnreadLast } from './wrong-first.js';
+
+/** The delay after a reload that failed. */
+export const RETRY_MS = 2000;
+/** The delay after a reload that collided with another one, which ends soon. */
+export const BUSY_MS = 100;
+/** A step for each phase of a change, and one for each leg that fails its test. */
+const STEPS_MAX = 3 + RECORD_LEGS_MAX;
+
+/** The delay until the next attempt, or null if none is needed. */
+export type RetryMs = number | null;
+
+export interface ChangerParts {
+  readonly run: Dmsetup;
+  readonly search: LegSearch;
+  readonly lock: TableLock;
+  /** Finds the mirror's device sooner than a list of all tables does. */
+  readonly findLive?: typeof findLiveMirror | undefined;
+  readonly logger: Logger;
+}
+
+/** What can change while a change of legs is under way. */
+export interface Suspicion {
+  /** The log of the live table. */
+  readonly mirror: WatchedMirror;
+  /** A leg may have failed since the last check. */
+  isSuspect: boolean;
+  /** When the suspicion began. */
+  readonly suspectSince: number;
+  /** Called if all legs seem to work after all. */
+  onNoFailure: (() => void) | null;
+}
+
+/** Tests the legs that `next` keeps. Resolves with the identities of those that fail, or with null to give up. */
+type HaltTest = (next: MirrorLegs) => Promise<string[] | null>;
+
+/**
+ * Runs the state machine of legs for one local mirror, as a group of one, and gives the mirror the table that it
+ * chooses. A halt needs no suspend here: the kernel holds a failed write until the next table.
+ */
+export class LegChanger {
+  /** A failure is on record, and the reload without that leg is under way. The caller resets it. */
+  isDropping = false;
+  /** The operator was told that no leg can be dropped. The caller resets it for each table. */
+  isStuck = false;
+  readonly abandoned = new AbandonedTable();
+  readonly #parts: ChangerParts;
+  readonly #watch: Suspicion;
+  readonly #returns: LegReturns;
+  #state = newLegState();
+
+  constructor(parts: ChangerParts, watch: Suspicion) {
+    const { labelled, uuid } = watch.mirror;
+    this.#parts = parts;
+    this.#watch = watch;
+    this.#returns = new LegReturns(byLabels(parts.search, labelled), parts.logger, uuid);
+  }
+
+  /** Replaces a table that has the wrong leg first. */
+  async reorder(): Promise<RetryMs> {
+    const { run, search } = this.#parts;
+    const { mirror } = this.#watch;
+    const reload = mirror.isLive ? await planRightFirst(run, search, mirror) : null;
+    const device = reload && (await this.abandoned.deviceOf(run, mirror.uuid, true));
+    if (reload === null || device === null) return null;
+    return (await this.#withLock(mirror, () => reload(device))) ? null : BUSY_MS;
+  }
+
+  /** Drops the legs that have failed, or a failed log device. */
+  async dropFailed(): Promise<RetryMs> {
+    const { run, findLive } = this.#parts;
+    const watch = this.#watch;
+    const { mirror } = watch;
+    const { recorded, uuid } = mirror;
+    if (!mirror.isLive || recorded === null) return null;
+    const below = mirror.logDevice ?? recorded.devices[0]?.deviceNumber ?? '';
+    const device = (await findLive?.(run, uuid, below)) ?? (await this.abandoned.deviceOf(run, uuid, true));
+    if (device === null) return null;
+    const seen = await readLegHealth(run, device, uuid);
+    const failed = identitiesAt(recorded, await this.#findFailed(mirror, recorded, seen));
+    const report = { ...reportOf(recorded), failed };
+    const testSource: HaltTest = (next) => this.#testSource(recorded, next);
+    const next = failed.length === 0 ? null : await this.#decide(mirror, recorded, report, testSource);
+    // Another table has come meanwhile.
+    if (watch.mirror !== mirror) return null;
+    const { onNoFailure } = watch;
+    watch.onNoFailure = null;
+    if (next !== null) return this.#drop(mirror, device, mirror.recorded ?? recorded, next);
+    mirror.failures.settle();
+    if (!watch.isSuspect) mirror.lettersRead?.(seen.some(({ health }) => health === 'D'));
+    if (failed.length === 0) return this.#keepLegs(mirror, device, seen, onNoFailure);
+    const dead = legsOfRecord(recorded).used.filter(({ identity }) => report.failed.includes(identity));
+    this.#logStuck(device, entriesOf(recorded, dead), dead.length < seen.length);
+    // The survivor may work again, as the kernel has seen no failure of it. So may a leg that has only failed reads.
+    return report.failed.length > failed.length || mirror.failures.keepUnreadable() ? RETRY_MS : null;
+  }
+
+  /** Searches for missing legs, and takes back those that are due. */
+  async takeBack(): Promise<RetryMs> {
+    const { run, logger } = this.#parts;
+    const watch = this.#watch;
+    const { mirror } = watch;
+    const { recorded, uuid } = mirror;
+    if (!mirror.isLive || recorded === null) return null;
+    if (await this.#mayHaveAbandoned(recorded)) await this.abandoned.deviceOf(run, uuid, false);
+    if (missingLegs(recorded).length === 0) return null;
+    const found = await this.#returns.find(mirror, recorded);
+    const reaches = Object.fromEntries([...found.keys()].map((identity) => [identity, true]));
+    const report = { ...reportOf(recorded), reaches };
+    const next = await this.#decide(mirror, recorded, report, () => this.#testTable(recorded));
+    const device = next && (await this.abandoned.deviceOf(run, uuid, false));
+    if (next === null || device === null || watch.isSuspect || watch.mirror !== mirror) return null;
+    const legs = next.used.flatMap((leg) => found.get(leg.identity) ?? entriesOf(recorded, [leg]));
+    const back = legs.slice(recorded.inTable);
+    const reload = async () =>
+      !watch.isSuspect && reloadWithLegs(run, device, uuid, legs, () => this.#returns.verify(back));
+    if (!(await this.#withLock(mirror, reload))) return watch.isSuspect ? null : RETRY_MS;
+    const name = mirrorNameOf(device.name);
+    logger.warn(
+      { uuid, mirror: name, legs: namesOf(back) },
+      `leg ${namesOf(back)} of ${name} is back: it gets what was written without it`,
+    );
+    return null;
+  }
+
+  /** `major:minor` of the legs that have failed. Each source is used only if those before it name none. */
+  async #findFailed(
+    mirror: WatchedMirror,
+    recorded: RecordedLegs,
+    seen: readonly SeenLeg[],
+  ): Promise<readonly string[]> {
+    if (!describes(recorded, seen)) return [];
+    const named = [...failedInTable(seen, mirror.isInSync), ...mirror.failures.all];
+    if (identitiesAt(recorded, named).length > 0) return named;
+    const unflushable = (await findUnflushable(recorded, this.#parts.search.flush)) ?? [];
+    if (unflushable.length > 0) return unflushable;
+    // Such a leg works again, but may have lost its cache. It must serve no read, and be no source.
+    const { unflushed } = mirror.failures;
+    return legsWithout(mirror.recorded ?? recorded, unflushed, 0) === null ? [] : unflushed;
+  }
+
+  /** Steps a new state machine until it has chosen the next legs. Null: the legs stay. */
+  async #decide(
+    mirror: WatchedMirror,
+    recorded: RecordedLegs,
+    report: Report,
+    test: HaltTest,
+  ): Promise<MirrorLegs | null> {
+    this.#state = newLegState(this.#state.flaps);
+    for (let step = 0; step < STEPS_MAX; step++) {
+      this.#step(legsOfRecord(mirror.recorded ?? recorded), report);
+      const { change } = this.#state;
+      if (change === null) return null;
+      if (change.phase === 'recording') return change.next;
+      if (change.phase !== 'halting') continue;
+      const failed = await test(change.next);
+      if (failed === null) return null;
+      report.failed = [...report.failed, ...failed];
+      if (failed.length === 0) report.halted = change.id;
+    }
+    return null;
+  }
+
+  /** The caller records a drop. The log of the next table records an added leg. */
+  #step(legs: MirrorLegs, report: Report): void {
+    const time = { nowMs: performance.now(), seconds: Math.floor(Date.now() / 1000) };
+    const { state, effects } = stepLegs(this.#state, situationOfOne(legs, report, time));
+    this.#state = state;
+    for (const effect of effects)
+      if (effect.kind === 'give-up') logGivenUp(effect, this.#watch.mirror.uuid, this.#parts.logger);
+  }
+
+  /** Rule: the survivor proves that it works. */
+  async #testSource(recorded: RecordedLegs, { used }: MirrorLegs): Promise<string[]> {
+    const [source] = entriesOf(recorded, used);
+    const fails = source !== undefined && (await this.#parts.search.fails?.(source)) === true;
+    return fails ? used.slice(0, 1).map(({ identity }) => identity) : [];
+  }
+
+  /** The next table copies from its first leg, and calls all others stale. That leg may have died unseen. */
+  async #testTable(recorded: RecordedLegs): Promise<[] | null> {
+    const failed = await findUnflushable(recorded, this.#parts.search.flush);
+    if (failed?.length === 0) return [];
+    if (failed !== null) this.#watch.isSuspect = true;
+    return null;
+  }
+
+  async #drop(
+    mirror: WatchedMirror,
+    found: LiveDevice,
+    recorded: RecordedLegs,
+    next: MirrorLegs,
+  ): Promise<RetryMs> {
+    const { run, logger } = this.#parts;
+    const { uuid } = mirror;
+    const planned = withStaleOf(recorded, next);
+    const record = hidesFailures(found.lines)
+      ? withFirstAlone(planned, Math.floor(Date.now() / 1000))
+      : planned;
+    // The next start must know of the dead leg. So record it before a write is acknowledged without the leg.
+    if (!(await mirror.record(record))) return RETRY_MS;
+    mirror.failures.settle(true);
+    this.isDropping = true;
+    const device = mirror.hasDroppedLog === true ? withLogInMemory(found, uuid) : found;
+    const legs = entriesOf(recorded, next.used);
+    if (!(await this.#withLock(mirror, () => reloadWithLegs(run, device, uuid, legs)))) return BUSY_MS;
+    this.#step(next, emptyReport());
+    const gone = without(legsOfRecord(recorded).used, next.used);
+    this.#returns.forget(gone);
+    const [name, dead] = [mirrorNameOf(found.name), namesOf(entriesOf(recorded, gone))];
+    logger.error(
+      { uuid, mirror: name, dead, afterMs: Math.round(performance.now() - this.#watch.suspectSince) },
+      `LEG ${dead} IS DEAD: ${name} goes on with ${namesOf(legs)}${legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${name} <old> <new>`,
+    );
+    return null;
+  }
+
+  /** No leg has failed. The table is reloaded all the same after a failed read, or if the log device has failed. */
+  async #keepLegs(
+    mirror: WatchedMirror,
+    device: LiveDevice,
+    seen: readonly SeenLeg[],
+    onNoFailure: (() => void) | null,
+  ): Promise<RetryMs> {
+    const { run, search } = this.#parts;
+    const legs = await withUnreadLast(search, mirror, seen);
+    if (legs === null) onNoFailure?.();
+    if (legs === null && mirror.hasDroppedLog !== true) return null;
+    const reload = () =>
+      legs === null ? dropLogDevice(run, device, mirror) : reloadWithLegs(run, device, mirror.uuid, legs);
+    return (await this.#withLock(mirror, reload)) ? null : BUSY_MS;
+  }
+
+  #logStuck(device: LiveDevice, dead: readonly RecordedLeg[], isAnyAlive: boolean): void {
+    if (this.isStuck) return;
+    this.isStuck = true;
+    const name = mirrorNameOf(device.name);
+    this.#parts.logger.error(
+      { uuid: this.#watch.mirror.uuid, mirror: name },
+      `LEG ${namesOf(dead)} IS DEAD, and no other leg has all data: writes to ${name} ${isAnyAlive ? 'wait' : 'fail'}. Repair it, then: dmlogctl recover ${name}`,
+    );
+  }
+
+  /**
+   * An earlier daemon's load can end after this daemon has checked. The inactive table would hide a leg that
+   * it holds.
+   */
+  async #mayHaveAbandoned(recorded: RecordedLegs): Promise<boolean> {
+    const { run, search } = this.#parts;
+    const { uuid, hasWaitingTable } = this.#watch.mirror;
+    if (missingLegs(recorded).length === 0) return this.abandoned.isPending;
+    if (!this.abandoned.isRuledOut) return true;
+    return hasWaitingTable === true && waitsWithMissingLeg(run, uuid, recorded, search.look);
+  }
+
+  /** Runs `reload` under the table lock. False: it was not done, or the mirror has another table by then. */
+  #withLock(mirror: WatchedMirror, reload: () => Promise<boolean>): Promise<boolean> {
+    const { lock, logger } = this.#parts;
+    return withDaemonLock(lock, logger, mirror.uuid, async () => mirror.isLive && reload());
+  }
+}
+
+const reportOf = (recorded: RecordedLegs): Report => emptyReport(keyOf(legsOfRecord(recorded)));
+
+const namesOf = (legs: readonly RecordedLeg[]): string => legs.map(legName).join(' and ');

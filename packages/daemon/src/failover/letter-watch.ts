@@ -1,0 +1,116 @@
+import { withTimeout } from '@dmlog/base';
+import type { DiskLog } from '@dmlog/log';
+import { isCopying } from '@dmlog/log/internal';
+import { isSyncEventDue } from '../devices/mirror-events.js';
+import { findEvents, mapperControl } from '../devices/store.js';
+import { EVENT_CHECK_MS_MAX, EventPoll, type Polled } from './event-poll.js';
+import type { WatchedMirror } from './watched-mirror.js';
+
+interface LetterWatchInit {
+  readonly mirror: Polled & Pick<WatchedMirror, 'uuid' | 'recorded' | 'isInSync' | 'memory'>;
+  /** Null for a core log. */
+  readonly disk: DiskLog | null;
+  /** The kernel must not forget a failed leg before the next table, even if the leg cannot be dropped. */
+  readonly keepsLetters: boolean;
+  /** The table was in use before this process, which has not read its letters. */
+  readonly isInherited: boolean;
+  /** Without failover the letters are never read. */
+  readonly hasFailover: () => boolean;
+  /** See `DeviceIoInit`. */
+  readonly checkHotWrites?: (() => Promise<void> | undefined) | undefined;
+}
+
+/** Knows whether the kernel's health letters of one table may show a failure that the daemon has to act on. */
+export class LetterWatch {
+  readonly #init: LetterWatchInit;
+  readonly #events: EventPoll;
+  /** The letters may show a failure that this process has not seen. */
+  #areDue: boolean;
+  /** With `keepsLetters`: the letters have shown a failed write or flush. */
+  #hasDead = false;
+  /** Resolves when the mirror's events were first checked. Null: that check is not under way. */
+  #starting: Promise<void> | null = null;
+
+  constructor(init: LetterWatchInit) {
+    this.#init = init;
+    this.#events = new EventPoll(init.mirror);
+    this.#areDue = init.isInherited;
+  }
+
+  /** An event has shown a failure, and the letters were not read since. */
+  get hasFailedEvent(): boolean {
+    return this.#events.hasFailed;
+  }
+
+  get showsFailure(): boolean {
+    return this.#events.hasFailed || this.#hasDead;
+  }
+
+  get mayShowFailure(): boolean {
+    return this.showsFailure || this.#areDue;
+  }
+
+  /** Resolves when {@link mayShowFailure} is up to date, or after a short time. Null: events are not watched. */
+  check(): Promise<unknown> | null {
+    if (this.#areDue && this.#starting !== null) return withTimeout(this.#starting, EVENT_CHECK_MS_MAX);
+    return this.#events.isPolling ? this.#events.checkNow() : null;
+  }
+
+  /** A leg of a table with several legs has failed, and the letters will be read. */
+  expect(): void {
+    this.#areDue ||= this.#init.keepsLetters;
+  }
+
+  /** See `WatchedMirror.lettersRead`. */
+  read(hasDead: boolean): void {
+    this.#areDue = false;
+    this.#hasDead ||= hasDead && this.#init.keepsLetters;
+    this.#events.hasFailed = false;
+  }
+
+  /**
+   * Begins to poll the mirror's events.
+   *
+   * @param below resolves with a device that the mirror holds, or with null if it has no leg to lose.
+   */
+  start(below: Promise<string | null>): void {
+    this.#starting = this.#start(below).finally(() => {
+      this.#starting = null;
+    });
+  }
+
+  /** Like {@link start}, for a mirror that is known only by its name. */
+  startByName(name: string): void {
+    const mapper = mapperControl();
+    if (mapper !== null) void this.#events.start(async () => () => mapper.device(name));
+  }
+
+  close(): void {
+    this.#events.close();
+  }
+
+  async #start(findBelow: Promise<string | null>): Promise<void> {
+    const { mirror, disk, keepsLetters, hasFailover, checkHotWrites } = this.#init;
+    const below = await findBelow;
+    if (below === null) {
+      this.#areDue = false;
+      return;
+    }
+    const { recorded } = mirror;
+    const notes = disk?.notes;
+    // The previous daemon may have withheld the full count. An event that looks like its result is a failure then.
+    const isAmbiguous =
+      this.#areDue && keepsLetters && mirror.isInSync && notes !== undefined && isSyncEventDue(notes);
+    await this.#events.start(() => findEvents(mirror.uuid, below), notes);
+    // The read device may be the only one to show which leg has failed.
+    if (disk?.awaitsVerdict === true) await checkHotWrites?.()?.catch(() => {});
+    // A leg may have failed before the first check. A disk log has counted events since its RESUME, but the
+    // previous daemon may have ended between a failure and the next table.
+    const hasLostWrites = disk?.needsTable === 'lost-writes';
+    const isLeftOver = hasLostWrites || (recorded !== null && isCopying(recorded) && mirror.isInSync);
+    if (!mirror.isLive) return;
+    const isSuspect = mirror.memory != null || isLeftOver || isAmbiguous || this.#events.hasFailed;
+    this.#areDue &&= hasFailover() ? isSuspect : hasLostWrites;
+    if (isSuspect) mirror.failed();
+  }
+}

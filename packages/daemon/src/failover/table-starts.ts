@@ -1,0 +1,160 @@
+import { retry } from '@dmlog/base';
+import { subjectOf } from '@dmlog/block-device/internal';
+import { isLvmUuid, mapperUuidOf, mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { planStart, staleInTable } from '@dmlog/legs/internal';
+import { type DiskLog, type RecordedLegs, readImageRecord, type SyncMode } from '@dmlog/log';
+import { type ImageDoubt, type ImageSubject, isCopying, wholeLegs } from '@dmlog/log/internal';
+import type { Logger } from '../base/logging.js';
+import { type DmsetupPair, stopStart } from './block-stale-start.js';
+import { survivorsOfDrop } from './held-table.js';
+import type { LegSearch } from './leg-search.js';
+import { doubtDeadFirst } from './probe-legs.js';
+import { surveyTable } from './tables.js';
+import type { WatchedMirror } from './watched-mirror.js';
+
+interface TableStartsInit {
+  /** Both must work while a mirror is being resumed. */
+  readonly dmsetup: DmsetupPair;
+  readonly search: LegSearch;
+  /** Has the failover watch the table, or replace it. */
+  readonly resumed: (mirror: WatchedMirror) => void;
+  readonly isClosed: () => boolean;
+  readonly logger: Logger;
+}
+
+/** Lets the table of a local mirror begin only with a complete leg first. For a core log it also records the legs. */
+export class TableStarts {
+  readonly #init: TableStartsInit;
+
+  constructor(init: TableStartsInit) {
+    this.#init = init;
+  }
+
+  /** Judges a disk log's table at its first RESUME. Resolves with the doubt that its log gets; never rejects. */
+  async judge(
+    mirror: WatchedMirror,
+    disk: DiskLog,
+    subject: ImageSubject,
+    { isRead, isReload }: { readonly isRead: boolean; readonly isReload: boolean },
+  ): Promise<ImageDoubt | null> {
+    const { doubt, devices = [] } = subject;
+    if (disk.hasLostState) {
+      // This table may have begun long ago, and is replaced instead of removed.
+      if (doubt?.rightFirst !== undefined) this.#demote(mirror, doubt);
+    } else if (doubt?.rightFirst !== undefined) await this.refuse(mirror, doubt);
+    else if (isRead && isReload && survivorsOfDrop(devices, readImageRecord(disk.image), mirror.labelled))
+      mirror.facts.recordHeld(false);
+    else if (doubt === null && isRead && !subject.renewal && disk.parameters.syncMode === 'default') {
+      // A refused log stores no mark, so the kernel must hold its writes.
+      const dead = subject.hidesFailures === true ? null : await doubtDeadFirst(disk.legs, subject);
+      if (dead !== null) this.#demote(mirror, dead);
+      return dead;
+    }
+    return doubt;
+  }
+
+  /**
+   * Discovers the legs of a mirror with a core log, and whether the mirror may begin with them. Resolves when
+   * RESUME may be answered; never rejects.
+   *
+   * @param start how the table begins. Null: it was in use before this process.
+   */
+  async learn(mirror: WatchedMirror, start: SyncMode | null = null): Promise<void> {
+    const { memory, uuid } = mirror;
+    const isWhole = mirror.isInSync || mirror.facts.wasWhole;
+    const isJudged = start === null && mirror.facts.hasWrongFirst && !mirror.facts.isHeld;
+    if (memory == null || memory.legs !== null || isJudged || this.#init.isClosed()) return;
+    try {
+      const found = await surveyTable(this.#init.dmsetup.ask, uuid, this.#init.search.look);
+      if (found === null || isLvmUuid(await mapperUuidOf(this.#init.dmsetup.ask, found.name))) return;
+      if (start === null && mirror.facts.isHeld) {
+        // A table is held only if all its legs are complete. The next table has to know that.
+        mirror.facts.inherited ??= completeLegsOf(subjectOf(found.legs, memory.saved));
+        return;
+      }
+      mirror.facts.inherited = mirror.previousLegs ?? null;
+      const before = memory.saved ?? mirror.previousLegs ?? null;
+      // The previous daemon may have died between RESUME and its record.
+      const recordsResync = start !== null || !(isWhole || mirror.beginsInSync === true);
+      const subject = { ...subjectOf(found.legs, before), recordsResync };
+      memory.identify(mirrorNameOf(found.name), subject.devices);
+      const { saved } = memory;
+      const plan = planStart(start === 'sync' || saved?.stamp !== undefined ? null : saved, subject, isWhole);
+      if (plan.kind === 'refuse' || plan.legs.inTable === 1) mirror.withholdResync?.();
+      if (plan.kind === 'refuse') return await this.refuse(mirror, plan.doubt);
+      const dead = start === 'default' ? await doubtDeadFirst(mirror.previousLegs ?? null, subject) : null;
+      if (dead !== null) return this.#demote(mirror, dead);
+      await retry(
+        () => memory.record(plan.legs),
+        () => mirror.isLive,
+      );
+      mirror.acknowledgesFailed = found.legs.some(({ holdsWrites }) => holdsWrites === false);
+      this.#init.resumed(mirror);
+      // A leg that became stale after its table was whole is being dropped. A table without it may be on its way.
+      const dropped = mirror.facts.wasWhole && start === null ? staleInTable(plan.legs) : [];
+      for (const deviceNumber of dropped) mirror.failures.add(deviceNumber);
+      if (mirror.isInSync && dropped.length === 0) this.synced(mirror);
+    } catch (error) {
+      this.#init.logger.warn(
+        { uuid, err: error },
+        'the legs of a mirror cannot be probed: it does not go on by itself when one dies',
+      );
+    }
+  }
+
+  /** Call it when a mirror with a core log has come into sync. */
+  synced(mirror: WatchedMirror): void {
+    const legs = mirror.recorded;
+    if (this.#init.isClosed() || legs === null || !mirror.isLive) return;
+    if (!isCopying(legs)) return mirror.facts.recordWhole();
+    // Copied data may still be in a volatile cache.
+    this.#init.search.flush(legs.devices.slice(0, legs.inTable)).then(
+      async () => {
+        const isUnchanged = mirror.recorded === legs && mirror.memory?.isWriting !== true;
+        if (!mirror.isLive || !mirror.isInSync || !isUnchanged) return;
+        mirror.facts.recordWhole();
+        await mirror.record(wholeLegs(legs));
+      },
+      (error: unknown) =>
+        this.#init.logger.debug({ uuid: mirror.uuid, err: error }, 'legs cannot be flushed'),
+    );
+  }
+
+  /**
+   * The mirror is being resumed, and its first leg lacks acknowledged data. Resolves when RESUME may be
+   * answered; never rejects.
+   */
+  async refuse(mirror: WatchedMirror, doubt: ImageDoubt): Promise<void> {
+    const { reason: why, rightFirst = null } = doubt;
+    mirror.facts.recordWrongFirst(doubt);
+    const isRemoved = await stopStart(
+      this.#init.dmsetup,
+      this.#init.logger,
+      {
+        uuid: mirror.uuid,
+        why,
+        rightFirst,
+        waits: mirror.facts.isFirstStale,
+        isLabelled: mirror.labelled !== undefined,
+      },
+      true,
+    );
+    if (!isRemoved && mirror.facts.hasWrongFirst) this.#init.resumed(mirror);
+  }
+
+  /** The mirror is being resumed, and its first leg is dead. */
+  #demote(mirror: WatchedMirror, doubt: ImageDoubt): void {
+    this.#init.logger.warn(
+      { uuid: mirror.uuid },
+      `${doubt.reason}: ${doubt.rightFirst === undefined ? 'writes wait until one works' : 'the mirror gets a table with another leg first'}`,
+    );
+    mirror.facts.recordWrongFirst(doubt);
+    this.#init.resumed(mirror);
+  }
+}
+
+const completeLegsOf = ({ devices, boot }: ReturnType<typeof subjectOf>): RecordedLegs => ({
+  devices: devices.map((leg) => ({ ...leg, staleSince: null, isNew: false })),
+  inTable: devices.length,
+  boot,
+});

@@ -1,0 +1,79 @@
+/** A local mirror as a group of one. Its daemon knows legs by their device numbers. Pure. */
+
+import type { LegHealth } from '@dmlog/device-mapper';
+import type { RecordedLegs } from '@dmlog/log';
+import { withDropped } from './leg-changes.js';
+import { type MirrorLegs, withFirstAhead } from './legs.js';
+import { identitiesAt, legsOfRecord, withStaleOf } from './record.js';
+import type { Report } from './reports.js';
+import type { Situation } from './situation.js';
+
+/** A leg of the live table. */
+export interface SeenLeg {
+  readonly deviceNumber: string;
+  readonly health: LegHealth;
+}
+
+/**
+ * The situation of a machine that has these legs on stable media. Nothing has to become dirty for an added leg: the
+ * log of the next table finds what the leg lacks.
+ */
+export const situationOfOne = (
+  legs: MirrorLegs,
+  report: Report,
+  time: Pick<Situation, 'nowMs' | 'seconds'>,
+): Situation => ({
+  record: { legs, state: 'durable', isQuiet: true, hasFailed: false },
+  nodes: [{ nodeId: 0, isAbsent: false, hasMarks: false }],
+  reports: new Map([[0, report]]),
+  ownReport: report,
+  absentReports: [],
+  unfenced: [],
+  isFirstAhead: false,
+  areLackingDirty: true,
+  term: '0',
+  graceMs: 0,
+  ...time,
+});
+
+/**
+ * `major:minor` of the legs that the letters show as failed.
+ *
+ * @param isInSync all regions are in sync. Otherwise the kernel also holds writes after a failed read
+ *   (dm-raid1.c, do_writes).
+ */
+export function failedInTable(seen: readonly SeenLeg[], isInSync: boolean): string[] {
+  return seen.flatMap(({ deviceNumber, health }) =>
+    health === 'A' || (health === 'R' && isInSync) ? [] : deviceNumber,
+  );
+}
+
+/**
+ * The legs after a drop of those with these device numbers. Null: the table has none of them, or no complete leg
+ * would be left.
+ *
+ * @param now seconds since 1970.
+ */
+export function legsWithout(record: RecordedLegs, failed: readonly string[], now: number): MirrorLegs | null {
+  const legs = legsOfRecord(record);
+  const identities = identitiesAt(record, failed);
+  const dead = legs.used.filter(({ identity }) => identities.includes(identity));
+  return dead.length === 0 ? null : withDropped(legs, dead, now);
+}
+
+/** The record for {@link legsWithout}, where a failure must be on record and no reload can follow now. */
+export function recordOfDrop(
+  record: RecordedLegs,
+  failed: readonly string[],
+  now: number,
+): RecordedLegs | null {
+  const next = legsWithout(record, failed, now);
+  return next && withStaleOf(record, next);
+}
+
+/**
+ * The record for a kernel that may write the first leg alone, and acknowledge that. Without `handle_errors` it
+ * does so until the reload, in each region that a leg has failed.
+ */
+export const withFirstAlone = (record: RecordedLegs, now: number): RecordedLegs =>
+  withStaleOf(record, withFirstAhead(legsOfRecord(record), now));

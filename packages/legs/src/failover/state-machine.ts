@@ -1,0 +1,244 @@
+/**
+ * Decides when the legs of a mirror change, and to which: for a cluster, and for one machine as a group of one
+ * (docs/internals/failover.md). Pure.
+ *
+ * A change has up to three phases:
+ * 1. `halting`: each node stops using the legs as they are, and tests those that are to stay;
+ * 2. `dirtying`: what an added leg lacks becomes dirty;
+ * 3. `recording`: the next legs go on record. Then each node gives its mirror a table with them.
+ *
+ * The state may be lost at any moment, because the next one starts from the record.
+ */
+
+import { isComplete } from '@dmlog/log/internal';
+import { type FlapState, LEG_PROBE_MS, legFailed, legSeen, NO_FLAPS } from './flap-backoff.js';
+import { copyOf, dueToDrop, needsLogBack, planDrop, planRequested, supportOf } from './leg-changes.js';
+import {
+  has,
+  identitiesOf,
+  isCopying,
+  keyOf,
+  type Leg,
+  type MirrorLegs,
+  withAllCopied,
+  withFirstAhead,
+  withLegsBack,
+} from './legs.js';
+import type { Directive, Report } from './reports.js';
+import { blockerOf, foreignOf, type RecordFacts, type Situation, withoutLogOf } from './situation.js';
+
+/** The mirror stays suspended this long at most for a node that does not suspend it. */
+export const HALT_MS_MAX = 60_000;
+/** After such a timeout the mirror runs this long before the next attempt. */
+export const PAUSE_MS = 30_000;
+
+type Change = { readonly id: string; readonly next: MirrorLegs } & (
+  | { readonly phase: 'halting'; readonly nodes: number[]; readonly untilMs: number }
+  | { readonly phase: 'dirtying' | 'recording' }
+);
+
+export interface LegState {
+  /** The legs that all tables must have. Null: some leg has no identity. Undefined: the record was not read yet. */
+  readonly legs: MirrorLegs | null | undefined;
+  /** The legs of the last `record` effect. */
+  readonly toRecord: MirrorLegs | null;
+  readonly change: Change | null;
+  readonly obstacle: Directive['obstacle'];
+  /** By identity. */
+  readonly flaps: ReadonlyMap<string, FlapState>;
+  readonly halts: number;
+  readonly haltNotBeforeMs: number;
+  readonly retryLogAtMs: number;
+}
+
+/** Effects are performed in their order. */
+export type LegEffect =
+  /** Put these legs on record. */
+  | { readonly kind: 'record'; readonly legs: MirrorLegs }
+  /** Make durably dirty what an added leg lacks. */
+  | { readonly kind: 'dirty'; readonly regions: 'all' | 'missed' }
+  /** Have the next write give a copy of the log to each leg that takes it. */
+  | { readonly kind: 'retry-log' }
+  /** Tell the operator that this leg is present again, and has failed too often. */
+  | { readonly kind: 'give-up'; readonly leg: Leg; readonly failures: number };
+
+export interface LegStep {
+  readonly state: LegState;
+  readonly effects: readonly LegEffect[];
+}
+
+/** A step in the making. */
+type Draft = { -readonly [Field in keyof LegState]: LegState[Field] } & { readonly effects: LegEffect[] };
+
+const stepOf = ({ effects, ...state }: Draft): LegStep => ({ state, effects });
+
+/** `flaps`: those of an earlier state. Nothing else outlives it. */
+export const newLegState = (flaps: LegState['flaps'] = new Map()): LegState => ({
+  legs: undefined,
+  toRecord: null,
+  change: null,
+  obstacle: null,
+  flaps,
+  halts: 0,
+  haltNotBeforeMs: 0,
+  retryLogAtMs: 0,
+});
+
+/** Call it whenever the situation has changed, and each second while a leg is missing or a change under way. */
+export function stepLegs(state: LegState, now: Situation): LegStep {
+  const draft: Draft = { ...state, effects: [] };
+  readRecord(draft, now);
+  if (draft.legs != null) advance(draft, draft.legs, now);
+  return stepOf(draft);
+}
+
+/** All regions were in sync on the legs of this key, and those were flushed since. */
+export function stepCopied(state: LegState, key: string, record: RecordFacts): LegStep {
+  const draft: Draft = { ...state, effects: [] };
+  const { legs, change } = state;
+  if (legs != null && keyOf(legs) === key && change === null && record.state === 'durable')
+    putOnRecord(draft, withAllCopied(legs));
+  return stepOf(draft);
+}
+
+/** What the nodes have to do. Null: that is not known yet. */
+export function directiveOf(
+  { legs, change, obstacle }: LegState,
+  now: Situation,
+): Pick<Directive, 'legs' | 'off' | 'halt' | 'obstacle'> | null {
+  if (legs === undefined) return null;
+  const halt = change && { id: change.id, nodes: change.phase === 'halting' ? change.nodes : [] };
+  if (halt !== null || (legs !== null && legs.missing.length > 0)) return { legs, off: null, halt, obstacle };
+  const off = legs === null ? 'the log device does not name each leg by an identity' : foreignOf(now);
+  return { legs, off, halt, obstacle };
+}
+
+/**
+ * The legs, if the next record calls them complete and the directive does not yet. The device may have it at any
+ * moment, also after a failed write. So the nodes receive it first, and write no leg alone.
+ */
+export function completedLegs({ legs, change, toRecord }: LegState, record: RecordFacts): MirrorLegs | null {
+  if (legs == null || !isCopying(legs) || change !== null || record.state === 'unread') return null;
+  const next = record.state === 'to-change' ? toRecord : record.legs;
+  return next !== null && keyOf(next) === keyOf(legs) && !isCopying(next) ? next : null;
+}
+
+function readRecord(draft: Draft, { record, nowMs }: Situation): void {
+  if (record.state === 'durable') {
+    for (const { identity } of record.legs?.missing ?? [])
+      if (has(draft.legs?.used ?? [], identity))
+        setFlaps(draft, identity, legFailed(flapsOf(draft, identity), nowMs));
+    draft.legs = record.legs;
+  } else if (record.substitute !== undefined) draft.legs ??= record.substitute;
+  draft.legs = completedLegs(draft, record) ?? draft.legs;
+}
+
+function advance(draft: Draft, recorded: MirrorLegs, now: Situation): void {
+  const { change } = draft;
+  const isDurable = now.record.state === 'durable';
+  if (change?.phase === 'dirtying') {
+    if (!mayCommit(draft, now) || !now.areLackingDirty) return;
+    // That write may have shown a dead leg, which the change was to rely on.
+    const failed = dueToDrop(recorded, [now.ownReport, ...now.reports.values()]);
+    const lost = [...identitiesOf(failed), ...withoutLogOf(recorded, now.record)];
+    if (!lost.some((identity) => has(change.next.used, identity))) return commit(draft, change);
+  }
+  if (change?.phase === 'recording') {
+    if (!isDurable) return;
+    draft.change = null;
+  }
+  const legs = now.isFirstAhead ? withFirstAhead(recorded, now.seconds) : recorded;
+  const next = plan(draft, legs, now);
+  // A halt does not put this off: kernels write until they have followed it.
+  if (isDurable && legs !== recorded) putOnRecord(draft, legs);
+  if (next === null) draft.change = null;
+  else halt(draft, legs, next, now);
+}
+
+/** The legs to change to, if that can be done now. A drop comes before a request, and that before a return. */
+function plan(draft: Draft, legs: MirrorLegs, now: Situation): MirrorLegs | null {
+  const reports = now.nodes.flatMap(({ nodeId }) => now.reports.get(nodeId) ?? []);
+  const withoutLog = withoutLogOf(legs, now.record);
+  const drop = planDrop(legs, reports, now.seconds, withoutLog);
+  const blocker = blockerOf(now, draft.haltNotBeforeMs);
+  const isDue = drop !== null || dueToDrop(legs, now.absentReports).length > 0;
+  if (typeof drop === 'string') draft.obstacle = { why: drop, isLasting: true };
+  else draft.obstacle = isDue || reports.some(({ wish }) => wish !== null) ? blocker : null;
+  if (blocker !== null) return null;
+  if (needsLogBack(legs, reports, withoutLog)) retryLog(draft, legs, now);
+  if (drop !== null && typeof drop !== 'string') return drop;
+  const next = planRequested(legs, reports);
+  // Only a leg with a current copy of the log can give one to the others (rule: a copy leaves by an epoch).
+  const keepsLog = next?.used.some((leg) => isComplete(leg) && !withoutLog.includes(leg.identity)) === true;
+  return keepsLog ? next : planReturn(draft, legs, reports, now);
+}
+
+function planReturn(
+  draft: Draft,
+  legs: MirrorLegs,
+  reports: readonly Report[],
+  { nowMs, graceMs }: Situation,
+): MirrorLegs | null {
+  const back = legs.missing.filter((leg) => {
+    const support = supportOf(legs, leg, reports);
+    const before = flapsOf(draft, leg.identity);
+    const { next, verdict } = legSeen(before, support !== 'few', nowMs);
+    setFlaps(draft, leg.identity, next);
+    if (verdict === 'given-up' && before.thereSince === null)
+      draft.effects.push({ kind: 'give-up', leg, failures: next.failedAt.length });
+    return verdict === 'take' && (support === 'all' || nowMs - (next.thereSince ?? nowMs) >= graceMs);
+  });
+  return back.length === 0 ? null : withLegsBack(legs, back);
+}
+
+function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation): void {
+  const { reports, nowMs } = now;
+  const { change } = draft;
+  const nodes = now.nodes.map(({ nodeId }) => nodeId);
+  if (change?.phase !== 'halting' || nodes.some((nodeId) => !change.nodes.includes(nodeId))) {
+    const id = `${now.term}.${++draft.halts}`;
+    draft.change = { phase: 'halting', id, next, nodes, untilMs: nowMs + HALT_MS_MAX };
+    return;
+  }
+  const { id } = change;
+  const regions = copyOf(legs, next, [...reports.values()]);
+  // A mark would keep its region from being doubted.
+  const isQuiesced = now.nodes.every(
+    ({ nodeId, hasMarks }) => reports.get(nodeId)?.halted === id && (regions === null || !hasMarks),
+  );
+  if (isQuiesced && mayCommit(draft, now)) {
+    if (regions === null) return commit(draft, { id, next });
+    draft.effects.push({ kind: 'dirty', regions });
+    draft.change = { phase: 'dirtying', id, next };
+  } else if (nowMs >= change.untilMs) {
+    draft.change = null;
+    draft.haltNotBeforeMs = nowMs + PAUSE_MS;
+  } else draft.change = { ...change, next };
+}
+
+function retryLog(draft: Draft, legs: MirrorLegs, now: Situation): void {
+  if (now.nowMs < draft.retryLogAtMs || !mayCommit(draft, now)) return;
+  draft.retryLogAtMs = now.nowMs + LEG_PROBE_MS;
+  draft.effects.push({ kind: 'retry-log' });
+  putOnRecord(draft, legs);
+}
+
+/** No write of the record is under way, and this step has asked for none. */
+const mayCommit = ({ effects }: Draft, { record }: Situation): boolean =>
+  record.state === 'durable' && record.isQuiet && !effects.some(({ kind }) => kind === 'record');
+
+function commit(draft: Draft, { id, next }: Pick<Change, 'id' | 'next'>): void {
+  draft.change = { phase: 'recording', id, next };
+  putOnRecord(draft, next);
+}
+
+function putOnRecord(draft: Draft, legs: MirrorLegs): void {
+  draft.toRecord = legs;
+  draft.effects.push({ kind: 'record', legs });
+}
+
+const flapsOf = ({ flaps }: Draft, identity: string): FlapState => flaps.get(identity) ?? NO_FLAPS;
+
+function setFlaps(draft: Draft, identity: string, flaps: FlapState): void {
+  draft.flaps = new Map(draft.flaps).set(identity, flaps);
+}

@@ -1,0 +1,167 @@
+import { describe, expect, it } from 'vitest';
+import { RETURNS_MAX } from '../src/failover/flap-backoff.js';
+import { keyOf } from '../src/failover/legs.js';
+import { situationOfOne } from '../src/failover/one-machine.js';
+import { emptyReport, type Report } from '../src/failover/reports.js';
+import type { RecordFacts, Situation } from '../src/failover/situation.js';
+import { directiveOf, HALT_MS_MAX, newLegState, PAUSE_MS, stepLegs } from '../src/failover/state-machine.js';
+import { legsOf, textOf } from './lettered-legs.js';
+
+/** A group whose nodes do only what a test tells them. */
+class Group {
+  state = newLegState();
+  nowMs = 0;
+  facts: Partial<Situation> = {};
+  record: RecordFacts;
+  readonly reports: Report[];
+
+  constructor(legs: string, nodes: number) {
+    this.record = { legs: legsOf(legs), state: 'durable', isQuiet: true, hasFailed: false };
+    this.reports = Array.from({ length: nodes }, () => emptyReport(keyOf(legsOf(legs))));
+  }
+
+  get #situation(): Situation {
+    return {
+      ...situationOfOne(legsOf('A'), this.node(0), { nowMs: this.nowMs, seconds: 100 }),
+      record: this.record,
+      nodes: this.reports.map((_, nodeId) => ({ nodeId, isAbsent: false, hasMarks: false })),
+      reports: new Map(this.reports.entries()),
+      ...this.facts,
+    };
+  }
+
+  get directive() {
+    return directiveOf(this.state, this.#situation);
+  }
+
+  node(nodeId: number): Report {
+    return this.reports[nodeId] as Report;
+  }
+
+  /** Returns the effects as text. */
+  step(): string[] {
+    const { state, effects } = stepLegs(this.state, this.#situation);
+    this.state = state;
+    if (effects.some(({ kind }) => kind === 'record')) this.record = { ...this.record, state: 'to-change' };
+    return effects.map((effect) => {
+      if (effect.kind === 'record') return `record ${textOf(effect.legs)}`;
+      return effect.kind === 'dirty' ? `dirty ${effect.regions}` : effect.kind;
+    });
+  }
+
+  halt(reports = this.reports): void {
+    for (const report of reports) report.halted = this.directive?.halt?.id ?? null;
+  }
+
+  /** The record reaches the device, and each node follows it. */
+  write(): void {
+    const legs = this.state.toRecord ?? legsOf('');
+    this.record = { ...this.record, legs, state: 'durable' };
+    for (const report of this.reports) Object.assign(report, emptyReport(keyOf(legs)));
+  }
+
+  /** Plays one change to its end, and returns its effects. */
+  change(): string[] {
+    const effects = this.step();
+    if (this.directive?.halt === null) return effects;
+    this.halt();
+    effects.push(...this.step(), ...this.step());
+    this.write();
+    return [...effects, ...this.step()];
+  }
+
+  allReach(identity: string): void {
+    for (const report of this.reports) report.reaches[identity] = true;
+  }
+}
+
+describe.each([1, 3])('a group of %i', (nodes) => {
+  it('drops a failed leg after all nodes have halted, and goes on when that is on record', () => {
+    const group = new Group('AB', nodes);
+    group.node(nodes - 1).failed = ['a'];
+    expect(group.step()).toEqual([]);
+    group.halt(group.reports.slice(1));
+    expect(group.step()).toEqual([]);
+    group.halt();
+    expect(group.step()).toEqual(['record B|a']);
+    group.step();
+    expect(group.directive).toMatchObject({ legs: legsOf('AB'), halt: { nodes: [] } });
+    group.write();
+    group.step();
+    expect([textOf(group.directive?.legs ?? null), group.directive?.halt]).toEqual(['B|a', null]);
+  });
+
+  it('makes no leg stale if the survivor fails during the halt', () => {
+    const group = new Group('AB', nodes);
+    group.node(0).failed = ['a'];
+    group.step();
+    for (const report of group.reports) report.reaches = { b: false };
+    group.halt();
+    expect(group.step()).toEqual([]);
+    expect(group.directive).toMatchObject({ halt: null, obstacle: { isLasting: true } });
+  });
+
+  it('records a returned leg only after what it lacks is dirty', () => {
+    const group = new Group('B|a', nodes);
+    group.facts = { areLackingDirty: false };
+    group.allReach('a');
+    group.step();
+    group.halt();
+    expect([group.step(), group.step()]).toEqual([['dirty missed'], []]);
+    group.facts = {};
+    expect(group.step()).toEqual(['record Ba|']);
+  });
+
+  it('gives up a leg that keeps failing, and says so once', () => {
+    const group = new Group('AB', nodes);
+    const returns: string[][] = [];
+    for (let failure = 0; failure < RETURNS_MAX; failure++) {
+      group.node(0).failed = ['b'];
+      expect(group.change()).toEqual(['record A|b']);
+      group.allReach('b');
+      const atOnce = group.change();
+      group.nowMs += 3_600_000;
+      returns.push([...atOnce, 'an hour', ...group.change()]);
+    }
+    const back = ['dirty missed', 'record Ab|'];
+    expect(returns).toEqual([
+      [...back, 'an hour'],
+      ['an hour', ...back],
+      ['an hour', ...back],
+      ['give-up', 'an hour'],
+    ]);
+  });
+});
+
+it('cancels a halt that a node does not follow, and pauses before the next', () => {
+  const group = new Group('AB', 2);
+  group.node(0).failed = ['a'];
+  const haltAfter = (ms: number): string | undefined => {
+    group.nowMs += ms;
+    group.step();
+    group.halt([group.node(0)]);
+    return group.directive?.halt?.id;
+  };
+  expect([0, HALT_MS_MAX - 1, 1, PAUSE_MS - 1, 1].map(haltAfter)).toEqual([
+    '0.1',
+    '0.1',
+    undefined,
+    undefined,
+    '0.2',
+  ]);
+});
+
+it('drops no leg while a lost node is unfenced', () => {
+  const group = new Group('AB', 2);
+  group.node(0).failed = ['a'];
+  group.facts = { unfenced: [7] };
+  expect([group.change(), group.directive?.obstacle?.why]).toEqual([[], 'node 7 is not fenced']);
+});
+
+it('leaves the state that it was given unchanged', () => {
+  const group = new Group('AB', 1);
+  const before = group.state;
+  group.node(0).failed = ['a'];
+  group.change();
+  expect([before, group.state.flaps.size]).toEqual([newLegState(), 1]);
+});
