@@ -1,6 +1,6 @@
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { loadAddon } from '@dmlog/config/load-addon';
 import { ConnectorError } from './errors.js';
 
 /** A socket inside the addon. Opaque. */
@@ -88,27 +88,5 @@ export function loadBinding(root?: string): ConnectorBinding {
     own ??= loadBinding(dirname(dirname(fileURLToPath(import.meta.url))));
     return own;
   }
-  if (process.platform !== 'linux') {
-    throw new ConnectorError(
-      'ERR_CONNECTOR_BINDING',
-      `the kernel connector is Linux only, not ${process.platform}`,
-    );
-  }
-  const require = createRequire(import.meta.url);
-  const candidates = [
-    join(root, 'prebuilds', `linux-${process.arch}`, ADDON),
-    join(root, 'build', 'Release', ADDON),
-  ];
-  const failures: string[] = [];
-  for (const path of candidates) {
-    try {
-      return require(path) as ConnectorBinding;
-    } catch (cause) {
-      failures.push(cause instanceof Error ? (cause.message.split('\n')[0] as string) : String(cause));
-    }
-  }
-  throw new ConnectorError(
-    'ERR_CONNECTOR_BINDING',
-    `no addon for linux-${process.arch}: ${failures.join('; ')}. Build it: node ${join(root, 'native', 'build.mjs')}`,
-  );
+  return loadAddon(ADDON, [root], (message) => new ConnectorError('ERR_CONNECTOR_BINDING', message));
 }

@@ -1,6 +1,6 @@
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { loadAddon } from '@dmlog/config/load-addon';
 import { CpgError } from './errors.js';
 
 /** A member inside the addon. Opaque. */
@@ -100,24 +100,5 @@ export function loadBinding(root?: string): CpgBinding {
     own ??= loadBinding(dirname(dirname(fileURLToPath(import.meta.url))));
     return own;
   }
-  if (process.platform !== 'linux') {
-    throw new CpgError('ERR_CPG_BINDING', `corosync is Linux only here, not ${process.platform}`);
-  }
-  const require = createRequire(import.meta.url);
-  const candidates = [
-    join(root, 'prebuilds', `linux-${process.arch}`, ADDON),
-    join(root, 'build', 'Release', ADDON),
-  ];
-  const failures: string[] = [];
-  for (const path of candidates) {
-    try {
-      return require(path) as CpgBinding;
-    } catch (cause) {
-      failures.push(cause instanceof Error ? (cause.message.split('\n')[0] as string) : String(cause));
-    }
-  }
-  throw new CpgError(
-    'ERR_CPG_BINDING',
-    `no addon for linux-${process.arch}: ${failures.join('; ')}. Build it: node ${join(root, 'native', 'build.mjs')}`,
-  );
+  return loadAddon(ADDON, [root], (message) => new CpgError('ERR_CPG_BINDING', message));
 }

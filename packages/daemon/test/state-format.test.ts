@@ -149,7 +149,7 @@ describe('the addon that maps files', () => {
     const empty = mkdtempSync(join(tmpdir(), 'dmlog-'));
     try {
       expect(() => loadMappingBinding(empty)).toThrow(
-        /no addon for linux-.*build it: node native\/build.mjs/,
+        /no addon for linux-.*Build it: node .*native\/build.mjs/,
       );
     } finally {
       rmSync(empty, { recursive: true });

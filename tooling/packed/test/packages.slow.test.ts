@@ -131,10 +131,10 @@ describe.each(Object.entries(tarballs))('%s, packed', (name, tarball) => {
         .filter((file) => file.endsWith(suffix))
         .map((file) => JSON.parse(readFileSync(join(installed, 'dist', file), 'utf8')));
       for (const { sourcesContent } of maps) expect(sourcesContent).toBeUndefined();
-      // The others are shims of the bundler.
+      // The others are shims of the bundler, and the loader of addons.
       const own = maps
         .flatMap(({ sources }) => sources as string[])
-        .filter((source) => !source.includes('/node_modules/'));
+        .filter((source) => !source.includes('/node_modules/') && !source.endsWith('/load-addon.ts'));
       expect(own.length).toBeGreaterThan(0);
       for (const source of own) expect(existsSync(join(installed, 'dist', source)), source).toBe(true);
     }

@@ -1,7 +1,6 @@
-import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { errorText } from '@dmlog/base';
+import { loadAddon } from '@dmlog/config/load-addon';
 
 /** Memory that outlives the process: see native/dmlog_mapping.c. */
 export interface MappingBinding {
@@ -29,29 +28,12 @@ let own: Addon | undefined;
  * @throws Error that says what was tried.
  */
 export function loadMappingBinding(root?: string): Addon {
-  if (root !== undefined) return findAddon([root]);
+  if (root !== undefined) return loadAddon(ADDON, [root], Error);
   if (own === undefined) {
     const here = dirname(fileURLToPath(import.meta.url));
-    own = findAddon([dirname(here), dirname(dirname(here))]);
+    own = loadAddon<Addon>(ADDON, [dirname(here), dirname(dirname(here))], Error);
   }
   return own;
-}
-
-function findAddon(roots: readonly string[]): Addon {
-  const require = createRequire(import.meta.url);
-  const target = `linux-${process.arch}`;
-  const failures: string[] = [];
-  for (const candidate of roots.flatMap((base) => [
-    join(base, 'prebuilds', target, ADDON),
-    join(base, 'build', 'Release', ADDON),
-  ])) {
-    try {
-      return require(candidate) as Addon;
-    } catch (cause) {
-      failures.push(errorText(cause).split('\n')[0] as string);
-    }
-  }
-  throw new Error(`no addon for ${target}: ${failures.join('; ')}; build it: node native/build.mjs`);
 }
 
 /** Runs one ioctl on the thread pool, and calls `done` with 0 or a positive errno. */
