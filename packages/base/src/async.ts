@@ -66,6 +66,8 @@ export function timeoutsByKey(
 }
 
 const POLL_MS = 1;
+/** For a probe that costs a request or a process. */
+const SLOW_POLL_MS = 200;
 
 /** Waits for a condition, `milliseconds` at most. Returns whether it holds. */
 export async function waitUntil(
@@ -79,6 +81,30 @@ export async function waitUntil(
     await sleep(pollMs);
   }
   return true;
+}
+
+/**
+ * Calls `probe` until it has a result. Undefined: it had none when the time was over, or `signal` aborted.
+ */
+export async function pollFor<T>(
+  probe: () => Promise<T | undefined> | T | undefined,
+  milliseconds: number,
+  { pollMs = SLOW_POLL_MS, signal }: { readonly pollMs?: number; readonly signal?: AbortSignal } = {},
+): Promise<T | undefined> {
+  for (const end = performance.now() + milliseconds; ; await sleep(pollMs, signal && { signal })) {
+    const result = await probe();
+    if (result !== undefined || performance.now() >= end || signal?.aborted === true) return result;
+  }
+}
+
+/** Returns a function that runs tasks one at a time, in their order. A task that fails stops no other. */
+export function serialQueue(): <T>(task: () => Promise<T>) => Promise<T> {
+  let last: Promise<unknown> = Promise.resolve();
+  return (task) => {
+    const result = last.then(task);
+    last = result.catch(() => {});
+    return result;
+  };
 }
 
 const RETRY_MS = 2000;

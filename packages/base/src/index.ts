@@ -5,7 +5,17 @@
  * @packageDocumentation
  */
 
-export { forEachLimited, monotonicMs, retry, sleep, timeoutsByKey, waitUntil, withTimeout } from './async.js';
+export {
+  forEachLimited,
+  monotonicMs,
+  pollFor,
+  retry,
+  serialQueue,
+  sleep,
+  timeoutsByKey,
+  waitUntil,
+  withTimeout,
+} from './async.js';
 export { errorText, isOwnFault, plainErrorText, systemCode } from './errors.js';
 export { linkOf, namesIn, removeFile, textIn, writeWhole } from './files.js';
 export { BYTES_MAX_DEFAULT, type FileLimit, FileLimitError, readLimitedFile } from './limited-file.js';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { timeoutsByKey } from '../src/index.js';
+import { pollFor, serialQueue, sleep, timeoutsByKey } from '../src/index.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -23,4 +23,27 @@ it('begins no call for a key until all its overdue calls have ended', async () =
   }
   expect(answer).not.toHaveBeenCalled();
   expect(await inTime('a', answer)).toBe('answer');
+});
+
+it.each([
+  ['a result', 3, null, [null, 3]],
+  ['the end of the time', 99, null, [undefined, 6]],
+  ['an abort', 99, 250, [undefined, 3]],
+])('polls until %s', async (_, readyAt, abortMs, expected) => {
+  const abort = new AbortController();
+  if (abortMs !== null) setTimeout(() => abort.abort(), abortMs);
+  let polls = 0;
+  const result = pollFor(() => (++polls === readyAt ? null : undefined), 1000, { signal: abort.signal });
+  await vi.runAllTimersAsync();
+  expect([await result, polls]).toEqual(expected);
+});
+
+it('runs queued tasks in their order, also after one has failed', async () => {
+  const enqueue = serialQueue();
+  const ended: string[] = [];
+  const failing = enqueue(() => sleep(100).then(() => Promise.reject(new Error('first'))));
+  void failing.catch((error: Error) => ended.push(error.message));
+  void enqueue(() => sleep(1).then(() => ended.push('second')));
+  await vi.runAllTimersAsync();
+  expect(ended).toEqual(['first', 'second']);
 });

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
-import { runOnThread } from '@dmlog/base';
+import { runOnThread, serialQueue } from '@dmlog/base';
 import { loadBinding } from '@dmlog/connector';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { withoutUdevWait } from '@dmlog/device-mapper/internal';
@@ -29,7 +29,7 @@ export class DmsetupShell {
   readonly #endMarker = `end-${randomUUID()}`;
   #shell: Shell | null = null;
   #answer: Answer | null = null;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #enqueue = serialQueue();
   readonly #lockPath: string | null;
   /** The shell and its commands inherit it, so the lock lasts until the last of them has ended. */
   #lock: number | null = null;
@@ -80,11 +80,7 @@ export class DmsetupShell {
       (stream as unknown as { unref?: () => void }).unref?.();
   }
 
-  readonly run: Dmsetup = (args, input = '') => {
-    const answer = this.#last.then(() => this.#execute(args, input));
-    this.#last = answer.catch(() => undefined);
-    return answer;
-  };
+  readonly run: Dmsetup = (args, input = '') => this.#enqueue(() => this.#execute(args, input));
 
   close(): void {
     this.#shell?.stdin.end();

@@ -3,6 +3,7 @@
  * state file while a leg is stale, and for ever once its log device has failed.
  */
 
+import { serialQueue } from '@dmlog/base';
 import type { RecordedLegs } from '@dmlog/log';
 import { findSavedLegs, type MirrorKey, matchLegs, type SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
@@ -24,7 +25,7 @@ export class LegsDirectory {
   readonly #files: StateFiles<SavedLegs>;
   readonly #logger: Logger;
   #all: Map<string, SavedLegs>;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #enqueue = serialQueue();
 
   constructor(path: string, logger: Logger) {
     this.#files = new StateFiles(path, SAVED_LEGS, logger);
@@ -47,12 +48,10 @@ export class LegsDirectory {
 
   /** Changes a mirror's state file, after all earlier changes. False: the mirror must not be written yet. */
   change(of: MirrorKey, next: (before: SavedLegs | null) => SavedLegs): Promise<boolean> {
-    const done = this.#last.then(() => {
+    return this.#enqueue(() => {
       const before = findSavedLegs(this.all, of);
       return this.#keep(before, next(before));
     });
-    this.#last = done;
-    return done;
   }
 
   async #keep(before: SavedLegs | null, saved: SavedLegs): Promise<boolean> {

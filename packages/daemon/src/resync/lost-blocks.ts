@@ -2,7 +2,7 @@
  * The blocks that a copy has skipped because no complete leg could read them. A file in `<stateDir>/lost` lists them
  * for each mirror, until they are written again.
  */
-import { errorText, SECTOR_BYTES } from '@dmlog/base';
+import { errorText, SECTOR_BYTES, serialQueue } from '@dmlog/base';
 import { alignedBuffer } from '@dmlog/block-device';
 import {
   BLOCK_BYTES,
@@ -44,7 +44,7 @@ export class LostBlocks {
   readonly #logger: Logger;
   readonly #open: typeof openLegs;
   readonly #all = new Map<string, readonly LostBlock[]>();
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #enqueue = serialQueue();
 
   constructor(stateDir: string, logger: Logger, open = openLegs) {
     this.#files = stateSubdirectory(stateDir, 'lost', { schema: LostFile, damaged: DAMAGED }, logger);
@@ -115,12 +115,10 @@ export class LostBlocks {
   }
 
   #change(uuid: string, change: (blocks: readonly LostBlock[]) => LostBlock[]): Promise<void> {
-    const done = this.#last.then(async () => {
+    return this.#enqueue(async () => {
       const [name, blocks] = [stateFileNameOf(uuid), change(this.#blocksOf(uuid))];
       await (blocks.length === 0 ? this.#files.remove(name) : this.#files.write(name, { uuid, blocks }));
       this.#all.set(uuid, blocks);
     });
-    this.#last = done.catch(() => {});
-    return done;
   }
 }

@@ -1,4 +1,4 @@
-import { SECTOR_BYTES } from '@dmlog/base';
+import { SECTOR_BYTES, serialQueue } from '@dmlog/base';
 import { alignedBuffer } from '@dmlog/block-device';
 import { BLOCK_BYTES, copyRange, type LegIo, type openLegs } from '@dmlog/block-device/internal';
 import type { LogParameters } from '@dmlog/log';
@@ -20,7 +20,7 @@ export class StaleCopies {
   readonly #init: StaleCopiesInit;
   readonly #underWay = new Map<number, Promise<void>>();
   #buffer: Uint8Array | null = null;
-  #last: Promise<void> = Promise.resolve();
+  readonly #enqueue = serialQueue();
 
   constructor(init: StaleCopiesInit) {
     this.#init = init;
@@ -34,12 +34,11 @@ export class StaleCopies {
   copy(region: number): Promise<void> {
     const known = this.#underWay.get(region);
     if (known !== undefined) return known;
-    this.#last = this.#last
-      .then(() => this.#copy(region))
+    const copied = this.#enqueue(() => this.#copy(region))
       .catch(() => {})
       .finally(() => this.#underWay.delete(region));
-    this.#underWay.set(region, this.#last);
-    return this.#last;
+    this.#underWay.set(region, copied);
+    return copied;
   }
 
   async #copy(region: number): Promise<void> {

@@ -1,6 +1,6 @@
 /** How a clustered mirror starts: with the legs that its log device names, as on all other nodes. */
 
-import { errorText, sleep } from '@dmlog/base';
+import { errorText, pollFor } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection, DaemonStatus, LogStatus } from '@dmlog/control';
 import { knowsRegions } from '@dmlog/control/internal';
@@ -17,7 +17,6 @@ import { recordOn } from './known-legs.js';
 import type { MirrorDevices } from './mirror-checks.js';
 
 const JOINED_MS_MAX = 60_000;
-const POLL_MS = 200;
 
 /** Whether all nodes can identify each recorded leg. */
 export const namesEachLeg = (record: ImageRecord | null): record is ImageRecord =>
@@ -184,10 +183,6 @@ async function awaitLog(
   { signal }: MirrorEnvironment,
   isDue: (log: LogStatus) => boolean,
 ): Promise<LogStatus | null> {
-  for (const until = performance.now() + JOINED_MS_MAX; performance.now() < until && !signal.aborted; ) {
-    const log = (await ask())?.status.logs.find((one) => one.uuid === uuid && isDue(one));
-    if (log !== undefined) return log;
-    await sleep(POLL_MS, { signal });
-  }
-  return null;
+  const find = async () => (await ask())?.status.logs.find((one) => one.uuid === uuid && isDue(one));
+  return (await pollFor(find, JOINED_MS_MAX, { signal })) ?? null;
 }

@@ -1,6 +1,6 @@
 /** Adds and removes the log devices of a live bare mirror. The daemon that writes the log gives them their copies. */
 
-import { sleep } from '@dmlog/base';
+import { pollFor } from '@dmlog/base';
 import type { Connection } from '@dmlog/control';
 import {
   exchangeTable,
@@ -40,7 +40,6 @@ import { deviceBusy } from './attach.js';
 
 /** The daemons poll every two seconds. A disk that has to spin up takes longer. */
 const TAKEN_MS_MAX = 40_000;
-const POLL_MS = 200;
 
 export interface LiveLog {
   readonly name: string;
@@ -227,11 +226,11 @@ async function until(
   isDone: (copies: CopySet, held: readonly string[]) => boolean,
 ): Promise<void> {
   const { signal } = environment;
-  for (const end = performance.now() + TAKEN_MS_MAX; performance.now() < end && !signal.aborted; ) {
+  const probe = async (): Promise<true | undefined> => {
     const { id, numbers } = (await liveAnchor(name, environment)) ?? { id: '', numbers: [] };
-    if (isDone(new CopySet(id, await readCopies(id, numbers)), numbers)) return;
-    await sleep(POLL_MS, { signal });
-  }
+    return isDone(new CopySet(id, await readCopies(id, numbers)), numbers) || undefined;
+  };
+  if (await pollFor(probe, TAKEN_MS_MAX, { signal })) return;
   throw new CommandFailure(ExitCode.NOT_DONE, `${name}: ${otherwise}. It keeps trying: see dmlogctl status`);
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from 'node:fs';
-import { sleep, textIn } from '@dmlog/base';
+import { pollFor, textIn } from '@dmlog/base';
 import {
   isDeviceAbsent,
   type LiveDevice,
@@ -40,7 +40,6 @@ export const SLOW_READS = 'read a page at a time, many times slower than from a 
 const ROLES: readonly InnerRole[] = ['routes', 'reads', 'writes'];
 /** The removal of a mirror waits for its log to be written, and its growth for its writes. */
 const WAIT_MS_MAX = 60_000;
-const POLL_MS = 20;
 
 /** Runs dmsetup, or prints what it would run. */
 export interface Builder {
@@ -154,8 +153,9 @@ export async function waitFor(
   late: string,
   { signal }: MirrorEnvironment,
 ): Promise<void> {
-  for (const untilMs = performance.now() + WAIT_MS_MAX; !(await isDone()); await sleep(POLL_MS, { signal }))
-    if (performance.now() >= untilMs || signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, late);
+  const probe = async () => (await isDone()) || undefined;
+  if (!(await pollFor(probe, WAIT_MS_MAX, { pollMs: 20, signal })))
+    throw new CommandFailure(ExitCode.NOT_DONE, late);
 }
 
 /**

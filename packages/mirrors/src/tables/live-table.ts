@@ -1,6 +1,6 @@
 /** Asks device-mapper about one device. Only its "no such device" means that the device is absent. */
 
-import { namesIn, sleep, textIn } from '@dmlog/base';
+import { namesIn, pollFor, textIn } from '@dmlog/base';
 import {
   isDeviceAbsent,
   type LiveDevice,
@@ -85,18 +85,14 @@ export async function mirrorLinesOf(name: string, mapper: Mapper): Promise<strin
 
 /** The daemon makes a mirror again within this time, if it has refused the legs of its table. */
 const REMADE_MS_MAX = 5000;
-const POLL_MS = 200;
 
 /** Whether the mirror has a live table, now or once the daemon has made it again. */
 export async function comesUp(
   name: string,
   mapper: Mapper & Pick<MirrorEnvironment, 'signal'>,
 ): Promise<boolean> {
-  for (let waited = 0; waited <= REMADE_MS_MAX; waited += POLL_MS) {
-    if (hasMirror((await linesOf(name, mapper)) ?? [])) return true;
-    await sleep(POLL_MS, { signal: mapper.signal });
-  }
-  return false;
+  const probe = async () => hasMirror((await linesOf(name, mapper)) ?? []) || undefined;
+  return (await pollFor(probe, REMADE_MS_MAX, { signal: mapper.signal })) === true;
 }
 
 /** Whether there is a mirror of this name. @throws CommandFailure if another device has the name. */

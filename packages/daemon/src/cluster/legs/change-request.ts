@@ -1,12 +1,10 @@
-import { errorText, sleep } from '@dmlog/base';
+import { errorText, pollFor } from '@dmlog/base';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import { type LegChangeRequest, planChange, reachOf } from '@dmlog/legs/internal';
 import type { LegSearch } from '../../failover/leg-search.js';
 import type { SharedLegChange } from '../../requests/served.js';
 import type { LegCoordinator } from './leg-coordinator.js';
 import type { NodeDevices } from './node-devices.js';
-
-const POLL_MS = 50;
 
 export interface ChangeCoordinator
   extends Pick<LegCoordinator, 'directive' | 'reports' | 'reaches' | 'requestChange'> {
@@ -43,13 +41,10 @@ export async function changeSharedLegs(
   if (dead !== null) return `leg ${dead} would be the source of the copy, and cannot be read`;
   if ([...coordinator.reports.values()].some((report) => report.wish !== null))
     return 'another change is under way';
-  const untilMs = performance.now() + LEG_CHANGE_MS_MAX;
   try {
-    for (coordinator.requestChange(request); performance.now() < untilMs; ) {
-      const outcome = outcomeOf(coordinator, request);
-      if (outcome !== undefined) return outcome;
-      await sleep(POLL_MS);
-    }
+    coordinator.requestChange(request);
+    const outcome = await pollFor(() => outcomeOf(coordinator, request), LEG_CHANGE_MS_MAX, { pollMs: 50 });
+    if (outcome !== undefined) return outcome;
     return (
       coordinator.directive?.obstacle?.why ??
       'the nodes did not agree in time; dmlogctl status shows the legs'

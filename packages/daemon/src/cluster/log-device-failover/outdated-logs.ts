@@ -3,6 +3,7 @@
  * whose `failedLog.device` is the identity of the log device, or empty.
  */
 
+import { serialQueue } from '@dmlog/base';
 import { findSavedLegs, type MirrorKey, type SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import { SAVED_LEGS, type StateFiles, stateFileNameOf, stateSubdirectory } from '../../failover/state-dir.js';
@@ -14,7 +15,7 @@ const leftName = (device: string): string => `${LEFT}${device}.json`;
 export class OutdatedLogs {
   readonly #files: StateFiles<SavedLegs>;
   #read: Map<string, SavedLegs> | null = null;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #enqueue = serialQueue();
 
   constructor(stateDir: string, logger: Logger) {
     this.#files = stateSubdirectory(stateDir, 'cluster', SAVED_LEGS, logger);
@@ -51,24 +52,18 @@ export class OutdatedLogs {
 
   /** A mirror uses this log device again. */
   reuse(device: string): Promise<void> {
-    return this.#inTurn(() => this.#remove(leftName(device)));
+    return this.#enqueue(() => this.#remove(leftName(device)));
   }
 
   /** Puts `next` in the place of `before`, for a mirror whose log is on `device`. Durable when it resolves. */
   replace(before: SavedLegs | null, next: SavedLegs | null, device: string): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       const old = before?.failedLog?.device ?? '';
       if (before !== null && old !== '' && device !== '' && old !== device)
         await this.#write(leftName(old), before);
       if (next !== null) await this.#write(stateFileNameOf(next.uuid), next);
       if (before !== null && before.uuid !== next?.uuid) await this.#remove(stateFileNameOf(before.uuid));
     });
-  }
-
-  #inTurn(change: () => Promise<void>): Promise<void> {
-    const done = this.#last.then(change);
-    this.#last = done.catch(() => {});
-    return done;
   }
 
   async #write(name: string, saved: SavedLegs): Promise<void> {
