@@ -37,6 +37,7 @@ function setUp(find: () => Promise<null> | string | null = () => null, unflushab
   const logger = pino({}, { write: (line: string) => void lines.push(JSON.parse(line).msg) });
   const machine = new Machine();
   const failing = new Set<string>();
+  const failingOnce = new Set<string>();
   /** Disks that were plugged since the boot, by device number. */
   const plugged = new Map([['4008:48', leg(0, { sequence: 7 })]]);
   const failover = new LegFailover(
@@ -53,12 +54,12 @@ function setUp(find: () => Promise<null> | string | null = () => null, unflushab
       }),
       fails: async ({ name }) => failing.has(name),
       flush: async (legs) => {
-        if (legs.some(({ name }) => name === unflushable)) throw new Error('EIO');
+        if (legs.some(({ name }) => name === unflushable || failingOnce.delete(name))) throw new Error('EIO');
       },
     },
     { lock },
   );
-  return { machine, failover, lines, failing, plugged };
+  return { machine, failover, lines, failing, failingOnce, plugged };
 }
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
@@ -155,6 +156,21 @@ describe('a mirror whose leg dies', () => {
     failover.suspect(two);
     await vi.advanceTimersByTimeAsync(100);
     expect(machine.did).toContain(`load m ${mirror('2 4008:16 64 254:9 0', '')}`);
+  });
+
+  it('drops it, if it reports a lost cache only to the test before a return', async () => {
+    let there: string | null = '4008:48';
+    const { machine, failover, failingOnce } = setUp(() => there);
+    failingOnce.add('sda');
+    machine.onLoad = () => {
+      there = null;
+    };
+    const two = new FakeMirror([leg(0), leg(1), leg(2, { staleSince: 1 })], 2);
+    failover.resumed(two);
+    await vi.advanceTimersByTimeAsync(3 * LEG_PROBE_MS);
+    expect(machine.did.filter((line) => line.startsWith('load'))).toEqual([
+      `load m ${mirror('2 4008:16 64 254:9 0', '')}`,
+    ]);
   });
 
   it('is left alone where the log device does not take the record: it is tried again', async () => {

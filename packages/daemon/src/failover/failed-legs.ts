@@ -91,6 +91,14 @@ export class FailedLegs implements MirrorFailures {
     this.#init.mirror.survivors?.update();
   }
 
+  addLostCaches(deviceNumbers: readonly string[]): void {
+    const { mirror, disk } = this.#init;
+    if (!mirror.isLive || deviceNumbers.every((number) => this.unflushed.includes(number))) return;
+    disk?.distrust(0, 0);
+    this.addUnflushed(deviceNumbers);
+    mirror.failed();
+  }
+
   /** A leg reports lost writes once. If the daemon's own flush has met them, no letter names that leg. */
   flushFailed(failure: Error): void {
     const { mirror } = this.#init;

@@ -149,7 +149,7 @@ export class LegChanger {
     const found = await this.#returns.find(mirror, recorded);
     const reaches = Object.fromEntries([...found.keys()].map((identity) => [identity, true]));
     const report = { ...reportOf(recorded), reaches };
-    const next = await this.#decide(mirror, recorded, report, () => this.#testTable(recorded));
+    const next = await this.#decide(mirror, recorded, report, () => this.#testTable(mirror, recorded));
     const device = next && (await this.abandoned.deviceOf(run, uuid, false));
     if (next === null || device === null || watch.isSuspect || watch.mirror !== mirror) return null;
     const legs = next.used.flatMap((leg) => found.get(leg.identity) ?? entriesOf(recorded, [leg]));
@@ -174,7 +174,7 @@ export class LegChanger {
     if (!describes(recorded, seen)) return [];
     const named = [...failedInTable(seen, mirror.isInSync), ...mirror.failures.all];
     if (identitiesAt(recorded, named).length > 0) return named;
-    const unflushable = (await findUnflushable(recorded, this.#parts.search.flush)) ?? [];
+    const unflushable = (await findUnflushable(mirror, recorded, this.#parts.search.flush)) ?? [];
     if (unflushable.length > 0) return unflushable;
     // Such a leg works again, but may have lost its cache. It must serve no read, and be no source.
     const { unflushed } = mirror.failures;
@@ -220,8 +220,8 @@ export class LegChanger {
   }
 
   /** The next table copies from its first leg, and calls all others stale. That leg may have died unseen. */
-  async #testTable(recorded: RecordedLegs): Promise<[] | null> {
-    const failed = await findUnflushable(recorded, this.#parts.search.flush);
+  async #testTable(mirror: WatchedMirror, recorded: RecordedLegs): Promise<[] | null> {
+    const failed = await findUnflushable(mirror, recorded, this.#parts.search.flush);
     if (failed?.length === 0) return [];
     if (failed !== null) this.#watch.isSuspect = true;
     return null;

@@ -1,8 +1,25 @@
-import { withTimeout } from '@dmlog/base';
+import { isOwnFault, withTimeout } from '@dmlog/base';
 import { canRead, findLeg } from '@dmlog/block-device/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { type ImageDoubt, type ImageSubject, matchLegs } from '@dmlog/log/internal';
 import type { LegSearch } from './leg-search.js';
+import type { WatchedMirror } from './watched-mirror.js';
+
+/** Flushes a leg of the live table, and has a failure handled (rule: a failed flush is not forgotten). Never rejects. */
+export async function flushLeg(
+  { recorded, failures }: WatchedMirror,
+  leg: RecordedLeg,
+  flush: LegSearch['flush'],
+): Promise<boolean> {
+  try {
+    await flush([leg]);
+    return true;
+  } catch (error) {
+    // No other leg has what a lone leg has lost.
+    if (!isOwnFault(error) && recorded?.inTable !== 1) failures.addLostCaches([leg.deviceNumber ?? '']);
+    return false;
+  }
+}
 
 /**
  * Flushes each leg of the table, to find a dead one that the kernel's letters do not show. After a failed
@@ -10,16 +27,15 @@ import type { LegSearch } from './leg-search.js';
  * numbers of those that fail. Null: all do, so the fault may be this process's.
  */
 export async function findUnflushable(
+  mirror: WatchedMirror,
   { devices, inTable }: RecordedLegs,
   flush: LegSearch['flush'],
 ): Promise<string[] | null> {
-  const probe = (leg: RecordedLeg): Promise<string[]> =>
-    flush([leg]).then(
-      () => [],
-      () => [leg.deviceNumber ?? ''],
-    );
-  const failed = (await Promise.all(devices.slice(0, inTable).map(probe))).flat();
-  return failed.length < inTable ? failed : null;
+  const legs = devices.slice(0, inTable);
+  const flushed = await Promise.all(legs.map((leg) => flushLeg(mirror, leg, flush)));
+  return flushed.includes(true)
+    ? legs.flatMap((leg, at) => (flushed[at] ? [] : (leg.deviceNumber ?? '')))
+    : null;
 }
 
 /** RESUME waits for the probe. A leg that takes longer counts as neither dead nor working. */

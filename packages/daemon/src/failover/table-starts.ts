@@ -8,7 +8,7 @@ import type { Logger } from '../base/logging.js';
 import { type DmsetupPair, stopStart } from './block-stale-start.js';
 import { survivorsOfDrop } from './held-table.js';
 import type { LegSearch } from './leg-search.js';
-import { doubtDeadFirst } from './probe-legs.js';
+import { doubtDeadFirst, flushLeg } from './probe-legs.js';
 import { surveyTable } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
@@ -107,17 +107,17 @@ export class TableStarts {
     const legs = mirror.recorded;
     if (this.#init.isClosed() || legs === null || !mirror.isLive) return;
     if (!isCopying(legs)) return mirror.facts.recordWhole();
-    // Copied data may still be in a volatile cache.
-    this.#init.search.flush(legs.devices.slice(0, legs.inTable)).then(
-      async () => {
-        const isUnchanged = mirror.recorded === legs && mirror.memory?.isWriting !== true;
-        if (!mirror.isLive || !mirror.isInSync || !isUnchanged) return;
-        mirror.facts.recordWhole();
-        await mirror.record(wholeLegs(legs));
-      },
-      (error: unknown) =>
-        this.#init.logger.debug({ uuid: mirror.uuid, err: error }, 'legs cannot be flushed'),
-    );
+    void this.#recordCopied(mirror, legs);
+  }
+
+  /** Copied data may still be in a volatile cache. */
+  async #recordCopied(mirror: WatchedMirror, legs: RecordedLegs): Promise<void> {
+    for (const leg of legs.devices.slice(0, legs.inTable))
+      if (!(await flushLeg(mirror, leg, this.#init.search.flush))) return;
+    const isUnchanged = mirror.recorded === legs && mirror.memory?.isWriting !== true;
+    if (!mirror.isLive || !mirror.isInSync || !isUnchanged) return;
+    mirror.facts.recordWhole();
+    await mirror.record(wholeLegs(legs));
   }
 
   /**

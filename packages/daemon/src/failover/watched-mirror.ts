@@ -11,6 +11,8 @@ export interface MirrorFailures {
   readonly unflushed: readonly string[];
   /** Has this leg dropped. */
   add(deviceNumber: string): void;
+  /** These legs have failed a flush by the failover. They may have lost their cache, and report that only once. */
+  addLostCaches(deviceNumbers: readonly string[]): void;
   /** Takes the legs that have only failed reads out of {@link all}. False: there was none. */
   keepUnreadable(): boolean;
   /** The kernel may go on. `isDrop`: the failed legs are stale on stable media. Otherwise none can be dropped. */

@@ -58,11 +58,15 @@ export const leg = (n: number, more: Partial<RecordedLeg> = {}): RecordedLeg => 
   ...more,
 });
 
-/** For a mirror whose legs fail only by the kernel's letters. */
-export const noFailures = (): MirrorFailures => ({
-  all: [],
-  unflushed: [],
-  add: () => {},
-  keepUnreadable: () => false,
-  settle: () => {},
-});
+/** For a mirror whose legs fail only by the kernel's letters, or in the failover's own tests. */
+export function noFailures(): MirrorFailures {
+  const unflushed: string[] = [];
+  return {
+    all: [],
+    unflushed,
+    add: () => {},
+    addLostCaches: (deviceNumbers) => void unflushed.push(...deviceNumbers),
+    keepUnreadable: () => false,
+    settle: () => {},
+  };
+}

@@ -20,6 +20,7 @@ import {
   uncheckedJoins,
   withFailure,
   withOnlyFailed,
+  without,
   withoutNeeded,
 } from '@dmlog/legs/internal';
 import * as z from 'zod';
@@ -282,14 +283,20 @@ export class LegFollower {
   }
 
   /**
-   * Tests these legs, and reports the result. Returns those that are out of reach. `isProof`: with a flush.
+   * Tests these legs, and reports the result. Returns those that are out of reach.
+   *
+   * @param onLostCache makes the test a proof, with a flush. See `OwnTable.works`.
    */
-  async probe(legs: readonly Leg[], isProof = false): Promise<Leg[]> {
+  async #probe(legs: readonly Leg[], onLostCache?: (leg: Leg) => void): Promise<Leg[]> {
     const { reaches } = this.report;
     const { table } = this.#init;
     // A leg that has failed a flush may still read.
     const reached = await Promise.all(
-      legs.map((leg) => (isProof || reaches[leg.identity] === false ? table.works(leg) : table.reaches(leg))),
+      legs.map((leg) =>
+        onLostCache !== undefined || reaches[leg.identity] === false
+          ? table.works(leg, () => onLostCache?.(leg))
+          : table.reaches(leg),
+      ),
     );
     for (const [i, { identity }] of legs.entries()) reaches[identity] = reached[i] === true;
     return legs.filter((_, i) => !reached[i]);
@@ -328,7 +335,7 @@ export class LegFollower {
 
   async #refuse(table: SeenTable, legs: MirrorLegs, toDrop?: Leg[]): Promise<void> {
     const name = nameOf(table);
-    const unreachable = toDrop ?? (await this.probe(legs.used));
+    const unreachable = toDrop ?? (await this.#probe(legs.used));
     const again = await this.#init.table.removeDuringResume();
     const what = `the other nodes use ${namesOf(legs.used)}, in this order`;
     // The removal may outlast this daemon. The next one would take the table for an operator's choice.
@@ -350,10 +357,17 @@ export class LegFollower {
     await this.#suspend(table);
     // Rule: the survivor proves that it works.
     const toDrop = dueToDrop(legs, [...reports, this.report]);
-    await this.probe(
-      legs.used.filter((leg) => !toDrop.includes(leg)),
-      true,
-    );
+    const unflushed: Leg[] = [];
+    const away = await this.#probe(without(legs.used, toDrop), (leg) => unflushed.push(leg));
+    // Another node may have had writes in such a leg's cache, and its own flush succeeds.
+    if (
+      unflushed.length > 0 &&
+      canSpare(legs, [...this.report.failed, ...identitiesOf([...toDrop, ...away])])
+    ) {
+      this.#init.onChange();
+      this.recordFailed(identitiesOf([...toDrop, ...unflushed]));
+      this.#init.host.losesWrites();
+    }
     this.#retryAtMs = 0;
     // A table that was admitted meanwhile may be live. The next turn suspends it.
     if (admissions === this.#admissions) this.report.halted = id;
@@ -396,7 +410,7 @@ export class LegFollower {
     const toDrop = dueToDrop(legs, [...reports, this.report]).filter(({ identity }) =>
       pulled.includes(identity),
     );
-    const unreachable = [...new Set([...(await this.probe(legs.used)), ...toDrop])];
+    const unreachable = [...new Set([...(await this.#probe(legs.used)), ...toDrop])];
     if (unreachable.length > 0 && this.isHalted) await own.clearInactive(table);
     if (unreachable.length > 0) return this.#staySuspended(table, legs, unreachable);
     this.#init.onChange();
@@ -415,7 +429,7 @@ export class LegFollower {
   /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */
   async #replug(table: SeenTable, legs: MirrorLegs): Promise<void> {
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
-    if ((await this.probe(legs.used)).length > 0) return;
+    if ((await this.#probe(legs.used)).length > 0) return;
     this.#retryAtMs = 0;
     await this.#suspend(table);
   }

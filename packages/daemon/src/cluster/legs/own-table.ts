@@ -1,4 +1,4 @@
-import { withTimeout } from '@dmlog/base';
+import { isOwnFault, withTimeout } from '@dmlog/base';
 import type { LegPlace, NamedLeg } from '@dmlog/block-device/internal';
 import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg, withLegs } from '@dmlog/device-mapper';
 import {
@@ -187,12 +187,19 @@ export class OwnTable {
     return false;
   }
 
-  /** Whether the leg can be read and flushed. Never rejects. */
-  async works(leg: Leg): Promise<boolean> {
+  /**
+   * Whether the leg can be read and flushed. Never rejects.
+   *
+   * @param onLostCache is called if it reads, and fails the flush. A leg reports a lost cache only once.
+   */
+  async works(leg: Leg, onLostCache?: () => void): Promise<boolean> {
     if (!(await this.reaches(leg))) return false;
     return this.#devices.search.flush(recordedOf({ used: [leg], missing: [] }, this.numbers).devices).then(
       () => true,
-      () => false,
+      (error: unknown) => {
+        if (!isOwnFault(error)) onLostCache?.();
+        return false;
+      },
     );
   }
 
