@@ -1,7 +1,7 @@
 /** Finds and probes legs that a mirror goes on without. */
 
 import { readdir } from 'node:fs/promises';
-import { isOwnFault, SECTOR_BYTES } from '@dmlog/base';
+import { errorText, isOwnFault, SECTOR_BYTES } from '@dmlog/base';
 import type { FoundLeg, RecordedLeg } from '@dmlog/log';
 import { alignedBuffer } from './aligned.js';
 import {
@@ -12,6 +12,7 @@ import {
   syncDescriptor,
   writeDescriptor,
 } from './descriptor.js';
+import { DeviceError, LostWritesError } from './errors.js';
 import { currentBoot, findLeg } from './leg-identity.js';
 import { nodePathsOf, SYSTEM_ROOTS, type SystemRoots } from './sysfs.js';
 
@@ -75,7 +76,7 @@ export async function isUsable(
   }
 }
 
-/** Rejects if one of the legs cannot be flushed. */
+/** Rejects if one of the legs cannot be flushed, with a `LostWritesError` if the leg has failed the flush itself. */
 export async function flushDevices(
   legs: readonly Pick<RecordedLeg, 'deviceNumber'>[],
   roots: SystemRoots = SYSTEM_ROOTS,
@@ -83,7 +84,16 @@ export async function flushDevices(
   for (const { deviceNumber } of legs) {
     const [path] = await nodePathsOf(deviceNumber ?? '', roots);
     const fd = await openDescriptor(path as string, O.O_RDONLY | O.O_NONBLOCK);
-    await syncDescriptor(fd).finally(() => closeDescriptor(fd));
+    try {
+      await syncDescriptor(fd).finally(() => closeDescriptor(fd));
+    } catch (cause) {
+      if (isOwnFault(cause)) throw cause;
+      const message = `leg ${path} cannot be flushed: ${errorText(cause)}`;
+      throw new LostWritesError(
+        [deviceNumber ?? ''],
+        new DeviceError('ERR_LEG_FLUSH', path as string, message, { cause }),
+      );
+    }
   }
 }
 

@@ -10,7 +10,7 @@ import { EventPoll, POLL_MS } from '../src/failover/event-poll.js';
 import { LegFailover } from '../src/failover/leg-failover.js';
 import { TableFacts } from '../src/failover/table-facts.js';
 import type { WatchedMirror } from '../src/failover/watched-mirror.js';
-import { leg, Machine, mirror, noFailures } from './helpers/mirror-machine.js';
+import { leg, lostWrites, Machine, mirror, noFailures } from './helpers/mirror-machine.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 
 class FakeMirror implements WatchedMirror {
@@ -54,7 +54,7 @@ function setUp(find: () => Promise<null> | string | null = () => null, unflushab
       }),
       fails: async ({ name }) => failing.has(name),
       flush: async (legs) => {
-        if (legs.some(({ name }) => name === unflushable || failingOnce.delete(name))) throw new Error('EIO');
+        if (legs.some(({ name }) => name === unflushable || failingOnce.delete(name))) throw lostWrites();
       },
     },
     { lock },
@@ -171,6 +171,17 @@ describe('a mirror whose leg dies', () => {
     expect(machine.did.filter((line) => line.startsWith('load'))).toEqual([
       `load m ${mirror('2 4008:16 64 254:9 0', '')}`,
     ]);
+  });
+
+  it('goes on without a second leg too, if that has failed a flush of the daemon', async () => {
+    const { machine, failover } = setUp();
+    machine.line = mirror('3 4008:0 0 4008:16 64 4008:32 128');
+    machine.letters = 'AAD';
+    const three = new FakeMirror([leg(0), leg(1), leg(2)]);
+    three.failures.addLostCaches(['4008:0']);
+    failover.suspect(three);
+    await vi.advanceTimersByTimeAsync(1000);
+    expect(machine.did).toContain(`load m ${mirror('2 4008:16 64 254:9 0', '')}`);
   });
 
   it('is left alone where the log device does not take the record: it is tried again', async () => {

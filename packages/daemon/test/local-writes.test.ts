@@ -9,7 +9,7 @@ it('keeps regions dirty if a hot write fails on a leg that is due to be dropped 
   const recorded = { inTable: 2, devices: [{ deviceNumber: '8:0' }, { deviceNumber: '8:16' }] };
   const writes = new LocalWrites({
     log: Object.assign(Object.create(DiskLog.prototype), { distrust }),
-    mirror: { recorded, failover: {}, failedLegs: ['8:16'] },
+    mirror: { recorded, failover: {}, failures: { all: ['8:16'] } },
   } as unknown as LocalWritesInit);
   writes.legsFailed(['8:32']);
   expect(distrust).not.toHaveBeenCalled();
@@ -32,7 +32,7 @@ describe('a restarted daemon finds no device for reads', () => {
         log.imageRead(0, new Effects());
       }
       const onTableNeeded = vi.fn();
-      const mirror = { survivors: { giveUp() {} }, mayHaveFailedLeg, unflushedLegs: [] };
+      const mirror = { survivors: { giveUp() {} }, mayHaveFailedLeg, failures: { unflushed: [] } };
       const step: LocalWritesInit['step'] = (change) => change(new Effects());
       const hot = new LocalWrites({ log, mirror, step, onTableNeeded } as unknown as LocalWritesInit);
       return { log, hot, onTableNeeded };

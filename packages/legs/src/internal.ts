@@ -36,6 +36,7 @@ export {
 } from './failover/legs.js';
 export {
   failedInTable,
+  hasSameDevices,
   legsWithout,
   recordOfDrop,
   type SeenLeg,

@@ -4,12 +4,13 @@ import { describe, expect, it } from 'vitest';
 import { identitiesOf, withLegsBack } from '../src/failover/legs.js';
 import {
   failedInTable,
+  hasSameDevices,
   legsWithout,
   recordOfDrop,
   type SeenLeg,
   withFirstAlone,
 } from '../src/failover/one-machine.js';
-import { describes, entriesOf, legsOfRecord, missingLegs } from '../src/failover/record.js';
+import { entriesOf, legsOfRecord, missingLegs } from '../src/failover/record.js';
 
 const NOW = 5000;
 const leg = (n: number, more: Partial<RecordedLeg> = {}): RecordedLeg => ({
@@ -36,7 +37,7 @@ const fresh = { staleSince: 1000, isNew: true };
 
 /** The legs of the next table, and the record before it. Null: the table stays. */
 function dropOf(letters: string, recorded: RecordedLegs, isInSync: boolean) {
-  const failed = describes(recorded, seen(letters)) ? failedInTable(seen(letters), isInSync) : [];
+  const failed = hasSameDevices(recorded, seen(letters)) ? failedInTable(seen(letters), isInSync) : [];
   const next = legsWithout(recorded, failed, NOW);
   return (
     next && {

@@ -130,3 +130,21 @@ export const UNKEPT_REFUSAL = change(
   'this.#keep(WRONG, false);',
   'if (again === null) this.#keep(WRONG, false);',
 );
+
+export const UNCHECKED_BARE_END = change(
+  'daemon/src/failover/served-legs.ts',
+  'this.failover !== null && !this.acknowledgesFailed',
+  'false',
+);
+export const EARLY_FULL_COUNT = change(
+  'daemon/src/failover/sync-count.ts',
+  'if (!this.#hasResynced ||',
+  'if (true ||',
+);
+
+/** As `given`: no check at the end of a bare table or of a resync. These checks change the course of most runs. */
+export const UNCHECKED_ENDS: readonly Mutation[] = [
+  UNCHECKED_BARE_END,
+  EARLY_FULL_COUNT,
+  change('daemon/src/cluster/replicas/leg-events.ts', 'const endsResync =', 'const endsResync = false &&'),
+];

@@ -1,11 +1,12 @@
 import { LEG_BUGS } from './dead-legs/bugs.js';
+import { CACHE_BUGS } from './dead-legs/cache-bugs.js';
 import { HOT_BUGS } from './dead-legs/hot-bugs.js';
 import { LOG_BUGS } from './dead-legs/log-bugs.js';
 import { READ_BUGS } from './dead-legs/read-bugs.js';
 import { FENCE_BUGS } from './fence-bugs.js';
 import { LABEL_BUGS } from './labels/bugs.js';
 import { COPIER_BUGS } from './labels/copier-bugs.js';
-import { type Mutation, WITHOUT_WAIT } from './mutate.js';
+import { type Mutation, UNCHECKED_ENDS, WITHOUT_WAIT } from './mutate.js';
 
 /** Older daemons clear regions while another daemon is away, and compare no legs after a node's death. */
 const OLDER_DAEMONS: Mutation = {
@@ -300,6 +301,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     on: 'failed flushes in a cluster',
     find: '!isAbsent && (note === null || note.confirms.includes(request))',
     replace: 'true',
+    given: UNCHECKED_ENDS,
   },
   {
     name: 'believe that a lost node had seen no flush fail',
@@ -357,6 +359,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
     replace: 'if (!this.isAhead(region) && this.remove(region)) this.#hits++;',
   },
   ...LEG_BUGS,
+  ...CACHE_BUGS,
   ...FENCE_BUGS,
   ...LOG_BUGS,
   ...READ_BUGS,

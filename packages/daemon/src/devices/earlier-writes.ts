@@ -1,6 +1,6 @@
 /** Waits for the writes and fsyncs that a mirror has under way (rule: earlier writes before the check). */
 
-import { sleep } from '@dmlog/base';
+import { sleep, withTimeout } from '@dmlog/base';
 import { DeviceError } from '@dmlog/block-device';
 
 /** The kernel's counts of one device's writes. Reading them waits for no disk. */
@@ -20,6 +20,7 @@ export interface WriteCounters {
 /** A mirror may never be idle: it is busy, or holds writes for its log. The legs decide after this time. */
 const MIRROR_MS_MAX = 1000;
 const LEGS_MS_MAX = 30_000;
+const WORKER_MS_MAX = 200;
 /** The kernel counts writes, but does not name them. A busy leg must end its whole queue so many times. */
 const QUEUE_ROUNDS = 16;
 const PAUSE_MS_MAX = 32;
@@ -52,5 +53,18 @@ export async function awaitEarlierWrites(
     const message = `leg ${leg.deviceNumber} has had writes under way for ${LEGS_MS_MAX / 1000} s`;
     throw new DeviceError('ERR_LEG_FLUSH', leg.deviceNumber, message);
   };
-  if ((await Promise.all(mirrors.map(becomesIdle))).includes(false)) await Promise.all(legs.map(drain));
+  const isIdle = mirrors.length > 0 && !(await Promise.all(mirrors.map(becomesIdle))).includes(false);
+  if (!isIdle) await Promise.all(legs.map(drain));
+}
+
+/**
+ * For a mirror whose worker waits for the daemon, and so holds all new writes: resolves when the legs have ended
+ * theirs. All mirrors wait meanwhile, so this gives up after a short time. Never rejects.
+ */
+export async function awaitLegWrites(find: () => Promise<WriteCounters | null> | undefined): Promise<void> {
+  let isWanted = true;
+  const wait = async (): Promise<void> =>
+    awaitEarlierWrites({ mirrors: [], legs: (await find())?.legs ?? [] }, () => isWanted);
+  await withTimeout(wait(), WORKER_MS_MAX).catch(() => {});
+  isWanted = false;
 }

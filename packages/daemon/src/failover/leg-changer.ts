@@ -1,10 +1,10 @@
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
-  describes,
   emptyReport,
   entriesOf,
   failedInTable,
+  hasSameDevices,
   identitiesAt,
   keyOf,
   legName,
@@ -165,20 +165,21 @@ export class LegChanger {
     return null;
   }
 
-  /** `major:minor` of the legs that have failed. Each source is used only if those before it name none. */
+  /** `major:minor` of the legs that have failed. */
   async #findFailed(
     mirror: WatchedMirror,
     recorded: RecordedLegs,
     seen: readonly SeenLeg[],
   ): Promise<readonly string[]> {
-    if (!describes(recorded, seen)) return [];
+    if (!hasSameDevices(recorded, seen)) return [];
     const named = [...failedInTable(seen, mirror.isInSync), ...mirror.failures.all];
-    if (identitiesAt(recorded, named).length > 0) return named;
-    const unflushable = (await findUnflushable(mirror, recorded, this.#parts.search.flush)) ?? [];
-    if (unflushable.length > 0) return unflushable;
+    const isNamed = identitiesAt(recorded, named).length > 0;
+    const failed = isNamed
+      ? named
+      : ((await findUnflushable(mirror, recorded, this.#parts.search.flush)) ?? []);
     // Such a leg works again, but may have lost its cache. It must serve no read, and be no source.
-    const { unflushed } = mirror.failures;
-    return legsWithout(mirror.recorded ?? recorded, unflushed, 0) === null ? [] : unflushed;
+    const withUnflushed = [...failed, ...mirror.failures.unflushed];
+    return legsWithout(mirror.recorded ?? recorded, withUnflushed, 0) === null ? failed : withUnflushed;
   }
 
   /** Steps a new state machine until it has chosen the next legs. Null: the legs stay. */

@@ -1,6 +1,6 @@
 import { errorText } from '@dmlog/base';
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { describes, failedInTable, LEG_PROBE_MS, missingLegs, recordOfDrop } from '@dmlog/legs/internal';
+import { failedInTable, hasSameDevices, LEG_PROBE_MS, missingLegs, recordOfDrop } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import { DmsetupShell, dmsetupOnThread } from '../devices/dmsetup-shell.js';
@@ -106,7 +106,7 @@ export class LegFailover {
       if (device === null || !hidesFailures(device.lines)) return;
       const seen = await readLegHealth(ask, device, mirror.uuid);
       const { recorded } = mirror;
-      const failed = recorded !== null && describes(recorded, seen) ? failedInTable(seen, false) : [];
+      const failed = recorded !== null && hasSameDevices(recorded, seen) ? failedInTable(seen, false) : [];
       const record = recorded && recordOfDrop(recorded, failed, Math.floor(Date.now() / 1000));
       if (record === null || (await mirror.record(record))) mirror.failures.settle();
     } catch (error) {

@@ -1,5 +1,5 @@
-import { isOwnFault, withTimeout } from '@dmlog/base';
-import { canRead, findLeg } from '@dmlog/block-device/internal';
+import { withTimeout } from '@dmlog/base';
+import { canRead, findLeg, LostWritesError } from '@dmlog/block-device/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { type ImageDoubt, type ImageSubject, matchLegs } from '@dmlog/log/internal';
 import type { LegSearch } from './leg-search.js';
@@ -16,7 +16,8 @@ export async function flushLeg(
     return true;
   } catch (error) {
     // No other leg has what a lone leg has lost.
-    if (!isOwnFault(error) && recorded?.inTable !== 1) failures.addLostCaches([leg.deviceNumber ?? '']);
+    if (error instanceof LostWritesError && recorded?.inTable !== 1)
+      failures.addLostCaches([leg.deviceNumber ?? '']);
     return false;
   }
 }

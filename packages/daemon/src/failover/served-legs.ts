@@ -12,7 +12,7 @@ import {
 import type { ImageSubject } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../devices/mapper-control.js';
-import type { LabelledLegs } from '../devices/opened-store.js';
+import type { LabelledLegs, Legs } from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
 import { FailedLegs } from './failed-legs.js';
 import { HeldFailures, hasOneComplete } from './held-failures.js';
@@ -44,6 +44,7 @@ export interface ServedLegsInit extends LateAnswers {
   readonly failedCopies: () => readonly number[];
   /** See `DeviceIoInit`. */
   readonly checkHotWrites?: () => Promise<void> | undefined;
+  readonly writeCounters?: Legs['writeCounters'] | undefined;
   readonly failover: LegFailover | null;
   readonly survivorProbe?: SurvivorProbe | undefined;
   /** See `LeavingLegInit`. */
@@ -59,7 +60,7 @@ export class ServedLegs implements WatchedMirror {
   readonly facts: TableFacts;
   readonly failures: FailedLegs;
   readonly syncCount: SyncCount;
-  /** Null for a bare mirror. */
+  /** Null for a core log. */
   readonly survivors: SurvivorCheck | null;
   /** Null for a bare mirror. */
   readonly leaving: LeavingLeg | null;
@@ -117,12 +118,13 @@ export class ServedLegs implements WatchedMirror {
 
   #openSurvivors(): SurvivorCheck | null {
     const { uuid, labelled, survivorProbe: probe, checkHotWrites, whenServed, reply } = this.#init;
-    if (this.#disk === null || labelled === undefined || probe === undefined) return null;
+    if (this.#disk === null || probe === undefined) return null;
     return new SurvivorCheck({
       uuid,
       disk: this.#disk,
       legs: () => this.recordWithLeaving,
       probe,
+      recordFailure: labelled === undefined ? (legs) => void this.record(legs) : undefined,
       checkHotWrites: () => checkHotWrites?.(),
       failedLegs: () => this.failures.unsound,
       recordUnflushed: (deviceNumber) => this.failures.addUnflushed([deviceNumber]),
@@ -192,7 +194,14 @@ export class ServedLegs implements WatchedMirror {
 
   /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
   defersSuspend(seq: number, port: number, effects: Effects): boolean {
-    return this.isLive && !this.facts.hasWrongFirst && this.survivors?.defers(seq, port, effects) === true;
+    // Without `handle_errors` the kernel may have written the failed leg alone.
+    const isChecked = this.labelled !== undefined || (this.failover !== null && !this.acknowledgesFailed);
+    return (
+      isChecked &&
+      this.isLive &&
+      !this.facts.hasWrongFirst &&
+      this.survivors?.defers(seq, port, effects) === true
+    );
   }
 
   /** The record, in which a leg that a command is about to remove still counts as complete. */

@@ -20,6 +20,11 @@ interface SurvivorCheckInit {
   /** The legs that may be complete, if they pass the check. */
   readonly legs: () => RecordedLegs | null;
   readonly probe: SurvivorProbe;
+  /**
+   * For a bare mirror, whose record changes only if a leg has failed. Its next table then copies from the first
+   * survivor to all other legs.
+   */
+  readonly recordFailure?: ((legs: RecordedLegs) => void) | undefined;
   /** See `DeviceIoInit`. */
   readonly checkHotWrites: () => Promise<void> | undefined;
   /** `major:minor` of the legs that have failed I/O of the daemon, which no letter shows. */
@@ -33,7 +38,7 @@ interface SurvivorCheckInit {
 }
 
 /**
- * Finds the legs that are complete when a labelled table ends, and puts them on record (rule: a table ends with
+ * Finds the legs that are complete when a table ends, and puts them on record (rule: a table ends with
  * a check). POSTSUSPEND is the only moment for that: no write is under way any more, and the kernel still shows
  * this table's letters.
  */
@@ -85,7 +90,7 @@ export class SurvivorCheck {
 
   /** Call it when a leg has failed a flush. That flush may have begun before the check. */
   update(): void {
-    const { disk, failedLegs } = this.#init;
+    const { disk, failedLegs, recordFailure } = this.#init;
     const legs = this.#init.legs();
     if (this.#alive === null || legs === null) return;
     const failed = failedLegs();
@@ -102,7 +107,8 @@ export class SurvivorCheck {
     const devices = legs.devices.map((leg) =>
       isComplete(leg) && !survivors.includes(leg) ? { ...leg, staleSince, isNew: false } : leg,
     );
-    disk.recordSurvivors({ ...legs, devices });
+    if (recordFailure === undefined) disk.recordSurvivors({ ...legs, devices });
+    else if (devices.some((leg, at) => leg !== legs.devices[at])) recordFailure({ ...legs, devices });
   }
 
   /** Never rejects. A device that is being removed shows no letters, so only a failed flush changes its record. */

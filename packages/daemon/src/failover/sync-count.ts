@@ -1,5 +1,7 @@
 import { type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import { Errno } from '@dmlog/protocol';
+import { awaitLegWrites } from '../devices/earlier-writes.js';
+import type { Legs } from '../devices/opened-store.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply } from '../requests/served.js';
 import type { LetterWatch } from './letter-watch.js';
@@ -18,6 +20,8 @@ interface SyncCountInit extends LateAnswers {
   readonly letters: LetterWatch;
   /** The previous daemon has probably sent a full count for this table. */
   readonly wasFull: boolean;
+  /** Absent: the legs' writes cannot be counted. */
+  readonly writeCounters?: Legs['writeCounters'] | undefined;
   /** `as-is`: a forgotten failure does no harm. `short`: never full. `checked`: full if no leg has failed. */
   readonly policy: () => 'as-is' | 'short' | 'checked';
 }
@@ -34,6 +38,7 @@ export class SyncCount {
   fullCounts: number;
   readonly #init: SyncCountInit;
   #wasLastFull = false;
+  #hasResynced = false;
 
   constructor(init: SyncCountInit) {
     this.#init = init;
@@ -46,10 +51,12 @@ export class SyncCount {
     const { log, letters, reply, replyCount, isServed, whenServed } = this.#init;
     const { regionCount } = log.parameters;
     this.#wasLastFull = false;
-    if (effects.reply !== ReplyKind.VALUE || effects.first < regionCount) return;
+    if (effects.reply !== ReplyKind.VALUE) return;
+    this.#hasResynced ||= effects.first < regionCount;
+    if (effects.first < regionCount) return;
     const policy = this.#init.policy();
     if (policy === 'short') return effects.value(regionCount - 1);
-    const checking = policy === 'checked' ? letters.check() : null;
+    const checking = policy === 'checked' ? this.#check() : null;
     if (checking === null) return void this.#count(regionCount);
     effects.later();
     void checking.then(() => {
@@ -57,6 +64,13 @@ export class SyncCount {
       if (isServed()) replyCount(seq, port, this.#count(Math.min(most, log.summary().inSyncCount)));
       else whenServed(() => reply(seq, port, Errno.EAGAIN));
     });
+  }
+
+  /** An fsync that is under way at the end of a resync may fail just before the kernel erases the letters. */
+  #check(): Promise<unknown> | null {
+    const { letters, writeCounters } = this.#init;
+    if (!this.#hasResynced || this.fullCounts > 0 || writeCounters === undefined) return letters.check();
+    return awaitLegWrites(writeCounters).then(() => letters.check());
   }
 
   /** STATUS_INFO has come, so the last count was for `dmsetup status`. */

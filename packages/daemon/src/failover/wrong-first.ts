@@ -1,7 +1,7 @@
 /** Corrects an open mirror whose table has a stale or failing leg first. */
 
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
-import { describes, entriesOf, failedInTable, legsWithout, type SeenLeg } from '@dmlog/legs/internal';
+import { entriesOf, failedInTable, hasSameDevices, legsWithout, type SeenLeg } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import { byLabels, type LegSearch, requireSameDisks } from './leg-search.js';
@@ -56,7 +56,7 @@ export async function withUnreadLast(
 ): Promise<RecordedLeg[] | null> {
   if (recorded === null || logDevice === null || (hasDirectReads !== true && labelled === undefined))
     return null;
-  const unread = describes(recorded, seen) ? failedInTable(seen, false) : [];
+  const unread = hasSameDevices(recorded, seen) ? failedInTable(seen, false) : [];
   const legs = entriesOf(recorded, legsWithout(recorded, unread, 0)?.used ?? []);
   if (legs[0] === undefined || (await search.fails?.(legs[0])) === true) return null;
   facts.unread.push(...unread);

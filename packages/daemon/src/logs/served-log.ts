@@ -148,6 +148,7 @@ export class ServedLog implements Served, IoTable {
       hasWaitingTable: () => this.#otherTables().some(({ log }) => log.state === 'constructed'),
       failedCopies: () => this.copier?.failedLegs ?? [],
       checkHotWrites: () => this.hot && init.checkHotWrites?.(),
+      writeCounters: this.legs?.writeCounters?.bind(this.legs),
       failover: init.failover ?? null,
       survivorProbe: init.survivorProbe,
       commandEnded: init.commandEnded,

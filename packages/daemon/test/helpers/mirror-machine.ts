@@ -1,3 +1,5 @@
+import { DeviceError } from '@dmlog/block-device';
+import { LostWritesError } from '@dmlog/block-device/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import type { MirrorFailures } from '../../src/failover/watched-mirror.js';
 
@@ -70,3 +72,7 @@ export function noFailures(): MirrorFailures {
     settle: () => {},
   };
 }
+
+/** How a leg fails a flush. */
+export const lostWrites = (): Error =>
+  new LostWritesError([], new DeviceError('ERR_LEG_FLUSH', 'a leg', 'EIO'));

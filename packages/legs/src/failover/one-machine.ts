@@ -36,6 +36,13 @@ export const situationOfOne = (
   ...time,
 });
 
+/** Whether the record has the devices of this table, which may name one of them twice. */
+export function hasSameDevices({ devices, inTable }: RecordedLegs, seen: readonly SeenLeg[]): boolean {
+  const recorded = new Set(devices.slice(0, inTable).map(({ deviceNumber }) => deviceNumber));
+  const numbers = new Set(seen.map(({ deviceNumber }) => deviceNumber));
+  return recorded.size === numbers.size && [...numbers].every((number) => recorded.has(number));
+}
+
 /**
  * `major:minor` of the legs that the letters show as failed.
  *

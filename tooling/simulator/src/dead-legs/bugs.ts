@@ -3,6 +3,7 @@ import {
   CHECK_WITHIN_FLUSH,
   change,
   type Mutation,
+  UNCHECKED_ENDS,
   UNCHECKED_JOINS,
   UNFINISHED_CORE_DROP,
   UNKEPT_REFUSAL,
@@ -77,7 +78,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: let the kernel write one leg after a failed resync',
     seed: 1_000_069,
-    given: WITHOUT_WAIT,
+    given: [WITHOUT_WAIT, ...UNCHECKED_ENDS],
     file: 'packages/legs/src/resync-state.ts',
     on: 'dead legs',
     find: 'isHalted ? ResyncMode.HALTED',
@@ -91,6 +92,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     needs: ({ legCount }) => legCount === 3,
     find: '!(await mirror.recordFirstAlone())',
     replace: 'false',
+    given: UNCHECKED_ENDS,
   },
   {
     name: 'copier: read a second source directly after it was recorded as stale',
@@ -100,6 +102,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     needs: ({ legCount }) => legCount === 3,
     find: 'await init.stopDirectReads(init.uuid);',
     replace: '',
+    given: UNCHECKED_ENDS,
   },
   {
     name: 'copier: end a suspend while a copy is under way',
@@ -133,6 +136,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     on: 'dead legs',
     find: 'order !== null && order.order?.[0] !== 0',
     replace: 'order !== null && order.order === null',
+    given: UNCHECKED_ENDS,
   },
   {
     name: "legs: take a dead leg's return for a new leg's",
@@ -186,7 +190,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",
     seed: 3_640_337,
-    given: [...KERNEL_COPIES, ...CHECK_WITHIN_FLUSH, UNCHECKED_JOINS, UNSHARED_PULLS],
+    given: [...KERNEL_COPIES, ...CHECK_WITHIN_FLUSH, UNCHECKED_JOINS, UNSHARED_PULLS, ...UNCHECKED_ENDS],
     file: 'packages/daemon/src/cluster/legs/own-table.ts',
     on: 'shared dead legs',
     find: 'if (added.length > 0) await',
@@ -195,7 +199,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'let a restarted node write a region that another node copies',
     seed: 3_650_476,
-    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     file: 'packages/cluster/src/node/participation.ts',
     on: 'shared dead legs',
     find: '    commits.awaitLeases(this.#core.marks.regions);\n',
@@ -209,10 +213,10 @@ export const LEG_BUGS: readonly Mutation[] = [
     find: 'readable.every((is) => is === false)',
     replace: 'false',
   },
-  { ...UNRECORDED_IN_DROP, seed: 1_999_738, on: 'dead legs' },
+  { ...UNRECORDED_IN_DROP, seed: 1_999_738, given: UNCHECKED_ENDS, on: 'dead legs' },
   {
     ...UNREAD_LETTERS,
-    given: [...KERNEL_COPIES, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     seed: 6_991_008,
     on: 'hot extents and shared dead legs',
   },
@@ -226,11 +230,14 @@ export const LEG_BUGS: readonly Mutation[] = [
     ...UNKEPT_REFUSAL,
     name: 'legs: an upgrade forgets a refused table',
     seed: 3_977_717,
-    given: change(
-      'daemon/src/cluster/resync/shared-copier.ts',
-      'await coordinator.liveLegs()',
-      'coordinator.recorded?.devices ?? []',
-    ),
+    given: [
+      change(
+        'daemon/src/cluster/resync/shared-copier.ts',
+        'await coordinator.liveLegs()',
+        'coordinator.recorded?.devices ?? []',
+      ),
+      ...UNCHECKED_ENDS,
+    ],
     on: 'shared dead legs',
   },
 ];

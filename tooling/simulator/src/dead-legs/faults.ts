@@ -104,7 +104,7 @@ export class LegFaults {
       case 'repair':
         return broken && this.repair(broken);
       case 'replace':
-        if (!host.mapper.isOpen || !this.#isDispensable(broken ?? disk)) return;
+        if (!host.mapper.isOpen || !this.isDispensable(broken ?? disk)) return;
         site.ledger.faultCount++;
         if (parameters.clustered) return operator.replaceShared(host, broken ?? disk, hosts);
         return operator.replace(host, [broken ?? disk], parameters.startsByHand && parameters.haveIdentities);
@@ -179,7 +179,7 @@ export class LegFaults {
 
   #cutPath(disk: Disk, hosts: readonly Host[]): void {
     // A mirror without a working source does little, so that is rare.
-    if (!this.#isDispensable(disk) && !this.#site.random.chance(0.2)) return;
+    if (!this.isDispensable(disk) && !this.#site.random.chance(0.2)) return;
     this.#count(`${disk.name} fails for node ${hosts.map(({ nodeId }) => nodeId).join(', ')}`);
     this.#site.coverage.saw(
       hosts.length < this.#site.hosts.length ? 'leg failed for one node of several' : 'leg failed',
@@ -191,8 +191,7 @@ export class LegFaults {
   #lose(disk: Disk, forGood: boolean): void {
     const { random, hosts, disks, coverage, parameters } = this.#site;
     const isHarmless = parameters.clustered && !parameters.haveCaches && !forGood;
-    if (disk.state !== 'plugged' || !(this.#isDispensable(disk) || (isHarmless && random.chance(0.3))))
-      return;
+    if (disk.state !== 'plugged' || !(this.isDispensable(disk) || (isHarmless && random.chance(0.3)))) return;
     if (forGood && disks.every((other) => other === disk || this.#isBeingDropped(other))) return;
     this.#count(`${disk.name} ${forGood ? 'dies' : 'is unplugged'}`);
     coverage.saw(forGood ? 'leg died for good' : 'leg unplugged');
@@ -210,11 +209,11 @@ export class LegFaults {
 
   /** The mirror has a leg to go on with. */
   get hasSource(): boolean {
-    return this.#isDispensable(null);
+    return this.isDispensable(null);
   }
 
   /** Another disk works, has all data, is in every table, and the mirror knows that or has to. */
-  #isDispensable(disk: Disk | null): boolean {
+  isDispensable(disk: Disk | null): boolean {
     const { disks, ledger, hosts, operator } = this.#site;
     if (ledger.isEveryLegComplete) return true;
     const record = hosts[0]?.record;

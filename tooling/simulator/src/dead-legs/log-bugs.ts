@@ -1,5 +1,5 @@
 import { KERNEL_COPIES } from '../kernel-copies.js';
-import { type Mutation, UNCHECKED_JOINS, WITHOUT_WAIT } from '../mutate.js';
+import { type Mutation, UNCHECKED_ENDS, UNCHECKED_JOINS, WITHOUT_WAIT } from '../mutate.js';
 
 const on = 'dead log and shared dead legs';
 
@@ -8,7 +8,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'dead log: go on before all nodes have noted it',
     seed: 4_000_004,
-    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     file: 'packages/legs/src/cluster/outage-agreement.ts',
     on,
     find: 'nodes?.every((nodeId) => votes.has',

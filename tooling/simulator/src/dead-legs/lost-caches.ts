@@ -9,18 +9,22 @@ import type { MediaSite } from './faults.js';
  */
 export class LostCaches {
   readonly #site: MediaSite;
+  readonly #isDispensable: (disk: Disk) => boolean;
   /** The tables that were live at the loss. */
   #tables: readonly (Mirror | null)[] = [];
   #daemons: readonly unknown[] = [];
 
-  constructor(site: MediaSite) {
+  /** `isDispensable`: the mirror has another leg to go on with. */
+  constructor(site: MediaSite, isDispensable: (disk: Disk) => boolean) {
     this.#site = site;
+    this.#isDispensable = isDispensable;
   }
 
   /** Perhaps the fault of this step. */
   draw(): void {
     const { random, parameters, ledger, disks } = this.#site;
-    if (ledger.faultCount > 0 || !random.chance(parameters.cacheLossRate)) return;
+    const isDue = ledger.faultCount === 0 || parameters.losesCachesDegraded === true;
+    if (!isDue || !random.chance(parameters.cacheLossRate)) return;
     const disk = random.pick(disks);
     disk.failsFlush = () => this.#lose(disk);
   }
@@ -48,10 +52,19 @@ export class LostCaches {
     for (const disk of this.#site.disks) disk.failsFlush = null;
   }
 
+  /** The disk is a leg of every table, and a degraded mirror can do without it. */
+  #maySpare(disk: Disk): boolean {
+    const { parameters, hosts } = this.#site;
+    const isLeg = hosts.every(
+      ({ mapper }) => mapper.isOpen && mapper.table?.paths.some((path) => path.disk === disk),
+    );
+    return parameters.losesCachesDegraded === true && isLeg && this.#isDispensable(disk);
+  }
+
   #lose(disk: Disk): boolean {
     const { random, ledger, hosts, story, coverage } = this.#site;
     this.repair();
-    if (ledger.faultCount > 0) return false;
+    if (ledger.faultCount > 0 && !this.#maySpare(disk)) return false;
     story?.(`*** ${disk.name} loses its cache, and fails one flush`);
     disk.losePower(random);
     if (!ledger.hasAllData(disk) && hosts.some(({ mapper }) => mapper.reads?.readable[0]?.disk === disk))

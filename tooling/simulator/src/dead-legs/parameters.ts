@@ -66,6 +66,8 @@ export interface LegParameters {
   readonly badSectorRate: number;
   /** Chance per step that a leg is to lose its cache at its next flush. */
   readonly cacheLossRate: number;
+  /** That also happens while another leg is missing or being rebuilt. */
+  readonly losesCachesDegraded?: true;
   /** The share of reads in all I/O, and with caches that of fsyncs in the rest. */
   readonly shares: { readonly reads: number; readonly fsyncs: number };
 }
@@ -145,6 +147,38 @@ function withHotExtents(world: LegParameters, random: Random, steps: number | nu
   };
 }
 
+/** In these seeds of each family, a mirror of three legs also loses caches while it is degraded or reloaded. */
+export const meetsDegradedLosses = (seed: number): boolean =>
+  seed % 1_000_000 > 401_000 && seed % 1_000_000 <= 420_000;
+
+function withDegradedLosses(world: LegParameters, random: Random): LegParameters {
+  return {
+    ...world,
+    legCount: 3,
+    haveCaches: true,
+    handlesErrors: true,
+    haveIdentities: true,
+    hasStackedLegs: false,
+    directNodeIds: world.nodeIds,
+    commandMsMax: random.pick([20, 200]),
+    logFaultRate: 0,
+    badSectorRate: 0,
+    cacheLossRate: random.pick([0.001, 0.01]),
+    losesCachesDegraded: true,
+    faults: [
+      'cutPath',
+      'unplug',
+      'repair',
+      'repair',
+      'repair',
+      'replace',
+      'reload',
+      'killDaemon',
+      'powerCut',
+    ],
+  };
+}
+
 export function legParametersOf(seed: number, steps: number | null): LegParameters {
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed).endsWith('shared dead legs');
@@ -188,6 +222,7 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
   };
   const cold = { ...world, ...readParametersOf(seed, world) };
   const drawn = familyOf(seed).startsWith('hot extents') ? withHotExtents(cold, random, steps) : cold;
+  if (meetsDegradedLosses(seed)) return withDegradedLosses(drawn, random);
   if (drawn.logFaultRate > 0) {
     // A dead first leg would need an operator who says `sync`. Any failed leg waits for the log device.
     const spared = ['destroy', ...random.pick([[], ['cutOff'], ['cutOff', 'cutPath', 'unplug']])];

@@ -1,6 +1,7 @@
 import {
   type Mutation,
   TRUSTED_EVENT,
+  UNCHECKED_ENDS,
   UNFINISHED_CORE_DROP,
   UNREAD_LETTERS,
   WITHOUT_WAIT,
@@ -32,6 +33,7 @@ export const READ_BUGS: readonly Mutation[] = [
     needs: (world) => isWritten(world) && world.commandMsMax >= 200,
     find: "return this.#path === 'direct' || this.#path === 'unknown';",
     replace: 'return false;',
+    given: UNCHECKED_ENDS,
   },
   {
     name: 'read path: gain a leg before the copy has ended',
@@ -65,7 +67,7 @@ export const READ_BUGS: readonly Mutation[] = [
   {
     name: "read path: overlook a dead daemon's command",
     seed: 1_002_373,
-    given: WITHOUT_WAIT,
+    given: [WITHOUT_WAIT, ...UNCHECKED_ENDS],
     file: READ_PATH,
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.meetsResyncs && world.commandMsMax >= 200,
@@ -80,11 +82,12 @@ export const READ_BUGS: readonly Mutation[] = [
     needs: (world) => isWritten(world) && world.badSectorRate > 0 && world.faultRate < 0.005,
     find: 'this.#hasFailedRead = failed.length > 0;',
     replace: '',
+    given: UNCHECKED_ENDS,
   },
   {
     name: 'read path: insist on a table that the kernel refuses',
     seed: 1_001_297,
-    given: [UNREAD_LETTERS, TRUSTED_EVENT],
+    given: [UNREAD_LETTERS, TRUSTED_EVENT, ...UNCHECKED_ENDS],
     file: READ_PATH,
     on: 'dead legs',
     needs: (world) => world.shares.reads === 1 && world.faults.includes('unplug') && world.meetsResyncs,
@@ -109,5 +112,6 @@ export const READ_BUGS: readonly Mutation[] = [
     needs: (world) => isWritten(world) && world.badSectorRate > 0 && world.legWriteMsMax > 0,
     find: 'this.#afterRewrite = deferred;',
     replace: '',
+    given: UNCHECKED_ENDS,
   },
 ];

@@ -88,7 +88,10 @@ export class LegWorld implements FaultSite {
     this.logDisk = new LogDisk(imageBytes(regionCount, LOG_BLOCK_BYTES));
     this.#deadLog = this.parameters.logFaultRate > 0 ? new DeadLog(this) : null;
     this.#badSectors = this.parameters.badSectorRate > 0 ? new BadSectors(this) : null;
-    this.#lostCaches = this.parameters.cacheLossRate > 0 ? new LostCaches(this) : null;
+    this.#lostCaches =
+      this.parameters.cacheLossRate > 0
+        ? new LostCaches(this, (disk) => this.#faults.isDispensable(disk))
+        : null;
     this.ledger = new Ledger(this.parameters);
     this.disks = Array.from({ length: legCount }, (_, i) => this.operator.newDisk(i === 0 ? 0 : EMPTY));
   }

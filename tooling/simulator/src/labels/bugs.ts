@@ -2,6 +2,7 @@ import { KERNEL_COPIES, UNHELD_IMAGE } from '../kernel-copies.js';
 import {
   type Mutation,
   TRUSTED_EVENT,
+  UNCHECKED_ENDS,
   UNCHECKED_JOINS,
   UNREAD_LETTERS,
   UNSHARED_PULLS,
@@ -110,6 +111,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
       UNSHARED_PULLS,
       UNCHECKED_JOINS,
       FOUNDS_AT_ONCE,
+      ...UNCHECKED_ENDS,
     ],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
@@ -144,6 +146,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
       UNREAD_LETTERS,
       LATE_JOIN,
       UNCHECKED_JOINS,
+      ...UNCHECKED_ENDS,
     ],
     on: 'shared labels',
     file: 'packages/legs/src/failover/leg-changes.ts',
@@ -153,7 +156,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a leg without its copy of the log stays in the table',
     seed: 8_766_570,
-    given: UNORDERED_PIECES,
+    given: [UNORDERED_PIECES, ...UNCHECKED_ENDS],
     on: 'shared labels',
     file: 'packages/legs/src/failover/leg-changes.ts',
     find: 'losses.push(outdated);',
@@ -197,7 +200,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a clustered table stays after its failed FLUSH',
     seed: 8_761_051,
-    given: [...REMOVED_BY_HAND, ...KERNEL_COPIES, ...FIRST_COPY, UNCHECKED_RESTART, UNCHECKED_JOINS],
+    given: [
+      ...REMOVED_BY_HAND,
+      ...KERNEL_COPIES,
+      ...FIRST_COPY,
+      UNCHECKED_RESTART,
+      UNCHECKED_JOINS,
+      ...UNCHECKED_ENDS,
+    ],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
     find: '!steering.failsFlush',
@@ -257,7 +267,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
   {
     name: 'a restart forgets the epoch',
     seed: 7_700_298,
-    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, LATE_JOIN],
+    given: [WITHOUT_WAIT, CHECK_BEFORE_DROPS, ...EARLY_WRITTEN, LATE_JOIN, ...UNCHECKED_ENDS],
     on: 'labels',
     file: 'packages/daemon/src/state/epoch-store.ts',
     find: 'reached: isRestored ?',
@@ -273,6 +283,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
       MARKS_FIRST,
       WITHOUT_OUTDATE,
       WITHOUT_VERDICT,
+      ...UNCHECKED_ENDS,
     ],
     on: 'labels',
     file: 'packages/daemon/src/failover/failed-legs.ts',
@@ -304,6 +315,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/log/src/disk/adopt-image.ts',
     find: 'reconnected && subject?.hasAllMarks !== true',
     replace: 'reconnected',
+    given: UNCHECKED_ENDS,
   },
   {
     name: 'a node that has lost its state marks all regions',
@@ -323,7 +335,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a held table that has reconnected reads a stale leg',
     seed: 7_601_500,
     on: 'labels',
-    given: WITHOUT_STALE_COPY,
+    given: [WITHOUT_STALE_COPY, ...UNCHECKED_ENDS],
     file: 'packages/daemon/src/logs/reconnected-table.ts',
     find: 'return !this.#hasFailedLeg;',
     replace: 'return true;',
@@ -341,7 +353,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a node joins with a disk that was plugged again',
     seed: 8_603_590,
     on: 'labels',
-    given: [...KERNEL_COPIES, LOST_STATE_HARMS_LEGS],
+    given: [...KERNEL_COPIES, LOST_STATE_HARMS_LEGS, ...UNCHECKED_ENDS],
   },
   {
     name: 'a stale leg takes the log only after a first write',
@@ -350,7 +362,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: `${LABELS}/log-copies.ts`,
     find: 'wantedOf(record).some((id) => untried.includes(id))',
     replace: "record.devices.some((leg) => isComplete(leg) && untried.includes(leg.identity ?? ''))",
-    given: KERNEL_COPIES,
+    given: [...KERNEL_COPIES, ...UNCHECKED_ENDS],
   },
   {
     name: 'up fails if the daemon makes the mirror meanwhile',
@@ -376,6 +388,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/logs/labelled-start.ts',
     find: 'mayHold && !isOnRecord',
     replace: 'mayHold',
+    given: UNCHECKED_ENDS,
   },
   {
     name: 'a node keeps quiet about a path that fails during a change of legs',
@@ -408,6 +421,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/daemon/src/resync/on-demand.ts',
     find: '= !areGone &&',
     replace: '=',
+    given: UNCHECKED_ENDS,
   },
   {
     name: 'a refused table gets no answer about work',
@@ -440,7 +454,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     file: 'packages/legs/src/failover/state-machine.ts',
     find: 'if (needsLogBack(legs, reports, withoutLog))',
     replace: 'if (false)',
-    given: [...KERNEL_COPIES, LOST_STATE_HARMS_LEGS],
+    given: [...KERNEL_COPIES, LOST_STATE_HARMS_LEGS, ...UNCHECKED_ENDS],
   },
   {
     ...WITHOUT_VERDICT,
@@ -461,14 +475,14 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a first leg that dies at the start leaves only one of the others complete',
     seed: 7_691_129,
     on: 'labels',
-    given: [ONLY_CURRENT_SOURCES, REPAIRS_BY_COPY],
+    given: [ONLY_CURRENT_SOURCES, REPAIRS_BY_COPY, ...UNCHECKED_ENDS],
   },
   {
     ...ONLY_CURRENT_SOURCES,
     name: 'a held table waits for good if its source has missed an epoch',
     seed: 7_691_129,
     on: 'labels',
-    given: [DISTRUSTS_UNUSED, REPAIRS_BY_COPY],
+    given: [DISTRUSTS_UNUSED, REPAIRS_BY_COPY, ...UNCHECKED_ENDS],
   },
 ];
 

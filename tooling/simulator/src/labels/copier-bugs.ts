@@ -1,4 +1,4 @@
-import type { Mutation } from '../mutate.js';
+import { type Mutation, UNCHECKED_ENDS } from '../mutate.js';
 
 const COPIER = 'packages/daemon/src/cluster/resync/shared-copier.ts';
 const PLAN = 'packages/legs/src/cluster/copy-plan.ts';
@@ -35,6 +35,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: PLAN,
     find: 'complete.length > 1 &&',
     replace: 'false &&',
+    given: UNCHECKED_ENDS,
   },
   {
     name: 'copier: a suspend does not wait for the copies',
@@ -43,7 +44,7 @@ export const COPIER_BUGS: readonly Mutation[] = [
     file: COPIER,
     find: 'if (!this.isBusy) return false;',
     replace: 'return false;',
-    given: UNANNOUNCED,
+    given: [UNANNOUNCED, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: a given-up region is read before the stale legs have it',

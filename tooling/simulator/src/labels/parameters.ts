@@ -1,5 +1,5 @@
 import type { Layout } from '@dmlog/legs/internal';
-import { LARGE_HOT_BYTES, type LegParameters } from '../dead-legs/parameters.js';
+import { LARGE_HOT_BYTES, type LegParameters, meetsDegradedLosses } from '../dead-legs/parameters.js';
 import { familyOf } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
@@ -133,6 +133,10 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     hotBytesMax: random.pick([REGION_BYTES, regionCount * REGION_BYTES, LARGE_HOT_BYTES]),
     commandMsMax: random.pick([20, 200, 600]),
   };
+  if (meetsDegradedLosses(seed) && directNodeIds.length > 0) {
+    const cacheLossRate = random.pick([0.001, 0.01]);
+    return { ...world, legCount: 3, haveCaches: true, cacheLossRate, losesCachesDegraded: true };
+  }
   if (!meetsMediaFaults(seed) || directNodeIds.length === 0) return world;
   const cacheLossRate = world.haveCaches ? random.pick([0, 0.003, 0.03]) : 0;
   return { ...world, cacheLossRate, badSectorRate: random.pick([0.0005, 0.002, 0.02]) };

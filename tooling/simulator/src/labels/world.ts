@@ -61,7 +61,10 @@ export class LabelWorld implements FaultSite {
   #calm = { serial: 0, sinceMs: 0 };
   readonly #faults = new LabelFaults(this);
   readonly #badSectors = new BadSectors(this);
-  readonly #lostCaches = new LostCaches(this);
+  readonly #lostCaches = new LostCaches(
+    this,
+    (disk) => this.harm.soundWithout(disk as LabelledDisk).length > 0,
+  );
   /** One for each node, and one to which the disks can move. */
   readonly #machines: Machine[];
   readonly #options: RunOptions;

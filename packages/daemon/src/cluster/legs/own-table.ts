@@ -1,5 +1,5 @@
-import { isOwnFault, withTimeout } from '@dmlog/base';
-import type { LegPlace, NamedLeg } from '@dmlog/block-device/internal';
+import { withTimeout } from '@dmlog/base';
+import { type LegPlace, LostWritesError, type NamedLeg } from '@dmlog/block-device/internal';
 import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg, withLegs } from '@dmlog/device-mapper';
 import {
   acknowledgesWithout,
@@ -197,7 +197,7 @@ export class OwnTable {
     return this.#devices.search.flush(recordedOf({ used: [leg], missing: [] }, this.numbers).devices).then(
       () => true,
       (error: unknown) => {
-        if (!isOwnFault(error)) onLostCache?.();
+        if (error instanceof LostWritesError) onLostCache?.();
         return false;
       },
     );

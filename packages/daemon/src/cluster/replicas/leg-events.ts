@@ -1,6 +1,7 @@
 import { withTimeout } from '@dmlog/base';
 import type { ClusteredLog } from '@dmlog/cluster';
 import { Errno } from '@dmlog/protocol';
+import { awaitLegWrites } from '../../devices/earlier-writes.js';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import { isSyncEventDue, judgeEvents, legFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
@@ -96,7 +97,7 @@ export class LegEvents {
    * True: GET_SYNC_COUNT is answered from here, after a check of the events.
    */
   takesCount(seq: number, port: number): boolean {
-    const { log, host, replies } = this.#init;
+    const { log, legs, host, replies } = this.#init;
     this.checkSoon();
     if (!this.#hasEvents) return false;
     if (!log.hasFullCount) {
@@ -109,7 +110,10 @@ export class LegEvents {
       const { mayHaveLostWrites, inSyncCount } = log.replica;
       replies.replyCount(seq, port, isChecked && !mayHaveLostWrites ? log.tellCount() : inSyncCount - 1);
     };
-    void withTimeout(this.#check(), EVENT_CHECK_MS_MAX).then(async () => {
+    const check = () => withTimeout(this.#check(), EVENT_CHECK_MS_MAX);
+    // An fsync that is under way at the end of a resync may fail just before the kernel erases the letters.
+    const endsResync = this.#hasResynced && isSyncEventDue(log.notes);
+    void (endsResync ? awaitLegWrites(() => legs?.writeCounters?.()).then(check) : check()).then(async () => {
       const isChecked = !this.#areLettersDue || (await this.#checkLetters());
       const { isPaused } = host.io;
       host.io.whenServing(() => answer(isChecked, isPaused));

@@ -1,0 +1,42 @@
+import { emptyReport, keyOf, type MirrorLegs } from '@dmlog/legs/internal';
+import pino from 'pino';
+import { expect, it, vi } from 'vitest';
+import { LegFollower, type LegHost } from '../src/cluster/legs/follower.js';
+import type { NodeDevices } from '../src/cluster/legs/node-devices.js';
+import { OwnTable, type SeenTable } from '../src/cluster/legs/own-table.js';
+import { lostWrites } from './helpers/mirror-machine.js';
+import { sharedLeg } from './helpers/shared-leg.js';
+
+/** Halts a node for which leg b reads and fails its flush. Another node has reported the legs `failed`. */
+async function halt(names: string, failed: string[]) {
+  const legs: MirrorLegs = { used: [...names].map(sharedLeg), missing: [] };
+  const logger = pino({ level: 'silent' });
+  const losesWrites = vi.fn();
+  const replica = { mirror: 'live', steering: {}, parameters: {} };
+  const host = { uuid: 'm', replica, losesWrites } as unknown as LegHost;
+  const search = {
+    find: async ({ name }: { name: string }) => name,
+    flush: async ([leg]: { name: string }[]) =>
+      leg?.name === 'b' ? Promise.reject(lostWrites()) : undefined,
+  };
+  const table = new OwnTable({ search } as unknown as NodeDevices, host, '7:0', logger);
+  vi.spyOn(table, 'suspend').mockResolvedValue();
+  const follower = new LegFollower({ host, table, kept: null, onChange: () => {}, logger });
+  follower.receiveLegs(legs);
+  const directive = { ring: 1, legs, off: null, halt: { id: 'h', nodes: [] }, obstacle: null, missed: 0 };
+  const task = follower.next(directive, legs, [{ ...emptyReport(keyOf(legs)), failed }]);
+  await task?.({ device: { state: 'busy' } } as SeenTable);
+  const { report } = follower;
+  return { halted: report.halted, failed: report.failed, hasLost: losesWrites.mock.calls.length > 0 };
+}
+
+it.each([
+  ['before a return', 'ab', [], ['b']],
+  ['together with the leg that is being dropped', 'abc', ['a'], ['a', 'b']],
+])('a leg that fails the flush of a halt is reported %s', async (_, legs, before, failed) => {
+  expect(await halt(legs, before)).toEqual({ halted: 'h', failed, hasLost: true });
+});
+
+it('the last leg is not reported, or the writer could keep the dead one', async () => {
+  expect(await halt('ab', ['a'])).toEqual({ halted: 'h', failed: [], hasLost: false });
+});

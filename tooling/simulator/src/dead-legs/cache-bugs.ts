@@ -1,0 +1,18 @@
+import { change, EARLY_FULL_COUNT, type Mutation, UNCHECKED_BARE_END } from '../mutate.js';
+
+const DEGRADED: Pick<Mutation, 'on' | 'needs'> = {
+  on: 'dead legs',
+  needs: (world) => world.losesCachesDegraded === true,
+};
+
+/** Planted bugs that lose the only report of a lost cache. */
+export const CACHE_BUGS: readonly Mutation[] = [
+  {
+    ...change('daemon/src/failover/probe-legs.ts', 'if (error instanceof LostWritesError &&', 'if (false &&'),
+    ...DEGRADED,
+    name: "caches: ignore a leg that fails the failover's own flush",
+    seed: 1_401_001,
+  },
+  { ...UNCHECKED_BARE_END, ...DEGRADED, name: 'caches: end a bare table without a check', seed: 1_401_123 },
+  { ...EARLY_FULL_COUNT, ...DEGRADED, name: 'caches: end a resync under an fsync', seed: 1_401_053 },
+];
