@@ -136,6 +136,11 @@ export const UNCHECKED_BARE_END = change(
   'this.failover !== null && !this.acknowledgesFailed',
   'false',
 );
+export const UNCHECKED_SHARED_END = change(
+  'daemon/src/cluster/replicas/leg-events.ts',
+  '&& !this.#hasLastLetters',
+  '&& !this.#hasLastLetters && log.parameters.labelled === true',
+);
 export const EARLY_FULL_COUNT = change(
   'daemon/src/failover/sync-count.ts',
   'if (!this.#hasResynced ||',
@@ -145,6 +150,7 @@ export const EARLY_FULL_COUNT = change(
 /** As `given`: no check at the end of a bare table or of a resync. These checks change the course of most runs. */
 export const UNCHECKED_ENDS: readonly Mutation[] = [
   UNCHECKED_BARE_END,
+  UNCHECKED_SHARED_END,
   EARLY_FULL_COUNT,
   change('daemon/src/cluster/replicas/leg-events.ts', 'const endsResync =', 'const endsResync = false &&'),
 ];

@@ -186,6 +186,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     on: 'shared dead legs',
     find: 'const needsPulled = this.#hasPulled &&',
     replace: 'const needsPulled = false &&',
+    given: UNCHECKED_ENDS,
   },
   {
     name: "legs: rebuild onto a disk that has taken a leg's number (cluster)",

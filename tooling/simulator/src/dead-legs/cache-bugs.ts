@@ -1,4 +1,10 @@
-import { change, EARLY_FULL_COUNT, type Mutation, UNCHECKED_BARE_END } from '../mutate.js';
+import {
+  change,
+  EARLY_FULL_COUNT,
+  type Mutation,
+  UNCHECKED_BARE_END,
+  UNCHECKED_SHARED_END,
+} from '../mutate.js';
 
 const DEGRADED: Pick<Mutation, 'on' | 'needs'> = {
   on: 'dead legs',
@@ -14,5 +20,12 @@ export const CACHE_BUGS: readonly Mutation[] = [
     seed: 1_401_001,
   },
   { ...UNCHECKED_BARE_END, ...DEGRADED, name: 'caches: end a bare table without a check', seed: 1_401_123 },
+  {
+    ...UNCHECKED_SHARED_END,
+    ...DEGRADED,
+    on: 'shared dead legs',
+    name: 'caches: end a bare table without a check (cluster)',
+    seed: 3_401_118,
+  },
   { ...EARLY_FULL_COUNT, ...DEGRADED, name: 'caches: end a resync under an fsync', seed: 1_401_053 },
 ];

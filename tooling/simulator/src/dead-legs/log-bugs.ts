@@ -25,7 +25,7 @@ export const LOG_BUGS: readonly Mutation[] = [
   {
     name: 'let a lone node write one leg before the other is fenced',
     seed: 4_660_080,
-    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS],
+    given: [...KERNEL_COPIES, WITHOUT_WAIT, UNCHECKED_JOINS, ...UNCHECKED_ENDS],
     file: 'packages/cluster/src/node/replica.ts',
     on,
     find: '(holdsOneLeg || holdsMarks)',

@@ -128,7 +128,7 @@ export class LegEvents {
   defersSuspend(seq: number, port: number): boolean {
     const { log, host, replies } = this.#init;
     const { coordinator } = host;
-    const isDue = log.parameters.labelled === true && log.state === 'live' && !this.#hasLastLetters;
+    const isDue = log.state === 'live' && !this.#hasLastLetters;
     if (!isDue || coordinator?.isOn !== true || coordinator.isHalted) return false;
     void withTimeout(coordinator.readLastLetters(), LETTERS_MS_MAX).then(() => {
       this.#hasLastLetters = true;
