@@ -11,7 +11,7 @@
  * for the drop of its leg. So the drop waits for no cooling: the suspend of DIRECT hands the write back, and LOGGED
  * takes it.
  *
- * README.md has the rules and what is left out.
+ * src/models.ts has the rules, and README.md what is left out.
  */
 
 /* The counter-checks. `without` names the one that is played; 0 plays the design. */

@@ -1,7 +1,7 @@
 /*
  * Writes, copies, drops and the check before a clear: two nodes, two legs with volatile caches, one region
  * of one block. A block holds the number of a write. The agreed state is plain variables, so each step is an
- * entry of the ordered group. README.md has the rules and what is left out.
+ * entry of the ordered group. src/models.ts has the rules, and README.md what is left out.
  */
 
 /* The counter-checks. `without` names the one that is played; 0 plays the design. */

@@ -1,8 +1,11 @@
 import type { Machine } from './machine.js';
 
 /**
- * The reference daemon. Debian has no package of it: docs/internals/testing.md says how it is built from
- * lvm2.
+ * The reference daemon. Debian has no package, so build it in lvm2's sources, and run it with
+ * `LD_LIBRARY_PATH=libdm/ioctl`:
+ *
+ *     apt-get install libcpg-dev libaio-dev pkg-config
+ *     ./configure --enable-cmirrord && make include libdm lib && make -C daemons/cmirrord
  */
 export const CMIRRORD = process.env['DMLOG_CMIRRORD'];
 

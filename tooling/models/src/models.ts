@@ -1,4 +1,25 @@
-/** The models, and the verdict that each search has to end with. */
+/**
+ * The models, and the verdict that each search has to end with.
+ *
+ * A region is unequal if a writer died in it. Each leg then has all acknowledged data. A leg that is
+ * new or was away lacks regions. The comments in the models cite these rules by number:
+ *
+ * 1. Every write goes to every leg of the table.
+ * 2. Reads come from complete legs only.
+ * 3. dmlog copies, from whichever complete leg can be read.
+ * 4. One state machine decides about legs.
+ * 5. Tables are a function of that state.
+ * 6. Clean only after a positive check.
+ * 7. A timeout may only choose the pessimistic branch.
+ * 8. A leg is dropped only after the others have proved that they work.
+ *
+ * To see the steps of a failure without safeguard 3, run this in an empty folder:
+ *
+ *     cp "$REPOSITORY"/tooling/models/[a-z]*.pml . && spin -a direct.pml
+ *     cc -O1 -w -DSAFETY -DNOREDUCE -o pan pan.c
+ *     export WITHOUT=3 WRITES=2 FAULTS=2
+ *     ./pan -E -n && ./pan -r
+ */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 

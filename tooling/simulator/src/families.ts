@@ -1,5 +1,6 @@
 /** A seed's millions say which kind of world it plays. These are the seeds before the first of each kind. */
 export const FAMILIES = {
+  /** Crashes, partitions, lost requests and state, hand-overs, failed flushes, swapped disks, resizing. */
   logs: 0,
   'dead legs': 1_000_000,
   fencing: 2_000_000,
