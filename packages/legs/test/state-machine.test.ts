@@ -151,6 +151,22 @@ it('cancels a halt that a node does not follow, and pauses before the next', () 
   ]);
 });
 
+it.each([
+  ['has died meanwhile', false, []],
+  ['is out of reach for one node', true, ['record B|a']],
+])('tests the survivor again if the nodes disagree, and it %s', (_, isReachedAgain, effects) => {
+  const group = new Group('AB', 2);
+  group.node(0).failed = ['a'];
+  group.step();
+  group.node(0).reaches = { b: true };
+  group.node(1).reaches = { b: false };
+  group.halt();
+  expect([group.step(), group.step()]).toEqual([[], []]);
+  group.node(0).reaches = { b: isReachedAgain };
+  group.halt();
+  expect(group.step()).toEqual(effects);
+});
+
 it('drops no leg while a lost node is unfenced', () => {
   const group = new Group('AB', 2);
   group.node(0).failed = ['a'];

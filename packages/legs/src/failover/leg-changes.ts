@@ -61,6 +61,11 @@ export function planDrop(
   );
 }
 
+/** Whether `next` gives up a leg in favour of a first leg that has failed the test of some node. */
+export const isSourceDisputed = (legs: MirrorLegs, next: MirrorLegs, reports: readonly Report[]): boolean =>
+  without(legs.used, next.used).length > 0 &&
+  next.used.slice(0, 1).some((source) => reports.some((report) => reachOf(report, legs, source) === false));
+
 /**
  * Whether all legs that have a copy of the log were pulled, and a complete leg was not. Nodes wait until such disks
  * are dropped, so that leg has to take a copy again.

@@ -12,7 +12,15 @@
 
 import { isComplete } from '@dmlog/log/internal';
 import { type FlapState, LEG_PROBE_MS, legFailed, legSeen, NO_FLAPS } from './flap-backoff.js';
-import { copyOf, dueToDrop, needsLogBack, planDrop, planRequested, supportOf } from './leg-changes.js';
+import {
+  copyOf,
+  dueToDrop,
+  isSourceDisputed,
+  needsLogBack,
+  planDrop,
+  planRequested,
+  supportOf,
+} from './leg-changes.js';
 import {
   has,
   identitiesOf,
@@ -33,7 +41,12 @@ export const HALT_MS_MAX = 60_000;
 export const PAUSE_MS = 30_000;
 
 type Change = { readonly id: string; readonly next: MirrorLegs } & (
-  | { readonly phase: 'halting'; readonly nodes: number[]; readonly untilMs: number }
+  | {
+      readonly phase: 'halting';
+      readonly nodes: number[];
+      readonly untilMs: number;
+      readonly isRepeat: boolean;
+    }
   | { readonly phase: 'dirtying' | 'recording' }
 );
 
@@ -195,17 +208,21 @@ function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation):
   const { reports, nowMs } = now;
   const { change } = draft;
   const nodes = now.nodes.map(({ nodeId }) => nodeId);
-  if (change?.phase !== 'halting' || nodes.some((nodeId) => !change.nodes.includes(nodeId))) {
+  const begin = (isRepeat: boolean): void => {
     const id = `${now.term}.${++draft.halts}`;
-    draft.change = { phase: 'halting', id, next, nodes, untilMs: nowMs + HALT_MS_MAX };
-    return;
-  }
+    draft.change = { phase: 'halting', id, next, nodes, untilMs: nowMs + HALT_MS_MAX, isRepeat };
+  };
+  if (change?.phase !== 'halting' || nodes.some((nodeId) => !change.nodes.includes(nodeId)))
+    return begin(false);
   const { id } = change;
   const regions = copyOf(legs, next, [...reports.values()]);
   // A mark would keep its region from being doubted.
   const isQuiesced = now.nodes.every(
     ({ nodeId, hasMarks }) => reports.get(nodeId)?.halted === id && (regions === null || !hasMarks),
   );
+  // The leg may have died between two nodes' tests. If it passes again, only a path has failed.
+  if (isQuiesced && !change.isRepeat && isSourceDisputed(legs, next, [...reports.values()]))
+    return begin(true);
   if (isQuiesced && mayCommit(draft, now)) {
     if (regions === null) return commit(draft, { id, next });
     draft.effects.push({ kind: 'dirty', regions });
