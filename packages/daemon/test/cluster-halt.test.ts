@@ -11,9 +11,8 @@ import { sharedLeg } from './helpers/shared-leg.js';
 async function halt(names: string, failed: string[]) {
   const legs: MirrorLegs = { used: [...names].map(sharedLeg), missing: [] };
   const logger = pino({ level: 'silent' });
-  const losesWrites = vi.fn();
   const replica = { mirror: 'live', steering: {}, parameters: {} };
-  const host = { uuid: 'm', replica, losesWrites } as unknown as LegHost;
+  const host = { uuid: 'm', replica } as unknown as LegHost;
   const search = {
     find: async ({ name }: { name: string }) => name,
     flush: async ([leg]: { name: string }[]) =>
@@ -27,16 +26,16 @@ async function halt(names: string, failed: string[]) {
   const task = follower.next(directive, legs, [{ ...emptyReport(keyOf(legs)), failed }]);
   await task?.({ device: { state: 'busy' } } as SeenTable);
   const { report } = follower;
-  return { halted: report.halted, failed: report.failed, hasLost: losesWrites.mock.calls.length > 0 };
+  return { halted: report.halted, failed: report.failed, lacksAll: report.mismatches };
 }
 
 it.each([
   ['before a return', 'ab', [], ['b']],
   ['together with the leg that is being dropped', 'abc', ['a'], ['a', 'b']],
 ])('a leg that fails the flush of a halt is reported %s', async (_, legs, before, failed) => {
-  expect(await halt(legs, before)).toEqual({ halted: 'h', failed, hasLost: true });
+  expect(await halt(legs, before)).toEqual({ halted: 'h', failed, lacksAll: ['b'] });
 });
 
 it('the last leg is not reported, or the writer could keep the dead one', async () => {
-  expect(await halt('ab', ['a'])).toEqual({ halted: 'h', failed: [], hasLost: false });
+  expect(await halt('ab', ['a'])).toEqual({ halted: 'h', failed: [], lacksAll: [] });
 });

@@ -167,6 +167,12 @@ it.each([
   expect(group.step()).toEqual(effects);
 });
 
+it('dirties all regions before it drops a leg that has lost its cache during a halt', () => {
+  const group = new Group('AB', 2);
+  Object.assign(group.node(1), { failed: ['b'], mismatches: ['b'] });
+  expect(group.change()).toEqual(['dirty all', 'record A|b']);
+});
+
 it('drops no leg while a lost node is unfenced', () => {
   const group = new Group('AB', 2);
   group.node(0).failed = ['a'];

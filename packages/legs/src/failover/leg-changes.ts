@@ -141,6 +141,8 @@ export function copyOf(
   next: MirrorLegs,
   reports: readonly Report[] = [],
 ): 'all' | 'missed' | null {
+  // Nodes may have cleaned regions that such a leg has lost.
+  if (without(before.used, next.used).some((leg) => isMismatch(reports, leg))) return 'all';
   const added = without(next.used, before.used);
   if (added.length === 0) return null;
   return added.every((leg) => has(before.missing, leg.identity) && !isMismatch(reports, leg))

@@ -27,8 +27,8 @@ const Report = z.object({
   /** Whether this node could use a leg at its last try. Each halt tries the legs that are to stay. */
   reaches: z.record(Identity, z.boolean()),
   /**
-   * Missing legs for whose identity this node reaches a disk without the mirror's data. Absent: it does not
-   * compare.
+   * Legs that may lack data which the log calls clean: another disk has that identity, or the leg has failed the
+   * flush of a halt. Absent: an older daemon, which does not compare.
    */
   mismatches: z.array(Identity).optional(),
   /** Names this node's start of the mirror, while that waits for the others. See `join-check.ts`. */

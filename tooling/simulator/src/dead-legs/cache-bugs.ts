@@ -27,5 +27,12 @@ export const CACHE_BUGS: readonly Mutation[] = [
     name: 'caches: end a bare table without a check (cluster)',
     seed: 3_401_118,
   },
+  {
+    ...change('daemon/src/cluster/legs/follower.ts', ', ...identitiesOf(unflushed)];', '];'),
+    ...DEGRADED,
+    on: 'shared dead legs',
+    name: 'caches: clean what a leg has lost during a halt',
+    seed: 3_402_080,
+  },
   { ...EARLY_FULL_COUNT, ...DEGRADED, name: 'caches: end a resync under an fsync', seed: 1_401_053 },
 ];

@@ -366,7 +366,7 @@ export class LegFollower {
     ) {
       this.#init.onChange();
       this.recordFailed(identitiesOf([...toDrop, ...unflushed]));
-      this.#init.host.losesWrites();
+      this.report.mismatches = [...(this.report.mismatches ?? []), ...identitiesOf(unflushed)];
     }
     this.#retryAtMs = 0;
     // A table that was admitted meanwhile may be live. The next turn suspends it.
