@@ -424,6 +424,7 @@ class Daemon implements RunningDaemon {
       readPaths: this.#readPaths,
       boost: this.#start.haste,
       isStopping: () => this.#stopping !== null,
+      hasLastWrites: () => this.#cluster?.hasLastWrites() === true,
       leaveGroups: async () => this.#cluster?.leave(),
       release: (abandoned = false) => {
         this.#stopping ??= abandoned

@@ -131,6 +131,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     },
     joining,
     close,
+    hasLastWrites: () => logs.hasLastWrites,
     leave: () => {
       close();
       return logs.leave();

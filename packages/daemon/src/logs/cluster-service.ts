@@ -58,6 +58,8 @@ export interface ClusterService {
   prepare(uuids: readonly string[]): Promise<void>;
   /** All groups are being joined. Closes the connections that no log took. */
   joining(): void;
+  /** A destroyed log still writes its image, and this process must stay in its group (rule: one writer per image). */
+  hasLastWrites(): boolean;
   /** No further reload begins. The logs are closed one by one. */
   close(): void;
   /**

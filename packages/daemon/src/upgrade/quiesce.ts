@@ -21,6 +21,8 @@ export interface QuiesceInit {
   readonly boost: PriorityBoost | undefined;
   /** The daemon is stopping, so it hands nothing over. */
   readonly isStopping: () => boolean;
+  /** See `ClusterService`. */
+  readonly hasLastWrites: () => boolean;
   /** Resolves when this process is out of all groups. */
   readonly leaveGroups: () => Promise<void>;
   readonly release: DaemonHandOver['release'];
@@ -39,7 +41,7 @@ export class Quiesce implements DaemonHandOver {
   }
 
   async pause(): Promise<PreviousDaemon | null> {
-    const { socket, logs, pending, ticker, readPaths, boost, isStopping } = this.#init;
+    const { socket, logs, pending, ticker, readPaths, boost, isStopping, hasLastWrites } = this.#init;
     if (isStopping()) return null;
     // Requests are answered meanwhile.
     const isLegIoDrained = await drainLegIo(logs);
@@ -49,7 +51,8 @@ export class Quiesce implements DaemonHandOver {
     const pausedAtMs = monotonicMs();
     socket.pause();
     // The end of a write may have begun another flush.
-    const isBusy = () => isWriting(logs) || readPaths.isBusy || (isLegIoDrained && isFlushing(logs));
+    const isBusy = () =>
+      isWriting(logs) || hasLastWrites() || readPaths.isBusy || (isLegIoDrained && isFlushing(logs));
     await waitUntil(() => pending.count <= 0 && !isBusy(), PAUSE_MS_MAX);
     // A write of this process must not reach the device after one of the next. A missing answer does no harm,
     // as the kernel is asked to repeat its request. But a CTR that waits for a device counts as a write: both

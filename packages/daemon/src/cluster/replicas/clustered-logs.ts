@@ -20,6 +20,8 @@ export class ClusteredLogs implements LogKind {
   readonly #hosts = new Map<string, Set<ReplicaHost>>();
   readonly #groupExits = new Map<string, Promise<void>>();
   readonly #files = new Map<ReplicaHost, StateFile>();
+  /** Replicas that were given up during a write of their image. */
+  readonly #lastWriters = new Set<ReplicaHost>();
 
   /** The callers that wait in {@link joined}. */
   #waiting: (() => void)[] = [];
@@ -89,6 +91,11 @@ export class ClusteredLogs implements LogKind {
   #recordJoins(): void {
     if (this.#waiting.length === 0 || this.#all.some((host) => host.times.isJoining)) return;
     for (const resolve of this.#waiting.splice(0)) resolve();
+  }
+
+  /** See `ClusterService.hasLastWrites`. */
+  get hasLastWrites(): boolean {
+    return [...this.#lastWriters].some(({ io }) => io.isWriting);
   }
 
   /** Resolves when this process is in no group any more. Nothing is served after that. */
@@ -182,6 +189,8 @@ export class ClusteredLogs implements LogKind {
 
   #forget(host: ReplicaHost, isGone = false): void {
     host.dispose(isGone);
+    this.#lastWriters.add(host);
+    host.io.whenWritten(() => this.#lastWriters.delete(host));
     this.#files.get(host)?.discard();
     this.#files.delete(host);
     const hosts = this.#hosts.get(host.uuid);
