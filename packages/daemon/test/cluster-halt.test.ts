@@ -8,7 +8,7 @@ import { lostWrites } from './helpers/mirror-machine.js';
 import { sharedLeg } from './helpers/shared-leg.js';
 
 /** Halts a node for which leg b reads and fails its flush. Another node has reported the legs `failed`. */
-async function halt(names: string, failed: string[]) {
+async function halt(names: string, failed: string[], isRetested = false) {
   const legs: MirrorLegs = { used: [...names].map(sharedLeg), missing: [] };
   const logger = pino({ level: 'silent' });
   const replica = { mirror: 'live', steering: {}, parameters: {} };
@@ -25,6 +25,7 @@ async function halt(names: string, failed: string[]) {
   const directive = { ring: 1, legs, off: null, halt: { id: 'h', nodes: [] }, obstacle: null, missed: 0 };
   const task = follower.next(directive, legs, [{ ...emptyReport(keyOf(legs)), failed }]);
   await task?.({ device: { state: 'busy' } } as SeenTable);
+  if (isRetested) await follower.probeNew([sharedLeg('b')], legs);
   const { report } = follower;
   return { halted: report.halted, failed: report.failed, lacksAll: report.mismatches };
 }
@@ -34,6 +35,10 @@ it.each([
   ['together with the leg that is being dropped', 'abc', ['a'], ['a', 'b']],
 ])('a leg that fails the flush of a halt is reported %s', async (_, legs, before, failed) => {
   expect(await halt(legs, before)).toEqual({ halted: 'h', failed, lacksAll: ['b'] });
+});
+
+it('such a leg still needs a full copy if it is tested again before the other nodes have halted', async () => {
+  expect(await halt('ab', [], true)).toEqual({ halted: 'h', failed: ['b'], lacksAll: ['b'] });
 });
 
 it('the last leg is not reported, or the writer could keep the dead one', async () => {

@@ -277,6 +277,8 @@ export class LegFollower {
     if (key !== report.key) return;
     for (const [i, { identity }] of sought.entries()) {
       report.reaches[identity] = found[i] !== 'away';
+      // Only a missing leg is compared. A leg in use may have lost its cache, which no later test shows.
+      if (identitiesOf(legs.used).includes(identity)) continue;
       const others = report.mismatches?.filter((other) => other !== identity) ?? [];
       report.mismatches = found[i] === 'mismatch' ? [...others, identity] : others;
     }
