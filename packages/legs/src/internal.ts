@@ -31,7 +31,6 @@ export {
   MirrorLegs,
   namesOf,
   trustsOthers,
-  withFirstAhead,
   without,
 } from './failover/legs.js';
 export {
@@ -64,7 +63,7 @@ export {
   type Report,
   reachOf,
 } from './failover/reports.js';
-export type { NodeFacts, RecordFacts, Situation } from './failover/situation.js';
+export type { RecordFacts, Situation } from './failover/situation.js';
 export {
   completedLegs,
   directiveOf,
