@@ -20,6 +20,5 @@ export { errorText, isOwnFault, plainErrorText, systemCode } from './errors.js';
 export { linkOf, namesIn, removeFile, textIn, writeWhole } from './files.js';
 export { BYTES_MAX_DEFAULT, type FileLimit, FileLimitError, readLimitedFile } from './limited-file.js';
 export { parseJson, parseToml } from './parse.js';
-export { runOnThread } from './run-on-thread.js';
 export { decodeText, readTextFile, readTextLines } from './text-file.js';
 export { formatBytes, SECTOR_BYTES } from './units.js';

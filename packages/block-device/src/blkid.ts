@@ -1,8 +1,7 @@
 /** Runs blkid to find out what a device holds. It knows far more formats than signatures.ts. */
 
-import { execFile } from 'node:child_process';
 import { access } from 'node:fs/promises';
-import { systemProgramEnvironment } from '@dmlog/device-mapper/internal';
+import { NOT_FOUND, ProgramError, SHELLS } from '@dmlog/device-mapper/internal';
 import type { Signature } from './signatures.js';
 
 const BLKID_MS_MAX = 60_000;
@@ -17,28 +16,20 @@ export const unknownContent = (why: string): Signature => ({ what: `unknown cont
  * The signatures that `blkid -p` finds on a device or in a file. Empty only if it ran and found none. blkid
  * takes a read error for "nothing here", so the caller has to make sure that the device can be read.
  */
-export function blkidSignatures(path: string): Promise<Signature[]> {
-  const options = { timeout: BLKID_MS_MAX, killSignal: 'SIGKILL', env: systemProgramEnvironment() } as const;
-  return new Promise((resolve) => {
-    execFile('blkid', ['-p', '-o', 'export', path], options, (error, stdout, stderr) => {
-      const stderrText = stderr.trim().replaceAll('\n', '; ');
-      if (error === null) resolve(parseExport(stdout));
-      else if (error.code === NOTHING_FOUND && stderrText === '')
-        resolve(
-          access(path).then(
-            () => [],
-            (cause: Error) => [unknownContent(`blkid -p failed: ${cause.message}`)],
-          ),
-        );
-      else if (error.code === AMBIVALENT)
-        resolve([{ what: 'several signatures (wipefs lists them)', id: '' }]);
-      else if (error.code === 'ENOENT') resolve([unknownContent('blkid is missing: install util-linux')]);
-      else
-        resolve([
-          unknownContent(`blkid -p failed: ${stderrText || error.signal || `exit code ${error.code}`}`),
-        ]);
-    });
-  });
+export async function blkidSignatures(path: string): Promise<Signature[]> {
+  try {
+    return parseExport(await SHELLS.run('blkid', ['-p', '-o', 'export', path], { timeoutMs: BLKID_MS_MAX }));
+  } catch (error) {
+    if (!(error instanceof ProgramError)) throw error;
+    if (error.exitCode === AMBIVALENT) return [{ what: 'several signatures (wipefs lists them)', id: '' }];
+    if (error.exitCode === NOT_FOUND) return [unknownContent('blkid is missing: install util-linux')];
+    if (error.exitCode !== NOTHING_FOUND || error.errors.length > 0)
+      return [unknownContent(`blkid -p failed: ${error.problem}`)];
+    return access(path).then(
+      () => [],
+      (cause: Error) => [unknownContent(`blkid -p failed: ${cause.message}`)],
+    );
+  }
 }
 
 /** For an empty partition blkid prints its entry in the partition table, which is no content. */

@@ -15,7 +15,7 @@ import { ExitCode } from './base/exit-codes.js';
 import { type Logger, nameMirrors } from './base/logging.js';
 import { Ticker } from './base/ticker.js';
 import { type DaemonConfig, STATE_DIR } from './config/schema.js';
-import { dmsetupOnThread } from './devices/dmsetup-shell.js';
+import { dmsetupAtOnce, prepareShells } from './devices/dmsetup.js';
 import type { OpenedStore } from './devices/opened-store.js';
 import { allocateImage, hidesFailedLeg, openStore, queryDmsetup } from './devices/store.js';
 import { commandEnded, DAEMON_TABLE_LOCK } from './devices/table-lock.js';
@@ -206,7 +206,7 @@ class Daemon implements RunningDaemon {
       );
     // Requests of user processes come from no mirror, so there is no table to reload.
     const reloads = config.cluster.reload !== 'off' && !config.unsafeAcceptUserRequests;
-    const run = reloads ? permitted(parts.dmsetup ?? dmsetupOnThread) : null;
+    const run = reloads ? permitted(parts.dmsetup ?? dmsetupAtOnce) : null;
     const tableLock = parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK;
     this.#reloads = new LocalReloads(run, logger, tableLock);
     this.#failover = run === null || config.deadLegs === 'hold' ? null : openLegFailover(parts, logger);
@@ -215,10 +215,11 @@ class Daemon implements RunningDaemon {
     const served = () => [...logs.entries()].map(([, log]) => log);
     const hasOwnDevices = !config.unsafeAcceptUserRequests && parts.legDevices === undefined;
     const hasOwnMirrors = hasOwnDevices && parts.openStore === undefined;
+    if (hasOwnMirrors) prepareShells();
     this.#health = hasOwnDevices ? new HealthWatch(served, lostBlocks, logger) : null;
     this.#lostLogs = hasOwnDevices
       ? new LostLogs({
-          run: parts.dmsetup ?? dmsetupOnThread,
+          run: parts.dmsetup ?? dmsetupAtOnce,
           hasCluster: this.#cluster !== null,
           askAgainAround: (seq) => askAgain(seq, [], (bytes, port) => transport.send(bytes, port)),
           logger,

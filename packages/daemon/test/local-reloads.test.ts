@@ -1,10 +1,5 @@
-import { execFileSync } from 'node:child_process';
-import { chmodSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { RequestType as R } from '@dmlog/protocol';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
-import { DmsetupShell, dmsetupOnThread } from '../src/devices/dmsetup-shell.js';
+import { describe, expect, it, vi } from 'vitest';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 
 const A = log('LVM-aaaa', 0x1000);
@@ -60,62 +55,5 @@ describe('a log whose state is gone while the kernel uses it', () => {
     await kernel.ask(A, R.IN_SYNC, 1);
     expect(errors(kernel)).toEqual([]);
     expect(kernel.daemon.status().logs).toMatchObject([{ needsTable: null }]);
-  });
-});
-
-describe('dmsetup on a thread of its own', () => {
-  it('gets arguments and input, and says what went wrong', async () => {
-    const directory = scratchDirectory();
-    const program = join(directory, 'dmsetup');
-    writeFileSync(
-      program,
-      '#!/bin/sh\n[ "$1" = fail ] && { echo "no such device" >&2; exit 1; }\necho "$@"; cat\n',
-    );
-    chmodSync(program, 0o755);
-    vi.stubEnv('PATH', `${directory}:${process.env['PATH']}`);
-    onTestFinished(() => void vi.unstubAllEnvs());
-    expect(await dmsetupOnThread(['load', 'my mirror'], '0 8 linear')).toBe('load my mirror\n0 8 linear');
-    await expect(dmsetupOnThread(['fail'])).rejects.toThrow('dmsetup fail: no such device');
-  });
-});
-
-describe('dmsetup from a shell that is there before', () => {
-  it('gets arguments and input, says what went wrong, and goes on after the shell has died', async () => {
-    const directory = scratchDirectory();
-    const program = join(directory, 'dmsetup');
-    writeFileSync(
-      program,
-      '#!/bin/sh\n[ "$1" = fail ] && { echo "no such device" >&2; exit 1; }\n[ "$1" = die ] && kill -9 $PPID\nprintf "%s." "$@"; cat\n',
-    );
-    chmodSync(program, 0o755);
-    vi.stubEnv('PATH', `${directory}:${process.env['PATH']}`);
-    onTestFinished(() => void vi.unstubAllEnvs());
-    const shell = new DmsetupShell();
-    onTestFinished(() => shell.close());
-    const all = ['load', "my 'mirror'", '$HOME'];
-    const answers = [shell.run(all, '0 8 linear\n8 8 error\n'), shell.run(['table'])];
-    expect(await Promise.all(answers)).toEqual(["load.my 'mirror'.$HOME.0 8 linear\n8 8 error\n", 'table.']);
-    await expect(shell.run(['fail'])).rejects.toThrow('dmsetup fail: no such device');
-    await expect(shell.run(['die'])).rejects.toThrow('dmsetup die: its shell ended (SIGKILL)');
-    expect(await shell.run(['info', 'm'])).toBe('info.m.');
-  });
-
-  it('runs nothing while a command is left of another shell with the same lock', async () => {
-    const directory = scratchDirectory();
-    const [lock, gate] = [join(directory, 'lock'), join(directory, 'gate')];
-    execFileSync('mkfifo', [gate]);
-    const program = `#!/bin/sh\n[ "$1" = orphan ] || exit 0\nkill -9 $PPID\nread word < '${gate}'\n`;
-    writeFileSync(join(directory, 'dmsetup'), program, { mode: 0o755 });
-    vi.stubEnv('PATH', `${directory}:${process.env['PATH']}`);
-    onTestFinished(() => void vi.unstubAllEnvs());
-    const [first, next] = [new DmsetupShell(lock), new DmsetupShell(lock)];
-    onTestFinished(() => next.close());
-    await expect(first.run(['orphan'])).rejects.toThrow('its shell ended');
-    first.close();
-    const refusal = await next.run(['table']).catch(String);
-    writeFileSync(gate, '\n');
-    expect(refusal).toContain('an earlier command has not ended');
-    await expect.poll(() => next.isAlone(), { timeout: 30_000 }).toBe(true);
-    expect(await next.run(['table'])).toBe('');
   });
 });

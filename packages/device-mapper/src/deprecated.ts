@@ -96,7 +96,9 @@ export {
 } from './reload.js';
 export {
   /** @deprecated Internal. */
-  systemProgramEnvironment,
-  /** @deprecated Internal. */
   withoutUdevWait,
 } from './run.js';
+export {
+  /** @deprecated Internal. */
+  systemProgramEnvironment,
+} from './shell.js';

@@ -62,4 +62,5 @@ export {
   resumeCommand,
   uuidsOf,
 } from './reload.js';
-export { systemProgramEnvironment, withoutUdevWait } from './run.js';
+export { dmsetupIn } from './run.js';
+export { NOT_FOUND, ProgramError, SHELLS, Shell, ShellPool, systemProgramEnvironment } from './shell.js';

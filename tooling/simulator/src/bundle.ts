@@ -66,7 +66,7 @@ const STAND_INS: readonly (readonly [RegExp, RegExp, string])[] = [
   [/\/health-watch\.js$/, /./, 'system/health-watch.ts'],
   [/\/descriptor\.js$/, /./, 'system/descriptor.ts'],
   [
-    /\/(binding|dmsetup-shell|mapper-control)\.js$|^@dmlog\/block-device$/,
+    /\/(binding|dmsetup|mapper-control)\.js$|^@dmlog\/block-device$/,
     /daemon\/src\/devices\/store\.ts/,
     'system/store-parts.ts',
   ],

@@ -1,6 +1,6 @@
-import { execFile } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
+import { SHELLS } from '@dmlog/device-mapper/internal';
 import type { UnitProperties } from '../shell/environment.js';
 import type { CheckResult } from './facts.js';
 
@@ -23,13 +23,11 @@ const PROPERTIES = [
 /** systemctl answers at once or, where its bus hangs, after minutes. */
 const SYSTEMCTL_MS_MAX = 10_000;
 
-export const unitProperties: UnitProperties = (unit) =>
-  new Promise((resolve) => {
-    const args = ['show', '--no-pager', '--property', PROPERTIES.join(','), '--', unit];
-    const options = { timeout: SYSTEMCTL_MS_MAX, killSignal: 'SIGKILL' } as const;
-    // On any error the result is empty: a machine without systemd has no unit order to check.
-    execFile('systemctl', args, options, (error, stdout) => resolve(error === null ? stdout : ''));
-  });
+export const unitProperties: UnitProperties = (unit) => {
+  const args = ['show', '--no-pager', '--property', PROPERTIES.join(','), '--', unit];
+  // On any error the result is empty: a machine without systemd has no unit order to check.
+  return SHELLS.run('systemctl', args, { timeoutMs: SYSTEMCTL_MS_MAX }).catch(() => '');
+};
 
 /** Reached before file systems are mounted that may be on a mirror of the daemon. */
 const MOUNTS = {

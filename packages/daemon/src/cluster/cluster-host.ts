@@ -2,11 +2,12 @@ import { readFileSync } from 'node:fs';
 import { withTimeout } from '@dmlog/base';
 import type { JoinGroup } from '@dmlog/cluster';
 import { warmUpCluster } from '@dmlog/cluster/internal';
-import { type Dmsetup, dmsetup } from '@dmlog/device-mapper';
+import type { Dmsetup } from '@dmlog/device-mapper';
 import { groupNameOf } from '@dmlog/mirrors/internal';
 import { hasSingleThreadedGc, lockFilePages } from '../base/io-path.js';
 import type { Logger } from '../base/logging.js';
 import { LEG_GRACE_SECONDS_DEFAULT, STATE_DIR } from '../config/schema.js';
+import { dmsetupAtOnce } from '../devices/dmsetup.js';
 import { permitted } from '../devices/table-permits.js';
 import type { ClusterDaemon, ClusterService } from '../logs/cluster-service.js';
 import { Reloader } from '../logs/reloader.js';
@@ -57,7 +58,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   const reloader =
     config.cluster.reload === 'off'
       ? null
-      : new Reloader(permitted(access.dmsetup ?? dmsetup), logger, access.legSite?.lock);
+      : new Reloader(permitted(access.dmsetup ?? dmsetupAtOnce), logger, access.legSite?.lock);
   const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
   const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
   // Requests of user processes come from no mirror, so there are no legs to manage.

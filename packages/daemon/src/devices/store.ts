@@ -15,7 +15,7 @@ import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import { loadMappingBinding } from '../state/binding.js';
 import { openCopiesStore } from './copies-store.js';
-import { DmsetupShell } from './dmsetup-shell.js';
+import { dmsetupInTurn } from './dmsetup.js';
 import { openLabelledStore } from './labelled-store.js';
 import { LegFlusher } from './leg-flusher.js';
 import { MapperControl, type MapperDevice } from './mapper-control.js';
@@ -47,10 +47,10 @@ export interface OpenStoreOptions {
  */
 let control: MapperControl | null | undefined;
 
-/** Reads the health letters of legs. The shell starts with the first query, and ends with this process. */
-export const queryDmsetup: Dmsetup = new DmsetupShell().run;
+/** Reads the health letters of legs. */
+export const queryDmsetup: Dmsetup = dmsetupInTurn();
 /** Reloads the anchors of log devices. That may wait for a device, which the queries for letters must not. */
-const anchorShell = new DmsetupShell();
+const anchorDmsetup = dmsetupInTurn();
 
 export function mapperControl(onBlind?: (error: unknown) => void): MapperControl | null {
   if (control !== undefined) return control;
@@ -106,7 +106,7 @@ async function openAnchor(
       ...common(),
       id,
       anchorName: await attribute('name'),
-      dmsetup: anchorShell.run,
+      dmsetup: anchorDmsetup,
     });
   if (mirror === null || kind !== 'labelled')
     throw refusal(

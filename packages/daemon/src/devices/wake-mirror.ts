@@ -1,7 +1,7 @@
-import { execFile } from 'node:child_process';
-import { SECTOR_BYTES, withTimeout } from '@dmlog/base';
+import { SECTOR_BYTES } from '@dmlog/base';
 import { nodePathsOf } from '@dmlog/block-device';
 import { parseMirrorLine } from '@dmlog/device-mapper';
+import { SHELLS } from '@dmlog/device-mapper/internal';
 import { findMirror } from './store.js';
 
 /**
@@ -13,8 +13,7 @@ const WAKE_MS_MAX = 2000;
  * Makes the kernel's worker of a mirror run once, by a read. Nothing else wakes it, and only the worker
  * raises the event that all is in sync, which `dmsetup wait` waits for (dm-raid1.c, do_recovery).
  *
- * Another process reads (rule: never wait for the mirror). It starts as `sh`, which the daemon has in memory.
- * Never rejects.
+ * Another process reads (rule: never wait for the mirror). Never rejects.
  *
  * @param legs `major:minor` of each. Some may be gone.
  * @param sector of the mirror target, a multiple of 8.
@@ -32,7 +31,13 @@ export async function wakeMirror(
   const line = found?.lines.find((text) => parseMirrorLine(text)?.log.uuid === uuid);
   if (path === undefined || line === undefined || !isNeeded()) return;
   const skip = (Number.parseInt(line, 10) + sector) * SECTOR_BYTES;
-  const read = 'exec dd "if=$0" "skip=$1" iflag=direct,skip_bytes bs=4096 count=1 of=/dev/null';
-  const ended = new Promise((resolve) => execFile('sh', ['-c', read, path, String(skip)], resolve).unref());
-  await withTimeout(ended, WAKE_MS_MAX).catch(() => {});
+  const read = [
+    `if=${path}`,
+    `skip=${skip}`,
+    'iflag=direct,skip_bytes',
+    'bs=4096',
+    'count=1',
+    'of=/dev/null',
+  ];
+  await SHELLS.run('dd', read, { timeoutMs: WAKE_MS_MAX, outlivesTimeout: true }).catch(() => {});
 }

@@ -3,7 +3,7 @@ import type { Dmsetup } from '@dmlog/device-mapper';
 import { failedInTable, hasSameDevices, LEG_PROBE_MS, missingLegs, recordOfDrop } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
-import { DmsetupShell, dmsetupOnThread } from '../devices/dmsetup-shell.js';
+import { dmsetupAtOnce, dmsetupInTurn } from '../devices/dmsetup.js';
 import { hidesFailures } from '../devices/mirror-events.js';
 import { findLiveMirror, withQuickCommands } from '../devices/quick-commands.js';
 import { DAEMON_TABLE_LOCK } from '../devices/table-lock.js';
@@ -21,8 +21,6 @@ interface FailoverParts extends Pick<ChangerParts, 'findLive'> {
    * answered. Neither waits for the other, nor for the failover's reloads.
    */
   readonly duringResume?: DmsetupPair;
-  /** The failover closes these when it is closed. */
-  readonly shells?: readonly DmsetupShell[];
   readonly lock?: TableLock | undefined;
 }
 
@@ -48,7 +46,6 @@ class Watch implements Suspicion {
  */
 export class LegFailover {
   readonly starts: TableStarts;
-  readonly #shells: readonly DmsetupShell[];
   readonly #parts: ChangerParts;
   readonly #duringResume: DmsetupPair;
   readonly #logger: Logger;
@@ -59,14 +56,8 @@ export class LegFailover {
     run: Dmsetup,
     logger: Logger,
     search: LegSearch = SEARCH,
-    {
-      duringResume = { ask: run, act: run },
-      shells = [],
-      lock = NO_TABLE_LOCK,
-      findLive,
-    }: FailoverParts = {},
+    { duringResume = { ask: run, act: run }, lock = NO_TABLE_LOCK, findLive }: FailoverParts = {},
   ) {
-    this.#shells = shells;
     this.#parts = { run, search, lock, findLive, logger };
     this.#duringResume = duringResume;
     this.#logger = logger;
@@ -120,7 +111,6 @@ export class LegFailover {
     const { hasWrongFirst, former } = mirror.facts;
     if (hasWrongFirst) return this.#later(this.#watchOf(mirror), former.isRetry ? RETRY_MS : BUSY_MS);
     if (mirror.recorded === null) return;
-    for (const shell of this.#shells) shell.prepare();
     const known = this.#watches.get(mirror.uuid);
     if (known !== undefined) {
       known.mirror = mirror;
@@ -162,7 +152,6 @@ export class LegFailover {
   /** No further reload begins. */
   close(): void {
     this.#isClosed = true;
-    for (const shell of this.#shells) shell.close();
     for (const { timer } of this.#watches.values()) if (timer !== null) clearTimeout(timer);
   }
 
@@ -236,12 +225,10 @@ export function openLegFailover(
 ): LegFailover {
   const search = legDevices ?? (openStore === undefined ? SEARCH : { ...SEARCH, fails: async () => false });
   if (dmsetup !== undefined) return new LegFailover(permitted(dmsetup), logger, search, { lock: tableLock });
-  const [shell, queryShell] = [new DmsetupShell(), new DmsetupShell()];
-  const duringResume = { ask: queryShell.run, act: permitted(dmsetupOnThread) };
-  return new LegFailover(withQuickCommands(permitted(shell.run)), logger, search, {
+  const duringResume = { ask: dmsetupInTurn(), act: permitted(dmsetupAtOnce) };
+  return new LegFailover(withQuickCommands(permitted(dmsetupInTurn())), logger, search, {
     duringResume,
     findLive: findLiveMirror,
-    shells: [shell, queryShell],
     lock: DAEMON_TABLE_LOCK,
   });
 }

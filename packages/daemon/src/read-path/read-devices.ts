@@ -3,7 +3,7 @@ import { queueTraitsOf, writeCountOf } from '@dmlog/block-device/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { type InnerRole, innerUuid } from '@dmlog/device-mapper/internal';
 import type { TableLock } from '@dmlog/mirrors/internal';
-import { DmsetupShell, dmsetupOnThread } from '../devices/dmsetup-shell.js';
+import { dmsetupAtOnce, LockedDmsetup } from '../devices/dmsetup.js';
 import type { DeviceKey, InspectedDevice, MapperControl } from '../devices/mapper-control.js';
 import { MapperEvents } from '../devices/mapper-events.js';
 import { mapperControl, mayWriteLegs } from '../devices/store.js';
@@ -24,7 +24,7 @@ export interface ReadDevices {
    * Opens a shell for one inner device of the log `uuid`, so that its commands wait for no other device.
    * `isAlone` is false while a command of an earlier daemon may still run.
    */
-  openShell(uuid: string, role: InnerRole): Pick<DmsetupShell, 'run' | 'isAlone' | 'close'>;
+  openShell(uuid: string, role: InnerRole): Pick<LockedDmsetup, 'run' | 'isAlone' | 'close'>;
   /** For a command that may wait for the mirror's writes. */
   readonly actAlone: Dmsetup;
   /** Keeps dmlogctl from reloading a table meanwhile. */
@@ -46,11 +46,10 @@ export function openReadDevices(runtimeDir: string): ReadDevices | null {
     watch: (key, onEvent) => events.watch(key, onEvent),
     writeCount: writeCountOf,
     openShell: (uuid, role) => {
-      const shell = new DmsetupShell(join(runtimeDir, `${innerUuid(uuid, role)}.lock`));
-      shell.prepare();
+      const shell = new LockedDmsetup(join(runtimeDir, `${innerUuid(uuid, role)}.lock`));
       return role === 'reads' ? readsShell(shell, control) : shell;
     },
-    actAlone: dmsetupOnThread,
+    actAlone: dmsetupAtOnce,
     lock: DAEMON_TABLE_LOCK,
     queueTraits: queueTraitsOf,
     mayUse: mayWriteLegs,
@@ -61,7 +60,7 @@ export function openReadDevices(runtimeDir: string): ReadDevices | null {
  * Loads the read device, and ends its suspend, without a process. All I/O may wait for these two steps, and
  * neither waits for any. The shell's lock lasts until they have ended.
  */
-function readsShell(shell: DmsetupShell, control: MapperControl): ReturnType<ReadDevices['openShell']> {
+function readsShell(shell: LockedDmsetup, control: MapperControl): ReturnType<ReadDevices['openShell']> {
   let last: Promise<unknown> = Promise.resolve();
   const runAtOnce = async (args: readonly string[], input: string): Promise<boolean> => {
     const key = { name: args.at(-1) ?? '' };

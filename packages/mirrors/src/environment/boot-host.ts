@@ -1,6 +1,6 @@
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { namesIn } from '@dmlog/base';
+import { ProgramError, SHELLS } from '@dmlog/device-mapper/internal';
 
 export interface ProgramResult {
   readonly isOk: boolean;
@@ -17,21 +17,15 @@ export interface BootHost {
 
 /** udev may have a backlog, and no command may wait for it for ever. */
 const PROGRAM_MS_MAX = 60_000;
-/** udev's properties of some ten thousand devices. */
-const OUTPUT_BYTES_MAX = 64 << 20;
-/** cron's PATH lacks the sbin directories. */
 const PROGRAM_DIRECTORIES = ['/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 
 export const THIS_HOST: BootHost = {
   root: '',
   run: (program, args) =>
-    new Promise((resolve) => {
-      const PATH = [process.env['PATH'] ?? [], PROGRAM_DIRECTORIES].flat().join(':');
-      const limits = { timeout: PROGRAM_MS_MAX, killSignal: 'SIGKILL', maxBuffer: OUTPUT_BYTES_MAX } as const;
-      execFile(program, args, { ...limits, env: { ...process.env, PATH } }, (error, stdout) =>
-        resolve({ isOk: error === null, stdout }),
-      );
-    }),
+    SHELLS.run(program, args, { timeoutMs: PROGRAM_MS_MAX }).then(
+      (stdout) => ({ isOk: true, stdout }),
+      (error: unknown) => ({ isOk: false, stdout: error instanceof ProgramError ? error.output : '' }),
+    ),
 };
 
 /** The rules of packaging/udev. */

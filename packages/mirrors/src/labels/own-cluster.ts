@@ -1,9 +1,7 @@
 /** The cluster that this node is in, as corosync reports it. */
 
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { errorText } from '@dmlog/base';
-import { systemProgramEnvironment } from '@dmlog/device-mapper/internal';
+import { SHELLS } from '@dmlog/device-mapper/internal';
 import { type Cluster, type ClusterClaim, claimOf, whyOtherCluster } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
@@ -23,8 +21,7 @@ function nodesIn(keys: string): string[] {
 /** @throws CommandFailure if corosync does not answer. */
 async function ownCluster({ clusterName }: MirrorEnvironment): Promise<Cluster> {
   if (clusterName === undefined) return { name: '', nodes: [] };
-  const options = { timeout: COROSYNC_MS_MAX, env: systemProgramEnvironment() };
-  const { stdout } = await promisify(execFile)('corosync-cmapctl', ['nodelist.node.'], options).catch(
+  const keys = await SHELLS.run('corosync-cmapctl', ['nodelist.node.'], { timeoutMs: COROSYNC_MS_MAX }).catch(
     (cause: unknown) => {
       throw new CommandFailure(
         ExitCode.NOT_DONE,
@@ -33,7 +30,7 @@ async function ownCluster({ clusterName }: MirrorEnvironment): Promise<Cluster> 
       );
     },
   );
-  return { name: await clusterName(), nodes: nodesIn(stdout) };
+  return { name: await clusterName(), nodes: nodesIn(keys) };
 }
 
 export const ownClaim = async (environment: MirrorEnvironment): Promise<ClusterClaim> =>

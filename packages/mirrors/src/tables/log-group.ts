@@ -1,9 +1,7 @@
 /** The group of a clustered mirror's log, as seen from a node that has not joined it. */
 
-import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { promisify } from 'node:util';
-import { mangledName, systemProgramEnvironment } from '@dmlog/device-mapper/internal';
+import { mangledName, SHELLS } from '@dmlog/device-mapper/internal';
 
 const COROSYNC_MS_MAX = 10_000;
 
@@ -21,10 +19,8 @@ export function clusteredUuid(name: string): string {
   );
 }
 
-async function outputOf(program: string, ...args: string[]): Promise<string> {
-  const options = { timeout: COROSYNC_MS_MAX, env: systemProgramEnvironment() };
-  return (await promisify(execFile)(program, args, options)).stdout;
-}
+const outputOf = (program: string, ...args: string[]): Promise<string> =>
+  SHELLS.run(program, args, { timeoutMs: COROSYNC_MS_MAX });
 
 /** The name of this node's cluster. Empty: it has none, or corosync does not run. */
 export async function clusterName(): Promise<string> {

@@ -12,8 +12,8 @@ export function loadMappingBinding(): null {
   return null;
 }
 
-export class DmsetupShell {
-  readonly run: Dmsetup = (args, input = '') => caller().dmsetup(args, input);
+export function dmsetupInTurn(): Dmsetup {
+  return (args, input = '') => caller().dmsetup(args, input);
 }
 
 export class MapperControl {

@@ -1,4 +1,5 @@
-import { errorText, parseJson, runOnThread } from '@dmlog/base';
+import { errorText, parseJson } from '@dmlog/base';
+import { ShellPool } from '@dmlog/device-mapper/internal';
 import type { Logger } from '../../base/logging.js';
 import type { ClusterConfig } from '../../config/schema.js';
 import type { RuntimeState } from '../../state/runtime-state.js';
@@ -15,11 +16,15 @@ const COMMAND_MS_MAX = 120_000;
  */
 export type ConfirmFenced = (lost: { readonly nodeId: number; readonly lostAtMs: number }) => Promise<void>;
 
+/** A script may leave a process behind that prints later. No other program's output may get such text. */
+const FENCING_SHELLS = new ShellPool();
+
 const run = (program: string, args: readonly string[]): Promise<string> =>
-  runOnThread(program, args, '', COMMAND_MS_MAX);
+  FENCING_SHELLS.run(program, args, { timeoutMs: COMMAND_MS_MAX });
 
 /** The confirmation that the configuration names. Null: only an operator confirms. */
 export function confirmationOf({ fencing, fenceCommand }: ClusterConfig): ConfirmFenced | null {
+  if (fencing === 'pacemaker' || fencing === 'command') FENCING_SHELLS.prepare(1);
   if (fencing === 'pacemaker') return (lost) => askPacemaker(lost, run);
   if (fencing !== 'command' || fenceCommand === undefined) return null;
   return async ({ nodeId, lostAtMs }) => {

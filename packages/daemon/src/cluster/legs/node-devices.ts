@@ -2,7 +2,7 @@ import { holdersOf } from '@dmlog/block-device';
 import { findLeg, findReadable, flushDevices, whyNotLeg } from '@dmlog/block-device/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import type { TableLock } from '@dmlog/mirrors/internal';
-import { DmsetupShell, dmsetupOnThread } from '../../devices/dmsetup-shell.js';
+import { dmsetupAtOnce, dmsetupInTurn } from '../../devices/dmsetup.js';
 import type { LabelledLegs } from '../../devices/opened-store.js';
 import { DAEMON_TABLE_LOCK } from '../../devices/table-lock.js';
 import { permitted } from '../../devices/table-permits.js';
@@ -31,18 +31,13 @@ export interface NodeDevices {
 
 /** This machine's devices. */
 export function openNodeDevices(): NodeDevices {
-  const shells = [new DmsetupShell(), new DmsetupShell()] as const;
   return {
-    ask: shells[0].run,
-    act: shells[1].run,
-    actAlone: dmsetupOnThread,
+    ask: dmsetupInTurn(),
+    act: dmsetupInTurn(),
+    actAlone: dmsetupAtOnce,
     search: { look: findLeg, flush: flushDevices, find: findReadable, whyNotLeg },
     lock: DAEMON_TABLE_LOCK,
     isFree: async (deviceNumber) => (await holdersOf(deviceNumber)).length === 0,
-    prepare: () => shells[1].prepare(),
-    close: () => {
-      for (const shell of shells) shell.close();
-    },
   };
 }
 

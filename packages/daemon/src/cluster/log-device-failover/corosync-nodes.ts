@@ -1,10 +1,12 @@
-import { runOnThread } from '@dmlog/base';
+import { SHELLS } from '@dmlog/device-mapper/internal';
 
 const COMMAND_MS_MAX = 5000;
 
 /** The ids of all nodes in corosync's configuration, running or not. Rejects if they are not all known. */
 export async function listCorosyncNodes(): Promise<number[]> {
-  return parseNodeList(await runOnThread('corosync-cmapctl', ['nodelist.node'], '', COMMAND_MS_MAX));
+  return parseNodeList(
+    await SHELLS.run('corosync-cmapctl', ['nodelist.node'], { timeoutMs: COMMAND_MS_MAX }),
+  );
 }
 
 /** Reads `corosync-cmapctl nodelist.node`. Throws unless each node has an id. */
