@@ -84,13 +84,9 @@ export {
   /** @deprecated Internal. */
   devicesOf,
   /** @deprecated Internal. */
-  loadCommand,
-  /** @deprecated Internal. */
   mirrorsOf,
   /** @deprecated Internal. */
   reloadTable,
-  /** @deprecated Internal. */
-  resumeCommand,
   /** @deprecated Internal. */
   uuidsOf,
 } from './reload.js';
@@ -102,3 +98,9 @@ export {
   /** @deprecated Internal. */
   systemProgramEnvironment,
 } from './shell.js';
+export {
+  /** @deprecated Internal. */
+  loadCommand,
+  /** @deprecated Internal. */
+  resumeCommand,
+} from './switch-table.js';

@@ -54,13 +54,11 @@ export {
 } from './mirror-line.js';
 export { LEG_HEALTH_TEXTS } from './mirror-status.js';
 export {
-  clearUnless,
   devicesOf,
-  loadCommand,
   mirrorsOf,
   reloadTable,
-  resumeCommand,
   uuidsOf,
 } from './reload.js';
 export { dmsetupIn } from './run.js';
 export { NOT_FOUND, ProgramError, SHELLS, Shell, ShellPool, systemProgramEnvironment } from './shell.js';
+export { loadCommand, loadTable, resumeCommand, suspendCommand, switchTable } from './switch-table.js';

@@ -3,17 +3,7 @@ import { isLabelled, withoutPermit } from './labelled.js';
 import { type DeviceLines, parseDevices, parseLines } from './lines.js';
 import { asOldLog, parseMirrorLine } from './mirror-line.js';
 import { allTables, type Dmsetup } from './run.js';
-
-/**
- * The command that makes a loaded table live. The kernel may hold writes since a leg or the log device
- * failed. With `--noflush` the next table gets them, without it they end with an I/O error (`hold_bio()` in
- * drivers/md/dm-raid1.c).
- */
-export const resumeCommand = (name: string): readonly string[] => ['resume', '--noflush', name];
-
-/** Loads a table as that of a device which stays as writable as it is. The lines go to its standard input. */
-export const loadCommand = ({ name, readOnly }: Pick<LiveDevice, 'name' | 'readOnly'>): readonly string[] =>
-  readOnly ? ['load', '--readonly', name] : ['load', name];
+import { switchTable } from './switch-table.js';
 
 /** Makes the lines to load from those of the device with this name. */
 export type ChangeLines = (
@@ -79,8 +69,7 @@ export async function reloadMirrors(
  * If the same table waits in the device already, it is loaded again: a process that did this died before its
  * second step. False if another process works on the device: nothing was done then.
  *
- * @param verify runs between the two steps, when the new table holds its devices. If it rejects, that table is
- * cleared, and this function rejects too.
+ * @param verify runs between the load and the resume. If it rejects, the new table is cleared.
  */
 export async function exchangeTable(
   run: Dmsetup,
@@ -98,20 +87,8 @@ export async function exchangeTable(
     const own = [next, (await change?.(typedLines, name)) ?? typedLines].map((table) => table.join('\n'));
     if (!own.includes(waiting)) return false;
   }
-  await run(loadCommand(device), `${next.join('\n')}\n`);
-  if (verify !== undefined) await clearUnless(run, name, verify);
-  await run(resumeCommand(name));
+  await switchTable(run, device, next, verify);
   return true;
-}
-
-/** Clears the device's inactive table if `verify` rejects, and then rejects with its error. */
-export async function clearUnless(run: Dmsetup, name: string, verify: () => Promise<void>): Promise<void> {
-  try {
-    await verify();
-  } catch (error) {
-    await run(['clear', name]);
-    throw error;
-  }
 }
 
 /**

@@ -1,13 +1,7 @@
 import { errorText, SECTOR_BYTES } from '@dmlog/base';
 import type { HotStatus } from '@dmlog/control/internal';
 import { type Dmsetup, hasLostWrites, parseMirrorStatus } from '@dmlog/device-mapper';
-import {
-  hotRangesOf,
-  innerUuid,
-  loadCommand,
-  resumeCommand,
-  routesLines,
-} from '@dmlog/device-mapper/internal';
+import { hotRangesOf, innerUuid, loadTable, resumeCommand, routesLines } from '@dmlog/device-mapper/internal';
 import type { LogParameters } from '@dmlog/log';
 import { mergeRuns, type RegionRuns, regionsIn } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
@@ -285,7 +279,7 @@ export class HotPath {
     this.#isReloading = true;
     this.#hasOtherTraits = false;
     try {
-      await run(loadCommand(routes), `${lines.join('\n')}\n`);
+      await loadTable(run, routes, lines);
       // The next daemon knows nothing of this table's marks.
       if (!this.#isClosed) await run(resumeCommand(routes.name));
     } catch (error) {

@@ -1,10 +1,4 @@
-import {
-  loadCommand,
-  mirrorNameOf,
-  outerLine,
-  resumeCommand,
-  routedOuterLine,
-} from '@dmlog/device-mapper/internal';
+import { mirrorNameOf, outerLine, routedOuterLine, switchTable } from '@dmlog/device-mapper/internal';
 import type { Logger } from '../base/logging.js';
 import type { InspectedDevice } from '../devices/mapper-control.js';
 import { withDaemonLock } from '../devices/table-lock.js';
@@ -49,8 +43,7 @@ export async function followMirror(
   return withDaemonLock(mapper.lock, logger, uuid, async () => {
     const outer = await outdated();
     if (outer === null || outer.isSuspended) return outer === null;
-    await mapper.actAlone(loadCommand(outer), `${line}\n`);
-    await mapper.actAlone(resumeCommand(outer.name));
+    await switchTable(mapper.actAlone, outer, [line]);
     return true;
   });
 }

@@ -1,7 +1,7 @@
 import { errorText } from '@dmlog/base';
 import type { HotStatus, ReadsStatus } from '@dmlog/control/internal';
 import { hasLostWrites, legsIn, parseMirrorStatus } from '@dmlog/device-mapper';
-import { innerUuid, loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
+import { innerUuid, loadTable, resumeCommand, suspendCommand } from '@dmlog/device-mapper/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { InspectedDevice } from '../devices/mapper-control.js';
@@ -226,7 +226,7 @@ export class ReadPath {
       mayBeHot: !this.#hot.state.isCold,
     });
     if (reads !== null && step !== null) {
-      if (step === 'suspend') await this.#shell.run(['suspend', '--noflush', '--nolockfs', reads.name]);
+      if (step === 'suspend') await this.#shell.run(suspendCommand(reads.name));
       else await this.#reload(reads, wanted);
       return 0;
     }
@@ -286,7 +286,7 @@ export class ReadPath {
     try {
       await this.#keepUnread(reads);
       this.#events ??= reads.events;
-      await this.#shell.run(loadCommand(reads), `${wanted.line}\n`).catch((error: unknown) => {
+      await loadTable(this.#shell.run, reads, [wanted.line]).catch((error: unknown) => {
         if (wanted.path === 'direct')
           this.#refused = { line: wanted.line, untilMs: performance.now() + REFUSED_MS };
         throw error;

@@ -1,5 +1,5 @@
 import type { LiveDevice } from '@dmlog/device-mapper';
-import { loadCommand } from '@dmlog/device-mapper/internal';
+import { loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
 
 /** Quotes an argument for a shell, if it needs that. */
 export const shellQuote = (argument: string): string =>
@@ -8,9 +8,11 @@ export const shellQuote = (argument: string): string =>
 /** A call of dmsetup as a shell command. */
 export const commandLine = (args: readonly string[]): string => `dmsetup ${args.map(shellQuote).join(' ')}\n`;
 
-/** The load of a table as a shell command. */
-export const loadLine = (device: Pick<LiveDevice, 'name' | 'readOnly'>, lines: readonly string[]): string =>
-  tableLine(loadCommand(device), lines);
+/** What `switchTable` runs, as shell commands. */
+export const switchLines = (
+  device: Pick<LiveDevice, 'name' | 'readOnly'>,
+  lines: readonly string[],
+): string => tableLine(loadCommand(device), lines) + commandLine(resumeCommand(device.name));
 
 /** A call that takes a table, as a shell command. `--table` takes one line, so more go to standard input. */
 export function tableLine(command: readonly string[], lines: readonly string[]): string {

@@ -16,13 +16,7 @@ import {
   type TableLog,
   withLegs,
 } from '@dmlog/device-mapper';
-import {
-  hasDirectReads,
-  hasLogCopies,
-  logDeviceOf,
-  resumeCommand,
-  standInPath,
-} from '@dmlog/device-mapper/internal';
+import { hasDirectReads, hasLogCopies, logDeviceOf, standInPath } from '@dmlog/device-mapper/internal';
 import type { FoundLeg } from '@dmlog/log';
 import { orderLegs } from '@dmlog/log/internal';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
@@ -32,7 +26,7 @@ import { compareLeg, hasLegIdOnly } from '../checks/leg-comparison.js';
 import { requireEmpty } from '../checks/mirror-checks.js';
 import { liveSectorBytes, requireNewLegsDistinct } from '../checks/new-legs.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
+import { shellQuote, switchLines } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
 import { readDeclaration } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
@@ -201,7 +195,7 @@ export async function adjustLive(
     withLegs(line, inOrder(name, plan, found.known, await sourcesOf(device.name, environment)), true),
   ];
   if (flags.dryRun === true) {
-    environment.out(loadLine(device, await next()) + commandLine(resumeCommand(device.name)));
+    environment.out(switchLines(device, await next()));
     return [];
   }
   await withLockedTables(environment, () => reloadIfUnchanged(device, next, environment));

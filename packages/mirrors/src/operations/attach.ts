@@ -12,10 +12,10 @@ import {
   readDevice,
   type TableLog,
 } from '@dmlog/device-mapper';
-import { hasDirectReads, hasLogCopies, loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
+import { hasDirectReads, hasLogCopies, resumeCommand, switchTable } from '@dmlog/device-mapper/internal';
 import { requireUuid } from '../checks/mirror-checks.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
+import { commandLine, shellQuote, switchLines } from '../common/shell-line.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { requireBare } from '../tables/labelled-tables.js';
@@ -124,7 +124,7 @@ async function moveLogs(
   if (hasMemory) {
     if (device.state !== 'live') throw deviceBusy(name);
     await reloadSuspended(device, next, flags, environment, failure);
-  } else if (flags.dryRun === true) out(loadLine(device, next) + commandLine(resumeCommand(name)));
+  } else if (flags.dryRun === true) out(switchLines(device, next));
   else {
     const isDone = await exchangeTable(dmsetup, device, () => next).catch(async (error: unknown) => {
       throw keptTable(name, await failure(error));
@@ -150,15 +150,14 @@ async function reloadSuspended(
   const suspend = ['suspend', '--noflush', name];
   if (flags.dryRun === true) {
     const { next, warnings } = withNosyncIfInSync(name, lines, await dmsetup(['status', name]));
-    out(warnings + commandLine(suspend) + loadLine(device, next) + commandLine(resumeCommand(name)));
+    out(warnings + commandLine(suspend) + switchLines(device, next));
     return;
   }
   await dmsetup(suspend);
   try {
     const { next, warnings } = withNosyncIfInSync(name, lines, await dmsetup(['status', name]));
     out(warnings);
-    await dmsetup(loadCommand(device), `${next.join('\n')}\n`);
-    await dmsetup(resumeCommand(name));
+    await switchTable(dmsetup, device, next);
   } catch (error) {
     // Whatever failed, the mirror must not stay suspended. It resumes with its old table.
     await dmsetup(resumeCommand(name)).catch((cause: unknown) => {

@@ -11,7 +11,13 @@ import {
   parseMirrorStatus,
   withLegs,
 } from '@dmlog/device-mapper';
-import { acknowledgesWithout, isClustered, loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
+import {
+  acknowledgesWithout,
+  isClustered,
+  loadTable,
+  resumeCommand,
+  suspendCommand,
+} from '@dmlog/device-mapper/internal';
 import { type Label, type Layout, LogCopies } from '@dmlog/legs/internal';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireFit } from '../checks/device-fit.js';
@@ -165,13 +171,13 @@ async function switchOver(
     { anchor },
   );
   try {
-    await dmsetup(['suspend', '--noflush', '--nolockfs', name]);
+    await dmsetup(suspendCommand(name));
     await requireAllInSync(device, environment, numbers);
     await flushDevices(numbers.map((deviceNumber) => ({ deviceNumber })));
     await labelNewDisks(wiped, 'full');
     await beginFirstEpoch(wiped.label, numbers, wiped.witness?.device.number ?? null);
     await writeDeclaration(directory, name, formatDeclaration(declaration));
-    await dmsetup(loadCommand(device), `${table}\n`);
+    await loadTable(dmsetup, device, [table]);
   } catch (error) {
     if (before !== null) await writeDeclaration(directory, name, before);
     else await removeFile(fileOf(directory, name)).catch(() => {});

@@ -21,7 +21,7 @@ import {
   withLegFirst,
 } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { commandLine, loadLine, shellQuote } from '../common/shell-line.js';
+import { commandLine, shellQuote, switchLines } from '../common/shell-line.js';
 import { askSources, refusalOf } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
@@ -72,7 +72,7 @@ export async function refresh(
   if (flags.dryRun === true) {
     for (const { name, lines } of devicesOf(uuids, await allTables(dmsetup))) {
       const device = await readDevice(dmsetup, name, lines);
-      out(loadLine(device, await change(device.lines, name)) + commandLine(resumeCommand(name)));
+      out(switchLines(device, await change(device.lines, name)));
     }
     return ExitCode.OK;
   }

@@ -2,7 +2,7 @@
 
 import { lastingName } from '@dmlog/block-device';
 import { exchangeTable, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
-import { resumeCommand, withLogOn } from '@dmlog/device-mapper/internal';
+import { withLogOn } from '@dmlog/device-mapper/internal';
 import { imageBytes } from '@dmlog/log';
 import { findSavedLegs, type SavedLegs } from '@dmlog/log/internal';
 import { findDeclared, liveDeclaration } from '../checks/declared-legs.js';
@@ -11,7 +11,7 @@ import { recordOn } from '../checks/known-legs.js';
 import { contentOn } from '../checks/leg-comparison.js';
 import { requireEmpty, requireNoOverlap } from '../checks/mirror-checks.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { commandLine, loadLine } from '../common/shell-line.js';
+import { switchLines } from '../common/shell-line.js';
 import {
   declaredNames,
   MIRRORS_DIRECTORY,
@@ -137,7 +137,7 @@ async function planMove(
     );
   return async () => {
     if (flags.dryRun === true) {
-      out(loadLine(device, [withLogOn(line, log.number)]) + commandLine(resumeCommand(device.name)));
+      out(switchLines(device, [withLogOn(line, log.number)]));
       return [];
     }
     // The daemon would refuse the header of a copy. The state file has made all copies outdated.

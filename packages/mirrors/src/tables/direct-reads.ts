@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { pollFor, textIn } from '@dmlog/base';
 import {
+  type Dmsetup,
   isDeviceAbsent,
   type LiveDevice,
   legsIn,
@@ -22,12 +23,13 @@ import {
   innerName,
   innerUuid,
   isClustered,
-  loadCommand,
+  loadTable,
   logDeviceOf,
   mangledName,
   outerLine,
   resumeCommand,
   routedOuterLine,
+  suspendCommand,
   withDirectReads,
 } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
@@ -43,7 +45,7 @@ const WAIT_MS_MAX = 60_000;
 
 /** Runs dmsetup, or prints what it would run. */
 export interface Builder {
-  run(args: readonly string[], table?: readonly string[]): Promise<unknown>;
+  readonly run: Dmsetup;
   /** A device as a table names it. */
   placeOf(name: string): Promise<string>;
 }
@@ -51,11 +53,14 @@ export interface Builder {
 export function builderOf({ dmsetup, out }: MirrorEnvironment, isDryRun: boolean): Builder {
   if (isDryRun)
     return {
-      run: async (args, table) => out(table === undefined ? commandLine(args) : tableLine(args, table)),
+      run: async (args, input) => {
+        out(input === undefined ? commandLine(args) : tableLine(args, parseLines(input)));
+        return '';
+      },
       placeOf: async (name) => `/dev/mapper/${mangledName(name)}`,
     };
   return {
-    run: (args, table = []) => dmsetup(args, table.map((line) => `${line}\n`).join('')),
+    run: dmsetup,
     placeOf: async (name) => (await dmsetup(numberCommand(name))).trim(),
   };
 }
@@ -197,13 +202,11 @@ async function switchOn(
     ...createInner(name, role, mirror),
     ...(readOnly ? ['--readonly'] : []),
   ];
-  await run(create('writes'), [`0 ${sectors} error`, ...legs]);
-  await run(create('reads'), [indirectLine(sectors, await placeOf(writes))]);
+  await run(create('writes'), `${[`0 ${sectors} error`, ...legs].join('\n')}\n`);
+  await run(create('reads'), `${indirectLine(sectors, await placeOf(writes))}\n`);
   await run(['suspend', '--nolockfs', writes]);
-  await run(loadCommand({ name: writes, readOnly }), [withDirectReads(line, true)]);
-  await run(loadCommand({ name, readOnly }), [
-    outerLine(sectors, await placeOf(reads), await placeOf(writes)),
-  ]);
+  await loadTable(run, { name: writes, readOnly }, [withDirectReads(line, true)]);
+  await loadTable(run, { name, readOnly }, [outerLine(sectors, await placeOf(reads), await placeOf(writes))]);
   await run(deferredRemoval(name, ['reads', 'writes']));
   await run([...resumeCommand(name), writes]);
 }
@@ -214,9 +217,9 @@ async function switchOff(
   { lengthSectors }: MirrorLine,
   { run }: Builder,
 ): Promise<void> {
-  await run(loadCommand({ name, readOnly }), [withDirectReads(line, false)]);
-  await run(['suspend', '--noflush', '--nolockfs', name]);
-  await run(loadCommand({ name: writes, readOnly }), [`0 ${lengthSectors} error`]);
+  await loadTable(run, { name, readOnly }, [withDirectReads(line, false)]);
+  await run(suspendCommand(name));
+  await loadTable(run, { name: writes, readOnly }, [`0 ${lengthSectors} error`]);
   await run([...resumeCommand(writes), name]);
 }
 

@@ -7,10 +7,9 @@ import {
   hasDirectWrites,
   indirectLine,
   innerName,
-  loadCommand,
   outerLine,
-  resumeCommand,
   routedOuterLine,
+  switchTable,
   withDirectReads,
   withDirectWrites,
 } from '@dmlog/device-mapper/internal';
@@ -48,13 +47,10 @@ export async function switchDirectWrites(
   const sectors = Number(mirror.lengthSectors);
   const [routes, holder] = [innerName(name, 'routes'), innerName(name, 'writes')];
   const inner = { reads: await placeOf(innerName(name, 'reads')), writes: await placeOf(holder) };
-  const reload = async (device: string, table: string): Promise<void> => {
-    await run(loadCommand({ name: device, readOnly }), [table]);
-    await run(resumeCommand(device));
-  };
+  const reload = (device: string, table: string) => switchTable(run, { name: device, readOnly }, [table]);
   if (isOn) {
     const create = [...createInner(name, 'routes', mirror), ...(readOnly ? ['--readonly'] : [])];
-    if (!hasRoutes(name, environment)) await run(create, [indirectLine(sectors, inner.writes)]);
+    if (!hasRoutes(name, environment)) await run(create, `${indirectLine(sectors, inner.writes)}\n`);
     await reload(name, routedOuterLine(sectors, inner, await placeOf(routes)));
     await run(deferredRemoval(name, ['routes']));
   } else {

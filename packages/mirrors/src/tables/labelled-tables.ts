@@ -9,6 +9,7 @@ import {
   dropStandIn,
   innerName,
   LABELLED,
+  loadTable,
   makeStandIn,
   resumeCommand,
   withDirectReads,
@@ -140,9 +141,9 @@ export async function makeLabelledMirror(
 async function loadWhenFree(device: string, table: string, environment: MirrorEnvironment): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return void (await withLockedTables(environment, () =>
-        environment.dmsetup(['load', device], `${table}\n`),
-      ));
+      return await withLockedTables(environment, () =>
+        loadTable(environment.dmsetup, { name: device, readOnly: false }, [table]),
+      );
     } catch (error) {
       if (attempt === BUSY_ATTEMPTS || !/resource busy/i.test(errorText(error))) throw error;
       await sleep(BUSY_PAUSE_MS);

@@ -3,9 +3,9 @@ import { type LegPlace, LostWritesError, type NamedLeg } from '@dmlog/block-devi
 import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg, withLegs } from '@dmlog/device-mapper';
 import {
   acknowledgesWithout,
-  clearUnless,
-  loadCommand,
+  loadTable,
   resumeCommand,
+  suspendCommand,
   withLogDevice,
 } from '@dmlog/device-mapper/internal';
 import { keyOf, type Leg, type MirrorLegs, recordedOf, type TableFailure } from '@dmlog/legs/internal';
@@ -261,7 +261,7 @@ export class OwnTable {
     await withDaemonLock(lock, this.#logger, this.#uuid, () => {
       onTurn();
       if (!this.device.stillHasLog(device)) throw new Error(`the log has left the device ${device.name}`);
-      return act(['suspend', '--noflush', '--nolockfs', device.name]);
+      return act(suspendCommand(device.name));
     });
     this.device.suspended();
   }
@@ -272,8 +272,8 @@ export class OwnTable {
     const added = legs.used
       .map((leg) => ({ ...leg, deviceNumber: this.numbers.get(leg.identity) ?? null, sequence: null }))
       .filter((leg) => !held.some(({ deviceNumber }) => deviceNumber === leg.deviceNumber));
-    await act(loadCommand(device), `${this.#lines(device.lines, legs).join('\n')}\n`);
-    if (added.length > 0) await clearUnless(act, device.name, () => requireSameDisks(search.look, added));
+    const verify = added.length > 0 ? () => requireSameDisks(search.look, added) : undefined;
+    await loadTable(act, device, this.#lines(device.lines, legs), verify);
   }
 
   /** A table that an earlier daemon has loaded holds its legs, and a search by labels passes over those. */
