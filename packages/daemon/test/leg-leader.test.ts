@@ -1,6 +1,6 @@
 import type { Replica, ReplicatedState } from '@dmlog/cluster';
 import { Presence } from '@dmlog/cluster/internal';
-import { isCopying, keyOf, type Leg, type MirrorLegs, recordedOf } from '@dmlog/legs/internal';
+import { isCopying, keyOf, type Leg, type MirrorLegs, recordedOf, sharedLeg } from '@dmlog/legs/internal';
 import type { RecordedLegs } from '@dmlog/log';
 import { LEG_IDENTITY_BYTES } from '@dmlog/log/internal';
 import pino from 'pino';
@@ -9,13 +9,14 @@ import { LegLeader } from '../src/cluster/legs/leader.js';
 
 const logger = pino({ level: 'silent' });
 
-const legOf = (n: number, staleSince: number | null): Leg => ({
-  identity: String(n).repeat(2 * LEG_IDENTITY_BYTES),
-  name: `disk${n}`,
-  offsetSectors: 0,
-  staleSince,
-  isNew: false,
-});
+const legOf = (n: number, staleSince: number | null): Leg =>
+  sharedLeg({
+    identity: String(n).repeat(2 * LEG_IDENTITY_BYTES),
+    name: `disk${n}`,
+    offsetSectors: 0,
+    staleSince,
+    isNew: false,
+  });
 
 /** The writer of a log whose device has a record of `legs`. A write of the record ends only when told to. */
 function writerOf(legs: MirrorLegs, labelled?: true) {
@@ -106,5 +107,5 @@ it("a labelled mirror keeps its legs if the founder's first write fails", () => 
 it('joining nodes hear that a drop waits for the dead daemon that has reported the failure', () => {
   const writer = writerOf({ used: [legOf(1, null), legOf(2, null)], missing: [] });
   expect(writer.obstacleAfter([])).toBeUndefined();
-  expect(writer.obstacleAfter([legOf(1, null).identity])).toBe('clusterd of node 2 does not take part');
+  expect(writer.obstacleAfter([legOf(1, null).id])).toBe('clusterd of node 2 does not take part');
 });

@@ -23,12 +23,12 @@ export { LEG_PROBE_MS } from './failover/flap-backoff.js';
 export { dueToDrop, planChange } from './failover/leg-changes.js';
 export {
   canSpare,
-  Identity,
-  identitiesOf,
+  idsOf,
   isCopying,
   keyOf,
   type Leg,
-  MirrorLegs,
+  legsAt,
+  type MirrorLegs,
   namesOf,
   trustsOthers,
   without,
@@ -44,8 +44,6 @@ export {
 } from './failover/one-machine.js';
 export {
   describes,
-  entriesOf,
-  identitiesAt,
   legsOfRecord,
   missingLegs,
   recordedOf,
@@ -63,6 +61,7 @@ export {
   type Report,
   reachOf,
 } from './failover/reports.js';
+export { Identity, sharedLeg, withSentLegs } from './failover/shared-legs.js';
 export type { RecordFacts, Situation } from './failover/situation.js';
 export {
   completedLegs,

@@ -3,7 +3,10 @@ import type { Report } from '../src/failover/reports.js';
 
 /** A capital letter is a leg with all data, a small one is stale. Missing legs follow the bar: `Ab|c`. */
 export const legOf = (letter: string): Leg => ({
+  id: letter.toLowerCase(),
   identity: letter.toLowerCase(),
+  deviceNumber: null,
+  sequence: null,
   name: letter.toLowerCase(),
   offsetSectors: 0,
   staleSince: letter === letter.toLowerCase() ? 1 : null,

@@ -1,7 +1,7 @@
 import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { describe, expect, it } from 'vitest';
-import { identitiesOf, withLegsBack } from '../src/failover/legs.js';
+import { idsOf, type Leg, withLegsBack } from '../src/failover/legs.js';
 import {
   failedInTable,
   hasSameDevices,
@@ -10,7 +10,7 @@ import {
   type SeenLeg,
   withFirstAlone,
 } from '../src/failover/one-machine.js';
-import { entriesOf, legsOfRecord, missingLegs } from '../src/failover/record.js';
+import { legsOfRecord, missingLegs } from '../src/failover/record.js';
 
 const NOW = 5000;
 const leg = (n: number, more: Partial<RecordedLeg> = {}): RecordedLeg => ({
@@ -34,6 +34,10 @@ const seen = (letters: string): SeenLeg[] =>
     health: health as LegHealth,
   }));
 const fresh = { staleSince: 1000, isNew: true };
+
+/** The entries that these legs have in the record. */
+const entriesOf = (recorded: RecordedLegs, legs: readonly Leg[]) =>
+  legs.map((one) => recorded.devices.find(({ deviceNumber }) => deviceNumber === one.deviceNumber));
 
 /** The legs of the next table, and the record before it. Null: the table stays. */
 function dropOf(letters: string, recorded: RecordedLegs, isInSync: boolean) {
@@ -122,6 +126,6 @@ it.each([
 ])('legs with %s are told apart, and keep their names in the next table', (_, more) => {
   const [a, b] = [leg(0, more), leg(1, more)];
   expect(dropOf('DA', record(a, b), true)).toMatchObject({ legs: [b], dead: [a] });
-  const namesIn = (recorded: RecordedLegs) => identitiesOf(legsOfRecord(recorded).used);
+  const namesIn = (recorded: RecordedLegs) => idsOf(legsOfRecord(recorded).used);
   expect(namesIn(record(b, a))).toEqual(namesIn(record(a, b)).reverse());
 });

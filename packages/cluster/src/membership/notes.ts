@@ -34,9 +34,9 @@ export class Notes {
     return this.#unsent.size > 0;
   }
 
-  /** Sets this member's note. */
-  say(topic: Topic, value: object): void {
-    const text = JSON.stringify(value).replace(/[^ -~]/g, asEscape);
+  /** Sets this member's note. `replacer`: as for `JSON.stringify`. */
+  say(topic: Topic, value: object, replacer?: (key: string, value: unknown) => unknown): void {
+    const text = JSON.stringify(value, replacer).replace(/[^ -~]/g, asEscape);
     if (this.#own.get(topic) === text) return;
     this.#own.set(topic, text);
     this.#unsent.add(topic);

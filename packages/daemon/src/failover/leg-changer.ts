@@ -2,16 +2,17 @@ import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
   emptyReport,
-  entriesOf,
   failedInTable,
   hasSameDevices,
-  identitiesAt,
+  idsOf,
   keyOf,
-  legName,
+  type Leg,
+  legsAt,
   legsOfRecord,
   legsWithout,
   type MirrorLegs,
   missingLegs,
+  namesOf,
   newLegState,
   type Report,
   type SeenLeg,
@@ -21,7 +22,7 @@ import {
   without,
   withStaleOf,
 } from '@dmlog/legs/internal';
-import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import type { RecordedLegs } from '@dmlog/log';
 import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
@@ -73,7 +74,7 @@ export interface Suspicion {
   onNoFailure: (() => void) | null;
 }
 
-/** Tests the legs that `next` keeps. Resolves with the identities of those that fail, or with null to give up. */
+/** Tests the legs that `next` keeps. Resolves with the ids of those that fail, or with null to give up. */
 type HaltTest = (next: MirrorLegs) => Promise<string[] | null>;
 
 /**
@@ -119,9 +120,10 @@ export class LegChanger {
     const device = (await findLive?.(run, uuid, below)) ?? (await this.abandoned.deviceOf(run, uuid, true));
     if (device === null) return null;
     const seen = await readLegHealth(run, device, uuid);
-    const failed = identitiesAt(recorded, await this.#findFailed(mirror, recorded, seen));
+    const { used } = legsOfRecord(recorded);
+    const failed = idsOf(legsAt(used, await this.#findFailed(mirror, recorded, seen)));
     const report = { ...reportOf(recorded), failed };
-    const testSource: HaltTest = (next) => this.#testSource(recorded, next);
+    const testSource: HaltTest = (next) => this.#testSource(next);
     const next = failed.length === 0 ? null : await this.#decide(mirror, recorded, report, testSource);
     // Another table has come meanwhile.
     if (watch.mirror !== mirror) return null;
@@ -131,8 +133,8 @@ export class LegChanger {
     mirror.failures.settle();
     if (!watch.isSuspect) mirror.lettersRead?.(seen.some(({ health }) => health === 'D'));
     if (failed.length === 0) return this.#keepLegs(mirror, device, seen, onNoFailure);
-    const dead = legsOfRecord(recorded).used.filter(({ identity }) => report.failed.includes(identity));
-    this.#logStuck(device, entriesOf(recorded, dead), dead.length < seen.length);
+    const dead = used.filter(({ id }) => report.failed.includes(id));
+    this.#logStuck(device, dead, dead.length < seen.length);
     // The survivor may work again, as the kernel has seen no failure of it. So may a leg that has only failed reads.
     return report.failed.length > failed.length || mirror.failures.keepUnreadable() ? RETRY_MS : null;
   }
@@ -147,12 +149,12 @@ export class LegChanger {
     if (await this.#mayHaveAbandoned(recorded)) await this.abandoned.deviceOf(run, uuid, false);
     if (missingLegs(recorded).length === 0) return null;
     const found = await this.#returns.find(mirror, recorded);
-    const reaches = Object.fromEntries([...found.keys()].map((identity) => [identity, true]));
+    const reaches = Object.fromEntries([...found.keys()].map((id) => [id, true]));
     const report = { ...reportOf(recorded), reaches };
     const next = await this.#decide(mirror, recorded, report, () => this.#testTable(mirror, recorded));
     const device = next && (await this.abandoned.deviceOf(run, uuid, false));
     if (next === null || device === null || watch.isSuspect || watch.mirror !== mirror) return null;
-    const legs = next.used.flatMap((leg) => found.get(leg.identity) ?? entriesOf(recorded, [leg]));
+    const legs = next.used.map((leg) => found.get(leg.id) ?? leg);
     const back = legs.slice(recorded.inTable);
     const reload = async () =>
       !watch.isSuspect && reloadWithLegs(run, device, uuid, legs, () => this.#returns.verify(back));
@@ -173,7 +175,7 @@ export class LegChanger {
   ): Promise<readonly string[]> {
     if (!hasSameDevices(recorded, seen)) return [];
     const named = [...failedInTable(seen, mirror.isInSync), ...mirror.failures.all];
-    const isNamed = identitiesAt(recorded, named).length > 0;
+    const isNamed = legsAt(legsOfRecord(recorded).used, named).length > 0;
     const failed = isNamed
       ? named
       : ((await findUnflushable(mirror, recorded, this.#parts.search.flush)) ?? []);
@@ -214,10 +216,8 @@ export class LegChanger {
   }
 
   /** Rule: the survivor proves that it works. */
-  async #testSource(recorded: RecordedLegs, { used }: MirrorLegs): Promise<string[]> {
-    const [source] = entriesOf(recorded, used);
-    const fails = source !== undefined && (await this.#parts.search.fails?.(source)) === true;
-    return fails ? used.slice(0, 1).map(({ identity }) => identity) : [];
+  async #testSource({ used: [source] }: MirrorLegs): Promise<string[]> {
+    return source !== undefined && (await this.#parts.search.fails?.(source)) === true ? [source.id] : [];
   }
 
   /** The next table copies from its first leg, and calls all others stale. That leg may have died unseen. */
@@ -245,12 +245,12 @@ export class LegChanger {
     mirror.failures.settle(true);
     this.isDropping = true;
     const device = mirror.hasDroppedLog === true ? withLogInMemory(found, uuid) : found;
-    const legs = entriesOf(recorded, next.used);
+    const legs = next.used;
     if (!(await this.#withLock(mirror, () => reloadWithLegs(run, device, uuid, legs)))) return BUSY_MS;
     this.#step(next, emptyReport());
     const gone = without(legsOfRecord(recorded).used, next.used);
     this.#returns.forget(gone);
-    const [name, dead] = [mirrorNameOf(found.name), namesOf(entriesOf(recorded, gone))];
+    const [name, dead] = [mirrorNameOf(found.name), namesOf(gone)];
     logger.error(
       { uuid, mirror: name, dead, afterMs: Math.round(performance.now() - this.#watch.suspectSince) },
       `LEG ${dead} IS DEAD: ${name} goes on with ${namesOf(legs)}${legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${name} <old> <new>`,
@@ -274,7 +274,7 @@ export class LegChanger {
     return (await this.#withLock(mirror, reload)) ? null : BUSY_MS;
   }
 
-  #logStuck(device: LiveDevice, dead: readonly RecordedLeg[], isAnyAlive: boolean): void {
+  #logStuck(device: LiveDevice, dead: readonly Leg[], isAnyAlive: boolean): void {
     if (this.isStuck) return;
     this.isStuck = true;
     const name = mirrorNameOf(device.name);
@@ -304,5 +304,3 @@ export class LegChanger {
 }
 
 const reportOf = (recorded: RecordedLegs): Report => emptyReport(keyOf(legsOfRecord(recorded)));
-
-const namesOf = (legs: readonly RecordedLeg[]): string => legs.map(legName).join(' and ');

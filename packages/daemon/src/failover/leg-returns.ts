@@ -1,5 +1,5 @@
-import { entriesOf, type Leg, type LegEffect, legsOfRecord, namesOf } from '@dmlog/legs/internal';
-import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
+import { type Leg, type LegEffect, legsOfRecord, namesOf } from '@dmlog/legs/internal';
+import type { RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
 import { type LegSearch, requireSameDisks } from './leg-search.js';
@@ -18,30 +18,29 @@ export class LegReturns {
 
   /** These legs were dropped. */
   forget(legs: readonly Leg[]): void {
-    for (const { identity } of legs) this.#check.forget(identity);
+    for (const { id } of legs) this.#check.forget(id);
   }
 
-  /** The missing legs that work and hold the mirror's data, by identity, with their present numbers. */
-  async find(mirror: WatchedMirror, recorded: RecordedLegs): Promise<Map<string, RecordedLeg>> {
-    const all = new Map<string, RecordedLeg>();
+  /** The missing legs that work and hold the mirror's data, by id, with their present numbers. */
+  async find(mirror: WatchedMirror, recorded: RecordedLegs): Promise<Map<string, Leg>> {
+    const all = new Map<string, Leg>();
     for (const leg of legsOfRecord(recorded).missing) {
       const found = await this.#findOne(mirror, recorded, leg);
-      if (found !== null) all.set(leg.identity, found);
+      if (found !== null) all.set(leg.id, found);
     }
     return all;
   }
 
-  async #findOne(mirror: WatchedMirror, recorded: RecordedLegs, leg: Leg): Promise<RecordedLeg | null> {
-    const [entry] = entriesOf(recorded, [leg]) as [RecordedLeg];
-    const source = recorded.devices.find(isComplete) ?? entry;
+  async #findOne(mirror: WatchedMirror, recorded: RecordedLegs, leg: Leg): Promise<Leg | null> {
+    const source = recorded.devices.find(isComplete) ?? leg;
     let isPresent = false;
-    let { sequence } = entry;
-    const found = await this.#search.find(entry, recorded.boot, async (deviceNumber) => {
+    let { sequence } = leg;
+    const found = await this.#search.find(leg, recorded.boot, async (deviceNumber) => {
       isPresent = true;
       // Another disk may have the same identity. Only the disk that is compared now may be taken back.
-      if (entry.identity !== null)
+      if (leg.identity !== null)
         sequence = (await this.#search.look(deviceNumber).catch(() => null))?.sequence ?? null;
-      const holdsData = await this.#check.holdsData(leg.identity, {
+      const holdsData = await this.#check.holdsData(leg.id, {
         candidate: { deviceNumber, offsetSectors: leg.offsetSectors },
         source: { deviceNumber: source.deviceNumber ?? '', offsetSectors: source.offsetSectors },
         sectors: mirror.sectors,
@@ -50,12 +49,12 @@ export class LegReturns {
       // The test of a leg claims it, and the next table or start would find it busy.
       return holdsData === true && mirror.isLive;
     });
-    if (!isPresent) this.#check.forget(leg.identity);
-    return found === null ? null : { ...entry, deviceNumber: found, sequence };
+    if (!isPresent) this.#check.forget(leg.id);
+    return found === null ? null : { ...leg, deviceNumber: found, sequence };
   }
 
   /** Call it once a table holds the legs that were found. Rejects if one is another disk by now. */
-  verify(back: readonly RecordedLeg[]): Promise<void> {
+  verify(back: readonly Leg[]): Promise<void> {
     return requireSameDisks(this.#search.look, back);
   }
 }

@@ -1,7 +1,14 @@
 /** Corrects an open mirror whose table has a stale or failing leg first. */
 
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
-import { entriesOf, failedInTable, hasSameDevices, legsWithout, type SeenLeg } from '@dmlog/legs/internal';
+import {
+  failedInTable,
+  hasSameDevices,
+  legsOfRecord,
+  legsWithout,
+  type SeenLeg,
+  without,
+} from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import { byLabels, type LegSearch, requireSameDisks } from './leg-search.js';
@@ -57,8 +64,8 @@ export async function withUnreadLast(
   if (recorded === null || logDevice === null || (hasDirectReads !== true && labelled === undefined))
     return null;
   const unread = hasSameDevices(recorded, seen) ? failedInTable(seen, false) : [];
-  const legs = entriesOf(recorded, legsWithout(recorded, unread, 0)?.used ?? []);
+  const legs = legsWithout(recorded, unread, 0)?.used ?? [];
   if (legs[0] === undefined || (await search.fails?.(legs[0])) === true) return null;
   facts.unread.push(...unread);
-  return [...legs, ...recorded.devices.slice(0, recorded.inTable).filter((leg) => !legs.includes(leg))];
+  return [...legs, ...without(legsOfRecord(recorded).used, legs)];
 }

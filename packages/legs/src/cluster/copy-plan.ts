@@ -30,7 +30,7 @@ export function planCopies(legs: MirrorLegs, facts: AheadFacts): CopyPlan {
   const complete = trustedLegs(facts) === null ? used.slice(0, 1) : used.filter(isComplete);
   const failed = facts.reports.flatMap((report) => report.failed);
   const toDrop = dueToDrop(legs, facts.reports);
-  const sound = complete.filter(({ identity }) => !failed.includes(identity));
+  const sound = complete.filter(({ id }) => !failed.includes(id));
   return {
     legs: used,
     sources: sound.length > 0 ? sound : used.slice(0, 1).filter((leg) => !toDrop.includes(leg)),
@@ -41,11 +41,11 @@ export function planCopies(legs: MirrorLegs, facts: AheadFacts): CopyPlan {
 }
 
 /**
- * The legs for the next copy, after those of these identities have failed a write. A complete leg may miss a copy,
+ * The legs for the next copy, after those of these ids have failed a write. A complete leg may miss a copy,
  * because it has all acknowledged data anyway. Null: a stale leg would miss it, or no source is left.
  */
 export function legsForResync(plan: CopyPlan, failed: readonly string[]): CopyLegs | null {
-  const works = ({ identity }: Leg): boolean => !failed.includes(identity);
+  const works = ({ id }: Leg): boolean => !failed.includes(id);
   const sources = plan.sources.filter(works);
   return sources.length > 0 && plan.stale.every(works) ? { legs: plan.legs.filter(works), sources } : null;
 }

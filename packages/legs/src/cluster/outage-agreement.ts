@@ -1,6 +1,6 @@
 /** How all nodes agree to do without the image, and to trust it again (docs/internals/failover.md). Pure. */
 import * as z from 'zod';
-import { MirrorLegs } from '../failover/legs.js';
+import { MirrorLegsSchema } from '../failover/shared-legs.js';
 
 /** The note that each node sends. */
 export const OutageVote = z.object({
@@ -15,7 +15,7 @@ export const OutageVote = z.object({
   /** The key of the legs with which this node would go on. */
   offers: z.string().nullable(),
   /** Those legs, for a daemon that has just started. */
-  legs: MirrorLegs.nullable(),
+  legs: MirrorLegsSchema.nullable(),
   /** The sender's state file is on stable media, and stays until all nodes have granted its removal. */
   promises: z.boolean(),
   /** The sender wants to remove its state file. Each request has a new name. */

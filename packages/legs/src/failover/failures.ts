@@ -2,7 +2,7 @@
 
 import { canSpare, has, keyOf, type Leg, type MirrorLegs } from './legs.js';
 
-/** Legs by identity. */
+/** Legs by their ids. */
 export interface Failures {
   readonly failed: string[];
   /** Those of them whose disks were pulled. */
@@ -13,7 +13,7 @@ export interface Failures {
 
 /** The legs that a table shows as failed. */
 export interface TableFailure {
-  readonly identities: readonly string[];
+  readonly ids: readonly string[];
   /** They have failed reads, and nothing else. */
   readonly isOfReads: boolean;
 }
@@ -40,33 +40,29 @@ export function withoutNeeded(
   unread: readonly string[],
   away: readonly Leg[],
 ): readonly string[] {
-  if (canSpare(legs, [...failed, ...away.map(({ identity }) => identity)])) return failed;
-  return failed.filter((identity) => !unread.includes(identity) || has(away, identity));
+  if (canSpare(legs, [...failed, ...away.map(({ id }) => id)])) return failed;
+  return failed.filter((id) => !unread.includes(id) || has(away, id));
 }
 
 /** These legs count as failed, as far as the mirror uses them. `legs` is null before the first directive. */
-export function withOnlyFailed(
-  before: Failures,
-  identities: readonly string[],
-  legs: MirrorLegs | null,
-): Failures {
-  const used = identities.filter((identity) => legs === null || keyOf(legs).includes(identity));
-  const pulled = before.pulled.filter((identity) => used.includes(identity));
+export function withOnlyFailed(before: Failures, ids: readonly string[], legs: MirrorLegs | null): Failures {
+  const used = ids.filter((id) => legs === null || keyOf(legs).includes(id));
+  const pulled = before.pulled.filter((id) => used.includes(id));
   const failed = legs === null ? used : [...failedToReport(legs, used, pulled)];
-  return { failed, pulled, unread: before.unread.filter((identity) => failed.includes(identity)) };
+  return { failed, pulled, unread: before.unread.filter((id) => failed.includes(id)) };
 }
 
 /** Adds a failure. `pulled`: the legs of the table whose disks are gone. */
 export function withFailure(
   before: Failures,
-  { identities, isOfReads }: TableFailure,
+  { ids, isOfReads }: TableFailure,
   pulled: readonly string[],
   legs: MirrorLegs | null,
 ): Failures {
-  const failed = [...new Set([...before.failed, ...identities])];
+  const failed = [...new Set([...before.failed, ...ids])];
   const unread = isOfReads
-    ? [...before.unread, ...identities.filter((identity) => !before.failed.includes(identity))]
-    : before.unread.filter((identity) => !identities.includes(identity));
-  const gone = new Set([...before.pulled, ...pulled.filter((identity) => identities.includes(identity))]);
+    ? [...before.unread, ...ids.filter((id) => !before.failed.includes(id))]
+    : before.unread.filter((id) => !ids.includes(id));
+  const gone = new Set([...before.pulled, ...pulled.filter((id) => ids.includes(id))]);
   return withOnlyFailed({ failed, pulled: [...gone], unread }, failed, legs);
 }

@@ -34,9 +34,9 @@ export function planDrop(
 ): MirrorLegs | string | null {
   const isOutOfReach = (leg: Leg): boolean =>
     2 * reports.filter((report) => reachOf(report, legs, leg) === false).length > reports.length;
-  const outdated = legs.used.filter(({ identity }) => withoutLog.includes(identity));
+  const outdated = legs.used.filter(({ id }) => withoutLog.includes(id));
   const losses = [
-    ...reports.map(({ failed }) => legs.used.filter(({ identity }) => failed.includes(identity))),
+    ...reports.map(({ failed }) => legs.used.filter(({ id }) => failed.includes(id))),
     legs.used.filter(isOutOfReach),
   ].filter((dead) => dead.length > 0);
   // Never in favour of a leg that has failed: it may have lost its cache.
@@ -76,14 +76,14 @@ export function needsLogBack(
   withoutLog: readonly string[],
 ): boolean {
   const pulled = reports.flatMap((report) => report.pulled ?? []);
-  const staying = used.filter((leg) => isComplete(leg) && !pulled.includes(leg.identity));
-  const lacksLog = ({ identity }: Leg): boolean => withoutLog.includes(identity);
+  const staying = used.filter((leg) => isComplete(leg) && !pulled.includes(leg.id));
+  const lacksLog = ({ id }: Leg): boolean => withoutLog.includes(id);
   return pulled.length > 0 && staying.length > 0 && staying.every(lacksLog);
 }
 
 /** Some node has found that the disk with this leg's identity does not hold the mirror's data. */
-const isMismatch = (reports: readonly Report[], { identity }: Leg): boolean =>
-  reports.some(({ mismatches }) => mismatches?.includes(identity));
+const isMismatch = (reports: readonly Report[], { id }: Leg): boolean =>
+  reports.some(({ mismatches }) => mismatches?.includes(id));
 
 /** How many nodes could go on if this missing leg were taken back. */
 export function supportOf(legs: MirrorLegs, leg: Leg, reports: readonly Report[]): 'all' | 'half' | 'few' {
@@ -95,8 +95,8 @@ export function supportOf(legs: MirrorLegs, leg: Leg, reports: readonly Report[]
   return length === reports.length ? 'all' : 'half';
 }
 
-function planFirst(legs: MirrorLegs, identity: string): MirrorLegs | string | null {
-  const first = legs.used.find((leg) => leg.identity === identity);
+function planFirst(legs: MirrorLegs, id: string): MirrorLegs | string | null {
+  const first = legs.used.find((leg) => leg.id === id);
   if (first === undefined) return 'the mirror does not use that leg';
   if (first === legs.used[0]) return null;
   const used = sourceFirst(legs.used, (leg) => leg === first && isComplete(leg));
@@ -107,17 +107,17 @@ function planFirst(legs: MirrorLegs, identity: string): MirrorLegs | string | nu
 export function planChange(legs: MirrorLegs, request: LegChangeRequest): MirrorLegs | string | null {
   if (request.first !== undefined) return planFirst(legs, request.first);
   const { add, remove, force } = request;
-  const isToAdd = add !== null && !has(legs.used, add.identity);
+  const isToAdd = add !== null && !has(legs.used, add.id);
   if (!isToAdd && !has([...legs.used, ...legs.missing], remove)) return null;
-  const [first, ...rest] = legs.used.filter(({ identity }) => identity !== remove);
+  const [first, ...rest] = legs.used.filter(({ id }) => id !== remove);
   if (first === undefined) return 'that is the only leg in use';
   const used =
     sourceFirst([first, ...rest], isComplete) ??
     (force ? [{ ...first, staleSince: null, isNew: false }, ...rest] : null);
   if (used === null)
     return 'no leg that would stay has all data: wait until the mirror is in sync, or give --lose-writes';
-  const missing = legs.missing.filter(({ identity }) => identity !== remove);
-  const added = isToAdd ? [missing.find(({ identity }) => identity === add.identity) ?? add] : [];
+  const missing = legs.missing.filter(({ id }) => id !== remove);
+  const added = isToAdd ? [missing.find(({ id }) => id === add.id) ?? add] : [];
   const next = withLegsBack({ used, missing }, added);
   const count = next.used.length + next.missing.length;
   return count < 2 || count > RECORD_LEGS_MAX ? `a mirror has 2 to ${RECORD_LEGS_MAX} legs` : next;
@@ -145,13 +145,11 @@ export function copyOf(
   if (without(before.used, next.used).some((leg) => isMismatch(reports, leg))) return 'all';
   const added = without(next.used, before.used);
   if (added.length === 0) return null;
-  return added.every((leg) => has(before.missing, leg.identity) && !isMismatch(reports, leg))
-    ? 'missed'
-    : 'all';
+  return added.every((leg) => has(before.missing, leg.id) && !isMismatch(reports, leg)) ? 'missed' : 'all';
 }
 
 /** The legs that have failed on some node, and can be spared. */
 export function dueToDrop(legs: MirrorLegs, reports: readonly Report[]): Leg[] {
   const due = reports.flatMap(({ failed }) => (canSpare(legs, failed) ? failed : []));
-  return legs.used.filter(({ identity }) => due.includes(identity));
+  return legs.used.filter(({ id }) => due.includes(id));
 }

@@ -1,42 +1,37 @@
-/** The legs of a mirror, as all decisions see them. Nodes send them to each other in this form. Pure. */
+/** The legs of a mirror, as all decisions see them. Pure. */
 
-import { isComplete, LEG_IDENTITY_BYTES, RECORD_LEGS_MAX, sourceFirst } from '@dmlog/log/internal';
-import * as z from 'zod';
+import type { RecordedLeg } from '@dmlog/log';
+import { isComplete, sourceFirst } from '@dmlog/log/internal';
 
-export const Count = z.number().int().min(0);
-export const Identity = z.string().regex(new RegExp(`^[0-9a-f]{${2 * LEG_IDENTITY_BYTES}}$`));
+/** A leg of the record, with the key by which reports name it. */
+export interface Leg extends RecordedLeg {
+  /** Its identity. On one machine the device number stands in if the disk has none of its own. */
+  readonly id: string;
+}
 
-export const Leg = z.object({
-  /** Unique in its mirror. On one machine the device number stands in if the disk has none of its own. */
-  identity: Identity,
-  name: z.string(),
-  offsetSectors: Count,
-  staleSince: Count.nullable(),
-  isNew: z.boolean(),
-});
-export type Leg = z.infer<typeof Leg>;
-
-export const MirrorLegs = z.object({
+export interface MirrorLegs {
   /** In the order of the table. */
-  used: z.array(Leg).min(1).max(RECORD_LEGS_MAX),
+  readonly used: Leg[];
   /** The mirror goes on without these, and takes them back. */
-  missing: z.array(Leg).max(RECORD_LEGS_MAX),
-});
-export type MirrorLegs = z.infer<typeof MirrorLegs>;
+  readonly missing: Leg[];
+}
 
 /** Equal for legs that make the same table. */
-export const keyOf = ({ used }: MirrorLegs): string => identitiesOf(used).join();
+export const keyOf = ({ used }: MirrorLegs): string => idsOf(used).join();
 
-export const identitiesOf = (legs: readonly Leg[]): string[] => legs.map(({ identity }) => identity);
+export const idsOf = (legs: readonly Leg[]): string[] => legs.map(({ id }) => id);
 
 export const namesOf = (legs: readonly Leg[]): string =>
-  legs.map(({ name, identity }) => name || identity).join(' and ');
+  legs.map(({ name, deviceNumber, id }) => name || deviceNumber || id).join(' and ');
 
-export const has = (legs: readonly Leg[], identity: string | null): boolean =>
-  legs.some((leg) => leg.identity === identity);
+/** The legs that have one of these device numbers. */
+export const legsAt = (legs: readonly Leg[], numbers: readonly string[]): Leg[] =>
+  legs.filter(({ deviceNumber }) => numbers.includes(deviceNumber ?? ''));
+
+export const has = (legs: readonly Leg[], id: string | null): boolean => legs.some((leg) => leg.id === id);
 
 export const without = (legs: readonly Leg[], others: readonly Leg[] = []): Leg[] =>
-  legs.filter(({ identity }) => !has(others, identity));
+  legs.filter(({ id }) => !has(others, id));
 
 export const isCopying = ({ used }: MirrorLegs): boolean => !used.every(isComplete);
 
@@ -44,9 +39,9 @@ export const isCopying = ({ used }: MirrorLegs): boolean => !used.every(isComple
 export const trustsOthers = (legs: MirrorLegs | null): boolean =>
   legs?.used.slice(1).some(isComplete) === true;
 
-/** The mirror could go on without the legs of these identities. */
+/** The mirror could go on without the legs of these ids. */
 export const canSpare = ({ used }: MirrorLegs, failed: readonly string[]): boolean =>
-  used.some((leg) => !failed.includes(leg.identity) && isComplete(leg));
+  used.some((leg) => !failed.includes(leg.id) && isComplete(leg));
 
 /**
  * Makes all legs but the first stale, because a kernel may write some region to the first leg alone. A stale first

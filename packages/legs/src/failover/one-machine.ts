@@ -3,8 +3,8 @@
 import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLegs } from '@dmlog/log';
 import { withDropped } from './leg-changes.js';
-import { type MirrorLegs, withFirstAhead } from './legs.js';
-import { identitiesAt, legsOfRecord, withStaleOf } from './record.js';
+import { legsAt, type MirrorLegs, withFirstAhead } from './legs.js';
+import { legsOfRecord, withStaleOf } from './record.js';
 import type { Report } from './reports.js';
 import type { Situation } from './situation.js';
 
@@ -63,8 +63,7 @@ export function failedInTable(seen: readonly SeenLeg[], isInSync: boolean): stri
  */
 export function legsWithout(record: RecordedLegs, failed: readonly string[], now: number): MirrorLegs | null {
   const legs = legsOfRecord(record);
-  const identities = identitiesAt(record, failed);
-  const dead = legs.used.filter(({ identity }) => identities.includes(identity));
+  const dead = legsAt(legs.used, failed);
   return dead.length === 0 ? null : withDropped(legs, dead, now);
 }
 

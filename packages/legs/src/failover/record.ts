@@ -6,17 +6,14 @@ import type { Leg, MirrorLegs } from './legs.js';
 const hasOwnIdentity = ({ identity }: RecordedLeg, all: readonly RecordedLeg[]): boolean =>
   identity !== null && all.filter((other) => other.identity === identity).length === 1;
 
-/** The {@link Leg.identity} of an entry. It has the parameters of a callback of `Array.map`. */
-function identityOf(entry: RecordedLeg, at: number, all: readonly RecordedLeg[]): string {
+/** The {@link Leg.id} of an entry. It has the parameters of a callback of `Array.map`. */
+function idOf(entry: RecordedLeg, at: number, all: readonly RecordedLeg[]): string {
   const { identity, deviceNumber, sequence, offsetSectors } = entry;
   return hasOwnIdentity(entry, all) ? `${identity}` : `${deviceNumber ?? at}/${sequence}/${offsetSectors}`;
 }
 
 export function legsOfRecord({ devices, inTable }: RecordedLegs): MirrorLegs {
-  const legs = devices.map((entry, at): Leg => {
-    const { name, offsetSectors, staleSince, isNew } = entry;
-    return { identity: identityOf(entry, at, devices), name, offsetSectors, staleSince, isNew };
-  });
+  const legs = devices.map((entry, at): Leg => ({ ...entry, id: idOf(entry, at, devices) }));
   return { used: legs.slice(0, inTable), missing: legs.slice(inTable) };
 }
 
@@ -31,31 +28,19 @@ export function recordedOf(
   { used, missing }: MirrorLegs,
   numbers: ReadonlyMap<string, string> = new Map(),
 ): RecordedLegs {
-  const devices = [...used, ...missing].map((leg) => ({
+  const devices = [...used, ...missing].map(({ id, ...leg }) => ({
     ...leg,
-    deviceNumber: numbers.get(leg.identity) ?? null,
+    deviceNumber: numbers.get(id) ?? null,
     sequence: null,
   }));
   return { devices, inTable: used.length, boot: null };
 }
 
-/** The entries of these legs, which came from this record. */
-export function entriesOf({ devices }: RecordedLegs, legs: readonly Leg[]): RecordedLeg[] {
-  const identities = devices.map(identityOf);
-  return legs.flatMap(({ identity }) => devices[identities.indexOf(identity)] ?? []);
-}
-
-/** The identities of the table's legs that have one of these device numbers. */
-export const identitiesAt = ({ devices, inTable }: RecordedLegs, numbers: readonly string[]): string[] =>
-  devices
-    .map(identityOf)
-    .filter((_, at) => at < inTable && numbers.includes(devices[at]?.deviceNumber ?? ''));
-
 /** The record of the same table, in which the legs are as stale as in `legs`. The next table records its own order. */
 export function withStaleOf(record: RecordedLegs, { used, missing }: MirrorLegs): RecordedLegs {
   const devices = record.devices.map((entry, at) => {
-    const identity = identityOf(entry, at, record.devices);
-    const { staleSince, isNew } = [...used, ...missing].find((leg) => leg.identity === identity) ?? entry;
+    const id = idOf(entry, at, record.devices);
+    const { staleSince, isNew } = [...used, ...missing].find((leg) => leg.id === id) ?? entry;
     return { ...entry, staleSince, isNew };
   });
   return { ...record, devices };

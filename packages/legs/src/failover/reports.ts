@@ -4,11 +4,12 @@
  */
 
 import * as z from 'zod';
-import { Count, Identity, keyOf, Leg, MirrorLegs } from './legs.js';
+import { keyOf, type Leg, type MirrorLegs } from './legs.js';
+import { Count, Identity, LegSchema, MirrorLegsSchema } from './shared-legs.js';
 
 /** A change that an operator asks for. `force`: also where acknowledged writes may be lost. */
 const LegChangeRequest = z.object({
-  add: Leg.nullable(),
+  add: LegSchema.nullable(),
   remove: Identity.nullable(),
   force: z.boolean(),
   /** This leg is to be the first, and nothing else changes. */
@@ -55,7 +56,7 @@ const Directive = z.object({
   /** The directive is valid only in the ring with this number. */
   ring: Count,
   /** As the log device has them. Null: unknown, or a leg has no identity. */
-  legs: MirrorLegs.nullable(),
+  legs: MirrorLegsSchema.nullable(),
   /** Why the legs are left to the operator. */
   off: z.string().nullable(),
   /** All nodes suspend their mirror. The writer still waits for `nodes`. */
@@ -82,8 +83,8 @@ export const emptyReport = (key = ''): Report => ({
 });
 
 /** Whether the node can reach the leg. Undefined: the node has not tried since the legs changed. */
-export const reachOf = (report: Report, legs: MirrorLegs, { identity }: Leg): boolean | undefined =>
-  report.key === keyOf(legs) ? report.reaches[identity] : undefined;
+export const reachOf = (report: Report, legs: MirrorLegs, { id }: Leg): boolean | undefined =>
+  report.key === keyOf(legs) ? report.reaches[id] : undefined;
 
 /** The key of the legs that each table must have. Null: no directive prescribes any. */
 export const directiveKey = (directive: Directive | null): string | null =>

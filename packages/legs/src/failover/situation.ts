@@ -75,4 +75,4 @@ export function blockerOf(now: Situation, notBeforeMs: number): Directive['obsta
 
 /** The labelled legs that have lost their copy of the log, or have not taken it. */
 export const withoutLogOf = ({ used }: MirrorLegs, { holders }: RecordFacts): string[] =>
-  used.flatMap(({ identity }) => (holders?.includes(identity) === false ? identity : []));
+  used.flatMap(({ id }) => (holders?.includes(id) === false ? id : []));

@@ -23,7 +23,7 @@ import {
 } from './leg-changes.js';
 import {
   has,
-  identitiesOf,
+  idsOf,
   isCopying,
   keyOf,
   type Leg,
@@ -57,7 +57,7 @@ export interface LegState {
   readonly toRecord: MirrorLegs | null;
   readonly change: Change | null;
   readonly obstacle: Directive['obstacle'];
-  /** By identity. */
+  /** By the leg's id. */
   readonly flaps: ReadonlyMap<string, FlapState>;
   readonly halts: number;
   readonly haltNotBeforeMs: number;
@@ -138,9 +138,8 @@ export function completedLegs({ legs, change, toRecord }: LegState, record: Reco
 
 function readRecord(draft: Draft, { record, nowMs }: Situation): void {
   if (record.state === 'durable') {
-    for (const { identity } of record.legs?.missing ?? [])
-      if (has(draft.legs?.used ?? [], identity))
-        setFlaps(draft, identity, legFailed(flapsOf(draft, identity), nowMs));
+    for (const { id } of record.legs?.missing ?? [])
+      if (has(draft.legs?.used ?? [], id)) setFlaps(draft, id, legFailed(flapsOf(draft, id), nowMs));
     draft.legs = record.legs;
   } else if (record.substitute !== undefined) draft.legs ??= record.substitute;
   draft.legs = completedLegs(draft, record) ?? draft.legs;
@@ -153,8 +152,8 @@ function advance(draft: Draft, recorded: MirrorLegs, now: Situation): void {
     if (!mayCommit(draft, now) || !now.areLackingDirty) return;
     // That write may have shown a dead leg, which the change was to rely on.
     const failed = dueToDrop(recorded, [now.ownReport, ...now.reports.values()]);
-    const lost = [...identitiesOf(failed), ...withoutLogOf(recorded, now.record)];
-    if (!lost.some((identity) => has(change.next.used, identity))) return commit(draft, change);
+    const lost = [...idsOf(failed), ...withoutLogOf(recorded, now.record)];
+    if (!lost.some((id) => has(change.next.used, id))) return commit(draft, change);
   }
   if (change?.phase === 'recording') {
     if (!isDurable) return;
@@ -182,7 +181,7 @@ function plan(draft: Draft, legs: MirrorLegs, now: Situation): MirrorLegs | null
   if (drop !== null && typeof drop !== 'string') return drop;
   const next = planRequested(legs, reports);
   // Only a leg with a current copy of the log can give one to the others (rule: a copy leaves by an epoch).
-  const keepsLog = next?.used.some((leg) => isComplete(leg) && !withoutLog.includes(leg.identity)) === true;
+  const keepsLog = next?.used.some((leg) => isComplete(leg) && !withoutLog.includes(leg.id)) === true;
   return keepsLog ? next : planReturn(draft, legs, reports, now);
 }
 
@@ -194,9 +193,9 @@ function planReturn(
 ): MirrorLegs | null {
   const back = legs.missing.filter((leg) => {
     const support = supportOf(legs, leg, reports);
-    const before = flapsOf(draft, leg.identity);
+    const before = flapsOf(draft, leg.id);
     const { next, verdict } = legSeen(before, support !== 'few', nowMs);
-    setFlaps(draft, leg.identity, next);
+    setFlaps(draft, leg.id, next);
     if (verdict === 'given-up' && before.thereSince === null)
       draft.effects.push({ kind: 'give-up', leg, failures: next.failedAt.length });
     return verdict === 'take' && (support === 'all' || nowMs - (next.thereSince ?? nowMs) >= graceMs);
@@ -254,8 +253,8 @@ function putOnRecord(draft: Draft, legs: MirrorLegs): void {
   draft.effects.push({ kind: 'record', legs });
 }
 
-const flapsOf = ({ flaps }: Draft, identity: string): FlapState => flaps.get(identity) ?? NO_FLAPS;
+const flapsOf = ({ flaps }: Draft, id: string): FlapState => flaps.get(id) ?? NO_FLAPS;
 
-function setFlaps(draft: Draft, identity: string, flaps: FlapState): void {
-  draft.flaps = new Map(draft.flaps).set(identity, flaps);
+function setFlaps(draft: Draft, id: string, flaps: FlapState): void {
+  draft.flaps = new Map(draft.flaps).set(id, flaps);
 }

@@ -28,7 +28,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     seed: 3_401_118,
   },
   {
-    ...change('daemon/src/cluster/legs/follower.ts', ', ...identitiesOf(unflushed)];', '];'),
+    ...change('daemon/src/cluster/legs/follower.ts', ', ...idsOf(unflushed)];', '];'),
     ...DEGRADED,
     on: 'shared dead legs',
     name: 'caches: clean what a leg has lost during a halt',

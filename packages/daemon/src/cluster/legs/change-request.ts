@@ -1,6 +1,6 @@
 import { errorText, pollFor } from '@dmlog/base';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
-import { type LegChangeRequest, planChange, reachOf } from '@dmlog/legs/internal';
+import { type LegChangeRequest, planChange, reachOf, sharedLeg } from '@dmlog/legs/internal';
 import type { LegSearch } from '../../failover/leg-search.js';
 import type { SharedLegChange } from '../../requests/served.js';
 import type { LegCoordinator } from './leg-coordinator.js';
@@ -34,7 +34,8 @@ export async function changeSharedLegs(
   if (identity === remove) return 'the old and the new leg are the same disk';
   const staleSince = Math.floor(Date.now() / 1000);
   const offsetSectors = coordinator.devices.labelled?.offsetOf(identity ?? '') ?? 0;
-  const leg = identity === undefined ? null : { identity, name, offsetSectors, staleSince, isNew: true };
+  const leg =
+    identity === undefined ? null : sharedLeg({ identity, name, offsetSectors, staleSince, isNew: true });
   const request: LegChangeRequest =
     first === undefined ? { add: leg, remove, force } : { add: null, remove, force, first: identity };
   const dead = remove === null || force ? null : await deadSource(coordinator, request);

@@ -9,7 +9,7 @@ import {
   dueToDrop,
   emptyReport,
   type Failures,
-  identitiesOf,
+  idsOf,
   keyOf,
   LEG_PROBE_MS,
   type Leg,
@@ -163,17 +163,17 @@ export class LegFollower {
     this.#setFailed(this.#legs !== null && canSpare(this.#legs, due) ? due : []);
   }
 
-  /** Reports the legs of these identities until they are dropped. */
-  recordFailed(identities: readonly string[], pulled: readonly string[] = []): void {
-    this.#recordFailure({ identities, isOfReads: false }, pulled);
+  /** Reports the legs of these ids until they are dropped. */
+  recordFailed(ids: readonly string[], pulled: readonly string[] = []): void {
+    this.#recordFailure({ ids, isOfReads: false }, pulled);
   }
 
   #recordFailure(failure: TableFailure, pulled: readonly string[]): void {
-    if (failure.identities.length > 0) this.#report(withFailure(this.#kept, failure, pulled, this.#legs));
+    if (failure.ids.length > 0) this.#report(withFailure(this.#kept, failure, pulled, this.#legs));
   }
 
-  #setFailed(identities: readonly string[]): void {
-    this.#report(withOnlyFailed(this.#kept, identities, this.#legs));
+  #setFailed(ids: readonly string[]): void {
+    this.#report(withOnlyFailed(this.#kept, ids, this.#legs));
   }
 
   #report(failures: Failures): void {
@@ -186,10 +186,10 @@ export class LegFollower {
   /** Receives the legs of a directive. True if they need another table than the previous ones. */
   receiveLegs(legs: MirrorLegs): boolean {
     const { report } = this;
-    const missing = identitiesOf(this.#legs?.missing ?? []);
+    const missing = idsOf(this.#legs?.missing ?? []);
     this.#legs = legs;
     if (report.key === keyOf(legs)) return false;
-    this.#overruled = missing.filter((identity) => report.reaches[identity] !== true);
+    this.#overruled = missing.filter((id) => report.reaches[id] !== true);
     report.key = keyOf(legs);
     report.reaches = {};
     report.mismatches = [];
@@ -275,12 +275,12 @@ export class LegFollower {
     const { key } = report;
     const found = await Promise.all(sought.map((leg) => this.#init.table.fitness(leg, legs)));
     if (key !== report.key) return;
-    for (const [i, { identity }] of sought.entries()) {
-      report.reaches[identity] = found[i] !== 'away';
+    for (const [i, { id }] of sought.entries()) {
+      report.reaches[id] = found[i] !== 'away';
       // Only a missing leg is compared. A leg in use may have lost its cache, which no later test shows.
-      if (identitiesOf(legs.used).includes(identity)) continue;
-      const others = report.mismatches?.filter((other) => other !== identity) ?? [];
-      report.mismatches = found[i] === 'mismatch' ? [...others, identity] : others;
+      if (idsOf(legs.used).includes(id)) continue;
+      const others = report.mismatches?.filter((other) => other !== id) ?? [];
+      report.mismatches = found[i] === 'mismatch' ? [...others, id] : others;
     }
   }
 
@@ -295,12 +295,12 @@ export class LegFollower {
     // A leg that has failed a flush may still read.
     const reached = await Promise.all(
       legs.map((leg) =>
-        onLostCache !== undefined || reaches[leg.identity] === false
+        onLostCache !== undefined || reaches[leg.id] === false
           ? table.works(leg, () => onLostCache?.(leg))
           : table.reaches(leg),
       ),
     );
-    for (const [i, { identity }] of legs.entries()) reaches[identity] = reached[i] === true;
+    for (const [i, { id }] of legs.entries()) reaches[id] = reached[i] === true;
     return legs.filter((_, i) => !reached[i]);
   }
 
@@ -362,13 +362,10 @@ export class LegFollower {
     const unflushed: Leg[] = [];
     const away = await this.#probe(without(legs.used, toDrop), (leg) => unflushed.push(leg));
     // Another node may have had writes in such a leg's cache, and its own flush succeeds.
-    if (
-      unflushed.length > 0 &&
-      canSpare(legs, [...this.report.failed, ...identitiesOf([...toDrop, ...away])])
-    ) {
+    if (unflushed.length > 0 && canSpare(legs, [...this.report.failed, ...idsOf([...toDrop, ...away])])) {
       this.#init.onChange();
-      this.recordFailed(identitiesOf([...toDrop, ...unflushed]));
-      this.report.mismatches = [...(this.report.mismatches ?? []), ...identitiesOf(unflushed)];
+      this.recordFailed(idsOf([...toDrop, ...unflushed]));
+      this.report.mismatches = [...(this.report.mismatches ?? []), ...idsOf(unflushed)];
     }
     this.#retryAtMs = 0;
     // A table that was admitted meanwhile may be live. The next turn suspends it.
@@ -409,9 +406,7 @@ export class LegFollower {
     if (!this.#hasPulled) this.recordFailed(pulled, pulled);
     this.#hasPulled ||= pulled.length > 0;
     // Such disks have lost their cache, so no table may name them before their drop.
-    const toDrop = dueToDrop(legs, [...reports, this.report]).filter(({ identity }) =>
-      pulled.includes(identity),
-    );
+    const toDrop = dueToDrop(legs, [...reports, this.report]).filter(({ id }) => pulled.includes(id));
     const unreachable = [...new Set([...(await this.#probe(legs.used)), ...toDrop])];
     if (unreachable.length > 0 && this.isHalted) await own.clearInactive(table);
     if (unreachable.length > 0) return this.#staySuspended(table, legs, unreachable);
@@ -438,11 +433,11 @@ export class LegFollower {
 
   /** A path that has failed during a change of legs is reported like one that fails under a live table. */
   #reportLostPaths(legs: MirrorLegs, unreachable: readonly Leg[]): void {
-    const away = identitiesOf(unreachable);
-    const identities = away.filter((identity) => !this.#overruled.includes(identity));
-    if (identities.length === 0 || !canSpare(legs, [...this.report.failed, ...away])) return;
+    const away = idsOf(unreachable);
+    const ids = away.filter((id) => !this.#overruled.includes(id));
+    if (ids.length === 0 || !canSpare(legs, [...this.report.failed, ...away])) return;
     this.#init.onChange();
-    this.#recordFailure({ identities, isOfReads: true }, []);
+    this.#recordFailure({ ids, isOfReads: true }, []);
   }
 
   #staySuspended(table: SeenTable, legs: MirrorLegs, unreachable: readonly Leg[]): void {
@@ -479,8 +474,7 @@ export class LegFollower {
 
   async #checkForJoins(table: SeenTable, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
     const { report } = this;
-    if (pulledOf(table).some((identity) => !report.failed.includes(identity)))
-      await this.#diagnose(table, legs);
+    if (pulledOf(table).some((id) => !report.failed.includes(id))) await this.#diagnose(table, legs);
     report.checkedFor = checkedJoins(report, reports, true);
   }
 
@@ -502,13 +496,12 @@ export class LegFollower {
       this.isSuspect = true;
       throw error;
     });
-    const failure =
-      named.identities.length > 0 ? named : { identities: await own.broken(legs.used), isOfReads: false };
+    const failure = named.ids.length > 0 ? named : { ids: await own.broken(legs.used), isOfReads: false };
     onChange();
     this.#hasPulled = table.legs.some(({ isPulled }) => isPulled);
     this.#recordFailure(failure, pulledOf(table));
     // A leg that dies loses its cache.
-    if (failure.identities.length > 0) this.#init.host.losesWrites();
+    if (failure.ids.length > 0) this.#init.host.losesWrites();
   }
 
   #keep(followed: string | null, isHalted: boolean): void {

@@ -5,7 +5,7 @@ import {
   type CopyPlan,
   type Directive,
   directiveKey,
-  identitiesOf,
+  idsOf,
   isCopying,
   keyOf,
   LEG_PROBE_MS,
@@ -410,7 +410,7 @@ export class LegCoordinator {
       const failed = await this.#table.broken(legs.used);
       if (this.#isClosed) return;
       // A leg reports lost writes only once. A leg that this node has never seen has lost none.
-      const lost = failed.filter((identity) => this.#table.numbers.has(identity));
+      const lost = failed.filter((id) => this.#table.numbers.has(id));
       this.#follower.recordFailed(lost);
       if (lost.length > 0) this.#init.host.losesWrites();
       if (failed.length === 0 && leader === this.#leader && isCopied() && !this.#seen.hasLost)
@@ -438,11 +438,11 @@ export class LegCoordinator {
     const requested = [...this.reports.values()].flatMap(({ wish }) => wish?.add ?? []);
     const { reaches } = follower.report;
     // The probe results for a finished request do not apply to the next one.
-    const known = identitiesOf([...legs.used, ...legs.missing, ...requested]);
-    for (const identity of Object.keys(reaches)) if (!known.includes(identity)) delete reaches[identity];
-    const unproved = legs.used.filter(({ identity }) => reaches[identity] === false);
+    const known = idsOf([...legs.used, ...legs.missing, ...requested]);
+    for (const id of Object.keys(reaches)) if (!known.includes(id)) delete reaches[id];
+    const unproved = legs.used.filter(({ id }) => reaches[id] === false);
     const due = performance.now() >= this.#probeAtMs ? [...legs.missing, ...unproved] : [];
-    const sought = [...due, ...requested.filter(({ identity }) => reaches[identity] === undefined)];
+    const sought = [...due, ...requested.filter(({ id }) => reaches[id] === undefined)];
     if (sought.length === 0) return;
     this.#tasks.run('probe', async () => {
       await follower.probeNew(sought, legs);

@@ -1,7 +1,7 @@
 import { parseJson } from '@dmlog/base';
 import type { Replica } from '@dmlog/cluster';
 import { Topic } from '@dmlog/cluster/internal';
-import { type Directive, LegsNote, namesOf, type Report, without } from '@dmlog/legs/internal';
+import { type Directive, LegsNote, namesOf, type Report, without, withSentLegs } from '@dmlog/legs/internal';
 import type { Logger } from '../../base/logging.js';
 import type { NamedHost } from './known-device.js';
 
@@ -57,7 +57,7 @@ export class LegNotes {
 
   /** `order`: null unless this node is the writer. */
   send(report: Report, order: Directive | null): void {
-    this.#host.replica.steering.notes.say(Topic.LEGS, { report, order });
+    this.#host.replica.steering.notes.say(Topic.LEGS, { report, order }, withSentLegs);
   }
 
   #parse(): void {

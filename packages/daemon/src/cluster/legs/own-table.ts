@@ -8,7 +8,7 @@ import {
   suspendCommand,
   withLogDevice,
 } from '@dmlog/device-mapper/internal';
-import { keyOf, type Leg, type MirrorLegs, recordedOf, type TableFailure } from '@dmlog/legs/internal';
+import { keyOf, type Leg, type MirrorLegs, type TableFailure } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
 import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
@@ -68,7 +68,7 @@ export function fitOf(table: SeenTable, legs: MirrorLegs): 'same' | 'padded' | '
     return real.length === table.legs.length && real.length === Math.max(2, legs.used.length)
       ? 'same'
       : 'padded';
-  const hasKnownLeg = [...legs.used, ...legs.missing].some(({ identity }) => real.includes(identity));
+  const hasKnownLeg = [...legs.used, ...legs.missing].some(({ id }) => real.includes(id));
   return hasKnownLeg || table.isLabelled ? 'other' : 'unrelated';
 }
 
@@ -135,10 +135,15 @@ export class OwnTable {
     const table = await this.read(expected);
     if (table === null || fitOf(table, legs) !== 'same') return null;
     const held = legsIn(mirrorLineOf(table.device.lines, this.#uuid));
-    return legs.used.map(({ identity, name }, at) => {
+    return legs.used.map(({ id: identity, name }, at) => {
       const { device: deviceNumber, offsetSectors } = held[at] as TableLeg;
       return { identity, name, deviceNumber, offsetSectors, isPulled: table.legs[at]?.isPulled === true };
     });
+  }
+
+  /** The leg with the device number at which this node saw it last. */
+  #onThisNode(leg: Leg): Leg {
+    return { ...leg, deviceNumber: this.numbers.get(leg.id) ?? null, sequence: null };
   }
 
   #found(identity: string, deviceNumber: string): void {
@@ -170,19 +175,19 @@ export class OwnTable {
           (works) => works && this.unread.add(deviceNumber),
         );
     const failed = lost.length > 0 ? lost : legs.filter((_, i) => letters[i] === 'R');
-    return { identities: failed.flatMap(({ identity }) => identity ?? []), isOfReads: lost.length === 0 };
+    return { ids: failed.flatMap(({ identity }) => identity ?? []), isOfReads: lost.length === 0 };
   }
 
   /** The identities of those legs that do not {@link works | work}. */
   async broken(legs: readonly Leg[]): Promise<string[]> {
     const working = await Promise.all(legs.map((leg) => this.works(leg)));
-    return legs.flatMap(({ identity }, i) => (working[i] ? [] : identity));
+    return legs.flatMap(({ id }, i) => (working[i] ? [] : id));
   }
 
   /** Whether one of these legs is here with nothing built on it. No table can lead to such a leg. */
   async hasUnused(legs: readonly Leg[]): Promise<boolean> {
     for (const leg of legs)
-      if ((await this.reaches(leg)) && (await this.#devices.isFree?.(this.numbers.get(leg.identity) ?? '')))
+      if ((await this.reaches(leg)) && (await this.#devices.isFree?.(this.numbers.get(leg.id) ?? '')))
         return true;
     return false;
   }
@@ -194,7 +199,7 @@ export class OwnTable {
    */
   async works(leg: Leg, onLostCache?: () => void): Promise<boolean> {
     if (!(await this.reaches(leg))) return false;
-    return this.#devices.search.flush(recordedOf({ used: [leg], missing: [] }, this.numbers).devices).then(
+    return this.#devices.search.flush([this.#onThisNode(leg)]).then(
       () => true,
       (error: unknown) => {
         if (error instanceof LostWritesError) onLostCache?.();
@@ -206,19 +211,19 @@ export class OwnTable {
   /** Whether a leg can be added to `legs`. `mismatch`: it works, but needs a whole copy. Never rejects. */
   async fitness(leg: Leg, { used, missing }: MirrorLegs): Promise<'fit' | 'mismatch' | 'away'> {
     if (!(await this.works(leg))) {
-      this.#check.forget(leg.identity);
+      this.#check.forget(leg.id);
       return 'away';
     }
-    const known = missing.find(({ identity }) => identity === leg.identity);
+    const known = missing.find(({ id }) => id === leg.id);
     if (known === undefined) return 'fit';
-    const placeOf = ({ identity, offsetSectors }: Leg) => ({
-      deviceNumber: this.numbers.get(identity) ?? '',
+    const placeOf = ({ id, offsetSectors }: Leg) => ({
+      deviceNumber: this.numbers.get(id) ?? '',
       offsetSectors,
     });
     const source = used[0] as Leg;
     // The source may have been plugged again, under another number.
     if (!(await this.reaches(source))) return 'away';
-    const holdsData = await this.#check.holdsData(leg.identity, {
+    const holdsData = await this.#check.holdsData(leg.id, {
       candidate: placeOf(known),
       source: placeOf(source),
       sectors: this.#sectors,
@@ -234,12 +239,11 @@ export class OwnTable {
 
   /** Whether the leg is there, and can be read. Never rejects. */
   async reaches(leg: Leg): Promise<boolean> {
-    const { identity } = leg;
-    const deviceNumber = this.numbers.get(identity) ?? null;
+    const identity = leg.id;
     const probe =
       this.#probes.get(identity) ??
       this.#devices.search
-        .find({ ...leg, deviceNumber, sequence: null }, null)
+        .find(this.#onThisNode(leg), null)
         .catch(() => null)
         .finally(() => this.#probes.delete(identity));
     this.#probes.set(identity, probe);
@@ -270,7 +274,7 @@ export class OwnTable {
   async load({ device, legs: held }: SeenTable, legs: MirrorLegs): Promise<void> {
     const { act, search } = this.#devices;
     const added = legs.used
-      .map((leg) => ({ ...leg, deviceNumber: this.numbers.get(leg.identity) ?? null, sequence: null }))
+      .map((leg) => this.#onThisNode(leg))
       .filter((leg) => !held.some(({ deviceNumber }) => deviceNumber === leg.deviceNumber));
     const verify = added.length > 0 ? () => requireSameDisks(search.look, added) : undefined;
     await loadTable(act, device, this.#lines(device.lines, legs), verify);
@@ -304,8 +308,8 @@ export class OwnTable {
    */
   #lines(lines: readonly string[], { used }: MirrorLegs): string[] {
     const places = (used.length === 1 ? [...used, ...used] : used).map(
-      ({ identity, offsetSectors }): TableLeg => ({
-        device: this.numbers.get(identity) as string,
+      ({ id, offsetSectors }): TableLeg => ({
+        device: this.numbers.get(id) as string,
         offsetSectors,
       }),
     );

@@ -13,6 +13,7 @@ import {
   outdatedRefusal,
   recordedOf,
   sharedOf,
+  withSentLegs,
 } from '@dmlog/legs/internal';
 import { readImageRecord } from '@dmlog/log';
 import type { ImageSubject, MirrorKey, SavedLegs } from '@dmlog/log/internal';
@@ -197,7 +198,7 @@ export class SharedStandby {
       device: this.#device ?? '',
       why: own === 'held' ? step.obstacle : null,
     };
-    host.replica.steering.notes.say(Topic.LOG, vote);
+    host.replica.steering.notes.say(Topic.LOG, vote, withSentLegs);
 
     if (isActive && nodes === null) this.#listNodes(member.ring.seq);
     this.#updateFile(step.task, saved, legs);

@@ -25,8 +25,7 @@ export class TableLegs {
   }
 
   select({ legs, sources }: CopyLegs): OpenLegs {
-    const open = ({ identity }: Leg): LegIo[] =>
-      this.#legs.filter((_, at) => this.#places[at]?.identity === identity);
+    const open = ({ id }: Leg): LegIo[] => this.#legs.filter((_, at) => this.#places[at]?.identity === id);
     return { legs: legs.flatMap(open), sources: sources.flatMap(open) };
   }
 
