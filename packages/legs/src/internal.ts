@@ -121,6 +121,7 @@ export {
 } from './log-devices/copy-format.js';
 export { CopyTracker, newestRoster, type SeenCopy } from './log-devices/copy-tracker.js';
 export { ImageContent } from './log-devices/image-content.js';
+export { judgeLocalImage, outdatedRefusal } from './log-devices/outdated-log.js';
 export { legName, OUTDATED_LOG, UNREADABLE_LOG, untrustedImageMessage } from './messages.js';
 export {
   BY_KERNEL,
@@ -139,4 +140,4 @@ export {
   suitsCopier,
   withoutCopier,
 } from './resync-state.js';
-export { doubtStaleFirst, outdatedRefusal, planStart } from './start-plan.js';
+export { doubtStaleFirst, planStart } from './start-plan.js';

@@ -2,9 +2,9 @@ import { randomInt } from 'node:crypto';
 import { retry } from '@dmlog/base';
 import { subjectOf } from '@dmlog/block-device/internal';
 import { LOG_IN_MEMORY, logAdvice } from '@dmlog/control/internal';
-import { OUTDATED_LOG, planStart, UNREADABLE_LOG } from '@dmlog/legs/internal';
+import { judgeLocalImage, planStart } from '@dmlog/legs/internal';
 import { type DiskLog, type RecordedLegs, readImageRecord } from '@dmlog/log';
-import { type ImageRenewal, type ImageSubject, isOutdated, recordFault } from '@dmlog/log/internal';
+import { type ImageRenewal, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
 import type { Legs } from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
@@ -105,23 +105,22 @@ export class LogStandby {
     const subject = { ...subjectOf(found, memory.saved), recordsResync: true };
     memory.identify(await findName(), subject.devices);
     const { saved } = memory;
-    const record = isRead ? readImageRecord(disk.image) : null;
-    if (saved === null && (isRead || !mayDrop())) return null;
-    if (saved?.stamp !== undefined && !isOutdated(record, saved)) {
-      // The state file is found by its legs, so it must name the new ones.
-      const plan = planStart(null, subject, true);
-      const isNew = subject.legs.some((leg) => !saved.devices.some(({ identity }) => identity === leg));
-      if (isNew && plan.kind === 'begin') void memory.delegateToImage(saved.stamp, plan.legs);
-      return null;
-    }
-    if (disk.parameters.syncMode !== 'default') return this.#begin(null, subject, isRead);
-    const before =
-      saved !== null && saved.stamp === undefined ? saved : (this.#init.previous()?.recordedLegs ?? null);
-    const fault = isRead ? recordFault(disk.image) : UNREADABLE_LOG;
-    // A blank device is a new log, as for any mirror.
-    if (before !== null || (fault === null && record === null)) return this.#begin(before, subject, isRead);
-    const reason = fault ?? OUTDATED_LOG;
-    return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
+    const verdict = judgeLocalImage({
+      record: isRead ? readImageRecord(disk.image) : 'unreadable',
+      fault: isRead ? recordFault(disk.image) : null,
+      saved,
+      previous: this.#init.previous()?.recordedLegs ?? null,
+      syncMode: disk.parameters.syncMode,
+      mayDrop: mayDrop(),
+    });
+    if (verdict.kind === 'renew') return this.#begin(verdict.before, subject, isRead);
+    if (verdict.kind === 'refuse') return { ...subject, doubt: verdict.doubt };
+    if (saved?.stamp === undefined) return null;
+    // The state file is found by its legs, so it must name the new ones.
+    const plan = planStart(null, subject, true);
+    const isNew = subject.legs.some((leg) => !saved.devices.some(({ identity }) => identity === leg));
+    if (isNew && plan.kind === 'begin') void memory.delegateToImage(saved.stamp, plan.legs);
+    return null;
   }
 
   async #begin(before: RecordedLegs | null, subject: ImageSubject, isRead: boolean): Promise<ImageSubject> {

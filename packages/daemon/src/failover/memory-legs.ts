@@ -3,7 +3,6 @@
  * state file while a leg is stale, and for ever once its log device has failed.
  */
 
-import { serialQueue } from '@dmlog/base';
 import type { RecordedLegs } from '@dmlog/log';
 import { findSavedLegs, type MirrorKey, matchLegs, type SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
@@ -20,26 +19,24 @@ export function openLegsDirectory(
   return path === null || config.unsafeAcceptUserRequests ? null : new LegsDirectory(path, logger);
 }
 
-/** All state files. They are kept in memory too, so that no file is opened for a healthy mirror. */
+/** The state files of all local mirrors. */
 export class LegsDirectory {
   readonly #files: StateFiles<SavedLegs>;
   readonly #logger: Logger;
-  #all: Map<string, SavedLegs>;
-  readonly #enqueue = serialQueue();
 
   constructor(path: string, logger: Logger) {
     this.#files = new StateFiles(path, SAVED_LEGS, logger);
     this.#logger = logger;
-    this.#all = this.#files.read();
+    this.#files.read();
   }
 
   /** Another daemon may have changed the files. */
   readAgain(): void {
-    this.#all = this.#files.read();
+    this.#files.read();
   }
 
   get all(): SavedLegs[] {
-    return [...this.#all.values()];
+    return [...this.#files.all.values()];
   }
 
   of(uuid: string, targetSectors?: number): MemoryLegs {
@@ -48,14 +45,15 @@ export class LegsDirectory {
 
   /** Changes a mirror's state file, after all earlier changes. False: the mirror must not be written yet. */
   change(of: MirrorKey, next: (before: SavedLegs | null) => SavedLegs): Promise<boolean> {
-    return this.#enqueue(() => {
+    return this.#files.inTurn(() => {
       const before = findSavedLegs(this.all, of);
       return this.#keep(before, next(before));
     });
   }
 
   async #keep(before: SavedLegs | null, saved: SavedLegs): Promise<boolean> {
-    const name = [...this.#all].find(([, found]) => found === before)?.[0] ?? this.#freeName(saved.uuid);
+    const name =
+      [...this.#files.all].find(([, found]) => found === before)?.[0] ?? this.#freeName(saved.uuid);
     const isKept = mustBeDurable(saved) || isResyncKnown(saved);
     try {
       if (isKept) await this.#files.write(name, saved);
@@ -68,14 +66,12 @@ export class LegsDirectory {
       );
       return mayGoOn;
     }
-    if (isKept) this.#all.set(name, saved);
-    else this.#all.delete(name);
     return true;
   }
 
   #freeName(text: string): string {
     const name = stateFileNameOf(text);
-    return this.#all.has(name) ? this.#freeName(name) : name;
+    return this.#files.all.has(name) ? this.#freeName(name) : name;
   }
 }
 

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { readLimitedFile, removeFile, systemCode, writeWhole } from '@dmlog/base';
+import { readLimitedFile, removeFile, serialQueue, systemCode, writeWhole } from '@dmlog/base';
 import { SavedLegsSchema } from '@dmlog/control/internal';
 import type { SavedLegs } from '@dmlog/log/internal';
 import * as z from 'zod';
@@ -46,7 +46,11 @@ export function stateSubdirectory<Content>(
 
 const earlyOf = (stateDir: string): string => (stateDir === STATE_DIR ? EARLY_STATE_DIR : stateDir);
 
+/** The contents are kept in memory too, so that no file is opened for a healthy mirror. */
 export class StateFiles<Content> {
+  /** Runs a change after all earlier ones. */
+  readonly inTurn = serialQueue();
+  #all: Map<string, Content> | null = null;
   readonly #format: StateFormat<Content>;
   readonly #path: string;
   readonly #early: string;
@@ -59,9 +63,15 @@ export class StateFiles<Content> {
     this.#logger = logger;
   }
 
-  /** The contents of all state files, by file name. */
+  /** The contents of all state files, by file name. They are read at the first use. */
+  get all(): Map<string, Content> {
+    return this.#all ?? this.read();
+  }
+
+  /** Reads {@link all} anew. Until a hand-over has ended, the previous daemon may change the files. */
   read(): Map<string, Content> {
     const all = new Map<string, Content>();
+    this.#all = all;
     for (const directory of new Set([this.#path, this.#early])) {
       for (const name of this.#names(directory)) {
         const path = join(directory, name);
@@ -86,6 +96,7 @@ export class StateFiles<Content> {
   async write(name: string, content: Content): Promise<void> {
     const text = JSON.stringify({ version: VERSION, ...content });
     await writeWhole(join(await this.#directory(), name), text, { isPrivate: true });
+    this.all.set(name, content);
   }
 
   async remove(name: string): Promise<void> {
@@ -93,6 +104,7 @@ export class StateFiles<Content> {
       if (!(await exists(join(directory, name)))) continue;
       await removeFile(join(directory, name));
     }
+    this.all.delete(name);
   }
 
   async #directory(): Promise<string> {

@@ -2,7 +2,7 @@
  * The blocks that a copy has skipped because no complete leg could read them. A file in `<stateDir>/lost` lists them
  * for each mirror, until they are written again.
  */
-import { errorText, SECTOR_BYTES, serialQueue } from '@dmlog/base';
+import { errorText, SECTOR_BYTES } from '@dmlog/base';
 import { alignedBuffer } from '@dmlog/block-device';
 import {
   BLOCK_BYTES,
@@ -43,8 +43,6 @@ export class LostBlocks {
   readonly #files: StateFiles<LostFile>;
   readonly #logger: Logger;
   readonly #open: typeof openLegs;
-  readonly #all = new Map<string, readonly LostBlock[]>();
-  readonly #enqueue = serialQueue();
 
   constructor(stateDir: string, logger: Logger, open = openLegs) {
     this.#files = stateSubdirectory(stateDir, 'lost', { schema: LostFile, damaged: DAMAGED }, logger);
@@ -54,7 +52,7 @@ export class LostBlocks {
 
   /** Call it once, when the previous daemon can no longer change the files. */
   load(): void {
-    for (const { uuid, blocks } of this.#files.read().values()) this.#all.set(uuid, blocks);
+    this.#files.read();
   }
 
   /** In ascending order. */
@@ -111,14 +109,13 @@ export class LostBlocks {
   }
 
   #blocksOf(uuid: string): readonly LostBlock[] {
-    return this.#all.get(uuid) ?? [];
+    return [...this.#files.all.values()].find((file) => file.uuid === uuid)?.blocks ?? [];
   }
 
   #change(uuid: string, change: (blocks: readonly LostBlock[]) => LostBlock[]): Promise<void> {
-    return this.#enqueue(async () => {
+    return this.#files.inTurn(async () => {
       const [name, blocks] = [stateFileNameOf(uuid), change(this.#blocksOf(uuid))];
       await (blocks.length === 0 ? this.#files.remove(name) : this.#files.write(name, { uuid, blocks }));
-      this.#all.set(uuid, blocks);
     });
   }
 }

@@ -3,7 +3,6 @@
  * whose `failedLog.device` is the identity of the log device, or empty.
  */
 
-import { serialQueue } from '@dmlog/base';
 import { findSavedLegs, type MirrorKey, type SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import { SAVED_LEGS, type StateFiles, stateFileNameOf, stateSubdirectory } from '../../failover/state-dir.js';
@@ -14,65 +13,45 @@ const leftName = (device: string): string => `${LEFT}${device}.json`;
 
 export class OutdatedLogs {
   readonly #files: StateFiles<SavedLegs>;
-  #read: Map<string, SavedLegs> | null = null;
-  readonly #enqueue = serialQueue();
 
   constructor(stateDir: string, logger: Logger) {
     this.#files = stateSubdirectory(stateDir, 'cluster', SAVED_LEGS, logger);
   }
 
-  /**
-   * The files are read when the first log needs them: until a hand-over has ended, the previous daemon may
-   * change them.
-   */
-  get #all(): Map<string, SavedLegs> {
-    this.#read ??= this.#files.read();
-    return this.#read;
-  }
-
   /** Call it when a log is made. A damaged file counts, too, and knows no legs. */
   open(uuid: string): void {
     const name = stateFileNameOf(uuid);
-    if (!this.#all.has(name) && this.#files.has(name))
-      this.#all.set(name, { uuid, devices: [], inTable: 0, boot: null });
+    if (!this.#files.all.has(name) && this.#files.has(name))
+      this.#files.all.set(name, { uuid, devices: [], inTable: 0, boot: null });
   }
 
   /** Null: the mirror's image may be trusted. */
   find(mirror: MirrorKey): SavedLegs | null {
     return findSavedLegs(
-      [...this.#all].flatMap(([name, saved]) => (name.startsWith(LEFT) ? [] : saved)),
+      [...this.#files.all].flatMap(([name, saved]) => (name.startsWith(LEFT) ? [] : saved)),
       mirror,
     );
   }
 
   /** Whether a mirror has moved from the log device of this identity to another one. */
   isLeft(device: string): boolean {
-    return this.#all.has(leftName(device));
+    return this.#files.all.has(leftName(device));
   }
 
   /** A mirror uses this log device again. */
   reuse(device: string): Promise<void> {
-    return this.#enqueue(() => this.#remove(leftName(device)));
+    return this.#files.inTurn(() => this.#files.remove(leftName(device)));
   }
 
   /** Puts `next` in the place of `before`, for a mirror whose log is on `device`. Durable when it resolves. */
   replace(before: SavedLegs | null, next: SavedLegs | null, device: string): Promise<void> {
-    return this.#enqueue(async () => {
+    return this.#files.inTurn(async () => {
       const old = before?.failedLog?.device ?? '';
       if (before !== null && old !== '' && device !== '' && old !== device)
-        await this.#write(leftName(old), before);
-      if (next !== null) await this.#write(stateFileNameOf(next.uuid), next);
-      if (before !== null && before.uuid !== next?.uuid) await this.#remove(stateFileNameOf(before.uuid));
+        await this.#files.write(leftName(old), before);
+      if (next !== null) await this.#files.write(stateFileNameOf(next.uuid), next);
+      if (before !== null && before.uuid !== next?.uuid)
+        await this.#files.remove(stateFileNameOf(before.uuid));
     });
-  }
-
-  async #write(name: string, saved: SavedLegs): Promise<void> {
-    await this.#files.write(name, saved);
-    this.#all.set(name, saved);
-  }
-
-  async #remove(name: string): Promise<void> {
-    await this.#files.remove(name);
-    this.#all.delete(name);
   }
 }
