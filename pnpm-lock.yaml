@@ -144,6 +144,9 @@ importers:
 
   packages/base:
     dependencies:
+      '@dmlog/protocol':
+        specifier: workspace:*
+        version: link:../protocol
       smol-toml:
         specifier: 1.9.1
         version: 1.9.1
@@ -286,6 +289,10 @@ importers:
         version: link:../../tooling/config
 
   packages/device-mapper:
+    dependencies:
+      '@dmlog/protocol':
+        specifier: workspace:*
+        version: link:../protocol
     devDependencies:
       '@dmlog/config':
         specifier: workspace:*
@@ -302,6 +309,9 @@ importers:
       '@dmlog/log':
         specifier: workspace:*
         version: link:../log
+      '@dmlog/protocol':
+        specifier: workspace:*
+        version: link:../protocol
       zod:
         specifier: 4.6.7
         version: 4.6.7

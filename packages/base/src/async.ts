@@ -65,15 +65,35 @@ export function timeoutsByKey(
   };
 }
 
-const POLL_MS = 1;
-/** For a probe that costs a request or a process. */
-const SLOW_POLL_MS = 200;
+/** The pause between two polls, by what is waiting. */
+export const POLL_MS = {
+  /** All requests of the kernel, as in an upgrade. */
+  requests: 1,
+  /** The I/O of one mirror. */
+  io: 2,
+  /** A reload that needs a lock. */
+  lock: 10,
+  /** A step of a start or a reload. */
+  step: 20,
+  /** An operator's command. */
+  command: 50,
+  /** A node, for other nodes. */
+  peer: 100,
+  /** A command whose probe costs a request or a process. */
+  probe: 200,
+  /** A failover, which should take less than a second; or a command that shows progress. */
+  progress: 500,
+  /** Nothing: a healthy mirror is watched. */
+  idle: 2000,
+  /** Nothing, and the probe may take seconds or wear a disk. */
+  costly: 10_000,
+} as const;
 
 /** Waits for a condition, `milliseconds` at most. Returns whether it holds. */
 export async function waitUntil(
   condition: () => boolean,
   milliseconds: number,
-  pollMs = POLL_MS,
+  pollMs: number = POLL_MS.requests,
 ): Promise<boolean> {
   const end = performance.now() + milliseconds;
   while (!condition()) {
@@ -89,7 +109,7 @@ export async function waitUntil(
 export async function pollFor<T>(
   probe: () => Promise<T | undefined> | T | undefined,
   milliseconds: number,
-  { pollMs = SLOW_POLL_MS, signal }: { readonly pollMs?: number; readonly signal?: AbortSignal } = {},
+  { pollMs = POLL_MS.probe, signal }: { readonly pollMs?: number; readonly signal?: AbortSignal } = {},
 ): Promise<T | undefined> {
   for (const end = performance.now() + milliseconds; ; await sleep(pollMs, signal && { signal })) {
     const result = await probe();

@@ -8,6 +8,7 @@
 export {
   forEachLimited,
   monotonicMs,
+  POLL_MS,
   pollFor,
   retry,
   serialQueue,

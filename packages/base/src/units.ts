@@ -1,5 +1,4 @@
-/** sysfs counts sizes in 512 bytes, whatever the device's own block. */
-export const SECTOR_BYTES = 512;
+export { SECTOR_BYTES } from '@dmlog/protocol';
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'] as const;
 

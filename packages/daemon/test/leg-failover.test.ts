@@ -1,4 +1,4 @@
-import { sleep } from '@dmlog/base';
+import { POLL_MS, sleep } from '@dmlog/base';
 import { LEG_PROBE_MS } from '@dmlog/legs/internal';
 import { Effects, type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import type { TableLock } from '@dmlog/mirrors/internal';
@@ -6,7 +6,7 @@ import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { stopStart } from '../src/failover/block-stale-start.js';
-import { EventPoll, POLL_MS } from '../src/failover/event-poll.js';
+import { EventPoll } from '../src/failover/event-poll.js';
 import { LegFailover } from '../src/failover/leg-failover.js';
 import { TableFacts } from '../src/failover/table-facts.js';
 import type { WatchedMirror } from '../src/failover/watched-mirror.js';
@@ -229,11 +229,11 @@ describe('an fsync that a leg fails', () => {
     watched.mayKnowSync = true;
     for (const failures of [0, 1]) {
       device.events++;
-      await vi.advanceTimersByTimeAsync(2 * POLL_MS);
+      await vi.advanceTimersByTimeAsync(2 * POLL_MS.progress);
       expect(watched.failed).toHaveBeenCalledTimes(failures);
     }
     poll.close();
-    await vi.advanceTimersByTimeAsync(POLL_MS);
+    await vi.advanceTimersByTimeAsync(POLL_MS.progress);
     expect(vi.getTimerCount()).toBe(0);
   });
 

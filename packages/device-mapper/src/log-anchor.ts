@@ -4,6 +4,7 @@
  * share.
  */
 
+import { SECTOR_BYTES } from '@dmlog/protocol';
 import { LOG_COPIES, type TableLog } from './mirror-line.js';
 
 const ANCHOR_UUID = /^LVM-([0-9a-f]{32})0{32}-dmlog-logs$/;
@@ -24,8 +25,8 @@ export function logAnchorLines(
 ): string[] {
   let start = 0;
   return devices.map(({ deviceNumber, roomBytes }) => {
-    const line = `${start} ${roomBytes / 512} linear ${deviceNumber} 0`;
-    start += roomBytes / 512;
+    const line = `${start} ${roomBytes / SECTOR_BYTES} linear ${deviceNumber} 0`;
+    start += roomBytes / SECTOR_BYTES;
     return line;
   });
 }

@@ -1,6 +1,7 @@
+import { SECTOR_BYTES } from '@dmlog/protocol';
 import type { LazyClearOptions } from './lazy-clear-timer.js';
 import type { LazyClears } from './lazy-clears.js';
-import { type LogParameters, SECTOR_BYTES } from './parameters.js';
+import type { LogParameters } from './parameters.js';
 
 /** A run is recognised when it is so long, and has come in more than one flush. */
 const RUN_REGIONS_MIN = 3;

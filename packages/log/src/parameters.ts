@@ -6,8 +6,6 @@ import { Errno } from '@dmlog/protocol';
  */
 export const REGION_COUNT_MAX = 2 ** 32 - 1;
 
-/** Tables count in 512 bytes. Pure packages take it from here, as `@dmlog/base` does I/O. */
-export const SECTOR_BYTES = 512;
 /** The least region size in sectors: `_check_region_size`, drivers/md/dm-log.c. */
 export const REGION_SIZE_SECTORS_MIN = 2;
 

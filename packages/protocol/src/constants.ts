@@ -168,3 +168,6 @@ export const Errno = {
   ETIMEDOUT: 110,
 } as const;
 export type Errno = (typeof Errno)[keyof typeof Errno];
+
+/** Requests, tables and sysfs count in these, whatever a device's own block. */
+export const SECTOR_BYTES = 512;

@@ -40,6 +40,7 @@ export {
   REQUEST_DATA_BYTES_MAX,
   RequestType,
   requestTypeName,
+  SECTOR_BYTES,
   ULOG_HEADER_BYTES,
   UUID_BYTES_MAX,
   VERSION_DEVICE_NAME,

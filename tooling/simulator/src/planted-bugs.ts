@@ -222,7 +222,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   {
     name: 'exchange tables without keeping the writes that are held',
     seed: 3,
-    file: 'packages/device-mapper/src/reload.ts',
+    file: 'packages/device-mapper/src/switch-table.ts',
     on: 'cluster',
     find: "=> ['resume', '--noflush', name];",
     replace: "=> ['resume', name];",

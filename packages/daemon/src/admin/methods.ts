@@ -1,4 +1,4 @@
-import { sleep } from '@dmlog/base';
+import { POLL_MS, sleep } from '@dmlog/base';
 import { ControlError, type DaemonStatus, type LogRegions } from '@dmlog/control';
 import { EventWatch, MAP_CELLS_MAX } from '@dmlog/control/internal';
 import { Identity } from '@dmlog/legs/internal';
@@ -17,7 +17,6 @@ import { regionMap } from './region-map.js';
 
 /** How long a flush waits for the legs and the log device by default. */
 export const FLUSH_MS_DEFAULT = 10_000;
-const FLUSH_POLL_MS = 50;
 
 /** A log by uuid, luid or device-mapper name. */
 const LogRef = z.string().min(1).max(256);
@@ -133,7 +132,7 @@ async function flush(daemon: Operable, { log, timeoutMs }: z.infer<typeof FlushP
       const lost = waiting().filter((served) => served.log.summary().needsTable === 'lost-writes');
       if (lost.length > 0) throw writesLost(lost);
       if (performance.now() > deadline) throw notFlushed(waiting(), timeoutMs);
-      await sleep(FLUSH_POLL_MS);
+      await sleep(POLL_MS.command);
     }
   } finally {
     for (const { log: dirtyLog } of chosen) setLazyClear(dirtyLog, daemon.settings.lazyClear);

@@ -1,3 +1,4 @@
+import { POLL_MS } from '@dmlog/base';
 /**
  * Whether a file system call is still under way in the thread pool, for example a sync of a leg that stalls.
  */
@@ -7,7 +8,6 @@ export function poolIsBusy(): boolean {
 
 /** How long calls that are merely late may take to come back before the process is ended by a signal. */
 export const END_GRACE_MS = 1000;
-const END_POLL_MS = 10;
 
 /**
  * Ends the process with `code`, also if a device stalls. Returns, and ends the process within `graceMs`.
@@ -20,7 +20,7 @@ const END_POLL_MS = 10;
 export function endProcess(code: number, graceMs: number = END_GRACE_MS): void {
   if (!poolIsBusy()) process.exit(code);
   if (graceMs > 0) {
-    setTimeout(() => endProcess(code, graceMs - END_POLL_MS), END_POLL_MS);
+    setTimeout(() => endProcess(code, graceMs - POLL_MS.step), POLL_MS.step);
     return;
   }
   process.removeAllListeners('SIGTERM');

@@ -1,6 +1,6 @@
 /** The "log device" of a bare mirror that has several: the copies of its log on them. */
 
-import { errorText } from '@dmlog/base';
+import { errorText, POLL_MS } from '@dmlog/base';
 import { alignedBuffer } from '@dmlog/block-device';
 import { findLeg, mapperHoldersOf } from '@dmlog/block-device/internal';
 import type { LogCopyStatus } from '@dmlog/control/internal';
@@ -19,9 +19,6 @@ import {
 } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import type { Legs, LogDevices, OpenedStore } from './opened-store.js';
-
-/** Labels are read this often: an idle log would not notice a dead device, and other nodes change them. */
-const POLL_MS = 2000;
 
 export interface CopiesStoreInit {
   /** `major:minor` of the anchor, and its device-mapper name. */
@@ -117,7 +114,10 @@ class CopiedLog implements LogDevices {
     this.#pollIn(0);
   }
 
-  /** Polls run one at a time, so a device that hangs gets only one read. */
+  /**
+   * An idle log would not notice a dead device, and other nodes change the labels. Polls run one at a time, so a
+   * device that hangs gets only one read.
+   */
   #pollIn(milliseconds: number): void {
     clearTimeout(this.#timer);
     const poll = async (): Promise<void> => {
@@ -128,7 +128,7 @@ class CopiedLog implements LogDevices {
           'the log devices cannot be probed',
         ),
       );
-      if (this.users > 0) this.#pollIn(POLL_MS);
+      if (this.users > 0) this.#pollIn(POLL_MS.idle);
     };
     this.#timer = setTimeout(() => {
       this.#polls = this.#polls.then(poll);

@@ -20,7 +20,7 @@ import type { Logger } from '../base/logging.js';
 import type { LabelledLegs, Legs, OpenedStore } from './opened-store.js';
 
 /** A witness device that has died is given up after this time, so that it cannot keep a leg from leaving. */
-const WITNESS_POLL_MS = 10_000;
+const WITNESS_CHECK_MS = 10_000;
 /** Longer than the search for the witness, which may meet another disk that hangs. */
 const WITNESS_READ_MS_MAX = 30_000;
 
@@ -250,7 +250,7 @@ class LabelledMirror implements LabelledLegs {
       const hasChanged = await this.copies.checkWitness((read) => withTimeout(read, WITNESS_READ_MS_MAX));
       if (hasChanged && this.users > 0) this.onWriteDue();
       this.#pollLater();
-    }, WITNESS_POLL_MS);
+    }, WITNESS_CHECK_MS);
     this.#witnessTimer.unref();
   }
 

@@ -1,4 +1,4 @@
-import { errorText, sleep } from '@dmlog/base';
+import { errorText, POLL_MS, sleep } from '@dmlog/base';
 import { allTables, type Dmsetup, exchangeTable, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
 import {
   devicesOf,
@@ -11,7 +11,6 @@ import type { Logger } from '../base/logging.js';
 
 /** Longer than a removal takes to begin; the kernel repeats RESUME after 15 s. */
 const REMOVAL_MS_MAX = 10_000;
-const POLL_MS = 20;
 
 /** What became of a mirror whose first leg is stale. */
 interface RefusedStart {
@@ -142,7 +141,7 @@ async function isBeingRemoved(ask: Dmsetup, name: string, removal: Promise<boole
       () => false,
     );
     if (!isThere) return true;
-    await sleep(POLL_MS);
+    await sleep(POLL_MS.step);
   }
   return ended === true;
 }

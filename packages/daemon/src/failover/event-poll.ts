@@ -1,9 +1,7 @@
-import { withTimeout } from '@dmlog/base';
+import { POLL_MS, withTimeout } from '@dmlog/base';
 import type { MapperDevice } from '../devices/mapper-control.js';
 import { type EventWords, judgeEvents } from '../devices/mirror-events.js';
 
-/** A mirror should continue within a second of a leg's failure. This is half of that. */
-export const POLL_MS = 500;
 /** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
 export const EVENT_CHECK_MS_MAX = 200;
 
@@ -65,7 +63,7 @@ export class EventPoll {
     const isFirst = this.#seen[1] === 0;
     await this.#queueCheck();
     this.#maySyncEventFollow &&= isFirst;
-    if (this.#state !== 'closed') setTimeout(() => void this.#poll(), POLL_MS).unref();
+    if (this.#state !== 'closed') setTimeout(() => void this.#poll(), POLL_MS.progress).unref();
   }
 
   /** Checks run one at a time, so that event counts are judged in order. */

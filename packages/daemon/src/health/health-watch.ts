@@ -1,3 +1,4 @@
+import { POLL_MS } from '@dmlog/base';
 import { SYSTEM_ROOTS } from '@dmlog/block-device/internal';
 import type { DaemonStatus } from '@dmlog/control';
 import { CONFIG_DIR } from '@dmlog/control/internal';
@@ -9,10 +10,6 @@ import type { Served } from '../requests/served.js';
 import type { LostBlocks } from '../resync/lost-blocks.js';
 import { DeviceWatch, type LogHealth, type WatchedLog } from './device-watch.js';
 
-/** The pause between two polls. */
-const POLL_MS = 2000;
-/** A bad sector takes seconds to fail, and wears its disk. */
-const LOST_BLOCKS_POLL_MS = 10_000;
 /** With many mirrors the pause is longer, so that polling takes little of the daemon's time. */
 const PAUSE_MS_PER_MIRROR = 50;
 
@@ -45,7 +42,7 @@ export class HealthWatch {
     this.#repeat('declared mirrors', async () => {
       this.#declared = await this.#declarations.look();
     });
-    this.#repeat('lost sectors', () => this.#reviewLostBlocks(), LOST_BLOCKS_POLL_MS);
+    this.#repeat('lost sectors', () => this.#reviewLostBlocks(), POLL_MS.costly);
   }
 
   close(): void {
@@ -66,7 +63,7 @@ export class HealthWatch {
         await this.#lostBlocks.review(name.uuid, recordedLegs);
   }
 
-  #repeat(subject: string, poll: () => Promise<void>, pauseMs = POLL_MS): void {
+  #repeat(subject: string, poll: () => Promise<void>, pauseMs: number = POLL_MS.idle): void {
     let hasFailed = false;
     const next = async (): Promise<void> => {
       if (this.#isClosed) return;
@@ -79,6 +76,6 @@ export class HealthWatch {
       }
       setTimeout(next, Math.max(pauseMs, this.#logs().length * PAUSE_MS_PER_MIRROR)).unref();
     };
-    setTimeout(next, POLL_MS).unref();
+    setTimeout(next, POLL_MS.idle).unref();
   }
 }

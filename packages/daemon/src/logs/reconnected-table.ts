@@ -1,4 +1,4 @@
-import { waitUntil } from '@dmlog/base';
+import { POLL_MS, waitUntil } from '@dmlog/base';
 import { openLegs } from '@dmlog/block-device/internal';
 import type { DiskLog, Effects } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
@@ -13,7 +13,6 @@ import { ReconnectGate } from './reconnect-gate.js';
 
 /** The kernel repeats a request after 15 s. */
 const WAIT_MS_MAX = 10_000;
-const POLL_MS = 20;
 
 interface ReconnectedTableInit {
   readonly uuid: string;
@@ -44,7 +43,7 @@ export class ReconnectedTable {
       ...init,
       log: disk,
       permit: disk.parameters.permit,
-      prepare: async () => void (await waitUntil(isAlone, WAIT_MS_MAX, POLL_MS)),
+      prepare: async () => void (await waitUntil(isAlone, WAIT_MS_MAX, POLL_MS.step)),
       findPermit: labelled.findPermit,
     });
     const { parameters } = disk;
@@ -65,7 +64,7 @@ export class ReconnectedTable {
     const { type, seq } = view;
     if (type === RequestType.POSTSUSPEND && disk.state === 'resuming') {
       // The table has to end with a check of its legs.
-      void waitUntil(() => disk.state !== 'resuming', WAIT_MS_MAX, POLL_MS).then(() =>
+      void waitUntil(() => disk.state !== 'resuming', WAIT_MS_MAX, POLL_MS.step).then(() =>
         whenServed(() => reply(seq, port, Errno.EAGAIN)),
       );
     } else if (type === RequestType.IN_SYNC && facts.mayReadStale && view.region(0) < disk.regionCount) {

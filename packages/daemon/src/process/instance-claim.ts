@@ -1,11 +1,10 @@
-import { sleep, systemCode } from '@dmlog/base';
+import { POLL_MS, sleep, systemCode } from '@dmlog/base';
 import type { ControlServer } from '../admin/control-server.js';
 import { poolIsBusy } from '../base/end-process.js';
 import { acquireInstanceLock, type InstanceLock, type InstanceLockOptions } from './instance-lock.js';
 
 /** How long a daemon that dies during a hand-over may still hold the lock. */
 const DYING_MS_MAX = 5000;
-const DYING_POLL_MS = 5;
 
 /** What only one daemon of a host may own at a time: the lock, and the path of the control socket. */
 export class InstanceClaim {
@@ -32,7 +31,7 @@ export class InstanceClaim {
         return;
       } catch (error) {
         if (systemCode(error) !== 'ERR_ALREADY_RUNNING' || performance.now() >= until) throw error;
-        await sleep(DYING_POLL_MS);
+        await sleep(POLL_MS.io);
       }
     }
   }

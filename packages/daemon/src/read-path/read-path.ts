@@ -1,4 +1,4 @@
-import { errorText } from '@dmlog/base';
+import { errorText, POLL_MS } from '@dmlog/base';
 import type { HotStatus, ReadsStatus } from '@dmlog/control/internal';
 import { hasLostWrites, legsIn, parseMirrorStatus } from '@dmlog/device-mapper';
 import { innerUuid, loadTable, resumeCommand, suspendCommand } from '@dmlog/device-mapper/internal';
@@ -12,10 +12,6 @@ import { followMirror } from './outer-device.js';
 import { CLOSED, demotedIn, hasLegs, nextStep, pathOf, type WantedPath, wantedPath } from './plan.js';
 import type { ReadDevices } from './read-devices.js';
 
-/** The interval at which the devices are polled. */
-const POLL_MS = 500;
-/** The interval for a while after a RESUME, as reads wait or are slow until the log knows its legs. */
-const EAGER_POLL_MS = 20;
 const EAGER_POLLS = 250;
 /** A table that the kernel has refused, as when it names a pulled disk, is loaded again after this time. */
 const REFUSED_MS = 30_000;
@@ -82,7 +78,7 @@ export class ReadPath {
     });
     // The first poll waits, because a restored clustered log knows its legs only when it has joined its
     // group.
-    this.#pollIn(POLL_MS);
+    this.#pollIn(POLL_MS.progress);
   }
 
   /** A command or a write is under way that must not end after the next daemon has begun. */
@@ -210,7 +206,7 @@ export class ReadPath {
     const isAlone = this.#shell.isAlone();
     const [reads = null, writes = null] = await Promise.all(this.#keys.map((key) => mapper.inspect(key)));
     const sample = await this.#hot.sample({ reads, writes });
-    if (this.#isClosed || isPaused()) return EAGER_POLL_MS;
+    if (this.#isClosed || isPaused()) return POLL_MS.step;
     this.#isMirrorSuspended = writes?.isSuspended !== false;
     const path = pathOf(reads, writes);
     // An earlier daemon's command may yet resume a suspended device. An indirect path it can only suspend.
@@ -218,7 +214,7 @@ export class ReadPath {
     const gate = this.#path === 'direct' ? 'open' : this.#path === 'unknown' ? 'unknown' : 'closed';
     this.#hot.observe(sample, { reads, writes }, gate);
     if (!this.#mayBeDirect) for (const resolve of this.#whenNotDirect.splice(0)) resolve();
-    if (!isAlone) return EAGER_POLL_MS;
+    if (!isAlone) return POLL_MS.step;
     const wanted = this.#plan(reads, writes);
     this.#wanted = wanted;
     const step = nextStep(reads, writes, wanted, {
@@ -240,7 +236,7 @@ export class ReadPath {
         if (wanted.legs.length > 1 && reads.events !== this.#events) return this.#readLetters(reads);
       }
     }
-    return this.#eagerPolls-- > 0 ? Math.min(hotMs, EAGER_POLL_MS) : Math.min(hotMs, POLL_MS);
+    return this.#eagerPolls-- > 0 ? Math.min(hotMs, POLL_MS.step) : Math.min(hotMs, POLL_MS.progress);
   }
 
   /** Why the read device, which is as it is wanted, cannot take hot writes; or null. */
@@ -343,6 +339,6 @@ export class ReadPath {
       `the read path of a mirror cannot be changed: ${problem}; it is tried again`,
     );
     this.#lastProblem = problem;
-    return isNew || this.#whenNotDirect.length > 0 ? EAGER_POLL_MS * 5 : POLL_MS;
+    return isNew || this.#whenNotDirect.length > 0 ? POLL_MS.peer : POLL_MS.progress;
   }
 }

@@ -1,4 +1,4 @@
-import { retry, sleep } from '@dmlog/base';
+import { POLL_MS, retry, sleep } from '@dmlog/base';
 import { SYSTEM_ROOTS, writeCountOf, writesInFlightOf } from '@dmlog/block-device/internal';
 import { CoreLog, type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
@@ -9,7 +9,6 @@ import type { LateValues } from '../requests/late-values.js';
 
 /** Beyond this many regions, all count as written. */
 const WRITTEN_MAX = 16_384;
-const POLL_MS = 2;
 /** The mirror's I/O waits meanwhile. */
 const WAIT_MS_MAX = 1000;
 /** A leg that others write too may never be idle. The mirror's own writes have ended after this time. */
@@ -118,7 +117,7 @@ export class WriteDrain {
     const ownEnd = ended + inFlight;
     for (let waitedMs = 0; waitedMs < WAIT_MS_MAX; waitedMs = performance.now() - beganMs) {
       const idleAt = inFlight === 0 ? ended : null;
-      await sleep(POLL_MS, { ref: false });
+      await sleep(POLL_MS.io, { ref: false });
       [inFlight, ended] = await sample();
       if (inFlight === 0 ? ended === idleAt : waitedMs >= SHARED_MS && ended > ownEnd) return true;
     }

@@ -1,5 +1,5 @@
 import type { RecordedLeg } from '@dmlog/log';
-import { SECTOR_BYTES } from '@dmlog/log/internal';
+import { SECTOR_BYTES } from '@dmlog/protocol';
 import { type Piece, writePieces } from './copy-content.js';
 import { type Allocate, allEnded, type LabelledDisk } from './labelled-disk.js';
 import type { Layout } from './layout.js';

@@ -1,5 +1,5 @@
 import { imageBytes } from '@dmlog/log';
-import { SECTOR_BYTES } from '@dmlog/log/internal';
+import { SECTOR_BYTES } from '@dmlog/protocol';
 
 /**
  * Where things are on a labelled leg.

@@ -3,7 +3,7 @@
  * before its table holds the disks. A second start would write them under the live mirror.
  */
 import { appendFileSync, mkdirSync } from 'node:fs';
-import { waitUntil } from '@dmlog/base';
+import { POLL_MS, waitUntil } from '@dmlog/base';
 import { RUNTIME_DIR } from '@dmlog/control/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { MirrorEnvironment } from './environment.js';
@@ -11,7 +11,6 @@ import { NO_TABLE_LOCK, openTableLock, type TableLock } from './table-lock.js';
 
 /** A start may wait for its disks, and then for its cluster. */
 const LOCK_MS_MAX = 300_000;
-const POLL_MS = 50;
 
 type Locker = Pick<MirrorEnvironment, 'startLock' | 'error' | 'signal'>;
 
@@ -43,7 +42,7 @@ export async function withStartLock<Result>(
   };
   if (release === null) {
     environment.error(`dmlogctl: another command is starting ${name}: waiting for it\n`);
-    await waitUntil(isOver, LOCK_MS_MAX, POLL_MS);
+    await waitUntil(isOver, LOCK_MS_MAX, POLL_MS.command);
   }
   if (release === null)
     throw new CommandFailure(

@@ -4,13 +4,12 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
-import { sleep } from '@dmlog/base';
+import { POLL_MS, sleep } from '@dmlog/base';
 import { loadBinding } from '@dmlog/connector';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 
 /** Only a user who may change tables can open this, and so lock it. */
 export const TABLE_LOCK_PATH = '/dev/mapper/control';
-const POLL_MS = 10;
 
 /** Tries to take the lock, and returns the function that releases it. Null: another process has it. */
 export type TableLock = () => (() => void) | null;
@@ -54,7 +53,7 @@ export async function withTableLock<Result>(
   const until = performance.now() + waitMs;
   let release = lock();
   while (release === null && performance.now() < until) {
-    await sleep(POLL_MS);
+    await sleep(POLL_MS.lock);
     release = lock();
   }
   if (release === null) onLate();

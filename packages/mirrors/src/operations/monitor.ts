@@ -1,4 +1,4 @@
-import { sleep } from '@dmlog/base';
+import { POLL_MS, sleep } from '@dmlog/base';
 import type { Connection, LogStatus } from '@dmlog/control';
 import { missingCopiesOf, missingOf } from '@dmlog/control/internal';
 import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
@@ -11,8 +11,6 @@ import { probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { changeLegs } from './change-legs.js';
 import { adjustLogs, changeLog } from './change-logs.js';
-
-const POLL_MS = 2000;
 
 /**
  * `monitor`: gives spares to declared mirrors, and gives them their log devices back. It is a process of its
@@ -27,7 +25,7 @@ export async function monitor(
   if (once === true) return (await watcher.poll()) ? ExitCode.OK : ExitCode.NOT_DONE;
   while (!environment.signal.aborted) {
     await watcher.poll();
-    await sleep(POLL_MS, { signal: environment.signal });
+    await sleep(POLL_MS.idle, { signal: environment.signal });
   }
   return ExitCode.OK;
 }

@@ -1,4 +1,4 @@
-import { sleep } from '@dmlog/base';
+import { POLL_MS, sleep } from '@dmlog/base';
 import { type Connection, type DeviceTrouble, deviceTroubles, type LogStatus } from '@dmlog/control';
 import {
   deadDiskAdvice,
@@ -22,7 +22,6 @@ import { namedLogs, nameOf, requireQuorum, requireResyncs } from '../tables/name
 import type { DryRun } from './create.js';
 import { refresh } from './refresh.js';
 
-const POLL_MS = 500;
 /** Reading the legs' health from the kernel starts processes, and a copy may take hours. */
 const POLLS_PER_LEG_CHECK = 10;
 
@@ -59,7 +58,7 @@ export async function recover(
   if (flags.dryRun === true) return ExitCode.OK;
   const until = performance.now() + flags.timeout * 1000;
   // The kernel retries held writes at once. A leg that fails them again has its letter by the next poll.
-  if (broken.length > 0) await sleep(POLL_MS, { signal });
+  if (broken.length > 0) await sleep(POLL_MS.progress, { signal });
   let again: readonly MirrorView[] = [];
   for (let poll = 0; ; poll++) {
     if (signal.aborted)
@@ -75,7 +74,7 @@ export async function recover(
       requireDone(again, left, flags.timeout);
       break;
     }
-    await sleep(POLL_MS, { signal });
+    await sleep(POLL_MS.progress, { signal });
   }
   requireLegs(without);
   out('all regions are in sync\n');

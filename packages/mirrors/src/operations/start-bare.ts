@@ -1,4 +1,4 @@
-import { errorText, sleep } from '@dmlog/base';
+import { errorText, POLL_MS, sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { waitForDaemon } from '@dmlog/control/internal';
@@ -21,8 +21,6 @@ import { dropLogAnchor } from '../log-copies/anchor.js';
 import { adjustLogs } from './change-logs.js';
 import { type CreateFlags, createMirror, REGION_SIZE_DEFAULT } from './create.js';
 import type { StartFlags } from './start-labelled.js';
-
-const POLL_MS = 500;
 
 /** Starts a declared bare mirror, without the legs that do not appear in time. */
 export async function startBare(
@@ -161,7 +159,7 @@ async function waitForDevices(
       environment.error(
         `dmlogctl: ${declaration.name} is waiting up to ${seconds} s for ${missing.join(' and ')}\n`,
       );
-    await sleep(POLL_MS, { signal: environment.signal });
+    await sleep(POLL_MS.progress, { signal: environment.signal });
   }
 }
 

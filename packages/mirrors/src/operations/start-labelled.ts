@@ -1,4 +1,4 @@
-import { sleep } from '@dmlog/base';
+import { POLL_MS, sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { waitForDaemon } from '@dmlog/control/internal';
@@ -34,8 +34,6 @@ import { buildOuter } from '../tables/direct-reads.js';
 import { logHoldersOf, makeLabelledMirror } from '../tables/labelled-tables.js';
 import { comesUp, linesOf } from '../tables/live-table.js';
 import { type DryRun, withReason } from './create.js';
-
-const POLL_MS = 1000;
 
 export interface StartFlags extends DryRun {
   /** Seconds to wait for missing devices; default: as declared. */
@@ -203,7 +201,7 @@ async function waitForDevices(
     if (isWhole || isOver || disks.isSplit || flags.from !== undefined) return found;
     if (poll === 0)
       environment.error(`dmlogctl: ${declaration.name} is waiting up to ${seconds} s for its disks\n`);
-    await sleep(POLL_MS, { signal: environment.signal });
+    await sleep(POLL_MS.progress, { signal: environment.signal });
   }
 }
 

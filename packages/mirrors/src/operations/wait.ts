@@ -1,4 +1,4 @@
-import { sleep } from '@dmlog/base';
+import { POLL_MS, sleep } from '@dmlog/base';
 import {
   type Connection,
   conditionOf,
@@ -19,7 +19,6 @@ import {
 } from '../tables/live-mirrors.js';
 import { namedLogs, requireResyncs } from '../tables/named-logs.js';
 
-const POLL_MS = 500;
 /** Reading the legs' health from the kernel starts processes, and a copy may take hours. */
 const POLLS_PER_LEG_CHECK = 10;
 /** A failing leg stops the copy until the daemon has dropped it. The failover may take this many polls. */
@@ -69,7 +68,7 @@ export async function waitInSync(
       if (performance.now() > until)
         throw new CommandFailure(ExitCode.NOT_DONE, `after ${timeout} s: ${what}${idleAdvice(waiting)}`);
       line.show(what);
-      await sleep(POLL_MS, { signal });
+      await sleep(POLL_MS.progress, { signal });
     }
   } finally {
     line.clear();

@@ -1,4 +1,4 @@
-import { errorText, sleep } from '@dmlog/base';
+import { errorText, POLL_MS, sleep } from '@dmlog/base';
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { ReadLegPlace } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
@@ -16,7 +16,6 @@ import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { requireResyncs } from '../tables/named-logs.js';
 import type { ScrubReport } from './compare.js';
 
-const POLL_MS = 500;
 /** What the daemon takes in one request. */
 const RUNS_PER_REQUEST = 1024;
 const REGIONS_PER_REQUEST = 1 << 20;
@@ -130,7 +129,7 @@ async function untilCopied(
     const log = logs.find((one) => one.uuid === uuid && one.state === 'live');
     if (log !== undefined && log.inSyncCount === log.regionCount) return;
     requireResyncs(log === undefined ? [] : [log]);
-    await sleep(POLL_MS, { signal: environment.signal });
+    await sleep(POLL_MS.progress, { signal: environment.signal });
   }
 }
 

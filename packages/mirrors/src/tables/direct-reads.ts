@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from 'node:fs';
-import { pollFor, textIn } from '@dmlog/base';
+import { POLL_MS, pollFor, textIn } from '@dmlog/base';
 import {
   type Dmsetup,
   isDeviceAbsent,
@@ -159,7 +159,7 @@ export async function waitFor(
   { signal }: MirrorEnvironment,
 ): Promise<void> {
   const probe = async () => (await isDone()) || undefined;
-  if (!(await pollFor(probe, WAIT_MS_MAX, { pollMs: 20, signal })))
+  if (!(await pollFor(probe, WAIT_MS_MAX, { pollMs: POLL_MS.step, signal })))
     throw new CommandFailure(ExitCode.NOT_DONE, late);
 }
 

@@ -194,8 +194,8 @@ export const LEG_BUGS: readonly Mutation[] = [
     given: [...KERNEL_COPIES, ...CHECK_WITHIN_FLUSH, UNCHECKED_JOINS, UNSHARED_PULLS, ...UNCHECKED_ENDS],
     file: 'packages/daemon/src/cluster/legs/own-table.ts',
     on: 'shared dead legs',
-    find: 'if (added.length > 0) await',
-    replace: 'if (added.length < 0) await',
+    find: 'added.length > 0 ?',
+    replace: 'added.length < 0 ?',
   },
   {
     name: 'let a restarted node write a region that another node copies',

@@ -1,4 +1,4 @@
-import { errorText, pollFor } from '@dmlog/base';
+import { errorText, POLL_MS, pollFor } from '@dmlog/base';
 import { LEG_CHANGE_MS_MAX } from '@dmlog/control/internal';
 import { type LegChangeRequest, planChange, reachOf, sharedLeg } from '@dmlog/legs/internal';
 import type { LegSearch } from '../../failover/leg-search.js';
@@ -44,7 +44,9 @@ export async function changeSharedLegs(
     return 'another change is under way';
   try {
     coordinator.requestChange(request);
-    const outcome = await pollFor(() => outcomeOf(coordinator, request), LEG_CHANGE_MS_MAX, { pollMs: 50 });
+    const outcome = await pollFor(() => outcomeOf(coordinator, request), LEG_CHANGE_MS_MAX, {
+      pollMs: POLL_MS.command,
+    });
     if (outcome !== undefined) return outcome;
     return (
       coordinator.directive?.obstacle?.why ??

@@ -1,11 +1,10 @@
-import { waitUntil } from '@dmlog/base';
+import { POLL_MS, waitUntil } from '@dmlog/base';
 import { doubtRegions } from '@dmlog/cluster/internal';
 import type { ReplicaHandle } from '../fencing/gate.js';
 import type { LegCoordinator } from './leg-coordinator.js';
 
 /** How long the group may take to receive the regions. */
 const DELIVERY_MS_MAX = 10_000;
-const POLL_MS = 20;
 
 /**
  * Has all nodes doubt these regions, so that they reload their tables and copy from the first leg. Resolves
@@ -28,6 +27,6 @@ export async function copySharedRegions(
   const isKnown = doubtRegions(replica, runs);
   host.hurryReload();
   host.wake();
-  if (await waitUntil(isKnown, DELIVERY_MS_MAX, POLL_MS)) return null;
+  if (await waitUntil(isKnown, DELIVERY_MS_MAX, POLL_MS.step)) return null;
   return 'the group did not answer in time; the regions may be copied later';
 }

@@ -1,4 +1,4 @@
-import { SECTOR_BYTES, waitUntil } from '@dmlog/base';
+import { POLL_MS, SECTOR_BYTES, waitUntil } from '@dmlog/base';
 import { piecesOf, type Range, unreadableOf } from '@dmlog/block-device/internal';
 import { regionsOf, unsure, verdictOf } from '../../read-path/verdict.js';
 import type { DirectReads, ReadVerdict, Rewrite } from '../../requests/served.js';
@@ -9,7 +9,6 @@ import { copySharedRegions } from './repair.js';
 
 /** The nodes reload their tables in turn before they copy, and a node may put that off for half a minute. */
 const COPIED_MS_MAX = 120_000;
-const POLL_MS = 100;
 
 interface Host extends ReplicaHandle {
   readonly coordinator: LegCoordinator | null;
@@ -59,7 +58,7 @@ export class SharedReads implements DirectReads {
       (await changeSharedLegs(coordinator, { first: source.deviceNumber, loseWrites: false })) ??
       (await copySharedRegions(this.#host, source.deviceNumber, runs));
     if (obstacle !== null) throw new Error(obstacle);
-    await waitUntil(() => this.#isInSync || isStopped(), COPIED_MS_MAX, POLL_MS);
+    await waitUntil(() => this.#isInSync || isStopped(), COPIED_MS_MAX, POLL_MS.peer);
     const { devices = [], inTable = 0 } = coordinator.recorded ?? {};
     // A leg that was dropped meanwhile has got nothing.
     const isUsed = devices.slice(0, inTable).some(({ deviceNumber }) => deviceNumber === leg.deviceNumber);

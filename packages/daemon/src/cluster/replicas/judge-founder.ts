@@ -1,4 +1,4 @@
-import { waitUntil } from '@dmlog/base';
+import { POLL_MS, waitUntil } from '@dmlog/base';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
 import { keyOf, sharedOf } from '@dmlog/legs/internal';
 import { isCleanIn, type LogParameters, readImageRecord } from '@dmlog/log';
@@ -21,7 +21,6 @@ const RESTART_MS = 3000;
  * kernel repeats a request after 15 s.
  */
 const RECONNECT_MS = 10_000;
-const POLL_MS = 100;
 
 interface Founder extends NamedHost {
   readonly coordinator: LegCoordinator | null;
@@ -62,7 +61,7 @@ export function judgeFounder(
     }
     const isAlone = replica.member?.ringNodes.length === 1;
     if (subject !== null && doubt?.copies !== false && !isAlone && changesLegs(image, subject))
-      await waitUntil(() => replica.member?.phase !== 'founding', RESTART_MS, POLL_MS);
+      await waitUntil(() => replica.member?.phase !== 'founding', RESTART_MS, POLL_MS.peer);
     // Another kernel writes such regions without its daemon. Their resync would make them clean under those writes.
     if (subject !== null && doubt?.copies !== false && hasDirtyRegion(image, replica.parameters))
       await waitForOthers(replica);
@@ -73,7 +72,7 @@ export function judgeFounder(
 /** Gives the daemons of a labelled mirror time to restart, and their kernels to reconnect. */
 async function waitForOthers(replica: Founder['replica']): Promise<void> {
   const mayFound = (): boolean => replica.member?.phase !== 'founding' || replica.member.hasAllNodes;
-  if (replica.parameters.labelled === true) await waitUntil(mayFound, RECONNECT_MS, POLL_MS);
+  if (replica.parameters.labelled === true) await waitUntil(mayFound, RECONNECT_MS, POLL_MS.peer);
 }
 
 function hasDirtyRegion(image: Uint8Array, { regionCount }: LogParameters): boolean {

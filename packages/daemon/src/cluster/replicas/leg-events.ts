@@ -1,11 +1,11 @@
-import { withTimeout } from '@dmlog/base';
+import { POLL_MS, withTimeout } from '@dmlog/base';
 import type { ClusteredLog } from '@dmlog/cluster';
 import { Errno } from '@dmlog/protocol';
 import { awaitLegWrites } from '../../devices/earlier-writes.js';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import { isSyncEventDue, judgeEvents, legFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
-import { EVENT_CHECK_MS_MAX, POLL_MS } from '../../failover/event-poll.js';
+import { EVENT_CHECK_MS_MAX } from '../../failover/event-poll.js';
 import { EventWatch } from '../../logs/event-watch.js';
 import type { ClusterParts } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
@@ -181,7 +181,7 @@ export class LegEvents {
       if (this.#hasFailover) await this.#check();
       this.#pollLater();
     };
-    setTimeout(() => void poll(), POLL_MS).unref();
+    setTimeout(() => void poll(), POLL_MS.progress).unref();
   }
 
   async #check(): Promise<void> {

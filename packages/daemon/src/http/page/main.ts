@@ -6,7 +6,7 @@ import type { PageStatus } from '../page-status.js';
 import { RegionMap } from './region-map.js';
 import { addEvent, drawNoAnswer, drawStatus, type Sample } from './sections.js';
 
-const POLL_MS = 1000;
+const REFRESH_MS = 1000;
 
 const map = new RegionMap(poll);
 /** Earlier samples, oldest first. */
@@ -48,7 +48,8 @@ async function update(): Promise<void> {
   if (status === null || requests === null) throw new Error('this address has no status');
   const atMs = performance.now();
   // A sample that a key press has triggered early is too close for rates.
-  if (now !== null && atMs - now.atMs > POLL_MS / 2 && previous.push(now) > LATENCY_SAMPLES) previous.shift();
+  if (now !== null && atMs - now.atMs > REFRESH_MS / 2 && previous.push(now) > LATENCY_SAMPLES)
+    previous.shift();
   now = { status: byName(status), requests, atMs };
   keepChoice(now.status);
   const log = chosen;
@@ -108,5 +109,5 @@ for (const button of document.querySelectorAll<HTMLElement>('[data-key]'))
 window.addEventListener('resize', poll);
 matchMedia('(prefers-color-scheme: dark)').addEventListener('change', poll);
 new EventSource('api/events').onmessage = ({ data }) => addEvent(JSON.parse(data));
-setInterval(() => document.hidden || poll(), POLL_MS);
+setInterval(() => document.hidden || poll(), REFRESH_MS);
 poll();
