@@ -1,14 +1,17 @@
+import { join } from 'node:path';
 import { emptyReport, keyOf, type MirrorLegs } from '@dmlog/legs/internal';
 import pino from 'pino';
 import { expect, it, vi } from 'vitest';
+import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { LegFollower, type LegHost } from '../src/cluster/legs/follower.js';
 import type { NodeDevices } from '../src/cluster/legs/node-devices.js';
 import { OwnTable, type SeenTable } from '../src/cluster/legs/own-table.js';
+import { RuntimeRecord } from '../src/state/runtime-record.js';
 import { lostWrites } from './helpers/mirror-machine.js';
 import { sharedLeg } from './helpers/shared-leg.js';
 
 /** Halts a node for which leg b reads and fails its flush. Another node has reported the legs `failed`. */
-async function halt(names: string, failed: string[], isRetested = false) {
+async function halt(names: string, failed: string[], then?: 'retest' | 'restart' | 'drop') {
   const legs: MirrorLegs = { used: [...names].map(sharedLeg), missing: [] };
   const logger = pino({ level: 'silent' });
   const replica = { mirror: 'live', steering: {}, parameters: {} };
@@ -20,13 +23,19 @@ async function halt(names: string, failed: string[], isRetested = false) {
   };
   const table = new OwnTable({ search } as unknown as NodeDevices, host, '7:0', logger);
   vi.spyOn(table, 'suspend').mockResolvedValue();
-  const follower = new LegFollower({ host, table, kept: null, onChange: () => {}, logger });
-  follower.receiveLegs(legs);
+  const kept = new RuntimeRecord(join(scratchDirectory(), 'legs'), 'boot', logger);
+  const start = (): LegFollower => {
+    const started = new LegFollower({ host, table, kept, onChange: () => {}, logger });
+    started.receiveLegs(legs);
+    return started;
+  };
+  const follower = start();
   const directive = { ring: 1, legs, off: null, halt: { id: 'h', nodes: [] }, obstacle: null, missed: 0 };
   const task = follower.next(directive, legs, [{ ...emptyReport(keyOf(legs)), failed }]);
   await task?.({ device: { state: 'busy' } } as SeenTable);
-  if (isRetested) await follower.probeNew([sharedLeg('b')], legs);
-  const { report } = follower;
+  if (then === 'retest') await follower.probeNew([sharedLeg('b')], legs);
+  if (then === 'drop') follower.receiveLegs({ used: [sharedLeg('a')], missing: [sharedLeg('b')] });
+  const { report } = then === 'restart' ? start() : follower;
   return { halted: report.halted, failed: report.failed, lacksAll: report.mismatches };
 }
 
@@ -38,7 +47,15 @@ it.each([
 });
 
 it('such a leg still needs a full copy if it is tested again before the other nodes have halted', async () => {
-  expect(await halt('ab', [], true)).toEqual({ halted: 'h', failed: ['b'], lacksAll: ['b'] });
+  expect(await halt('ab', [], 'retest')).toEqual({ halted: 'h', failed: ['b'], lacksAll: ['b'] });
+});
+
+it('the next daemon still asks for that copy', async () => {
+  expect(await halt('ab', [], 'restart')).toEqual({ halted: null, failed: ['b'], lacksAll: ['b'] });
+});
+
+it('the drop has made all regions dirty, so the leg may come back', async () => {
+  expect(await halt('ab', [], 'drop')).toEqual({ halted: 'h', failed: [], lacksAll: [] });
 });
 
 it('the last leg is not reported, or the writer could keep the dead one', async () => {

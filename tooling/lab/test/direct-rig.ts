@@ -56,7 +56,7 @@ cat >/run/killer/dmsetup <<END
 #!/bin/sh
 $(command -v dmsetup) "\\$@" || exit
 case \\$1 in create | load | suspend | resume | remove) echo >>/run/killer/calls ;; esac
-[ \\$(wc -l </run/killer/calls) -lt ${count} ] || kill -KILL \\$PPID
+[ \\$(wc -l </run/killer/calls) -lt ${count} ] || kill -KILL \\$(cut -d' ' -f4 /proc/\\$PPID/stat)
 END
     chmod +x /run/killer/dmsetup
     PATH=/run/killer:$PATH ${DMLOGCTL} ${command} >/dev/null && echo 0 || echo $?`,

@@ -158,7 +158,7 @@ export async function beforeDmsetup(
   fault: (pid: number) => Promise<unknown>,
 ): Promise<RunResult> {
   const real = (await machine.run('command -v dmsetup')).stdout.trim();
-  const input = `#!/bin/sh\ncase "$*" in ${pattern}) echo $PPID >/run/loaded; read x </run/go;; esac\nexec ${real} "$@"\n`;
+  const input = `#!/bin/sh\ncase "$*" in ${pattern}) cut -d' ' -f4 /proc/$PPID/stat >/run/loaded; read x </run/go;; esac\nexec ${real} "$@"\n`;
   await machine.run(
     'cd /run; rm -f loaded go; mkfifo loaded go; mkdir -p slow; cat >slow/dmsetup; chmod +x slow/dmsetup',
     {

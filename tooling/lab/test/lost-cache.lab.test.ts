@@ -76,3 +76,27 @@ it('a first leg that fails one flush serves no read until it has got its data ba
   await becomesClean();
   expect(legsEqual(disks.a, disks.b)).toBe(true);
 });
+
+it.each([
+  ['on a device', '--log /dev/mapper/log', 100],
+  ['in memory', '', 200],
+])(
+  'a first leg that loses its cache as its table ends is no source, with the log %s',
+  async (_, where, block) => {
+    onTestFailed(() => console.log(rig.singled.process.output().slice(-4000)));
+    await rig.ctl('mirror remove m');
+    await rig.ctl(`mirror create m --leg /dev/mapper/a /dev/mapper/b ${where} --force`);
+    await rig.becomes('a b in sync');
+    await expect.poll(() => rig.isWhole(), POLL).toBe(true);
+    await rig.singled.set({ lazyClearMs: 3_600_000 });
+    await rig.dropWrites('a');
+    await sh(`echo new | dd of=/dev/mapper/m bs=4k seek=${block} oflag=direct conv=sync,notrunc status=none`);
+    await rig.failWrites('a');
+    await sh(`dmsetup table m >/run/table
+    dmsetup suspend --noflush --nolockfs m`);
+    await rig.heal('a');
+    await sh('dmsetup load m </run/table; exec 3</dev/mapper/m; dmsetup resume --noflush m');
+    await rig.becomes('b a in sync');
+    expect(await sh(`${get(block)}; ${get(block, 'a')}`)).toBe('new\nnew');
+  },
+);

@@ -136,6 +136,11 @@ export const UNCHECKED_BARE_END = change(
   'this.failover !== null && !this.acknowledgesFailed',
   'false',
 );
+export const UNCHECKED_CORE_END = change(
+  'daemon/src/failover/served-legs.ts',
+  '(this.#disk ?? this.memory) === null',
+  'this.#disk === null',
+);
 export const UNCHECKED_SHARED_END = change(
   'daemon/src/cluster/replicas/leg-events.ts',
   '&& !this.#hasLastLetters',

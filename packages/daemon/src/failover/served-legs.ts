@@ -60,7 +60,7 @@ export class ServedLegs implements WatchedMirror {
   readonly facts: TableFacts;
   readonly failures: FailedLegs;
   readonly syncCount: SyncCount;
-  /** Null for a core log. */
+  /** Null: the legs are not checked when the table ends. */
   readonly survivors: SurvivorCheck | null;
   /** Null for a bare mirror. */
   readonly leaving: LeavingLeg | null;
@@ -118,13 +118,13 @@ export class ServedLegs implements WatchedMirror {
 
   #openSurvivors(): SurvivorCheck | null {
     const { uuid, labelled, survivorProbe: probe, checkHotWrites, whenServed, reply } = this.#init;
-    if (this.#disk === null || probe === undefined) return null;
+    if ((this.#disk ?? this.memory) === null || probe === undefined) return null;
     return new SurvivorCheck({
       uuid,
       disk: this.#disk,
       legs: () => this.recordWithLeaving,
       probe,
-      recordFailure: labelled === undefined ? (legs) => void this.record(legs) : undefined,
+      recordFailure: labelled === undefined ? (legs) => this.record(legs) : undefined,
       checkHotWrites: () => checkHotWrites?.(),
       failedLegs: () => this.failures.unsound,
       recordUnflushed: (deviceNumber) => this.failures.addUnflushed([deviceNumber]),

@@ -16,15 +16,16 @@ export interface SurvivorProbe {
 
 interface SurvivorCheckInit {
   readonly uuid: string;
-  readonly disk: DiskLog;
+  /** Null for a core log. */
+  readonly disk: DiskLog | null;
   /** The legs that may be complete, if they pass the check. */
   readonly legs: () => RecordedLegs | null;
   readonly probe: SurvivorProbe;
   /**
    * For a bare mirror, whose record changes only if a leg has failed. Its next table then copies from the first
-   * survivor to all other legs.
+   * survivor to all other legs. False: the record cannot be written.
    */
-  readonly recordFailure?: ((legs: RecordedLegs) => void) | undefined;
+  readonly recordFailure?: ((legs: RecordedLegs) => Promise<boolean>) | undefined;
   /** See `DeviceIoInit`. */
   readonly checkHotWrites: () => Promise<void> | undefined;
   /** `major:minor` of the legs that have failed I/O of the daemon, which no letter shows. */
@@ -48,6 +49,8 @@ export class SurvivorCheck {
   #alive: readonly string[] | null = null;
   #checking: Promise<string[] | undefined> | null = null;
   #isVoid = false;
+  /** The write of a core log's state file. A disk log itself waits for its record. */
+  #saving: Promise<void> | 'failed' | null = null;
 
   constructor(init: SurvivorCheckInit) {
     this.#init = init;
@@ -62,12 +65,12 @@ export class SurvivorCheck {
   /** Each leg that lacks writes has a letter that says so, or has failed I/O of the daemon. */
   get areLettersReliable(): boolean {
     // After a failed FLUSH the kernel may have written one leg alone.
-    return !this.#isVoid && !this.#init.disk.hasFailedFlush && !this.#init.mayLackLetters();
+    return !this.#isVoid && this.#init.disk?.hasFailedFlush !== true && !this.#init.mayLackLetters();
   }
 
   /** The same table takes writes again. */
   resumes(): void {
-    this.#alive = this.#checking = null;
+    this.#alive = this.#checking = this.#saving = null;
   }
 
   /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
@@ -76,7 +79,10 @@ export class SurvivorCheck {
     const complete = devices.slice(0, inTable).filter(isComplete);
     if (this.#isVoid || this.#alive !== null || complete.length < 2) {
       this.update();
-      return false;
+      if (!(this.#saving instanceof Promise)) return false;
+      void this.#saving.then(() => this.#init.again(seq, port));
+      effects.later();
+      return true;
     }
     this.#checking ??= withTimeout(this.#findAlive(complete), CHECK_MS_MAX);
     const checking = this.#checking;
@@ -99,16 +105,22 @@ export class SurvivorCheck {
     const isAlive = ({ deviceNumber }: RecordedLeg): boolean => alive.includes(deviceNumber ?? '');
     const survivors = table.filter((leg) => isComplete(leg) && isAlive(leg));
     // Only an earlier daemon knew which leg has lost writes.
-    const isUnexplained = disk.needsTable === 'lost-writes' && survivors.length === table.length;
+    const isUnexplained = disk?.needsTable === 'lost-writes' && survivors.length === table.length;
     const isUnsure = isUnexplained || !this.areLettersReliable;
-    if (isUnsure || survivors.length === 0) return disk.withdrawSurvivors();
-    if (!table.every(isAlive)) disk.distrust(0, 0);
+    if (isUnsure || survivors.length === 0) return disk?.withdrawSurvivors();
+    if (!table.every(isAlive)) disk?.distrust(0, 0);
     const staleSince = Math.floor(Date.now() / 1000);
     const devices = legs.devices.map((leg) =>
       isComplete(leg) && !survivors.includes(leg) ? { ...leg, staleSince, isNew: false } : leg,
     );
-    if (recordFailure === undefined) disk.recordSurvivors({ ...legs, devices });
-    else if (devices.some((leg, at) => leg !== legs.devices[at])) recordFailure({ ...legs, devices });
+    if (recordFailure === undefined) disk?.recordSurvivors({ ...legs, devices });
+    else if (devices.some((leg, at) => leg !== legs.devices[at]) && this.#saving === null) {
+      const recording = recordFailure({ ...legs, devices });
+      if (disk === null)
+        this.#saving = recording.then((isSaved) => {
+          this.#saving = isSaved ? null : 'failed';
+        });
+    }
   }
 
   /** Never rejects. A device that is being removed shows no letters, so only a failed flush changes its record. */
@@ -118,7 +130,7 @@ export class SurvivorCheck {
       probe.flush([leg]).then(
         () => [leg.deviceNumber ?? ''],
         () => {
-          disk.distrust(0, 0);
+          disk?.distrust(0, 0);
           recordUnflushed(leg.deviceNumber ?? '');
           return [];
         },

@@ -9,6 +9,8 @@ export interface Failures {
   readonly pulled: string[];
   /** Those of them that have failed only reads. */
   readonly unread: string[];
+  /** Legs that have failed the flush of a halt. Nodes may have cleaned regions that such a leg has lost. */
+  readonly unflushed: string[];
 }
 
 /** The legs that a table shows as failed. */
@@ -46,10 +48,12 @@ export function withoutNeeded(
 
 /** These legs count as failed, as far as the mirror uses them. `legs` is null before the first directive. */
 export function withOnlyFailed(before: Failures, ids: readonly string[], legs: MirrorLegs | null): Failures {
-  const used = ids.filter((id) => legs === null || keyOf(legs).includes(id));
+  const isUsed = (id: string): boolean => legs === null || keyOf(legs).includes(id);
+  const used = ids.filter(isUsed);
   const pulled = before.pulled.filter((id) => used.includes(id));
   const failed = legs === null ? used : [...failedToReport(legs, used, pulled)];
-  return { failed, pulled, unread: before.unread.filter((id) => failed.includes(id)) };
+  const unread = before.unread.filter((id) => failed.includes(id));
+  return { failed, pulled, unread, unflushed: before.unflushed.filter(isUsed) };
 }
 
 /** Adds a failure. `pulled`: the legs of the table whose disks are gone. */
@@ -64,5 +68,5 @@ export function withFailure(
     ? [...before.unread, ...ids.filter((id) => !before.failed.includes(id))]
     : before.unread.filter((id) => !ids.includes(id));
   const gone = new Set([...before.pulled, ...pulled.filter((id) => ids.includes(id))]);
-  return withOnlyFailed({ failed, pulled: [...gone], unread }, failed, legs);
+  return withOnlyFailed({ ...before, failed, pulled: [...gone], unread }, failed, legs);
 }

@@ -3,6 +3,7 @@ import {
   EARLY_FULL_COUNT,
   type Mutation,
   UNCHECKED_BARE_END,
+  UNCHECKED_CORE_END,
   UNCHECKED_SHARED_END,
 } from '../mutate.js';
 
@@ -21,6 +22,12 @@ export const CACHE_BUGS: readonly Mutation[] = [
   },
   { ...UNCHECKED_BARE_END, ...DEGRADED, name: 'caches: end a bare table without a check', seed: 1_401_123 },
   {
+    ...UNCHECKED_CORE_END,
+    ...DEGRADED,
+    name: "caches: end a core log's table without a check",
+    seed: 1_402_034,
+  },
+  {
     ...UNCHECKED_SHARED_END,
     ...DEGRADED,
     on: 'shared dead legs',
@@ -28,7 +35,7 @@ export const CACHE_BUGS: readonly Mutation[] = [
     seed: 3_401_118,
   },
   {
-    ...change('daemon/src/cluster/legs/follower.ts', ', ...idsOf(unflushed)];', '];'),
+    ...change('daemon/src/cluster/legs/follower.ts', ', ...this.#kept.unflushed];', '];'),
     ...DEGRADED,
     on: 'shared dead legs',
     name: 'caches: clean what a leg has lost during a halt',

@@ -46,6 +46,7 @@ const Kept = z.object({
   failed: z.array(z.string()).default([]),
   pulled: z.array(z.string()).default([]),
   unread: z.array(z.string()).default([]),
+  unflushed: z.array(z.string()).default([]),
 });
 
 /** A replica whose legs the daemon manages. */
@@ -91,6 +92,8 @@ export class LegFollower {
   #legs: MirrorLegs | null = null;
   /** Legs that the group has taken back although this node did not reach them. Their grace time is over. */
   #overruled: readonly string[] = [];
+  /** Missing legs whose identity another disk has. */
+  #otherDisks: readonly string[] = [];
   #isSeen = false;
   #isSuspending: boolean;
   /** The live table holds a device that is gone. */
@@ -104,6 +107,7 @@ export class LegFollower {
     this.#isSuspending = this.#kept.isSuspending;
     this.report.failed = this.#kept.failed;
     this.report.pulled = this.#kept.pulled;
+    if (this.#kept.unflushed.length > 0) this.#reportMismatches();
   }
 
   get followed(): string | null {
@@ -183,6 +187,10 @@ export class LegFollower {
     this.#store(this.followed, this.isHalted);
   }
 
+  #reportMismatches(): void {
+    this.report.mismatches = [...this.#otherDisks, ...this.#kept.unflushed];
+  }
+
   /** Receives the legs of a directive. True if they need another table than the previous ones. */
   receiveLegs(legs: MirrorLegs): boolean {
     const { report } = this;
@@ -192,9 +200,10 @@ export class LegFollower {
     this.#overruled = missing.filter((id) => report.reaches[id] !== true);
     report.key = keyOf(legs);
     report.reaches = {};
-    report.mismatches = [];
+    this.#otherDisks = [];
     this.#init.table.forgetMissing();
     this.#setFailed(report.failed);
+    this.#reportMismatches();
     this.#retryAtMs = 0;
     return true;
   }
@@ -277,11 +286,10 @@ export class LegFollower {
     if (key !== report.key) return;
     for (const [i, { id }] of sought.entries()) {
       report.reaches[id] = found[i] !== 'away';
-      // Only a missing leg is compared. A leg in use may have lost its cache, which no later test shows.
-      if (idsOf(legs.used).includes(id)) continue;
-      const others = report.mismatches?.filter((other) => other !== id) ?? [];
-      report.mismatches = found[i] === 'mismatch' ? [...others, id] : others;
+      const others = this.#otherDisks.filter((other) => other !== id);
+      this.#otherDisks = found[i] === 'mismatch' ? [...others, id] : others;
     }
+    this.#reportMismatches();
   }
 
   /**
@@ -364,8 +372,9 @@ export class LegFollower {
     // Another node may have had writes in such a leg's cache, and its own flush succeeds.
     if (unflushed.length > 0 && canSpare(legs, [...this.report.failed, ...idsOf([...toDrop, ...away])])) {
       this.#init.onChange();
+      this.#kept.unflushed = [...new Set([...this.#kept.unflushed, ...idsOf(unflushed)])];
       this.recordFailed(idsOf([...toDrop, ...unflushed]));
-      this.report.mismatches = [...(this.report.mismatches ?? []), ...idsOf(unflushed)];
+      this.#reportMismatches();
     }
     this.#retryAtMs = 0;
     // A table that was admitted meanwhile may be live. The next turn suspends it.
