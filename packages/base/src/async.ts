@@ -1,7 +1,5 @@
-/**
- * Waiting. All of it uses the global timers, not `node:timers/promises`: tests and the simulator replace
- * those by a clock of their own.
- */
+// The default export, because tests and the simulator put their clock into that object.
+import timers from 'node:timers/promises';
 
 /**
  * Resolves after the time, or early and without an error when `signal` aborts.
@@ -10,19 +8,10 @@
  */
 export function sleep(
   milliseconds: number,
-  { signal, ref = true }: { readonly signal?: AbortSignal; readonly ref?: boolean } = {},
+  options: { readonly signal?: AbortSignal; readonly ref?: boolean } = {},
 ): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      clearTimeout(timer);
-      signal?.removeEventListener('abort', done);
-      resolve();
-    };
-    const timer = setTimeout(done, milliseconds);
-    if (!ref) timer.unref();
-    signal?.addEventListener('abort', done);
-    if (signal?.aborted === true) done();
-  });
+  const waiting = timers.setTimeout(milliseconds, undefined, options);
+  return options.signal === undefined ? waiting : waiting.catch(() => {});
 }
 
 /**

@@ -1,4 +1,4 @@
-import { setImmediate as turn } from 'node:timers/promises';
+import timers, { setImmediate as turn } from 'node:timers/promises';
 
 /** The owner of timers and of a clock: a process of the simulation. */
 export interface TimeOwner {
@@ -114,6 +114,20 @@ export function installVirtualTime(): void {
     queueMicrotask: later,
     performance: { now: () => current?.nowMs ?? worldNowMs() },
   };
+  const sleep = (delayMs: number, _value: undefined, { signal }: { readonly signal?: AbortSignal } = {}) =>
+    new Promise<void>((resolve, reject) => {
+      signal?.throwIfAborted();
+      const abort = (): void => {
+        remove(timer);
+        reject(signal?.reason);
+      };
+      const timer = add(false)(() => {
+        signal?.removeEventListener('abort', abort);
+        resolve();
+      }, delayMs);
+      signal?.addEventListener('abort', abort, { once: true });
+    });
+  Object.assign(timers, { setTimeout: sleep });
   Date.now = () => EPOCH_MS + Math.floor(worldNowMs());
   for (const [name, value] of Object.entries(replacements)) {
     Object.defineProperty(globalThis, name, { value, configurable: true, writable: true });

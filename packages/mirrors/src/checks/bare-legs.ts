@@ -4,8 +4,7 @@
  */
 
 import { hostname } from 'node:os';
-import { setTimeout as delay } from 'node:timers/promises';
-import { errorText, readTextFile, removeFile, writeWhole } from '@dmlog/base';
+import { errorText, readTextFile, removeFile, sleep, writeWhole } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import { matchOf, recordAfterBareUse } from '@dmlog/legs';
 import { isComplete } from '@dmlog/log/internal';
@@ -89,7 +88,7 @@ async function isBare(leg: TypedDevice, environment: MirrorEnvironment): Promise
     if (lines === null || (lines.length > 0 && !hasMirror(lines))) return true;
   }
   if (leg.holders.length > 0 || leg.isClaimed !== true) return false;
-  await delay(REPROBE_MS);
+  await sleep(REPROBE_MS);
   return (await probeLeg(leg.number, environment)).isClaimed === true;
 }
 
