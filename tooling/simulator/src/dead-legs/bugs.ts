@@ -3,6 +3,7 @@ import {
   CHECK_WITHIN_FLUSH,
   change,
   type Mutation,
+  UNCHECKED_CORE_END,
   UNCHECKED_ENDS,
   UNCHECKED_JOINS,
   UNFINISHED_CORE_DROP,
@@ -107,6 +108,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'copier: end a suspend while a copy is under way',
     seed: 1_600_676,
+    given: UNCHECKED_CORE_END,
     file: 'packages/daemon/src/resync/copier.ts',
     on: 'dead legs',
     find: '    if (this.#runs.isIdle) return false;\n',
@@ -225,6 +227,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     ...UNFINISHED_CORE_DROP,
     name: 'legs: a restart undoes the drop of a core log',
     seed: 1_977_013,
+    given: UNCHECKED_CORE_END,
     on: 'dead legs',
   },
   {
