@@ -37,7 +37,7 @@ function stateOf(...nodes: number[]): ReplicatedState {
 function apply(state: ReplicatedState, nodeId: number, entries: Entry[], copy?: StateCopy): void {
   const payload = encodeEntries(entries);
   applyEntries(state, { nodeId, pid: 1 }, entries, payload);
-  copy?.note(state, nodeId, entries, payload);
+  copy?.record(state, nodeId, entries, payload);
 }
 
 const regions = fc.array(fc.nat(REGIONS - 1), { minLength: 1, maxLength: 20 });

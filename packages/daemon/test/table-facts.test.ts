@@ -48,6 +48,6 @@ it('a table that was whole is known as such, and its answers stay', () => {
 
 it('the count of events in the notes of a disk log is no fact', () => {
   const log = newLog();
-  log.note(firstEvents({ name: 'm', events: 0x301 }));
+  log.setDaemonValues(firstEvents({ name: 'm', events: 0x301 }));
   expect(new TableFacts(log)).toMatchObject({ rightFirst: null, wasWhole: false });
 });

@@ -149,7 +149,7 @@ const ANSWERED_EARLY = 4 << RECORD_LEGS_MAX;
 const ON_DEMAND = 2 * ANSWERED_EARLY;
 
 /**
- * As `CoreLog.resyncNote` keeps it: the mode in two bits, a bit for each leg, then `hasAnsweredEarly`. The next
+ * As `CoreLog.resyncState` keeps it: the mode in two bits, a bit for each leg, then `hasAnsweredEarly`. The next
  * bit turns `HALTED` into `ON_DEMAND`.
  */
 export function encodeResync({ mode, legs, hasAnsweredEarly }: ResyncState): number {

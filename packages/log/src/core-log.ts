@@ -16,7 +16,7 @@ import { missedResume, mustWaitForResume } from './request-kinds.js';
 import { ResyncWork } from './resync-work.js';
 import { CORE_SECTIONS, coreSections, StateStore } from './state-store.js';
 
-/** {@link CoreLog.resyncNote} is kept in the flags from this bit on. Only `core` and `disk` logs get one. */
+/** {@link CoreLog.resyncState} is kept in the flags from this bit on. Only `core` and `disk` logs get one. */
 const RESYNC_STATE_SHIFT = 16;
 
 /** Placeholder for the bitmaps until the log is prepared. */
@@ -82,11 +82,11 @@ export class CoreLog implements DirtyLog {
    * Two numbers that belong to the daemon, kept with the log's state from the first RESUME on. Zeros at
    * first.
    */
-  get notes(): readonly [number, number] {
+  get daemonValues(): readonly [number, number] {
     return this.#store.daemonValues;
   }
 
-  note(values: readonly [number, number]): void {
+  setDaemonValues(values: readonly [number, number]): void {
     if (this.#store.setDaemonValues(values)) this.commit();
   }
 
@@ -120,11 +120,11 @@ export class CoreLog implements DirtyLog {
    * The daemon's resync state, in 16 bits that are kept with the log's state. Zero at first, and after a
    * daemon that did not keep it.
    */
-  get resyncNote(): number {
+  get resyncState(): number {
     return this.#resyncState;
   }
 
-  noteResync(saved: number): void {
+  setResyncState(saved: number): void {
     this.#resyncState = saved;
     this.commit();
   }
@@ -468,6 +468,26 @@ export class CoreLog implements DirtyLog {
     if (this.#state === 'live') return this.onResumedAgain(view, port, effects);
     this.prepare();
     this.onFirstResume(view, port, effects);
+  }
+
+  /** @deprecated Use {@link daemonValues}. */
+  get notes(): readonly [number, number] {
+    return this.daemonValues;
+  }
+
+  /** @deprecated Use {@link setDaemonValues}. */
+  note(values: readonly [number, number]): void {
+    this.setDaemonValues(values);
+  }
+
+  /** @deprecated Use {@link resyncState}. */
+  get resyncNote(): number {
+    return this.resyncState;
+  }
+
+  /** @deprecated Use {@link setResyncState}. */
+  noteResync(saved: number): void {
+    this.setResyncState(saved);
   }
 }
 

@@ -9,7 +9,7 @@ const STATES: readonly LogState[] = ['constructed', 'resuming', 'live', 'suspend
  */
 const AT = { state: 0, flags: 1, lease: 2, searchFrom: 3 } as const;
 
-/** Position and number of the daemon's values (`CoreLog.notes`). Append only, as above. */
+/** Position and number of the daemon's values (`CoreLog.daemonValues`). Append only, as above. */
 export const DAEMON_VALUES_AT = 4;
 export const DAEMON_VALUES = 2;
 

@@ -150,7 +150,7 @@ export class KeptReplica {
   }
 
   /** Records the values that are not in the bitmaps. It is cheap if none has changed. */
-  note(
+  record(
     mirrorState: MirrorState,
     flushFailed: boolean,
     hasStopped: boolean,
@@ -188,6 +188,11 @@ export class KeptReplica {
     for (let r = recovered.nextOne(0); r >= 0; r = recovered.nextOne(r + 1)) {
       if (!recovery.recovered.has(r)) recovered.clear(r);
     }
+  }
+
+  /** @deprecated Use {@link record}. */
+  note(...values: Parameters<KeptReplica['record']>): void {
+    this.record(...values);
   }
 }
 

@@ -138,7 +138,7 @@ export class StateCopy {
    * than {@link save}, which then has nothing to do. Does nothing if the copy is not at the previous
    * position, or the message is of a rare kind.
    */
-  note(state: ReplicatedState, nodeId: number, entries: readonly Entry[], payload: Uint8Array): void {
+  record(state: ReplicatedState, nodeId: number, entries: readonly Entry[], payload: Uint8Array): void {
     if (state !== this.#state || state.position !== this.#position + 1) return;
     const word = this.#tail.add(state, nodeId, entries, payload, this.#generation);
     if (word === 0) return;
@@ -337,5 +337,10 @@ export class StateCopy {
     if (!this.#touched[index]) return;
     const base = HEAD_WORDS + index * this.#bitmapWords;
     for (let w = 0; w < this.#bitmapWords && this.#journal.hasRoom; w++) this.#journal.put(base + w, 0);
+  }
+
+  /** @deprecated Use {@link record}. */
+  note(...message: Parameters<StateCopy['record']>): void {
+    this.record(...message);
   }
 }

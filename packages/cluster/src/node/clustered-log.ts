@@ -80,19 +80,19 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
    * Two numbers of the daemon, kept with the table's state. Zeros at first, and where an older daemon left
    * the state.
    */
-  get notes(): readonly [number, number] {
+  get daemonValues(): readonly [number, number] {
     return this.#table.daemonValues;
   }
 
-  note(notes: readonly [number, number]): void {
-    this.#table.setDaemonValues(notes);
+  setDaemonValues(values: readonly [number, number]): void {
+    this.#table.setDaemonValues(values);
   }
 
   /**
    * The kernel may write some region on one leg, for as long as the table lives, and has not reported which
    * one. That is so after an fsync that failed on a leg (dm-region-hash.c: flush_failure).
    */
-  noteOneLegSomewhere(): void {
+  recordOneLegSomewhere(): void {
     if (this.#table.writesOneLeg || this.#table.state === 'destroyed') return;
     this.#table.writesOneLeg = true;
     this.#table.keep();
@@ -256,8 +256,8 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   }
 
   #recordOneLeg(region: number): void {
-    this.replica.noteOneLeg(region);
-    this.noteOneLegSomewhere();
+    this.replica.recordOneLeg(region);
+    this.recordOneLegSomewhere();
   }
 
   #isClean(view: FrameView, effects: Effects): void {
@@ -385,5 +385,20 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     const { typeName, device } = this.parameters;
     if (device === null) return `1 ${typeName}`;
     return `3 ${typeName} ${this.replica.deviceNumber} ${this.replica.image?.deviceStatus ?? 'A'}`;
+  }
+
+  /** @deprecated Use {@link daemonValues}. */
+  get notes(): readonly [number, number] {
+    return this.daemonValues;
+  }
+
+  /** @deprecated Use {@link setDaemonValues}. */
+  note(values: readonly [number, number]): void {
+    this.setDaemonValues(values);
+  }
+
+  /** @deprecated Use {@link recordOneLegSomewhere}. */
+  noteOneLegSomewhere(): void {
+    this.recordOneLegSomewhere();
   }
 }

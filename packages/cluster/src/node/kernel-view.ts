@@ -72,7 +72,7 @@ export class KernelView {
     this.#writesOneLeg = writesOneLeg;
   }
 
-  /** See `Replica.noteOneLeg`. */
+  /** See `Replica.recordOneLeg`. */
   recordOneLeg(region: number): void {
     if (this.#oneLeg === null) return;
     this.#oneLeg.add(region);

@@ -145,7 +145,7 @@ export class Participation {
       },
       activated: (how) => this.#activated(how),
       entered: (state, nodeId, entries, payload) => {
-        kept?.copy.note(state, nodeId, entries, payload);
+        kept?.copy.record(state, nodeId, entries, payload);
         if (nodeId !== self.nodeId && this.#lifecycle.isInUse && lostWrites.recordClears(entries))
           (this.#effects as ClusterEffects).lookAtLegs = true;
       },

@@ -70,7 +70,7 @@ export class Replica {
     const { kept, state, member, timeouts, lostWrites } = this.#core;
     if (kept !== null) {
       if (state !== null && member !== null) kept.copy.save(state, member.agreedRing, member.joiners);
-      kept.note(
+      kept.record(
         this.mirror,
         this.#lifecycle.flushFailed,
         timeouts.hasStopped,
@@ -275,7 +275,7 @@ export class Replica {
    * The kernel may write this region on one leg from now on, for as long as its table lives: it got the
    * answer that the region is not in sync, or reported that itself.
    */
-  noteOneLeg(region: number): void {
+  recordOneLeg(region: number): void {
     this.#core.kernelView.recordOneLeg(region);
   }
 
@@ -418,5 +418,10 @@ export class Replica {
 
   checkInvariants(): void {
     this.#core.checkInvariants();
+  }
+
+  /** @deprecated Use {@link recordOneLeg}. */
+  noteOneLeg(region: number): void {
+    this.recordOneLeg(region);
   }
 }

@@ -84,14 +84,14 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     fencing,
     coordinatorOf: (host, logDevice, labelled) => {
       // Nobody else can change the legs of a labelled mirror, so any reload would copy from a failed first leg.
-      const site =
+      const mirrorDevices =
         labelled === undefined ? devices : access.legSite && withLabelledLegs(access.legSite, labelled);
-      if (site == null) return null;
+      if (mirrorDevices == null) return null;
       return new LegCoordinator({
         host,
         logDevice,
-        devices: site,
-        kept: state?.note?.(host.uuid, 'legs') ?? null,
+        devices: mirrorDevices,
+        kept: state?.recordOf?.(host.uuid, 'legs') ?? null,
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],
         isReloading: () => reloader?.isReloading(host) === true,

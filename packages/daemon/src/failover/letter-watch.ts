@@ -97,11 +97,11 @@ export class LetterWatch {
       return;
     }
     const { recorded } = mirror;
-    const notes = disk?.notes;
+    const events = disk?.daemonValues;
     // The previous daemon may have withheld the full count. An event that looks like its result is a failure then.
     const isAmbiguous =
-      this.#areDue && keepsLetters && mirror.isInSync && notes !== undefined && isSyncEventDue(notes);
-    await this.#events.start(() => findEvents(mirror.uuid, below), notes);
+      this.#areDue && keepsLetters && mirror.isInSync && events !== undefined && isSyncEventDue(events);
+    await this.#events.start(() => findEvents(mirror.uuid, below), events);
     // The read device may be the only one to show which leg has failed.
     if (disk?.awaitsVerdict === true) await checkHotWrites?.()?.catch(() => {});
     // A leg may have failed before the first check. A disk log has counted events since its RESUME, but the

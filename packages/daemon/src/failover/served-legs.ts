@@ -93,7 +93,7 @@ export class ServedLegs implements WatchedMirror {
     this.#held = new HeldFailures(init.reply);
     this.survivors = this.#openSurvivors();
     this.leaving = this.#openLeaving();
-    const { mode } = decodeResync(this.#core?.resyncNote ?? 0);
+    const { mode } = decodeResync(this.#core?.resyncState ?? 0);
     const forgetsFailed = labelled !== undefined || mode === ResyncMode.ON_DEMAND;
     const wasFoundStopped = forgetsFailed && disk?.needsTable === 'lost-writes';
     this.failures = new FailedLegs({ ...init, mirror: this, disk, held: this.#held, wasFoundStopped });

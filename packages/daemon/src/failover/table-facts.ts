@@ -1,6 +1,6 @@
 /**
  * Facts about a table's legs that no record holds. They reach the next daemon in the first of the log's two
- * `notes` words. That word is free while the second is 0 (`EventWords`): in a core log, and in a refused disk
+ * `daemonValues`. That value is free while the second is 0 (`EventWords`): in a core log, and in a refused disk
  * log.
  */
 import { type CoreLog, type Effects, type RecordedLegs, ReplyKind } from '@dmlog/log';
@@ -46,12 +46,12 @@ export class TableFacts {
   /** `log` is new or restored. Null: the log type keeps no such words. */
   constructor(log: CoreLog | null) {
     this.#log = log;
-    this.#word = log?.notes[1] === 0 ? log.notes[0] : 0;
+    this.#word = log?.daemonValues[1] === 0 ? log.daemonValues[0] : 0;
   }
 
   #record(word: number): void {
     this.#word = word;
-    this.#log?.note([word, 0]);
+    this.#log?.setDaemonValues([word, 0]);
   }
 
   /** The index of the leg that has to be first instead of the table's first leg, or null. */

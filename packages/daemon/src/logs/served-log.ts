@@ -503,7 +503,7 @@ export class ServedLog implements Served, IoTable {
       legs: this.legs,
       judged: () =>
         disk.state === 'live' && disk.inSyncCount === disk.regionCount && disk.needsTable === null
-          ? disk.notes
+          ? disk.daemonValues
           : null,
       isBusy: () => this.#io.isPaused || this.#io.isFlushing,
       check: () => this.#step((effects) => disk.checkLegs(effects)),
@@ -541,8 +541,12 @@ export class ServedLog implements Served, IoTable {
     const { syncCount, isInSync, facts } = this.#mirrorLegs;
     // A held log's words hold its `TableFacts`, not an event count.
     if (facts.isHeld) return null;
-    const { words, hasFailed } = judgeEvents(disk.notes, mirror, syncCount.hasReportedFull && isInSync);
-    disk.note(words);
+    const { words, hasFailed } = judgeEvents(
+      disk.daemonValues,
+      mirror,
+      syncCount.hasReportedFull && isInSync,
+    );
+    disk.setDaemonValues(words);
     // A log device that fails makes an event, too.
     return hasFailed && !disk.hasFailedFlush ? legFailure(mirror) : null;
   }
@@ -584,7 +588,7 @@ export class ServedLog implements Served, IoTable {
           ? 'no copy of the log can be read'
           : 'log device cannot be read: no region is taken to be in sync, so the kernel copies everything; repair the device before it fails for good',
       onMirror: (mirror) => {
-        disk.note(firstEvents(mirror));
+        disk.setDaemonValues(firstEvents(mirror));
         this.#mirrorLegs.recordOwner(mirror);
       },
       ...(disk.hasLostState && this.#start === null ? reconnectCheck(disk) : this.#startCheck(disk)),

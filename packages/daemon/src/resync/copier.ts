@@ -119,7 +119,7 @@ export class Copier implements ServedCopier {
 
   constructor(init: CopierInit) {
     this.#init = init;
-    this.#state = decodeResync(init.log.resyncNote);
+    this.#state = decodeResync(init.log.resyncState);
     this.#areMarksUnknown = this.hasAnsweredEarly || init.log.hasLostState;
     this.#report = new CopyReport(init.uuid, init.logger);
     this.#onDemand = new OnDemand(init);
@@ -189,7 +189,7 @@ export class Copier implements ServedCopier {
   /** Call it before the table's first RESUME is answered. */
   plan(state: ResyncState): void {
     this.#state = state;
-    this.#init.log.noteResync(encodeResync(state));
+    this.#init.log.setResyncState(encodeResync(state));
   }
 
   /** True: the request is answered by `effects`, and the log must not see it. */

@@ -39,7 +39,7 @@ export class LegEvents {
     this.#watch = new EventWatch({
       legs,
       judged: () =>
-        log.state === 'live' && log.toldAll && !log.replica.mayHaveLostWrites ? log.notes : null,
+        log.state === 'live' && log.toldAll && !log.replica.mayHaveLostWrites ? log.daemonValues : null,
       isBusy: () => host.io.isFlushing,
       check: () => host.checkEvents(),
     });
@@ -56,13 +56,14 @@ export class LegEvents {
     this.#hasBegun = true;
     this.#hasResynced = false;
     // That table was suspended while no daemon ran, so its last events were never judged.
-    const missed = previous?.state === 'live' ? { notes: previous.notes, toldAll: previous.toldAll } : null;
+    const missed =
+      previous?.state === 'live' ? { events: previous.daemonValues, toldAll: previous.toldAll } : null;
     legs?.mirror?.((error, mirror) => {
       if (error !== null || mirror === null || this.#isClosed) return;
       // A later check may have overtaken this one.
-      if (!isKnown(log)) log.note(judgeEvents(log.notes, mirror, toldAll).words);
+      if (!isKnown(log)) log.setDaemonValues(judgeEvents(log.daemonValues, mirror, toldAll).words);
       if (missed === null) return;
-      if (!judgeEvents(missed.notes, mirror, missed.toldAll).hasFailed) return host.io.missedLetters();
+      if (!judgeEvents(missed.events, mirror, missed.toldAll).hasFailed) return host.io.missedLetters();
       host.io.logLostWrites(legFailure(mirror));
       host.losesWrites();
     });
@@ -81,13 +82,13 @@ export class LegEvents {
     // meanwhile. State of an older daemon says no more than the present count.
     const isInSync =
       log.toldAll || (!isKnown(log) && !this.#hasBegun && replica.inSyncCount === parameters.regionCount);
-    const { words, hasFailed } = judgeEvents(log.notes, mirror, isInSync);
+    const { words, hasFailed } = judgeEvents(log.daemonValues, mirror, isInSync);
     // What is taken for the event of the sync may be a failure: `dmsetup status` gets the count, too.
-    if (words[0] !== log.notes[0]) host.coordinator?.suspect();
-    log.note(words);
+    if (words[0] !== log.daemonValues[0]) host.coordinator?.suspect();
+    log.setDaemonValues(words);
     // A log device that fails makes an event, too. What the kernel clears after that stays dirty anyway.
     if (!hasFailed || replica.hasFailedFlush) return null;
-    log.noteOneLegSomewhere();
+    log.recordOneLegSomewhere();
     return legFailure(mirror);
   }
 
@@ -112,7 +113,7 @@ export class LegEvents {
     };
     const check = () => withTimeout(this.#check(), EVENT_CHECK_MS_MAX);
     // An fsync that is under way at the end of a resync may fail just before the kernel erases the letters.
-    const endsResync = this.#hasResynced && isSyncEventDue(log.notes);
+    const endsResync = this.#hasResynced && isSyncEventDue(log.daemonValues);
     void (endsResync ? awaitLegWrites(() => legs?.writeCounters?.()).then(check) : check()).then(async () => {
       const isChecked = !this.#areLettersDue || (await this.#checkLetters());
       const { isPaused } = host.io;
@@ -150,7 +151,7 @@ export class LegEvents {
   /** Rule: letters before the full count. `dmsetup status` asks for the count too, and erases nothing. */
   get #areLettersDue(): boolean {
     const { log, legs } = this.#init;
-    return this.#hasResynced && isSyncEventDue(log.notes) && legs?.hidesFailures?.() === true;
+    return this.#hasResynced && isSyncEventDue(log.daemonValues) && legs?.hidesFailures?.() === true;
   }
 
   /**
@@ -192,13 +193,13 @@ export class LegEvents {
   #judge(mirror: MapperDevice | null): boolean {
     const { log, host } = this.#init;
     if (mirror === null || !this.#hasEvents || host.io.isPaused) return false;
-    const [seen] = log.notes;
+    const [seen] = log.daemonValues;
     const failure = this.failureOf(mirror);
     if (failure !== null && !this.#hasFailover) host.io.logLostWrites(failure);
     if (failure !== null) host.losesWrites();
-    else if (seen !== log.notes[0]) host.wake();
+    else if (seen !== log.daemonValues[0]) host.wake();
     return true;
   }
 }
 
-const isKnown = ({ notes }: ClusteredLog): boolean => notes[1] !== 0;
+const isKnown = ({ daemonValues }: ClusteredLog): boolean => daemonValues[1] !== 0;
