@@ -1,3 +1,4 @@
+import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig } from 'vitest/config';
 import { pageForVitest } from './page.mjs';
 
@@ -37,6 +38,7 @@ export function packageTests(test = {}) {
     test: {
       include: ALL,
       passWithNoTests: false,
+      setupFiles: [fileURLToPath(new URL('fake-sleep.mjs', import.meta.url))],
       tags: [{ name: 'long', description: 'Left to `npm run test:long`, so that CI ends in time.' }],
       // Sources are translated once, not once a run.
       experimental: { fsModuleCache: true },

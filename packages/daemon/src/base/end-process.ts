@@ -1,4 +1,3 @@
-import { POLL_MS } from '@dmlog/base';
 /**
  * Whether a file system call is still under way in the thread pool, for example a sync of a leg that stalls.
  */
@@ -8,6 +7,7 @@ export function poolIsBusy(): boolean {
 
 /** How long calls that are merely late may take to come back before the process is ended by a signal. */
 export const END_GRACE_MS = 1000;
+const GRACE_STEP_MS = 10;
 
 /**
  * Ends the process with `code`, also if a device stalls. Returns, and ends the process within `graceMs`.
@@ -20,7 +20,7 @@ export const END_GRACE_MS = 1000;
 export function endProcess(code: number, graceMs: number = END_GRACE_MS): void {
   if (!poolIsBusy()) process.exit(code);
   if (graceMs > 0) {
-    setTimeout(() => endProcess(code, graceMs - POLL_MS.step), POLL_MS.step);
+    setTimeout(() => endProcess(code, graceMs - GRACE_STEP_MS), GRACE_STEP_MS);
     return;
   }
   process.removeAllListeners('SIGTERM');

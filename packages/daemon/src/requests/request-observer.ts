@@ -106,7 +106,7 @@ export class RequestObserver {
     const slot = seq & (PENDING_SLOTS - 1);
     const type = this.#pendingType[slot] as number;
     if (type !== 0 && this.#pendingSeq[slot] === seq) {
-      this.latencies.observe(type, performance.now() - (this.#pendingSince[slot] as number));
+      this.latencies.note(type, performance.now() - (this.#pendingSince[slot] as number));
       this.#repeats.answered(this.#pendingKey[slot] as number);
       this.#pendingType[slot] = 0;
     }
@@ -123,7 +123,7 @@ export class RequestObserver {
     if (reply <= 0) this.#unanswered(offset, reply);
     else {
       // A frame that is no request has no type.
-      if (timed && type >= 1 && type <= 17) this.latencies.observe(type, performance.now() - since);
+      if (timed && type >= 1 && type <= 17) this.latencies.note(type, performance.now() - since);
       if (this.#taps.size > 0) this.#showReply(this.#arena.subarray(offset, offset + reply), port);
     }
     return reply;

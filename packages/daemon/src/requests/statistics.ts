@@ -26,7 +26,7 @@ export class LatencyHistograms {
   readonly #sumsMs = new Float64Array(TYPES);
 
   /** Records a request of `type` (1 … 17) that took `ms` milliseconds. Allocates nothing. */
-  observe(type: number, ms: number): void {
+  note(type: number, ms: number): void {
     const micros = Math.min(Math.ceil(ms * 1000), 0x7fffffff);
     const bucket = micros <= 1 ? 0 : Math.min(32 - Math.clz32(micros - 1), LATENCY_BUCKETS - 1);
     const at = type * LATENCY_BUCKETS + bucket;
@@ -41,11 +41,6 @@ export class LatencyHistograms {
 
   sumSeconds(type: number): number {
     return (this.#sumsMs[type] as number) / 1000;
-  }
-
-  /** @deprecated Use {@link observe}. */
-  note(type: number, ms: number): void {
-    this.observe(type, ms);
   }
 }
 
