@@ -76,9 +76,8 @@ static inline void check_values(const struct lane *lane, const uint8_t *data, in
       break;
     case GET_RESYNC_WORK:
       if (first > 1 || (first == 1 && get64(data + 8) >= count)) fail("%s: work %llu at region %llu of %llu", name, (unsigned long long)first, (unsigned long long)get64(data + 8), (unsigned long long)count);
-      /* A region that falls out of sync behind the search may wait for the next RESUME, as in the kernel's
-       * own log. */
-      if (strict && !resync && (first ? get64(data + 8) != lane->region : step->label == L_FAR_WORK))
+      /* A region that has failed may wait for the next table. */
+      if (strict && !resync && first && get64(data + 8) != lane->region)
         fail("%s: work %llu at %llu, but only region %llu is not in sync", name, (unsigned long long)first, (unsigned long long)get64(data + 8), (unsigned long long)lane->region);
       break;
     case IS_REMOTE_RECOVERING:

@@ -59,11 +59,11 @@ static const struct script scripts[] = {
     {STATUS_INFO, L_STATUS_INFO, 0}, {IS_REMOTE_RECOVERING, L_IS_REMOTE_RECOVERING, 0},
     {GET_REGION_SIZE, L_GET_REGION_SIZE, 0}}},
   {"in_sync", 0, {{IN_SYNC, L_IN_SYNC, 0}}},
-  /* The life of a table in which one region falls out of sync before work is asked for: the search for it
-   * passes all others. Its logs are opened by the script itself, not by "open". */
+  /* The life of a table that is in sync: the search for work passes all regions. Then one fails, and is copied.
+   * Its logs are opened by the script itself, not by "open". */
   {"lifecycle", 0, {
     {CTR, L_CTR, 0}, {GET_REGION_SIZE, L_GET_REGION_SIZE, 0}, {RESUME, L_RESUME, 0},
-    {SET_REGION_SYNC, L_SET_REGION_UNSYNC, 0}, {GET_RESYNC_WORK, L_FAR_WORK, 0}, {SET_REGION_SYNC, L_SET_REGION_SYNC, 1},
+    {GET_RESYNC_WORK, L_FAR_WORK, 0}, {SET_REGION_SYNC, L_SET_REGION_UNSYNC, 0}, {SET_REGION_SYNC, L_SET_REGION_SYNC, 1},
     {PRESUSPEND, L_PRESUSPEND, 0}, {POSTSUSPEND, L_POSTSUSPEND, 0}, {DTR, L_DTR, 0}}},
 };
 

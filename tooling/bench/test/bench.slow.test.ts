@@ -137,6 +137,13 @@ describeUnless(obstacle())('driver and echo', () => {
     expect(printed.join('')).toMatch(/write: CLEAR_REGION +[1-9]/);
   });
 
+  it("plays a table's life on singled, whose replies pass the driver's checks", async () => {
+    subject = await startSubject('singled', { programs: compileNative(), cpus });
+    await subject.driver.prepare(log);
+    const life = await subject.driver.run({ script: 'lifecycle', log: 0, cycles: 3 });
+    expect(life).toMatchObject({ cycles: 3, requests: 27, lost: 0 });
+  });
+
   it('has singled succeeded under load, and counts who waited', async () => {
     const { gapsMs, lost, requests, longestNs } = await runHandOvers({ count: 1 });
     expect({ gaps: gapsMs.length, lost }).toEqual({ gaps: 1, lost: 0 });
