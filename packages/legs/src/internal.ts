@@ -14,6 +14,7 @@ export {
 } from './cluster/outage-agreement.js';
 export {
   type Failures,
+  hasAllWrites,
   type TableFailure,
   withFailure,
   withOnlyFailed,

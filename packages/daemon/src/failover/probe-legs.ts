@@ -5,22 +5,36 @@ import { type ImageDoubt, type ImageSubject, matchLegs } from '@dmlog/log/intern
 import type { LegSearch } from './leg-search.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
-/** Flushes a leg of the live table, and has a failure handled (rule: a failed flush is not forgotten). Never rejects. */
-export async function flushLeg(
-  { recorded, failures }: WatchedMirror,
+/**
+ * Whether a leg passes a flush. Never rejects.
+ *
+ * @param onLostCache must have the failure handled (rule: a failed flush is not forgotten). A leg reports a lost cache
+ * only once.
+ */
+export async function passesFlush(
   leg: RecordedLeg,
   flush: LegSearch['flush'],
+  onLostCache?: () => void,
 ): Promise<boolean> {
   try {
     await flush([leg]);
     return true;
   } catch (error) {
-    // No other leg has what a lone leg has lost.
-    if (error instanceof LostWritesError && recorded?.inTable !== 1)
-      failures.addLostCaches([leg.deviceNumber ?? '']);
+    if (error instanceof LostWritesError) onLostCache?.();
     return false;
   }
 }
+
+/** {@link passesFlush} for a leg of a local mirror's live table. */
+export const flushLeg = (
+  { recorded, failures }: WatchedMirror,
+  leg: RecordedLeg,
+  flush: LegSearch['flush'],
+): Promise<boolean> =>
+  passesFlush(leg, flush, () => {
+    // No other leg has what a lone leg has lost.
+    if (recorded?.inTable !== 1) failures.addLostCaches([leg.deviceNumber ?? '']);
+  });
 
 /**
  * Flushes each leg of the table, to find a dead one that the kernel's letters do not show. After a failed

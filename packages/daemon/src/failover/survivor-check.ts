@@ -1,5 +1,6 @@
 import { withTimeout } from '@dmlog/base';
 import type { Dmsetup } from '@dmlog/device-mapper';
+import { hasAllWrites } from '@dmlog/legs/internal';
 import type { DiskLog, Effects, RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import type { LegSearch } from './leg-search.js';
@@ -141,9 +142,7 @@ export class SurvivorCheck {
       const flushed = (await Promise.all(complete.map(flush))).flat();
       if (device === null) return flushed.length < complete.length ? flushed : [];
       const seen = await readLegHealth(probe.ask, device, uuid);
-      return seen.flatMap(({ deviceNumber, health }) =>
-        health === 'A' || health === 'R' ? deviceNumber : [],
-      );
+      return seen.flatMap(({ deviceNumber, health }) => (hasAllWrites(health) ? deviceNumber : []));
     } catch {
       return [];
     }

@@ -11,7 +11,6 @@ import {
   parseMirrorLine,
   parseMirrorStatus,
   readDevice,
-  type TableLeg,
   withLegs,
 } from '@dmlog/device-mapper';
 import { devicesOf, dropStandIn, makeStandIn, mirrorNameOf, withLogOn } from '@dmlog/device-mapper/internal';
@@ -79,17 +78,13 @@ export async function reloadWithLegs(
   if (device.state === 'busy') return false;
   const { lines } = device;
   const name = mirrorNameOf(device.name);
-  const places: TableLeg[] = legs.map(({ deviceNumber, offsetSectors }) => ({
-    device: deviceNumber as string,
-    offsetSectors,
-  }));
+  const places = [...legs];
   const isAlone = legs.length === 1;
   if (isAlone) {
     const length = Number(parseMirrorLine(mirrorLineOf(lines, uuid))?.lengthSectors);
-    places.push({ device: await makeStandIn(run, name, length), offsetSectors: 0 });
+    places.push({ deviceNumber: await makeStandIn(run, name, length), offsetSectors: 0 });
   }
-  const change = (all: readonly string[]): string[] =>
-    withMirrorLine(all, uuid, (line) => withLegs(line, places, !isAlone));
+  const change = (all: readonly string[]): string[] => linesWithLegs(all, uuid, places, !isAlone);
   const isDone = await exchangeTable(run, device, change, verify);
   if (isAlone) await dropStandIn(run, name);
   return isDone;
@@ -146,6 +141,20 @@ export const withMirrorLine = (
   uuid: string,
   change: (line: string) => string,
 ): string[] => lines.map((line) => (parseMirrorLine(line)?.log.uuid === uuid ? change(line) : line));
+
+/** A device's lines, with these legs for the mirror that has this log. `holdsWrites`: with `handle_errors`. */
+export function linesWithLegs(
+  lines: readonly string[],
+  uuid: string,
+  legs: readonly Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>[],
+  holdsWrites: boolean,
+): string[] {
+  const places = legs.map(({ deviceNumber, offsetSectors }) => ({
+    device: deviceNumber as string,
+    offsetSectors,
+  }));
+  return withMirrorLine(lines, uuid, (line) => withLegs(line, places, holdsWrites));
+}
 
 /** The device as it would be with this log in memory. */
 export function withLogInMemory(

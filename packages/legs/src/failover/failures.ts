@@ -1,5 +1,6 @@
 /** What a node remembers of the failed legs of its table, until they are dropped. Pure. */
 
+import type { LegHealth } from '@dmlog/device-mapper';
 import { canSpare, has, keyOf, type Leg, type MirrorLegs } from './legs.js';
 
 /** Legs by their ids. */
@@ -12,6 +13,9 @@ export interface Failures {
   /** Legs that have failed the flush of a halt. Nodes may have cleaned regions that such a leg has lost. */
   readonly unflushed: string[];
 }
+
+/** By the kernel's letter, the leg has failed no write, flush or copy. It may have failed a read. */
+export const hasAllWrites = (health: LegHealth): boolean => health === 'A' || health === 'R';
 
 /** The legs that a table shows as failed. */
 export interface TableFailure {

@@ -2,6 +2,7 @@
 
 import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLegs } from '@dmlog/log';
+import { hasAllWrites } from './failures.js';
 import { withDropped } from './leg-changes.js';
 import { legsAt, type MirrorLegs, withFirstAhead } from './legs.js';
 import { legsOfRecord, withStaleOf } from './record.js';
@@ -51,7 +52,7 @@ export function hasSameDevices({ devices, inTable }: RecordedLegs, seen: readonl
  */
 export function failedInTable(seen: readonly SeenLeg[], isInSync: boolean): string[] {
   return seen.flatMap(({ deviceNumber, health }) =>
-    health === 'A' || (health === 'R' && isInSync) ? [] : deviceNumber,
+    (isInSync ? hasAllWrites(health) : health === 'A') ? [] : deviceNumber,
   );
 }
 

@@ -15,7 +15,7 @@ const DEGRADED: Pick<Mutation, 'on' | 'needs'> = {
 /** Planted bugs that lose the only report of a lost cache. */
 export const CACHE_BUGS: readonly Mutation[] = [
   {
-    ...change('daemon/src/failover/probe-legs.ts', 'if (error instanceof LostWritesError &&', 'if (false &&'),
+    ...change('daemon/src/failover/probe-legs.ts', 'if (recorded?.inTable !== 1)', 'if (false)'),
     ...DEGRADED,
     name: "caches: ignore a leg that fails the failover's own flush",
     seed: 1_401_001,

@@ -1,6 +1,6 @@
 import { withTimeout } from '@dmlog/base';
-import { type LegPlace, LostWritesError, type NamedLeg } from '@dmlog/block-device/internal';
-import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg, withLegs } from '@dmlog/device-mapper';
+import type { LegPlace, NamedLeg } from '@dmlog/block-device/internal';
+import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg } from '@dmlog/device-mapper';
 import {
   acknowledgesWithout,
   loadTable,
@@ -8,15 +8,15 @@ import {
   suspendCommand,
   withLogDevice,
 } from '@dmlog/device-mapper/internal';
-import { keyOf, type Leg, type MirrorLegs, type TableFailure } from '@dmlog/legs/internal';
+import { hasAllWrites, keyOf, type Leg, type MirrorLegs, type TableFailure } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
 import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
 import { refuseStart } from '../../failover/block-stale-start.js';
 import { requireSameDisks } from '../../failover/leg-search.js';
-import { isReadable } from '../../failover/probe-legs.js';
+import { isReadable, passesFlush } from '../../failover/probe-legs.js';
 import { ReturnCheck } from '../../failover/return-check.js';
-import { mirrorLineOf, readLegHealth, withMirrorLine } from '../../failover/tables.js';
+import { linesWithLegs, mirrorLineOf, readLegHealth, withMirrorLine } from '../../failover/tables.js';
 import { KnownDevice, type NamedHost } from './known-device.js';
 import type { NodeDevices } from './node-devices.js';
 
@@ -167,7 +167,7 @@ export class OwnTable {
     const present = await Promise.all(
       legs.map((leg) => search.look(leg.deviceNumber ?? '').catch(() => null)),
     );
-    const lost = legs.filter((_, i) => present[i] === null || !'AR'.includes(letters[i] ?? 'A'));
+    const lost = legs.filter((_, i) => present[i] === null || !hasAllWrites(letters[i] ?? 'A'));
     const places = legsIn(mirrorLineOf(device.lines, this.#uuid));
     for (const [i, { device: deviceNumber, offsetSectors }] of places.entries())
       if (letters[i] === 'R')
@@ -192,20 +192,10 @@ export class OwnTable {
     return false;
   }
 
-  /**
-   * Whether the leg can be read and flushed. Never rejects.
-   *
-   * @param onLostCache is called if it reads, and fails the flush. A leg reports a lost cache only once.
-   */
+  /** Whether the leg can be read, and {@link passesFlush}. Never rejects. */
   async works(leg: Leg, onLostCache?: () => void): Promise<boolean> {
     if (!(await this.reaches(leg))) return false;
-    return this.#devices.search.flush([this.#onThisNode(leg)]).then(
-      () => true,
-      (error: unknown) => {
-        if (error instanceof LostWritesError) onLostCache?.();
-        return false;
-      },
-    );
+    return passesFlush(this.#onThisNode(leg), this.#devices.search.flush, onLostCache);
   }
 
   /** Whether a leg can be added to `legs`. `mismatch`: it works, but needs a whole copy. Never rejects. */
@@ -307,14 +297,8 @@ export class OwnTable {
    * region in doubt for all nodes.
    */
   #lines(lines: readonly string[], { used }: MirrorLegs): string[] {
-    const places = (used.length === 1 ? [...used, ...used] : used).map(
-      ({ id, offsetSectors }): TableLeg => ({
-        device: this.numbers.get(id) as string,
-        offsetSectors,
-      }),
-    );
-    return withMirrorLine(lines, this.#uuid, (line) =>
-      withLogDevice(withLegs(line, places, true), this.#logDevice),
-    );
+    const legs = (used.length === 1 ? [...used, ...used] : used).map((leg) => this.#onThisNode(leg));
+    const next = linesWithLegs(lines, this.#uuid, legs, true);
+    return withMirrorLine(next, this.#uuid, (line) => withLogDevice(line, this.#logDevice));
   }
 }
