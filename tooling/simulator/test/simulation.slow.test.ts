@@ -54,7 +54,7 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
-  1_401_053, 1_401_314, 1_402_034, 3_402_080, 8_825_722,
+  1_401_053, 1_401_314, 1_402_034, 1_403_678, 1_404_096, 1_404_116, 1_404_325, 3_402_080, 8_825_722,
   // Both legs fail a direct read, and work again.
   1_979_593,
   // The only complete leg dies, and the operator would replace it by the former leg that has all data.

@@ -1,6 +1,6 @@
 import { POLL_MS, withTimeout } from '@dmlog/base';
 import type { MapperDevice } from '../devices/mapper-control.js';
-import { type EventWords, judgeEvents } from '../devices/mirror-events.js';
+import { type EventWords, isSyncEventDue, judgeEvents } from '../devices/mirror-events.js';
 
 /** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
 export const EVENT_CHECK_MS_MAX = 200;
@@ -10,6 +10,8 @@ export interface Polled {
   /** The kernel may have received a full sync count. Until then each event is a failure. */
   readonly mayKnowSync: boolean;
   failed(): void;
+  /** At the first check the kernel had not raised its event for a full sync count. */
+  hasNotSynced?(): void;
 }
 
 /**
@@ -47,7 +49,9 @@ export class EventPoll {
     this.#state = 'polling';
     this.#seen = seen ?? this.#seen;
     this.#read = await find().catch(() => null);
-    if (this.#read !== null) await this.#poll();
+    if (this.#read === null) return;
+    await this.#poll();
+    if (isSyncEventDue(this.#seen)) this.#mirror.hasNotSynced?.();
   }
 
   /** Resolves when all events until now are judged, or after {@link EVENT_CHECK_MS_MAX}. */

@@ -1,3 +1,4 @@
+import { withTimeout } from '@dmlog/base';
 import { LostWritesError, mayHaveLostWrites } from '@dmlog/block-device/internal';
 import { recordOfDrop, staleInTable } from '@dmlog/legs/internal';
 import type { DiskLog, Effects, RecordedLegs } from '@dmlog/log';
@@ -5,6 +6,9 @@ import { isComplete } from '@dmlog/log/internal';
 import type { HeldFailures } from './held-failures.js';
 import type { SurvivorCheck } from './survivor-check.js';
 import type { MirrorFailures, WatchedMirror } from './watched-mirror.js';
+
+/** All I/O of a mirror waits for a flush at the end of its table. A leg that hangs is about to be dropped. */
+const FLUSH_MS_MAX = 1000;
 
 interface Mirror extends Pick<WatchedMirror, 'recorded' | 'record' | 'labelled' | 'isLive' | 'isInSync'> {
   readonly failover: object | null;
@@ -38,6 +42,7 @@ export class FailedLegs implements MirrorFailures {
   /** Legs that may have lost a write, and those that have only failed reads. */
   readonly #failed: string[] = [];
   readonly #unreadable: string[] = [];
+  readonly #flushes = new Set<Promise<unknown>>();
 
   constructor(init: FailedLegsInit) {
     this.#init = init;
@@ -89,6 +94,18 @@ export class FailedLegs implements MirrorFailures {
   addUnflushed(deviceNumbers: readonly string[]): void {
     this.unflushed = [...new Set([...this.unflushed, ...deviceNumbers])];
     this.#init.mirror.survivors?.update();
+  }
+
+  flushBegins(flushing: Promise<unknown>): void {
+    const ended: Promise<unknown> = withTimeout(flushing, FLUSH_MS_MAX).then(() =>
+      this.#flushes.delete(ended),
+    );
+    this.#flushes.add(ended);
+  }
+
+  /** Resolves when the failover's flushes have ended, or are late. Null: none is under way. */
+  get flushesEnded(): Promise<unknown> | null {
+    return this.#flushes.size === 0 ? null : Promise.all(this.#flushes);
   }
 
   addLostCaches(deviceNumbers: readonly string[]): void {

@@ -25,16 +25,20 @@ export async function passesFlush(
   }
 }
 
-/** {@link passesFlush} for a leg of a local mirror's live table. */
-export const flushLeg = (
-  { recorded, failures }: WatchedMirror,
+/** {@link passesFlush} for a leg of a local mirror. False once its table has ended: the next would miss the failure. */
+export async function flushLeg(
+  { isLive, recorded, failures }: WatchedMirror,
   leg: RecordedLeg,
   flush: LegSearch['flush'],
-): Promise<boolean> =>
-  passesFlush(leg, flush, () => {
+): Promise<boolean> {
+  if (!isLive) return false;
+  const flushing = passesFlush(leg, flush, () => {
     // No other leg has what a lone leg has lost.
     if (recorded?.inTable !== 1) failures.addLostCaches([leg.deviceNumber ?? '']);
   });
+  failures.flushBegins(flushing);
+  return flushing;
+}
 
 /**
  * Flushes each leg of the table, to find a dead one that the kernel's letters do not show. After a failed

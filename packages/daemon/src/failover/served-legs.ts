@@ -117,7 +117,7 @@ export class ServedLegs implements WatchedMirror {
   }
 
   #openSurvivors(): SurvivorCheck | null {
-    const { uuid, labelled, survivorProbe: probe, checkHotWrites, whenServed, reply } = this.#init;
+    const { uuid, labelled, survivorProbe: probe, checkHotWrites } = this.#init;
     if ((this.#disk ?? this.memory) === null || probe === undefined) return null;
     return new SurvivorCheck({
       uuid,
@@ -130,8 +130,13 @@ export class ServedLegs implements WatchedMirror {
       recordUnflushed: (deviceNumber) => this.failures.addUnflushed([deviceNumber]),
       // The kernel resets them at a second full count.
       mayLackLetters: () => this.syncCount.fullCounts > 1,
-      again: (seq, port) => whenServed(() => reply(seq, port, Errno.EAGAIN)),
+      again: (seq, port) => this.#askAgain(seq, port),
     });
+  }
+
+  #askAgain(seq: number, port: number): void {
+    const { whenServed, reply } = this.#init;
+    whenServed(() => reply(seq, port, Errno.EAGAIN));
   }
 
   #openLeaving(): LeavingLeg | null {
@@ -181,6 +186,10 @@ export class ServedLegs implements WatchedMirror {
     return (this.syncCount.fullCounts > 0 || !this.#isWatched) && this.isInSync;
   }
 
+  hasNotSynced(): void {
+    this.syncCount.wasNotFull();
+  }
+
   get recorded(): RecordedLegs | null {
     // The record does not describe the legs of a refused table.
     if (this.#disk?.needsTable === 'first-leg') return null;
@@ -194,6 +203,12 @@ export class ServedLegs implements WatchedMirror {
 
   /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
   defersSuspend(seq: number, port: number, effects: Effects): boolean {
+    const { flushesEnded } = this.failures;
+    if (flushesEnded !== null && this.isLive) {
+      void flushesEnded.then(() => this.#askAgain(seq, port));
+      effects.later();
+      return true;
+    }
     // Without `handle_errors` the kernel may have written the failed leg alone.
     const isChecked = this.labelled !== undefined || (this.failover !== null && !this.acknowledgesFailed);
     return (

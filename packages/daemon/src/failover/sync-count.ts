@@ -46,6 +46,11 @@ export class SyncCount {
     this.fullCounts = Number(init.wasFull);
   }
 
+  /** The previous daemon has sent the kernel no full count after all. Call it once at most. */
+  wasNotFull(): void {
+    if (this.#init.wasFull) this.fullCounts--;
+  }
+
   /** Changes or delays the log's answer. */
   answer(seq: number, port: number, effects: Effects): void {
     const { log, letters, reply, replyCount, isServed, whenServed } = this.#init;

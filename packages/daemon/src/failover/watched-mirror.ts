@@ -13,6 +13,8 @@ export interface MirrorFailures {
   add(deviceNumber: string): void;
   /** These legs have failed a flush by the failover. They may have lost their cache, and report that only once. */
   addLostCaches(deviceNumbers: readonly string[]): void;
+  /** The table does not end before this flush by the failover has. */
+  flushBegins(flushing: Promise<unknown>): void;
   /** Takes the legs that have only failed reads out of {@link all}. False: there was none. */
   keepUnreadable(): boolean;
   /** The kernel may go on. `isDrop`: the failed legs are stale on stable media. Otherwise none can be dropped. */

@@ -68,6 +68,7 @@ export function noFailures(): MirrorFailures {
     unflushed,
     add: () => {},
     addLostCaches: (deviceNumbers) => void unflushed.push(...deviceNumbers),
+    flushBegins: () => {},
     keepUnreadable: () => false,
     settle: () => {},
   };

@@ -41,5 +41,17 @@ export const CACHE_BUGS: readonly Mutation[] = [
     name: 'caches: clean what a leg has lost during a halt',
     seed: 3_402_080,
   },
+  {
+    ...change('daemon/src/failover/event-poll.ts', 'if (isSyncEventDue(this.#seen))', 'if (false)'),
+    ...DEGRADED,
+    name: 'caches: take a failed fsync after a restart for the end of the resync',
+    seed: 1_404_325,
+  },
+  {
+    ...change('daemon/src/failover/served-legs.ts', 'if (flushesEnded !== null &&', 'if (false &&'),
+    ...DEGRADED,
+    name: "caches: end a table during the failover's flush",
+    seed: 1_403_678,
+  },
   { ...EARLY_FULL_COUNT, ...DEGRADED, name: 'caches: end a resync under an fsync', seed: 1_401_053 },
 ];

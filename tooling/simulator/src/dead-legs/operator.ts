@@ -67,6 +67,18 @@ export class LegOperator {
       this.#site.ledger.copyAll();
       for (const { mapper } of hosts) mapper.plug(disk);
     }
+    if (!this.#site.parameters.clustered) this.#keepSoleSource(hosts[0]);
+  }
+
+  /** A table by hand does not remove a missing leg. If that has come back and alone has all data, it stays plugged. */
+  #keepSoleSource(host: Host | undefined): void {
+    if (this.#former.size === 0) return;
+    const [only, ...others] = host?.record?.devices.filter(({ staleSince }) => staleSince === null) ?? [];
+    const old = [...this.#former.keys()].find(({ name }) => name === only?.name);
+    const isUsed = host?.mapper.table?.paths.some(({ disk }) => disk === old) === true;
+    if (old === undefined || others.length > 0 || !isUsed) return;
+    this.#site.disks.push(old);
+    this.#former.delete(old);
   }
 
   /** A table from before a replacement has founded the log. The mirror has its old disk again, copied whole. */
