@@ -18,7 +18,7 @@ export class Ticker {
     if (this.#timer !== null || this.#paused) return;
     let dueMs = performance.now() + TICK_MS;
     this.#timer = setInterval(() => {
-      this.delays.observe(dueMs, performance.now());
+      this.delays.note(dueMs, performance.now());
       this.now();
       // An interval begins anew when its callback has ended.
       dueMs = performance.now() + TICK_MS;
@@ -73,7 +73,7 @@ export class LoopDelays {
   }
 
   /** Records that a timer which was due at `dueMs` ran at `nowMs`. */
-  observe(dueMs: number, nowMs: number): void {
+  note(dueMs: number, nowMs: number): void {
     const seconds = Math.max(0, nowMs - dueMs) / 1000;
     const bound = BOUNDS_SECONDS.findIndex((each) => seconds <= each);
     const bucket = bound < 0 ? BOUNDS_SECONDS.length : bound;
@@ -86,14 +86,9 @@ export class LoopDelays {
     const dueMs = performance.now() + 1;
     return new Promise((resolve) => {
       setTimeout(() => {
-        this.observe(dueMs, performance.now());
+        this.note(dueMs, performance.now());
         resolve();
       }, 1);
     });
-  }
-
-  /** @deprecated Use {@link observe}. */
-  note(dueMs: number, nowMs: number): void {
-    this.observe(dueMs, nowMs);
   }
 }
