@@ -78,7 +78,7 @@ it('only clusterd has the code of a cluster', () => {
 it('a program that only asks a daemon installs neither a daemon nor native code', () => {
   const cwd = join(directory, 'only-control');
   isolateProject(project, cwd, '@dmlog/control');
-  expect(readdirSync(join(cwd, 'node_modules/@dmlog')).sort()).toEqual(['base', 'control']);
+  expect(readdirSync(join(cwd, 'node_modules/@dmlog')).sort()).toEqual(['base', 'control', 'protocol']);
 });
 
 describe.each(Object.entries(tarballs))('%s, packed', (name, tarball) => {

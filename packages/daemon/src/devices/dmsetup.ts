@@ -7,8 +7,8 @@ import { loadBinding } from '@dmlog/connector';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { dmsetupIn, SHELLS, Shell } from '@dmlog/device-mapper/internal';
 
-/** A failover runs a reload and a query at once, beside one other command. */
-const SHELLS_IN_ADVANCE = 3;
+/** A failover runs a reload and a query at once. */
+const SHELLS_IN_ADVANCE = 2;
 
 /** Call it at the start. Later the memory for a fork may be scarce, and `sh` on a disk that waits. */
 export const prepareShells = (): void => SHELLS.prepare(SHELLS_IN_ADVANCE);
