@@ -91,7 +91,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
         host,
         logDevice,
         devices: mirrorDevices,
-        kept: state?.recordOf?.(host.uuid, 'legs') ?? null,
+        kept: state?.note?.(host.uuid, 'legs') ?? null,
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],
         isReloading: () => reloader?.isReloading(host) === true,

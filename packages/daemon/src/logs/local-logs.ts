@@ -121,7 +121,7 @@ export class LocalLogs implements LogKind {
   ): KeptLog | null {
     const labelled = opened?.store.labelled;
     if (labelled !== undefined && reconnected) labelled.hasLostState = true;
-    const record = labelled && this.#init.state?.recordOf?.(uuid, 'epoch');
+    const record = labelled && this.#init.state?.note?.(uuid, 'epoch');
     if (labelled === undefined || record === undefined) return file;
     labelled.keepEpochs(openEpochStore(record, isRestored));
     return {

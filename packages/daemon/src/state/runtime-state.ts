@@ -167,13 +167,8 @@ export class RuntimeState {
    * The record that all tables of a log share for `topic`. A program's own `RuntimeState` may lack this
    * method.
    */
-  recordOf?(uuid: string, topic: 'claims' | 'epoch' | 'fencing' | 'legs'): RuntimeRecord {
-    return new RuntimeRecord(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
-  }
-
-  /** @deprecated Use {@link recordOf}. */
   note?(uuid: string, topic: 'claims' | 'epoch' | 'fencing' | 'legs'): RuntimeRecord {
-    return this.recordOf?.(uuid, topic) as RuntimeRecord;
+    return new RuntimeRecord(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
   }
 
   #create(path: string, identity: Omit<LogIdentity, 'bootId'>): StateFile {

@@ -60,7 +60,7 @@ export class Fencing {
 
   gateOf(host: ReplicaHandle): FenceGate {
     const { uuid } = host;
-    const kept = this.#state?.recordOf?.(uuid, 'fencing') ?? null;
+    const kept = this.#state?.note?.(uuid, 'fencing') ?? null;
     const losses = this.#losses.get(uuid) ?? new Losses();
     this.#losses.set(uuid, losses);
     losses.merge(parseJson(LossList, kept?.read()) ?? []);

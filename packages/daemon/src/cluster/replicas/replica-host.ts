@@ -126,14 +126,14 @@ export class ReplicaHost {
     this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
     this.claims = new CopyClaims({
       replica: this.replica,
-      kept: parts.state?.recordOf?.(init.uuid, 'claims') ?? null,
+      kept: parts.state?.note?.(init.uuid, 'claims') ?? null,
       unfenced: () => this.fence?.unfenced ?? [],
     });
     this.#copies = init.devices === undefined ? null : new SharedCopies(this, init.devices);
     if (init.labelled !== undefined) {
       this.#epoch = new SharedEpoch(
         this,
-        parts.state?.recordOf?.(init.uuid, 'epoch') ?? null,
+        parts.state?.note?.(init.uuid, 'epoch') ?? null,
         kept?.history != null,
       );
       init.labelled.shareEpochs?.(this.#epoch);
