@@ -76,6 +76,7 @@ static inline void check_values(const struct lane *lane, const uint8_t *data, in
       break;
     case GET_RESYNC_WORK:
       if (first > 1 || (first == 1 && get64(data + 8) >= count)) fail("%s: work %llu at region %llu of %llu", name, (unsigned long long)first, (unsigned long long)get64(data + 8), (unsigned long long)count);
+      if (strict && first && step->label == L_FAR_WORK) fail("%s: work at %llu, but all is in sync", name, (unsigned long long)get64(data + 8));
       /* A region that has failed may wait for the next table. */
       if (strict && !resync && first && get64(data + 8) != lane->region)
         fail("%s: work %llu at %llu, but only region %llu is not in sync", name, (unsigned long long)first, (unsigned long long)get64(data + 8), (unsigned long long)lane->region);
