@@ -60,5 +60,13 @@ export {
   uuidsOf,
 } from './reload.js';
 export { dmsetupIn } from './run.js';
-export { NOT_FOUND, ProgramError, SHELLS, Shell, ShellPool, systemProgramEnvironment } from './shell.js';
+export {
+  NOT_FOUND,
+  ProgramError,
+  quoted,
+  SHELLS,
+  Shell,
+  ShellPool,
+  systemProgramEnvironment,
+} from './shell.js';
 export { loadCommand, loadTable, resumeCommand, suspendCommand, switchTable } from './switch-table.js';

@@ -152,7 +152,8 @@ export class Shell {
   }
 }
 
-const quoted = (argument: string): string => `'${argument.replaceAll("'", "'\\''")}'`;
+/** The argument as one word of a shell command. */
+export const quoted = (argument: string): string => `'${argument.replaceAll("'", "'\\''")}'`;
 
 /** Gives each program a shell to itself, so that none waits for another. */
 export class ShellPool {

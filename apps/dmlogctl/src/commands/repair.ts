@@ -5,7 +5,7 @@ import { namesIn, textIn } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
 import { deviceNumberOf } from '@dmlog/block-device';
 import { holderNamesOf } from '@dmlog/block-device/internal';
-import { mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { mirrorNameOf, quoted } from '@dmlog/device-mapper/internal';
 import { imageBytes } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '@dmlog/mirrors';
@@ -66,7 +66,9 @@ export async function repair(path: string, flags: RepairFlags, environment: Envi
     const backup = resolve(flags.backup ?? backupName(path));
     writeBackup(backup, before);
     await applyRepair(path, source, plan);
-    environment.out(`written; to undo it: dd if=${quoted(backup)} of=${quoted(path)} conv=notrunc,fsync\n`);
+    environment.out(
+      `written; to undo it: dd if=${shellWord(backup)} of=${shellWord(path)} conv=notrunc,fsync\n`,
+    );
     return ExitCode.OK;
   } finally {
     await source.close();
@@ -154,8 +156,8 @@ function writeBackup(file: string, bytes: Uint8Array): void {
   closeSync(directory);
 }
 
-function quoted(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text);
 }
 
 function newlyDirty({ cleanBefore, cleanAfter }: Repair): RegionBitmap {

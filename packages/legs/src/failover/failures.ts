@@ -1,7 +1,7 @@
 /** What a node remembers of the failed legs of its table, until they are dropped. Pure. */
 
 import type { LegHealth } from '@dmlog/device-mapper';
-import { canSpare, has, keyOf, type Leg, type MirrorLegs } from './legs.js';
+import { canSpare, has, idsOf, keyOf, type Leg, type MirrorLegs } from './legs.js';
 
 /** Legs by their ids. */
 export interface Failures {
@@ -46,7 +46,7 @@ export function withoutNeeded(
   unread: readonly string[],
   away: readonly Leg[],
 ): readonly string[] {
-  if (canSpare(legs, [...failed, ...away.map(({ id }) => id)])) return failed;
+  if (canSpare(legs, [...failed, ...idsOf(away)])) return failed;
   return failed.filter((id) => !unread.includes(id) || has(away, id));
 }
 

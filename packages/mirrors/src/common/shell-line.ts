@@ -1,9 +1,9 @@
 import type { LiveDevice } from '@dmlog/device-mapper';
-import { loadCommand, resumeCommand } from '@dmlog/device-mapper/internal';
+import { loadCommand, quoted, resumeCommand } from '@dmlog/device-mapper/internal';
 
 /** Quotes an argument for a shell, if it needs that. */
 export const shellQuote = (argument: string): string =>
-  /^[\w/.:=+-]+$/.test(argument) ? argument : `'${argument.replace(/'/g, "'\\''")}'`;
+  /^[\w/.:=+-]+$/.test(argument) ? argument : quoted(argument);
 
 /** A call of dmsetup as a shell command. */
 export const commandLine = (args: readonly string[]): string => `dmsetup ${args.map(shellQuote).join(' ')}\n`;
