@@ -150,8 +150,11 @@ function advance(draft: Draft, recorded: MirrorLegs, now: Situation): void {
   const isDurable = now.record.state === 'durable';
   if (change?.phase === 'dirtying') {
     if (!mayCommit(draft, now) || !now.areLackingDirty) return;
-    // That write may have shown a dead leg, which the change was to rely on.
-    const failed = dueToDrop(recorded, [now.ownReport, ...now.reports.values()]);
+    // That write may have shown a dead leg, which the change was to rely on. If no other leg can take its place,
+    // the next plan would be this change again.
+    const reports = [now.ownReport, ...now.reports.values()];
+    const failed =
+      typeof planDrop(recorded, reports, now.seconds) === 'string' ? [] : dueToDrop(recorded, reports);
     const lost = [...idsOf(failed), ...withoutLogOf(recorded, now.record)];
     if (!lost.some((id) => has(change.next.used, id))) return commit(draft, change);
   }
