@@ -1,5 +1,6 @@
 import { ControlError } from '@dmlog/control';
 import { absentOf } from '@dmlog/legs/internal';
+import type { RecordedLeg } from '@dmlog/log';
 import { CommandFailure } from '@dmlog/mirrors';
 import { DmsetupError } from '../dead-legs/dmsetup.js';
 import { SimulationFailure } from '../failure.js';
@@ -131,6 +132,20 @@ export class LabelOperator {
       await dmlogctl.changeLegs(change);
       coverage.saw('leg replaced');
     });
+  }
+
+  /** The id of a missing leg whose disk has another id by now, as after an `up --from` that was interrupted. */
+  get relabelled(): string | null {
+    const { disks, legs } = this.#site;
+    const { devices = [], inTable = 0 } = legs[0]?.record ?? {};
+    const isOfNoDisk = ({ identity }: RecordedLeg): boolean =>
+      disks.every(({ label }) => label?.leg !== identity);
+    return inTable < legs.length ? null : (devices.slice(inTable).find(isOfNoDisk)?.identity ?? null);
+  }
+
+  async remove(host: LabelHost, id: string): Promise<void> {
+    if (this.#mayChange(host))
+      return this.#run(host, 'leg remove', (dmlogctl) => dmlogctl.changeLegs({ old: id }));
   }
 
   #mayChange({ mapper }: LabelHost): boolean {

@@ -383,6 +383,8 @@ export class LabelWorld implements FaultSite {
     else if (random.chance(0.2)) this.nowMs += DAY_MS;
     else if ((dead !== undefined || legs.length < parameters.legCount) && random.chance(0.7))
       await operator.replace(host, dead ?? null);
+    else if (dead === undefined && legs.length >= parameters.legCount && operator.relabelled !== null)
+      await operator.remove(host, operator.relabelled);
     // With a sound leg and its witness the daemon needs no help to take the others back.
     else if (harm.sound.length === 0 || harm.isWitnessHarmed || mapper.kernel.hasInactive)
       await operator.refresh(host);
