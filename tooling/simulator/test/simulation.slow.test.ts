@@ -55,6 +55,12 @@ const LABEL_SEEDS = [
 ];
 const STORY_SEEDS = [
   1_401_053, 1_401_314, 1_402_034, 1_403_678, 1_404_096, 1_404_116, 1_404_325, 3_402_080, 8_825_722,
+  // A node reports a lost cache, and hands over before the drop.
+  3_402_717,
+  // One leg dies and the other is pulled and plugged again. The operator replaces the dead one.
+  3_979_732,
+  // A disk gets a new id, and replaces another leg. Its former id stays on record.
+  8_411_222,
   // Both legs fail a direct read, and work again.
   1_979_593,
   // The only complete leg dies, and the operator would replace it by the former leg that has all data.

@@ -42,6 +42,24 @@ export const CACHE_BUGS: readonly Mutation[] = [
     seed: 3_402_080,
   },
   {
+    ...change('daemon/src/cluster/legs/leg-coordinator.ts', 'this.#follower.inherit(report);', ';'),
+    ...DEGRADED,
+    on: 'shared dead legs',
+    name: 'caches: forget the report of a daemon that has left',
+    seed: 3_402_717,
+  },
+  {
+    ...change(
+      'daemon/src/cluster/legs/follower.ts',
+      'if (failed.length > 0) return this.#awaitDrop',
+      'if (false) return this.#awaitDrop',
+    ),
+    ...DEGRADED,
+    on: 'shared dead legs',
+    name: 'caches: resume with a failed leg whose drop is put off',
+    seed: 3_402_717,
+  },
+  {
     ...change('daemon/src/failover/event-poll.ts', 'if (isSyncEventDue(this.#seen))', 'if (false)'),
     ...DEGRADED,
     name: 'caches: take a failed fsync after a restart for the end of the resync',

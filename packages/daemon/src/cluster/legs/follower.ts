@@ -172,6 +172,23 @@ export class LegFollower {
     this.#recordFailure({ ids, isOfReads: false }, pulled);
   }
 
+  /** Takes over the failures of a daemon that has left before their drop. That daemon may never return. */
+  inherit({ key, failed, mismatches = [] }: Report): void {
+    const legs = this.#legs;
+    if (legs === null || key !== keyOf(legs) || !canSpare(legs, [...this.report.failed, ...failed])) return;
+    this.#recordUnflushed(
+      failed,
+      failed.filter((id) => mismatches.includes(id)),
+    );
+  }
+
+  /** Reports the legs `failed`. Those that are `unflushed` need a whole copy. */
+  #recordUnflushed(failed: readonly string[], unflushed: readonly string[]): void {
+    this.#kept.unflushed = [...new Set([...this.#kept.unflushed, ...unflushed])];
+    this.recordFailed(failed);
+    this.#reportMismatches();
+  }
+
   #recordFailure(failure: TableFailure, pulled: readonly string[]): void {
     if (failure.ids.length > 0) this.#report(withFailure(this.#kept, failure, pulled, this.#legs));
   }
@@ -239,7 +256,9 @@ export class LegFollower {
     if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id, legs, reports) : null;
     const { followed, isHalted } = this.#kept;
     if (isHalted || (followed !== null && followed !== key))
-      return performance.now() < this.#retryAtMs ? null : (table) => this.#follow(table, legs, reports);
+      return performance.now() < this.#retryAtMs
+        ? null
+        : (table) => this.#follow(table, legs, reports, directive);
     if (mirror !== 'live') return null;
     if (!this.#isSeen) return (table) => this.#check(table, legs);
     if (uncheckedJoins(this.report, reports).length > 0)
@@ -372,9 +391,7 @@ export class LegFollower {
     // Another node may have had writes in such a leg's cache, and its own flush succeeds.
     if (unflushed.length > 0 && canSpare(legs, [...this.report.failed, ...idsOf([...toDrop, ...away])])) {
       this.#init.onChange();
-      this.#kept.unflushed = [...new Set([...this.#kept.unflushed, ...idsOf(unflushed)])];
-      this.recordFailed(idsOf([...toDrop, ...unflushed]));
-      this.#reportMismatches();
+      this.#recordUnflushed(idsOf([...toDrop, ...unflushed]), idsOf(unflushed));
     }
     this.#retryAtMs = 0;
     // A table that was admitted meanwhile may be live. The next turn suspends it.
@@ -402,7 +419,12 @@ export class LegFollower {
     if (failure !== null) this.#recordFailure(failure, pulledOf(table));
   }
 
-  async #follow(table: SeenTable, legs: MirrorLegs, reports: readonly Report[]): Promise<void> {
+  async #follow(
+    table: SeenTable,
+    legs: MirrorLegs,
+    reports: readonly Report[],
+    { off, obstacle }: Directive,
+  ): Promise<void> {
     const { host, table: own } = this.#init;
     if (table.device.state !== 'busy' || host.replica.mirror !== 'suspended') {
       // This node has missed the halt, so its last writes may have missed a leg.
@@ -419,6 +441,10 @@ export class LegFollower {
     const unreachable = [...new Set([...(await this.#probe(legs.used)), ...toDrop])];
     if (unreachable.length > 0 && this.isHalted) await own.clearInactive(table);
     if (unreachable.length > 0) return this.#staySuspended(table, legs, unreachable);
+    // A failed leg that works again may have lost its cache too. Its drop is only put off, as for a hand-over.
+    const isDropDue = off === null && obstacle?.isLasting !== true;
+    const failed = isDropDue ? dueToDrop(legs, [...reports, this.report]) : [];
+    if (failed.length > 0) return this.#awaitDrop(failed);
     this.#init.onChange();
     await own.load(table, legs);
     this.#isSuspending = false;
@@ -461,6 +487,12 @@ export class LegFollower {
     if (this.whySuspended !== why)
       this.#logError(`I/O OF ${name} WAITS: ${why}. It goes on when the path is repaired`);
     this.whySuspended = why;
+    this.#retryAtMs = performance.now() + LEG_PROBE_MS;
+    retireTable(this.#init.host.replica);
+  }
+
+  #awaitDrop(failed: readonly Leg[]): void {
+    this.whySuspended = `the nodes have not dropped the failed leg ${namesOf(failed)} yet`;
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     retireTable(this.#init.host.replica);
   }

@@ -365,6 +365,7 @@ export class LegCoordinator {
     const isStarting = this.#init.host.replica.mirror === 'resuming' && this.#follower.followed === null;
     if (hasNew && isStarting)
       for (const { failed } of this.#notes.leftReports) this.#follower.recordFailed(failed);
+    for (const report of this.#notes.takeUnresolved()) this.#follower.inherit(report);
     return this.directive;
   }
 

@@ -18,6 +18,8 @@ export class LegNotes {
   readonly #logger: Logger;
   /** Also of the nodes whose daemons have left. */
   readonly #lastReports = new Map<number, Report>();
+  /** Reports of failed legs whose drop the writer has not ruled out. */
+  readonly #unresolved = new Map<number, Report>();
   readonly #directives = new Map<number, Directive | null>();
   #revision = -1;
 
@@ -42,6 +44,18 @@ export class LegNotes {
     return nodeIds.flatMap((nodeId) =>
       this.reports.has(nodeId) ? [] : (this.#lastReports.get(nodeId) ?? []),
     );
+  }
+
+  /** Returns, once, the last reports of daemons that have left while their failed legs could be dropped. */
+  takeUnresolved(): Report[] {
+    const { directive, reports } = this;
+    if (directive === null) return [];
+    const left = [...this.#unresolved].flatMap(([nodeId, report]) => (reports.has(nodeId) ? [] : report));
+    this.#unresolved.clear();
+    if (directive.off === null && directive.obstacle?.isLasting !== true)
+      for (const [nodeId, report] of reports)
+        if (report.failed.length > 0) this.#unresolved.set(nodeId, report);
+    return left;
   }
 
   receive(): void {
