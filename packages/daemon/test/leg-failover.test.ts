@@ -6,8 +6,8 @@ import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { stopStart } from '../src/failover/block-stale-start.js';
-import { EventPoll } from '../src/failover/event-poll.js';
 import { LegFailover } from '../src/failover/leg-failover.js';
+import { TableEvents } from '../src/failover/table-events.js';
 import { TableFacts } from '../src/failover/table-facts.js';
 import type { WatchedMirror } from '../src/failover/watched-mirror.js';
 import { leg, lostWrites, Machine, mirror, noFailures } from './helpers/mirror-machine.js';
@@ -224,7 +224,7 @@ describe('an fsync that a leg fails', () => {
   it('is noticed by its event, and the end of a resync is not taken for one', async () => {
     const watched = { isLive: true, mayKnowSync: false, failed: vi.fn() };
     const device = { name: 'm', events: 7 };
-    const poll = new EventPoll(watched);
+    const poll = new TableEvents(watched);
     await poll.start(async () => async () => device);
     watched.mayKnowSync = true;
     for (const failures of [0, 1]) {
@@ -239,7 +239,7 @@ describe('an fsync that a leg fails', () => {
 
   it('is not certain where the event may be a late one of the resync', async () => {
     const device = { name: 'm', events: 7 };
-    const poll = new EventPoll({ isLive: true, mayKnowSync: true, failed: () => {} });
+    const poll = new TableEvents({ isLive: true, mayKnowSync: true, failed: () => {} });
     await poll.start(async () => async () => device);
     for (const isCertain of [false, true]) {
       device.events++;

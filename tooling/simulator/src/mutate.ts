@@ -143,12 +143,12 @@ export const UNCHECKED_CORE_END = change(
 );
 export const UNCHECKED_SHARED_END = change(
   'daemon/src/cluster/replicas/leg-events.ts',
-  '&& !this.#hasLastLetters',
-  '&& !this.#hasLastLetters && log.parameters.labelled === true',
+  '&& !host.coordinator.isHalted',
+  '&& !host.coordinator.isHalted && log.parameters.labelled === true',
 );
 export const EARLY_FULL_COUNT = change(
-  'daemon/src/failover/sync-count.ts',
-  'if (!this.#hasResynced ||',
+  'daemon/src/leg-health/count-guard.ts',
+  'if (!this.endsResync ||',
   'if (true ||',
 );
 
@@ -157,5 +157,4 @@ export const UNCHECKED_ENDS: readonly Mutation[] = [
   UNCHECKED_BARE_END,
   UNCHECKED_SHARED_END,
   EARLY_FULL_COUNT,
-  change('daemon/src/cluster/replicas/leg-events.ts', 'const endsResync =', 'const endsResync = false &&'),
 ];

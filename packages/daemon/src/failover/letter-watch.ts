@@ -3,7 +3,8 @@ import type { DiskLog } from '@dmlog/log';
 import { isCopying } from '@dmlog/log/internal';
 import { isSyncEventDue } from '../devices/mirror-events.js';
 import { findEvents, mapperControl } from '../devices/store.js';
-import { EVENT_CHECK_MS_MAX, EventPoll, type Polled } from './event-poll.js';
+import { EVENT_CHECK_MS_MAX } from '../leg-health/event-poll.js';
+import { type Polled, TableEvents } from './table-events.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 interface LetterWatchInit {
@@ -23,7 +24,7 @@ interface LetterWatchInit {
 /** Knows whether the kernel's health letters of one table may show a failure that the daemon has to act on. */
 export class LetterWatch {
   readonly #init: LetterWatchInit;
-  readonly #events: EventPoll;
+  readonly #events: TableEvents;
   /** The letters may show a failure that this process has not seen. */
   #areDue: boolean;
   /** With `keepsLetters`: the letters have shown a failed write or flush. */
@@ -33,7 +34,7 @@ export class LetterWatch {
 
   constructor(init: LetterWatchInit) {
     this.#init = init;
-    this.#events = new EventPoll(init.mirror);
+    this.#events = new TableEvents(init.mirror);
     this.#areDue = init.isInherited;
   }
 

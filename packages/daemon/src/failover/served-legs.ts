@@ -10,9 +10,10 @@ import {
   type SyncMode,
 } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
-import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../devices/mapper-control.js';
 import type { LabelledLegs, Legs } from '../devices/opened-store.js';
+import type { LateAnswers } from '../leg-health/count-guard.js';
 import type { Served } from '../requests/served.js';
 import { FailedLegs } from './failed-legs.js';
 import { HeldFailures, hasOneComplete } from './held-failures.js';
@@ -22,7 +23,7 @@ import { LetterWatch } from './letter-watch.js';
 import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
 import { SurvivorCheck, type SurvivorProbe } from './survivor-check.js';
-import { type LateAnswers, SyncCount } from './sync-count.js';
+import { SyncCount } from './sync-count.js';
 import { TableFacts } from './table-facts.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
@@ -111,13 +112,14 @@ export class ServedLegs implements WatchedMirror {
     this.syncCount = new SyncCount({
       ...init,
       letters: this.#letters,
+      isInherited: isFoundAgain,
       wasFull,
       policy: () => this.#countPolicy,
     });
   }
 
   #openSurvivors(): SurvivorCheck | null {
-    const { uuid, labelled, survivorProbe: probe, checkHotWrites } = this.#init;
+    const { uuid, labelled, survivorProbe: probe, checkHotWrites, reply, whenServed } = this.#init;
     if ((this.#disk ?? this.memory) === null || probe === undefined) return null;
     return new SurvivorCheck({
       uuid,
@@ -130,13 +132,14 @@ export class ServedLegs implements WatchedMirror {
       recordUnflushed: (deviceNumber) => this.failures.addUnflushed([deviceNumber]),
       // The kernel resets them at a second full count.
       mayLackLetters: () => this.syncCount.fullCounts > 1,
-      again: (seq, port) => this.#askAgain(seq, port),
+      // Without `handle_errors` the kernel may have written the failed leg alone.
+      isChecked: () =>
+        (labelled !== undefined || (this.failover !== null && !this.acknowledgesFailed)) &&
+        !this.facts.hasWrongFirst,
+      flushesEnded: () => this.failures.flushesEnded,
+      reply,
+      whenServed,
     });
-  }
-
-  #askAgain(seq: number, port: number): void {
-    const { whenServed, reply } = this.#init;
-    whenServed(() => reply(seq, port, Errno.EAGAIN));
   }
 
   #openLeaving(): LeavingLeg | null {
@@ -201,22 +204,9 @@ export class ServedLegs implements WatchedMirror {
     return previous?.recordedLegs ?? previous?.inheritedLegs ?? null;
   }
 
-  /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
-  defersSuspend(seq: number, port: number, effects: Effects): boolean {
-    const { flushesEnded } = this.failures;
-    if (flushesEnded !== null && this.isLive) {
-      void flushesEnded.then(() => this.#askAgain(seq, port));
-      effects.later();
-      return true;
-    }
-    // Without `handle_errors` the kernel may have written the failed leg alone.
-    const isChecked = this.labelled !== undefined || (this.failover !== null && !this.acknowledgesFailed);
-    return (
-      isChecked &&
-      this.isLive &&
-      !this.facts.hasWrongFirst &&
-      this.survivors?.defers(seq, port, effects) === true
-    );
+  /** See `EndCheck.defers`. */
+  defersSuspend(seq: number, port: number): boolean {
+    return this.isLive && this.survivors?.defers(seq, port) === true;
   }
 
   /** The record, in which a leg that a command is about to remove still counts as complete. */

@@ -1,12 +1,14 @@
-import { withTimeout } from '@dmlog/base';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { hasAllWrites } from '@dmlog/legs/internal';
-import type { DiskLog, Effects, RecordedLeg, RecordedLegs } from '@dmlog/log';
+import type { DiskLog, RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
+import type { LateAnswers } from '../leg-health/count-guard.js';
+import { EndCheck } from '../leg-health/end-check.js';
 import type { LegSearch } from './leg-search.js';
+import { passesFlush } from './probe-legs.js';
 import { deviceOf, readLegHealth } from './tables.js';
 
-/** All I/O of the mirror waits for the check. After this time no leg has passed it. */
+/** After this time no leg has passed the check. */
 const CHECK_MS_MAX = 1000;
 
 /** Both must work while the mirror is being suspended. */
@@ -15,7 +17,7 @@ export interface SurvivorProbe {
   readonly flush: LegSearch['flush'];
 }
 
-interface SurvivorCheckInit {
+interface SurvivorCheckInit extends Pick<LateAnswers, 'reply' | 'whenServed'> {
   readonly uuid: string;
   /** Null for a core log. */
   readonly disk: DiskLog | null;
@@ -35,26 +37,34 @@ interface SurvivorCheckInit {
   readonly recordUnflushed: (deviceNumber: string) => void;
   /** The kernel may have reset the letters of this table. */
   readonly mayLackLetters: () => boolean;
-  /** Has the kernel repeat a request. */
-  readonly again: (seq: number, port: number) => void;
+  /** False: a check could not show that a leg is complete. */
+  readonly isChecked: () => boolean;
+  /** See `FailedLegs.flushesEnded`. */
+  readonly flushesEnded: () => Promise<unknown> | null;
 }
 
-/**
- * Finds the legs that are complete when a table ends, and puts them on record (rule: a table ends with
- * a check). POSTSUSPEND is the only moment for that: no write is under way any more, and the kernel still shows
- * this table's letters.
- */
+/** Finds the legs of a local mirror that are complete when its table ends, and puts them on record. */
 export class SurvivorCheck {
   readonly #init: SurvivorCheckInit;
-  /** `major:minor` of the legs whose letters show no failure. Null: the check has not ended. */
-  #alive: readonly string[] | null = null;
-  #checking: Promise<string[] | undefined> | null = null;
+  /** Finds `major:minor` of the legs whose letters show no failure. */
+  readonly #check: EndCheck<string[]>;
   #isVoid = false;
   /** The write of a core log's state file. A disk log itself waits for its record. */
   #saving: Promise<void> | 'failed' | null = null;
 
   constructor(init: SurvivorCheckInit) {
     this.#init = init;
+    this.#check = new EndCheck({
+      ...init,
+      isDue: () => init.isChecked() && !this.#isVoid && this.#complete.length >= 2,
+      check: () => this.#findAlive(this.#complete),
+      msMax: CHECK_MS_MAX,
+      otherIo: init.flushesEnded,
+      record: () => {
+        if (init.isChecked()) this.update();
+        return this.#saving instanceof Promise ? this.#saving : null;
+      },
+    });
   }
 
   /** A leg may lack writes, and no letter would show which. */
@@ -71,37 +81,28 @@ export class SurvivorCheck {
 
   /** The same table takes writes again. */
   resumes(): void {
-    this.#alive = this.#checking = this.#saving = null;
+    this.#check.resumes();
+    this.#saving = null;
   }
 
-  /** True: the log must not see this POSTSUSPEND yet, and `effects` has the answer. */
-  defers(seq: number, port: number, effects: Effects): boolean {
+  /** See `EndCheck.defers`. */
+  defers(seq: number, port: number): boolean {
+    return this.#check.defers(seq, port);
+  }
+
+  get #complete(): RecordedLeg[] {
     const { devices = [], inTable = 0 } = this.#init.legs() ?? {};
-    const complete = devices.slice(0, inTable).filter(isComplete);
-    if (this.#isVoid || this.#alive !== null || complete.length < 2) {
-      this.update();
-      if (!(this.#saving instanceof Promise)) return false;
-      void this.#saving.then(() => this.#init.again(seq, port));
-      effects.later();
-      return true;
-    }
-    this.#checking ??= withTimeout(this.#findAlive(complete), CHECK_MS_MAX);
-    const checking = this.#checking;
-    void checking.then((alive = []) => {
-      if (this.#checking === checking) this.#alive = alive;
-      this.#init.again(seq, port);
-    });
-    effects.later();
-    return true;
+    return devices.slice(0, inTable).filter(isComplete);
   }
 
   /** Call it when a leg has failed a flush. That flush may have begun before the check. */
   update(): void {
     const { disk, failedLegs, recordFailure } = this.#init;
     const legs = this.#init.legs();
-    if (this.#alive === null || legs === null) return;
+    const { result } = this.#check;
+    if (result === null || legs === null) return;
     const failed = failedLegs();
-    const alive = this.#alive.filter((number) => !failed.includes(number));
+    const alive = (result.found ?? []).filter((number) => !failed.includes(number));
     const table = legs.devices.slice(0, legs.inTable);
     const isAlive = ({ deviceNumber }: RecordedLeg): boolean => alive.includes(deviceNumber ?? '');
     const survivors = table.filter((leg) => isComplete(leg) && isAlive(leg));
@@ -127,15 +128,12 @@ export class SurvivorCheck {
   /** Never rejects. A device that is being removed shows no letters, so only a failed flush changes its record. */
   async #findAlive(complete: readonly RecordedLeg[]): Promise<string[]> {
     const { uuid, disk, probe, checkHotWrites, recordUnflushed } = this.#init;
-    const flush = (leg: RecordedLeg): Promise<string[]> =>
-      probe.flush([leg]).then(
-        () => [leg.deviceNumber ?? ''],
-        () => {
-          disk?.distrust(0, 0);
-          recordUnflushed(leg.deviceNumber ?? '');
-          return [];
-        },
-      );
+    const flush = async (leg: RecordedLeg): Promise<string[]> => {
+      if (await passesFlush(leg, probe.flush)) return [leg.deviceNumber ?? ''];
+      disk?.distrust(0, 0);
+      recordUnflushed(leg.deviceNumber ?? '');
+      return [];
+    };
     try {
       await checkHotWrites();
       const device = await deviceOf(probe.ask, uuid);

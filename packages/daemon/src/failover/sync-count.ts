@@ -1,23 +1,13 @@
 import { type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
-import { Errno } from '@dmlog/protocol';
-import { awaitLegWrites } from '../devices/earlier-writes.js';
 import type { Legs } from '../devices/opened-store.js';
-import type { LateValues } from '../requests/late-values.js';
-import type { LateReply } from '../requests/served.js';
+import { CountGuard, type LateAnswers } from '../leg-health/count-guard.js';
 import type { LetterWatch } from './letter-watch.js';
-
-export interface LateAnswers {
-  readonly reply: LateReply;
-  readonly replyCount: LateValues;
-  /** Whether this process may still do anything for the log. */
-  readonly isServed: () => boolean;
-  /** Runs `run` now, or after a hand-over that fails; never once the log is closed. */
-  readonly whenServed: (run: () => void) => void;
-}
 
 interface SyncCountInit extends LateAnswers {
   readonly log: DirtyLog;
   readonly letters: LetterWatch;
+  /** The table was in use before this process. */
+  readonly isInherited: boolean;
   /** The previous daemon has probably sent a full count for this table. */
   readonly wasFull: boolean;
   /** Absent: the legs' writes cannot be counted. */
@@ -27,9 +17,8 @@ interface SyncCountInit extends LateAnswers {
 }
 
 /**
- * Guards the answers to GET_SYNC_COUNT. After a failed fsync the kernel asks whether all is in sync. If so, it forgets
- * which leg failed (dm-raid1.c, reset_ms_flags). So the count is one short from the failure until the failover knows
- * the leg. The kernel would also go on to write one leg alone, which direct reads cannot allow under this table.
+ * Answers GET_SYNC_COUNT for a local table, and counts the full answers. The count is one short from a failure until
+ * the failover knows the leg.
  */
 export class SyncCount {
   /** The kernel has received a full count, perhaps only for `dmsetup status`. Before that each event is a failure. */
@@ -37,13 +26,26 @@ export class SyncCount {
   /** The full counts sent, except those for `dmsetup status`. */
   fullCounts: number;
   readonly #init: SyncCountInit;
+  readonly #guard: CountGuard;
   #wasLastFull = false;
-  #hasResynced = false;
 
   constructor(init: SyncCountInit) {
+    const { log, letters } = init;
     this.#init = init;
     this.hasReportedFull = init.wasFull;
     this.fullCounts = Number(init.wasFull);
+    this.#guard = new CountGuard(
+      {
+        ...init,
+        regionCount: log.parameters.regionCount,
+        count: () => log.summary().inSyncCount,
+        awaitsFullCount: () => this.fullCounts === 0,
+        check: () => letters.check()?.then(() => true) ?? null,
+        mayHaveFailedLeg: () => letters.mayShowFailure,
+        onCount: (count) => this.#record(count),
+      },
+      init.isInherited,
+    );
   }
 
   /** The previous daemon has sent the kernel no full count after all. Call it once at most. */
@@ -53,29 +55,15 @@ export class SyncCount {
 
   /** Changes or delays the log's answer. */
   answer(seq: number, port: number, effects: Effects): void {
-    const { log, letters, reply, replyCount, isServed, whenServed } = this.#init;
-    const { regionCount } = log.parameters;
+    const { regionCount } = this.#init.log.parameters;
     this.#wasLastFull = false;
     if (effects.reply !== ReplyKind.VALUE) return;
-    this.#hasResynced ||= effects.first < regionCount;
+    this.#guard.hasResynced ||= effects.first < regionCount;
     if (effects.first < regionCount) return;
     const policy = this.#init.policy();
-    if (policy === 'short') return effects.value(regionCount - 1);
-    const checking = policy === 'checked' ? this.#check() : null;
-    if (checking === null) return void this.#count(regionCount);
-    effects.later();
-    void checking.then(() => {
-      const most = regionCount - Number(letters.mayShowFailure);
-      if (isServed()) replyCount(seq, port, this.#count(Math.min(most, log.summary().inSyncCount)));
-      else whenServed(() => reply(seq, port, Errno.EAGAIN));
-    });
-  }
-
-  /** An fsync that is under way at the end of a resync may fail just before the kernel erases the letters. */
-  #check(): Promise<unknown> | null {
-    const { letters, writeCounters } = this.#init;
-    if (!this.#hasResynced || this.fullCounts > 0 || writeCounters === undefined) return letters.check();
-    return awaitLegWrites(writeCounters).then(() => letters.check());
+    if (policy === 'short') effects.value(regionCount - 1);
+    else if (policy === 'checked' && this.#guard.takes(seq, port)) effects.later();
+    else this.#record(regionCount);
   }
 
   /** STATUS_INFO has come, so the last count was for `dmsetup status`. */
@@ -84,11 +72,9 @@ export class SyncCount {
     this.#wasLastFull = false;
   }
 
-  /** Records an answer, and returns it. */
-  #count(count: number): number {
+  #record(count: number): void {
     this.#wasLastFull = count === this.#init.log.parameters.regionCount;
     if (this.#wasLastFull) this.fullCounts++;
     this.hasReportedFull ||= this.#wasLastFull;
-    return count;
   }
 }

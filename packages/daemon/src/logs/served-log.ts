@@ -22,6 +22,7 @@ import type { MemoryLegs } from '../failover/memory-legs.js';
 import { ServedLegs } from '../failover/served-legs.js';
 import type { SurvivorProbe } from '../failover/survivor-check.js';
 import { LocalWrites } from '../hot-extents/local-writes.js';
+import { DelayedEventCheck } from '../leg-health/delayed-event-check.js';
 import { LocalReads } from '../read-path/local-reads.js';
 import type { LateValues } from '../requests/late-values.js';
 import { Unanswered } from '../requests/pending-requests.js';
@@ -31,7 +32,6 @@ import { LastCopy } from '../resync/last-copy.js';
 import { LocalResync } from '../resync/local-resync.js';
 import { WriteDrain } from '../resync/write-drain.js';
 import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
-import { EventWatch } from './event-watch.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
@@ -106,7 +106,7 @@ export class ServedLog implements Served, IoTable {
   readonly #mirrorLegs: ServedLegs;
   readonly #memory: MemoryLegs | null;
   readonly #standby: LogStandby | null;
-  readonly #events: EventWatch | null;
+  readonly #events: DelayedEventCheck | null;
   readonly #resync: LocalResync | null;
   readonly #drain: WriteDrain | null;
   readonly #lastCopy: LastCopy | null;
@@ -354,8 +354,8 @@ export class ServedLog implements Served, IoTable {
       if (this.#resync?.resumes(view.seq, port, effects) === 'later') return;
       this.#resumes();
     } else if (view.type === RequestType.GET_SYNC_COUNT) this.#events?.checkSoon();
-    else if (view.type === RequestType.POSTSUSPEND && this.#mirrorLegs.defersSuspend(view.seq, port, effects))
-      return;
+    else if (view.type === RequestType.POSTSUSPEND && this.#mirrorLegs.defersSuspend(view.seq, port))
+      return effects.later();
     else if (view.type === RequestType.SET_REGION_SYNC && this.#lastCopy?.defers(view, port, effects)) return;
     this.log.request(view, port, effects);
     if (effects.reply === ReplyKind.SILENT && this.log.state === 'resuming')
@@ -498,8 +498,8 @@ export class ServedLog implements Served, IoTable {
     setImmediate(() => this.#inspectTable());
   }
 
-  #watch(disk: DiskLog): EventWatch {
-    return new EventWatch({
+  #watch(disk: DiskLog): DelayedEventCheck {
+    return new DelayedEventCheck({
       legs: this.legs,
       judged: () =>
         disk.state === 'live' && disk.inSyncCount === disk.regionCount && disk.needsTable === null

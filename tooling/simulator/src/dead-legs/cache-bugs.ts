@@ -60,13 +60,13 @@ export const CACHE_BUGS: readonly Mutation[] = [
     seed: 3_402_717,
   },
   {
-    ...change('daemon/src/failover/event-poll.ts', 'if (isSyncEventDue(this.#seen))', 'if (false)'),
+    ...change('daemon/src/failover/table-events.ts', 'if (isSyncEventDue(this.#seen))', 'if (false)'),
     ...DEGRADED,
     name: 'caches: take a failed fsync after a restart for the end of the resync',
     seed: 1_404_325,
   },
   {
-    ...change('daemon/src/failover/served-legs.ts', 'if (flushesEnded !== null &&', 'if (false &&'),
+    ...change('daemon/src/failover/served-legs.ts', '() => this.failures.flushesEnded', '() => null'),
     ...DEGRADED,
     name: "caches: end a table during the failover's flush",
     seed: 1_403_678,

@@ -4,8 +4,8 @@ import { change, type Mutation } from '../mutate.js';
 
 export const CHECK_BEFORE_DROPS = change(
   'daemon/src/failover/survivor-check.ts',
-  'complete.length < 2',
-  'complete.length < 2 || complete.length === inTable',
+  'this.#complete.length >= 2',
+  'this.#complete.length >= 2 && this.#complete.length !== init.legs()?.inTable',
 );
 
 export const WITHOUT_RETRY = change(
@@ -15,7 +15,11 @@ export const WITHOUT_RETRY = change(
 );
 
 export const UNCHECKED_TABLES = [
-  change('daemon/src/cluster/replicas/leg-events.ts', 'if (!isDue ||', 'if (true ||'),
+  change(
+    'daemon/src/cluster/replicas/leg-events.ts',
+    'return this.#endCheck.defers(seq, port)',
+    'return false',
+  ),
   change(
     'mirrors/src/operations/start-labelled.ts',
     'if (isClustered) await requireVerifiedTable',

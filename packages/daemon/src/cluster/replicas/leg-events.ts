@@ -1,16 +1,14 @@
-import { POLL_MS, withTimeout } from '@dmlog/base';
 import type { ClusteredLog } from '@dmlog/cluster';
-import { Errno } from '@dmlog/protocol';
-import { awaitLegWrites } from '../../devices/earlier-writes.js';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import { isSyncEventDue, judgeEvents, legFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
-import { EVENT_CHECK_MS_MAX } from '../../failover/event-poll.js';
-import { EventWatch } from '../../logs/event-watch.js';
+import { CountGuard, type LateAnswers } from '../../leg-health/count-guard.js';
+import { DelayedEventCheck } from '../../leg-health/delayed-event-check.js';
+import { EndCheck } from '../../leg-health/end-check.js';
+import { EventPoll } from '../../leg-health/event-poll.js';
 import type { ClusterParts } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
 
-/** The mirror's I/O waits for its last letters. The kernel repeats a request after 15 s. */
 const LETTERS_MS_MAX = 5000;
 
 interface LegEventsInit {
@@ -20,30 +18,71 @@ interface LegEventsInit {
   readonly replies: Pick<ClusterParts, 'reply' | 'replyCount'>;
 }
 
-/** Detects the leg failures that only the events of a clustered table show, such as a failed fsync. */
+/** Reports to the replica and the coordinator what `leg-health/` finds out about a clustered table. */
 export class LegEvents {
   readonly #init: LegEventsInit;
   /** For legs that are left to the operator. The others are polled. */
-  readonly #watch: EventWatch;
+  readonly #watch: DelayedEventCheck;
+  readonly #poll: EventPoll;
+  readonly #count: CountGuard;
+  readonly #endCheck: EndCheck<void>;
   /** This process has seen the table's first RESUME, and so each count that its kernel has received. */
   #hasBegun = false;
-  /** The kernel may have written or copied before it got a full count. An earlier daemon may have let it. */
-  #hasResynced = true;
   #holdsCount = false;
-  #hasLastLetters = false;
   #isClosed = false;
 
   constructor(init: LegEventsInit) {
     const { log, legs, host } = init;
     this.#init = init;
-    this.#watch = new EventWatch({
+    this.#watch = new DelayedEventCheck({
       legs,
       judged: () =>
         log.state === 'live' && log.toldAll && !log.replica.mayHaveLostWrites ? log.daemonValues : null,
       isBusy: () => host.io.isFlushing,
       check: () => host.checkEvents(),
     });
-    if (host.coordinator !== null && legs?.mirror !== undefined) this.#pollLater();
+    this.#poll = new EventPoll({
+      hasEvents: () => this.#hasEvents,
+      read: () => mirrorOf(legs),
+      judge: (mirror) => this.#judge(mirror),
+      isPolled: () => this.#hasFailover,
+    });
+    if (host.coordinator !== null && legs?.mirror !== undefined) this.#poll.pollLater();
+    const answers: LateAnswers = {
+      reply: init.replies.reply,
+      replyCount: init.replies.replyCount,
+      isServed: () => !this.#isClosed && !host.io.isPaused,
+      whenServed: (run) => host.io.whenServing(() => this.#isClosed || run()),
+    };
+    this.#count = this.#openCountGuard(answers);
+    this.#endCheck = new EndCheck({
+      ...answers,
+      // A halt reads the letters itself.
+      isDue: () => log.state === 'live' && host.coordinator?.isOn === true && !host.coordinator.isHalted,
+      check: async () => host.coordinator?.readLastLetters(),
+      msMax: LETTERS_MS_MAX,
+    });
+  }
+
+  /** The count is one short from a failure until the next table. */
+  #openCountGuard(answers: LateAnswers): CountGuard {
+    const { log, legs } = this.#init;
+    const { regionCount } = log.parameters;
+    return new CountGuard(
+      {
+        ...answers,
+        regionCount,
+        writeCounters: legs?.writeCounters?.bind(legs),
+        count: () => (log.hasFullCount ? regionCount : null),
+        awaitsFullCount: () => isSyncEventDue(log.daemonValues),
+        check: () => this.#poll.checkNow().then(() => !this.#areLettersDue || this.#checkLetters()),
+        mayHaveFailedLeg: () => log.replica.mayHaveLostWrites,
+        onCount: (count) => {
+          if (count === regionCount) log.tellCount();
+        },
+      },
+      true,
+    );
   }
 
   /** Begins to count at the first RESUME of the table, before the group learns of it. */
@@ -51,10 +90,10 @@ export class LegEvents {
     const { log, legs, host } = this.#init;
     // An older daemon may have given the table a full count when it was loaded. No event follows then.
     const { toldAll } = log;
-    this.#hasLastLetters = false;
+    this.#endCheck.resumes();
     if (isKnown(log)) return;
     this.#hasBegun = true;
-    this.#hasResynced = false;
+    this.#count.hasResynced = false;
     // That table was suspended while no daemon ran, so its last events were never judged.
     const missed =
       previous?.state === 'live' ? { events: previous.daemonValues, toldAll: previous.toldAll } : null;
@@ -69,7 +108,7 @@ export class LegEvents {
     });
   }
 
-  /** See `EventWatch.checkSoon`. */
+  /** See `DelayedEventCheck.checkSoon`. */
   checkSoon(): void {
     this.#watch.checkSoon();
   }
@@ -92,55 +131,24 @@ export class LegEvents {
     return legFailure(mirror);
   }
 
-  /**
-   * A kernel that receives a full count forgets which leg has failed an fsync, and goes on to write the first
-   * leg alone (dm-raid1.c, reset_ms_flags). So the count is one short from a failure until the next table.
-   * True: GET_SYNC_COUNT is answered from here, after a check of the events.
-   */
+  /** True: GET_SYNC_COUNT is answered from here. */
   takesCount(seq: number, port: number): boolean {
-    const { log, legs, host, replies } = this.#init;
     this.checkSoon();
     if (!this.#hasEvents) return false;
-    if (!log.hasFullCount) {
-      this.#hasResynced = true;
-      return false;
-    }
-    const answer = (isChecked: boolean, isLate: boolean): void => {
-      if (this.#isClosed) return;
-      if (isLate || !log.hasFullCount) return replies.reply(seq, port, Errno.EAGAIN);
-      const { mayHaveLostWrites, inSyncCount } = log.replica;
-      replies.replyCount(seq, port, isChecked && !mayHaveLostWrites ? log.tellCount() : inSyncCount - 1);
-    };
-    const check = () => withTimeout(this.#check(), EVENT_CHECK_MS_MAX);
-    // An fsync that is under way at the end of a resync may fail just before the kernel erases the letters.
-    const endsResync = this.#hasResynced && isSyncEventDue(log.daemonValues);
-    void (endsResync ? awaitLegWrites(() => legs?.writeCounters?.()).then(check) : check()).then(async () => {
-      const isChecked = !this.#areLettersDue || (await this.#checkLetters());
-      const { isPaused } = host.io;
-      host.io.whenServing(() => answer(isChecked, isPaused));
-    });
-    return true;
+    const { hasFullCount } = this.#init.log;
+    this.#count.hasResynced ||= !hasFullCount;
+    return hasFullCount && this.#count.takes(seq, port);
   }
 
-  /**
-   * The next table does not show which leg has failed under this one, and would copy from it (rule: a table ends
-   * with a check). A halt reads the letters itself. True: the log must not see this POSTSUSPEND yet.
-   */
+  /** See `EndCheck.defers`. */
   defersSuspend(seq: number, port: number): boolean {
-    const { log, host, replies } = this.#init;
-    const { coordinator } = host;
-    const isDue = log.state === 'live' && !this.#hasLastLetters;
-    if (!isDue || coordinator?.isOn !== true || coordinator.isHalted) return false;
-    void withTimeout(coordinator.readLastLetters(), LETTERS_MS_MAX).then(() => {
-      this.#hasLastLetters = true;
-      host.io.whenServing(() => this.#isClosed || replies.reply(seq, port, Errno.EAGAIN));
-    });
-    return true;
+    return this.#endCheck.defers(seq, port);
   }
 
   close(): void {
     this.#isClosed = true;
     this.#watch.close();
+    this.#poll.close();
   }
 
   get #hasEvents(): boolean {
@@ -150,8 +158,7 @@ export class LegEvents {
 
   /** Rule: letters before the full count. `dmsetup status` asks for the count too, and erases nothing. */
   get #areLettersDue(): boolean {
-    const { log, legs } = this.#init;
-    return this.#hasResynced && isSyncEventDue(log.daemonValues) && legs?.hidesFailures?.() === true;
+    return this.#count.endsResync && this.#init.legs?.hidesFailures?.() === true;
   }
 
   /**
@@ -173,20 +180,6 @@ export class LegEvents {
   get #hasFailover(): boolean {
     const { coordinator } = this.#init.host;
     return coordinator !== null && coordinator.directive?.off == null;
-  }
-
-  /** The kernel holds an fsync that a leg has failed, and sends no request. */
-  #pollLater(): void {
-    if (this.#isClosed) return;
-    const poll = async (): Promise<void> => {
-      if (this.#hasFailover) await this.#check();
-      this.#pollLater();
-    };
-    setTimeout(() => void poll(), POLL_MS.progress).unref();
-  }
-
-  async #check(): Promise<void> {
-    if (this.#hasEvents) this.#judge(await mirrorOf(this.#init.legs));
   }
 
   /** Reports a failure to the replica. False: that cannot be done now. */

@@ -1,9 +1,6 @@
-import { POLL_MS, withTimeout } from '@dmlog/base';
 import type { MapperDevice } from '../devices/mapper-control.js';
 import { type EventWords, isSyncEventDue, judgeEvents } from '../devices/mirror-events.js';
-
-/** All mirrors wait while the kernel waits for an answer, and the thread pool may be busy with a dead disk. */
-export const EVENT_CHECK_MS_MAX = 200;
+import { EventPoll } from '../leg-health/event-poll.js';
 
 export interface Polled {
   readonly isLive: boolean;
@@ -14,25 +11,33 @@ export interface Polled {
   hasNotSynced?(): void;
 }
 
-/**
- * Notices a flush that a leg has failed. The kernel holds that flush until the next table, and sends no
- * request. It only counts an event of the mirror's device (dm-raid1.c: fail_mirror, do_failures).
- */
-export class EventPoll {
+/** Judges the events of a local table for the failover. A disk log keeps its own count of them, for its flushes. */
+export class TableEvents {
   /** An event showed a failure. The owner resets this. */
   hasFailed = false;
   readonly #mirror: Polled;
+  readonly #poll: EventPoll;
   #read: (() => Promise<MapperDevice>) | null = null;
-  #lastCheck: Promise<void> = Promise.resolve();
+  #lastRead: Promise<MapperDevice | null> = Promise.resolve(null);
+  #hasStarted = false;
+  #seen: EventWords = [0, 0];
   /**
    * All regions were in sync at the first check. So an event before the next poll may be just the sync event.
    */
   #maySyncEventFollow = false;
-  #seen: EventWords = [0, 0];
-  #state: 'new' | 'polling' | 'closed' = 'new';
+  #hadSeenAtLastPoll = false;
 
   constructor(mirror: Polled) {
     this.#mirror = mirror;
+    this.#poll = new EventPoll({
+      hasEvents: () => this.isPolling,
+      read: () => this.#readInTurn(),
+      judge: (device) => this.#judge(device),
+      afterPoll: () => {
+        this.#maySyncEventFollow &&= !this.#hadSeenAtLastPoll;
+        this.#hadSeenAtLastPoll = this.#seen[1] !== 0;
+      },
+    });
   }
 
   get isPolling(): boolean {
@@ -45,40 +50,34 @@ export class EventPoll {
    * @param seen the events that were judged already, if that is known.
    */
   async start(find: () => Promise<(() => Promise<MapperDevice>) | null>, seen?: EventWords): Promise<void> {
-    if (this.#state !== 'new') return;
-    this.#state = 'polling';
+    if (this.#hasStarted) return;
+    this.#hasStarted = true;
     this.#seen = seen ?? this.#seen;
     this.#read = await find().catch(() => null);
     if (this.#read === null) return;
-    await this.#poll();
+    await this.#poll.poll();
     if (isSyncEventDue(this.#seen)) this.#mirror.hasNotSynced?.();
   }
 
-  /** Resolves when all events until now are judged, or after {@link EVENT_CHECK_MS_MAX}. */
+  /** See `EventPoll.checkNow`. */
   checkNow(): Promise<void> {
-    return withTimeout(this.#queueCheck(), EVENT_CHECK_MS_MAX);
+    return this.#poll.checkNow();
   }
 
   close(): void {
-    this.#state = 'closed';
+    this.#hasStarted = true;
+    this.#poll.close();
   }
 
-  async #poll(): Promise<void> {
-    const isFirst = this.#seen[1] === 0;
-    await this.#queueCheck();
-    this.#maySyncEventFollow &&= isFirst;
-    if (this.#state !== 'closed') setTimeout(() => void this.#poll(), POLL_MS.progress).unref();
+  /** Reads run one at a time, so that event counts are judged in order. */
+  #readInTurn(): Promise<MapperDevice | null> {
+    this.#lastRead = this.#lastRead.then(() =>
+      this.isPolling ? (this.#read?.().catch(() => null) ?? null) : null,
+    );
+    return this.#lastRead;
   }
 
-  /** Checks run one at a time, so that event counts are judged in order. */
-  #queueCheck(): Promise<void> {
-    this.#lastCheck = this.#lastCheck.then(() => this.#check());
-    return this.#lastCheck;
-  }
-
-  async #check(): Promise<void> {
-    const device = this.isPolling ? await this.#read?.().catch(() => null) : null;
-    if (device == null || this.#state === 'closed' || !this.#mirror.isLive) return;
+  #judge(device: MapperDevice): void {
     const { words, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.mayKnowSync);
     if (this.#seen[1] === 0) this.#maySyncEventFollow = this.#mirror.mayKnowSync;
     this.#seen = words;

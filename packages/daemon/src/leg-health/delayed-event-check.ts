@@ -10,7 +10,7 @@ interface Watched {
   readonly judged: () => EventWords | null;
   /** No check can begin now. */
   readonly isBusy: () => boolean;
-  /** Makes the log judge the events. The watch itself only raises a suspicion. */
+  /** Makes the log judge the events. This class only raises a suspicion. */
   readonly check: () => void;
 }
 
@@ -19,7 +19,7 @@ interface Watched {
  * clears no region after such a failure, so lazy clear may never flush again. The only request that hints at
  * it is a GET_SYNC_COUNT to a log that is in sync (dm-raid1.c: do_failures, do_recovery).
  */
-export class EventWatch {
+export class DelayedEventCheck {
   readonly #watched: Watched;
   #timer: NodeJS.Timeout | null = null;
   #closed = false;

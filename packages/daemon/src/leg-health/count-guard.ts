@@ -1,0 +1,74 @@
+import { Errno } from '@dmlog/protocol';
+import { awaitLegWrites } from '../devices/earlier-writes.js';
+import type { Legs } from '../devices/opened-store.js';
+import type { LateValues } from '../requests/late-values.js';
+import type { LateReply } from '../requests/served.js';
+
+export interface LateAnswers {
+  readonly reply: LateReply;
+  readonly replyCount: LateValues;
+  /** Whether this process may still do anything for the log. */
+  readonly isServed: () => boolean;
+  /** Runs `run` now, or after a hand-over that fails; never once the log is closed. */
+  readonly whenServed: (run: () => void) => void;
+}
+
+interface GuardedTable extends LateAnswers {
+  readonly regionCount: number;
+  /** Absent: the legs' writes cannot be counted. */
+  readonly writeCounters?: Legs['writeCounters'] | undefined;
+  /** The regions in sync. Null: the log has to see the request itself. */
+  readonly count: () => number | null;
+  /** The kernel's worker has not received a full count yet. */
+  readonly awaitsFullCount: () => boolean;
+  /** Looks for failed legs, and resolves with false if that was not possible. Null: the legs are not watched. */
+  readonly check: () => Promise<boolean> | null;
+  readonly mayHaveFailedLeg: () => boolean;
+  /** Called before a count is sent. */
+  readonly onCount: (count: number) => void;
+}
+
+/**
+ * Guards the answer that all regions are in sync. After a failed fsync the kernel asks for the count. If it is full,
+ * the kernel forgets which leg has failed, and goes on to write the first leg alone (dm-raid1.c, reset_ms_flags). So
+ * a full count waits for a check, and is one short while a leg may have failed.
+ */
+export class CountGuard {
+  /** The kernel may have written or copied before it got a full count. An earlier daemon may have let it. */
+  hasResynced: boolean;
+  readonly #table: GuardedTable;
+
+  /** `isInherited`: the table may have been in use before this process. */
+  constructor(table: GuardedTable, isInherited: boolean) {
+    this.#table = table;
+    this.hasResynced = isInherited;
+  }
+
+  /** The next full count ends a resync. */
+  get endsResync(): boolean {
+    return this.hasResynced && this.#table.awaitsFullCount();
+  }
+
+  /** For a GET_SYNC_COUNT to a log that is in sync. True: it is answered from here. */
+  takes(seq: number, port: number): boolean {
+    const checking = this.#check();
+    void checking?.then((isChecked) => this.#answer(seq, port, isChecked));
+    return checking !== null;
+  }
+
+  /** An fsync that is under way at the end of a resync may fail just before the kernel erases the letters. */
+  #check(): Promise<boolean> | null {
+    const { check, writeCounters } = this.#table;
+    if (!this.endsResync || writeCounters === undefined) return check();
+    return awaitLegWrites(writeCounters).then(() => check() ?? true);
+  }
+
+  #answer(seq: number, port: number, isChecked: boolean): void {
+    const { regionCount, isServed, whenServed, reply, replyCount, mayHaveFailedLeg, onCount } = this.#table;
+    const inSync = isServed() ? this.#table.count() : null;
+    if (inSync === null) return whenServed(() => reply(seq, port, Errno.EAGAIN));
+    const count = isChecked && !mayHaveFailedLeg() ? inSync : Math.min(inSync, regionCount - 1);
+    onCount(count);
+    replyCount(seq, port, count);
+  }
+}
