@@ -61,6 +61,8 @@ const STORY_SEEDS = [
   3_979_732,
   // A disk gets a new id, and replaces another leg. Its former id stays on record.
   8_411_222,
+  // The witness fails during the drop of one of three legs. Later the first leg loses its cache.
+  7_411_186,
   // Both legs fail a direct read, and work again.
   1_979_593,
   // The only complete leg dies, and the operator would replace it by the former leg that has all data.

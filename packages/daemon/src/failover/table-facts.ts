@@ -19,8 +19,11 @@ export interface FormerTable {
   readonly legs: RecordedLegs | null;
   /** Another table was held since. */
   readonly isRetry?: boolean;
-  /** There is no such table since the mirror was started. So no leg can have lost a write. */
-  readonly isUnused?: boolean;
+  /**
+   * No leg can have lost a write that the record does not know of: there is no such table since the mirror was
+   * started, or it has ended with a check, which flushes the legs.
+   */
+  readonly isOnRecord?: boolean;
 }
 
 export class TableFacts {

@@ -51,7 +51,10 @@ export class LabelledStart {
   async prepare(isRead: boolean, previous: LabelledStart | null, isOnlyTable: boolean): Promise<void> {
     const { facts, labelled } = this.#mirror;
     if (previous !== null) facts.former = previous.#asFormer();
-    else facts.former = { ...facts.former, isUnused: isOnlyTable && !this.#disk.hasLostState };
+    else facts.former = { ...facts.former, isOnRecord: isOnlyTable && !this.#disk.hasLostState };
+    // If this table is held, the record that it leaves may not say so any more.
+    if (isRead && !this.#disk.hasLostState && readImageRecord(this.#disk.image)?.hasSurvivors === true)
+      facts.former = { ...facts.former, isOnRecord: true };
     const legs = isRead ? null : await labelled?.survey().catch(() => null);
     this.#mayHold = legs?.[0]?.holdsWrites !== false;
   }

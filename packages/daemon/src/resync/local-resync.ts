@@ -170,7 +170,7 @@ export class LocalResync {
     // With `sync` a new device may have a log of other data.
     if (disk.parameters.syncMode !== 'default' && others.length === 0) return null;
     if (record?.hasSurvivors === true) return { ...record, tracksLegs: true };
-    if (this.#wasBegun || this.#init.mirror.facts.former.isUnused === true) return record;
+    if (this.#wasBegun || this.#init.mirror.facts.former.isOnRecord === true) return record;
     // A leg that fails may lose its cache, and the record may not know of that yet. The end of a device is
     // like a power cut: it takes from each leg only what no fsync has covered.
     return others.some(hasMetFailure) ? null : record;

@@ -71,5 +71,12 @@ export const CACHE_BUGS: readonly Mutation[] = [
     name: "caches: end a table during the failover's flush",
     seed: 1_403_678,
   },
+  {
+    ...change('daemon/src/logs/labelled-start.ts', '...facts.former, isOnRecord: true', '...facts.former'),
+    ...DEGRADED,
+    on: 'labels',
+    name: 'caches: forget the survivors under a held table',
+    seed: 7_411_186,
+  },
   { ...EARLY_FULL_COUNT, ...DEGRADED, name: 'caches: end a resync under an fsync', seed: 1_401_053 },
 ];

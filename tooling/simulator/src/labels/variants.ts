@@ -67,8 +67,8 @@ export const REPAIRS_BY_COPY = change(
 
 export const DISTRUSTS_UNUSED = change(
   'daemon/src/resync/local-resync.ts',
-  'facts.former.isUnused === true',
-  'facts.former.isUnused === null',
+  'facts.former.isOnRecord === true',
+  'facts.former.isOnRecord === null',
 );
 
 export const ONLY_CURRENT_SOURCES = change(
