@@ -35,6 +35,8 @@ export class LabelOperator {
   #forcing: { readonly dead: boolean } | null = null;
   #wasRefused = false;
   #bought = 0;
+  /** The ids that the disks had before a forced start, which labels a stale leg anew. */
+  readonly #idsBeforeForce = new Set<string | null>();
   readonly #site: OperatorSite;
 
   constructor(site: OperatorSite) {
@@ -93,6 +95,7 @@ export class LabelOperator {
     if (source === undefined) throw new SimulationFailure('I6', 'no disk is left that has all data');
     const from = host.mapper.pathTo(source)?.number as string;
     coverage.saw('start forced');
+    for (const { label } of disks) if (label !== null) this.#idsBeforeForce.add(label.leg);
     ledger.isAllWritten = true;
     this.#wasRefused = false;
     this.#site.forgetOtherMachines();
@@ -134,12 +137,12 @@ export class LabelOperator {
     });
   }
 
-  /** The id of a missing leg whose disk has another id by now, as after an `up --from` that was interrupted. */
+  /** The id of a missing leg whose disk has another id since an interrupted `up --from`. */
   get relabelled(): string | null {
     const { disks, legs } = this.#site;
     const { devices = [], inTable = 0 } = legs[0]?.record ?? {};
     const isOfNoDisk = ({ identity }: RecordedLeg): boolean =>
-      disks.every(({ label }) => label?.leg !== identity);
+      this.#idsBeforeForce.has(identity) && disks.every(({ label }) => label?.leg !== identity);
     return inTable < legs.length ? null : (devices.slice(inTable).find(isOfNoDisk)?.identity ?? null);
   }
 
