@@ -176,7 +176,7 @@ it('dirties all regions before it drops a leg that has lost its cache during a h
 it('replaces a dead leg although the other has failed too', () => {
   const group = new Group('AB', 2);
   group.allReach('c');
-  for (const report of group.reports) report.reaches.b = false;
+  for (const report of group.reports) report.reaches['b'] = false;
   const add = legsOf('c').used[0] ?? null;
   Object.assign(group.node(0), { failed: ['a'], wish: { add, remove: 'b', force: false } });
   expect(group.change()).toEqual(['dirty all', 'record Ac|']);
