@@ -66,8 +66,11 @@ export class Ledger {
     if (!ok) return;
     if (region !== FLUSH) this.acknowledged.fill(value, from, to);
     else
-      for (const [block, kept] of floor.entries())
+      for (const [block, before] of floor.entries()) {
+        // The block may have been lost during the fsync.
+        const kept = Math.min(before, this.acknowledged[block] as number);
         this.#synced[block] = Math.max(this.#synced[block] as number, kept);
+      }
   }
 
   /** The region's data is gone. Later writes count again. */
