@@ -146,6 +146,22 @@ describe('the plan of a resync', () => {
     });
   });
 
+  it('does so for disks without an identity too', () => {
+    const legsOf = (numbers: number[]): RecordedLeg[] =>
+      numbers.map((minor) => ({
+        ...found('x'),
+        identity: null,
+        deviceNumber: `8:${minor}`,
+        staleSince: null,
+        isNew: false,
+      }));
+    const legs = [null, null, null];
+    const record = { ...recordOf('abc'), devices: legsOf([0, 1, 2]), legs, boot: '01' };
+    const plan = (numbers: number[]) =>
+      planResync(record, { devices: legsOf(numbers), legs, boot: '01', doubt: null }, false).legs;
+    expect([plan([0, 1, 3]), plan([0, 1, 2])]).toEqual([[0, 1], [0]]);
+  });
+
   it.each([null, 'f'.repeat(32)])(
     'knows disks with the identity %s by their numbers, in one boot',
     (identity) => {

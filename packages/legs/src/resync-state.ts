@@ -95,7 +95,9 @@ export function planResync(
     };
   // Unless it brings another leg, the operator may have loaded this table because a leg is wrong.
   const isGrown = sources.length === record.inTable && devices.length > record.inTable;
-  const hasNewLeg = devices.some(({ identity }) => identity !== null && !record.legs.includes(identity));
+  const hasNewLeg = devices.some((leg) =>
+    leg.identity === null ? entryOf(leg, record, subject) === undefined : !record.legs.includes(leg.identity),
+  );
   return isGrown || hasNewLeg ? { mode: ResyncMode.REBUILD, legs: sources } : FROM_FIRST_LEG;
 }
 
@@ -125,12 +127,21 @@ export function isFirstAloneOnRecord(
   return record.devices.every((leg, at) => isComplete(leg) === (at === 0));
 }
 
-/** A disk is never taken for a complete leg by its place in the table: it could be an empty one. */
 function isRecordedComplete(
   leg: FoundLeg & Pick<RecordedLeg, 'offsetSectors'>,
   record: ImageRecord,
-  { legs, boot = null }: ImageSubject,
+  subject: ImageSubject,
 ): boolean {
+  const entry = entryOf(leg, record, subject);
+  return entry?.staleSince === null && entry.offsetSectors === leg.offsetSectors;
+}
+
+/** A disk is never taken for a recorded leg by its place in the table: it could be an empty one. */
+function entryOf(
+  leg: FoundLeg,
+  record: ImageRecord,
+  { legs, boot = null }: ImageSubject,
+): RecordedLeg | undefined {
   const isSole = (all: readonly LegIdentity[]): boolean =>
     all.filter((other) => other === leg.identity).length === 1;
   const hasIdentity = leg.identity !== null && isSole(legs) && isSole(record.legs);
@@ -141,8 +152,7 @@ function isRecordedComplete(
         boot === record.boot &&
         deviceNumber === leg.deviceNumber &&
         sequence === leg.sequence;
-  const entry = record.devices.find(isSame);
-  return entry?.staleSince === null && entry.offsetSectors === leg.offsetSectors;
+  return record.devices.find(isSame);
 }
 
 const ANSWERED_EARLY = 4 << RECORD_LEGS_MAX;

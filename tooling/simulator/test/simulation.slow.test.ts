@@ -63,6 +63,8 @@ const STORY_SEEDS = [
   8_411_222,
   // The witness fails during the drop of one of three legs. Later the first leg loses its cache.
   7_411_186,
+  // One of three disks without an identity is replaced while the first has a bad sector.
+  1_980_540,
   // Both legs fail a direct read, and work again.
   1_979_593,
   // The only complete leg dies, and the operator would replace it by the former leg that has all data.
