@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { emptyReport, keyOf, type MirrorLegs } from '@dmlog/legs/internal';
+import { emptyReport, keyOf, type MirrorLegs, type Report } from '@dmlog/legs/internal';
 import pino from 'pino';
 import { expect, it, vi } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
@@ -60,4 +60,27 @@ it('the drop has made all regions dirty, so the leg may come back', async () => 
 
 it('the last leg is not reported, or the writer could keep the dead one', async () => {
   expect(await halt('ab', ['a'])).toEqual({ halted: 'h', failed: [], lacksAll: [] });
+});
+
+const AB: MirrorLegs = { used: [...'ab'].map(sharedLeg), missing: [] };
+
+it.each<[string, string[], Partial<Report>, Partial<Report>]>([
+  ['takes it over', [], { failed: ['b'] }, { failed: ['b'], mismatches: [] }],
+  [
+    'asks for the same full copy',
+    [],
+    { failed: ['b'], mismatches: ['b'] },
+    { failed: ['b'], mismatches: ['b'] },
+  ],
+  ['ignores it if no leg would be left', ['a'], { failed: ['b'] }, { failed: ['a'] }],
+  ['ignores it if the legs have changed since', [], { failed: ['b'], key: 'b,a' }, { failed: [] }],
+])('a daemon leaves after its report of a failed leg: another node %s', (_, own, left, report) => {
+  const logger = pino({ level: 'silent' });
+  const host = { uuid: 'm', replica: { parameters: {} } } as unknown as LegHost;
+  const table = new OwnTable({} as NodeDevices, host, '7:0', logger);
+  const follower = new LegFollower({ host, table, kept: null, onChange: () => {}, logger });
+  follower.receiveLegs(AB);
+  follower.recordFailed(own);
+  follower.inherit({ ...emptyReport(keyOf(AB)), ...left });
+  expect(follower.report).toMatchObject(report);
 });

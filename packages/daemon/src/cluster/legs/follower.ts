@@ -444,7 +444,7 @@ export class LegFollower {
     // A failed leg that works again may have lost its cache too. Its drop is only put off, as for a hand-over.
     const isDropDue = off === null && obstacle?.isLasting !== true;
     const failed = isDropDue ? dueToDrop(legs, [...reports, this.report]) : [];
-    if (failed.length > 0) return this.#awaitDrop(failed);
+    if (failed.length > 0) return this.#awaitDrop(table, failed, obstacle);
     this.#init.onChange();
     await own.load(table, legs);
     this.#isSuspending = false;
@@ -491,8 +491,11 @@ export class LegFollower {
     retireTable(this.#init.host.replica);
   }
 
-  #awaitDrop(failed: readonly Leg[]): void {
-    this.whySuspended = `the nodes have not dropped the failed leg ${namesOf(failed)} yet`;
+  #awaitDrop(table: SeenTable, failed: readonly Leg[], obstacle: Directive['obstacle']): void {
+    const why = `the failed leg ${namesOf(failed)} is not dropped yet${obstacle === null ? '' : `, because ${obstacle.why}`}`;
+    if (obstacle !== null && this.whySuspended !== why)
+      this.#logError(`I/O OF ${nameOf(table)} WAITS: ${why}`);
+    this.whySuspended = why;
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     retireTable(this.#init.host.replica);
   }
