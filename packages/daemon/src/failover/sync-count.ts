@@ -1,6 +1,7 @@
 import { type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import type { Legs } from '../devices/opened-store.js';
-import { CountGuard, type LateAnswers } from '../leg-health/count-guard.js';
+import { CountGuard } from '../leg-health/count-guard.js';
+import type { LateAnswers } from '../requests/served.js';
 import type { LetterWatch } from './letter-watch.js';
 
 interface SyncCountInit extends LateAnswers {

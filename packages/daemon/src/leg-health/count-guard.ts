@@ -1,17 +1,7 @@
 import { Errno } from '@dmlog/protocol';
 import { awaitLegWrites } from '../devices/earlier-writes.js';
 import type { Legs } from '../devices/opened-store.js';
-import type { LateValues } from '../requests/late-values.js';
-import type { LateReply } from '../requests/served.js';
-
-export interface LateAnswers {
-  readonly reply: LateReply;
-  readonly replyCount: LateValues;
-  /** Whether this process may still do anything for the log. */
-  readonly isServed: () => boolean;
-  /** Runs `run` now, or after a hand-over that fails; never once the log is closed. */
-  readonly whenServed: (run: () => void) => void;
-}
+import type { LateAnswers } from '../requests/served.js';
 
 interface GuardedTable extends LateAnswers {
   readonly regionCount: number;

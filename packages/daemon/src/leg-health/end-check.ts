@@ -1,6 +1,6 @@
 import { withTimeout } from '@dmlog/base';
 import { Errno } from '@dmlog/protocol';
-import type { LateAnswers } from './count-guard.js';
+import type { LateAnswers } from '../requests/served.js';
 
 interface EndingTable<Found> extends Pick<LateAnswers, 'reply' | 'whenServed'> {
   /** False: this table ends without a check. */

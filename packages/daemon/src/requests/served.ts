@@ -4,9 +4,20 @@ import type { DirtyLog, Effects, LogName, LogParameters, RecordedLeg, RecordedLe
 import type { RegionRuns, SavedLegs } from '@dmlog/log/internal';
 import type { FrameView } from '@dmlog/protocol';
 import type { MapperDevice } from '../devices/mapper-control.js';
+import type { LateValues } from './late-values.js';
 
 /** Where a log's late replies go. */
 export type LateReply = (seq: number, port: number, errno: number) => void;
+
+/** How a table answers a request after the datagram was served. */
+export interface LateAnswers {
+  readonly reply: LateReply;
+  readonly replyCount: LateValues;
+  /** Whether this process may still do anything for the log. */
+  readonly isServed: () => boolean;
+  /** Runs `run` now, or after a hand-over that fails; never once the log is closed. */
+  readonly whenServed: (run: () => void) => void;
+}
 
 /** The kernel remembers a failure for the life of the table, so this message asks for a reload. */
 export const WRITTEN_AGAIN =

@@ -2,10 +2,11 @@ import type { ClusteredLog } from '@dmlog/cluster';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import { isSyncEventDue, judgeEvents, legFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
-import { CountGuard, type LateAnswers } from '../../leg-health/count-guard.js';
+import { CountGuard } from '../../leg-health/count-guard.js';
 import { DelayedEventCheck } from '../../leg-health/delayed-event-check.js';
 import { EndCheck } from '../../leg-health/end-check.js';
 import { EventPoll } from '../../leg-health/event-poll.js';
+import type { LateAnswers } from '../../requests/served.js';
 import type { ClusterParts } from './parts.js';
 import type { ReplicaHost } from './replica-host.js';
 
