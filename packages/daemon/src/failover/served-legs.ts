@@ -96,7 +96,7 @@ export class ServedLegs implements WatchedMirror {
     const { mode } = decodeResync(this.#core?.resyncState ?? 0);
     const forgetsFailed = labelled !== undefined || mode === ResyncMode.ON_DEMAND;
     const wasFoundStopped = forgetsFailed && disk?.needsTable === 'lost-writes';
-    this.failures = new FailedLegs({ ...init, mirror: this, disk, held: this.#held, wasFoundStopped });
+    this.failures = new FailedLegs({ mirror: this, disk, held: this.#held, wasFoundStopped, ...init });
     const isFoundAgain = log.state === 'live' || log.state === 'suspended';
     this.#letters = new LetterWatch({
       mirror: this,
@@ -109,11 +109,11 @@ export class ServedLegs implements WatchedMirror {
     });
     const wasFull = isFoundAgain && this.isInSync && !this.#hasUnseenLetters;
     this.syncCount = new SyncCount({
-      ...init,
       letters: this.#letters,
       isInherited: isFoundAgain,
       wasFull,
       policy: () => this.#countPolicy,
+      ...init,
     });
   }
 

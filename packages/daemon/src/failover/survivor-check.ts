@@ -55,7 +55,8 @@ export class SurvivorCheck {
   constructor(init: SurvivorCheckInit) {
     this.#init = init;
     this.#check = new EndCheck({
-      ...init,
+      reply: init.reply,
+      whenServed: init.whenServed,
       isDue: () => init.isChecked() && !this.#isVoid && this.#complete.length >= 2,
       check: () => this.#findAlive(this.#complete),
       msMax: CHECK_MS_MAX,

@@ -37,13 +37,13 @@ export class SyncCount {
     this.fullCounts = Number(init.wasFull);
     this.#guard = new CountGuard(
       {
-        ...init,
         regionCount: log.parameters.regionCount,
         count: () => log.summary().inSyncCount,
         awaitsFullCount: () => this.fullCounts === 0,
         check: () => letters.check()?.then(() => true) ?? null,
         mayHaveFailedLeg: () => letters.mayShowFailure,
         onCount: (count) => this.#record(count),
+        ...init,
       },
       init.isInherited,
     );

@@ -130,6 +130,7 @@ export class ServedLog implements Served, IoTable {
     this.#memory = init.memoryLegs ?? null;
     this.#otherTables = () => init.tables?.().filter((served) => served !== this) ?? [];
     this.#standby = this.#openStandby(init);
+    // Spreads come last: V8 builds an object that begins with one much more slowly, and CTR waits for this.
     const serving = {
       isServed: () => !this.#closed && !this.#io.isPaused,
       whenServed: (run: () => void) => this.#io.whenServing(() => this.#closed || run()),
@@ -138,7 +139,6 @@ export class ServedLog implements Served, IoTable {
       uuid: init.name.uuid,
     };
     this.#mirrorLegs = new ServedLegs({
-      ...serving,
       log: init.log,
       logDevice: this.device,
       labelled: this.store?.labelled,
@@ -153,19 +153,20 @@ export class ServedLog implements Served, IoTable {
       survivorProbe: init.survivorProbe,
       commandEnded: init.commandEnded,
       replyCount: init.replyCount,
+      ...serving,
     });
     this.#resync =
       init.copies === undefined
         ? null
         : LocalResync.of(init.log, {
-            ...serving,
-            ...init.copies,
             mirror: this.#mirrorLegs,
             legs: this.legs,
             otherTables: this.#otherTables,
             onFailed: () => this.#copyFailed(),
             onTableNeeded: () => this.#onTableNeeded(this),
             logger: init.logger,
+            ...serving,
+            ...init.copies,
           });
     this.copier = this.#resync?.copier;
     this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
@@ -173,19 +174,18 @@ export class ServedLog implements Served, IoTable {
     this.#reconnect =
       this.#disk?.hasLostState === true && labelled !== undefined && init.copies !== undefined
         ? new ReconnectedTable({
-            ...serving,
             disk: this.#disk,
             labelled,
             facts,
             probe: init.survivorProbe,
             copies: init.copies,
             otherTables: this.#otherTables,
+            ...serving,
           })
         : null;
     this.#retry =
       this.#start &&
       new WriteRetry({
-        ...serving,
         regionCount: this.parameters.regionCount,
         hasFailed: init.log.summary().deviceStatus === 'D',
         write: () => {
@@ -193,17 +193,17 @@ export class ServedLog implements Served, IoTable {
           return this.#io.isWriting;
         },
         replyCount: init.replyCount,
+        ...serving,
       });
     const { traffic, replyWork, hidesFailedLeg } = init.copies ?? {};
     const holdsWrites = () => this.#disk?.hasFailedFlush === true && this.legs?.hidesFailures?.() !== true;
     this.#drain =
       traffic && replyWork
-        ? new WriteDrain({ ...serving, log: init.log, traffic, holdsWrites, replyWork })
+        ? new WriteDrain({ log: init.log, traffic, holdsWrites, replyWork, ...serving })
         : null;
     this.#lastCopy =
       hidesFailedLeg && init.log instanceof CoreLog
         ? new LastCopy({
-            ...serving,
             log: init.log,
             hidesFailedLeg: async (uuid) => {
               if (this.legs?.hidesFailures?.() === true) await this.#io.earlierWrites(this.legs);
@@ -215,6 +215,7 @@ export class ServedLog implements Served, IoTable {
               this.#copyFailed();
             },
             logger: init.logger,
+            ...serving,
           })
         : null;
     this.reads =
@@ -222,11 +223,11 @@ export class ServedLog implements Served, IoTable {
     this.hot =
       this.parameters.directWrites &&
       new LocalWrites({
-        ...serving,
         log: init.log,
         mirror: this.#mirrorLegs,
         counters: this.counters,
         onTableNeeded: () => this.#onTableNeeded(this),
+        ...serving,
       });
     this.#io = new DeviceIo({
       uuid: init.name.uuid,

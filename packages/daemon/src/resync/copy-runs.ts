@@ -18,7 +18,7 @@ export class CopyRuns {
 
   constructor(init: CopyRunsInit) {
     this.#init = init;
-    this.#running = new RunningCopies({ ...init, parameters: init.log.parameters });
+    this.#running = new RunningCopies({ parameters: init.log.parameters, ...init });
   }
 
   get isIdle(): boolean {

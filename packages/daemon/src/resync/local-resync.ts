@@ -50,7 +50,6 @@ export class LocalResync {
     this.#log = log;
     this.#init = init;
     this.copier = new Copier({
-      ...init,
       log,
       openTableLegs: (mayLackLegs) => this.#openLegs(mayLackLegs),
       recordFirstAlone: async () => {
@@ -71,6 +70,7 @@ export class LocalResync {
           region * log.parameters.regionSizeSectors,
           isNeeded,
         ),
+      ...init,
     });
   }
 
