@@ -65,6 +65,8 @@ const STORY_SEEDS = [
   7_411_186,
   // One of three disks without an identity is replaced while the first has a bad sector.
   1_980_540,
+  // A leg of a cluster loses its cache while the witness is away. The drop ends when the witness is back.
+  8_411_410,
   // Both legs fail a direct read, and work again.
   1_979_593,
   // The only complete leg dies, and the operator would replace it by the former leg that has all data.

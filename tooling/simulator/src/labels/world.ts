@@ -325,6 +325,8 @@ export class LabelWorld implements FaultSite {
     };
     this.story?.('no more faults');
     this.#lostCaches.repair();
+    // No leg is dropped without the witness.
+    if (this.ledger.lostCache !== null) this.#repairWitness();
     await this.#reach(() => this.#lostCaches.left, false);
     if (this.#badSectors.mustBeRepaired && !this.#wasClosed) {
       for (const host of hosts) this.#readAll(host);
@@ -333,13 +335,18 @@ export class LabelWorld implements FaultSite {
     this.#badSectors.repair();
     if (harm.sound.length > 0 && !harm.isWitnessHarmed) await this.#reach(waiting, false);
     this.story?.('the operator repairs');
-    for (const disk of [...this.disks, ...this.otherDisks]) this.#faults.repair(disk);
-    for (const { witnessFile } of this.#machines) witnessFile.fails = false;
+    for (const disk of this.disks) this.#faults.repair(disk);
+    this.#repairWitness();
     const lost = (): string | null =>
       this.ledger.isStateLost ? 'no reload after the loss of the state' : null;
     await this.#reach(() => this.#unfinished() ?? waiting() ?? lost(), true);
     this.ledger.checkEqual(this.legs);
     await this.#reach(() => this.#stillDirty(), false);
+  }
+
+  #repairWitness(): void {
+    for (const disk of this.otherDisks) this.#faults.repair(disk);
+    for (const { witnessFile } of this.#machines) witnessFile.fails = false;
   }
 
   /** Steps until `left` has nothing to say. */
