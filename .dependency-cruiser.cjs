@@ -31,6 +31,13 @@ module.exports = {
       to: { path: '^apps/dmlogctl/src/commands/' },
     },
     {
+      name: 'no-local-failover-in-cluster',
+      comment: 'A step that both need belongs to failover/ or leg-health/.',
+      severity: 'error',
+      from: { path: '^packages/daemon/src/cluster/' },
+      to: { path: '^packages/daemon/src/local-failover/' },
+    },
+    {
       name: 'no-cluster-in-singled',
       comment: 'The daemon knows its cluster part only by the types of logs/cluster-service.ts.',
       severity: 'error',

@@ -33,7 +33,7 @@ async function halt(names: string, failed: string[], then?: 'retest' | 'restart'
   const directive = { ring: 1, legs, off: null, halt: { id: 'h', nodes: [] }, obstacle: null, missed: 0 };
   const task = follower.next(directive, legs, [{ ...emptyReport(keyOf(legs)), failed }]);
   await task?.({ device: { state: 'busy' } } as SeenTable);
-  if (then === 'retest') await follower.probeNew([sharedLeg('b')], legs);
+  if (then === 'retest') await follower.reporter.probeNew([sharedLeg('b')], legs);
   if (then === 'drop') follower.receiveLegs({ used: [sharedLeg('a')], missing: [sharedLeg('b')] });
   const { report } = then === 'restart' ? start() : follower;
   return { halted: report.halted, failed: report.failed, lacksAll: report.mismatches };
@@ -80,7 +80,7 @@ it.each<[string, string[], Partial<Report>, Partial<Report>]>([
   const table = new OwnTable({} as NodeDevices, host, '7:0', logger);
   const follower = new LegFollower({ host, table, kept: null, onChange: () => {}, logger });
   follower.receiveLegs(AB);
-  follower.recordFailed(own);
-  follower.inherit({ ...emptyReport(keyOf(AB)), ...left });
+  follower.reporter.recordFailed(own);
+  follower.reporter.inherit({ ...emptyReport(keyOf(AB)), ...left });
   expect(follower.report).toMatchObject(report);
 });

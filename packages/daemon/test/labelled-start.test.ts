@@ -2,8 +2,8 @@ import { DiskLog, Effects, imageBytes, parseConstructor, type RecordedLeg } from
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import { pino } from 'pino';
 import { expect, it, vi } from 'vitest';
-import type { ServedLegs } from '../src/failover/served-legs.js';
-import { TableFacts } from '../src/failover/table-facts.js';
+import type { ServedLegs } from '../src/local-failover/served-legs.js';
+import { TableFacts } from '../src/local-failover/table-facts.js';
 import { LabelledStart } from '../src/logs/labelled-start.js';
 import { leg } from './helpers/mirror-machine.js';
 

@@ -4,7 +4,7 @@ import { planStart } from '@dmlog/legs/internal';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { SysfsTree } from '../../block-device/test/helpers/sysfs-tree.js';
 import { legsOf } from '../src/devices/leg-flusher.js';
-import { AbandonedTable } from '../src/failover/abandoned-table.js';
+import { AbandonedTable } from '../src/local-failover/abandoned-table.js';
 import { leg, Machine, mirror } from './helpers/mirror-machine.js';
 
 afterEach(() => void vi.useRealTimers());

@@ -6,10 +6,10 @@ import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { stopStart } from '../src/failover/block-stale-start.js';
-import { LegFailover } from '../src/failover/leg-failover.js';
-import { TableEvents } from '../src/failover/table-events.js';
-import { TableFacts } from '../src/failover/table-facts.js';
-import type { WatchedMirror } from '../src/failover/watched-mirror.js';
+import { LegFailover } from '../src/local-failover/leg-failover.js';
+import { TableEvents } from '../src/local-failover/table-events.js';
+import { TableFacts } from '../src/local-failover/table-facts.js';
+import type { WatchedMirror } from '../src/local-failover/watched-mirror.js';
 import { leg, lostWrites, Machine, mirror, noFailures } from './helpers/mirror-machine.js';
 import { errnoOf, Kernel, log, MemoryDevice } from './kernel.js';
 

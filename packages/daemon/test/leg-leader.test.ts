@@ -6,6 +6,7 @@ import { LEG_IDENTITY_BYTES } from '@dmlog/log/internal';
 import pino from 'pino';
 import { expect, it } from 'vitest';
 import { LegLeader } from '../src/cluster/legs/leader.js';
+import { LegMachine } from '../src/failover/leg-machine.js';
 
 const logger = pino({ level: 'silent' });
 
@@ -33,7 +34,11 @@ function writerOf(legs: MirrorLegs, labelled?: true) {
   };
   const image = { keeper, record, deviceStatus: 'A', outage: { isOutdated: false } };
   const replica = { member: null, parameters: { regionCount: 8, labelled }, image };
-  const leader = new LegLeader({ uuid: 'm', replica: replica as unknown as Replica, graceMs: 0, logger });
+  const leader = new LegLeader({
+    machine: new LegMachine({ uuid: 'm', logger }),
+    replica: replica as unknown as Replica,
+    graceMs: 0,
+  });
   const state = { nodes: new Map(), position: 0 } as unknown as ReplicatedState;
   const ownReport = { key: '', failed: [], reaches: {}, halted: null, foreign: null, wish: null };
   const quiet = {

@@ -4,11 +4,11 @@ import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import pino from 'pino';
 import { describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
-import { LegFailover } from '../src/failover/leg-failover.js';
-import { LegsDirectory, type MemoryLegs } from '../src/failover/memory-legs.js';
 import { SAVED_LEGS, StateFiles } from '../src/failover/state-dir.js';
-import { TableFacts } from '../src/failover/table-facts.js';
-import type { WatchedMirror } from '../src/failover/watched-mirror.js';
+import { LegFailover } from '../src/local-failover/leg-failover.js';
+import { LegsDirectory, type MemoryLegs } from '../src/local-failover/memory-legs.js';
+import { TableFacts } from '../src/local-failover/table-facts.js';
+import type { WatchedMirror } from '../src/local-failover/watched-mirror.js';
 import { noFailures } from './helpers/mirror-machine.js';
 
 /** Mirrors with their log in memory: which legs lack data stands in a file, as long as one does. */

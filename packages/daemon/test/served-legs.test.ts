@@ -1,7 +1,7 @@
 import { CoreLog, DiskLog, Effects, imageBytes, parseConstructor } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
-import { ServedLegs, type ServedLegsInit } from '../src/failover/served-legs.js';
+import { ServedLegs, type ServedLegsInit } from '../src/local-failover/served-legs.js';
 import { leg } from './helpers/mirror-machine.js';
 
 it.each([

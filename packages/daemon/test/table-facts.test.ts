@@ -2,7 +2,7 @@ import { CoreLog, Effects, parseConstructor, ReplyKind } from '@dmlog/log';
 import { RequestType as R } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
 import { firstEvents } from '../src/devices/mirror-events.js';
-import { TableFacts } from '../src/failover/table-facts.js';
+import { TableFacts } from '../src/local-failover/table-facts.js';
 
 const newLog = (): CoreLog => new CoreLog(parseConstructor('16384 core 1024'));
 

@@ -14,7 +14,9 @@ export {
 } from './cluster/outage-agreement.js';
 export {
   type Failures,
+  failedInTable,
   hasAllWrites,
+  type SeenLeg,
   type TableFailure,
   withFailure,
   withOnlyFailed,
@@ -35,11 +37,9 @@ export {
   without,
 } from './failover/legs.js';
 export {
-  failedInTable,
   hasSameDevices,
   legsWithout,
   recordOfDrop,
-  type SeenLeg,
   situationOfOne,
   withFirstAlone,
 } from './failover/one-machine.js';

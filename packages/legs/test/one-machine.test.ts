@@ -1,15 +1,9 @@
 import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { describe, expect, it } from 'vitest';
+import { failedInTable, type SeenLeg } from '../src/failover/failures.js';
 import { idsOf, type Leg, withLegsBack } from '../src/failover/legs.js';
-import {
-  failedInTable,
-  hasSameDevices,
-  legsWithout,
-  recordOfDrop,
-  type SeenLeg,
-  withFirstAlone,
-} from '../src/failover/one-machine.js';
+import { hasSameDevices, legsWithout, recordOfDrop, withFirstAlone } from '../src/failover/one-machine.js';
 import { legsOfRecord, missingLegs } from '../src/failover/record.js';
 
 const NOW = 5000;

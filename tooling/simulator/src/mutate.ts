@@ -93,7 +93,7 @@ export const UNREAD_LETTERS: Mutation = {
 
 export const TRUSTED_EVENT: Mutation = {
   name: 'a restart takes any event for the end of the resync',
-  file: 'packages/daemon/src/failover/letter-watch.ts',
+  file: 'packages/daemon/src/local-failover/leg-status-watch.ts',
   find: '|| isAmbiguous ',
   replace: '',
 };
@@ -107,20 +107,20 @@ export const UNCHECKED_JOINS: Mutation = {
 
 export const UNRECORDED_IN_DROP: Mutation = {
   name: 'legs: acknowledge a write that a second leg fails during a drop',
-  file: 'packages/daemon/src/failover/leg-changer.ts',
+  file: 'packages/daemon/src/local-failover/leg-changer.ts',
   find: 'this.isDropping = true;',
   replace: '',
 };
 
 export const UNSHARED_PULLS: Mutation = {
   name: 'a node does not tell the others which disks were pulled',
-  file: 'packages/daemon/src/cluster/legs/follower.ts',
+  file: 'packages/daemon/src/cluster/legs/reporter.ts',
   find: 'this.report.pulled = failures.pulled;',
   replace: '',
 };
 
 export const UNFINISHED_CORE_DROP = change(
-  'daemon/src/failover/table-starts.ts',
+  'daemon/src/local-failover/table-starts.ts',
   'mirror.facts.wasWhole && start === null ?',
   'false ?',
 );
@@ -132,12 +132,12 @@ export const UNKEPT_REFUSAL = change(
 );
 
 export const UNCHECKED_BARE_END = change(
-  'daemon/src/failover/served-legs.ts',
+  'daemon/src/local-failover/served-legs.ts',
   'this.failover !== null && !this.acknowledgesFailed',
   'false',
 );
 export const UNCHECKED_CORE_END = change(
-  'daemon/src/failover/served-legs.ts',
+  'daemon/src/local-failover/served-legs.ts',
   '(this.#disk ?? this.memory) === null',
   'this.#disk === null',
 );

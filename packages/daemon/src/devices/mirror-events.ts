@@ -46,6 +46,28 @@ export function judgeEvents(
   return { words: encode(device, wasDue && !hasSynced), hasFailed: hasFailedLeg || unexplained > 0 };
 }
 
+/** A log that keeps the event count of its table. */
+interface CountingLog {
+  readonly daemonValues: EventWords;
+  setDaemonValues(values: EventWords): void;
+}
+
+/**
+ * Judges the events since the log's last check, and has the log keep the count. Returns an error if a leg has failed.
+ *
+ * @param hasFailedFlush the log device has failed, which raises an event too.
+ */
+export function takeLegFailure(
+  log: CountingLog,
+  device: MapperDevice,
+  isInSync: boolean,
+  hasFailedFlush: boolean,
+): Error | null {
+  const { words, hasFailed } = judgeEvents(log.daemonValues, device, isInSync);
+  log.setDaemonValues(words);
+  return hasFailed && !hasFailedFlush ? legFailure(device) : null;
+}
+
 /** The kernel's worker has not been seen to get a full sync count, and to erase the legs' letters. */
 export function isSyncEventDue([word]: EventWords): boolean {
   return word >>> 31 === 1;

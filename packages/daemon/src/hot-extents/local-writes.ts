@@ -1,6 +1,6 @@
 import { type DirtyLog, DiskLog, type Effects } from '@dmlog/log';
 import type { RegionRuns } from '@dmlog/log/internal';
-import type { ServedLegs } from '../failover/served-legs.js';
+import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { DirectWrites, ServedCounters } from '../requests/served.js';
 
 export interface LocalWritesInit {

@@ -8,7 +8,7 @@ import type { Logger } from '../base/logging.js';
 import { awaitEarlierWrites } from '../devices/earlier-writes.js';
 import type { MapperDevice } from '../devices/mapper-control.js';
 import type { ImageStore, Legs } from '../devices/opened-store.js';
-import type { LogStandby } from '../failover/log-standby.js';
+import type { LogStandby } from '../local-failover/log-standby.js';
 import { type ServedCounters, WRITTEN_AGAIN } from '../requests/served.js';
 import { checkImage } from './image-check.js';
 import type { InterruptedFlush } from './interrupted-flush.js';

@@ -5,9 +5,9 @@ import { DiskLog, type Effects, readImageRecord } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { Errno } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
-import { leavingLegs } from '../failover/held-table.js';
-import type { ServedLegs } from '../failover/served-legs.js';
-import type { FormerTable } from '../failover/table-facts.js';
+import { leavingLegs } from '../local-failover/held-table.js';
+import type { ServedLegs } from '../local-failover/served-legs.js';
+import type { FormerTable } from '../local-failover/table-facts.js';
 import type { Served } from '../requests/served.js';
 import type { Copier } from '../resync/copier.js';
 

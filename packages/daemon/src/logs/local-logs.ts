@@ -9,9 +9,9 @@ import {
   type MemoryHome,
 } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
-import type { LegFailover } from '../failover/leg-failover.js';
-import type { LegsDirectory } from '../failover/memory-legs.js';
-import type { SurvivorProbe } from '../failover/survivor-check.js';
+import type { LegFailover } from '../local-failover/leg-failover.js';
+import type { LegsDirectory } from '../local-failover/memory-legs.js';
+import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';

@@ -14,15 +14,15 @@ import type { ImageSubject, SavedLegs } from '@dmlog/log/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 import type { MapperDevice } from '../devices/mapper-control.js';
-import { firstEvents, judgeEvents, legFailure } from '../devices/mirror-events.js';
+import { firstEvents, takeLegFailure } from '../devices/mirror-events.js';
 import type { ImageStore, Legs } from '../devices/opened-store.js';
-import type { LegFailover } from '../failover/leg-failover.js';
-import { LogStandby } from '../failover/log-standby.js';
-import type { MemoryLegs } from '../failover/memory-legs.js';
-import { ServedLegs } from '../failover/served-legs.js';
-import type { SurvivorProbe } from '../failover/survivor-check.js';
 import { LocalWrites } from '../hot-extents/local-writes.js';
 import { DelayedEventCheck } from '../leg-health/delayed-event-check.js';
+import type { LegFailover } from '../local-failover/leg-failover.js';
+import { LogStandby } from '../local-failover/log-standby.js';
+import type { MemoryLegs } from '../local-failover/memory-legs.js';
+import { ServedLegs } from '../local-failover/served-legs.js';
+import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import { LocalReads } from '../read-path/local-reads.js';
 import type { LateValues } from '../requests/late-values.js';
 import { Unanswered } from '../requests/pending-requests.js';
@@ -542,14 +542,7 @@ export class ServedLog implements Served, IoTable {
     const { syncCount, isInSync, facts } = this.#mirrorLegs;
     // A held log's words hold its `TableFacts`, not an event count.
     if (facts.isHeld) return null;
-    const { words, hasFailed } = judgeEvents(
-      disk.daemonValues,
-      mirror,
-      syncCount.hasReportedFull && isInSync,
-    );
-    disk.setDaemonValues(words);
-    // A log device that fails makes an event, too.
-    return hasFailed && !disk.hasFailedFlush ? legFailure(mirror) : null;
+    return takeLegFailure(disk, mirror, syncCount.hasReportedFull && isInSync, disk.hasFailedFlush);
   }
 
   #write(): void {

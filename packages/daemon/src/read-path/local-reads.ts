@@ -1,6 +1,6 @@
 import { openLegs, type Range } from '@dmlog/block-device/internal';
 import { type DirtyLog, DiskLog } from '@dmlog/log';
-import type { ServedLegs } from '../failover/served-legs.js';
+import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { DirectReads, ReadVerdict, Rewrite, ServedCounters } from '../requests/served.js';
 import type { Copier } from '../resync/copier.js';
 import { regionsOf, unsure, verdictOf } from './verdict.js';

@@ -14,7 +14,7 @@ import { type ImageSubject, judgeRecord } from '@dmlog/log/internal';
 import type { Legs } from '../devices/opened-store.js';
 import { mayWriteLegs } from '../devices/store.js';
 import { wakeMirror } from '../devices/wake-mirror.js';
-import type { ServedLegs } from '../failover/served-legs.js';
+import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
 import type { OnDemandInit } from './on-demand.js';

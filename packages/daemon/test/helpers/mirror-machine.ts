@@ -1,7 +1,7 @@
 import { DeviceError } from '@dmlog/block-device';
 import { LostWritesError } from '@dmlog/block-device/internal';
 import type { RecordedLeg } from '@dmlog/log';
-import type { MirrorFailures } from '../../src/failover/watched-mirror.js';
+import type { MirrorFailures } from '../../src/local-failover/watched-mirror.js';
 
 export const mirror = (legs: string, features = ' 1 handle_errors') =>
   `0 16384 mirror userspace 4 LVM-m disk 254:3 1024 ${legs}${features}`;

@@ -1,4 +1,4 @@
-/** What a node remembers of the failed legs of its table, until they are dropped. Pure. */
+/** Names the failed legs of a table, and remembers them until they are dropped. Pure. */
 
 import type { LegHealth } from '@dmlog/device-mapper';
 import { canSpare, has, idsOf, keyOf, type Leg, type MirrorLegs } from './legs.js';
@@ -16,6 +16,24 @@ export interface Failures {
 
 /** By the kernel's letter, the leg has failed no write, flush or copy. It may have failed a read. */
 export const hasAllWrites = (health: LegHealth): boolean => health === 'A' || health === 'R';
+
+/** A leg of the live table. */
+export interface SeenLeg {
+  readonly deviceNumber: string;
+  readonly health: LegHealth;
+}
+
+/**
+ * `major:minor` of the legs that the letters show as failed.
+ *
+ * @param isInSync all regions are in sync. Otherwise the kernel also holds writes after a failed read
+ *   (dm-raid1.c, do_writes).
+ */
+export function failedInTable(seen: readonly SeenLeg[], isInSync: boolean): string[] {
+  return seen.flatMap(({ deviceNumber, health }) =>
+    (isInSync ? hasAllWrites(health) : health === 'A') ? [] : deviceNumber,
+  );
+}
 
 /** The legs that a table shows as failed. */
 export interface TableFailure {

@@ -1,19 +1,12 @@
 /** A local mirror as a group of one. Its daemon knows legs by their device numbers. Pure. */
 
-import type { LegHealth } from '@dmlog/device-mapper';
 import type { RecordedLegs } from '@dmlog/log';
-import { hasAllWrites } from './failures.js';
+import type { SeenLeg } from './failures.js';
 import { withDropped } from './leg-changes.js';
 import { legsAt, type MirrorLegs, withFirstAhead } from './legs.js';
 import { legsOfRecord, withStaleOf } from './record.js';
 import type { Report } from './reports.js';
 import type { Situation } from './situation.js';
-
-/** A leg of the live table. */
-export interface SeenLeg {
-  readonly deviceNumber: string;
-  readonly health: LegHealth;
-}
 
 /**
  * The situation of a machine that has these legs on stable media. Nothing has to become dirty for an added leg: the
@@ -42,18 +35,6 @@ export function hasSameDevices({ devices, inTable }: RecordedLegs, seen: readonl
   const recorded = new Set(devices.slice(0, inTable).map(({ deviceNumber }) => deviceNumber));
   const numbers = new Set(seen.map(({ deviceNumber }) => deviceNumber));
   return recorded.size === numbers.size && [...numbers].every((number) => recorded.has(number));
-}
-
-/**
- * `major:minor` of the legs that the letters show as failed.
- *
- * @param isInSync all regions are in sync. Otherwise the kernel also holds writes after a failed read
- *   (dm-raid1.c, do_writes).
- */
-export function failedInTable(seen: readonly SeenLeg[], isInSync: boolean): string[] {
-  return seen.flatMap(({ deviceNumber, health }) =>
-    (isInSync ? hasAllWrites(health) : health === 'A') ? [] : deviceNumber,
-  );
 }
 
 /**

@@ -19,7 +19,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: record a stale leg after the acknowledgement',
     seed: 1_000_002,
-    file: 'packages/daemon/src/failover/leg-changer.ts',
+    file: 'packages/daemon/src/local-failover/leg-changer.ts',
     on: 'dead legs',
     find: '    if (!(await mirror.record(record)))',
     replace: '    mirror.failures.settle();\n    if (!(await mirror.record(record)))',
@@ -38,7 +38,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: 'legs: trust a third leg while the kernel writes the first alone',
     seed: 1_000_663,
     given: UNRECORDED_IN_DROP,
-    file: 'packages/daemon/src/failover/leg-changer.ts',
+    file: 'packages/daemon/src/local-failover/leg-changer.ts',
     on: 'dead legs',
     find: '= hidesFailures(found.lines)',
     replace: '= false',
@@ -178,7 +178,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     given: [...KERNEL_COPIES, UNHELD_IMAGE],
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
-    find: 'steering.joinsSuspended = this.isHalted;',
+    find: 'steering.joinsSuspended = this.state.isHalted;',
     replace: '',
   },
   {
@@ -211,7 +211,7 @@ export const LEG_BUGS: readonly Mutation[] = [
   {
     name: 'legs: begin a table while no leg works',
     seed: 1_670_527,
-    file: 'packages/daemon/src/failover/probe-legs.ts',
+    file: 'packages/daemon/src/local-failover/probe-legs.ts',
     on: 'dead legs',
     find: 'readable.every((is) => is === false)',
     replace: 'false',

@@ -15,7 +15,7 @@ const DEGRADED: Pick<Mutation, 'on' | 'needs'> = {
 /** Planted bugs that lose the only report of a lost cache. */
 export const CACHE_BUGS: readonly Mutation[] = [
   {
-    ...change('daemon/src/failover/probe-legs.ts', 'if (recorded?.inTable !== 1)', 'if (false)'),
+    ...change('daemon/src/local-failover/probe-legs.ts', 'if (recorded?.inTable !== 1)', 'if (false)'),
     ...DEGRADED,
     name: "caches: ignore a leg that fails the failover's own flush",
     seed: 1_401_001,
@@ -35,14 +35,14 @@ export const CACHE_BUGS: readonly Mutation[] = [
     seed: 3_401_118,
   },
   {
-    ...change('daemon/src/cluster/legs/follower.ts', ', ...this.#kept.unflushed];', '];'),
+    ...change('daemon/src/cluster/legs/reporter.ts', ', ...this.#state.failures.unflushed];', '];'),
     ...DEGRADED,
     on: 'shared dead legs',
     name: 'caches: clean what a leg has lost during a halt',
     seed: 3_402_080,
   },
   {
-    ...change('daemon/src/cluster/legs/leg-coordinator.ts', 'this.#follower.inherit(report);', ';'),
+    ...change('daemon/src/cluster/legs/leg-coordinator.ts', 'this.#follower.reporter.inherit(report);', ';'),
     ...DEGRADED,
     on: 'shared dead legs',
     name: 'caches: forget the report of a daemon that has left',
@@ -60,13 +60,13 @@ export const CACHE_BUGS: readonly Mutation[] = [
     seed: 3_402_717,
   },
   {
-    ...change('daemon/src/failover/table-events.ts', 'if (isSyncEventDue(this.#seen))', 'if (false)'),
+    ...change('daemon/src/local-failover/table-events.ts', 'if (isSyncEventDue(this.#seen))', 'if (false)'),
     ...DEGRADED,
     name: 'caches: take a failed fsync after a restart for the end of the resync',
     seed: 1_404_325,
   },
   {
-    ...change('daemon/src/failover/served-legs.ts', '() => this.failures.flushesEnded', '() => null'),
+    ...change('daemon/src/local-failover/served-legs.ts', '() => this.failures.flushesEnded', '() => null'),
     ...DEGRADED,
     name: "caches: end a table during the failover's flush",
     seed: 1_403_678,

@@ -99,7 +99,7 @@ export const READ_BUGS: readonly Mutation[] = [
     name: 'read path: let the kernel forget a failed fsync after a restart',
     seed: 1_002_967,
     given: [UNFINISHED_CORE_DROP, UNCHECKED_CORE_END],
-    file: 'packages/daemon/src/failover/served-legs.ts',
+    file: 'packages/daemon/src/local-failover/served-legs.ts',
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.haveCaches && world.shares.fsyncs > 0.5 && world.meetsResyncs,
     find: 'isInherited: isFoundAgain &&',

@@ -3,7 +3,7 @@
 import { change, type Mutation } from '../mutate.js';
 
 export const CHECK_BEFORE_DROPS = change(
-  'daemon/src/failover/survivor-check.ts',
+  'daemon/src/local-failover/survivor-check.ts',
   'this.#complete.length >= 2',
   'this.#complete.length >= 2 && this.#complete.length !== init.legs()?.inTable',
 );
@@ -112,7 +112,7 @@ export const WITHOUT_OUTDATE = change(
 );
 
 export const WITHOUT_VERDICT = change(
-  'daemon/src/failover/failed-legs.ts',
+  'daemon/src/local-failover/failed-legs.ts',
   'disk.awaitsVerdict = mirror.failover !== null',
   'disk.awaitsVerdict = false',
 );

@@ -1,4 +1,4 @@
-import { errorText, parseJson } from '@dmlog/base';
+import { errorText } from '@dmlog/base';
 import { retireTable } from '@dmlog/cluster/internal';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
@@ -7,8 +7,6 @@ import {
   checkedJoins,
   type Directive,
   dueToDrop,
-  emptyReport,
-  type Failures,
   idsOf,
   keyOf,
   LEG_PROBE_MS,
@@ -16,38 +14,15 @@ import {
   type MirrorLegs,
   namesOf,
   type Report,
-  type TableFailure,
   uncheckedJoins,
-  withFailure,
-  withOnlyFailed,
   without,
-  withoutNeeded,
 } from '@dmlog/legs/internal';
-import * as z from 'zod';
 import type { Logger } from '../../base/logging.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
+import { FollowerState, PADDED, WRONG } from './follower-state.js';
 import type { NamedHost } from './known-device.js';
 import { type ExpectedLegs, fitOf, type OwnTable, type SeenTable } from './own-table.js';
-
-/** In place of a key: the table has to be reloaded, whatever the directive says. */
-const WRONG = 'wrong';
-/** Like {@link WRONG}, for a table that writes all the right legs. */
-const PADDED = 'padded';
-
-/** What the next daemon has to know. */
-const Kept = z.object({
-  /** The key of the legs that this node's table was last found, or made, to have. */
-  followed: z.string().nullable(),
-  /** clusterd has suspended the mirror, and has to resume it. */
-  isHalted: z.boolean(),
-  /** clusterd's suspend is under way. It outlives the daemon, and may wait behind a resume. */
-  isSuspending: z.boolean().default(false),
-  /** See {@link Failures}. A leg reports lost writes only once. */
-  failed: z.array(z.string()).default([]),
-  pulled: z.array(z.string()).default([]),
-  unread: z.array(z.string()).default([]),
-  unflushed: z.array(z.string()).default([]),
-});
+import { LegReporter } from './reporter.js';
 
 /** A replica whose legs the daemon manages. */
 export interface LegHost extends NamedHost {
@@ -73,9 +48,10 @@ const nameOf = ({ device }: SeenTable): string => mirrorNameOf(device.name);
 const pulledOf = ({ legs }: SeenTable): string[] =>
   legs.flatMap(({ identity, isPulled }) => (isPulled === true ? (identity ?? []) : []));
 
-/** Makes this node's table match the writer's directive, and reports what this node sees of the legs. */
+/** Makes this node's table match the writer's directive. */
 export class LegFollower {
-  readonly report = emptyReport();
+  readonly state: FollowerState;
+  readonly reporter: LegReporter;
   /** The key of the legs under which a RESUME may be answered. */
   admitted: string | null = null;
   /** A leg may have failed. */
@@ -87,15 +63,7 @@ export class LegFollower {
   /** Why the mirror stays suspended on this node. */
   whySuspended: string | null = null;
   readonly #init: FollowerInit;
-  #kept: z.infer<typeof Kept>;
-  /** The legs of the last directive. */
-  #legs: MirrorLegs | null = null;
-  /** Legs that the group has taken back although this node did not reach them. Their grace time is over. */
-  #overruled: readonly string[] = [];
-  /** Missing legs whose identity another disk has. */
-  #otherDisks: readonly string[] = [];
   #isSeen = false;
-  #isSuspending: boolean;
   /** The live table holds a device that is gone. */
   #hasPulled = false;
   #retryAtMs = 0;
@@ -103,36 +71,19 @@ export class LegFollower {
 
   constructor(init: FollowerInit) {
     this.#init = init;
-    this.#kept = parseJson(Kept, init.kept?.read()) ?? Kept.parse({ followed: null, isHalted: false });
-    this.#isSuspending = this.#kept.isSuspending;
-    this.report.failed = this.#kept.failed;
-    this.report.pulled = this.#kept.pulled;
-    if (this.#kept.unflushed.length > 0) this.#reportMismatches();
+    this.state = new FollowerState(init.kept);
+    this.reporter = new LegReporter(this.state, init.table.legs, init.onChange);
   }
 
-  get followed(): string | null {
-    return this.#kept.followed;
-  }
-
-  /** This node's table has, or had, the legs of a directive. */
-  get wasVerified(): boolean {
-    return this.followed !== null && this.followed !== WRONG;
+  get report(): Report {
+    return this.reporter.report;
   }
 
   /** The legs that this node's table should have. */
   get expected(): ExpectedLegs {
-    const { followed, wasVerified } = this;
+    const { followed, wasVerified } = this.state;
     const key = followed === null || followed === WRONG || followed === PADDED ? this.report.key : followed;
     return { identities: key.split(','), wasVerified };
-  }
-
-  /**
-   * Whether a write of this node's table could miss one of the legs of this key. Null: no directive names
-   * legs.
-   */
-  missesLeg(key: string | null): boolean {
-    const { followed } = this.#kept;
-    return followed === WRONG || (key !== null && ![null, PADDED, key].includes(followed));
   }
 
   /** Call it when the mirror's state has changed. */
@@ -140,87 +91,29 @@ export class LegFollower {
     const { mirror, steering } = this.#init.host.replica;
     steering.holdsReconnect = this.#hasLostState;
     // The previous daemon may have halted the mirror. Its table has to be replaced anyway.
-    this.#isSuspending ||= this.#hasLostState;
+    this.state.isSuspending ||= this.#hasLostState;
     // The device looks suspended, too, while a resume is ending. Then the suspend that follows is clusterd's.
-    if (this.#isSuspending && mirror !== 'suspended' && !this.isHalted) this.#store(this.followed, true);
-    steering.joinsSuspended = this.isHalted;
+    if (this.state.isSuspending && mirror !== 'suspended' && !this.state.isHalted)
+      this.state.save({ isHalted: true });
+    steering.joinsSuspended = this.state.isHalted;
   }
 
   /** A labelled table is in use, and nothing is known of its legs. The group may have changed them since. */
   get #hasLostState(): boolean {
     const { isReturning, parameters } = this.#init.host.replica;
-    return isReturning && parameters.labelled === true && (this.followed ?? this.admitted) === null;
-  }
-
-  get isHalted(): boolean {
-    return this.#kept.isHalted;
+    return isReturning && parameters.labelled === true && (this.state.followed ?? this.admitted) === null;
   }
 
   /** The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped. */
   reloaded(isRetry: boolean): void {
     this.#isSeen = false;
     this.#hasPulled = false;
-    if (!isRetry) return;
-    // A leg that only waits for the survivor's proof gets no second chance, nor does one that has lost its
-    // cache.
-    const due = this.isHalted ? this.#kept.failed : this.#kept.pulled;
-    this.#setFailed(this.#legs !== null && canSpare(this.#legs, due) ? due : []);
-  }
-
-  /** Reports the legs of these ids until they are dropped. */
-  recordFailed(ids: readonly string[], pulled: readonly string[] = []): void {
-    this.#recordFailure({ ids, isOfReads: false }, pulled);
-  }
-
-  /** Takes over the failures of a daemon that has left before their drop. That daemon may never return. */
-  inherit({ key, failed, mismatches = [] }: Report): void {
-    const legs = this.#legs;
-    if (legs === null || key !== keyOf(legs) || !canSpare(legs, [...this.report.failed, ...failed])) return;
-    this.#recordUnflushed(
-      failed,
-      failed.filter((id) => mismatches.includes(id)),
-    );
-  }
-
-  /** Reports the legs `failed`. Those that are `unflushed` need a whole copy. */
-  #recordUnflushed(failed: readonly string[], unflushed: readonly string[]): void {
-    this.#kept.unflushed = [...new Set([...this.#kept.unflushed, ...unflushed])];
-    this.recordFailed(failed);
-    this.#reportMismatches();
-  }
-
-  #recordFailure(failure: TableFailure, pulled: readonly string[]): void {
-    if (failure.ids.length > 0) this.#report(withFailure(this.#kept, failure, pulled, this.#legs));
-  }
-
-  #setFailed(ids: readonly string[]): void {
-    this.#report(withOnlyFailed(this.#kept, ids, this.#legs));
-  }
-
-  #report(failures: Failures): void {
-    this.report.failed = failures.failed;
-    this.report.pulled = failures.pulled;
-    this.#kept = { ...this.#kept, ...failures };
-    this.#store(this.followed, this.isHalted);
-  }
-
-  #reportMismatches(): void {
-    this.report.mismatches = [...this.#otherDisks, ...this.#kept.unflushed];
+    if (isRetry) this.reporter.retryFailed();
   }
 
   /** Receives the legs of a directive. True if they need another table than the previous ones. */
   receiveLegs(legs: MirrorLegs): boolean {
-    const { report } = this;
-    const missing = idsOf(this.#legs?.missing ?? []);
-    this.#legs = legs;
-    if (report.key === keyOf(legs)) return false;
-    this.#overruled = missing.filter((id) => report.reaches[id] !== true);
-    report.key = keyOf(legs);
-    report.reaches = {};
-    this.#otherDisks = [];
-    this.#init.table.forgetMissing();
-    this.#setFailed(report.failed);
-    this.#reportMismatches();
+    if (!this.reporter.receiveLegs(legs)) return false;
     this.#retryAtMs = 0;
     return true;
   }
@@ -230,7 +123,7 @@ export class LegFollower {
     const { mirror, isReturning, member, state } = this.#init.host.replica;
     const { report } = this;
     const hasWrites = isReturning || mirror === 'live' || mirror === 'suspending';
-    const isJoining = !hasWrites && mirror === 'resuming' && (this.followed ?? this.admitted) === null;
+    const isJoining = !hasWrites && mirror === 'resuming' && (this.state.followed ?? this.admitted) === null;
     if (!isJoining || off !== null || others.length === 0) report.joins = null;
     else if (report.joins == null) {
       report.joins = `${member?.self.nodeId}.${ring}.${state?.position}`;
@@ -254,7 +147,7 @@ export class LegFollower {
     const key = keyOf(legs);
     const isAwaited = halt !== null && this.report.halted !== halt.id;
     if (halt !== null) return isAwaited ? (table) => this.#halt(table, halt.id, legs, reports) : null;
-    const { followed, isHalted } = this.#kept;
+    const { followed, isHalted } = this.state;
     if (isHalted || (followed !== null && followed !== key))
       return performance.now() < this.#retryAtMs
         ? null
@@ -284,7 +177,7 @@ export class LegFollower {
     const isUnchecked = awaitsChecks(this.report, reports);
     // The writer may know of a failure that was reported before this node joined.
     const isChangeDue = isUnchecked || toDrop.length > 0 || obstacle?.isLasting === false;
-    if (this.followed !== null || !isChangeDue) return (table) => this.#admit(table, legs);
+    if (this.state.followed !== null || !isChangeDue) return (table) => this.#admit(table, legs);
     // A failed leg may work for a new mirror, and lack data.
     if (obstacle?.isLasting === true && !isUnchecked) return (table) => this.#admit(table, legs, toDrop);
     if (halt === null) return null;
@@ -292,43 +185,6 @@ export class LegFollower {
     return async () => {
       this.report.halted = halt.id;
     };
-  }
-
-  /**
-   * Tests legs that are to be added to `legs`, and reports the result. One that reads and fails writes would
-   * flap.
-   */
-  async probeNew(sought: readonly Leg[], legs: MirrorLegs): Promise<void> {
-    const { report } = this;
-    const { key } = report;
-    const found = await Promise.all(sought.map((leg) => this.#init.table.fitness(leg, legs)));
-    if (key !== report.key) return;
-    for (const [i, { id }] of sought.entries()) {
-      report.reaches[id] = found[i] !== 'away';
-      const others = this.#otherDisks.filter((other) => other !== id);
-      this.#otherDisks = found[i] === 'mismatch' ? [...others, id] : others;
-    }
-    this.#reportMismatches();
-  }
-
-  /**
-   * Tests these legs, and reports the result. Returns those that are out of reach.
-   *
-   * @param onLostCache makes the test a proof, with a flush. See `OwnTable.works`.
-   */
-  async #probe(legs: readonly Leg[], onLostCache?: (leg: Leg) => void): Promise<Leg[]> {
-    const { reaches } = this.report;
-    const { table } = this.#init;
-    // A leg that has failed a flush may still read.
-    const reached = await Promise.all(
-      legs.map((leg) =>
-        onLostCache !== undefined || reaches[leg.id] === false
-          ? table.works(leg, () => onLostCache?.(leg))
-          : table.reaches(leg),
-      ),
-    );
-    for (const [i, { id }] of legs.entries()) reaches[id] = reached[i] === true;
-    return legs.filter((_, i) => !reached[i]);
   }
 
   /**
@@ -359,12 +215,12 @@ export class LegFollower {
 
   /** A table with none of the group's legs may lead to them by other devices, or name disks that were replaced. */
   async #isOfOtherDisks({ repeatsLeg }: SeenTable, { used, missing }: MirrorLegs): Promise<boolean> {
-    return missing.length > 0 || repeatsLeg || this.#init.table.hasUnused(used);
+    return missing.length > 0 || repeatsLeg || this.#init.table.legs.hasUnused(used);
   }
 
   async #refuse(table: SeenTable, legs: MirrorLegs, toDrop?: Leg[]): Promise<void> {
     const name = nameOf(table);
-    const unreachable = toDrop ?? (await this.#probe(legs.used));
+    const unreachable = toDrop ?? (await this.reporter.probe(legs.used));
     const again = await this.#init.table.removeDuringResume();
     const what = `the other nodes use ${namesOf(legs.used)}, in this order`;
     // The removal may outlast this daemon. The next one would take the table for an operator's choice.
@@ -374,7 +230,8 @@ export class LegFollower {
         `MIRROR ${name} HAS A TABLE THAT MAY READ STALE DATA: ${what}; it gets their table`,
       );
     const why = toDrop === undefined ? 'this node cannot reach' : 'they cannot yet drop the failed leg';
-    const next = unreachable.length > 0 ? `${why} ${namesOf(unreachable)}` : 'it is made again with those';
+    const next =
+      unreachable.length > 0 ? `${why} ${namesOf(unreachable)}` : 'it is recreated with those legs';
     this.#logError(`MIRROR ${name} IS NOT STARTED AS ITS TABLE SAYS: ${what}; ${next}`);
     this.isRefused = true;
     if (unreachable.length === 0)
@@ -387,11 +244,11 @@ export class LegFollower {
     // Rule: the survivor proves that it works.
     const toDrop = dueToDrop(legs, [...reports, this.report]);
     const unflushed: Leg[] = [];
-    const away = await this.#probe(without(legs.used, toDrop), (leg) => unflushed.push(leg));
+    const away = await this.reporter.probe(without(legs.used, toDrop), (leg) => unflushed.push(leg));
     // Another node may have had writes in such a leg's cache, and its own flush succeeds.
     if (unflushed.length > 0 && canSpare(legs, [...this.report.failed, ...idsOf([...toDrop, ...away])])) {
       this.#init.onChange();
-      this.#recordUnflushed(idsOf([...toDrop, ...unflushed]), idsOf(unflushed));
+      this.reporter.recordUnflushed(idsOf([...toDrop, ...unflushed]), idsOf(unflushed));
     }
     this.#retryAtMs = 0;
     // A table that was admitted meanwhile may be live. The next turn suspends it.
@@ -402,21 +259,21 @@ export class LegFollower {
   async #suspend(table: SeenTable): Promise<void> {
     const { table: own, onChange } = this.#init;
     const wasLive = table.device.state !== 'busy';
-    this.#isSuspending = true;
-    this.#keep(this.followed, this.isHalted || wasLive);
+    this.state.isSuspending = true;
+    this.#keep(this.state.followed, this.state.isHalted || wasLive);
     this.afterStep();
     await own.suspend(table, onChange).finally(() => {
-      this.#isSuspending = false;
+      this.state.isSuspending = false;
     });
     this.admitted = null;
-    this.#keep(this.followed, this.isHalted);
+    this.#keep(this.state.followed, this.state.isHalted);
     // The suspend has stopped the direct reads, unless its request found no daemon.
     await this.#init.stopDirectReads?.();
     // The next table will not show these failures. The letters of a table that was suspended already are
     // outdated.
     const failure = wasLive ? await own.failed(table) : null;
     onChange();
-    if (failure !== null) this.#recordFailure(failure, pulledOf(table));
+    if (failure !== null) this.reporter.recordFailure(failure, pulledOf(table));
   }
 
   async #follow(
@@ -434,24 +291,24 @@ export class LegFollower {
     // The suspend may have been another daemon's. Pulled legs are recorded only once, because a table that
     // stays outlives the leg's return.
     const pulled = pulledOf(table);
-    if (!this.#hasPulled) this.recordFailed(pulled, pulled);
+    if (!this.#hasPulled) this.reporter.recordFailed(pulled, pulled);
     this.#hasPulled ||= pulled.length > 0;
     // Such disks have lost their cache, so no table may name them before their drop.
     const toDrop = dueToDrop(legs, [...reports, this.report]).filter(({ id }) => pulled.includes(id));
-    const unreachable = [...new Set([...(await this.#probe(legs.used)), ...toDrop])];
-    if (unreachable.length > 0 && this.isHalted) await own.clearInactive(table);
-    if (unreachable.length > 0) return this.#staySuspended(table, legs, unreachable);
+    const unreachable = [...new Set([...(await this.reporter.probe(legs.used)), ...toDrop])];
+    if (unreachable.length > 0 && this.state.isHalted) await own.clearInactive(table);
+    if (unreachable.length > 0) return this.#awaitPaths(table, legs, unreachable);
     // A failed leg that works again may have lost its cache too. Its drop is only put off, as for a hand-over.
     const isDropDue = off === null && obstacle?.isLasting !== true;
     const failed = isDropDue ? dueToDrop(legs, [...reports, this.report]) : [];
     if (failed.length > 0) return this.#awaitDrop(table, failed, obstacle);
     this.#init.onChange();
     await own.load(table, legs);
-    this.#isSuspending = false;
+    this.state.isSuspending = false;
     this.whySuspended = null;
     this.isSuspect = false;
-    this.#keep(keyOf(legs), this.isHalted);
-    if (!this.isHalted) return;
+    this.#keep(keyOf(legs), this.state.isHalted);
+    if (!this.state.isHalted) return;
     this.admitted = keyOf(legs);
     this.#init.onChange();
     await own.resume(table);
@@ -461,40 +318,27 @@ export class LegFollower {
   /** A disk that cannot be spared was pulled. It comes back as another device, which a reload would not name. */
   async #replug(table: SeenTable, legs: MirrorLegs): Promise<void> {
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
-    if ((await this.#probe(legs.used)).length > 0) return;
+    if ((await this.reporter.probe(legs.used)).length > 0) return;
     this.#retryAtMs = 0;
     await this.#suspend(table);
   }
 
-  /** A path that has failed during a change of legs is reported like one that fails under a live table. */
-  #reportLostPaths(legs: MirrorLegs, unreachable: readonly Leg[]): void {
-    const away = idsOf(unreachable);
-    const ids = away.filter((id) => !this.#overruled.includes(id));
-    if (ids.length === 0 || !canSpare(legs, [...this.report.failed, ...away])) return;
-    this.#init.onChange();
-    this.#recordFailure({ ids, isOfReads: true }, []);
-  }
-
-  #staySuspended(table: SeenTable, legs: MirrorLegs, unreachable: readonly Leg[]): void {
-    this.#reportLostPaths(legs, unreachable);
-    const failed = withoutNeeded(legs, this.report.failed, this.#kept.unread, unreachable);
-    if (failed.length < this.report.failed.length) {
-      this.#init.onChange();
-      this.#setFailed(failed);
-    }
-    const name = nameOf(table);
+  #awaitPaths(table: SeenTable, legs: MirrorLegs, unreachable: readonly Leg[]): void {
+    this.reporter.reportLostPaths(legs, unreachable);
+    this.reporter.withdrawNeeded(legs, unreachable);
     const why = `this node cannot reach leg ${namesOf(unreachable)}, which the mirror uses`;
-    if (this.whySuspended !== why)
-      this.#logError(`I/O OF ${name} WAITS: ${why}. It goes on when the path is repaired`);
-    this.whySuspended = why;
-    this.#retryAtMs = performance.now() + LEG_PROBE_MS;
-    retireTable(this.#init.host.replica);
+    this.#staySuspended(table, why, `${why}. It goes on when the path is repaired`);
   }
 
   #awaitDrop(table: SeenTable, failed: readonly Leg[], obstacle: Directive['obstacle']): void {
     const why = `the failed leg ${namesOf(failed)} is not dropped yet${obstacle === null ? '' : `, because ${obstacle.why}`}`;
-    if (obstacle !== null && this.whySuspended !== why)
-      this.#logError(`I/O OF ${nameOf(table)} WAITS: ${why}`);
+    this.#staySuspended(table, why, obstacle === null ? null : why);
+  }
+
+  /** `message` is logged once for each reason. */
+  #staySuspended(table: SeenTable, why: string, message: string | null): void {
+    if (message !== null && this.whySuspended !== why)
+      this.#logError(`I/O OF ${nameOf(table)} WAITS: ${message}`);
     this.whySuspended = why;
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     retireTable(this.#init.host.replica);
@@ -510,7 +354,7 @@ export class LegFollower {
     this.report.foreign = isOwnChoice ? 'has other legs than the log device names' : table.whyUnsupported;
     this.#keep(
       fit === 'same' || isOwnChoice ? keyOf(legs) : fit === 'padded' ? PADDED : WRONG,
-      this.isHalted,
+      this.state.isHalted,
     );
     // A leg may have failed while no daemon ran, or before its events were counted.
     this.isSuspect = true;
@@ -529,7 +373,7 @@ export class LegFollower {
     const failure = table && (await own.failed(table));
     if (table === null || failure?.isOfReads !== false) return;
     onChange();
-    this.#recordFailure(failure, pulledOf(table));
+    this.reporter.recordFailure(failure, pulledOf(table));
     host.losesWrites();
   }
 
@@ -540,22 +384,18 @@ export class LegFollower {
       this.isSuspect = true;
       throw error;
     });
-    const failure = named.ids.length > 0 ? named : { ids: await own.broken(legs.used), isOfReads: false };
+    const failure =
+      named.ids.length > 0 ? named : { ids: await own.legs.broken(legs.used), isOfReads: false };
     onChange();
     this.#hasPulled = table.legs.some(({ isPulled }) => isPulled);
-    this.#recordFailure(failure, pulledOf(table));
+    this.reporter.recordFailure(failure, pulledOf(table));
     // A leg that dies loses its cache.
     if (failure.ids.length > 0) this.#init.host.losesWrites();
   }
 
   #keep(followed: string | null, isHalted: boolean): void {
     this.#init.onChange();
-    this.#store(followed, isHalted);
-  }
-
-  #store(followed: string | null, isHalted: boolean): void {
-    this.#kept = { ...this.#kept, followed, isHalted, isSuspending: this.#isSuspending };
-    this.#init.kept?.write(this.#kept);
+    this.state.save({ followed, isHalted });
   }
 
   #logError(message: string): void {

@@ -5,20 +5,14 @@ import {
   type Directive,
   directiveOf,
   isCopying,
-  type LegState,
-  type LegStep,
   type MirrorLegs,
-  newLegState,
   type RecordFacts,
   recordedOf,
   type Situation,
   sharedOf,
-  stepCopied,
-  stepLegs,
 } from '@dmlog/legs/internal';
-import type { Logger } from '../../base/logging.js';
 import type { LabelledLegs } from '../../devices/opened-store.js';
-import { logGivenUp } from '../../failover/leg-returns.js';
+import type { LegMachine, LogEffect } from '../../failover/leg-machine.js';
 
 /** What the writer knows, besides what its replica shows. */
 export interface GroupFacts
@@ -31,52 +25,45 @@ export interface GroupFacts
 }
 
 interface LegLeaderInit {
-  readonly uuid: string;
+  /** The leader restarts it. */
+  readonly machine: LegMachine;
   readonly replica: Replica;
   /** Absent: the legs have no labels. */
   readonly labelled?: Pick<LabelledLegs, 'members' | 'unwritten' | 'retryFailed'> | undefined;
   /** See `Situation`. */
   readonly graceMs: number;
-  /** Those of this node's previous leader. */
-  readonly flaps?: LegState['flaps'] | undefined;
-  readonly logger: Logger;
 }
 
 /**
- * Runs the state machine of legs for all nodes, while this node is the writer in one ring (rule: legs change while
- * all stand still). The replica writes the record.
+ * Connects the state machine of legs with all nodes' reports and the replica, while this node is the writer in one
+ * ring (rule: legs change while all stand still).
  */
 export class LegLeader {
   readonly ring: number;
   /** The replica has to run a step. The caller resets it. */
   wantsStep = false;
   readonly #init: LegLeaderInit;
-  #state: LegState;
   /** Whether the last `dirty` effect is complete. */
   #areLackingDirty = (): boolean => false;
 
   constructor(init: LegLeaderInit) {
     this.ring = init.replica.member?.ring.seq ?? 0;
     this.#init = init;
-    this.#state = newLegState(init.flaps);
-  }
-
-  get flaps(): LegState['flaps'] {
-    return this.#state.flaps;
+    init.machine.restart();
   }
 
   /** The leader has to be called after each step of the replica. */
   get isBusy(): boolean {
-    const { change, legs } = this.#state;
+    const { change, legs } = this.#init.machine.state;
     if (change !== null || legs === undefined) return true;
-    return legs !== null && isCopying(legs) && completedLegs(this.#state, this.#record) !== null;
+    return legs !== null && isCopying(legs) && completedLegs(this.#init.machine.state, this.#record) !== null;
   }
 
   /** The current directive. Null: there is none yet. */
   decide(facts: GroupFacts): Directive | null {
     const now = this.#situationOf(facts);
-    this.#perform(stepLegs(this.#state, now));
-    const directive = directiveOf(this.#state, now);
+    this.#perform(this.#init.machine.step(now));
+    const directive = directiveOf(this.#init.machine.state, now);
     const { image, parameters } = this.#init.replica;
     const missed = parameters.regionCount - (image?.record.untouched?.count ?? parameters.regionCount);
     return directive && { ring: this.ring, ...directive, missed };
@@ -84,7 +71,7 @@ export class LegLeader {
 
   /** See `stepCopied`. */
   copied(key: string): void {
-    this.#perform(stepCopied(this.#state, key, this.#record));
+    this.#perform(this.#init.machine.copied(key, this.#record));
   }
 
   #situationOf({ state, agreed, hadLegs, ...facts }: GroupFacts): Situation {
@@ -101,7 +88,7 @@ export class LegLeader {
     // Before this node has read the image as its writer, it may know an earlier epoch.
     const holders = replica.image?.keeper == null ? null : labelled?.members;
     const isDirtying =
-      this.#state.change?.phase === 'dirtying' && record.state === 'durable' && record.isQuiet;
+      this.#init.machine.state.change?.phase === 'dirtying' && record.state === 'durable' && record.isQuiet;
     return {
       ...facts,
       record: { ...record, substitute: agreed ?? (isLost ? lastKnown : undefined), holders },
@@ -122,16 +109,14 @@ export class LegLeader {
     };
   }
 
-  #perform({ state, effects }: LegStep): void {
-    const { uuid, replica, labelled, logger } = this.#init;
-    this.#state = state;
+  #perform(effects: readonly LogEffect[]): void {
+    const { replica, labelled } = this.#init;
     for (const effect of effects) {
       if (effect.kind === 'record') replica.image?.record.change(recordedOf(effect.legs));
       else if (effect.kind === 'dirty')
         this.#areLackingDirty = doubtLacking(replica, effect.regions === 'all', labelled?.unwritten());
-      else if (effect.kind === 'retry-log') labelled?.retryFailed?.();
-      else logGivenUp(effect, uuid, logger);
-      this.wantsStep ||= effect.kind !== 'give-up';
+      else labelled?.retryFailed?.();
+      this.wantsStep = true;
     }
   }
 }

@@ -1,4 +1,3 @@
-import { errorText } from '@dmlog/base';
 import { LostWritesError } from '@dmlog/block-device/internal';
 import type { ReplicatedState } from '@dmlog/cluster';
 import {
@@ -11,7 +10,6 @@ import {
   LEG_PROBE_MS,
   type Leg,
   type LegChangeRequest,
-  type LegState,
   losesFirst,
   type MirrorLegs,
   planCopies,
@@ -22,13 +20,15 @@ import {
 } from '@dmlog/legs/internal';
 import type { RecordedLegs } from '@dmlog/log';
 import type { Logger } from '../../base/logging.js';
+import { LegMachine } from '../../failover/leg-machine.js';
+import { logFailedChange } from '../../failover/messages.js';
+import { TaskRunner } from '../../failover/task-runner.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import { LegFollower, type LegHost } from './follower.js';
 import { LegLeader } from './leader.js';
 import { joinRefusalOf, LegNotes } from './leg-notes.js';
 import type { NodeDevices } from './node-devices.js';
 import { LACKS_HANDLE_ERRORS, OwnTable, type TablePlace } from './own-table.js';
-import { TaskRunner } from './task-runner.js';
 import { restrictWrites } from './write-limits.js';
 
 const HOLD = 'legs';
@@ -69,13 +69,10 @@ export class LegCoordinator {
   readonly #tasks = new TaskRunner<Task>({
     wake: () => this.#wake(),
     onError: (error, isNew) =>
-      this.#init.logger[isNew ? 'error' : 'debug'](
-        { uuid: this.#init.host.uuid, err: error },
-        `the legs of a clustered mirror cannot be managed: ${errorText(error)}; it is tried again every second`,
-      ),
+      logFailedChange({ uuid: this.#init.host.uuid, logger: this.#init.logger }, error, isNew),
   });
+  readonly #machine: LegMachine;
   #leader: LegLeader | null = null;
-  #flaps: LegState['flaps'] | undefined;
   #log: { readonly fails: boolean; readonly agreed: MirrorLegs | null } = { fails: false, agreed: null };
   /** The device was removed before its RESUME was answered. Its legs cannot be determined. */
   #isRemoved = false;
@@ -89,6 +86,7 @@ export class LegCoordinator {
     const { steering, image } = host.replica;
     this.#init = init;
     this.devices = devices;
+    this.#machine = new LegMachine({ uuid: host.uuid, logger: init.logger });
     this.#notes = new LegNotes(host, init.logger);
     this.#table = new OwnTable(devices, host, init.logDevice, init.logger);
     const onChange = (): void => {
@@ -114,7 +112,7 @@ export class LegCoordinator {
   /** The legs as the group had them last. */
   get recorded(): RecordedLegs | null {
     const legs = this.#notes.last?.legs;
-    return legs == null ? null : recordedOf(legs, this.#table.numbers);
+    return legs == null ? null : recordedOf(legs, this.#table.legs.numbers);
   }
 
   /** The nodes go on by themselves when a leg dies. */
@@ -124,17 +122,21 @@ export class LegCoordinator {
 
   /** The nodes are changing the legs, or this node has not resumed its mirror since. */
   get isHalted(): boolean {
-    return this.directive?.halt != null || this.#follower.isHalted;
+    return this.directive?.halt != null || this.#follower.state.isHalted;
   }
 
   /** This node's table was found to have the legs of the directive. */
   get followsDirective(): boolean {
-    return this.#follower.followed !== null && this.#follower.followed === directiveKey(this.directive);
+    return (
+      this.#follower.state.followed !== null && this.#follower.state.followed === directiveKey(this.directive)
+    );
   }
 
   /** This node's labelled table was not compared with the group's legs yet, or has to be replaced. */
   get hasUnverifiedTable(): boolean {
-    return this.devices.labelled !== undefined && this.directive?.off == null && !this.#follower.wasVerified;
+    return (
+      this.devices.labelled !== undefined && this.directive?.off == null && !this.#follower.state.wasVerified
+    );
   }
 
   /** A leg may have failed on any node. */
@@ -190,13 +192,15 @@ export class LegCoordinator {
   /** A flush of the legs has failed. If it names none, a disk may have been pulled. */
   flushFailed(failure: Error): void {
     const numbers = failure instanceof LostWritesError && this.directive?.off == null ? failure.legs : [];
-    this.#follower.recordFailed(numbers.flatMap((number) => this.#table.identities.get(number) ?? []));
+    this.#follower.reporter.recordFailed(
+      numbers.flatMap((number) => this.#table.legs.identities.get(number) ?? []),
+    );
     this.suspect();
   }
 
   /** Reports a leg whose failure the kernel has not seen. */
   failLeg(deviceNumber: string): void {
-    this.#follower.recordFailed([this.#table.identities.get(deviceNumber) ?? []].flat());
+    this.#follower.reporter.recordFailed([this.#table.legs.identities.get(deviceNumber) ?? []].flat());
     this.#wake();
   }
 
@@ -249,7 +253,7 @@ export class LegCoordinator {
    */
   steadyLegs(saved: MirrorLegs | null, offered: readonly MirrorLegs[]): MirrorLegs | null {
     const directive = this.#notes.lastWithLegs;
-    const { isHalted, followed } = this.#follower;
+    const { isHalted, followed } = this.#follower.state;
     if (directive === null)
       return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? saved);
     return directive.halt === null && directive.off === null ? directive.legs : null;
@@ -271,7 +275,7 @@ export class LegCoordinator {
 
   /** Whether this node can read the leg. */
   reaches(leg: Leg): Promise<boolean> {
-    return this.#table.reaches(leg);
+    return this.#table.legs.reaches(leg);
   }
 
   /** Announces an operator's change request to the group. Null withdraws it. */
@@ -336,8 +340,8 @@ export class LegCoordinator {
     const mayBegin = directive !== null && (key === null ? this.#isScreened() : follower.admitted === key);
     steering.holdsResume = !mayBegin && !follower.isRefused;
     // A table with other legs would copy in another direction, or leave a leg out.
-    steering.defersWork = directive === null && follower.followed !== null;
-    const isOther = key !== null && (follower.followed ?? key) !== key;
+    steering.defersWork = directive === null && follower.state.followed !== null;
+    const isOther = key !== null && (follower.state.followed ?? key) !== key;
     const lacksSource = !steering.copiesByDaemon && losesFirst(directive, this.#allReports);
     if (follower.isRefused || this.#isRemoved || isOther || lacksSource) steering.recoveryHolds.add(HOLD);
     else steering.recoveryHolds.delete(HOLD);
@@ -362,17 +366,18 @@ export class LegCoordinator {
     const { hasNew } = this.#notes;
     this.#notes.receive();
     // A starting node may have to found the log without the daemon that has reported a failure.
-    const isStarting = this.#init.host.replica.mirror === 'resuming' && this.#follower.followed === null;
+    const isStarting =
+      this.#init.host.replica.mirror === 'resuming' && this.#follower.state.followed === null;
     if (hasNew && isStarting)
-      for (const { failed } of this.#notes.leftReports) this.#follower.recordFailed(failed);
-    for (const report of this.#notes.takeUnresolved()) this.#follower.inherit(report);
+      for (const { failed } of this.#notes.leftReports) this.#follower.reporter.recordFailed(failed);
+    for (const report of this.#notes.takeUnresolved()) this.#follower.reporter.inherit(report);
     return this.directive;
   }
 
   /** This node's own directive, if it is the writer. */
   #lead(): Directive | null {
-    const { host, graceMs, unfenced, logger } = this.#init;
-    const { uuid, replica } = host;
+    const { host, graceMs, unfenced } = this.#init;
+    const { replica } = host;
     const { member, state, operational } = replica;
     const { labelled } = this.devices;
     if (member === null || state === null || !operational || state.writer !== member.self.nodeId) {
@@ -380,10 +385,10 @@ export class LegCoordinator {
       return null;
     }
     if (this.#leader?.ring !== member.ring.seq)
-      this.#leader = new LegLeader({ uuid, replica, labelled, graceMs, flaps: this.#flaps, logger });
+      this.#leader = new LegLeader({ machine: this.#machine, replica, labelled, graceMs });
     const leader = this.#leader;
     // A report also keeps the other nodes from starting with such a leg, or copying from it.
-    if (leader.isBusy) this.#follower.recordFailed(labelled?.failedLegs ?? []);
+    if (leader.isBusy) this.#follower.reporter.recordFailed(labelled?.failedLegs ?? []);
     const directive = leader.decide({
       state,
       reports: this.reports,
@@ -391,12 +396,11 @@ export class LegCoordinator {
       absentReports: this.#notes.absentReports,
       unfenced: unfenced(),
       isFirstAhead: this.#isFirstAhead,
-      hadLegs: this.#notes.lastWithLegs !== null || this.#follower.followed !== null,
+      hadLegs: this.#notes.lastWithLegs !== null || this.#follower.state.followed !== null,
       agreed: this.#log.agreed,
       nowMs: performance.now(),
       seconds: Math.floor(Date.now() / 1000),
     });
-    this.#flaps = leader.flaps;
     if (directive?.legs != null && directive.halt === null) this.#completeCopy(leader, directive.legs, state);
     return directive;
   }
@@ -408,11 +412,11 @@ export class LegCoordinator {
     // Such a kernel reports a failed copy as done. The image calls the legs complete once all regions are clean.
     if (this.#allReports.some(({ foreign }) => foreign === LACKS_HANDLE_ERRORS)) return;
     this.#tasks.run('flush', async () => {
-      const failed = await this.#table.broken(legs.used);
+      const failed = await this.#table.legs.broken(legs.used);
       if (this.#isClosed) return;
       // A leg reports lost writes only once. A leg that this node has never seen has lost none.
-      const lost = failed.filter((id) => this.#table.numbers.has(id));
-      this.#follower.recordFailed(lost);
+      const lost = failed.filter((id) => this.#table.legs.numbers.has(id));
+      this.#follower.reporter.recordFailed(lost);
       if (lost.length > 0) this.#init.host.losesWrites();
       if (failed.length === 0 && leader === this.#leader && isCopied() && !this.#seen.hasLost)
         leader.copied(keyOf(legs));
@@ -426,7 +430,7 @@ export class LegCoordinator {
       this.#probeAtMs = performance.now() + LEG_PROBE_MS;
       this.#init.host.hurryReload();
       // The write of this record may have failed on a leg that no table has yet. Only the writer knows that.
-      if (this.#leader !== null) follower.recordFailed(this.devices.labelled?.failedLegs ?? []);
+      if (this.#leader !== null) follower.reporter.recordFailed(this.devices.labelled?.failedLegs ?? []);
     }
     const self = this.#init.host.replica.member?.self.nodeId;
     follower.receiveReports(
@@ -446,7 +450,7 @@ export class LegCoordinator {
     const sought = [...due, ...requested.filter(({ id }) => reaches[id] === undefined)];
     if (sought.length === 0) return;
     this.#tasks.run('probe', async () => {
-      await follower.probeNew(sought, legs);
+      await follower.reporter.probeNew(sought, legs);
       this.#probeAtMs = performance.now() + LEG_PROBE_MS;
       return undefined;
     });

@@ -1,8 +1,9 @@
 import { parseJson } from '@dmlog/base';
 import type { Replica } from '@dmlog/cluster';
 import { Topic } from '@dmlog/cluster/internal';
-import { type Directive, LegsNote, namesOf, type Report, without, withSentLegs } from '@dmlog/legs/internal';
+import { type Directive, LegsNote, type Report, without, withSentLegs } from '@dmlog/legs/internal';
 import type { Logger } from '../../base/logging.js';
+import { logAdded, logDropped } from '../../failover/messages.js';
 import type { NamedHost } from './known-device.js';
 
 /** The reports and directives that the nodes of one mirror have sent each other. */
@@ -105,14 +106,10 @@ function logChanges(
   logger: Logger,
 ): void {
   if (legs === null) return;
-  const dead = namesOf(without(legs.missing, before?.legs?.missing));
-  if (dead !== '')
-    logger.error(
-      { uuid, dead },
-      `LEG ${dead} IS DEAD, or out of reach for a node: all nodes go on with ${namesOf(legs.used)}. If the leg works again, it is taken back and gets what it missed; if it is dead, on one node: dmlogctl leg replace <mirror> <old> <new>`,
-    );
-  const added = namesOf(without(legs.used, before?.legs?.used ?? legs.used));
-  if (added !== '') logger.warn({ uuid, legs: added }, `all nodes use leg ${added}: it gets what it lacks`);
+  const gone = without(legs.missing, before?.legs?.missing);
+  if (gone.length > 0) logDropped({ uuid, logger }, gone, legs.used);
+  const added = without(legs.used, before?.legs?.used ?? legs.used);
+  if (added.length > 0) logAdded({ uuid, logger }, added);
   if (obstacle !== null && obstacle.why !== before?.obstacle?.why)
     logger.error(
       { uuid },

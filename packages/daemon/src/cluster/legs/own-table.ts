@@ -1,4 +1,3 @@
-import { withTimeout } from '@dmlog/base';
 import type { LegPlace, NamedLeg } from '@dmlog/block-device/internal';
 import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg } from '@dmlog/device-mapper';
 import {
@@ -8,20 +7,17 @@ import {
   suspendCommand,
   withLogDevice,
 } from '@dmlog/device-mapper/internal';
-import { hasAllWrites, keyOf, type Leg, type MirrorLegs, type TableFailure } from '@dmlog/legs/internal';
+import { failedInTable, keyOf, type MirrorLegs, type TableFailure } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
 import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
 import { refuseStart } from '../../failover/block-stale-start.js';
+import { isReadable } from '../../failover/leg-probe.js';
 import { requireSameDisks } from '../../failover/leg-search.js';
-import { isReadable, passesFlush } from '../../failover/probe-legs.js';
-import { ReturnCheck } from '../../failover/return-check.js';
 import { linesWithLegs, mirrorLineOf, readLegHealth, withMirrorLine } from '../../failover/tables.js';
 import { KnownDevice, type NamedHost } from './known-device.js';
 import type { NodeDevices } from './node-devices.js';
-
-/** A leg that does not answer a read for so long is out of reach. */
-const PROBE_MS_MAX = 10_000;
+import { NodeLegs } from './node-legs.js';
 
 /** Nodes send this text to each other. */
 export const LACKS_HANDLE_ERRORS = 'lacks handle_errors';
@@ -72,23 +68,16 @@ export function fitOf(table: SeenTable, legs: MirrorLegs): 'same' | 'padded' | '
   return hasKnownLeg || table.isLabelled ? 'other' : 'unrelated';
 }
 
-/** Reads, suspends and reloads this node's table of one clustered mirror, and finds its legs. */
+/** Reads, suspends and reloads this node's table of one clustered mirror. */
 export class OwnTable {
-  /** `major:minor` by identity, as last seen. */
-  readonly numbers = new Map<string, string>();
-  /** Identities by `major:minor`. A disk that was plugged again is here under both its numbers. */
-  readonly identities = new Map<string, string>();
+  readonly legs: NodeLegs;
   /** Device numbers of legs that have failed a read of the kernel, and can be read elsewhere. */
   readonly unread = new Set<string>();
   readonly device: KnownDevice;
   readonly #devices: NodeDevices;
   readonly #uuid: string;
   readonly #logDevice: string;
-  readonly #sectors: number;
-  readonly #check: ReturnCheck;
   readonly #logger: Logger;
-  /** A read that hangs keeps its thread, so a leg gets one at a time. */
-  readonly #probes = new Map<string, Promise<string | null>>();
 
   constructor(devices: NodeDevices, host: NamedHost, logDevice: string, logger: Logger) {
     this.#logger = logger;
@@ -96,8 +85,8 @@ export class OwnTable {
     this.#uuid = host.uuid;
     this.device = new KnownDevice(devices.ask, host);
     this.#logDevice = logDevice;
-    this.#sectors = host.replica.parameters.targetSectors;
-    this.#check = new ReturnCheck(devices.search, logger, host.uuid);
+    const sectors = host.replica.parameters.targetSectors;
+    this.legs = new NodeLegs(devices, { uuid: host.uuid, sectors, logDevice, logger });
   }
 
   /** Null: no device has this log in its live table. */
@@ -116,8 +105,8 @@ export class OwnTable {
       ),
     );
     for (const { identity, deviceNumber, isPulled } of legs)
-      if (identity !== null && deviceNumber !== null && !(isPulled && this.numbers.has(identity)))
-        this.#found(identity, deviceNumber);
+      if (identity !== null && deviceNumber !== null && !(isPulled && this.legs.numbers.has(identity)))
+        this.legs.found(identity, deviceNumber);
     const mirror = parseMirrorLine(line);
     const lacksHandleErrors =
       mirror !== null && acknowledgesWithout(mirror) && !legs.some((leg) => leg.isStandIn);
@@ -141,19 +130,9 @@ export class OwnTable {
     });
   }
 
-  /** The leg with the device number at which this node saw it last. */
-  #onThisNode(leg: Leg): Leg {
-    return { ...leg, deviceNumber: this.numbers.get(leg.id) ?? null, sequence: null };
-  }
-
-  #found(identity: string, deviceNumber: string): void {
-    this.numbers.set(identity, deviceNumber);
-    this.identities.set(deviceNumber, identity);
-  }
-
   /** A disk that was pulled has left sysfs. Its number stays taken while the table holds it. */
   #unplugged(deviceNumber: string, expected: string | undefined): SeenLeg {
-    const identity = this.identities.get(deviceNumber) ?? expected ?? null;
+    const identity = this.legs.identities.get(deviceNumber) ?? expected ?? null;
     return { identity, deviceNumber, sequence: null, name: '', isStandIn: false, isPulled: true };
   }
 
@@ -163,87 +142,21 @@ export class OwnTable {
    */
   async failed({ device, legs }: SeenTable): Promise<TableFailure> {
     const { ask, search } = this.#devices;
-    const letters = (await readLegHealth(ask, device, this.#uuid)).map(({ health }) => health);
+    const seen = await readLegHealth(ask, device, this.#uuid);
     const present = await Promise.all(
       legs.map((leg) => search.look(leg.deviceNumber ?? '').catch(() => null)),
     );
-    const lost = legs.filter((_, i) => present[i] === null || !hasAllWrites(letters[i] ?? 'A'));
+    const isAmong = (numbers: string[], at: number): boolean =>
+      numbers.includes(seen[at]?.deviceNumber ?? '');
+    const lost = legs.filter((_, at) => present[at] === null || isAmong(failedInTable(seen, true), at));
     const places = legsIn(mirrorLineOf(device.lines, this.#uuid));
-    for (const [i, { device: deviceNumber, offsetSectors }] of places.entries())
-      if (letters[i] === 'R')
+    for (const [at, { device: deviceNumber, offsetSectors }] of places.entries())
+      if (seen[at]?.health === 'R')
         void isReadable({ deviceNumber, offsetSectors }).then(
           (works) => works && this.unread.add(deviceNumber),
         );
-    const failed = lost.length > 0 ? lost : legs.filter((_, i) => letters[i] === 'R');
+    const failed = lost.length > 0 ? lost : legs.filter((_, at) => isAmong(failedInTable(seen, false), at));
     return { ids: failed.flatMap(({ identity }) => identity ?? []), isOfReads: lost.length === 0 };
-  }
-
-  /** The identities of those legs that do not {@link works | work}. */
-  async broken(legs: readonly Leg[]): Promise<string[]> {
-    const working = await Promise.all(legs.map((leg) => this.works(leg)));
-    return legs.flatMap(({ id }, i) => (working[i] ? [] : id));
-  }
-
-  /** Whether one of these legs is here with nothing built on it. No table can lead to such a leg. */
-  async hasUnused(legs: readonly Leg[]): Promise<boolean> {
-    for (const leg of legs)
-      if ((await this.reaches(leg)) && (await this.#devices.isFree?.(this.numbers.get(leg.id) ?? '')))
-        return true;
-    return false;
-  }
-
-  /** Whether the leg can be read, and {@link passesFlush}. Never rejects. */
-  async works(leg: Leg, onLostCache?: () => void): Promise<boolean> {
-    if (!(await this.reaches(leg))) return false;
-    return passesFlush(this.#onThisNode(leg), this.#devices.search.flush, onLostCache);
-  }
-
-  /** Whether a leg can be added to `legs`. `mismatch`: it works, but needs a whole copy. Never rejects. */
-  async fitness(leg: Leg, { used, missing }: MirrorLegs): Promise<'fit' | 'mismatch' | 'away'> {
-    if (!(await this.works(leg))) {
-      this.#check.forget(leg.id);
-      return 'away';
-    }
-    const known = missing.find(({ id }) => id === leg.id);
-    if (known === undefined) return 'fit';
-    const placeOf = ({ id, offsetSectors }: Leg) => ({
-      deviceNumber: this.numbers.get(id) ?? '',
-      offsetSectors,
-    });
-    const source = used[0] as Leg;
-    // The source may have been plugged again, under another number.
-    if (!(await this.reaches(source))) return 'away';
-    const holdsData = await this.#check.holdsData(leg.id, {
-      candidate: placeOf(known),
-      source: placeOf(source),
-      sectors: this.#sectors,
-      logDevice: this.#logDevice,
-    });
-    return holdsData === null ? 'away' : holdsData ? 'fit' : 'mismatch';
-  }
-
-  /** The legs have changed. */
-  forgetMissing(): void {
-    for (const identity of this.numbers.keys()) this.#check.forget(identity);
-  }
-
-  /** Whether the leg is there, and can be read. Never rejects. */
-  async reaches(leg: Leg): Promise<boolean> {
-    const identity = leg.id;
-    const probe =
-      this.#probes.get(identity) ??
-      this.#devices.search
-        .find(this.#onThisNode(leg), null)
-        .catch(() => null)
-        .finally(() => this.#probes.delete(identity));
-    this.#probes.set(identity, probe);
-    let isReached = false;
-    const probed = probe.then((number) => {
-      isReached = number !== null;
-      if (number !== null) this.#found(identity, number);
-    });
-    await withTimeout(probed, PROBE_MS_MAX);
-    return isReached;
   }
 
   /**
@@ -260,11 +173,11 @@ export class OwnTable {
     this.device.suspended();
   }
 
-  /** All legs must have been {@link reaches | reached}. Rejects if one has become another disk since. */
+  /** All legs must have been reached. Rejects if one has become another disk since. */
   async load({ device, legs: held }: SeenTable, legs: MirrorLegs): Promise<void> {
     const { act, search } = this.#devices;
     const added = legs.used
-      .map((leg) => this.#onThisNode(leg))
+      .map((leg) => this.legs.onThisNode(leg))
       .filter((leg) => !held.some(({ deviceNumber }) => deviceNumber === leg.deviceNumber));
     const verify = added.length > 0 ? () => requireSameDisks(search.look, added) : undefined;
     await loadTable(act, device, this.#lines(device.lines, legs), verify);
@@ -297,7 +210,7 @@ export class OwnTable {
    * region in doubt for all nodes.
    */
   #lines(lines: readonly string[], { used }: MirrorLegs): string[] {
-    const legs = (used.length === 1 ? [...used, ...used] : used).map((leg) => this.#onThisNode(leg));
+    const legs = (used.length === 1 ? [...used, ...used] : used).map((leg) => this.legs.onThisNode(leg));
     const next = linesWithLegs(lines, this.#uuid, legs, true);
     return withMirrorLine(next, this.#uuid, (line) => withLogDevice(line, this.#logDevice));
   }

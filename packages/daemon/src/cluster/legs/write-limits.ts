@@ -12,7 +12,8 @@ export function restrictWrites(
   { directive, reports, isAgreed }: GroupView,
 ): AheadFacts {
   const { state, steering, image, mirror, isReturning, parameters } = replica;
-  const { followed, report } = follower;
+  const { report } = follower;
+  const { followed } = follower.state;
   // Every daemon that serves a labelled mirror follows directives.
   const isInherited = followed === null && (mirror === 'live' || isReturning) && parameters.labelled !== true;
   const facts: AheadFacts = {
@@ -28,7 +29,7 @@ export function restrictWrites(
   const writesAll = !report.isAhead && mayWriteAll(facts);
   const isUnrecorded = directive === null || (directive.off === null && trustsOthers(directive.legs));
   steering.holdsOneLeg = isUnrecorded && !(report.isAhead && isAgreed) && !writesAll;
-  steering.failsFlush = follower.missesLeg(directiveKey(directive));
+  steering.failsFlush = follower.state.missesLeg(directiveKey(directive));
   // A write to one leg would need no FLUSH.
   steering.writesAllLegs = writesAll || steering.failsFlush;
   steering.readsAnyLeg = !report.isAhead && mayWriteAll({ ...facts, copiesByDaemon: false });

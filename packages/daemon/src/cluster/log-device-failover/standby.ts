@@ -18,9 +18,9 @@ import {
 import { readImageRecord } from '@dmlog/log';
 import type { ImageSubject, MirrorKey, SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
+import { TaskRunner } from '../../failover/task-runner.js';
 import type { ReplicaHandle } from '../fencing/gate.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
-import { TaskRunner } from '../legs/task-runner.js';
 import type { OutdatedLogs } from './outdated-logs.js';
 
 /** A FLUSH waits this long for the nodes to agree. The kernel would repeat it after 15 s. */

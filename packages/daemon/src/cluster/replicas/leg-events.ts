@@ -1,6 +1,6 @@
 import type { ClusteredLog } from '@dmlog/cluster';
 import type { MapperDevice } from '../../devices/mapper-control.js';
-import { isSyncEventDue, judgeEvents, legFailure } from '../../devices/mirror-events.js';
+import { isSyncEventDue, judgeEvents, legFailure, takeLegFailure } from '../../devices/mirror-events.js';
 import { type Legs, mirrorOf } from '../../devices/opened-store.js';
 import { CountGuard } from '../../leg-health/count-guard.js';
 import { DelayedEventCheck } from '../../leg-health/delayed-event-check.js';
@@ -122,14 +122,12 @@ export class LegEvents {
     // meanwhile. State of an older daemon says no more than the present count.
     const isInSync =
       log.toldAll || (!isKnown(log) && !this.#hasBegun && replica.inSyncCount === parameters.regionCount);
-    const { words, hasFailed } = judgeEvents(log.daemonValues, mirror, isInSync);
+    const [seen] = log.daemonValues;
+    const failure = takeLegFailure(log, mirror, isInSync, replica.hasFailedFlush);
     // What is taken for the event of the sync may be a failure: `dmsetup status` gets the count, too.
-    if (words[0] !== log.daemonValues[0]) host.coordinator?.suspect();
-    log.setDaemonValues(words);
-    // A log device that fails makes an event, too. What the kernel clears after that stays dirty anyway.
-    if (!hasFailed || replica.hasFailedFlush) return null;
-    log.recordOneLegSomewhere();
-    return legFailure(mirror);
+    if (seen !== log.daemonValues[0]) host.coordinator?.suspect();
+    if (failure !== null) log.recordOneLegSomewhere();
+    return failure;
   }
 
   /** True: GET_SYNC_COUNT is answered from here. */

@@ -13,11 +13,9 @@ import {
   type MirrorLegs,
   missingLegs,
   namesOf,
-  newLegState,
   type Report,
   type SeenLeg,
   situationOfOne,
-  stepLegs,
   withFirstAlone,
   without,
   withStaleOf,
@@ -29,19 +27,21 @@ import type { Logger } from '../base/logging.js';
 import { hidesFailures } from '../devices/mirror-events.js';
 import type { findLiveMirror } from '../devices/quick-commands.js';
 import { withDaemonLock } from '../devices/table-lock.js';
-import { AbandonedTable } from './abandoned-table.js';
-import { LegReturns, logGivenUp } from './leg-returns.js';
-import { byLabels, type LegSearch } from './leg-search.js';
-import { findUnflushable } from './probe-legs.js';
+import { LegMachine } from '../failover/leg-machine.js';
+import { byLabels, type LegSearch } from '../failover/leg-search.js';
+import { logAdded, logDropped } from '../failover/messages.js';
 import {
   dropLogDevice,
   readLegHealth,
   reloadWithLegs,
   waitsWithMissingLeg,
   withLogInMemory,
-} from './tables.js';
+} from '../failover/tables.js';
+import { AbandonedTable } from './abandoned-table.js';
+import { planRightFirst, withUnreadLast } from './first-leg-order.js';
+import { LegReturns } from './leg-returns.js';
+import { findUnflushable } from './probe-legs.js';
 import type { WatchedMirror } from './watched-mirror.js';
-import { planRightFirst, withUnreadLast } from './wrong-first.js';
 
 /** The delay after a reload that failed. */
 export const RETRY_MS = 2000;
@@ -78,7 +78,7 @@ export interface Suspicion {
 type HaltTest = (next: MirrorLegs) => Promise<string[] | null>;
 
 /**
- * Runs the state machine of legs for one local mirror, as a group of one, and gives the mirror the table that it
+ * Reports to the state machine of legs for one local mirror, as a group of one, and gives the mirror the table that it
  * chooses. A halt needs no suspend here: the kernel holds a failed write until the next table.
  */
 export class LegChanger {
@@ -90,13 +90,15 @@ export class LegChanger {
   readonly #parts: ChangerParts;
   readonly #watch: Suspicion;
   readonly #returns: LegReturns;
-  #state = newLegState();
+  readonly #machine: LegMachine;
 
   constructor(parts: ChangerParts, watch: Suspicion) {
     const { labelled, uuid } = watch.mirror;
     this.#parts = parts;
     this.#watch = watch;
-    this.#returns = new LegReturns(byLabels(parts.search, labelled), parts.logger, uuid);
+    const logged = { uuid, logger: parts.logger };
+    this.#returns = new LegReturns(byLabels(parts.search, labelled), logged);
+    this.#machine = new LegMachine(logged);
   }
 
   /** Replaces a table that has the wrong leg first. */
@@ -159,11 +161,7 @@ export class LegChanger {
     const reload = async () =>
       !watch.isSuspect && reloadWithLegs(run, device, uuid, legs, () => this.#returns.verify(back));
     if (!(await this.#withLock(mirror, reload))) return watch.isSuspect ? null : RETRY_MS;
-    const name = mirrorNameOf(device.name);
-    logger.warn(
-      { uuid, mirror: name, legs: namesOf(back) },
-      `leg ${namesOf(back)} of ${name} is back: it gets what was written without it`,
-    );
+    logAdded({ uuid, name: mirrorNameOf(device.name), logger }, back);
     return null;
   }
 
@@ -184,17 +182,17 @@ export class LegChanger {
     return legsWithout(mirror.recorded ?? recorded, withUnflushed, 0) === null ? failed : withUnflushed;
   }
 
-  /** Steps a new state machine until it has chosen the next legs. Null: the legs stay. */
+  /** Restarts the state machine, and steps it until it has chosen the next legs. Null: the legs stay. */
   async #decide(
     mirror: WatchedMirror,
     recorded: RecordedLegs,
     report: Report,
     test: HaltTest,
   ): Promise<MirrorLegs | null> {
-    this.#state = newLegState(this.#state.flaps);
+    this.#machine.restart();
     for (let step = 0; step < STEPS_MAX; step++) {
       this.#step(legsOfRecord(mirror.recorded ?? recorded), report);
-      const { change } = this.#state;
+      const { change } = this.#machine.state;
       if (change === null) return null;
       if (change.phase === 'recording') return change.next;
       if (change.phase !== 'halting') continue;
@@ -209,10 +207,7 @@ export class LegChanger {
   /** The caller records a drop. The log of the next table records an added leg. */
   #step(legs: MirrorLegs, report: Report): void {
     const time = { nowMs: performance.now(), seconds: Math.floor(Date.now() / 1000) };
-    const { state, effects } = stepLegs(this.#state, situationOfOne(legs, report, time));
-    this.#state = state;
-    for (const effect of effects)
-      if (effect.kind === 'give-up') logGivenUp(effect, this.#watch.mirror.uuid, this.#parts.logger);
+    this.#machine.step(situationOfOne(legs, report, time));
   }
 
   /** Rule: the survivor proves that it works. */
@@ -250,11 +245,8 @@ export class LegChanger {
     this.#step(next, emptyReport());
     const gone = without(legsOfRecord(recorded).used, next.used);
     this.#returns.forget(gone);
-    const [name, dead] = [mirrorNameOf(found.name), namesOf(gone)];
-    logger.error(
-      { uuid, mirror: name, dead, afterMs: Math.round(performance.now() - this.#watch.suspectSince) },
-      `LEG ${dead} IS DEAD: ${name} goes on with ${namesOf(legs)}${legs.length === 1 ? ' alone, so what it holds exists once' : ''}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${name} <old> <new>`,
-    );
+    const afterMs = Math.round(performance.now() - this.#watch.suspectSince);
+    logDropped({ uuid, name: mirrorNameOf(found.name), logger }, gone, legs, afterMs);
     return null;
   }
 

@@ -1,5 +1,5 @@
 import { type Dmsetup, type LiveDevice, parseLines, withLegs } from '@dmlog/device-mapper';
-import { deviceOf } from './tables.js';
+import { deviceOf } from '../failover/tables.js';
 
 /** A running command resumes the table that it has loaded within this time. */
 const ABANDONED_MS = 2000;

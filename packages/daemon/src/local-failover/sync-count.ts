@@ -2,7 +2,7 @@ import { type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import type { Legs } from '../devices/opened-store.js';
 import { CountGuard } from '../leg-health/count-guard.js';
 import type { LateAnswers } from '../requests/served.js';
-import type { LetterWatch } from './letter-watch.js';
+import type { LetterWatch } from './leg-status-watch.js';
 
 interface SyncCountInit extends LateAnswers {
   readonly log: DirtyLog;

@@ -5,11 +5,11 @@ import { planStart, staleInTable } from '@dmlog/legs/internal';
 import { type DiskLog, type RecordedLegs, readImageRecord, type SyncMode } from '@dmlog/log';
 import { type ImageDoubt, type ImageSubject, isCopying, wholeLegs } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
-import { type DmsetupPair, stopStart } from './block-stale-start.js';
+import { type DmsetupPair, stopStart } from '../failover/block-stale-start.js';
+import type { LegSearch } from '../failover/leg-search.js';
+import { surveyTable } from '../failover/tables.js';
 import { survivorsOfDrop } from './held-table.js';
-import type { LegSearch } from './leg-search.js';
 import { doubtDeadFirst, flushLeg } from './probe-legs.js';
-import { surveyTable } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 interface TableStartsInit {

@@ -1,6 +1,5 @@
-import { errorText } from '@dmlog/base';
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { failedInTable, hasSameDevices, LEG_PROBE_MS, missingLegs, recordOfDrop } from '@dmlog/legs/internal';
+import { failedInTable, hasSameDevices, missingLegs, recordOfDrop } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
 import { dmsetupAtOnce, dmsetupInTurn } from '../devices/dmsetup.js';
@@ -8,11 +7,12 @@ import { hidesFailures } from '../devices/mirror-events.js';
 import { findLiveMirror, withQuickCommands } from '../devices/quick-commands.js';
 import { DAEMON_TABLE_LOCK } from '../devices/table-lock.js';
 import { permitted } from '../devices/table-permits.js';
-import type { DmsetupPair } from './block-stale-start.js';
-import { BUSY_MS, type ChangerParts, LegChanger, RETRY_MS, type Suspicion } from './leg-changer.js';
-import { type LegSearch, SEARCH } from './leg-search.js';
+import type { DmsetupPair } from '../failover/block-stale-start.js';
+import { type LegSearch, SEARCH } from '../failover/leg-search.js';
+import { deviceOf, readLegHealth } from '../failover/tables.js';
+import type { ChangerParts } from './leg-changer.js';
+import { LegWatch } from './leg-watch.js';
 import { TableStarts } from './table-starts.js';
-import { deviceOf, readLegHealth } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 interface FailoverParts extends Pick<ChangerParts, 'findLive'> {
@@ -24,32 +24,16 @@ interface FailoverParts extends Pick<ChangerParts, 'findLive'> {
   readonly lock?: TableLock | undefined;
 }
 
-/** One mirror, through all its tables. */
-class Watch implements Suspicion {
-  mirror: WatchedMirror;
-  isSuspect = false;
-  suspectSince = 0;
-  onNoFailure: (() => void) | null = null;
-  isBusy = false;
-  timer: NodeJS.Timeout | null = null;
-  readonly changer: LegChanger;
-
-  constructor(mirror: WatchedMirror, parts: ChangerParts) {
-    this.mirror = mirror;
-    this.changer = new LegChanger(parts, this);
-  }
-}
-
 /**
- * Decides when each local mirror's {@link LegChanger} runs: at once after a failure, and every few seconds while a
- * leg is missing. It works in the background, and never blocks an answer to the kernel.
+ * The failover of all local mirrors, with a {@link LegWatch} for each that needs one. It works in the background, and
+ * never blocks an answer to the kernel.
  */
 export class LegFailover {
   readonly starts: TableStarts;
   readonly #parts: ChangerParts;
   readonly #duringResume: DmsetupPair;
   readonly #logger: Logger;
-  readonly #watches = new Map<string, Watch>();
+  readonly #watches = new Map<string, LegWatch>();
   #isClosed = false;
 
   constructor(
@@ -79,11 +63,9 @@ export class LegFailover {
     const isFutile = (mirror.recorded?.inTable ?? 0) < 2 && mirror.hasDroppedLog !== true;
     if (this.#isClosed || isFutile) return onNoFailure?.();
     const watch = this.#watchOf(mirror);
-    watch.onNoFailure = onNoFailure ?? watch.onNoFailure;
-    if (!watch.isSuspect && !watch.isBusy) watch.suspectSince = performance.now();
-    watch.isSuspect = true;
-    if (watch.changer.isDropping && mirror.acknowledgesFailed === true) void this.#recordDuringReload(mirror);
-    this.#work(watch);
+    watch.suspect(onNoFailure);
+    if (watch.isDropping && mirror.acknowledgesFailed === true) void this.#recordDuringReload(mirror);
+    watch.change();
   }
 
   /**
@@ -101,25 +83,17 @@ export class LegFailover {
       const record = recorded && recordOfDrop(recorded, failed, Math.floor(Date.now() / 1000));
       if (record === null || (await mirror.record(record))) mirror.failures.settle();
     } catch (error) {
-      this.#logger.debug({ uuid: mirror.uuid, err: error }, 'the letters of a mirror cannot be read');
+      this.#logger.debug({ uuid: mirror.uuid, err: error }, 'the status of the legs cannot be read');
     }
   }
 
   /** The mirror has a new table, or this process has restored its log. */
   resumed(mirror: WatchedMirror): void {
     if (this.#isClosed) return;
-    const { hasWrongFirst, former } = mirror.facts;
-    if (hasWrongFirst) return this.#later(this.#watchOf(mirror), former.isRetry ? RETRY_MS : BUSY_MS);
+    if (mirror.facts.hasWrongFirst) return this.#watchOf(mirror).reorderSoon();
     if (mirror.recorded === null) return;
-    const known = this.#watches.get(mirror.uuid);
-    if (known !== undefined) {
-      known.mirror = mirror;
-      known.changer.isStuck = false;
-      // The suspicion concerned the previous table.
-      known.isSuspect = false;
-      known.onNoFailure = null;
-    }
-    if (missingLegs(mirror.recorded).length > 0) this.#later(this.#watchOf(mirror), LEG_PROBE_MS);
+    this.#watches.get(mirror.uuid)?.follow(mirror);
+    if (missingLegs(mirror.recorded).length > 0) this.#watchOf(mirror).searchLater();
     if (mirror.hasDroppedLog === true) this.suspect(mirror);
   }
 
@@ -145,66 +119,21 @@ export class LegFailover {
   gone(mirror: WatchedMirror): void {
     const watch = this.#watches.get(mirror.uuid);
     if (watch?.mirror !== mirror || watch.isBusy) return;
-    if (watch.timer !== null) clearTimeout(watch.timer);
+    watch.close();
     this.#watches.delete(mirror.uuid);
   }
 
   /** No further reload begins. */
   close(): void {
     this.#isClosed = true;
-    for (const { timer } of this.#watches.values()) if (timer !== null) clearTimeout(timer);
+    for (const watch of this.#watches.values()) watch.close();
   }
 
-  #watchOf(mirror: WatchedMirror): Watch {
-    const watch = this.#watches.get(mirror.uuid) ?? new Watch(mirror, this.#parts);
+  #watchOf(mirror: WatchedMirror): LegWatch {
+    const watch = this.#watches.get(mirror.uuid) ?? new LegWatch(mirror, this.#parts);
     watch.mirror = mirror;
     this.#watches.set(mirror.uuid, watch);
     return watch;
-  }
-
-  #later(watch: Watch, ms: number): void {
-    if (this.#isClosed || (watch.timer !== null && ms >= LEG_PROBE_MS)) return;
-    if (watch.timer !== null) clearTimeout(watch.timer);
-    watch.timer = setTimeout(() => {
-      watch.timer = null;
-      this.#work(watch);
-    }, ms);
-    watch.timer.unref();
-  }
-
-  #work(watch: Watch): void {
-    if (watch.isBusy || this.#isClosed) return;
-    watch.isBusy = true;
-    const { isSuspect, changer } = watch;
-    watch.isSuspect = false;
-    const work = watch.mirror.facts.hasWrongFirst
-      ? changer.reorder()
-      : isSuspect
-        ? changer.dropFailed()
-        : changer.takeBack();
-    work
-      .catch((error: unknown) => {
-        this.#logger.error(
-          { uuid: watch.mirror.uuid, err: error },
-          `the table of a mirror with a failed device could not be reloaded: ${errorText(error)}; it is tried again`,
-        );
-        changer.abandoned.isRuledOut = false;
-        return RETRY_MS;
-      })
-      .then((nextMs) => {
-        watch.isBusy = changer.isDropping = false;
-        // Work that was put off keeps its suspicion for the next attempt.
-        if (nextMs !== null && isSuspect) watch.isSuspect = true;
-        const { recorded: legs } = watch.mirror;
-        if (nextMs !== null) this.#later(watch, nextMs);
-        else if (watch.isSuspect) this.#work(watch);
-        else if (watch.mirror.facts.hasWrongFirst && watch.mirror.isLive) this.#later(watch, RETRY_MS);
-        else if (
-          legs !== null &&
-          (missingLegs(legs).length > 0 || (changer.abandoned.isPending && watch.mirror.isLive))
-        )
-          this.#later(watch, LEG_PROBE_MS);
-      });
   }
 }
 

@@ -18,7 +18,7 @@ import { FailedLegs } from './failed-legs.js';
 import { HeldFailures, hasOneComplete } from './held-failures.js';
 import { LeavingLeg } from './leaving-leg.js';
 import type { LegFailover } from './leg-failover.js';
-import { LetterWatch } from './letter-watch.js';
+import { LetterWatch } from './leg-status-watch.js';
 import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
 import { SurvivorCheck, type SurvivorProbe } from './survivor-check.js';

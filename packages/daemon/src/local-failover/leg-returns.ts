@@ -1,31 +1,31 @@
-import { type Leg, type LegEffect, legsOfRecord, namesOf } from '@dmlog/legs/internal';
+import { type Leg, legsOfRecord } from '@dmlog/legs/internal';
 import type { RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
-import type { Logger } from '../base/logging.js';
-import { type LegSearch, requireSameDisks } from './leg-search.js';
-import { ReturnCheck } from './return-check.js';
+import { LegProbe } from '../failover/leg-probe.js';
+import { type LegSearch, requireSameDisks } from '../failover/leg-search.js';
+import type { LoggedMirror } from '../failover/messages.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 /** Searches for the missing legs of one local mirror. */
 export class LegReturns {
   readonly #search: LegSearch;
-  readonly #check: ReturnCheck;
+  readonly #probe: LegProbe<Leg>;
 
-  constructor(search: LegSearch, logger: Logger, uuid: string) {
+  constructor(search: LegSearch, mirror: LoggedMirror) {
     this.#search = search;
-    this.#check = new ReturnCheck(search, logger, uuid);
+    this.#probe = new LegProbe(search, mirror);
   }
 
   /** These legs were dropped. */
   forget(legs: readonly Leg[]): void {
-    for (const { id } of legs) this.#check.forget(id);
+    for (const { id } of legs) this.#probe.forget(id);
   }
 
   /** The missing legs that work and hold the mirror's data, by id, with their present numbers. */
   async find(mirror: WatchedMirror, recorded: RecordedLegs): Promise<Map<string, Leg>> {
     const all = new Map<string, Leg>();
     for (const leg of legsOfRecord(recorded).missing) {
-      const found = await this.#findOne(mirror, recorded, leg);
+      const found = await this.#probe.find(leg.id, () => this.#findOne(mirror, recorded, leg));
       if (found !== null) all.set(leg.id, found);
     }
     return all;
@@ -40,7 +40,7 @@ export class LegReturns {
       // Another disk may have the same identity. Only the disk that is compared now may be taken back.
       if (leg.identity !== null)
         sequence = (await this.#search.look(deviceNumber).catch(() => null))?.sequence ?? null;
-      const holdsData = await this.#check.holdsData(leg.id, {
+      const holdsData = await this.#probe.holdsData(leg.id, {
         candidate: { deviceNumber, offsetSectors: leg.offsetSectors },
         source: { deviceNumber: source.deviceNumber ?? '', offsetSectors: source.offsetSectors },
         sectors: mirror.sectors,
@@ -49,7 +49,7 @@ export class LegReturns {
       // The test of a leg claims it, and the next table or start would find it busy.
       return holdsData === true && mirror.isLive;
     });
-    if (!isPresent) this.#check.forget(leg.id);
+    if (!isPresent) this.#probe.forget(leg.id);
     return found === null ? null : { ...leg, deviceNumber: found, sequence };
   }
 
@@ -57,15 +57,4 @@ export class LegReturns {
   verify(back: readonly Leg[]): Promise<void> {
     return requireSameDisks(this.#search.look, back);
   }
-}
-
-export function logGivenUp(
-  { leg, failures }: LegEffect & { kind: 'give-up' },
-  uuid: string,
-  logger: Logger,
-): void {
-  logger.error(
-    { uuid, leg: leg.name },
-    `leg ${namesOf([leg])} is there again, and has failed ${failures} times: it is not taken back. Replace it`,
-  );
 }

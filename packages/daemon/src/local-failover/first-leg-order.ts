@@ -10,10 +10,10 @@ import {
   without,
 } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
+import { isReadable } from '../failover/leg-probe.js';
+import { byLabels, type LegSearch, requireSameDisks } from '../failover/leg-search.js';
+import { putBack, putFirst, reloadWithLegs, surveyTable } from '../failover/tables.js';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
-import { byLabels, type LegSearch, requireSameDisks } from './leg-search.js';
-import { isReadable } from './probe-legs.js';
-import { putBack, putFirst, reloadWithLegs, surveyTable } from './tables.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 /** Returns the reload that puts a complete leg first. Null: no such leg is present. */

@@ -1,31 +1,11 @@
-import { withTimeout } from '@dmlog/base';
-import { canRead, findLeg, LostWritesError } from '@dmlog/block-device/internal';
+import { findLeg } from '@dmlog/block-device/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { type ImageDoubt, type ImageSubject, matchLegs } from '@dmlog/log/internal';
-import type { LegSearch } from './leg-search.js';
+import { isReadable, passesFlush } from '../failover/leg-probe.js';
+import type { LegSearch } from '../failover/leg-search.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
-/**
- * Whether a leg passes a flush. Never rejects.
- *
- * @param onLostCache must have the failure handled (rule: a failed flush is not forgotten). A leg reports a lost cache
- * only once.
- */
-export async function passesFlush(
-  leg: RecordedLeg,
-  flush: LegSearch['flush'],
-  onLostCache?: () => void,
-): Promise<boolean> {
-  try {
-    await flush([leg]);
-    return true;
-  } catch (error) {
-    if (error instanceof LostWritesError) onLostCache?.();
-    return false;
-  }
-}
-
-/** {@link passesFlush} for a leg of a local mirror. False once its table has ended: the next would miss the failure. */
+/** `passesFlush` for a leg of a local mirror. False once its table has ended: the next would miss the failure. */
 export async function flushLeg(
   { isLive, recorded, failures }: WatchedMirror,
   leg: RecordedLeg,
@@ -56,19 +36,6 @@ export async function findUnflushable(
     ? legs.flatMap((leg, at) => (flushed[at] ? [] : (leg.deviceNumber ?? '')))
     : null;
 }
-
-/** RESUME waits for the probe. A leg that takes longer counts as neither dead nor working. */
-const PROBE_MS_MAX = 1000;
-
-/** Undefined: the leg is slow. Never rejects. */
-export const isReadable = ({
-  deviceNumber,
-  offsetSectors,
-}: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>): Promise<boolean | undefined> =>
-  withTimeout(
-    canRead(deviceNumber ?? '', offsetSectors).catch(() => false),
-    PROBE_MS_MAX,
-  );
 
 /**
  * Finds a first leg that has died unnoticed. Once the table has begun, the other legs count as being copied

@@ -7,7 +7,7 @@ import type { RecordedLegs } from '@dmlog/log';
 import { findSavedLegs, type MirrorKey, matchLegs, type SavedLegs } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
 import { type DaemonConfig, STATE_DIR } from '../config/schema.js';
-import { SAVED_LEGS, StateFiles, stateFileNameOf } from './state-dir.js';
+import { SAVED_LEGS, StateFiles, stateFileNameOf } from '../failover/state-dir.js';
 
 /** A daemon without failover reads the state files too, because it must not trust an outdated log either. */
 export function openLegsDirectory(

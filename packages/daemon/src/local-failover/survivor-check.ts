@@ -2,11 +2,11 @@ import type { Dmsetup } from '@dmlog/device-mapper';
 import { hasAllWrites } from '@dmlog/legs/internal';
 import type { DiskLog, RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
+import { passesFlush } from '../failover/leg-probe.js';
+import type { LegSearch } from '../failover/leg-search.js';
+import { deviceOf, readLegHealth } from '../failover/tables.js';
 import { EndCheck } from '../leg-health/end-check.js';
 import type { LateAnswers } from '../requests/served.js';
-import type { LegSearch } from './leg-search.js';
-import { passesFlush } from './probe-legs.js';
-import { deviceOf, readLegHealth } from './tables.js';
 
 /** After this time no leg has passed the check. */
 const CHECK_MS_MAX = 1000;

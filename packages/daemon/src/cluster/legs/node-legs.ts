@@ -1,0 +1,97 @@
+import type { Leg, MirrorLegs } from '@dmlog/legs/internal';
+import { LegProbe, passesFlush } from '../../failover/leg-probe.js';
+import type { LoggedMirror } from '../../failover/messages.js';
+import type { NodeDevices } from './node-devices.js';
+
+interface SharedMirror extends LoggedMirror {
+  readonly sectors: number;
+  /** `major:minor`. */
+  readonly logDevice: string;
+}
+
+/** The legs of a clustered mirror on this node. The group names them by identity, and each node has its own numbers. */
+export class NodeLegs {
+  /** `major:minor` by identity, as last seen. */
+  readonly numbers = new Map<string, string>();
+  /** Identities by `major:minor`. A disk that was plugged again is here under both its numbers. */
+  readonly identities = new Map<string, string>();
+  readonly #devices: NodeDevices;
+  readonly #mirror: SharedMirror;
+  readonly #probe: LegProbe<string>;
+
+  constructor(devices: NodeDevices, mirror: SharedMirror) {
+    this.#devices = devices;
+    this.#mirror = mirror;
+    this.#probe = new LegProbe(devices.search, mirror);
+  }
+
+  /** The leg with the device number at which this node saw it last. */
+  onThisNode(leg: Leg): Leg {
+    return { ...leg, deviceNumber: this.numbers.get(leg.id) ?? null, sequence: null };
+  }
+
+  found(identity: string, deviceNumber: string): void {
+    this.numbers.set(identity, deviceNumber);
+    this.identities.set(deviceNumber, identity);
+  }
+
+  /** Whether the leg is there, and can be read. Never rejects. */
+  async reaches(leg: Leg): Promise<boolean> {
+    const found = await this.#probe.find(leg.id, async () => {
+      const number = await this.#devices.search.find(this.onThisNode(leg), null);
+      if (number !== null) this.found(leg.id, number);
+      return number;
+    });
+    return found !== null;
+  }
+
+  /** Whether the leg can be read, and passes a flush. See `passesFlush`. */
+  async works(leg: Leg, onLostCache?: () => void): Promise<boolean> {
+    if (!(await this.reaches(leg))) return false;
+    return passesFlush(this.onThisNode(leg), this.#devices.search.flush, onLostCache);
+  }
+
+  /** The identities of those legs that do not {@link works | work}. */
+  async broken(legs: readonly Leg[]): Promise<string[]> {
+    const working = await Promise.all(legs.map((leg) => this.works(leg)));
+    return legs.flatMap(({ id }, i) => (working[i] ? [] : id));
+  }
+
+  /** Whether one of these legs is here with nothing built on it. No table can lead to such a leg. */
+  async hasUnused(legs: readonly Leg[]): Promise<boolean> {
+    for (const leg of legs)
+      if ((await this.reaches(leg)) && (await this.#devices.isFree?.(this.numbers.get(leg.id) ?? '')))
+        return true;
+    return false;
+  }
+
+  /** Whether a leg can be added to `legs`. `mismatch`: it works, but needs a whole copy. Never rejects. */
+  async fitness(leg: Leg, { used, missing }: MirrorLegs): Promise<'fit' | 'mismatch' | 'away'> {
+    if (!(await this.works(leg))) {
+      this.#probe.forget(leg.id);
+      return 'away';
+    }
+    const known = missing.find(({ id }) => id === leg.id);
+    if (known === undefined) return 'fit';
+    const placeOf = ({ id, offsetSectors }: Leg) => ({
+      deviceNumber: this.numbers.get(id) ?? '',
+      offsetSectors,
+    });
+    const source = used[0] as Leg;
+    // The source may have been plugged again, under another number.
+    if (!(await this.reaches(source))) return 'away';
+    const { sectors, logDevice } = this.#mirror;
+    const holdsData = await this.#probe.holdsData(leg.id, {
+      candidate: placeOf(known),
+      source: placeOf(source),
+      sectors,
+      logDevice,
+    });
+    return holdsData === null ? 'away' : holdsData ? 'fit' : 'mismatch';
+  }
+
+  /** The legs have changed, so each disk is compared anew. */
+  forgetMissing(): void {
+    for (const identity of this.numbers.keys()) this.#probe.forget(identity);
+  }
+}

@@ -1,0 +1,51 @@
+/** What the daemon logs when the legs of a mirror change. */
+
+import { errorText } from '@dmlog/base';
+import { type Leg, namesOf } from '@dmlog/legs/internal';
+import type { Logger } from '../base/logging.js';
+
+export interface LoggedMirror {
+  readonly uuid: string;
+  /** Absent for a clustered mirror, which each node may call differently. */
+  readonly name?: string;
+  readonly logger: Logger;
+}
+
+/** `afterMs`: since the failure was first suspected. */
+export function logDropped(
+  { uuid, name, logger }: LoggedMirror,
+  gone: readonly Leg[],
+  kept: readonly Leg[],
+  afterMs?: number,
+): void {
+  const dead = namesOf(gone);
+  const what = name === undefined ? ', or out of reach for a node: all nodes go on' : `: ${name} goes on`;
+  const alone = kept.length === 1 ? ' alone, so what it holds exists once' : '';
+  logger.error(
+    { uuid, mirror: name, dead, afterMs },
+    `LEG ${dead} IS DEAD${what} with ${namesOf(kept)}${alone}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${name ?? '<mirror>'} <old> <new>`,
+  );
+}
+
+export function logAdded({ uuid, name, logger }: LoggedMirror, added: readonly Leg[]): void {
+  const legs = namesOf(added);
+  logger.warn(
+    { uuid, mirror: name, legs },
+    `leg ${legs} ${name === undefined ? 'is used by all nodes' : `of ${name} is back`}: it gets what was written without it`,
+  );
+}
+
+export function logFlapping({ uuid, logger }: LoggedMirror, leg: Leg, failures: number): void {
+  logger.error(
+    { uuid, leg: leg.name },
+    `leg ${namesOf([leg])} is there again, and has failed ${failures} times: it is not taken back. Replace it`,
+  );
+}
+
+/** `isNew`: the last attempt did not fail for the same reason. */
+export function logFailedChange({ uuid, logger }: LoggedMirror, error: unknown, isNew: boolean): void {
+  logger[isNew ? 'error' : 'debug'](
+    { uuid, err: error },
+    `the legs of a mirror cannot be checked or changed: ${errorText(error)}; it is tried again`,
+  );
+}
