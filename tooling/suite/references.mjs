@@ -98,3 +98,12 @@ export function unsaidLines(said, name, markdown) {
 export function ruleNames(markdown) {
   return new Set([...markdown.matchAll(/^### +(.*?) *$/gm)].map(([, title]) => title.toLowerCase()));
 }
+
+/** The functions, classes and enumerations that a package's entry exports by name, and that its README lacks. */
+export function unexplainedExports(name, entry, markdown) {
+  const lists = [...entry.replace(/\/\*[\s\S]*?\*\//g, '').matchAll(/^export \{([^}]*)\}/gm)];
+  return lists
+    .flatMap(([, list]) => list.split(',').map((item) => item.trim()))
+    .filter((item) => /^\w+$/.test(item) && /[a-z]/.test(item) && !new RegExp(`\\b${item}\\b`).test(markdown))
+    .map((item) => `${name}:1: say what ${item} is for, or export it from internal.ts`);
+}

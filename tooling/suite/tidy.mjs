@@ -4,10 +4,10 @@
  *
  * Exit status 1 with one line per finding.
  */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { brokenLinks, ruleNames, unknownRules, unsaidLines } from './references.mjs';
+import { brokenLinks, ruleNames, unexplainedExports, unknownRules, unsaidLines } from './references.mjs';
 import { filesIn } from './workspace.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
@@ -83,5 +83,12 @@ const said = ['packages', 'apps']
 for (const folder of ['docs/operating', 'docs/concepts'])
   for (const path of filesIn(join(root, folder), /\.md$/))
     report(unsaidLines(said, relative(root, path), readFileSync(path, 'utf8')));
+for (const top of ['packages', 'apps'])
+  for (const name of readdirSync(join(root, top))) {
+    const read = (file) => readFileSync(join(root, top, name, file), 'utf8');
+    // base is no API.
+    if (name !== 'base')
+      report(unexplainedExports(`${top}/${name}/README.md`, read('src/index.ts'), read('README.md')));
+  }
 console.log(findings === 0 ? 'tidy: nothing found' : `tidy: ${findings} findings`);
 process.exit(findings === 0 ? 0 : 1);

@@ -21,7 +21,7 @@ export const clusterd: Program = {
     const openCluster = clusterHost({
       joinGroup,
       check: checkCorosync,
-      legSite: openNodeDevices(),
+      nodeDevices: openNodeDevices(),
       listNodes: listCorosyncNodes,
     });
     return startDaemon(config, logger, { openState: openRuntimeState, openCluster }, start);

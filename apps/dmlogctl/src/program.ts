@@ -15,11 +15,12 @@ import {
 import { RequestType } from '@dmlog/protocol';
 import { Command, Option } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
-import { fenced, flush, settings, trace, watch } from './commands/daemon-commands.js';
+import { fenced, flush, settings, watch } from './commands/daemon-commands.js';
 import { doctor } from './commands/doctor.js';
 import { inspect, verify } from './commands/inspect.js';
 import { repair } from './commands/repair.js';
 import { type StatusFlags, status } from './commands/status.js';
+import { trace } from './commands/trace.js';
 import { addLabelCommands } from './program/label-commands.js';
 import { addBootCommands, addDeclaredCommands, addMirrorCommands } from './program/mirror-commands.js';
 import type { Action, Environment } from './shell/environment.js';

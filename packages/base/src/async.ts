@@ -106,6 +106,28 @@ export async function pollFor<T>(
   }
 }
 
+/** Repeats `attempt` while it fails with a transient error. Rejects with its last error when the time is over. */
+export async function retryOn<T>(
+  isTransient: (error: unknown) => boolean,
+  attempt: () => Promise<T>,
+  milliseconds: number,
+  polling?: Parameters<typeof pollFor>[2],
+): Promise<T> {
+  let last: unknown;
+  const probe = () =>
+    attempt().then(
+      (value) => ({ value }),
+      (error: unknown) => {
+        if (!isTransient(error)) throw error;
+        last = error;
+        return undefined;
+      },
+    );
+  const done = await pollFor(probe, milliseconds, polling);
+  if (done === undefined) throw last;
+  return done.value;
+}
+
 /** Returns a function that runs tasks one at a time, in their order. A task that fails stops no other. */
 export function serialQueue(): <T>(task: () => Promise<T>) => Promise<T> {
   let last: Promise<unknown> = Promise.resolve();

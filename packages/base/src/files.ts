@@ -1,6 +1,6 @@
 /** Small files: those of the system that may be absent, and our own that must survive a power cut. */
 
-import { readdirSync, readlinkSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { mkdir, open, rename, rm } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { readLimitedFile } from './limited-file.js';
@@ -70,3 +70,6 @@ async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, 'r');
   await directory.sync().finally(() => directory.close());
 }
+
+/** The kernel's random id of this boot. */
+export const readBootId = (): string => readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();

@@ -11,6 +11,7 @@ export {
   POLL_MS,
   pollFor,
   retry,
+  retryOn,
   serialQueue,
   sleep,
   timeoutsByKey,
@@ -18,8 +19,8 @@ export {
   withTimeout,
 } from './async.js';
 export { errorText, isOwnFault, plainErrorText, systemCode } from './errors.js';
-export { linkOf, namesIn, removeFile, textIn, writeWhole } from './files.js';
+export { linkOf, namesIn, readBootId, removeFile, textIn, writeWhole } from './files.js';
 export { BYTES_MAX_DEFAULT, type FileLimit, FileLimitError, readLimitedFile } from './limited-file.js';
 export { parseJson, parseToml } from './parse.js';
 export { decodeText, readTextFile, readTextLines } from './text-file.js';
-export { formatBytes, SECTOR_BYTES } from './units.js';
+export { formatBytes, hex32, SECTOR_BYTES } from './units.js';

@@ -12,3 +12,6 @@ export function formatBytes(bytes: number): string {
   }
   return `${Number.isInteger(value) ? value : value.toFixed(1)} ${UNITS[unit]}`;
 }
+
+/** A 32-bit word as eight hexadecimal digits. */
+export const hex32 = (word: number): string => word.toString(16).padStart(8, '0');

@@ -1,10 +1,14 @@
 /** Runs blkid to find out what a device holds. It knows far more formats than signatures.ts. */
 
 import { access } from 'node:fs/promises';
+import { SECTOR_BYTES } from '@dmlog/base';
 import { NOT_FOUND, ProgramError, SHELLS } from '@dmlog/device-mapper/internal';
 import type { Signature } from './signatures.js';
+import { nodePathsOf } from './sysfs.js';
 
 const BLKID_MS_MAX = 60_000;
+/** A daemon waits for the probe of a leg, and tries again later. */
+const LEG_MS_MAX = 30_000;
 /** Exit codes of blkid(8). It also ends with 2 if it cannot open the device: silently, if the device is gone. */
 const NOTHING_FOUND = 2;
 const AMBIVALENT = 8;
@@ -46,4 +50,27 @@ function parseExport(text: string): Signature[] {
   }
   if (table !== '') found.push({ what: `a partition table (${table})`, id: value('PTUUID') });
   return found;
+}
+
+/**
+ * blkid reads through the page cache of the leg, which writes through the mirror do not update. Its status 2
+ * means that it found nothing, 8 that it found several things.
+ */
+const PROBE_LEG = `blockdev --flushbufs "$1" || exit
+blkid -p -O "$2" -S "$3" -o export -s TYPE -s UUID -s PTTYPE -s PTUUID "$1"
+case $? in 0|2) ;; 8) echo TYPE=several ;; *) exit 1 ;; esac`;
+
+/** What a leg holds, as `TYPE=ext4 UUID=…`; empty: nothing that blkid knows. Rejects if blkid fails. */
+export async function signatureOf(
+  { deviceNumber, offsetSectors }: { readonly deviceNumber: string; readonly offsetSectors: number },
+  sectors: number,
+): Promise<string> {
+  const [path] = await nodePathsOf(deviceNumber);
+  const args = [path as string, String(offsetSectors * SECTOR_BYTES), String(sectors * SECTOR_BYTES)];
+  const output = await SHELLS.run('sh', ['-c', PROBE_LEG, 'sh', ...args], { timeoutMs: LEG_MS_MAX });
+  return output
+    .split('\n')
+    .filter((line) => /^(PT)?(TYPE|UUID)=/.test(line))
+    .sort()
+    .join(' ');
 }

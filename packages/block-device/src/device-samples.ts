@@ -2,10 +2,10 @@
  * Reads the state of block devices from sysfs (Documentation/block/stat.rst). No device is opened, so a disk
  * that hangs cannot hold the caller.
  */
+
 import { readdir, readlink } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { systemCode } from '@dmlog/base';
-import { readShortFile } from './short-file.js';
+import { listDirectory, orAbsent, readAttribute } from './attributes.js';
 
 /** The requests of one direction. */
 export interface Traffic {
@@ -104,25 +104,10 @@ async function sampleSlaves(
   return samples;
 }
 
-/** Null if the file or its device is not there. */
-export const readAttribute = async (path: string): Promise<string | null> =>
-  (await orAbsent(readShortFile(path)))?.trim() ?? null;
-
 const numbersOf = (text: string | null | undefined): number[] | undefined => text?.split(/\s+/).map(Number);
-
-/** Empty if the directory is not there. */
-export const listDirectory = async (path: string): Promise<string[]> => (await orAbsent(readdir(path))) ?? [];
 
 /** The directories of all device-mapper devices. Rejects if sysfs is not mounted. */
 export async function mapperDirectories(sysfsRoot: string): Promise<string[]> {
   const names = await readdir(`${sysfsRoot}/block`);
   return names.filter((name) => name.startsWith('dm-')).map((name) => `${sysfsRoot}/block/${name}`);
-}
-
-/** A device that is being removed answers ENODEV or EINVAL. */
-function orAbsent<T>(read: Promise<T>): Promise<T | null> {
-  return read.catch((error: unknown) => {
-    if (['ENOENT', 'ENODEV', 'ENOTDIR', 'EINVAL'].includes(systemCode(error))) return null;
-    throw error;
-  });
 }

@@ -6,9 +6,10 @@
 
 export { alignedBuffer } from './aligned.js';
 export { blkidSignatures } from './blkid.js';
+export * from './deprecated.js';
 export { DeviceError, type DeviceErrorCode } from './errors.js';
-export { lastingName } from './lasting-names.js';
 export { LogDevice, type LogDeviceOptions } from './log-device.js';
+export { persistentName } from './persistent-names.js';
 export type { Content, Signature } from './signatures.js';
 export {
   type BlockFacts,

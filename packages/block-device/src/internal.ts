@@ -1,6 +1,11 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
 export { ALIGNED_BUFFER_BYTES_MAX } from './aligned.js';
+export {
+  listDirectory,
+  readAttribute,
+  tryAttribute,
+} from './attributes.js';
 export { unknownContent } from './blkid.js';
 export {
   BLOCK_BYTES,
@@ -13,10 +18,8 @@ export {
 export { closeDescriptor, O, syncDescriptor } from './descriptor.js';
 export {
   type DeviceSample,
-  listDirectory,
   mapperDirectories,
   type ReadAttributes,
-  readAttribute,
   sampleDevice,
   type Traffic,
 } from './device-samples.js';

@@ -6,9 +6,9 @@ import { SECTOR_BYTES } from '@dmlog/base';
 import { readImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { alignedBuffer } from './aligned.js';
+import { signatureOf } from './blkid.js';
 import { BLOCK_BYTES, piecesOf, type Range } from './copy-range.js';
 import { closeDescriptor, O, openDescriptor, readDescriptor } from './descriptor.js';
-import { signatureOf } from './leg-signature.js';
 import { nodePathsOf } from './sysfs.js';
 
 const CHUNK_BYTES = 256 * 1024;

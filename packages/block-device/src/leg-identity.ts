@@ -3,7 +3,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readBootId } from '@dmlog/base';
 import { STAND_IN_UUID } from '@dmlog/device-mapper/internal';
 import type { FoundLeg } from '@dmlog/log';
 import { BOOT_BYTES, LEG_IDENTITY_BYTES } from '@dmlog/log/internal';
@@ -34,7 +34,7 @@ let boot: string | undefined;
 
 /** This boot, as records name it. */
 export function currentBoot(): string {
-  boot ??= digestOf(readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim(), BOOT_BYTES);
+  boot ??= digestOf(readBootId(), BOOT_BYTES);
   return boot;
 }
 

@@ -3,12 +3,12 @@
  * block/holder.c (`holders` and `slaves`), drivers/base/core.c (`uevent`).
  */
 
-import { readdir, realpath } from 'node:fs/promises';
+import { realpath } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { SECTOR_BYTES, systemCode } from '@dmlog/base';
+import { SECTOR_BYTES } from '@dmlog/base';
 import { isInnerUuid, mirrorNameOf } from '@dmlog/device-mapper/internal';
+import { listDirectory, tryAttribute } from './attributes.js';
 import { DeviceError } from './errors.js';
-import { readShortFile } from './short-file.js';
 
 /** Where the kernel's trees are mounted. Tests give a tree of their own. */
 export interface SystemRoots {
@@ -54,15 +54,15 @@ export async function blockFacts(
 ): Promise<BlockFacts> {
   const directory = await blockDirectory(deviceNumber, roots);
   // A partition has a file `partition`, and its queue is its disk's, which is the directory above.
-  const isPartition = (await readTrimmed(`${directory}/partition`)) !== null;
+  const isPartition = (await tryAttribute(`${directory}/partition`)) !== null;
   const queue = isPartition ? `${directory}/../queue` : `${directory}/queue`;
   const logicalBlockBytes = await readNumber(`${queue}/logical_block_size`, deviceNumber);
-  const physical = await readTrimmed(`${queue}/physical_block_size`);
+  const physical = await tryAttribute(`${queue}/physical_block_size`);
   return {
     sizeBytes: (await readNumber(`${directory}/size`, deviceNumber)) * SECTOR_BYTES,
     logicalBlockBytes,
     physicalBlockBytes: physical === null ? logicalBlockBytes : Number(physical),
-    readOnly: (await readTrimmed(`${directory}/ro`)) === '1',
+    readOnly: (await tryAttribute(`${directory}/ro`)) === '1',
   };
 }
 
@@ -72,7 +72,7 @@ export async function blockFacts(
  */
 export async function holdersOf(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<string[]> {
   const directory = await blockDirectory(deviceNumber, roots);
-  return (await readNames(`${directory}/holders`)).sort();
+  return (await listDirectory(`${directory}/holders`)).sort();
 }
 
 /**
@@ -86,7 +86,7 @@ export async function holderNamesOf(
   const directory = await blockDirectory(deviceNumber, roots);
   const names: string[] = [];
   for (const holder of await holdersOf(deviceNumber, roots)) {
-    const name = await readTrimmed(`${directory}/holders/${holder}/dm/name`);
+    const name = await tryAttribute(`${directory}/holders/${holder}/dm/name`);
     if (name !== null) names.push(name);
   }
   return names;
@@ -102,13 +102,13 @@ export async function identityOf(
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<string | null> {
   const directory = await blockDirectory(deviceNumber, roots);
-  const uuid = await readTrimmed(`${directory}/dm/uuid`);
+  const uuid = await tryAttribute(`${directory}/dm/uuid`);
   if (uuid !== null) return uuid === '' ? null : `dm ${uuid}`;
-  const isPartition = (await readTrimmed(`${directory}/partition`)) !== null;
+  const isPartition = (await tryAttribute(`${directory}/partition`)) !== null;
   const disk = isPartition ? `${directory}/..` : directory;
-  const start = isPartition ? ` from ${await readTrimmed(`${directory}/start`)}` : '';
+  const start = isPartition ? ` from ${await tryAttribute(`${directory}/start`)}` : '';
   for (const file of ['wwid', 'device/wwid', 'device/cid']) {
-    const name = await readTrimmed(`${disk}/${file}`);
+    const name = await tryAttribute(`${disk}/${file}`);
     if (name !== null && name !== '') return /QEMU|VBOX/i.test(name) ? null : `${name}${start}`;
   }
   return null;
@@ -123,9 +123,9 @@ export async function diskFactsOf(
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<{ name: string; sequence: number | null }> {
   const directory = await blockDirectory(deviceNumber, roots);
-  const name = (await readTrimmed(`${directory}/dm/name`)) ?? basename(directory);
+  const name = (await tryAttribute(`${directory}/dm/name`)) ?? basename(directory);
   const sequence =
-    (await readTrimmed(`${directory}/diskseq`)) ?? (await readTrimmed(`${directory}/../diskseq`));
+    (await tryAttribute(`${directory}/diskseq`)) ?? (await tryAttribute(`${directory}/../diskseq`));
   return { name, sequence: sequence === null ? null : Number(sequence) >>> 0 };
 }
 
@@ -137,7 +137,7 @@ export async function mapperHoldersOf(
   const directory = await blockDirectory(deviceNumber, roots);
   const numbers: string[] = [];
   for (const holder of await holdersOf(deviceNumber, roots)) {
-    const number = holder.startsWith('dm-') ? await readTrimmed(`${directory}/holders/${holder}/dev`) : null;
+    const number = holder.startsWith('dm-') ? await tryAttribute(`${directory}/holders/${holder}/dev`) : null;
     if (number !== null && isDeviceNumber(number)) numbers.push(number);
   }
   return numbers;
@@ -154,10 +154,10 @@ export async function mirrorName(
 ): Promise<string | null> {
   const holders = logDeviceNumber === null ? [] : await holderNamesOf(logDeviceNumber, roots).catch(() => []);
   if (holders.length > 0) return mirrorNameOf(holders[0] as string);
-  for (const device of await readNames(`${roots.sysfsRoot}/block`)) {
+  for (const device of await listDirectory(`${roots.sysfsRoot}/block`)) {
     const directory = `${roots.sysfsRoot}/block/${device}/dm`;
-    if (device.startsWith('dm-') && (await readTrimmed(`${directory}/uuid`)) === uuid)
-      return readTrimmed(`${directory}/name`);
+    if (device.startsWith('dm-') && (await tryAttribute(`${directory}/uuid`)) === uuid)
+      return tryAttribute(`${directory}/name`);
   }
   return null;
 }
@@ -176,13 +176,13 @@ export async function siblingsOf(
   for (const holder of await holdersOf(deviceNumber, roots)) {
     if (!holder.startsWith('dm-')) continue;
     const slaves = `${directory}/holders/${holder}/slaves`;
-    for (const slave of await readNames(slaves)) {
+    for (const slave of await listDirectory(slaves)) {
       // While direct reads are switched on or off, one device has both kinds of table.
-      if (isInnerUuid((await readTrimmed(`${slaves}/${slave}/dm/uuid`)) ?? '')) continue;
-      const number = await readTrimmed(`${slaves}/${slave}/dev`);
+      if (isInnerUuid((await tryAttribute(`${slaves}/${slave}/dm/uuid`)) ?? '')) continue;
+      const number = await tryAttribute(`${slaves}/${slave}/dev`);
       if (number !== null && isDeviceNumber(number)) found.add(number);
       // The link of a pulled disk stays while a table holds it. Its cache is gone, and nothing can flush it.
-      else if (!skipsPulled && (await readNames(slaves)).includes(slave))
+      else if (!skipsPulled && (await listDirectory(slaves)).includes(slave))
         throw new Error(`${slave} was pulled`);
     }
   }
@@ -196,13 +196,13 @@ export async function stackedDevicesOf(
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<string[]> {
   const directory = await blockDirectory(deviceNumber, roots);
-  const isPartition = (await readTrimmed(`${directory}/partition`)) !== null;
+  const isPartition = (await tryAttribute(`${directory}/partition`)) !== null;
   const slaves = `${directory}${isPartition ? '/..' : ''}/slaves`;
-  const names = await readNames(slaves);
+  const names = await listDirectory(slaves);
   const found =
-    names.length > 1 && (await readTrimmed(`${directory}/dm/name`)) !== null ? [deviceNumber] : [];
+    names.length > 1 && (await tryAttribute(`${directory}/dm/name`)) !== null ? [deviceNumber] : [];
   for (const name of names) {
-    const number = await readTrimmed(`${slaves}/${name}/dev`);
+    const number = await tryAttribute(`${slaves}/${name}/dev`);
     if (number !== null) found.push(...(await stackedDevicesOf(number, roots)));
   }
   return found;
@@ -214,13 +214,13 @@ export async function queueTraitsOf(
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<string> {
   const queue = `${await blockDirectory(deviceNumber, roots)}/queue`;
-  const discards = Number(await readTrimmed(`${queue}/discard_max_bytes`)) > 0;
-  return `${await readTrimmed(`${queue}/write_cache`)}, discards ${discards}`;
+  const discards = Number(await tryAttribute(`${queue}/discard_max_bytes`)) > 0;
+  return `${await tryAttribute(`${queue}/write_cache`)}, discards ${discards}`;
 }
 
 /** Writes that the device has ended. 0 where the kernel does not count them. */
 export async function writeCountOf(deviceNumber: string, roots: SystemRoots = SYSTEM_ROOTS): Promise<number> {
-  const fields = (await readTrimmed(`${roots.sysfsRoot}/dev/block/${deviceNumber}/stat`))?.split(/\s+/);
+  const fields = (await tryAttribute(`${roots.sysfsRoot}/dev/block/${deviceNumber}/stat`))?.split(/\s+/);
   return Number(fields?.[4] ?? 0);
 }
 
@@ -229,13 +229,13 @@ export async function writesInFlightOf(
   deviceNumber: string,
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<number> {
-  const fields = (await readTrimmed(`${roots.sysfsRoot}/dev/block/${deviceNumber}/inflight`))?.split(/\s+/);
+  const fields = (await tryAttribute(`${roots.sysfsRoot}/dev/block/${deviceNumber}/inflight`))?.split(/\s+/);
   return Number(fields?.[1] ?? 0);
 }
 
 /** The percentage of time that the kernel may spend on the resync of mirrors (dm-raid1.c). */
 export async function readResyncThrottle(roots: SystemRoots = SYSTEM_ROOTS): Promise<number> {
-  const text = await readTrimmed(`${roots.sysfsRoot}/module/dm_mirror/parameters/raid1_resync_throttle`);
+  const text = await tryAttribute(`${roots.sysfsRoot}/module/dm_mirror/parameters/raid1_resync_throttle`);
   return text !== null && /^\d+$/.test(text) ? Number(text) : 100;
 }
 
@@ -249,7 +249,7 @@ export async function nodePathsOf(
   roots: SystemRoots = SYSTEM_ROOTS,
 ): Promise<string[]> {
   const directory = await blockDirectory(deviceNumber, roots);
-  const uevent = (await readTrimmed(`${directory}/uevent`)) ?? '';
+  const uevent = (await tryAttribute(`${directory}/uevent`)) ?? '';
   const name = /^DEVNAME=(.+)$/m.exec(uevent)?.[1];
   const byNumber = `${roots.devRoot}/block/${deviceNumber}`;
   return name === undefined ? [byNumber] : [`${roots.devRoot}/${name}`, byNumber];
@@ -273,26 +273,8 @@ async function blockDirectory(deviceNumber: string, roots: SystemRoots): Promise
   }
 }
 
-async function readNames(directory: string): Promise<string[]> {
-  try {
-    return await readdir(directory);
-  } catch (error) {
-    // A device or its holder may go at any moment, and a partition's disk may have none.
-    if (systemCode(error) === 'ENOENT' || systemCode(error) === 'ENOTDIR') return [];
-    throw error;
-  }
-}
-
-async function readTrimmed(path: string): Promise<string | null> {
-  try {
-    return (await readShortFile(path)).trim();
-  } catch {
-    return null;
-  }
-}
-
 async function readNumber(path: string, deviceNumber: string): Promise<number> {
-  const text = await readTrimmed(path);
+  const text = await tryAttribute(path);
   const value = text === null || text === '' ? Number.NaN : Number(text);
   if (Number.isSafeInteger(value) && value >= 0) return value;
   throw new DeviceError(

@@ -9,7 +9,7 @@ export class ClusterEffects extends Effects {
   /**
    * Check, without flushing the legs, whether this node's kernel has seen a leg fail. Then call `legsSeen`.
    */
-  lookAtLegs = false;
+  checkLegs = false;
   /** Late replies with two numbers (GET_RESYNC_WORK). */
   readonly pairs: {
     readonly seq: number;
@@ -24,9 +24,18 @@ export class ClusterEffects extends Effects {
     super.reset();
     this.join = false;
     this.leave = false;
-    this.lookAtLegs = false;
+    this.checkLegs = false;
     // This runs before every step, and the list is nearly always empty. Setting `length` costs V8 a call.
     if (this.pairs.length > 0) this.pairs.length = 0;
     this.warning = null;
+  }
+
+  /** @deprecated Use {@link checkLegs}. */
+  get lookAtLegs(): boolean {
+    return this.checkLegs;
+  }
+
+  set lookAtLegs(value: boolean) {
+    this.checkLegs = value;
   }
 }

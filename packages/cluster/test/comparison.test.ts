@@ -48,7 +48,7 @@ function returned(older: number | null = null) {
 }
 
 const doubtsOf = ({ state }: MemberHost): number[] =>
-  Array.from({ length: REGIONS }, (_, region) => region).filter((region) => state.stale.get(region));
+  Array.from({ length: REGIONS }, (_, region) => region).filter((region) => state.suspect.get(region));
 
 it('all members doubt what one of them finds dirty on the image, and what their state has dirty', () => {
   const { hosts, reads, imageShows } = returned();
@@ -71,5 +71,5 @@ it('the image is read again after the members have changed', () => {
 it.each([1, 2, 3])('all regions are in doubt if the daemon of node %i is older', (older) => {
   const { hosts, reads } = returned(older);
   expect(reads).toEqual([]);
-  expect(hosts.map(({ state }) => state.stale.count)).toEqual(Array(3).fill(REGIONS));
+  expect(hosts.map(({ state }) => state.suspect.count)).toEqual(Array(3).fill(REGIONS));
 });

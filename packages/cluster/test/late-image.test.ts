@@ -37,7 +37,7 @@ it('the image is read and written again when somebody has written it who is not 
   const { daemon, image } = overwritten();
   daemon.submit([entry(EntryType.WROTE_LATE)]);
   expect(isCleanIn(image, 5)).toBe(false);
-  expect(daemon.replica.image?.keeper?.idle).toBe(true);
+  expect(daemon.replica.image?.buffer?.idle).toBe(true);
 });
 
 it('… and when a node is back that was taken for dead, as it may have been in the middle of a write to the image', () => {
@@ -62,7 +62,7 @@ it.each([
   image[BITMAP_OFFSET] = 0xff & ~(1 << 5);
   daemon.hears([2]);
   expect(daemon.replica.operational).toBe(true);
-  expect([4, 5].map((region) => daemon.replica.state?.stale.get(region))).toEqual([false, isFound]);
+  expect([4, 5].map((region) => daemon.replica.state?.suspect.get(region))).toEqual([false, isFound]);
   daemon.ask(log, 'MARK_REGION', 4);
   daemon.ask(log, 'FLUSH');
   expect([4, 5].map((region) => isCleanIn(image, region))).toEqual([false, !isFound]);

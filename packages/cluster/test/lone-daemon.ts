@@ -256,9 +256,9 @@ export class LoneDaemon {
 
   #write(): void {
     if (this.failsWrites) return this.#step((e) => this.replica.written(5, e));
-    const { keeper } = this.replica.image as ImageWriter;
-    if (keeper === null) throw new Error('a write without a keeper');
-    const { image, runs, runCount } = keeper;
+    const { buffer } = this.replica.image as ImageWriter;
+    if (buffer === null) throw new Error('a write without a buffer');
+    const { image, runs, runCount } = buffer;
     for (let i = 0; i < runCount; i++) {
       const from = runs[2 * i] as number;
       this.image?.set(image.subarray(from, from + (runs[2 * i + 1] as number)), from);

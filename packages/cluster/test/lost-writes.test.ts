@@ -46,10 +46,10 @@ function reload(daemon: LoneDaemon, table: ClusteredLog): ClusteredLog {
   return next;
 }
 
-const standing = ({ clean, stale, inSync, work }: ReplicatedState, region: number) =>
+const standing = ({ clean, suspect, inSync, work }: ReplicatedState, region: number) =>
   clean.get(region)
     ? 'clean'
-    : stale.get(region)
+    : suspect.get(region)
       ? 'stale'
       : inSync.get(region)
         ? 'marked'
@@ -255,7 +255,7 @@ it.each([
   daemon.ask(table, 'SET_REGION_SYNC', 0, 0);
   expect(standing(state, 0)).toBe('given up');
   for (const holds of [true, false]) {
-    daemon.replica.steering[hold] = holds;
+    daemon.replica.controls[hold] = holds;
     expect(daemon.replica.mustWait(0)).toBe(holds);
   }
 });
@@ -266,7 +266,7 @@ it('has a given-up region written on all legs where the daemon asks for that', (
   daemon.ask(table, 'GET_RESYNC_WORK');
   daemon.ask(table, 'SET_REGION_SYNC', 0, 0);
   expect(replica.isInSync(0)).toBe(false);
-  replica.steering.writesAllLegs = true;
+  replica.controls.writesAllLegs = true;
   expect([replica.isInSync(0), replica.mustWait(0), replica.isInSync(1)]).toEqual([true, false, false]);
   reload(daemon, table);
   expect([standing(state, 0), replica.isInSync(0)]).toEqual(['work', false]);

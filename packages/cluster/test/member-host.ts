@@ -46,7 +46,7 @@ export class MemberHost {
   toldIn = 0;
   live = false;
   readonly notes = new Notes();
-  objection: (nodeId: number) => string | null = () => null;
+  joinRefusal: (nodeId: number) => string | null = () => null;
   /** Undefined: it cannot compare, like an older daemon. */
   compare: (() => void) | undefined;
   readonly #geometry: Geometry;
@@ -88,7 +88,7 @@ export class MemberHost {
       geometry: this.#geometry,
       notes: this.notes,
       listener: {
-        objection: (nodeId) => this.objection(nodeId),
+        joinRefusal: (nodeId) => this.joinRefusal(nodeId),
         get compare() {
           return host.compare;
         },

@@ -100,7 +100,7 @@ describe('while the daemon copies a region', () => {
     state.bringGivenUp(0);
     state.broughtAll();
     recovery.applied(state, 1, 0, effects);
-    expect(recovery.hasNews).toBe(false);
+    expect(recovery.hasAnnouncements).toBe(false);
     recovery.endCopy(state, 1, 0);
     expect(recovery.announcement(state, 1, true).map(({ words }) => [...words])).toEqual([[0]]);
   });

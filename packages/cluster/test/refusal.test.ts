@@ -14,8 +14,8 @@ function joinBesideNewDonor(seed: number, hasNote: boolean): MemberHost {
   const rest = () => network.run(20_000);
   const up = (nodeId: number): MemberHost => {
     const host = new MemberHost(network, world, nodeId, nodeId, nodeId);
-    if (nodeId !== 3 || hasNote) host.notes.say(Topic.LEGS, {});
-    host.objection = (joiner) => (host.notes.heard(Topic.LEGS).has(joiner) ? null : 'no note');
+    if (nodeId !== 3 || hasNote) host.notes.publish(Topic.LEGS, {});
+    host.joinRefusal = (joiner) => (host.notes.received(Topic.LEGS).has(joiner) ? null : 'no note');
     host.join();
     return host;
   };

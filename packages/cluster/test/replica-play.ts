@@ -146,12 +146,12 @@ class Daemon {
 
   /** Writes reach the medium run by run; a machine that crashes leaves some of them undone. */
   #write(): void {
-    const { keeper } = this.replica.image as NonNullable<Replica['image']>;
-    if (keeper === null) throw new Error('a write without a keeper');
+    const { buffer } = this.replica.image as NonNullable<Replica['image']>;
+    if (buffer === null) throw new Error('a write without a buffer');
     seen.imageWrites++;
-    for (let i = 0; i < keeper.runCount; i++) {
-      const [from, length] = [keeper.runs[2 * i] as number, keeper.runs[2 * i + 1] as number];
-      const bytes = keeper.image.slice(from, from + length);
+    for (let i = 0; i < buffer.runCount; i++) {
+      const [from, length] = [buffer.runs[2 * i] as number, buffer.runs[2 * i + 1] as number];
+      const bytes = buffer.image.slice(from, from + length);
       this.jobs.push(() => this.node.world.image.set(bytes, from));
     }
     this.jobs.push(() => this.step((e) => this.replica.written(0, e)));
@@ -570,7 +570,7 @@ function describeState({ state }: Replica): string {
     ({ nodeId, presence, marks, leases }) =>
       `${nodeId}: presence ${presence}, ${marks.count} marks, leases ${leases}`,
   );
-  return `${text}; stale ${state.stale.count}, given up ${state.givenUp.count}, work ${state.work.count}; ${nodes.join('; ')}`;
+  return `${text}; stale ${state.suspect.count}, given up ${state.givenUp.count}, work ${state.work.count}; ${nodes.join('; ')}`;
 }
 
 function isDone(nodes: readonly Node[], legs: Legs): boolean {

@@ -69,11 +69,11 @@ it('what is in doubt is in sync to a kernel that was told so, and to one that wa
     if (id === 2) state.mark(other, [5]);
   }
   state.nodeDown(2);
-  expect([state.stale.get(5), daemon.needReload]).toEqual([true, [1, 3]]);
+  expect([state.suspect.get(5), daemon.needReload]).toEqual([true, [1, 3]]);
   expect([replica.isInSync(5), replica.mustWait(5)]).toEqual([true, false]);
   for (const type of ['PRESUSPEND', 'POSTSUSPEND'] as const) daemon.ask(table, type);
   daemon.ask(new ClusteredLog(replica, false), 'RESUME');
-  expect([state.stale.get(5), daemon.needReload]).toEqual([true, [3]]);
+  expect([state.suspect.get(5), daemon.needReload]).toEqual([true, [3]]);
   expect([replica.isInSync(5), replica.mustWait(5)]).toEqual([false, true]);
   expect(replica.isInSync(4)).toBe(true);
 });
@@ -148,7 +148,7 @@ it('a write on one leg waits while others, who were told that the region is in s
   const state = daemon.replica.state as ReplicatedState;
   state.givenUp.clear(5);
   state.inSync.set(5);
-  state.stale.set(5);
+  state.suspect.set(5);
   expect(daemon.replica.mustWait(5)).toBe(false);
   state.needReload.add(2);
   expect(daemon.replica.mustWait(5)).toBe(true);

@@ -23,7 +23,7 @@ function expectDoubtAfterWaiting(network: SimulatedNetwork, back: MemberHost): v
   back.flush();
   network.run(10_000);
   expect(back.member.operational).toBe(true);
-  expect(back.state.stale.count).toBe(GEOMETRY.regionCount);
+  expect(back.state.suspect.count).toBe(GEOMETRY.regionCount);
 }
 
 it('who comes back while the others leave goes on without them, though he has heard them take part', () => {
@@ -99,7 +99,7 @@ describe('a donor whose daemon dies before it hears that the joiner has its snap
     new MemberHost(network, world, 2, 2, 4).join();
     network.run(10_000);
     expect(back.member.operational).toBe(true);
-    expect(back.state.stale.count).toBe(GEOMETRY.regionCount);
+    expect(back.state.suspect.count).toBe(GEOMETRY.regionCount);
   });
 
   it('goes on at once, with all that it believes, if that one still waits for a state', () => {
@@ -108,7 +108,7 @@ describe('a donor whose daemon dies before it hears that the joiner has its snap
     back.join();
     network.run(10_000);
     expect([back.member.operational, two.member.operational]).toEqual([true, true]);
-    expect(back.state.stale.count).toBe(0);
+    expect(back.state.suspect.count).toBe(0);
   });
 });
 
@@ -133,7 +133,7 @@ it('who comes back goes on at once, alone, if whoever wanted its state took part
   const back = new MemberHost(network, world, 1, 1, 4, GEOMETRY, left);
   back.join();
   network.run(10_000);
-  expect([back.member.operational, back.state.stale.count]).toEqual([true, 0]);
+  expect([back.member.operational, back.state.suspect.count]).toEqual([true, 0]);
 });
 
 it('who has given its history up for one that then leaves founds the log with what its kernel believes and writes', () => {

@@ -19,7 +19,7 @@ function aState(): ReplicatedState {
     if (kind !== 1) state.work.clear(region);
     if (kind === 0 || kind === 2) state.inSync.set(region);
     if (kind === 0) state.clean.set(region);
-    if (kind === 2) state.stale.set(region);
+    if (kind === 2) state.suspect.set(region);
     if (kind >= 3) state.givenUp.set(region);
     if (kind === 4) state.believed.set(region);
   }

@@ -51,7 +51,7 @@ it('a region that the kernel of a returning node writes on one leg is read from 
   state.bringGivenUp(5);
   state.broughtAll();
   checkState(state);
-  expect([state.inSync, state.clean, state.work, state.stale].map((one) => one.get(5))).toEqual([
+  expect([state.inSync, state.clean, state.work, state.suspect].map((one) => one.get(5))).toEqual([
     false,
     false,
     false,
@@ -112,7 +112,7 @@ it('nothing is read from another leg, or recovered, while a kernel takes part of
   state.ready(stranger, 1, true);
   state.reconnected(stranger);
   checkState(state);
-  expect([state.inSync.count, state.stale.count, state.givenUp.count]).toEqual([0, 0, REGIONS]);
+  expect([state.inSync.count, state.suspect.count, state.givenUp.count]).toEqual([0, 0, REGIONS]);
   // Who has a region marked reads both of its legs.
   expect([4, 5].map((region) => state.isReadElsewhere(region, stranger.nodeId))).toEqual([false, true]);
   expect(state.isReadElsewhere(5, one.nodeId)).toBe(false);

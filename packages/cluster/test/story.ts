@@ -75,7 +75,7 @@ export function tell(story: string): void {
     'in sync': ([region]) => expect(all(({ state }) => state.inSync.get(region as number))).toEqual([true]),
     'not in sync': ([region]) =>
       expect(all(({ state }) => state.inSync.get(region as number))).toEqual([false]),
-    stale: ([region]) => expect(all(({ state }) => state.stale.get(region as number))).toEqual([true]),
+    stale: ([region]) => expect(all(({ state }) => state.suspect.get(region as number))).toEqual([true]),
     'given up': ([region]) => expect(all(({ state }) => state.givenUp.get(region as number))).toEqual([true]),
     writer: ([node]) => expect(all(({ member }) => member.writer)).toEqual([node]),
     writing: ([node, ...regions]) =>

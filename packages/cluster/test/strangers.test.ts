@@ -117,7 +117,7 @@ describe("another process on a member's node", () => {
     else network.killMember(group);
     rest();
     expect(isDirty(5)).toBe(true);
-    expect(one.state.stale.get(5)).toBe(false);
+    expect(one.state.suspect.get(5)).toBe(false);
     expect(three.state.nodes.get(2)?.presence).toBe(two.state.nodes.get(1)?.presence);
     two.mark([6]);
     rest();
@@ -164,6 +164,6 @@ describe("another process on a member's node", () => {
     rest();
     group.send(newer);
     rest();
-    expect(one.refusedBecause).toBe('node 2 speaks a newer version of the protocol: upgrade this daemon');
+    expect(one.refusedBecause).toBe('node 2 uses a newer version of the protocol: upgrade this daemon');
   });
 });

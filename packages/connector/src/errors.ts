@@ -36,7 +36,7 @@ export class ConnectorError extends Error {
  * do.
  */
 export function socketError(cause: unknown): ConnectorError {
-  const text = cause instanceof Error ? cause.message : String(cause);
+  const text = messageOf(cause);
   const errnoName = (cause as { code?: unknown } | null)?.code;
   if (errnoName === 'EPERM' || errnoName === 'EACCES') {
     return new ConnectorError(
@@ -54,3 +54,5 @@ export function socketError(cause: unknown): ConnectorError {
   }
   return new ConnectorError('ERR_CONNECTOR_SOCKET', `cannot open the kernel connector: ${text}`, { cause });
 }
+
+export const messageOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause));

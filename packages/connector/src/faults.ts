@@ -1,4 +1,4 @@
-import { ConnectorError } from './errors.js';
+import { ConnectorError, messageOf } from './errors.js';
 import { SLOT_BYTES, type TransportFault, type TransportOptions } from './transport.js';
 
 /** Reports one fault. */
@@ -23,7 +23,7 @@ export function faultSink(options: TransportOptions): FaultSink {
 }
 
 export function handlerThrew(cause: unknown): ConnectorError {
-  const text = cause instanceof Error ? cause.message : String(cause);
+  const text = messageOf(cause);
   return new ConnectorError('ERR_CONNECTOR_HANDLER', `the frame handler threw: ${text}`, { cause });
 }
 
@@ -48,7 +48,7 @@ export function overran(receiveBufferBytes: number): ConnectorError {
 }
 
 export function unguarded(cause: unknown): ConnectorError {
-  const text = cause instanceof Error ? cause.message : String(cause);
+  const text = messageOf(cause);
   return new ConnectorError(
     'ERR_CONNECTOR_UNGUARDED',
     `an overflow of the receive buffer may abort this process, and net.core.rmem_max limits its size (${text}): ` +

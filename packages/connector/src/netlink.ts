@@ -1,3 +1,4 @@
+import timers from 'node:timers/promises';
 import type { RawNetlinkSocket } from 'netlink';
 import { ConnectorError } from './errors.js';
 import { type FaultSink, faultSink, overran, sendFailed } from './faults.js';
@@ -136,7 +137,7 @@ class NetlinkTransport implements Transport {
   async #drainAndClose(): Promise<void> {
     const giveUpAt = performance.now() + DRAIN_MS_MAX;
     do {
-      await new Promise((resolve) => setImmediate(resolve));
+      await timers.setImmediate();
     } while (this.#sendsPending > 0 && !this.#dead && performance.now() < giveUpAt);
     this.#countOverruns();
     clearTimeout(this.#overrunCheck);

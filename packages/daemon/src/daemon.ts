@@ -8,16 +8,17 @@ import type { LogRegistry } from '@dmlog/log';
 import type { TableLock } from '@dmlog/mirrors/internal';
 import { Errno } from '@dmlog/protocol';
 import manifest from '../package.json' with { type: 'json' };
+import type { DaemonAdmin } from './admin/daemon-admin.js';
 import { LiveSettings } from './admin/live-settings.js';
 import { statusOf } from './admin/log-status.js';
-import type { Operable } from './admin/operable.js';
 import { ExitCode } from './base/exit-codes.js';
 import { type Logger, nameMirrors } from './base/logging.js';
 import { Ticker } from './base/ticker.js';
 import { type DaemonConfig, STATE_DIR } from './config/schema.js';
-import { dmsetupAtOnce, prepareShells } from './devices/dmsetup.js';
+import { concurrentDmsetup, prepareShells } from './devices/dmsetup.js';
+import { hidesFailedLeg, queryDmsetup } from './devices/live-mirror.js';
 import type { OpenedStore } from './devices/opened-store.js';
-import { allocateImage, hidesFailedLeg, openStore, queryDmsetup } from './devices/store.js';
+import { allocateImage, openStore } from './devices/store.js';
 import { commandEnded, DAEMON_TABLE_LOCK } from './devices/table-lock.js';
 import { permitted } from './devices/table-permits.js';
 import { type LegSearch, SEARCH } from './failover/leg-search.js';
@@ -86,7 +87,7 @@ export function openRuntimeState(config: DaemonConfig, logger: Logger): RuntimeS
 
 class Daemon implements RunningDaemon {
   readonly closed: Promise<number>;
-  readonly operable: Operable;
+  readonly operable: DaemonAdmin;
   readonly handOver: DaemonHandOver | null;
   joined: Promise<void> = Promise.resolve();
   readonly #start: ServeStart;
@@ -117,7 +118,7 @@ class Daemon implements RunningDaemon {
 
   constructor(config: DaemonConfig, logger: Logger, parts: DaemonParts, start: ServeStart) {
     this.#logger = logger;
-    this.#start = start;
+    this.#start = start.haste === undefined ? start : { ...start, priorityBoost: start.haste };
     this.closed = new Promise((resolve) => {
       this.#end = resolve;
     });
@@ -166,7 +167,7 @@ class Daemon implements RunningDaemon {
     this.#lostBlocks = lostBlocks;
     this.#readPaths = new ReadPaths({
       logs: this.#dispatcher.logs,
-      openReadAccess: () => parts.readSite ?? openReadDevices(config.runtimeDir),
+      openReadAccess: () => parts.readDevices ?? parts.readSite ?? openReadDevices(config.runtimeDir),
       isPaused: () => this.#ticker.isPaused,
       bytesPerSecond,
       hotRegionsMax: (regionBytes) => {
@@ -206,7 +207,7 @@ class Daemon implements RunningDaemon {
       );
     // Requests of user processes come from no mirror, so there is no table to reload.
     const reloads = config.cluster.reload !== 'off' && !config.unsafeAcceptUserRequests;
-    const run = reloads ? permitted(parts.dmsetup ?? dmsetupAtOnce) : null;
+    const run = reloads ? permitted(parts.dmsetup ?? concurrentDmsetup) : null;
     const tableLock = parts.dmsetup ? parts.tableLock : DAEMON_TABLE_LOCK;
     this.#reloads = new LocalReloads(run, logger, tableLock);
     this.#failover = run === null || config.deadLegs === 'hold' ? null : openLegFailover(parts, logger);
@@ -219,7 +220,7 @@ class Daemon implements RunningDaemon {
     this.#health = hasOwnDevices ? new HealthWatch(served, lostBlocks, logger) : null;
     this.#lostLogs = hasOwnDevices
       ? new LostLogs({
-          run: parts.dmsetup ?? dmsetupAtOnce,
+          run: parts.dmsetup ?? concurrentDmsetup,
           hasCluster: this.#cluster !== null,
           askAgainAround: (seq) => askAgain(seq, [], (bytes, port) => transport.send(bytes, port)),
           logger,
@@ -321,7 +322,7 @@ class Daemon implements RunningDaemon {
     }
     // This work waits for the joins, because both would need the processor.
     void this.joined.then(() => {
-      this.#start.haste?.end();
+      this.#start.priorityBoost?.end();
       this.#start.onServing?.();
       this.#factory.begun();
       this.#health?.start();
@@ -358,7 +359,7 @@ class Daemon implements RunningDaemon {
     if (takeOver === undefined) return { pendingAround: this.#state?.foundSeq ?? null, pausedAtMs: null };
     try {
       await this.#restorer.prepare();
-      this.#start.haste?.begin();
+      this.#start.priorityBoost?.begin();
       const { owed, pausedAtMs } = await takeOver();
       this.#stateFiles?.readAgain();
       return { pendingAround: owed ? (this.#state?.lastSeq[0] ?? null) : null, pausedAtMs };
@@ -423,13 +424,13 @@ class Daemon implements RunningDaemon {
       pending: this.#pending,
       ticker: this.#ticker,
       readPaths: this.#readPaths,
-      boost: this.#start.haste,
+      boost: this.#start.priorityBoost,
       isStopping: () => this.#stopping !== null,
       hasLastWrites: () => this.#cluster?.hasLastWrites() === true,
       leaveGroups: async () => this.#cluster?.leave(),
       release: (abandoned = false) => {
         this.#stopping ??= abandoned
-          ? this.#close('the next daemon died with the place in its hands', ExitCode.HANDOVER)
+          ? this.#close('the new daemon died after it took over the socket', ExitCode.HANDOVER)
           : this.#release();
         return this.#stopping;
       },
@@ -508,6 +509,8 @@ export interface DaemonParts {
   /** Whether a log's table lacks `handle_errors`, and shows a failed leg. Default: as for `legTraffic`. */
   readonly hidesFailedLeg?: ((uuid: string) => Promise<boolean>) | undefined;
   /** The devices of mirrors with direct reads. Default: this machine's. */
+  readonly readDevices?: ReadDevices;
+  /** @deprecated Use {@link readDevices}. */
   readonly readSite?: ReadDevices;
   /**
    * Log types besides `core` and `disk`, by their name in the table line. They live in memory and take the

@@ -272,6 +272,10 @@ export {
   /** @deprecated Internal. */
   STREAM_BACKLOG_BYTES_MAX,
 } from './admin/control-server.js';
+export type {
+  /** @deprecated Internal. */
+  DaemonAdmin as Operable,
+} from './admin/daemon-admin.js';
 export {
   /** @deprecated Internal. */
   SettingsChange,
@@ -282,10 +286,6 @@ export {
   /** @deprecated Internal. */
   operatorMethods,
 } from './admin/methods.js';
-export type {
-  /** @deprecated Internal. */
-  Operable,
-} from './admin/operable.js';
 export {
   /** @deprecated Internal. */
   poolIsBusy,

@@ -1,9 +1,9 @@
 /** For the other packages of dmlog, which have the same version. Any of this may change in any release. */
 
 export { ControlServer } from './admin/control-server.js';
+export type { DaemonAdmin } from './admin/daemon-admin.js';
 export { SettingsChange } from './admin/live-settings.js';
 export { operatorMethods } from './admin/methods.js';
-export type { Operable } from './admin/operable.js';
 export { exitCodeOf } from './base/exit-codes.js';
 export { LOG_LEVELS } from './base/logging.js';
 export { parseHttpAddress } from './config/http-address.js';

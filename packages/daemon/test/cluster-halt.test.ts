@@ -14,7 +14,7 @@ import { sharedLeg } from './helpers/shared-leg.js';
 async function halt(names: string, failed: string[], then?: 'retest' | 'restart' | 'drop') {
   const legs: MirrorLegs = { used: [...names].map(sharedLeg), missing: [] };
   const logger = pino({ level: 'silent' });
-  const replica = { mirror: 'live', steering: {}, parameters: {} };
+  const replica = { mirror: 'live', controls: {}, parameters: {} };
   const host = { uuid: 'm', replica } as unknown as LegHost;
   const search = {
     find: async ({ name }: { name: string }) => name,

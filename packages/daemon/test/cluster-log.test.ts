@@ -15,7 +15,7 @@ import type { OutageView } from '../../legs/src/cluster/outage-agreement.js';
 import { parseNodeList } from '../src/cluster/log-device-failover/corosync-nodes.js';
 import { OutdatedLogs } from '../src/cluster/log-device-failover/outdated-logs.js';
 
-describe('the pact', () => {
+describe('the agreement on an outage', () => {
   const OFFER = { offers: 'a,b' };
   const PROMISE = { ...OFFER, promises: true };
   const FAILS = { ...PROMISE, image: 'agreeing' } as const;
@@ -39,7 +39,7 @@ describe('the pact', () => {
     const fails = { ...FAILS, promises: false };
     expect(step('none', [fails, OFFER])).toMatchObject({
       task: null,
-      obstacle: expect.stringMatching(/^node 3 would believe/),
+      obstacle: expect.stringMatching(/^node 3 would use/),
     });
     expect(step('none', [fails, OFFER, OFFER])).toMatchObject({ task: 'write', vote: { promises: false } });
   });

@@ -26,11 +26,11 @@ function group() {
       get revision() {
         return revision;
       },
-      heard: () => heard,
-      say: (_: number, note: object) => unsent.push([nodeId, JSON.stringify(note)]),
+      received: () => heard,
+      publish: (_: number, note: object) => unsent.push([nodeId, JSON.stringify(note)]),
     };
     const replica = {
-      steering: { notes },
+      controls: { notes },
       state,
       member: { self: { nodeId } },
       mirror: 'live',

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
-import { dmsetupAtOnce, dmsetupInTurn, LockedDmsetup } from '../src/devices/dmsetup.js';
+import { concurrentDmsetup, LockedDmsetup, serialDmsetup } from '../src/devices/dmsetup.js';
 
 function fakeDmsetup(directory: string, script: string): void {
   writeFileSync(join(directory, 'dmsetup'), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
@@ -17,15 +17,15 @@ describe("the daemon's dmsetup", () => {
 
   it('gets arguments and input, waits for no udev, and says what went wrong', async () => {
     fakeDmsetup(scratchDirectory(), ECHO);
-    expect(await dmsetupAtOnce(['load', 'my mirror'], '0 8 linear')).toBe('load.my mirror.0 8 linear');
-    expect(await dmsetupAtOnce(['load', 'm'], '0 8 linear\n')).toBe('load.m.--table.0 8 linear.');
-    expect(await dmsetupAtOnce(['remove', 'm'])).toBe('remove.--noudevsync.m.');
-    await expect(dmsetupAtOnce(['fail'])).rejects.toThrow('dmsetup fail: no such device');
+    expect(await concurrentDmsetup(['load', 'my mirror'], '0 8 linear')).toBe('load.my mirror.0 8 linear');
+    expect(await concurrentDmsetup(['load', 'm'], '0 8 linear\n')).toBe('load.m.--table.0 8 linear.');
+    expect(await concurrentDmsetup(['remove', 'm'])).toBe('remove.--noudevsync.m.');
+    await expect(concurrentDmsetup(['fail'])).rejects.toThrow('dmsetup fail: no such device');
   });
 
   it('runs commands in turn, and goes on after a shell has died', async () => {
     fakeDmsetup(scratchDirectory(), ECHO);
-    const run = dmsetupInTurn();
+    const run = serialDmsetup();
     const answers = [run(['load', "my 'mirror'", '$HOME'], '0 8 linear\n8 8 error\n'), run(['table'])];
     expect(await Promise.all(answers)).toEqual(["load.my 'mirror'.$HOME.0 8 linear\n8 8 error\n", 'table.']);
     await expect(run(['fail'])).rejects.toThrow('dmsetup fail: no such device');
@@ -47,6 +47,6 @@ describe("the daemon's dmsetup", () => {
     expect(refusal).toContain('an earlier command has not ended');
     await expect.poll(() => next.isAlone(), { timeout: 30_000 }).toBe(true);
     expect(await next.run(['table'])).toBe('');
-    await expect(first.run(['table'])).rejects.toThrow('has given the mirror up');
+    await expect(first.run(['table'])).rejects.toThrow('no longer serves the mirror');
   });
 });

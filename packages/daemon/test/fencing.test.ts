@@ -8,8 +8,8 @@ import pino from 'pino';
 import { describe, expect, it } from 'vitest';
 import { scratchDirectory } from '../../block-device/test/helpers/scratch.js';
 import { ReplicaControls } from '../../cluster/src/node/replica-controls.js';
+import type { DaemonAdmin } from '../src/admin/daemon-admin.js';
 import { operatorMethods } from '../src/admin/methods.js';
-import type { Operable } from '../src/admin/operable.js';
 import { type ConfirmFenced, confirmationOf } from '../src/cluster/fencing/fencing.js';
 import { FenceGate } from '../src/cluster/fencing/gate.js';
 import { Losses } from '../src/cluster/fencing/losses.js';
@@ -19,12 +19,12 @@ import { ask, becomes, expectOk, isLive, KINDS, Machines, value, write } from '.
 import { errnoOf, type Kernel, u64s, values } from './kernel.js';
 
 interface Gated {
-  readonly steering: ReplicaControls;
+  readonly controls: ReplicaControls;
   readonly gate: FenceGate;
 }
 
 const byHand = ({ daemon }: Kernel, node: number): unknown =>
-  operatorMethods(daemon.operable as Operable, () => daemon.status())['fenced']?.({ node });
+  operatorMethods(daemon.operable as DaemonAdmin, () => daemon.status())['fenced']?.({ node });
 
 describe.each(KINDS)('%s', (_kind, of, text) => {
   const work = async (kernel: Kernel) => values(await ask(kernel, of, RequestType.GET_RESYNC_WORK));
@@ -157,11 +157,11 @@ it.each([
 it('in a labelled mirror no mark is answered until a lost writer is back, and its write has ended', () => {
   const nodes = new Map<number, { presence: Presence }>();
   const [lost, other] = [1, 2].map(() => {
-    const steering = new ReplicaControls();
+    const controls = new ReplicaControls();
     const member = { ring: { seq: 8 }, ringNodes: [2, 3] };
     const parameters = { labelled: true };
     const replica = {
-      steering,
+      controls,
       member,
       parameters,
       operational: true,
@@ -170,17 +170,17 @@ it('in a labelled mirror no mark is answered until a lost writer is back, and it
     const host = { uuid: 'm', replica, wake() {}, hurryReload() {} };
     const logger = pino({ level: 'silent' });
     return {
-      steering,
+      controls,
       gate: new FenceGate({ host, losses: new Losses(), kept: null, logger, onLoss() {}, onClose() {} }),
     };
   }) as [Gated, Gated];
   const holdsAfterNotes = (): boolean => {
-    for (const note of lost.steering.notes.take(false))
-      other.steering.notes.hear({ nodeId: 1, pid: 1 }, note);
+    for (const note of lost.controls.notes.take(false))
+      other.controls.notes.receive({ nodeId: 1, pid: 1 }, note);
     other.gate.afterStep();
-    return other.steering.holdsMarks;
+    return other.controls.holdsMarks;
   };
-  other.steering.onRing([1]);
+  other.controls.onRing([1]);
   expect(holdsAfterNotes()).toBe(true);
   let endWrite = (): void => {};
   lost.gate.beforeRing({

@@ -6,7 +6,7 @@ import { RequestType as R } from '@dmlog/protocol';
 import pino from 'pino';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { rejection, scratchDirectory } from '../../block-device/test/helpers/scratch.js';
-import type { Operable } from '../src/admin/operable.js';
+import type { DaemonAdmin } from '../src/admin/daemon-admin.js';
 import { parseHttpAddress } from '../src/config/http-address.js';
 import { HttpServer } from '../src/http/server.js';
 import { loadConfig } from '../src/index.js';
@@ -20,7 +20,7 @@ const BOUND = { timeout: 30_000, interval: 20 };
 async function page(address = '127.0.0.1:0') {
   const kernel = await Kernel.start({ '/dev/log': new MemoryDevice(16) });
   const { daemon } = kernel;
-  const operable = daemon.operable as Operable;
+  const operable = daemon.operable as DaemonAdmin;
   const metrics = daemonMetrics(() => daemon.status(), operable);
   const server = new HttpServer({
     address: parseHttpAddress(address)!,

@@ -303,7 +303,7 @@ describe('a mirror that is resumed with a stale leg first', () => {
     ]);
   });
 
-  it('gets the right table without a keeper too, where somebody has it open', async () => {
+  it('gets the right table without failover too, where somebody has it open', async () => {
     const machine = Object.assign(new Machine(), { isOpen: true });
     const refusal = { uuid: 'LVM-m', why: 'sda lacks writes', rightFirst: 1 };
     await stopStart({ ask: machine.run, act: machine.run }, pino({ level: 'silent' }), refusal);

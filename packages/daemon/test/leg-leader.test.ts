@@ -22,7 +22,7 @@ const legOf = (n: number, staleSince: number | null): Leg =>
 /** The writer of a log whose device has a record of `legs`. A write of the record ends only when told to. */
 function writerOf(legs: MirrorLegs, labelled?: true) {
   let wanted = recordedOf(legs);
-  const keeper = { hasRecord: true };
+  const buffer = { hasRecord: true };
   const record = {
     legs: wanted,
     isToChange: false,
@@ -32,7 +32,7 @@ function writerOf(legs: MirrorLegs, labelled?: true) {
       record.isToChange = true;
     },
   };
-  const image = { keeper, record, deviceStatus: 'A', outage: { isOutdated: false } };
+  const image = { buffer, record, deviceStatus: 'A', outage: { isOutdated: false } };
   const replica = { member: null, parameters: { regionCount: 8, labelled }, image };
   const leader = new LegLeader({
     machine: new LegMachine({ uuid: 'm', logger }),
@@ -55,10 +55,10 @@ function writerOf(legs: MirrorLegs, labelled?: true) {
     leader,
     beginWrite(): void {
       Object.assign(record, { legs: wanted, isToChange: false });
-      keeper.hasRecord = false;
+      buffer.hasRecord = false;
     },
     endWrite(): void {
-      keeper.hasRecord = true;
+      buffer.hasRecord = true;
     },
     failWrite(): void {
       image.deviceStatus = 'D';

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { type EventWords, firstEvents, judgeEvents } from '../src/devices/mirror-events.js';
+import { type EventCounts, firstEvents, judgeEvents } from '../src/devices/mirror-events.js';
 
 const device = (events: number, name = 'm') => ({ name, events });
-const UNKNOWN: EventWords = [0, 0];
+const UNKNOWN: EventCounts = [0, 0];
 
 /** Whether a leg has failed, at each look: events, whether all is in sync, name. */
-function looks(seen: EventWords, ...seq: [events: number, isInSync: boolean, name?: string][]): boolean[] {
+function looks(seen: EventCounts, ...seq: [events: number, isInSync: boolean, name?: string][]): boolean[] {
   let words = seen;
   return seq.map(([events, isInSync, name]) => {
     const judged = judgeEvents(words, device(events, name), isInSync);
-    words = judged.words;
+    words = judged.counts;
     return judged.hasFailed;
   });
 }
@@ -27,7 +27,7 @@ describe("the events of a mirror's device", () => {
   });
 
   it('tell of a name that changed, which is no failure, unless there is another', () => {
-    const seen = judgeEvents(firstEvents(device(0)), device(1), true).words;
+    const seen = judgeEvents(firstEvents(device(0)), device(1), true).counts;
     expect(looks(seen, [2, true, 'n'], [2, true, 'n'])).toEqual([false, false]);
     expect(looks(seen, [3, true, 'n'])).toEqual([true]);
   });

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { Operable } from '../src/admin/operable.js';
+import type { DaemonAdmin } from '../src/admin/daemon-admin.js';
 import { addMemoryMetrics, daemonMetrics } from '../src/metrics/daemon-metrics.js';
 import { Kernel, log } from './kernel.js';
 
@@ -19,7 +19,7 @@ const namesIn = (text: string): Set<string> =>
 async function exposition(): Promise<string> {
   const kernel = await Kernel.start();
   await kernel.resume(log('u', 1), '16384 core 1024');
-  const metrics = daemonMetrics(() => kernel.daemon.status(), kernel.daemon.operable as Operable);
+  const metrics = daemonMetrics(() => kernel.daemon.status(), kernel.daemon.operable as DaemonAdmin);
   addMemoryMetrics(metrics, { collections: 0, seconds: 0, longestSeconds: 0, close: () => {} });
   const text = await metrics.text();
   await kernel.daemon.stop('test ends');

@@ -18,8 +18,8 @@ import {
   ControlStream,
   STREAM_BACKLOG_BYTES_MAX,
 } from '../src/admin/control-server.js';
+import type { DaemonAdmin } from '../src/admin/daemon-admin.js';
 import { operatorMethods } from '../src/admin/methods.js';
-import type { Operable } from '../src/admin/operable.js';
 import type { DaemonConfig } from '../src/index.js';
 import { TIMED_EVERY } from '../src/requests/request-observer.js';
 import { LOG, STATUS } from './helpers/status.js';
@@ -42,7 +42,7 @@ async function daemon(devices: Record<string, MemoryDevice> = {}, config: Partia
   const kernel = await Kernel.start(devices, config);
   onTestFinished(() => kernel.daemon.stop('test ends'));
   const { operable } = kernel.daemon;
-  const socket = await control(operatorMethods(operable as Operable, () => kernel.daemon.status()));
+  const socket = await control(operatorMethods(operable as DaemonAdmin, () => kernel.daemon.status()));
   return { kernel, socket };
 }
 

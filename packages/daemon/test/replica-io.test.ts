@@ -4,7 +4,7 @@ import { ReplicaIo } from '../src/cluster/replicas/replica-io.js';
 
 it('reports legs that differ after the loss of a node, though the table was reloaded during the comparison', () => {
   const nodes = new Map([[2, { nodeId: 2, bootId: 1, presence: Presence.ABSENT }]]);
-  const notes = { revision: 0, say: () => {}, heard: () => [] };
+  const notes = { revision: 0, publish: () => {}, received: () => [] };
   const legsSeen = vi.fn();
   let table = 'old';
   const checkLegs = (done: (outcome: string) => void): void => {
@@ -17,7 +17,7 @@ it('reports legs that differ after the loss of a node, though the table was relo
       member: null,
       mirror: 'live',
       state: { nodes },
-      steering: { notes },
+      controls: { notes },
       legsSeen,
     },
     io: { checkLegs, whenServing: () => {} },

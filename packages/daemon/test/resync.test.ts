@@ -12,9 +12,9 @@ import {
 import type { ImageRecord, RecordedLeg } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
 import { describe, expect, it } from 'vitest';
+import { CopiesToStaleLegs } from '../src/resync/copies-to-stale-legs.js';
 import { BUFFER_BYTES_MAX, CopySlots, Pace } from '../src/resync/copy-limits.js';
-import { OnDemand } from '../src/resync/on-demand.js';
-import { StaleCopies } from '../src/resync/stale-copies.js';
+import { OnDemandRebuild } from '../src/resync/on-demand-rebuild.js';
 import { copy, Leg, PAGE, PAGES } from './helpers/paged-legs.js';
 
 describe('a copy', () => {
@@ -107,7 +107,7 @@ describe('the plan of a resync', () => {
 
   it('never lets the kernel write a stale first leg alone', async () => {
     const end = (isFirstSource: boolean) =>
-      new OnDemand({ recordFirstAlone: async () => false }).end(false, isFirstSource ? [0] : [1]);
+      new OnDemandRebuild({ recordFirstAlone: async () => false }).end(false, isFirstSource ? [0] : [1]);
     expect([(await end(true))?.mode, (await end(false))?.mode]).toEqual([
       ResyncMode.KERNEL,
       ResyncMode.HALTED,
@@ -219,7 +219,7 @@ describe('the copies of a held table', () => {
     const devices = table.map((leg, i) => ({ ...leg, staleSince: i % 3 === 0 ? 1 : null, isNew: false }));
     const unwritten = new RegionBitmap(PAGES);
     unwritten.set(2);
-    const copies = new StaleCopies({
+    const copies = new CopiesToStaleLegs({
       parameters: { regionSizeSectors: 8, targetSectors: 8 * PAGES },
       labelled: {
         survey: async () => table,

@@ -15,10 +15,14 @@ function daemonOf(record: RuntimeRecord | null = null, isRestored = false) {
   const heard = new Map<number, string>();
   const sent: object[] = [];
   const unsent: object[] = [];
-  const notes = { revision: 0, heard: () => heard, say: (_: number, note: object) => unsent.push(note) };
+  const notes = {
+    revision: 0,
+    received: () => heard,
+    publish: (_: number, note: object) => unsent.push(note),
+  };
   const wake = (): void => void sent.push(...unsent.splice(0));
   const shared = new SharedEpoch(
-    { replica: { steering: { notes } } as unknown as Replica, wake },
+    { replica: { controls: { notes } } as unknown as Replica, wake },
     record,
     isRestored,
   );

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { Operable } from '../src/admin/operable.js';
+import type { DaemonAdmin } from '../src/admin/daemon-admin.js';
 import { TICK_MS, Ticker } from '../src/base/ticker.js';
 import { daemonMetrics } from '../src/metrics/daemon-metrics.js';
 import { Kernel } from './kernel.js';
@@ -37,7 +37,7 @@ describe('the delay of the event loop', () => {
   it('is looked at by each scrape, where no timer runs', async () => {
     const { daemon } = await Kernel.start();
     onTestFinished(() => daemon.stop('test ends'));
-    const metrics = daemonMetrics(() => daemon.status(), daemon.operable as Operable);
+    const metrics = daemonMetrics(() => daemon.status(), daemon.operable as DaemonAdmin);
     expect(countOf(await metrics.text())).toBe(1);
     const text = await metrics.text();
     expect(countOf(text)).toBe(2);

@@ -85,6 +85,8 @@ export {
   devicesOf,
   /** @deprecated Internal. */
   mirrorsOf,
+  /** @deprecated Use `reloadDevice`. */
+  reloadDevice as exchangeTable,
   /** @deprecated Internal. */
   reloadTable,
   /** @deprecated Internal. */

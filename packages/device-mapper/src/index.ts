@@ -26,5 +26,5 @@ export {
   parseMirrorStatus,
 } from './mirror-status.js';
 export { completeLegsFirst, type LiveMirror, readMirrors } from './mirrors.js';
-export { type ChangeLines, exchangeTable, type Reload, reloadMirrors } from './reload.js';
+export { type ChangeLines, type Reload, reloadDevice, reloadMirrors } from './reload.js';
 export { allTables, type Dmsetup, dmsetup, isDeviceAbsent } from './run.js';

@@ -53,6 +53,7 @@ export {
   withoutSyncMode,
 } from './mirror-line.js';
 export { LEG_HEALTH_TEXTS } from './mirror-status.js';
+export { withHealthyFirst } from './mirrors.js';
 export {
   devicesOf,
   mirrorsOf,
@@ -69,4 +70,4 @@ export {
   ShellPool,
   systemProgramEnvironment,
 } from './shell.js';
-export { loadCommand, loadTable, resumeCommand, suspendCommand, switchTable } from './switch-table.js';
+export { loadAndResume, loadCommand, loadTable, resumeCommand, suspendCommand } from './switch-table.js';

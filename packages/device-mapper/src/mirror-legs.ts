@@ -1,7 +1,7 @@
 import { mapperUuidOf } from './device.js';
 import { formatMirrorLine, parseMirrorLine } from './mirror-line.js';
 import type { Dmsetup } from './run.js';
-import { switchTable } from './switch-table.js';
+import { loadAndResume } from './switch-table.js';
 
 /** A leg as a table names it. */
 export interface TableLeg {
@@ -58,7 +58,7 @@ export async function makeStandIn(run: Dmsetup, mirror: string, sectors: number)
     const lines = await run(['table', name]).catch(() => null);
     // A process has died while it made the device.
     if (lines?.trim() === '' && (await mapperUuidOf(run, name)).startsWith(STAND_IN_UUID)) {
-      await switchTable(run, { name, readOnly: false }, [`0 ${sectors} error`]);
+      await loadAndResume(run, { name, readOnly: false }, [`0 ${sectors} error`]);
     } else if (!/^0 \d+ error/.test(lines ?? '')) throw error;
   }
   return (

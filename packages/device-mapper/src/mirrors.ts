@@ -6,7 +6,7 @@ import {
   parseMirrorLine,
   withLegFirst,
 } from './mirror-line.js';
-import { hasLostWrites, type MirrorStatus, parseMirrorStatus } from './mirror-status.js';
+import { hasLostWrites, type MirrorLeg, type MirrorStatus, parseMirrorStatus } from './mirror-status.js';
 import { allTables, type Dmsetup, queryAllDevices } from './run.js';
 
 /** One mirror of a live table. */
@@ -63,8 +63,22 @@ export async function completeLegsFirst(
   return lines.map((line) => {
     if (!mayLack(line)) return line;
     const legs = statusAt(statuses, line.split(' ', 1)[0] as string)?.legs ?? [];
-    const complete = legs.findIndex(({ health }) => health === 'A');
-    const [first] = legs;
-    return first !== undefined && hasLostWrites(first) && complete > 0 ? withLegFirst(line, complete) : line;
+    return withHealthyFirst(line, legs, [...legs.keys()]);
   });
+}
+
+/**
+ * Puts the healthiest of the complete legs first. The first leg stays if it is complete, and has lost no write.
+ *
+ * @param legs from the status of the live table.
+ * @param complete the places of the legs that had all data when that table began, or have got it since.
+ */
+export function withHealthyFirst(
+  line: string,
+  legs: readonly MirrorLeg[],
+  complete: readonly number[],
+): string {
+  const sound = complete.filter((at) => legs[at] !== undefined && !hasLostWrites(legs[at]));
+  const first = sound.find((at) => at === 0 || legs[at]?.health === 'A') ?? sound[0] ?? complete[0] ?? 0;
+  return first === 0 ? line : withLegFirst(line, first);
 }

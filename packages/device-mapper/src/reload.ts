@@ -3,7 +3,7 @@ import { isLabelled, withoutPermit } from './labelled.js';
 import { type DeviceLines, parseDevices, parseLines } from './lines.js';
 import { asOldLog, parseMirrorLine } from './mirror-line.js';
 import { allTables, type Dmsetup } from './run.js';
-import { switchTable } from './switch-table.js';
+import { loadAndResume } from './switch-table.js';
 
 /** Makes the lines to load from those of the device with this name. */
 export type ChangeLines = (
@@ -53,7 +53,7 @@ export async function reloadMirrors(
     try {
       // A reload may take long, and the next device may have got another table meanwhile.
       const device = await readDevice(run, name, i === 0 ? lines : undefined);
-      const done = await exchangeTable(run, device, change);
+      const done = await reloadDevice(run, device, change);
       results.push({ ...about, outcome: done ? 'reloaded' : 'at-work' });
     } catch (error) {
       results.push({ ...about, outcome: 'failed', error: error as Error });
@@ -71,7 +71,7 @@ export async function reloadMirrors(
  *
  * @param verify runs between the load and the resume. If it rejects, the new table is cleared.
  */
-export async function exchangeTable(
+export async function reloadDevice(
   run: Dmsetup,
   device: LiveDevice,
   change?: ChangeLines,
@@ -87,7 +87,7 @@ export async function exchangeTable(
     const own = [next, (await change?.(typedLines, name)) ?? typedLines].map((table) => table.join('\n'));
     if (!own.includes(waiting)) return false;
   }
-  await switchTable(run, device, next, verify);
+  await loadAndResume(run, device, next, verify);
   return true;
 }
 
@@ -110,7 +110,7 @@ export function mirrorsOf(uuid: string, listing: string): { name: string; table:
 
 /**
  * Loads a device's table again ({@link mirrorsOf}), whole: where `table` has only some of its lines, as
- * `dmsetup table --target mirror` lists them, the others are loaded, too. False as in {@link exchangeTable}.
+ * `dmsetup table --target mirror` lists them, the others are loaded, too. False as in {@link reloadDevice}.
  */
 export async function reloadTable(
   run: Dmsetup,
@@ -119,5 +119,5 @@ export async function reloadTable(
   const device = await readDevice(run, name);
   const lines = parseLines(table);
   const isOwn = lines.every((line) => device.typedLines.includes(line) || device.lines.includes(line));
-  return exchangeTable(run, device, isOwn ? undefined : () => lines);
+  return reloadDevice(run, device, isOwn ? undefined : () => lines);
 }

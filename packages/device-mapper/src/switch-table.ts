@@ -18,11 +18,17 @@ export const resumeCommand = (name: string): readonly string[] => ['resume', '--
 export const loadCommand = ({ name, readOnly }: Device): readonly string[] =>
   readOnly ? ['load', '--readonly', name] : ['load', name];
 
-/** Like {@link resumeCommand}, it leaves held writes to the next table. It freezes no file system. */
-export const suspendCommand = (name: string): readonly string[] => [
+/**
+ * By default it leaves held writes to the next table, like {@link resumeCommand}, and freezes no file system.
+ * With `flushes` such writes fail instead.
+ */
+export const suspendCommand = (
+  name: string,
+  { flushes = false, freezes = false } = {},
+): readonly string[] => [
   'suspend',
-  '--noflush',
-  '--nolockfs',
+  ...(flushes ? [] : ['--noflush']),
+  ...(freezes ? [] : ['--nolockfs']),
   name,
 ];
 
@@ -48,7 +54,7 @@ export async function loadTable(
 }
 
 /** {@link loadTable}, and the resume. The kernel switches in one step, so the device is never left suspended. */
-export async function switchTable(
+export async function loadAndResume(
   run: Dmsetup,
   device: Device,
   lines: readonly string[],

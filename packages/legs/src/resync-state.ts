@@ -38,9 +38,9 @@ export const BY_KERNEL: ResyncState = { mode: ResyncMode.KERNEL, legs: [] };
 export const FROM_FIRST_LEG: ResyncState = { mode: ResyncMode.REBUILD, legs: [0] };
 
 /** Direct I/O needs whole pages on some disks. */
-const REGION_SECTORS_MIN = 8;
+export const REGION_SECTORS_MIN = 8;
 /** 4 MiB. All I/O of the mirror waits while a region is copied for a read or a write. */
-const REGION_SECTORS_MAX = 8192;
+export const REGION_SECTORS_MAX = 8192;
 
 export const suitsCopier = ({ regionSizeSectors }: LogParameters): boolean =>
   regionSizeSectors >= REGION_SECTORS_MIN && regionSizeSectors <= REGION_SECTORS_MAX;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { legsForResync, planCopies } from '../src/cluster/copy-plan.js';
-import { type AheadFacts, isFirstAhead, losesFirst, mayWriteAll } from '../src/cluster/first-ahead.js';
+import { type AheadFacts, isFirstAhead, losesFirst, mayWriteAll } from '../src/cluster/first-leg-writes.js';
 import { failedToReport, withoutNeeded } from '../src/failover/failures.js';
 import { copyOf, needsLogBack, planChange, planDrop, supportOf } from '../src/failover/leg-changes.js';
 import { type Leg, type MirrorLegs, withFirstAhead } from '../src/failover/legs.js';

@@ -51,12 +51,12 @@ export {
   withCopyDisk,
 } from './log-copies/copy-devices.js';
 export { adjust } from './operations/adjust.js';
-export { attachMirror, handOverMirror } from './operations/attach.js';
+export { attachMirror, detachMirror } from './operations/attach.js';
 export { finishInterrupted } from './operations/bring-up.js';
 export type { LegChange } from './operations/change-legs.js';
 export { changeLog } from './operations/change-logs.js';
 export { convertMirror } from './operations/convert.js';
-export { REGION_SIZE_DEFAULT, removeMirror, takeDown } from './operations/create.js';
+export { REGION_SIZE_DEFAULT } from './operations/create.js';
 export { createLabelled, type LabelledFlags, labelNewDisks } from './operations/create-labelled.js';
 export { destroyLabelled, requireLabelled } from './operations/destroy.js';
 export { examineDisk } from './operations/examine.js';
@@ -65,6 +65,7 @@ export { changeLabelledLegs } from './operations/labelled-legs.js';
 export { monitor } from './operations/monitor.js';
 export { mirrorArgument, missingTroubles, recover, replaceAdvice } from './operations/recover.js';
 export { refresh } from './operations/refresh.js';
+export { removeMirror, takeDown } from './operations/remove.js';
 export { changeLegsInSteps } from './operations/replace-leg.js';
 export { createAndSave, type SaveFlags } from './operations/save.js';
 export { startLabelled } from './operations/start-labelled.js';

@@ -4,11 +4,12 @@ import { askingPermits, daemonRequests } from './environment/daemon-requests.js'
 import type { MirrorEnvironment } from './environment/environment.js';
 import { adjust } from './operations/adjust.js';
 import type { LegChange } from './operations/change-legs.js';
-import { REGION_SIZE_DEFAULT, removeMirror } from './operations/create.js';
+import { REGION_SIZE_DEFAULT } from './operations/create.js';
 import { createLabelled, type LabelledFlags } from './operations/create-labelled.js';
 import { destroyLabelled } from './operations/destroy.js';
 import { type ImportFlags, importLabelled } from './operations/import.js';
 import { recover } from './operations/recover.js';
+import { removeMirror } from './operations/remove.js';
 import { changeLegsInSteps } from './operations/replace-leg.js';
 import { createAndSave } from './operations/save.js';
 import { down, up } from './operations/up.js';

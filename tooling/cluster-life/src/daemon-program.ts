@@ -19,8 +19,8 @@ import { serveLines } from '@dmlog/corosync-lab';
 import { type DaemonConfig, type RunningDaemon, serve } from '@dmlog/daemon';
 import {
   ControlServer,
+  type DaemonAdmin,
   loadMappingBinding,
-  type Operable,
   openStore,
   operatorMethods,
   RuntimeState,
@@ -201,7 +201,7 @@ const methods = {
     });
     const running = daemon;
     const status = () => running.status();
-    const control = { status, ...operatorMethods(running.operable as Operable, status) };
+    const control = { status, ...operatorMethods(running.operable as DaemonAdmin, status) };
     await new ControlServer({ path: config.controlSocket, logger, methods: control }).listen();
     // Without metrics: what makes their text cannot be bundled.
     if (page !== null) await serveHttp(running, async () => '', page, logger);
@@ -253,7 +253,7 @@ const methods = {
       members: state?.nodes.size ?? 0,
       writer: member?.writer ?? 0,
       needReload: [...(state?.needReload ?? [])],
-      unclear: (state?.stale.count ?? 0) + (state?.givenUp.count ?? 0),
+      unclear: (state?.suspect.count ?? 0) + (state?.givenUp.count ?? 0),
       dirty: dirtyRegions,
       counters: { ...(member?.counters ?? {}) },
     };

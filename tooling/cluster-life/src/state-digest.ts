@@ -6,9 +6,9 @@ import type { ReplicatedState } from '@dmlog/cluster';
  * tells where it is. Costs a look at each region.
  */
 export function digestOf(state: ReplicatedState): string {
-  const { inSync, stale, givenUp, believed, work, clean, leased } = state;
+  const { inSync, suspect, givenUp, believed, work, clean, leased } = state;
   const nodes = [...state.nodes.values()].sort((a, b) => a.nodeId - b.nodeId);
-  const parts = Object.entries({ inSync, stale, givenUp, believed, work, clean, leased }).map(
+  const parts = Object.entries({ inSync, suspect, givenUp, believed, work, clean, leased }).map(
     ([name, bitmap]) => `${name} ${short(bitmap.serialize())}`,
   );
   for (const { nodeId, bootId, presence, returning, stranger, marks, leases } of nodes) {

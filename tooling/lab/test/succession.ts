@@ -46,7 +46,7 @@ export class Succession {
       return this.said('serving dirty logs').length;
     };
     await expect.poll(served, WAIT).toBe(count + 1);
-    const place = 'place handed to the next daemon: it answers what waits in the socket';
+    const place = 'the new daemon has taken over: it answers what waits in the socket';
     await expect.poll(() => this.said(place).length, WAIT).toBe(count);
     const { successor, pausedMs } = this.said(place)[count - 1] as { successor: number; pausedMs: number };
     expect(successor).not.toBe(this.pid);

@@ -132,7 +132,7 @@ describe(`under a real systemd, with corosync, on ${NODES} of ${NODES} nodes`, (
     await ended(fio);
     expect(fioResult(fio.output()).error).toBe(0);
     expect(systemd.said('stopped: writes to these mirrors now wait', 'clusterd').length).toBe(1);
-    expect(systemd.said('place handed to the next daemon', 'clusterd').length).toBe(1);
+    expect(systemd.said('the new daemon has taken over', 'clusterd').length).toBe(1);
     expect(systemd.said('log found again as it was', 'clusterd').length).toBe(2);
     expect(await systemd.shown('NRestarts', 'clusterd')).toBe('0');
     expect(await machine.dmStatus('m')).toMatchObject({ inSyncCount: REGIONS, legHealth: 'AA' });

@@ -239,7 +239,7 @@ describe('under a real systemd', () => {
     expect(await shown('NRestarts')).toBe('2');
     await systemctl('reload singled');
     await anotherProcess();
-    expect(said('place handed to the next daemon: it answers what waits in the socket').length).toBe(1);
+    expect(said('the new daemon has taken over: it answers what waits in the socket').length).toBe(1);
     // A process that is no child of systemd's, when it was told of it, is waited for as well.
     await systemctl('restart singled');
     await anotherProcess();

@@ -58,7 +58,7 @@ export class Checks {
     this.#coverage = coverage;
     const membersOf = (machine: Device) => this.#membersOf(machine);
     this.lostWrites = new LostWrites(legs, machines, coverage, (region) =>
-      machines.some((one) => membersOf(one).some(({ state }) => state?.stale.get(region) === true)),
+      machines.some((one) => membersOf(one).some(({ state }) => state?.suspect.get(region) === true)),
     );
     this.newLeg = new NewLeg(legs, machines);
     this.outcasts = parameters.clustered

@@ -226,7 +226,7 @@ export class DaemonProcess implements SystemUser {
       inspect: (logs) => {
         this.logs = logs;
       },
-      ...(ground.readSiteOf === undefined ? {} : { readSite: ground.readSiteOf(this) }),
+      ...(ground.readSiteOf === undefined ? {} : { readDevices: ground.readSiteOf(this) }),
       ...(ground.clusterNetwork === null ? {} : { cluster: clusterAccess(this, ground) }),
     };
     serve(configOf(ground), logger, parts, start).then((running) => {

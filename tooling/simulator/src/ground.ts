@@ -33,7 +33,7 @@ export interface Ground {
   /** How a process reaches the devices of direct reads. Absent: no mirror has them. */
   readonly readSiteOf?: (
     user: SystemUser & { readonly dead: boolean },
-  ) => NonNullable<ServeParts['readSite']>;
+  ) => NonNullable<ServeParts['readDevices']>;
   /** For a `storage` without sysfs. Absent: no fsync fails, so the daemon needs no counters. */
   readonly trafficOf?: (user: SystemUser) => ServeParts['legTraffic'];
   readonly lettersOf?: (user: SystemUser) => ServeParts['hidesFailedLeg'];

@@ -35,7 +35,7 @@ export function clusterAccess(daemon: JoiningProcess, ground: Ground): ClusterAc
     ...(daemon.system === null
       ? {}
       : {
-          legSite: {
+          nodeDevices: {
             ...openNodeDevices(),
             prepare: () => {},
             lock: () => ground.lockTables?.(daemon) ?? null,

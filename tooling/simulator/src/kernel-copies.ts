@@ -3,7 +3,7 @@ import { change, type Mutation, UNKEPT_REFUSAL } from './mutate.js';
 /** As `given`: a lone node writes the image of a bare mirror before the fencing. */
 export const UNHELD_IMAGE = change(
   'daemon/src/cluster/fencing/gate.ts',
-  'image?.hold(steering.holdsMarks)',
+  'image?.hold(controls.holdsMarks)',
   'image?.hold(isHeld && this.#isLabelled)',
 );
 
@@ -12,7 +12,7 @@ export const KERNEL_COPIES: readonly Mutation[] = [
   change('cluster/src/node/recovery.ts', 'if (this.#waiters.length > 0) this.#answer(', 'this.#answer('),
   UNKEPT_REFUSAL,
   change('daemon/src/cluster/resync/shared-copier.ts', 'suitsCopier(parameters);', 'false;'),
-  change('cluster/src/node/clustered-log.ts', 'this.replica.steering.readsAnyLeg || ', ''),
+  change('cluster/src/node/clustered-log.ts', 'this.replica.controls.readsAnyLeg || ', ''),
   change('tooling/simulator/src/labels/harm.ts', 'isTarget && !this.#isClustered', 'isTarget'),
   change(
     'tooling/simulator/src/labels/harm.ts',

@@ -35,7 +35,7 @@ export class LetThrough {
     for (const { state } of this.#newest()) {
       if (state === null || region >= state.regionCount) continue;
       if (![...state.needReload].some((one) => one !== nodeId)) continue;
-      if (live.suspending && state.stale.get(region)) this.#suspending.add(region);
+      if (live.suspending && state.suspect.get(region)) this.#suspending.add(region);
       if (isUnasked && state.givenUp.get(region)) this.#unasked.add(region);
     }
   }

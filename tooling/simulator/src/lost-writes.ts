@@ -8,7 +8,7 @@ import type { Legs } from './legs.js';
  * sync reads either leg until its table is exchanged, and cannot be told before.
  *
  * No table that a daemon resumes after the loss may do so. In a cluster that holds once the last node that was live
- * then has another table: until then the group tells all nodes the same (`ReplicatedState.stale`).
+ * then has another table: until then the group tells all nodes the same (`ReplicatedState.suspect`).
  */
 export class LostWrites {
   readonly #legs: Legs;

@@ -128,7 +128,10 @@ export class MissedWrites {
     const isLost = this.#init.machines().some((one) => one.machine !== machine && one.machine.knowledgeLost);
     if (!isLost && !this.#cameBackAlone.has(device)) return false;
     const isInDoubt = ({ state }: Member) =>
-      state !== null && region < state.regionCount && state.stale.get(region) && state.needReload.has(nodeId);
+      state !== null &&
+      region < state.regionCount &&
+      state.suspect.get(region) &&
+      state.needReload.has(nodeId);
     if (!this.#init.newest().some(isInDoubt)) return false;
     this.#init.coverage.saw('returned kernel may miss what others wrote on one leg');
     return true;

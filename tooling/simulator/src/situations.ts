@@ -33,7 +33,7 @@ export class Situations {
   /** A request that marks regions. */
   marks(machine: Device, regions: readonly number[]): void {
     for (const { state } of this.#checks.replicasOf(machine)) {
-      if (state !== null && regions.some((region) => region < state.regionCount && state.stale.get(region)))
+      if (state !== null && regions.some((region) => region < state.regionCount && state.suspect.get(region)))
         this.#coverage.saw('stale region marked before its recovery');
     }
   }

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 // @ts-expect-error: plain JavaScript, which runs before anything is built
-import { brokenLinks, ruleNames, unknownRules, unsaidLines } from '../references.mjs';
+import { brokenLinks, ruleNames, unexplainedExports, unknownRules, unsaidLines } from '../references.mjs';
 
 describe('links of a page', () => {
   let root: string;
@@ -55,4 +55,12 @@ it('lines that the manual quotes are said by a daemon', () => {
     "logger.error('THE LOG IS GONE: ' +\n  'nothing is copied'); logger.info(`cannot open ` + path + `: try again`)";
   const page = '`THE LOG IS GONE`, `cannot open …: try again`, `dmsetup resume m`\n`THE LOG IS BACK`';
   expect(unsaidLines(said, 'a.md', page)).toEqual(['a.md:2: no daemon says "THE LOG IS BACK"']);
+});
+
+it('a README names the functions and classes of its entry, but need not name types, constants and aliases', () => {
+  const entry = "export { open, Store, type Options, BYTES_MAX, open as begin } from './store.js';";
+  expect(unexplainedExports('README.md', entry, '`open` returns a `Store`.')).toEqual([]);
+  expect(unexplainedExports('README.md', entry, 'It opens a `Store`.')).toEqual([
+    expect.stringContaining('say what open is for'),
+  ]);
 });

@@ -5,7 +5,7 @@ import { namesIn, textIn } from '@dmlog/base';
 import { RegionBitmap } from '@dmlog/bitmap';
 import { deviceNumberOf } from '@dmlog/block-device';
 import { holderNamesOf } from '@dmlog/block-device/internal';
-import { mirrorNameOf, quoted } from '@dmlog/device-mapper/internal';
+import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import { imageBytes } from '@dmlog/log';
 import { BITMAP_OFFSET } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '@dmlog/mirrors';
@@ -16,6 +16,7 @@ import {
   readSkippingBadBlocks,
   runsOf,
   runsText,
+  shellQuote,
 } from '@dmlog/mirrors/internal';
 import {
   judge,
@@ -67,7 +68,7 @@ export async function repair(path: string, flags: RepairFlags, environment: Envi
     writeBackup(backup, before);
     await applyRepair(path, source, plan);
     environment.out(
-      `written; to undo it: dd if=${shellWord(backup)} of=${shellWord(path)} conv=notrunc,fsync\n`,
+      `written; to undo it: dd if=${shellQuote(backup)} of=${shellQuote(path)} conv=notrunc,fsync\n`,
     );
     return ExitCode.OK;
   } finally {
@@ -154,10 +155,6 @@ function writeBackup(file: string, bytes: Uint8Array): void {
   const directory = openSync(dirname(file), 'r');
   fsyncSync(directory);
   closeSync(directory);
-}
-
-function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : quoted(text);
 }
 
 function newlyDirty({ cleanBefore, cleanAfter }: Repair): RegionBitmap {

@@ -1,3 +1,4 @@
+import timers from 'node:timers/promises';
 import { type LoopbackTransport, loopbackTransport } from '@dmlog/connector';
 import { createLogger, loadConfig, startDaemon } from '@dmlog/daemon';
 import type { OpenedStore } from '@dmlog/daemon/internal';
@@ -113,8 +114,7 @@ async function startReplayDaemon(): Promise<ReplayDaemon> {
       if (type === RequestType.CTR) deviceBytes = Math.max(deviceBytes, imageBytesOf(data));
       answers.clear();
       (transport as LoopbackTransport).deliver(frame);
-      for (let turn = 0; turn < TURNS_MAX && !answers.has(seq); turn++)
-        await new Promise((resolve) => setImmediate(resolve));
+      for (let turn = 0; turn < TURNS_MAX && !answers.has(seq); turn++) await timers.setImmediate();
       return answers.get(seq);
     },
     stop: async () => {

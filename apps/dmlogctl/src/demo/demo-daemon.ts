@@ -5,9 +5,9 @@ import { sleep } from '@dmlog/base';
 import { createLogger, loadConfig, startDaemon } from '@dmlog/daemon';
 import {
   ControlServer,
+  type DaemonAdmin,
   daemonMetrics,
   HttpServer,
-  type Operable,
   operatorMethods,
   parseHttpAddress,
 } from '@dmlog/daemon/internal';
@@ -78,7 +78,7 @@ export async function startDemo(
   const daemon = await startDaemon(config, logger, machine.parts);
   const step = await begin(machine);
   const status = () => daemon.status();
-  const operable = daemon.operable as Operable;
+  const operable = daemon.operable as DaemonAdmin;
   const control = new ControlServer({
     path: config.controlSocket,
     logger,

@@ -1,3 +1,4 @@
+import { serialQueue } from '@dmlog/base';
 import { legsIn, type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
 import { acknowledgesWithout, logArguments } from '@dmlog/device-mapper/internal';
 import type { KernelLog, ModelledKernel } from '@dmlog/testing';
@@ -32,7 +33,7 @@ export class ModelledMirror {
   #held: number[] = [];
   #writes = 0;
   /** A reload waits for the I/O under way, and I/O waits for the reload. */
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #enqueue = serialQueue();
 
   constructor(
     name: string,
@@ -135,11 +136,5 @@ export class ModelledMirror {
       await log.setInSync(region, false);
     }
     await log.clear(...marked.filter((region) => !outOfSync.has(region)));
-  }
-
-  #enqueue(run: () => Promise<void>): Promise<void> {
-    const done = this.#queue.then(run);
-    this.#queue = done.catch(() => {});
-    return done;
   }
 }

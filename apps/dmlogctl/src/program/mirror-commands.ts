@@ -5,8 +5,8 @@ import {
   attachMirror,
   changeLegsInSteps,
   changeLog,
+  detachMirror,
   down,
-  handOverMirror,
   type LegChange,
   mirrorName,
   mirrorNames,
@@ -159,7 +159,7 @@ export function addMirrorCommands(program: Command, add: Add): void {
     'handover <name>',
     "move a live mirror from the daemon's log to the kernel's own",
     async ([name], flags, _connect, environment) =>
-      handOverMirror(await mirrorName(name, environment), flags, environment),
+      detachMirror(await mirrorName(name, environment), flags, environment),
   ).option(...dryRun);
   add(
     mirror,

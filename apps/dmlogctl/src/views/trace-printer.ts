@@ -1,3 +1,4 @@
+import { errorText } from '@dmlog/base';
 import {
   decodeReply,
   decodeRequest,
@@ -24,7 +25,7 @@ export class TracePrinter {
       const bytes = Buffer.from(hex, 'hex');
       return `${time} ${dir === 'from-kernel' ? `> ${this.#request(decodeRequest(bytes), us)}` : `< ${this.#reply(decodeReply(bytes), us)}`}\n`;
     } catch (cause) {
-      return `${time} ${dir === 'from-kernel' ? '>' : '<'} not decodable (${cause instanceof Error ? cause.message : String(cause)}): ${hex}\n`;
+      return `${time} ${dir === 'from-kernel' ? '>' : '<'} not decodable (${errorText(cause)}): ${hex}\n`;
     }
   }
 

@@ -5,8 +5,8 @@ import { type LoopbackTransport, loopbackTransport } from '@dmlog/connector';
 import { createLogger, loadConfig, serve } from '@dmlog/daemon';
 import {
   ControlServer,
+  type DaemonAdmin,
   daemonMetrics,
-  type Operable,
   openStore,
   operatorMethods,
   serveHttp,
@@ -92,7 +92,7 @@ export class TestDaemon {
       findName: async (uuid) => `mirror-${uuid}`,
     });
     const status = () => running.status();
-    const methods = { status, ...operatorMethods(running.operable as Operable, status) };
+    const methods = { status, ...operatorMethods(running.operable as DaemonAdmin, status) };
     const control = new ControlServer({ path: config.controlSocket, logger, methods });
     await control.listen();
     if (config.http !== undefined) {

@@ -93,7 +93,7 @@ function applyMemberEntry(
     case EntryType.SUSPENDED:
       return state.suspended(node, words[0] === 1);
     case EntryType.TRANSFER_WRITER:
-      return state.handOver(node);
+      return state.transferWriter(node);
     case EntryType.RECONNECTED:
       if (words[0] === 1) state.markAll(node);
       return state.reconnected(node);

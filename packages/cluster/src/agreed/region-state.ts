@@ -27,7 +27,7 @@ const SCAN_MAX = 256;
  *
  * A region is
  * - *in sync* when IN_SYNC is answered with yes.
- * - *suspect* (the bitmap `stale`) when IN_SYNC is still answered with yes although the legs may differ: a
+ * - *suspect* when IN_SYNC is still answered with yes although the legs may differ: a
  *   node died while it was writing, or a leg failed. It stays so until every kernel that may assume it in
  *   sync was reloaded ({@link needReload}).
  * - *given up* when it could not be recovered. Each kernel writes it on one leg, by its own region hash. So
@@ -45,7 +45,7 @@ const SCAN_MAX = 256;
 export abstract class RegionState {
   readonly regionCount: number;
   readonly inSync: TrackedBitmap;
-  readonly stale: TrackedBitmap;
+  readonly suspect: TrackedBitmap;
   readonly givenUp: TrackedBitmap;
   readonly work: RegionBitmap;
   /** In the kernel's bit order: the disk image's bitmap. */
@@ -75,7 +75,7 @@ export abstract class RegionState {
   constructor(regionCount: number) {
     this.regionCount = regionCount;
     this.inSync = new TrackedBitmap(regionCount, { searchOnes: false });
-    this.stale = new TrackedBitmap(regionCount, { searchZeros: false });
+    this.suspect = new TrackedBitmap(regionCount, { searchZeros: false });
     this.givenUp = new TrackedBitmap(regionCount, { searchZeros: false });
     this.work = new RegionBitmap(regionCount, { searchZeros: false });
     this.clean = new RegionBitmap(regionCount, { searchOnes: false, searchZeros: false });
@@ -98,7 +98,7 @@ export abstract class RegionState {
    */
   restore(inSync: RegionBitmap, suspect: RegionBitmap, givenUp: RegionBitmap, believed: RegionBitmap): void {
     this.inSync.copyFrom(inSync);
-    this.stale.copyFrom(suspect);
+    this.suspect.copyFrom(suspect);
     this.givenUp.copyFrom(givenUp);
     this.believed.copyFrom(believed);
     this.clean.copyFrom(inSync);
@@ -118,7 +118,7 @@ export abstract class RegionState {
 
   /** Regions whose legs agree, as far as is known. */
   get inSyncCount(): number {
-    return this.inSync.count - this.stale.count;
+    return this.inSync.count - this.suspect.count;
   }
 
   /**
@@ -127,7 +127,7 @@ export abstract class RegionState {
    * unless another kernel may read both of their legs meanwhile.
    */
   syncHint(nodeId: number): number {
-    const firsts = [this.work.nextOne(0), this.stale.nextOne(0)];
+    const firsts = [this.work.nextOne(0), this.suspect.nextOne(0)];
     firsts.push(this.needReload.has(nodeId) ? this.#firstReadElsewhere(nodeId) : this.givenUp.nextOne(0));
     return Math.min(...firsts.map((region) => (region < 0 ? this.regionCount : region)));
   }
@@ -278,7 +278,7 @@ export abstract class RegionState {
 
   #unmarkOne(node: NodeState, region: number): void {
     if (!node.marks.clear(region) || !this.inSync.get(region) || this.isMarked(region)) return;
-    if (!this.stale.get(region)) {
+    if (!this.suspect.get(region)) {
       this.clean.set(region);
       this.watcher.cleaned(region);
     } else if (this.needReload.size === 0) this.#demote(region);
@@ -286,7 +286,7 @@ export abstract class RegionState {
 
   protected giveUp(region: number): void {
     if (!this.inSync.clear(region)) return this.distrust(region);
-    this.stale.clear(region);
+    this.suspect.clear(region);
     // This is needed for a dirty region too: its mark may be just as recent, and not on the image yet.
     this.givenUpAt = this.position;
     if (this.clean.clear(region)) this.watcher.dirtied(region);
@@ -296,7 +296,7 @@ export abstract class RegionState {
   /** The legs may differ: a region in sync becomes suspect, any other is given up. */
   protected distrust(region: number): void {
     if (this.inSync.get(region)) {
-      this.stale.set(region);
+      this.suspect.set(region);
       if (this.clean.clear(region)) this.watcher.dirtied(region);
     } else if (this.work.clear(region)) {
       this.#dropDeadLease(region);
@@ -314,7 +314,7 @@ export abstract class RegionState {
     for (let r = marks.nextOne(0); r >= 0; r = marks.nextOne(r + 1)) {
       marks.clear(r);
       if (!this.inSync.get(r)) continue;
-      this.stale.set(r);
+      this.suspect.set(r);
       found = true;
     }
     if (found) this.askForReloads(node.nodeId);
@@ -336,8 +336,8 @@ export abstract class RegionState {
   }
 
   #afterReload(): void {
-    if (this.needReload.size > 0 || this.stale.count + this.givenUp.count === 0) return;
-    for (let r = this.stale.nextOne(0); r >= 0; r = this.stale.nextOne(r + 1)) {
+    if (this.needReload.size > 0 || this.suspect.count + this.givenUp.count === 0) return;
+    for (let r = this.suspect.nextOne(0); r >= 0; r = this.suspect.nextOne(r + 1)) {
       if (!this.isMarked(r)) this.#demote(r);
     }
     for (let r = this.givenUp.nextOne(0); r >= 0; r = this.givenUp.nextOne(r + 1)) {
@@ -350,7 +350,7 @@ export abstract class RegionState {
 
   /** A suspect region becomes work: no kernel assumes any more that it is in sync, and none writes it. */
   #demote(region: number): void {
-    this.stale.clear(region);
+    this.suspect.clear(region);
     this.inSync.clear(region);
     this.work.set(region);
     this.searchFrom = 0;
@@ -365,5 +365,10 @@ export abstract class RegionState {
     if (!this.leased.get(region)) return;
     for (const node of this.nodes.values())
       if (node.presence !== Presence.LIVE) this.leases.take(node, region);
+  }
+
+  /** @deprecated Use {@link suspect}. */
+  get stale(): TrackedBitmap {
+    return this.suspect;
   }
 }

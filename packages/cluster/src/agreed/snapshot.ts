@@ -59,7 +59,7 @@ export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
     writer.u32(epoch);
     setU64(writer.room(8), 0, end);
   }
-  for (const bitmap of [state.inSync, state.stale, state.givenUp, state.believed])
+  for (const bitmap of [state.inSync, state.suspect, state.givenUp, state.believed])
     writer.blob(bitmap.serialize());
   writer.blob(pendingClears?.serialize() ?? NOTHING);
   for (const node of state.nodes.values()) {

@@ -28,7 +28,7 @@ export function checkState(state: ReplicatedState): void {
 function areEightValid(state: ReplicatedState, from: number): boolean {
   const at = from >>> 3;
   const inSync = state.inSync.bytes[at] as number;
-  const suspect = state.stale.bytes[at] as number;
+  const suspect = state.suspect.bytes[at] as number;
   const givenUp = state.givenUp.bytes[at] as number;
   const assumedInSync = state.believed.bytes[at] as number;
   let marked = 0;
@@ -46,7 +46,7 @@ function areEightValid(state: ReplicatedState, from: number): boolean {
 
 function checkRegion(state: ReplicatedState, region: number, leases: ReadonlySet<number>): void {
   const inSync = state.inSync.get(region);
-  const suspect = state.stale.get(region);
+  const suspect = state.suspect.get(region);
   const marked = state.isMarked(region);
   if (state.clean.get(region) !== (inSync && !suspect && !marked)) {
     throw new Error(

@@ -30,7 +30,7 @@ export class ReplicatedState extends RegionState {
    * The previous writer transferred the role, so the state has everything that is on the image. Not part of a
    * snapshot, as it matters to the writer only.
    */
-  handedOver = false;
+  wasWriterTransferred = false;
 
   /**
    * Starts a new epoch: a ring begins with this state and these members, each named by the nonce of its
@@ -94,7 +94,7 @@ export class ReplicatedState extends RegionState {
     node.presence = Presence.LIVE;
     if (node.stranger) this.distrustAll(node);
     node.stranger = false;
-    if (this.stale.count + this.givenUp.count > 0) this.needReload.add(node.nodeId);
+    if (this.suspect.count + this.givenUp.count > 0) this.needReload.add(node.nodeId);
   }
 
   /**
@@ -155,10 +155,10 @@ export class ReplicatedState extends RegionState {
   }
 
   /** The writer gives up its role, and the next writer is elected. */
-  handOver(node: NodeState): void {
+  transferWriter(node: NodeState): void {
     if (node.nodeId !== this.writer) return;
     this.#electWriter();
-    this.handedOver = true;
+    this.wasWriterTransferred = true;
   }
 
   // Nodes
@@ -215,7 +215,7 @@ export class ReplicatedState extends RegionState {
 
   #electWriter(): void {
     this.writer = this.#lowestParticipant();
-    this.handedOver = false;
+    this.wasWriterTransferred = false;
   }
 
   #lowestParticipant(): number {
@@ -224,5 +224,21 @@ export class ReplicatedState extends RegionState {
       if (presence !== Presence.ABSENT && (lowest === 0 || nodeId < lowest)) lowest = nodeId;
     }
     return lowest;
+  }
+
+  /** @deprecated Use {@link wasWriterTransferred}. */
+  get handedOver(): boolean {
+    return this.wasWriterTransferred;
+  }
+
+  set handedOver(value: boolean) {
+    this.wasWriterTransferred = value;
+  }
+
+  /** @deprecated Use {@link transferWriter}. */
+  handOver(
+    ...args: Parameters<ReplicatedState['transferWriter']>
+  ): ReturnType<ReplicatedState['transferWriter']> {
+    return this.transferWriter(...args);
   }
 }

@@ -11,7 +11,7 @@ import {
 import { type Entry, EntryType, runEntries } from '../agreed/entries.js';
 import type { ClusterEffects } from '../cluster-effects.js';
 import type { Member } from '../membership/member.js';
-import type { ImageKeeper } from './image-keeper.js';
+import type { ImageBuffer } from './image-buffer.js';
 import { ImageOutage, MirrorRecord } from './mirror-record.js';
 import { type KeptClears, UnwrittenClears } from './unwritten-clears.js';
 
@@ -70,7 +70,7 @@ type Reading = 'no' | 'founding' | 'comparing' | 'taking over';
  * not have written yet.
  */
 export class ImageWriter {
-  keeper: ImageKeeper | null = null;
+  buffer: ImageBuffer | null = null;
   /** The image is of a kind that must not be overwritten, or its device cannot be used. */
   refused = false;
   deviceStatus: 'A' | 'D' = 'A';
@@ -93,7 +93,7 @@ export class ImageWriter {
    * The state knows everything that was on the image at the last read: dirty regions there need no report.
    */
   #knowsAll = false;
-  /** Memory that was read into; becomes the keeper's. */
+  /** Memory that was read into; becomes the buffer's. */
   #image: Uint8Array | null = null;
   /** The mirror of this member's table, as it was when the image was read to be taken over. */
   #ownMirror: ImageSubject | null = null;
@@ -105,7 +105,7 @@ export class ImageWriter {
   #checkIntervalMs = 0;
   #nowMs = 0;
   #failed = 0;
-  /** A write is under way, perhaps for an earlier {@link keeper}. It continues when the state is replaced. */
+  /** A write is under way, perhaps for an earlier {@link buffer}. It continues when the state is replaced. */
   #writeUnderWay = false;
   #isHeld = false;
 
@@ -121,18 +121,18 @@ export class ImageWriter {
   }
 
   get needsTick(): boolean {
-    return this.#retryAtMs > 0 || this.#nextCheckMs > 0 || (this.keeper !== null && !this.keeper.idle);
+    return this.#retryAtMs > 0 || this.#nextCheckMs > 0 || (this.buffer !== null && !this.buffer.idle);
   }
 
   /** This member has the image, and no read or write of it is under way. */
   get isQuiet(): boolean {
-    return this.keeper !== null && !this.#writeUnderWay && this.#reading === 'no';
+    return this.buffer !== null && !this.#writeUnderWay && this.#reading === 'no';
   }
 
   /** The device has the record, and every mark that was reported as durable. */
   get isCurrent(): boolean {
-    const { keeper, record } = this;
-    return keeper?.hasRecord === true && !record.isToChange && keeper.marks >= Math.max(1, this.#waived);
+    const { buffer, record } = this;
+    return buffer?.hasRecord === true && !record.isToChange && buffer.marks >= Math.max(1, this.#waived);
   }
 
   /**
@@ -140,7 +140,7 @@ export class ImageWriter {
    */
   get #waives(): boolean {
     if (this.deviceStatus !== 'D' || this.outage.policy !== 'waive') return false;
-    return this.keeper !== null || (this.#knowsAll && this.#adopting === 0);
+    return this.buffer !== null || (this.#knowsAll && this.#adopting === 0);
   }
 
   // Changes of the state
@@ -172,7 +172,7 @@ export class ImageWriter {
 
   dirtied(region: number): void {
     this.record.dirtied(region);
-    this.keeper?.dirtied(region);
+    this.buffer?.dirtied(region);
     this.#clears.dirtied(region);
   }
 
@@ -182,13 +182,13 @@ export class ImageWriter {
   }
 
   cleaned(region: number): void {
-    this.keeper?.cleaned(region);
+    this.buffer?.cleaned(region);
     this.#clears.cleaned(region);
   }
 
   /** Regions that are clean by now, and that the image may call dirty. Null: none. */
   pendingClears(): RegionBitmap | null {
-    return this.keeper?.idle === true ? null : this.#clears.all();
+    return this.buffer?.idle === true ? null : this.#clears.all();
   }
 
   /**
@@ -208,8 +208,8 @@ export class ImageWriter {
    * written where it differs from this state.
    */
   mistrust(): void {
-    this.#knowsAll ||= this.keeper !== null;
-    this.keeper = null;
+    this.#knowsAll ||= this.buffer !== null;
+    this.buffer = null;
     this.#image = null;
     this.#readIsVoid = this.#reading !== 'no';
   }
@@ -264,7 +264,7 @@ export class ImageWriter {
     if (state === null || member.phase !== 'active') return;
     this.#clears.advance(state.position, member.disk.clears);
     if (member.writer !== member.self.nodeId) {
-      this.keeper = null;
+      this.buffer = null;
       this.#image = null;
       this.#knowsAll = false;
       this.#nextCheckMs = 0;
@@ -273,15 +273,15 @@ export class ImageWriter {
       return;
     }
     if (this.refused) return;
-    if (this.keeper === null) {
+    if (this.buffer === null) {
       if (this.#adopting > 0) return;
       if (this.#waives) this.#reportPositions(member);
       if (this.#image === null) return this.#read('taking over', effects);
       this.#adoptImage(member);
     }
-    const { keeper } = this;
-    keeper?.advance(state.position);
-    if (keeper !== null) this.record.step(keeper, state.clean);
+    const { buffer } = this;
+    buffer?.advance(state.position);
+    if (buffer !== null) this.record.step(buffer, state.clean);
     this.#write(state.position, effects);
     this.#reportPositions(member);
   }
@@ -305,7 +305,7 @@ export class ImageWriter {
     if (reading === 'comparing') return { untouched: this.#cleanIn(errno === 0 ? image : null, subject) };
     if (reading !== 'taking over' || member.state === null) return {};
     // A writer that transfers its role has reported to the group every mark on the image.
-    const knowsAll = member.state.handedOver || this.#knowsAll;
+    const knowsAll = member.state.wasWriterTransferred || this.#knowsAll;
     const { isOutdated } = this.outage;
     const found =
       knowsAll || (errno !== 0 && !isOutdated) ? null : this.#unknownDirty(image, member.state.clean);
@@ -356,14 +356,14 @@ export class ImageWriter {
    */
   written(errno: number, member: Member, effects: ClusterEffects): boolean {
     this.#writeUnderWay = false;
-    const { keeper } = this;
+    const { buffer } = this;
     if (member.state === null) return false;
     const { position } = member.state;
-    if (keeper === null || !keeper.writing) {
+    if (buffer === null || !buffer.writing) {
       this.step(member, effects);
       return false;
     }
-    keeper.written(errno === 0, position);
+    buffer.written(errno === 0, position);
     this.deviceStatus = errno === 0 ? 'A' : 'D';
     this.#failed = errno === 0 ? 0 : position;
     this.#retryAtMs = errno === 0 ? 0 : this.#nowMs + RETRY_MS;
@@ -406,7 +406,7 @@ export class ImageWriter {
   /** Everything that this member can write is on the image, up to now. */
   isComplete(member: Member): boolean {
     if (this.refused || this.#waives || this.#isHeld || member.writer !== member.self.nodeId) return true;
-    return this.keeper?.idle === true && this.keeper.clears >= (member.state?.position ?? 0);
+    return this.buffer?.idle === true && this.buffer.clears >= (member.state?.position ?? 0);
   }
 
   #founded(image: Uint8Array, errno: number, subject: ImageSubject | null): ImageReadResult {
@@ -432,7 +432,7 @@ export class ImageWriter {
   #adoptImage(member: Member): void {
     const { state } = member;
     if (state === null || this.#image === null) return;
-    this.keeper = this.record.adopt(this.#image, this.#init.blockBytes, state.clean, this.#ownMirror);
+    this.buffer = this.record.adopt(this.#image, this.#init.blockBytes, state.clean, this.#ownMirror);
     this.#ownMirror = null;
     this.#waived = 0;
     this.#image = null;
@@ -447,7 +447,7 @@ export class ImageWriter {
 
   #write(position: number, effects: ClusterEffects): void {
     if (this.#retryAtMs > 0 || this.#writeUnderWay || this.paused || this.#isHeld) return;
-    if (this.keeper?.begin(position, true) !== true) return;
+    if (this.buffer?.begin(position, true) !== true) return;
     this.#writeUnderWay = true;
     effects.write = true;
   }
@@ -456,9 +456,9 @@ export class ImageWriter {
     if (this.#isHeld) return;
     const waives = this.#waives;
     if (waives) this.#waived = member.state?.position ?? 0;
-    const marks = waives ? this.#waived : (this.keeper?.marks ?? member.disk.marks);
+    const marks = waives ? this.#waived : (this.buffer?.marks ?? member.disk.marks);
     const failed = this.outage.policy === 'fail' ? this.#failed : 0;
-    const clears = this.keeper?.clears ?? member.disk.clears;
+    const clears = this.buffer?.clears ?? member.disk.clears;
     const known = member.disk;
     if (marks === known.marks && clears === known.clears && failed === known.failed) return;
     member.wroteDisk({ marks, clears, failed });
@@ -478,6 +478,15 @@ export class ImageWriter {
       this.#clears.takeFrom(found);
     }
     return found.count === 0 ? null : found;
+  }
+
+  /** @deprecated Use {@link buffer}. */
+  get keeper(): ImageBuffer | null {
+    return this.buffer;
+  }
+
+  set keeper(value: ImageBuffer | null) {
+    this.buffer = value;
   }
 }
 

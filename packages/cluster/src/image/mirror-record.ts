@@ -10,7 +10,7 @@ import {
   keepTrustedRegions,
   wholeLegs,
 } from '@dmlog/log/internal';
-import { ImageKeeper } from './image-keeper.js';
+import { ImageBuffer } from './image-buffer.js';
 
 /**
  * How the daemon wants a failing log device treated (docs/internals/failover.md). The default fails FLUSH.
@@ -93,7 +93,7 @@ export class MirrorRecord {
     this.#subject = null;
   }
 
-  /** The legs in the writer's image. They are on the device if `ImageKeeper.hasRecord`. */
+  /** The legs in the writer's image. They are on the device if `ImageBuffer.hasRecord`. */
   get legs(): RecordedLegs | null {
     return this.#legs;
   }
@@ -119,7 +119,7 @@ export class MirrorRecord {
    * @param own the mirror of this member's table, if it read the image to take it over. A founder may have
    * died before it named the legs. Then this member names those of its own table, unless that lacks one.
    */
-  adopt(image: Uint8Array, blockBytes: number, clean: RegionBitmap, own?: ImageSubject | null): ImageKeeper {
+  adopt(image: Uint8Array, blockBytes: number, clean: RegionBitmap, own?: ImageSubject | null): ImageBuffer {
     const namesOwn = own?.doubt === null && own.hasStandIn !== true && readImageRecord(image) === null;
     const subject = this.#subject ?? (namesOwn ? unjudged(own, clean) : null);
     const isNew = subject !== null && this.#describe(image, subject);
@@ -127,7 +127,7 @@ export class MirrorRecord {
     this.#read(image);
     this.#untouched = lacksLeg(this.#legs) ? this.#cleanInAll(image, clean) : null;
     if (this.#outage.isOutdated) this.#untouched?.fill(false);
-    return new ImageKeeper(image, blockBytes, this.#untouched ?? clean, isNew);
+    return new ImageBuffer(image, blockBytes, this.#untouched ?? clean, isNew);
   }
 
   /** Another member is the writer. */
@@ -148,31 +148,31 @@ export class MirrorRecord {
     return true;
   }
 
-  /** Call it before `keeper` begins a write. */
-  step(keeper: ImageKeeper, clean: RegionBitmap): void {
-    if (keeper.writing) return;
+  /** Call it before `buffer` begins a write. */
+  step(buffer: ImageBuffer, clean: RegionBitmap): void {
+    if (buffer.writing) return;
     if (this.#wanted !== null) {
-      this.#write(keeper, this.#wanted, true);
+      this.#write(buffer, this.#wanted, true);
       if (!lacksLeg(this.#legs)) return;
-      this.#untouched = this.#cleanInAll(keeper.image, clean);
-      keeper.follow(this.#untouched);
-    } else if (this.#untouched !== null && keeper.hasRecord && !lacksLeg(this.#legs)) {
+      this.#untouched = this.#cleanInAll(buffer.image, clean);
+      buffer.follow(this.#untouched);
+    } else if (this.#untouched !== null && buffer.hasRecord && !lacksLeg(this.#legs)) {
       // Not earlier: a power cut would leave clean regions together with a record that still misses the leg.
       this.#untouched = null;
-      keeper.follow(clean);
-    } else if (keeper.idle) {
+      buffer.follow(clean);
+    } else if (buffer.idle) {
       this.#subject = null;
       if (this.#isCopying && clean.count === clean.regionCount)
-        this.#write(keeper, wholeLegs(this.#legs as RecordedLegs), false);
+        this.#write(buffer, wholeLegs(this.#legs as RecordedLegs), false);
     }
   }
 
-  #write(keeper: ImageKeeper, legs: RecordedLegs, isUrgent: boolean): void {
+  #write(buffer: ImageBuffer, legs: RecordedLegs, isUrgent: boolean): void {
     this.#subject = null;
     this.#wanted = null;
-    changeLegs(keeper.image, this.#parameters, legs);
-    this.#read(keeper.image);
-    keeper.hasNewHeader(isUrgent);
+    changeLegs(buffer.image, this.#parameters, legs);
+    this.#read(buffer.image);
+    buffer.hasNewHeader(isUrgent);
   }
 
   #read(image: Uint8Array): void {

@@ -174,7 +174,7 @@ export class StateCopy {
     if (slots !== this.#slots) this.#commitSlots(slots);
     for (let slot = 0; slot < this.#slotsEnd; slot++) this.#slots[slot]?.marks.forgetChanges();
     state.inSync.forgetChanges();
-    state.stale.forgetChanges();
+    state.suspect.forgetChanges();
     state.givenUp.forgetChanges();
     state.believed.forgetChanges();
     this.#state = state;
@@ -256,7 +256,7 @@ export class StateCopy {
       this.#journal.put64(FIRST_EPOCH + i * EPOCH_WORDS + 1, end);
     }
     this.#putCounted(0, state.inSync, isOther);
-    this.#putCounted(1, state.stale, isOther);
+    this.#putCounted(1, state.suspect, isOther);
     this.#putCounted(2, state.givenUp, isOther);
     this.#putCounted(3, state.believed, isOther);
     if (isOther || joiners !== this.#joiners) this.#putJoiners(joiners);

@@ -166,7 +166,7 @@ export function geometryProblem(theirs: Geometry, ours: Geometry): string | null
 
 /**
  * Records in the state what became of its nodes: those in `chosen` stay, the others are absent or dead
- * (rule: a daemon's death is not a kernel's). The result depends on the hellos and the ring alone, so that it
+ * (rule: a dead daemon's kernel still writes). The result depends on the hellos and the ring alone, so that it
  * is the same on all members. Returns the nodes that are presumed dead without proof.
  */
 export function enterRing(

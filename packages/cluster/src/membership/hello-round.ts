@@ -104,7 +104,7 @@ export class HelloRound {
   }
 
   /**
-   * The node that reads the image for all, to narrow a doubtful decision (rule: the image bounds doubt). Null:
+   * The node that reads the image for all, to narrow a doubtful decision (rule: resync only dirty regions). Null:
    * there is no doubt or no image, or some member may not wait for the result.
    */
   comparer(decision: Decision): number | null {

@@ -156,7 +156,7 @@ export class MemberCore {
    */
   offer(waiting: Waiting): void {
     const { nodeId, nonce } = waiting;
-    const refusal = this.listener.objection?.(nodeId) ?? null;
+    const refusal = this.listener.joinRefusal?.(nodeId) ?? this.listener.objection?.(nodeId) ?? null;
     if (refusal === null) this.transfers.begin(waiting);
     else if (this.hellos.received.get(nodeId)?.nonce === nonce) this.transfers.refuse(nodeId, nonce, refusal);
     else this.#deferred.add(waiting);
@@ -164,7 +164,7 @@ export class MemberCore {
 
   /** Takes the payload of a REFUSAL, if it is a note. */
   receiveNote(sender: GroupMember, payload: Uint8Array): void {
-    this.notes.hear(sender, payload);
+    this.notes.receive(sender, payload);
     const waiting = this.transfers.waiting.get(sender.nodeId);
     if (waiting !== undefined && this.isDonor() && this.#deferred.delete(waiting)) this.offer(waiting);
   }

@@ -62,6 +62,8 @@ export interface MemberListener {
   /** The ring continues without these nodes. They are presumed dead, but may be only cut off. */
   lost?(nodeIds: readonly number[]): void;
   /** Why this donor refuses a joining node; null: it does not. */
+  joinRefusal?(nodeId: number): string | null;
+  /** @deprecated Use {@link joinRefusal}. */
   objection?(nodeId: number): string | null;
 }
 

@@ -305,7 +305,7 @@ export class Member {
   #unreadable(sender: GroupMember, why: Unreadable): void {
     this.counters.unreadable++;
     if (why !== Unreadable.NEWER || !this.#mayTakePart(sender)) return;
-    this.#core.refuse(`node ${sender.nodeId} speaks a newer version of the protocol: upgrade this daemon`);
+    this.#core.refuse(`node ${sender.nodeId} uses a newer version of the protocol: upgrade this daemon`);
   }
 
   /**

@@ -28,7 +28,7 @@ export function mergeHistories(
   const doubts = new RegionBitmap(state.regionCount);
   doubts.fill(true);
   doubts.andNot(state.inSync);
-  doubts.or(state.stale);
+  doubts.or(state.suspect);
   const inSync = new RegionBitmap(state.regionCount);
   inSync.copyFrom(state.inSync);
   const givenUp = new RegionBitmap(state.regionCount);

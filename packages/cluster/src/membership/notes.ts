@@ -35,7 +35,7 @@ export class Notes {
   }
 
   /** Sets this member's note. `replacer`: as for `JSON.stringify`. */
-  say(topic: Topic, value: object, replacer?: (key: string, value: unknown) => unknown): void {
+  publish(topic: Topic, value: object, replacer?: (key: string, value: unknown) => unknown): void {
     const text = JSON.stringify(value, replacer).replace(/[^ -~]/g, asEscape);
     if (this.#own.get(topic) === text) return;
     this.#own.set(topic, text);
@@ -43,7 +43,7 @@ export class Notes {
   }
 
   /** The notes of this ring by node, this member's own included once it was delivered. They are JSON. */
-  heard(topic: Topic): Map<number, string> {
+  received(topic: Topic): Map<number, string> {
     const notes = new Map<number, string>();
     for (const [nodeId, { texts }] of this.#received) {
       const text = texts.get(topic);
@@ -65,7 +65,7 @@ export class Notes {
   }
 
   /** Takes the payload of a REFUSAL, if it is a note. */
-  hear({ nodeId, pid }: GroupMember, payload: Uint8Array): void {
+  receive({ nodeId, pid }: GroupMember, payload: Uint8Array): void {
     const note = decodeTarget(payload);
     if (note?.target.nodeId !== NO_NODE || !TOPICS.includes(note.target.nonce)) return;
     const texts = this.#received.get(nodeId)?.texts ?? new Map<number, string>();
@@ -83,6 +83,21 @@ export class Notes {
   forget(): void {
     this.#received.clear();
     this.revision++;
+  }
+
+  /** @deprecated Use {@link publish}. */
+  say(...args: Parameters<Notes['publish']>): ReturnType<Notes['publish']> {
+    return this.publish(...args);
+  }
+
+  /** @deprecated Use {@link received}. */
+  heard(...args: Parameters<Notes['received']>): ReturnType<Notes['received']> {
+    return this.received(...args);
+  }
+
+  /** @deprecated Use {@link receive}. */
+  hear(...args: Parameters<Notes['receive']>): ReturnType<Notes['receive']> {
+    return this.receive(...args);
   }
 }
 

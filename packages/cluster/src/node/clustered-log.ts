@@ -170,7 +170,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
   countRegions(from: number, to: number): ReturnType<DirtyLog['countRegions']> {
     const { state } = this.replica;
     if (state === null) return { inSync: 0, clean: 0 };
-    const inSync = countWithin(state.inSync, from, to) - countWithin(state.stale, from, to);
+    const inSync = countWithin(state.inSync, from, to) - countWithin(state.suspect, from, to);
     return { inSync, clean: countWithin(state.clean, from, to) };
   }
 
@@ -246,7 +246,7 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     // The region is out of range, or there is no state at the moment: no reply (rule: silence, not a wrong
     // answer).
     if (this.replica.state === null || !(region < this.parameters.regionCount)) return;
-    const isInSync = this.replica.steering.readsAnyLeg || this.replica.isInSync(region);
+    const isInSync = this.replica.controls.readsAnyLeg || this.replica.isInSync(region);
     if (!isInSync && this.replica.state.givenUp.get(region)) {
       // No reply until the image shows the region as dirty. The request is repeated then.
       if (!this.replica.imageShowsGivenUp) return;

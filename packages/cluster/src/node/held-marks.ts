@@ -69,10 +69,10 @@ export class HeldMarks {
    * `fresh` are new marks of the kernel. Where they continue a sequential run, this holds the regions that
    * follow and are in sync, and appends them.
    */
-  addAhead(fresh: number[], { inSync, stale }: ReplicatedState): void {
+  addAhead(fresh: number[], { inSync, suspect }: ReplicatedState): void {
     for (const region of fresh) this.#ahead.missed(region);
     this.#ahead.plan(this.#lazy, (region) => {
-      if (this.regions.get(region) || !inSync.get(region) || stale.get(region)) return;
+      if (this.regions.get(region) || !inSync.get(region) || suspect.get(region)) return;
       // In this order: the next process drops a lazy clear of a region that is not held.
       this.#lazy.addAhead(region);
       this.regions.set(region);

@@ -86,7 +86,7 @@ export class KernelView {
     if (state === null) return false;
     if (!state.inSync.get(region))
       return this.#controls.writesAllLegs && state.givenUp.get(region) && state.needReload.has(nodeId);
-    return !state.stale.get(region) || state.needReload.has(nodeId);
+    return !state.suspect.get(region) || state.needReload.has(nodeId);
   }
 
   /** The kernel was sent this sync count. A full count raises its hint to the end of the mirror. */
@@ -103,7 +103,7 @@ export class KernelView {
   syncHint(state: ReplicatedState, nodeId: number): number {
     let hint = state.syncHint(nodeId);
     // The kernel asks before it writes such a region, as long as it has to wait.
-    for (const region of this.#oneLeg ?? []) if (region < hint && state.stale.get(region)) hint = region;
+    for (const region of this.#oneLeg ?? []) if (region < hint && state.suspect.get(region)) hint = region;
     return hint;
   }
 
@@ -122,7 +122,7 @@ export class KernelView {
     const recovery = this.#recovery;
     if (region === recovery.handedOut) return false;
     const isGivenUp = state.givenUp.get(region);
-    const inDoubt = isGivenUp || state.stale.get(region);
+    const inDoubt = isGivenUp || state.suspect.get(region);
     if (this.isInSync(state, nodeId, region) && !inDoubt) return false;
     // A kernel that has to be reloaded before the region is recovered continues as before. A kernel that was
     // reloaded must not begin to write the region: it would remember "in sync" or "one leg", and either is
@@ -132,7 +132,7 @@ export class KernelView {
         return this.#isReadMeanwhile(state, nodeId, region, nowMs);
       return !imageShowsGivenUp || this.#wouldBeMissed(state, nodeId, region, nowMs);
     }
-    recovery.wishFor(region);
+    recovery.prefer(region);
     if (recovery.handedOut >= 0 || state.leased.get(region)) return true;
     // Only a suspend cannot wait for the end of a hold.
     if (recovery.isHeld && !this.#timeouts.hasStopped) return true;
@@ -151,7 +151,7 @@ export class KernelView {
     if (this.#oneLeg !== null) for (const region of this.#oneLeg) forgotten.set(region);
     else forgotten.fill(!state.needReload.has(nodeId));
     forgotten.andNot(state.givenUp);
-    forgotten.andNot(state.stale);
+    forgotten.andNot(state.suspect);
     return forgotten;
   }
 

@@ -2,11 +2,16 @@
 
 import { RegionBitmap } from '@dmlog/bitmap';
 import { EntryType, entry, regionEntries, runEntries } from '../agreed/entries.js';
+import type { ReplicatedState } from '../agreed/state.js';
 import type { ImageWriter } from '../image/image-writer.js';
 import type { Member } from '../membership/member.js';
 import type { Replica } from './replica.js';
 
-interface ReplicaView extends Pick<Replica, 'state' | 'mirror'> {
+interface ReplicaView extends Pick<Replica, 'mirror'> {
+  readonly state: Pick<
+    ReplicatedState,
+    'regionCount' | 'position' | 'clean' | 'inSync' | 'stale' | 'needReload'
+  > | null;
   readonly member: Pick<Member, 'self' | 'committed' | 'submit'> | null;
   readonly image: Pick<ImageWriter, 'record'> | null;
 }
@@ -53,6 +58,7 @@ export function doubtRegions(
 ): () => boolean {
   const isTrusted = (region: number): boolean => {
     const { state } = replica;
+    // A program's own state has only the released name of `suspect`.
     return state === null || (state.inSync.get(region) && !state.stale.get(region));
   };
   const regions = runs

@@ -147,7 +147,7 @@ export class Participation {
       entered: (state, nodeId, entries, payload) => {
         kept?.copy.record(state, nodeId, entries, payload);
         if (nodeId !== self.nodeId && this.#lifecycle.isInUse && lostWrites.recordClears(entries))
-          (this.#effects as ClusterEffects).lookAtLegs = true;
+          (this.#effects as ClusterEffects).checkLegs = true;
       },
       applied: (number) => this.#applied(number),
       bringAlong: (state): Entry[] => {
@@ -164,7 +164,7 @@ export class Participation {
       pendingClears: () => image?.pendingClears() ?? null,
       refused: (reason) => this.#refused(reason),
       lost: (nodeIds) => controls.onRing(nodeIds),
-      objection: (nodeId) => controls.objection(nodeId),
+      joinRefusal: (nodeId) => controls.joinRefusal(nodeId),
     };
     const [geometry, { notes }] = [this.#geometry, controls];
     this.#core.begin(new Member({ self, nonce, bootId, geometry, listener, notes, former: this.#former }));

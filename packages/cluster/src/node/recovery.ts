@@ -60,12 +60,12 @@ export class Recovery {
   }
 
   /** Some regions are still to be announced. */
-  get hasNews(): boolean {
+  get hasAnnouncements(): boolean {
     return this.#toAnnounce.length > 0;
   }
 
   /** A kernel wants to write this region: it should be recovered soon. */
-  wishFor(region: number): void {
+  prefer(region: number): void {
     this.#preferred = region;
   }
 
@@ -291,5 +291,15 @@ export class Recovery {
       effects.pairs.push({ seq, port, first: region < 0 ? 0 : 1, second: Math.max(region, 0) });
     }
     this.#waiters = [];
+  }
+
+  /** @deprecated Use {@link hasAnnouncements}. */
+  get hasNews(): boolean {
+    return this.hasAnnouncements;
+  }
+
+  /** @deprecated Use {@link prefer}. */
+  wishFor(...args: Parameters<Recovery['prefer']>): ReturnType<Recovery['prefer']> {
+    return this.prefer(...args);
   }
 }

@@ -2,7 +2,7 @@ import type { RegionBitmap } from '@dmlog/bitmap';
 import { Notes } from '../membership/notes.js';
 
 /**
- * Switches and callbacks by which the daemon controls a replica (`Replica.steering`), for decisions outside
+ * Switches and callbacks by which the daemon controls a replica (`Replica.controls`), for decisions outside
  * the replicated state, such as fencing. The daemon reads and sets them after each step. The defaults hold
  * nothing back.
  */
@@ -43,10 +43,19 @@ export class ReplicaControls {
   /** This node joins the group though its mirror is suspended: the daemon needs the group to resume it. */
   joinsSuspended = false;
   /** Why this node gives a joining node no state; null: it does. */
-  objection: (nodeId: number) => string | null = () => null;
+  joinRefusal: (nodeId: number) => string | null = () => null;
   /**
    * The kernel's last request for work was denied by a hold. It asks again with its next I/O, or after a
    * reload.
    */
   wasDeniedWork = false;
+
+  /** @deprecated Use {@link joinRefusal}. */
+  get objection(): ReplicaControls['joinRefusal'] {
+    return this.joinRefusal;
+  }
+
+  set objection(value: ReplicaControls['joinRefusal']) {
+    this.joinRefusal = value;
+  }
 }

@@ -134,7 +134,7 @@ export class ReplicaCore {
   /** Announces recovered regions, if there are enough for a message, or `now`. */
   announce(now: boolean): void {
     const { state } = this;
-    if (state === null || !this.recovery.hasNews) return;
+    if (state === null || !this.recovery.hasAnnouncements) return;
     const announcement = this.recovery.announcement(state, this.nodeId, now);
     if (announcement.length > 0) this.submit(announcement);
   }

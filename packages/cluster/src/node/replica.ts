@@ -32,7 +32,7 @@ export class Replica {
   readonly geometry: Geometry;
   readonly recovery: Recovery;
   /** The switches by which the daemon controls this replica. */
-  readonly steering: ReplicaControls;
+  readonly controls: ReplicaControls;
   readonly hot: HotMarks;
   readonly copies: DaemonCopies;
   readonly image: ImageWriter | null;
@@ -52,7 +52,7 @@ export class Replica {
     this.geometry = { kind, regionCount, regionSizeSectors, targetSectors };
     this.#core = new ReplicaCore(init);
     this.recovery = this.#core.recovery;
-    this.steering = this.#core.controls;
+    this.controls = this.#core.controls;
     this.image = this.#core.image;
     this.#lifecycle = new MirrorLifecycle(this.#core);
     this.hot = new HotMarks(this.#core, this.#lifecycle);
@@ -143,7 +143,7 @@ export class Replica {
       this.mirror === 'suspending' ||
       (timeouts.isWriteWaiting && this.mirror === 'live') ||
       leases.length > 0 ||
-      this.recovery.hasNews ||
+      this.recovery.hasAnnouncements ||
       this.#group.needsTick ||
       !commits.isEmpty ||
       this.image?.needsTick === true ||
@@ -266,7 +266,7 @@ export class Replica {
    */
   get imageShowsGivenUp(): boolean {
     const { state, member } = this.#core;
-    const { holdsOneLeg, holdsMarks } = this.steering;
+    const { holdsOneLeg, holdsMarks } = this.controls;
     if ((holdsOneLeg || holdsMarks) && state?.givenUp.count !== 0) return false;
     return this.image === null || state === null || (member as Member).disk.marks >= state.givenUpAt;
   }
@@ -393,7 +393,7 @@ export class Replica {
   }
 
   /**
-   * Call it with the answer to `lookAtLegs`. `hasFailed`: this node's kernel has seen a leg fail, which may
+   * Call it with the answer to `checkLegs`. `hasFailed`: this node's kernel has seen a leg fail, which may
    * have lost what any node wrote.
    */
   legsSeen(hasFailed: boolean, effects: ClusterEffects): void {
@@ -423,5 +423,10 @@ export class Replica {
   /** @deprecated Use {@link recordOneLeg}. */
   noteOneLeg(region: number): void {
     this.recordOneLeg(region);
+  }
+
+  /** @deprecated Use {@link controls}. */
+  get steering(): ReplicaControls {
+    return this.controls;
   }
 }

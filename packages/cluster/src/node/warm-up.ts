@@ -197,11 +197,11 @@ class MockCluster {
   }
 
   #write({ image }: Replica): void {
-    const keeper = image?.keeper;
-    if (keeper == null) return;
-    for (let i = 0; i < keeper.runCount; i++) {
-      const [from, length] = keeper.runs.slice(2 * i, 2 * i + 2) as [number, number];
-      this.#image.set(keeper.image.subarray(from, from + length), from);
+    const buffer = image?.buffer;
+    if (buffer == null) return;
+    for (let i = 0; i < buffer.runCount; i++) {
+      const [from, length] = buffer.runs.slice(2 * i, 2 * i + 2) as [number, number];
+      this.#image.set(buffer.image.subarray(from, from + length), from);
     }
   }
 }

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { parseToml, readTextFile, sleep } from '@dmlog/base';
+import { parseToml, readTextFile, retryOn, systemCode } from '@dmlog/base';
 import * as z from 'zod';
 import type { LogEvent } from '../events/event-watch.js';
 import { DaemonStatus } from '../status/schema.js';
@@ -76,7 +76,7 @@ export class Connection {
   /**
    * The daemon's state files. Empty if no daemon answers: the daemon checks each table against them anyway.
    */
-  legNotes(): Promise<NonNullable<DaemonStatus['legNotes']>> {
+  savedLegs(): Promise<NonNullable<DaemonStatus['legNotes']>> {
     return this.status().then(
       ({ status }) => status.legNotes ?? [],
       () => [],
@@ -93,6 +93,11 @@ export class Connection {
       `the daemon at ${this.path} sent a status that this version does not understand (${what?.path.join('.')}: ${what?.message}); use the dmlogctl of the daemon's version`,
     );
   }
+
+  /** @deprecated Use {@link savedLegs}. */
+  legNotes(...args: Parameters<Connection['savedLegs']>): ReturnType<Connection['savedLegs']> {
+    return this.savedLegs(...args);
+  }
 }
 
 const ATTEMPT_MS = 100;
@@ -108,19 +113,14 @@ export async function waitForDaemon(
   seconds: number,
   signal: AbortSignal,
 ): Promise<Connection> {
-  const until = performance.now() + seconds * 1000;
-  for (;;) {
+  const isTransient = (error: unknown): boolean =>
+    ['ERR_CONTROL_NOT_RUNNING', 'ERR_CONTROL_TIMEOUT'].includes(systemCode(error));
+  const attempt = async (): Promise<Connection> => {
     const connection = connect();
-    try {
-      await connection.status();
-      return connection;
-    } catch (error) {
-      const { code } = error as { code?: unknown };
-      const isTransient = code === 'ERR_CONTROL_NOT_RUNNING' || code === 'ERR_CONTROL_TIMEOUT';
-      if (!isTransient || signal.aborted || performance.now() >= until) throw error;
-    }
-    await sleep(ATTEMPT_MS);
-  }
+    await connection.status();
+    return connection;
+  };
+  return retryOn(isTransient, attempt, seconds * 1000, { pollMs: ATTEMPT_MS, signal });
 }
 
 /** The default directory of `singled.toml` and `clusterd.toml`. */

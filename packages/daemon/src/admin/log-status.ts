@@ -1,3 +1,4 @@
+import { hex32 } from '@dmlog/base';
 import type { LegStatus, LogStatus } from '@dmlog/control';
 import type { RecordedLegs } from '@dmlog/log';
 import type { HealthWatch } from '../health/health-watch.js';
@@ -62,6 +63,5 @@ export function legStatuses({ devices, inTable }: RecordedLegs): LegStatus[] {
 
 /** A log's luid as operators see it: `0x` and 16 hexadecimal digits; it does not fit a double. */
 export function luidOf({ luidLow, luidHigh }: { luidLow: number; luidHigh: number }): string {
-  const hex = (word: number) => word.toString(16).padStart(8, '0');
-  return `0x${hex(luidHigh)}${hex(luidLow)}`;
+  return `0x${hex32(luidHigh)}${hex32(luidLow)}`;
 }

@@ -10,9 +10,9 @@ import { hotCountOf, lazyCountOf, setLazyClear } from '../logs/lazy-clear.js';
 import { LEGS_BY_HAND, type Served } from '../requests/served.js';
 import { LATENCY_BOUNDS_SECONDS, requestTotals } from '../requests/statistics.js';
 import { type ControlMethod, ControlStream } from './control-server.js';
+import type { DaemonAdmin } from './daemon-admin.js';
 import { SettingsChange } from './live-settings.js';
 import { luidOf } from './log-status.js';
-import type { Operable } from './operable.js';
 import { regionMap } from './region-map.js';
 
 /** How long a flush waits for the legs and the log device by default. */
@@ -60,7 +60,10 @@ const TypeName = z.enum(Object.keys(RequestType) as [keyof typeof RequestType]);
 const TraceParams = z.strictObject({ log: LogRef.optional(), types: z.array(TypeName).min(1).optional() });
 
 /** The methods of the control socket besides `status` and `metrics`. */
-export function operatorMethods(daemon: Operable, status: () => DaemonStatus): Record<string, ControlMethod> {
+export function operatorMethods(
+  daemon: DaemonAdmin,
+  status: () => DaemonStatus,
+): Record<string, ControlMethod> {
   return {
     requests: () => ({ boundsSeconds: LATENCY_BOUNDS_SECONDS, types: requestTotals(daemon) }),
     regions: (params) => {
@@ -86,7 +89,7 @@ export function operatorMethods(daemon: Operable, status: () => DaemonStatus): R
  * @throws ControlError `ERR_CONTROL_UNKNOWN_LOG`, or `ERR_CONTROL_BAD_REQUEST` for a range outside the log.
  */
 export async function regionsOf(
-  daemon: Operable,
+  daemon: DaemonAdmin,
   ref: string,
   range: { from: number; to?: number | undefined; cells: number },
 ): Promise<LogRegions> {
@@ -106,7 +109,7 @@ export async function regionsOf(
   return { uuid: name.uuid, luid: luidOf(name), regionCount, recovering, ...map };
 }
 
-function changeSettings(daemon: Operable, params: unknown): unknown {
+function changeSettings(daemon: DaemonAdmin, params: unknown): unknown {
   const change = checked(SettingsChange, params);
   const before = daemon.settings.read();
   const after = daemon.settings.change(change, logsOf(daemon));
@@ -118,7 +121,7 @@ function changeSettings(daemon: Operable, params: unknown): unknown {
  * Releases the regions that lazy clear holds, in one log or in all, and waits for the image. Afterwards only
  * regions that are being written or are out of sync are dirty.
  */
-async function flush(daemon: Operable, { log, timeoutMs }: z.infer<typeof FlushParams>): Promise<unknown> {
+async function flush(daemon: DaemonAdmin, { log, timeoutMs }: z.infer<typeof FlushParams>): Promise<unknown> {
   const chosen =
     log === undefined ? [...daemon.logs.entries()].map(([, served]) => served) : [theLog(daemon, log)];
   const before = chosen.map((served) => lazyCountOf(served.log));
@@ -176,7 +179,7 @@ function notFlushed(logs: readonly Served[], timeoutMs: number): ControlError {
 }
 
 /** Makes regions dirty whose legs were seen to differ, until another table has copied them. */
-function distrust(daemon: Operable, { log, regions, source }: z.infer<typeof DistrustParams>): unknown {
+function distrust(daemon: DaemonAdmin, { log, regions, source }: z.infer<typeof DistrustParams>): unknown {
   const served = theLog(daemon, log);
   const { regionCount } = served.log.parameters;
   const bad = regions.find(([first, last]) => first > last || last >= regionCount);
@@ -208,7 +211,7 @@ function distrust(daemon: Operable, { log, regions, source }: z.infer<typeof Dis
 }
 
 async function distrustShared(
-  { logger }: Operable,
+  { logger }: DaemonAdmin,
   served: Served,
   asked: Promise<string | null>,
   regions: [number, number][],
@@ -224,7 +227,7 @@ async function distrustShared(
 }
 
 /** An operator confirms that a lost node cannot write any more. */
-function fenced({ fencing, logger }: Operable, nodeId: number): unknown {
+function fenced({ fencing, logger }: DaemonAdmin, nodeId: number): unknown {
   const logs = fencing?.fenced(nodeId) ?? [];
   if (logs.length === 0) {
     const why =
@@ -239,7 +242,7 @@ function fenced({ fencing, logger }: Operable, nodeId: number): unknown {
 
 /** Changes the legs of a clustered mirror on all nodes. */
 async function changeLegs(
-  daemon: Operable,
+  daemon: DaemonAdmin,
   { log, ...change }: z.infer<typeof LegsParams>,
 ): Promise<unknown> {
   const served = theLog(daemon, log);
@@ -251,16 +254,16 @@ async function changeLegs(
   );
 }
 
-async function outdate(daemon: Operable, { log, leg }: z.infer<typeof OutdateParams>): Promise<unknown> {
+async function outdate(daemon: DaemonAdmin, { log, leg }: z.infer<typeof OutdateParams>): Promise<unknown> {
   const served = theLog(daemon, log);
   if ((await served.outdate?.(leg)) === true) return {};
   throw new ControlError(
     'ERR_CONTROL_NOT_DONE',
-    `the leg of ${namesOf([served])} cannot be recorded as stale: that takes a local labelled mirror whose log works, and another complete leg`,
+    `the leg of ${namesOf([served])} cannot be recorded as stale: this requires a local labelled mirror whose log works, and another complete leg`,
   );
 }
 
-async function forgetLost({ lostBlocks, logger }: Operable, { name: { uuid } }: Served): Promise<unknown> {
+async function forgetLost({ lostBlocks, logger }: DaemonAdmin, { name: { uuid } }: Served): Promise<unknown> {
   await lostBlocks?.forget(uuid);
   logger.warn({ uuid }, 'an operator has checked the lost sectors: they are no longer reported');
   return {};
@@ -271,7 +274,7 @@ async function findSources(served: Served): Promise<{ legs: string[] }> {
   return { legs: sources.flatMap(({ identity }) => identity ?? []) };
 }
 
-function trace(daemon: Operable, { log, types }: z.infer<typeof TraceParams>): ControlStream {
+function trace(daemon: DaemonAdmin, { log, types }: z.infer<typeof TraceParams>): ControlStream {
   const uuid = log === undefined ? undefined : uuidOf(daemon, log);
   return new ControlStream((emit) =>
     daemon.observer.tap({
@@ -286,19 +289,19 @@ function trace(daemon: Operable, { log, types }: z.infer<typeof TraceParams>): C
 }
 
 /** A uuid that no log has yet may be traced, to see a log being created. */
-function uuidOf(daemon: Operable, ref: string): string {
+function uuidOf(daemon: DaemonAdmin, ref: string): string {
   return findLog(daemon, ref)?.name.uuid ?? ref;
 }
 
 /** The log of this uuid, luid or device-mapper name; of several tables of one uuid the live one. */
-function findLog({ logs }: Operable, ref: string): Served | null {
+function findLog({ logs }: DaemonAdmin, ref: string): Served | null {
   const found = [...logs.entries()]
     .map(([, served]) => served)
     .filter(({ name, dmName }) => name.uuid === ref || dmName === ref || luidOf(name) === ref);
   return found.find(({ log }) => log.state !== 'constructed') ?? found[0] ?? null;
 }
 
-function theLog(daemon: Operable, ref: string): Served {
+function theLog(daemon: DaemonAdmin, ref: string): Served {
   const found = findLog(daemon, ref);
   if (found === null) throw unknownLog(ref);
   return found;
@@ -311,7 +314,7 @@ function unknownLog(ref: string): ControlError {
   );
 }
 
-function* logsOf({ logs }: Operable): Iterable<DirtyLog> {
+function* logsOf({ logs }: DaemonAdmin): Iterable<DirtyLog> {
   for (const [, { log }] of logs.entries()) yield log;
 }
 

@@ -1,3 +1,4 @@
+import timers from 'node:timers/promises';
 import type { RegionMap } from '@dmlog/control/internal';
 import type { DirtyLog } from '@dmlog/log';
 
@@ -31,7 +32,7 @@ export async function regionMap(
     let clean = 0;
     for (let at = start; at < end; ) {
       if (budget === 0) {
-        await new Promise((resolve) => setImmediate(resolve));
+        await timers.setImmediate();
         budget = REGIONS_PER_TURN;
         log = find();
       }

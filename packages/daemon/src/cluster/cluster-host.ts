@@ -1,5 +1,4 @@
-import { readFileSync } from 'node:fs';
-import { withTimeout } from '@dmlog/base';
+import { readBootId, withTimeout } from '@dmlog/base';
 import type { JoinGroup } from '@dmlog/cluster';
 import { warmUpCluster } from '@dmlog/cluster/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
@@ -7,11 +6,12 @@ import { groupNameOf } from '@dmlog/mirrors/internal';
 import { hasSingleThreadedGc, lockFilePages } from '../base/io-path.js';
 import type { Logger } from '../base/logging.js';
 import { LEG_GRACE_SECONDS_DEFAULT, STATE_DIR } from '../config/schema.js';
-import { dmsetupAtOnce } from '../devices/dmsetup.js';
+import { concurrentDmsetup } from '../devices/dmsetup.js';
 import { permitted } from '../devices/table-permits.js';
 import type { ClusterDaemon, ClusterService } from '../logs/cluster-service.js';
 import { Reloader } from '../logs/reloader.js';
 import { lateCounts, latePairs } from '../requests/late-values.js';
+import { sharedRecord } from '../state/runtime-state.js';
 import { type ConfirmFenced, confirmationOf, Fencing } from './fencing/fencing.js';
 import { LegCoordinator } from './legs/leg-coordinator.js';
 import { type NodeDevices, withLabelledLegs } from './legs/node-devices.js';
@@ -24,8 +24,6 @@ import type { ClusterParts } from './replicas/parts.js';
 const PREPARE_MS_MAX = 1000;
 
 const LOCK_AFTER_MS = 10_000;
-
-const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 
 /** How a daemon reaches the groups of its clustered logs. */
 export interface ClusterAccess {
@@ -42,8 +40,10 @@ export interface ClusterAccess {
   /** Called unless fencing is off. Default: the method that the configuration names. */
   readonly confirmFenced?: ConfirmFenced;
   /** `openNodeDevices()`. Absent: a dead leg is left to the operator. */
+  readonly nodeDevices?: NodeDevices;
+  /** @deprecated Use {@link nodeDevices}. */
   readonly legSite?: NodeDevices;
-  /** `listCorosyncNodes`. Absent, or without `legSite`: a failed log device is left to the operator. */
+  /** `listCorosyncNodes`. Absent, or without `nodeDevices`: a failed log device is left to the operator. */
   readonly listNodes?: () => Promise<readonly number[]>;
 }
 
@@ -51,22 +51,22 @@ export interface ClusterAccess {
 export const clusterHost =
   (access: ClusterAccess) =>
   (daemon: ClusterDaemon): ClusterService =>
-    openCluster(access, daemon);
+    openCluster(access.legSite === undefined ? access : { ...access, nodeDevices: access.legSite }, daemon);
 
 function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterService {
   const { config, logger, allocateImage, state, reply, again, send, onTickNeeded } = daemon;
   const reloader =
     config.cluster.reload === 'off'
       ? null
-      : new Reloader(permitted(access.dmsetup ?? dmsetupAtOnce), logger, access.legSite?.lock);
+      : new Reloader(permitted(access.dmsetup ?? concurrentDmsetup), logger, access.nodeDevices?.lock);
   const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
   const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
   // Requests of user processes come from no mirror, so there are no legs to manage.
   const tendsLegs = reloader !== null && config.deadLegs !== 'hold' && !config.unsafeAcceptUserRequests;
-  const devices = tendsLegs ? (access.legSite ?? null) : null;
+  const devices = tendsLegs ? (access.nodeDevices ?? null) : null;
   const logs = new ClusteredLogs({
     joinGroup: lockingLibraries(access.joinGroup),
-    bootId: access.bootId ?? readFileSync(BOOT_ID, 'latin1').trim().replaceAll('-', ''),
+    bootId: access.bootId ?? readBootId().replaceAll('-', ''),
     lazyClear: daemon.lazyClear,
     allocateImage,
     state,
@@ -85,13 +85,15 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     coordinatorOf: (host, logDevice, labelled) => {
       // Nobody else can change the legs of a labelled mirror, so any reload would copy from a failed first leg.
       const mirrorDevices =
-        labelled === undefined ? devices : access.legSite && withLabelledLegs(access.legSite, labelled);
+        labelled === undefined
+          ? devices
+          : access.nodeDevices && withLabelledLegs(access.nodeDevices, labelled);
       if (mirrorDevices == null) return null;
       return new LegCoordinator({
         host,
         logDevice,
         devices: mirrorDevices,
-        kept: state?.note?.(host.uuid, 'legs') ?? null,
+        kept: sharedRecord(state, host.uuid, 'legs'),
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],
         isReloading: () => reloader?.isReloading(host) === true,
@@ -110,7 +112,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   };
   const close = () => {
     reloader?.close();
-    access.legSite?.close?.();
+    access.nodeDevices?.close?.();
     joining();
   };
   return {
@@ -142,13 +144,14 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
 
 /** A daemon without failover has standbys too, because it must not trust an outdated image either. */
 function standbysOf(
-  { legSite, listNodes }: ClusterAccess,
+  { nodeDevices, listNodes }: ClusterAccess,
   { config, logger }: ClusterDaemon,
 ): ClusterParts['standbyOf'] {
-  if (legSite === undefined || listNodes === undefined || config.unsafeAcceptUserRequests) return () => null;
+  if (nodeDevices === undefined || listNodes === undefined || config.unsafeAcceptUserRequests)
+    return () => null;
   const files = new OutdatedLogs(config.stateDir ?? STATE_DIR, logger);
   return (host, coordinator, logDevice) => {
-    const device = legSite.search.look(logDevice).then(
+    const device = nodeDevices.search.look(logDevice).then(
       ({ identity }) => identity ?? '',
       () => '',
     );

@@ -5,7 +5,7 @@ import { alignedBuffer } from '@dmlog/block-device';
 import { findLeg, mapperHoldersOf } from '@dmlog/block-device/internal';
 import type { LogCopyStatus } from '@dmlog/control/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { anchoredDevices, logAnchorLines, switchTable } from '@dmlog/device-mapper/internal';
+import { anchoredDevices, loadAndResume, logAnchorLines } from '@dmlog/device-mapper/internal';
 import { COPY_BLOCK_BYTES, CopyTracker, IMAGE_AT, ImageContent, LogCopies } from '@dmlog/legs/internal';
 import { outdateHeader } from '@dmlog/log/internal';
 import {
@@ -177,7 +177,7 @@ class CopiedLog implements LogDevices {
     const { anchorName, dmsetup } = this.#init;
     const lines = logAnchorLines(this.present);
     if (this.users === 0 || lines.length === 0 || lines.join() === this.#anchored.join()) return;
-    await switchTable(dmsetup, { name: anchorName, readOnly: false }, lines);
+    await loadAndResume(dmsetup, { name: anchorName, readOnly: false }, lines);
     this.#anchored = lines;
   }
 }

@@ -14,10 +14,10 @@ const SHELLS_IN_ADVANCE = 2;
 export const prepareShells = (): void => SHELLS.prepare(SHELLS_IN_ADVANCE);
 
 /** Waits for no other command. */
-export const dmsetupAtOnce: Dmsetup = dmsetupIn(SHELLS.run, true);
+export const concurrentDmsetup: Dmsetup = dmsetupIn(SHELLS.run, true);
 
 /** Returns a `dmsetup` that runs one command at a time, however many mirrors need it. */
-export function dmsetupInTurn(run: Dmsetup = dmsetupAtOnce): Dmsetup {
+export function serialDmsetup(run: Dmsetup = concurrentDmsetup): Dmsetup {
   const enqueue = serialQueue();
   return (args, input) => enqueue(() => run(args, input));
 }
@@ -48,8 +48,8 @@ export class LockedDmsetup {
     }
   }
 
-  readonly run: Dmsetup = dmsetupInTurn((args, input) => {
-    if (this.#isClosed) throw new Error('the daemon has given the mirror up');
+  readonly run: Dmsetup = serialDmsetup((args, input) => {
+    if (this.#isClosed) throw new Error('the daemon no longer serves the mirror');
     if (!this.isAlone()) throw new Error(`dmsetup ${args.join(' ')}: an earlier command has not ended`);
     return dmsetupIn(this.#openShell().run, true)(args, input);
   });

@@ -184,8 +184,8 @@ export class MapperControl {
 
   /** As `dmsetup load`. Only for a table of one line, without a userspace log. */
   load(key: DeviceKey, line: string, readOnly: boolean): Promise<void> {
-    const [start = '', sectors = '', type = '', ...words] = line.trim().split(' ');
-    const text = Buffer.from(`${words.join(' ')}\0`, 'latin1');
+    const [start = '', sectors = '', type = '', ...args] = line.trim().split(' ');
+    const text = Buffer.from(`${args.join(' ')}\0`, 'latin1');
     const payload = encodeIoctl(key, HEAD_BYTES + TARGET_BYTES + text.length, readOnly ? FLAGS.readOnly : 0);
     const data = viewOf(payload);
     data.setUint32(AT.targetCount, 1, true);

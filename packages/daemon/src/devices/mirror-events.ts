@@ -17,39 +17,39 @@ import type { MapperDevice } from './mapper-control.js';
  * | word 0, bit 31    | the event that all is in sync is still to come, once in a table's life |
  * | word 1            | a sum over the device's name |
  */
-export type EventWords = readonly [number, number];
+export type EventCounts = readonly [number, number];
 
 const EVENTS = 0x7fff_ffff;
 const SYNC_EVENT_DUE = 0x8000_0000;
 
 /** At the first RESUME of a table. Earlier events belong to the table before it. */
-export function firstEvents(device: MapperDevice): EventWords {
+export function firstEvents(device: MapperDevice): EventCounts {
   return encode(device, true);
 }
 
 /** Compares the mirror's events with those `seen` before. `isInSync`: all regions are in sync now. */
 export function judgeEvents(
-  seen: EventWords,
+  seen: EventCounts,
   device: MapperDevice,
   isInSync: boolean,
-): { readonly words: EventWords; readonly hasFailed: boolean } {
+): { readonly counts: EventCounts; readonly hasFailed: boolean } {
   const [word, name] = seen;
   const { hasFailedLeg = false } = device;
-  if (name === 0) return { words: encode(device, !isInSync), hasFailed: hasFailedLeg };
+  if (name === 0) return { counts: encode(device, !isInSync), hasFailed: hasFailedLeg };
   let unexplained = (device.events - (word & EVENTS)) & EVENTS;
   // A later check has overtaken this one.
-  if (unexplained > EVENTS / 2) return { words: seen, hasFailed: hasFailedLeg };
+  if (unexplained > EVENTS / 2) return { counts: seen, hasFailed: hasFailedLeg };
   if (unexplained > 0 && name !== sumOf(device)) unexplained--;
   const wasDue = isSyncEventDue(seen);
   const hasSynced = wasDue && isInSync && unexplained > 0;
   if (hasSynced) unexplained--;
-  return { words: encode(device, wasDue && !hasSynced), hasFailed: hasFailedLeg || unexplained > 0 };
+  return { counts: encode(device, wasDue && !hasSynced), hasFailed: hasFailedLeg || unexplained > 0 };
 }
 
 /** A log that keeps the event count of its table. */
 interface CountingLog {
-  readonly daemonValues: EventWords;
-  setDaemonValues(values: EventWords): void;
+  readonly daemonValues: EventCounts;
+  setDaemonValues(values: EventCounts): void;
 }
 
 /**
@@ -63,13 +63,13 @@ export function takeLegFailure(
   isInSync: boolean,
   hasFailedFlush: boolean,
 ): Error | null {
-  const { words, hasFailed } = judgeEvents(log.daemonValues, device, isInSync);
-  log.setDaemonValues(words);
+  const { counts, hasFailed } = judgeEvents(log.daemonValues, device, isInSync);
+  log.setDaemonValues(counts);
   return hasFailed && !hasFailedFlush ? legFailure(device) : null;
 }
 
 /** The kernel's worker has not been seen to get a full sync count, and to erase the legs' letters. */
-export function isSyncEventDue([word]: EventWords): boolean {
+export function isSyncEventDue([word]: EventCounts): boolean {
   return word >>> 31 === 1;
 }
 
@@ -78,7 +78,7 @@ export function legFailure({ name }: MapperDevice): Error {
   return new Error(`the kernel had a leg of ${name} fail (its log names the device)`);
 }
 
-function encode(device: MapperDevice, isDue: boolean): EventWords {
+function encode(device: MapperDevice, isDue: boolean): EventCounts {
   return [((device.events & EVENTS) | (isDue ? SYNC_EVENT_DUE : 0)) >>> 0, sumOf(device)];
 }
 

@@ -3,9 +3,6 @@ import type { LegComparison, LegReturn, NamedLeg, Places, SurveyedLeg } from '@d
 import type { LogCopyStatus } from '@dmlog/control/internal';
 import type { CopyTracker, EpochStore } from '@dmlog/legs/internal';
 import type { FoundLeg, ImageRecord, RecordedLeg } from '@dmlog/log';
-import { imageBytes, judgeHeader, type LogParameters, readHeader } from '@dmlog/log';
-import { Errno } from '@dmlog/protocol';
-import type { Logger } from '../base/logging.js';
 import type { WriteCounters } from './earlier-writes.js';
 import type { ReadableLeg } from './leg-differences.js';
 import type { MapperDevice } from './mapper-control.js';
@@ -38,32 +35,6 @@ export class RefusedError extends Error {
     super(message);
     this.errno = errno;
   }
-}
-
-/**
- * Refuses an image of another format, which the log would overwrite. A read error is left to RESUME: the log
- * then starts out of sync.
- */
-export async function refuseForeignImage(
-  parameters: LogParameters,
-  opened: OpenedStore,
-  { allocateImage, logger }: { allocateImage: (bytes: number) => Uint8Array; logger: Logger },
-): Promise<void> {
-  const head = allocateImage(opened.logicalBlockBytes);
-  const error = await new Promise<Error | null>((resolve) => opened.store.readImage(head, resolve));
-  if (error !== null) return;
-  const verdict = judgeHeader(readHeader(head));
-  if (verdict.kind === 'refused')
-    throw new RefusedError(`${parameters.device}: ${verdict.reason}`, Errno.EINVAL);
-  if (verdict.kind === 'blank') {
-    logger.info({ device: parameters.device }, 'no log image on the device yet: a new one will be made');
-  }
-}
-
-/** Larger blocks suit the device better, but the last one must not reach past its end. */
-export function blockBytesFor({ regionCount }: LogParameters, opened: OpenedStore): number {
-  const fits = imageBytes(regionCount, opened.blockBytes) <= opened.sizeBytes;
-  return fits ? opened.blockBytes : opened.logicalBlockBytes;
 }
 
 export function closeStore(opened: OpenedStore | null): void {
@@ -130,8 +101,7 @@ export interface LabelledLegs {
   /** See `LogCopies.members`. */
   readonly members?: readonly string[] | null;
   /**
-   * As of the last read: the kernel has no mark, and makes no write, that the log has not stored (rule: marks ride
-   * in the flush).
+   * As of the last read: the kernel has no mark, and makes no write, that the log has not stored (rule: labelled tables use integrated flush).
    */
   readonly hasDurableMarks?: boolean;
   /** Reads the regions that the kernel may have marked. Null: any. Never rejects. */

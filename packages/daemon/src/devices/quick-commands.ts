@@ -3,8 +3,8 @@
 import { listDirectory, readAttribute, SYSTEM_ROOTS } from '@dmlog/block-device/internal';
 import { type Dmsetup, type LiveDevice, readDevice } from '@dmlog/device-mapper';
 import { STAND_IN_UUID } from '@dmlog/device-mapper/internal';
+import { findMirror, mapperControl } from './live-mirror.js';
 import type { InspectedDevice } from './mapper-control.js';
-import { findMirror, mapperControl } from './store.js';
 
 /** dmsetup and the kernel spell such a name alike, and it fits into a stand-in's uuid. */
 const PLAIN_NAME = /^[\w.+-]{1,110}$/;

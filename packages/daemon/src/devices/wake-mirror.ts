@@ -2,7 +2,7 @@ import { SECTOR_BYTES } from '@dmlog/base';
 import { nodePathsOf } from '@dmlog/block-device';
 import { parseMirrorLine } from '@dmlog/device-mapper';
 import { SHELLS } from '@dmlog/device-mapper/internal';
-import { findMirror } from './store.js';
+import { findMirror } from './live-mirror.js';
 
 /**
  * A read of a suspended mirror blocks until the resume. Nothing depends on the read, so the wait is bounded.

@@ -1,5 +1,5 @@
-import { errorText, POLL_MS, sleep } from '@dmlog/base';
-import { allTables, type Dmsetup, exchangeTable, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
+import { errorText, POLL_MS, pollFor } from '@dmlog/base';
+import { allTables, type Dmsetup, parseMirrorLine, readDevice, reloadDevice } from '@dmlog/device-mapper';
 import {
   devicesOf,
   loadCommand,
@@ -118,7 +118,7 @@ export async function refuseStart(
   const kind = (await isBeingRemoved(ask, name, removal)) ? 'removed' : 'in-use';
   const again = async (change = reorder): Promise<void> => {
     if (!(await removal)) {
-      await exchangeTable(act, await readDevice(ask, name), change);
+      await reloadDevice(act, await readDevice(ask, name), change);
       return;
     }
     const [, ...flags] = loadCommand(device);
@@ -134,14 +134,11 @@ async function isBeingRemoved(ask: Dmsetup, name: string, removal: Promise<boole
   void removal.then((isRemoved) => {
     ended = isRemoved;
   });
-  const until = performance.now() + REMOVAL_MS_MAX;
-  while (ended === null && performance.now() < until) {
-    const isThere = await ask(['info', name]).then(
+  const probe = async (): Promise<boolean | undefined> =>
+    ended ??
+    ask(['info', name]).then(
+      () => undefined,
       () => true,
-      () => false,
     );
-    if (!isThere) return true;
-    await sleep(POLL_MS.step);
-  }
-  return ended === true;
+  return (await pollFor(probe, REMOVAL_MS_MAX, { pollMs: POLL_MS.step })) ?? ended === true;
 }

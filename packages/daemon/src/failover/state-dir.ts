@@ -49,7 +49,7 @@ const earlyOf = (stateDir: string): string => (stateDir === STATE_DIR ? EARLY_ST
 /** The contents are kept in memory too, so that no file is opened for a healthy mirror. */
 export class StateFiles<Content> {
   /** Runs a change after all earlier ones. */
-  readonly inTurn = serialQueue();
+  readonly enqueue = serialQueue();
   #all: Map<string, Content> | null = null;
   readonly #format: StateFormat<Content>;
   readonly #path: string;

@@ -4,13 +4,13 @@ import { type NamedLeg, type SurveyedLeg, subjectOf, surveyLine } from '@dmlog/b
 import {
   allTables,
   type Dmsetup,
-  exchangeTable,
   type LiveDevice,
   legsIn,
   parseLines,
   parseMirrorLine,
   parseMirrorStatus,
   readDevice,
+  reloadDevice,
   withLegs,
 } from '@dmlog/device-mapper';
 import { devicesOf, dropStandIn, makeStandIn, mirrorNameOf, withLogOn } from '@dmlog/device-mapper/internal';
@@ -66,7 +66,7 @@ export async function readLegHealth(
 /**
  * Gives the mirror a table with these legs. False if another process is changing the device.
  *
- * @param verify as in `exchangeTable`. It is needed for each leg that the live table does not hold.
+ * @param verify as in `reloadDevice`. It is needed for each leg that the live table does not hold.
  */
 export async function reloadWithLegs(
   run: Dmsetup,
@@ -85,7 +85,7 @@ export async function reloadWithLegs(
     places.push({ deviceNumber: await makeStandIn(run, name, length), offsetSectors: 0 });
   }
   const change = (all: readonly string[]): string[] => linesWithLegs(all, uuid, places, !isAlone);
-  const isDone = await exchangeTable(run, device, change, verify);
+  const isDone = await reloadDevice(run, device, change, verify);
   if (isAlone) await dropStandIn(run, name);
   return isDone;
 }
@@ -176,9 +176,9 @@ export async function dropLogDevice(
 ): Promise<boolean> {
   const areEqual = (): boolean => mirror.hasEqualLegs === true;
   if (areEqual()) {
-    if (!(await exchangeTable(run, withLogInMemory(device, mirror.uuid, ['nosync'])))) return false;
+    if (!(await reloadDevice(run, withLogInMemory(device, mirror.uuid, ['nosync'])))) return false;
     // A leg may have failed the last flush of the old table.
     if (areEqual()) return true;
   }
-  return exchangeTable(run, withLogInMemory(device, mirror.uuid));
+  return reloadDevice(run, withLogInMemory(device, mirror.uuid));
 }

@@ -5,8 +5,8 @@ import { errorText, systemCode } from '@dmlog/base';
 import { conditionOf, type DaemonStatus, deviceTroubles } from '@dmlog/control';
 import { downTroubles, EventWatch, MAP_CELLS_MAX } from '@dmlog/control/internal';
 import { bindPrivately, removeDeadSocket, STREAM_BACKLOG_BYTES_MAX } from '../admin/control-server.js';
+import type { DaemonAdmin } from '../admin/daemon-admin.js';
 import { regionsOf } from '../admin/methods.js';
-import type { Operable } from '../admin/operable.js';
 import type { Logger } from '../base/logging.js';
 import { type HttpAddress, isOwnHost } from '../config/http-address.js';
 import { LATENCY_BOUNDS_SECONDS, requestTotals } from '../requests/statistics.js';
@@ -27,7 +27,7 @@ export interface HttpOptions {
   readonly status: () => DaemonStatus;
   /** Prometheus text. */
   readonly metrics: () => Promise<string>;
-  readonly operable: Operable | null;
+  readonly operable: DaemonAdmin | null;
   readonly logger: Logger;
 }
 

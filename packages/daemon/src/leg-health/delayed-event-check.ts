@@ -1,4 +1,4 @@
-import { type EventWords, judgeEvents } from '../devices/mirror-events.js';
+import { type EventCounts, judgeEvents } from '../devices/mirror-events.js';
 import type { Legs } from '../devices/opened-store.js';
 
 /** The kernel raises its event after it has the reply. The delay also bounds what `dmsetup status` costs. */
@@ -7,7 +7,7 @@ const DELAY_MS = 2000;
 interface Watched {
   readonly legs: Legs | null;
   /** The events that the log has judged. Null: it is not live, not in sync, or knows of a failure. */
-  readonly judged: () => EventWords | null;
+  readonly judged: () => EventCounts | null;
   /** No check can begin now. */
   readonly isBusy: () => boolean;
   /** Makes the log judge the events. This class only raises a suspicion. */
@@ -42,7 +42,7 @@ export class DelayedEventCheck {
     if (this.#timer !== null) clearTimeout(this.#timer);
   }
 
-  get #judged(): EventWords | null {
+  get #judged(): EventCounts | null {
     const { legs, judged } = this.#watched;
     return this.#closed || legs?.mirror === undefined ? null : judged();
   }

@@ -17,7 +17,7 @@ import { survivorsOfDrop, withSourceFirst } from './held-table.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 /** Returns the reload that puts a complete leg first. Null: no such leg is present. */
-export async function planRightFirst(
+export async function planCompleteFirst(
   run: Dmsetup,
   search: LegSearch,
   { uuid, facts, labelled }: WatchedMirror,

@@ -16,7 +16,7 @@ export const leavingLegs = (before: RecordedLegs, table: readonly Place[]): Reco
 /**
  * The legs that a drop would have kept, if a leg failed under the last table and `table` has it all the same. If
  * that leg failed a copy, only the first leg would stay complete. Null: it is no such table, or the leg has not
- * left the epoch yet. A table without it would acknowledge fsyncs (rule: a copy leaves by an epoch).
+ * left the epoch yet. A table without it would acknowledge fsyncs (rule: dropping a copy starts an epoch).
  */
 export function survivorsOfDrop(
   table: readonly Place[],

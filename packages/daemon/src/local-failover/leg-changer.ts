@@ -38,7 +38,7 @@ import {
   withLogInMemory,
 } from '../failover/tables.js';
 import { AbandonedTable } from './abandoned-table.js';
-import { planRightFirst, withUnreadLast } from './first-leg-order.js';
+import { planCompleteFirst, withUnreadLast } from './first-leg-order.js';
 import { LegReturns } from './leg-returns.js';
 import { findUnflushable } from './probe-legs.js';
 import type { WatchedMirror } from './watched-mirror.js';
@@ -105,7 +105,7 @@ export class LegChanger {
   async reorder(): Promise<RetryMs> {
     const { run, search } = this.#parts;
     const { mirror } = this.#watch;
-    const reload = mirror.isLive ? await planRightFirst(run, search, mirror) : null;
+    const reload = mirror.isLive ? await planCompleteFirst(run, search, mirror) : null;
     const device = reload && (await this.abandoned.deviceOf(run, mirror.uuid, true));
     if (reload === null || device === null) return null;
     return (await this.#withLock(mirror, () => reload(device))) ? null : BUSY_MS;

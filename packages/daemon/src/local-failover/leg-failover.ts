@@ -2,7 +2,7 @@ import type { Dmsetup } from '@dmlog/device-mapper';
 import { failedInTable, hasSameDevices, missingLegs, recordOfDrop } from '@dmlog/legs/internal';
 import { NO_TABLE_LOCK, type TableLock } from '@dmlog/mirrors/internal';
 import type { Logger } from '../base/logging.js';
-import { dmsetupAtOnce, dmsetupInTurn } from '../devices/dmsetup.js';
+import { concurrentDmsetup, serialDmsetup } from '../devices/dmsetup.js';
 import { hidesFailures } from '../devices/mirror-events.js';
 import { findLiveMirror, withQuickCommands } from '../devices/quick-commands.js';
 import { DAEMON_TABLE_LOCK } from '../devices/table-lock.js';
@@ -154,8 +154,8 @@ export function openLegFailover(
 ): LegFailover {
   const search = legDevices ?? (openStore === undefined ? SEARCH : { ...SEARCH, fails: async () => false });
   if (dmsetup !== undefined) return new LegFailover(permitted(dmsetup), logger, search, { lock: tableLock });
-  const duringResume = { ask: dmsetupInTurn(), act: permitted(dmsetupAtOnce) };
-  return new LegFailover(withQuickCommands(permitted(dmsetupInTurn())), logger, search, {
+  const duringResume = { ask: serialDmsetup(), act: permitted(concurrentDmsetup) };
+  return new LegFailover(withQuickCommands(permitted(serialDmsetup())), logger, search, {
     duringResume,
     findLive: findLiveMirror,
     lock: DAEMON_TABLE_LOCK,

@@ -1,13 +1,13 @@
 import { withTimeout } from '@dmlog/base';
 import type { DiskLog } from '@dmlog/log';
 import { isCopying } from '@dmlog/log/internal';
+import { findEvents, mapperControl } from '../devices/live-mirror.js';
 import { isSyncEventDue } from '../devices/mirror-events.js';
-import { findEvents, mapperControl } from '../devices/store.js';
 import { EVENT_CHECK_MS_MAX } from '../leg-health/event-poll.js';
 import { type Polled, TableEvents } from './table-events.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
-interface LetterWatchInit {
+interface LegStatusWatchInit {
   readonly mirror: Polled & Pick<WatchedMirror, 'uuid' | 'recorded' | 'isInSync' | 'memory'>;
   /** Null for a core log. */
   readonly disk: DiskLog | null;
@@ -22,8 +22,8 @@ interface LetterWatchInit {
 }
 
 /** Knows whether the kernel's health letters of one table may show a failure that the daemon has to act on. */
-export class LetterWatch {
-  readonly #init: LetterWatchInit;
+export class LegStatusWatch {
+  readonly #init: LegStatusWatchInit;
   readonly #events: TableEvents;
   /** The letters may show a failure that this process has not seen. */
   #areDue: boolean;
@@ -32,7 +32,7 @@ export class LetterWatch {
   /** Resolves when the mirror's events were first checked. Null: that check is not under way. */
   #starting: Promise<void> | null = null;
 
-  constructor(init: LetterWatchInit) {
+  constructor(init: LegStatusWatchInit) {
     this.#init = init;
     this.#events = new TableEvents(init.mirror);
     this.#areDue = init.isInherited;

@@ -45,7 +45,7 @@ export class LegsDirectory {
 
   /** Changes a mirror's state file, after all earlier changes. False: the mirror must not be written yet. */
   change(of: MirrorKey, next: (before: SavedLegs | null) => SavedLegs): Promise<boolean> {
-    return this.#files.inTurn(() => {
+    return this.#files.enqueue(() => {
       const before = findSavedLegs(this.all, of);
       return this.#keep(before, next(before));
     });

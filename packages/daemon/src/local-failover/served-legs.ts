@@ -18,7 +18,7 @@ import { FailedLegs } from './failed-legs.js';
 import { HeldFailures, hasOneComplete } from './held-failures.js';
 import { LeavingLeg } from './leaving-leg.js';
 import type { LegFailover } from './leg-failover.js';
-import { LetterWatch } from './leg-status-watch.js';
+import { LegStatusWatch } from './leg-status-watch.js';
 import type { LogStandby } from './log-standby.js';
 import type { MemoryLegs } from './memory-legs.js';
 import { SurvivorCheck, type SurvivorProbe } from './survivor-check.js';
@@ -72,7 +72,7 @@ export class ServedLegs implements WatchedMirror {
   readonly #core: CoreLog | null;
   readonly #disk: DiskLog | null;
   readonly #held: HeldFailures;
-  readonly #letters: LetterWatch;
+  readonly #letters: LegStatusWatch;
   /** The sync mode with which a core log began. Null: it began before this process. */
   #start: SyncMode | null = null;
   #learning: Promise<void> | null = null;
@@ -98,7 +98,7 @@ export class ServedLegs implements WatchedMirror {
     const wasFoundStopped = forgetsFailed && disk?.needsTable === 'lost-writes';
     this.failures = new FailedLegs({ mirror: this, disk, held: this.#held, wasFoundStopped, ...init });
     const isFoundAgain = log.state === 'live' || log.state === 'suspended';
-    this.#letters = new LetterWatch({
+    this.#letters = new LegStatusWatch({
       mirror: this,
       disk,
       keepsLetters: this.hasDirectReads || labelled !== undefined,

@@ -2,11 +2,11 @@ import { type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import type { Legs } from '../devices/opened-store.js';
 import { CountGuard } from '../leg-health/count-guard.js';
 import type { LateAnswers } from '../requests/served.js';
-import type { LetterWatch } from './leg-status-watch.js';
+import type { LegStatusWatch } from './leg-status-watch.js';
 
 interface SyncCountInit extends LateAnswers {
   readonly log: DirtyLog;
-  readonly letters: LetterWatch;
+  readonly letters: LegStatusWatch;
   /** The table was in use before this process. */
   readonly isInherited: boolean;
   /** The previous daemon has probably sent a full count for this table. */

@@ -1,5 +1,5 @@
 import type { MapperDevice } from '../devices/mapper-control.js';
-import { type EventWords, isSyncEventDue, judgeEvents } from '../devices/mirror-events.js';
+import { type EventCounts, isSyncEventDue, judgeEvents } from '../devices/mirror-events.js';
 import { EventPoll } from '../leg-health/event-poll.js';
 
 export interface Polled {
@@ -20,7 +20,7 @@ export class TableEvents {
   #read: (() => Promise<MapperDevice>) | null = null;
   #lastRead: Promise<MapperDevice | null> = Promise.resolve(null);
   #hasStarted = false;
-  #seen: EventWords = [0, 0];
+  #seen: EventCounts = [0, 0];
   /**
    * All regions were in sync at the first check. So an event before the next poll may be just the sync event.
    */
@@ -49,7 +49,7 @@ export class TableEvents {
    *
    * @param seen the events that were judged already, if that is known.
    */
-  async start(find: () => Promise<(() => Promise<MapperDevice>) | null>, seen?: EventWords): Promise<void> {
+  async start(find: () => Promise<(() => Promise<MapperDevice>) | null>, seen?: EventCounts): Promise<void> {
     if (this.#hasStarted) return;
     this.#hasStarted = true;
     this.#seen = seen ?? this.#seen;
@@ -78,9 +78,9 @@ export class TableEvents {
   }
 
   #judge(device: MapperDevice): void {
-    const { words, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.mayKnowSync);
+    const { counts, hasFailed } = judgeEvents(this.#seen, device, this.#mirror.mayKnowSync);
     if (this.#seen[1] === 0) this.#maySyncEventFollow = this.#mirror.mayKnowSync;
-    this.#seen = words;
+    this.#seen = counts;
     this.hasFailed ||= hasFailed && !this.#maySyncEventFollow;
     this.#maySyncEventFollow &&= !hasFailed;
     if (hasFailed) this.#mirror.failed();

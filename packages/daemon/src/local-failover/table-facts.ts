@@ -1,6 +1,6 @@
 /**
  * Facts about a table's legs that no record holds. They reach the next daemon in the first of the log's two
- * `daemonValues`. That value is free while the second is 0 (`EventWords`): in a core log, and in a refused disk
+ * `daemonValues`. That value is free while the second is 0 (`EventCounts`): in a core log, and in a refused disk
  * log.
  */
 import { type CoreLog, type Effects, type RecordedLegs, ReplyKind } from '@dmlog/log';

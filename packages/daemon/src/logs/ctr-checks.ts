@@ -51,7 +51,7 @@ export function refuseSharing(
     }
     logger.warn(
       { uuid: other.uuid, device: deviceNumber, by: name.uuid },
-      'log without a mirror: its device goes to another',
+      'a log without a mirror releases its device to a new log',
     );
     logs.remove(other);
     served.discard();

@@ -10,7 +10,7 @@ export interface LogRegions {
   readonly inSync: RegionBitmap;
   readonly clean: RegionBitmap;
   /** Regions in sync that are known to differ, and will be copied. */
-  readonly stale?: RegionBitmap;
+  readonly suspect?: RegionBitmap;
   /** Absent: all dirty regions count. */
   readonly marks?: RegionBitmap | undefined;
   /** The regions that a kernel is copying. */
@@ -118,7 +118,7 @@ export class InterruptedFlush {
     if (regions === null) return notYet('this node takes no part in the log');
     const suspects = this.#suspects === 'unlisted' ? unflushedOf(regions) : this.#suspects;
     this.#suspects = suspects;
-    if (regions.stale !== undefined) suspects.andNot(regions.stale);
+    if (regions.suspect !== undefined) suspects.andNot(regions.suspect);
     const due = copyOf(suspects);
     due.and(regions.inSync);
     const byte = due.count === 0 ? null : await findDifference(legs, this.#rangesOf(due));

@@ -16,7 +16,7 @@ import type { LateValues } from '../requests/late-values.js';
 import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
 import { openEpochStore } from '../state/epoch-store.js';
-import type { RuntimeState } from '../state/runtime-state.js';
+import { type RuntimeState, sharedRecord } from '../state/runtime-state.js';
 import type { FoundLogInit, LogInit, LogKind } from './log-factory.js';
 import { type KeptLog, ServedLog } from './served-log.js';
 
@@ -121,8 +121,8 @@ export class LocalLogs implements LogKind {
   ): KeptLog | null {
     const labelled = opened?.store.labelled;
     if (labelled !== undefined && reconnected) labelled.hasLostState = true;
-    const record = labelled && this.#init.state?.note?.(uuid, 'epoch');
-    if (labelled === undefined || record === undefined) return file;
+    const record = labelled === undefined ? null : sharedRecord(this.#init.state, uuid, 'epoch');
+    if (labelled === undefined || record === null) return file;
     labelled.keepEpochs(openEpochStore(record, isRestored));
     return {
       discard: () => {

@@ -1,16 +1,11 @@
 import { requireSize } from '@dmlog/block-device/internal';
 import { imageBytes, type LogName, type LogParameters, type LogRegistry, parseConstructor } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
-import {
-  type AnchorKind,
-  blockBytesFor,
-  closeStore,
-  type OpenedStore,
-  refuseForeignImage,
-} from '../devices/opened-store.js';
+import { type AnchorKind, closeStore, type OpenedStore } from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
 import type { StateFile } from '../state/state-file.js';
 import { refuseMoved, refuseSharing } from './ctr-checks.js';
+import { blockBytesFor, refuseForeignImage } from './image-fit.js';
 import type { LogTypes } from './local-logs.js';
 
 export interface LogFactoryInit {

@@ -1,6 +1,7 @@
 import { POLL_MS, waitUntil } from '@dmlog/base';
 import { openLegs } from '@dmlog/block-device/internal';
 import type { DiskLog, Effects } from '@dmlog/log';
+import { distrustReason } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import type { LabelledLegs } from '../devices/opened-store.js';
 import { deviceOf, readLegHealth } from '../failover/tables.js';
@@ -8,7 +9,8 @@ import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { TableFacts } from '../local-failover/table-facts.js';
 import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
-import { StaleCopies } from '../resync/stale-copies.js';
+import { CopiesToStaleLegs } from '../resync/copies-to-stale-legs.js';
+import type { ImageRead } from './device-io.js';
 import { ReconnectGate } from './reconnect-gate.js';
 
 /** The kernel repeats a request after 15 s. */
@@ -32,7 +34,7 @@ interface ReconnectedTableInit {
 export class ReconnectedTable {
   readonly #init: ReconnectedTableInit;
   readonly #gate: ReconnectGate;
-  readonly #copies: StaleCopies;
+  readonly #copies: CopiesToStaleLegs;
   #hasFailedLeg = false;
 
   constructor(init: ReconnectedTableInit) {
@@ -47,7 +49,7 @@ export class ReconnectedTable {
       findPermit: labelled.findPermit,
     });
     const { parameters } = disk;
-    this.#copies = new StaleCopies({ parameters, labelled, openLegs: copies.openLegs ?? openLegs });
+    this.#copies = new CopiesToStaleLegs({ parameters, labelled, openLegs: copies.openLegs ?? openLegs });
   }
 
   get awaitsReconnect(): boolean {
@@ -94,4 +96,20 @@ export class ReconnectedTable {
     const legs = probe && device ? await readLegHealth(probe.ask, device, uuid) : [];
     return legs.some(({ health }) => health !== 'A');
   }
+}
+
+/**
+ * Checks the legs of a bare mirror whose kernel has reconnected. No daemon may have seen this table's RESUME, so a leg can be new. Nothing is in sync then. The record stays
+ * as it is, and a wrong first leg is left to the reload.
+ */
+export function reconnectCheck({ image, parameters }: DiskLog): Pick<ImageRead, 'subjectOf' | 'judge'> {
+  return {
+    subjectOf: () => ({ ...parameters, syncMode: 'default' }),
+    judge: async (_, check) => {
+      const subject = await check();
+      if (subject === null || subject.doubt?.copies === false) return null;
+      const reason = distrustReason(image, parameters, subject);
+      return reason === null ? null : { legs: subject.legs, doubt: { reason, copies: true } };
+    },
+  };
 }

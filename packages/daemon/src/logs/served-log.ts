@@ -35,8 +35,7 @@ import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
-import { reconnectCheck } from './reconnected-legs.js';
-import { ReconnectedTable } from './reconnected-table.js';
+import { ReconnectedTable, reconnectCheck } from './reconnected-table.js';
 import { WriteRetry } from './write-retry.js';
 
 /** Keeps a log's state for the next daemon. */

@@ -2,8 +2,8 @@ import { PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import type { ClusterStatus, DaemonStatus, LogStatus } from '@dmlog/control';
 import { knowsRegions } from '@dmlog/control/internal';
-import type { Operable } from '../admin/operable.js';
-import type { LoopDelays } from '../base/ticker.js';
+import type { DaemonAdmin } from '../admin/daemon-admin.js';
+import type { LoopDelays } from '../base/loop-delays.js';
 import { LATENCY_BOUNDS_SECONDS, requestTotals } from '../requests/statistics.js';
 import { Metrics, type Sample } from './metrics.js';
 import {
@@ -21,7 +21,7 @@ const LOG_LABELS = ['uuid', 'luid', 'name', 'type'] as const;
  * Metrics of a running daemon. Totals, logs and memory come from its status, requests and their times from
  * `operable`, if it has that.
  */
-export function daemonMetrics(status: () => DaemonStatus, operable: Operable | null = null): Metrics {
+export function daemonMetrics(status: () => DaemonStatus, operable: DaemonAdmin | null = null): Metrics {
   const metrics = new Metrics();
   // All metrics of a scrape share one snapshot. The first metric takes it; the end of the scrape drops it.
   let snapshot: DaemonStatus | null = null;
@@ -47,7 +47,7 @@ export function daemonMetrics(status: () => DaemonStatus, operable: Operable | n
   );
   metrics.gauge(
     'dmlog_hand_over_gap_seconds',
-    'Seconds in which nobody read requests while this daemon took the place of another one; 0 where it did not.',
+    'Seconds in which nobody read requests while this daemon took over from another one; 0 where it did not.',
     () => (take().handOverGapMs ?? 0) / 1000,
   );
   metrics.gauge('dmlog_resident_memory_bytes', 'Resident memory of the daemon.', () =>
@@ -108,7 +108,7 @@ function processMetrics(metrics: Metrics): void {
   );
 }
 
-function requestMetrics(metrics: Metrics, operable: Operable): void {
+function requestMetrics(metrics: Metrics, operable: DaemonAdmin): void {
   metrics.labelledCounter(
     'dmlog_requests_total',
     'Requests by type and by what they were answered: ok, or an error (an unknown log is one).',

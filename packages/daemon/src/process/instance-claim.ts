@@ -1,4 +1,4 @@
-import { POLL_MS, sleep, systemCode } from '@dmlog/base';
+import { POLL_MS, retryOn, systemCode } from '@dmlog/base';
 import type { ControlServer } from '../admin/control-server.js';
 import { poolIsBusy } from '../base/end-process.js';
 import { acquireInstanceLock, type InstanceLock, type InstanceLockOptions } from './instance-lock.js';
@@ -23,17 +23,9 @@ export class InstanceClaim {
   }
 
   /** Like {@link take}, but waits for a holder that has announced its end, or has died. */
-  async takeFromDying(): Promise<void> {
-    const until = performance.now() + DYING_MS_MAX;
-    for (;;) {
-      try {
-        await this.take();
-        return;
-      } catch (error) {
-        if (systemCode(error) !== 'ERR_ALREADY_RUNNING' || performance.now() >= until) throw error;
-        await sleep(POLL_MS.io);
-      }
-    }
+  takeFromDying(): Promise<void> {
+    const isHeld = (error: unknown): boolean => systemCode(error) === 'ERR_ALREADY_RUNNING';
+    return retryOn(isHeld, () => this.take(), DYING_MS_MAX, { pollMs: POLL_MS.io });
   }
 
   /** Whether the control socket could be made. @throws ControlError. */

@@ -180,14 +180,14 @@ function startOf(predecessor: Predecessor | null, manager: ServiceManager, logge
   const boost = new PriorityBoost();
   if (predecessor !== null) {
     return {
-      haste: boost,
+      priorityBoost: boost,
       descriptor: predecessor.descriptor,
       takeOver: () => predecessor.takeOver(),
       onServing: () => predecessor.serving(),
     };
   }
   return {
-    haste: boost,
+    priorityBoost: boost,
     descriptor: manager.storedDescriptor,
     onUnusable: (error) => {
       logger.error(
@@ -207,7 +207,7 @@ async function listen(control: ControlServer, logger: Logger): Promise<void> {
     if (systemCode(error) !== 'ERR_CONTROL_SOCKET') throw error;
     logger.error(
       { err: error },
-      'NO CONTROL SOCKET: this daemon serves and cannot be asked anything; mend what stands in the way, then reload it (SIGHUP)',
+      'NO CONTROL SOCKET: this daemon serves and cannot be asked anything; fix the cause, then reload it (SIGHUP)',
     );
   }
 }

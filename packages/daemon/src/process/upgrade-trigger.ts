@@ -81,6 +81,6 @@ async function giveWay(
     if (pid !== null) await manager.handedTo(pid);
     await claim.release();
   };
-  logger.info('SIGHUP: starting the next daemon, which takes the place of this one');
+  logger.info('SIGHUP: starting the next daemon, which takes over from this one');
   await giveWayToSuccessor({ handOver, runtimeDir, logger, release, signal });
 }

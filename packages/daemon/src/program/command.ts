@@ -1,4 +1,5 @@
 import { writeFileSync } from 'node:fs';
+import { errorText } from '@dmlog/base';
 import { ControlError, controlRequest, DaemonStatus, type Display, formatStatus } from '@dmlog/control';
 import { CONFIG_DIR } from '@dmlog/control/internal';
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
@@ -109,7 +110,7 @@ export async function runCommand(args: readonly string[], environment: CommandEn
   } catch (error) {
     // Commander has already printed its own errors, and help and version end so too.
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
-    environment.error(`${environment.name}: ${error instanceof Error ? error.message : String(error)}\n`);
+    environment.error(`${environment.name}: ${errorText(error)}\n`);
     return exitCodeOf(error);
   }
 }

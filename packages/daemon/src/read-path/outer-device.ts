@@ -1,4 +1,4 @@
-import { mirrorNameOf, outerLine, routedOuterLine, switchTable } from '@dmlog/device-mapper/internal';
+import { loadAndResume, mirrorNameOf, outerLine, routedOuterLine } from '@dmlog/device-mapper/internal';
 import type { Logger } from '../base/logging.js';
 import type { InspectedDevice } from '../devices/mapper-control.js';
 import { withDaemonLock } from '../devices/table-lock.js';
@@ -43,7 +43,7 @@ export async function followMirror(
   return withDaemonLock(mapper.lock, logger, uuid, async () => {
     const outer = await outdated();
     if (outer === null || outer.isSuspended) return outer === null;
-    await switchTable(mapper.actAlone, outer, [line]);
+    await loadAndResume(mapper.actAlone, outer, [line]);
     return true;
   });
 }

@@ -3,10 +3,10 @@ import { queueTraitsOf, writeCountOf } from '@dmlog/block-device/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import { type InnerRole, innerUuid } from '@dmlog/device-mapper/internal';
 import type { TableLock } from '@dmlog/mirrors/internal';
-import { dmsetupAtOnce, LockedDmsetup } from '../devices/dmsetup.js';
+import { concurrentDmsetup, LockedDmsetup } from '../devices/dmsetup.js';
+import { mapperControl, mayWriteLegs } from '../devices/live-mirror.js';
 import type { DeviceKey, InspectedDevice, MapperControl } from '../devices/mapper-control.js';
 import { MapperEvents } from '../devices/mapper-events.js';
-import { mapperControl, mayWriteLegs } from '../devices/store.js';
 import { DAEMON_TABLE_LOCK } from '../devices/table-lock.js';
 import { loadMappingBinding } from '../state/binding.js';
 
@@ -49,7 +49,7 @@ export function openReadDevices(runtimeDir: string): ReadDevices | null {
       const shell = new LockedDmsetup(join(runtimeDir, `${innerUuid(uuid, role)}.lock`));
       return role === 'reads' ? readsShell(shell, control) : shell;
     },
-    actAlone: dmsetupAtOnce,
+    actAlone: concurrentDmsetup,
     lock: DAEMON_TABLE_LOCK,
     queueTraits: queueTraitsOf,
     mayUse: mayWriteLegs,
@@ -74,7 +74,7 @@ function readsShell(shell: LockedDmsetup, control: MapperControl): ReturnType<Re
   return {
     isAlone: () => shell.isAlone(),
     run: async (args, input = '') => {
-      if (isClosed) throw new Error('the daemon has given the mirror up');
+      if (isClosed) throw new Error('the daemon no longer serves the mirror');
       const atOnce = runAtOnce(args, input);
       last = atOnce.catch(() => {});
       return (await atOnce) ? '' : shell.run(args, input);

@@ -131,7 +131,7 @@ export interface SharedLegChange {
 }
 
 export const LEGS_BY_HAND =
-  'that takes a clustered-disk log, and the defaults of deadLegs and cluster.reload';
+  'this requires a clustered-disk log, and the defaults of deadLegs and cluster.reload';
 
 /**
  * What an operator can see and do of a log that nodes share. A change resolves with null, or with the reason

@@ -20,7 +20,7 @@ import type { CopyLimits } from './copy-limits.js';
 import { CopyReport } from './copy-report.js';
 import { CopyRuns } from './copy-runs.js';
 import type { LostBlocks } from './lost-blocks.js';
-import { OnDemand, type OnDemandInit } from './on-demand.js';
+import { type OnDemandInit, OnDemandRebuild } from './on-demand-rebuild.js';
 import type { OpenLegs, Run } from './running-copies.js';
 import type { LegTraffic } from './write-drain.js';
 
@@ -92,7 +92,7 @@ export class Copier implements ServedCopier {
   readonly #init: CopierInit;
   readonly #runs: CopyRuns;
   readonly #report: CopyReport;
-  readonly #onDemand: OnDemand;
+  readonly #onDemand: OnDemandRebuild;
   readonly #effects = new Effects();
   #state: ResyncState;
   #legs: OpenLegs | 'closed' | 'opening' = 'closed';
@@ -122,7 +122,7 @@ export class Copier implements ServedCopier {
     this.#state = decodeResync(init.log.resyncState);
     this.#areMarksUnknown = this.hasAnsweredEarly || init.log.hasLostState;
     this.#report = new CopyReport(init.uuid, init.logger);
-    this.#onDemand = new OnDemand(init);
+    this.#onDemand = new OnDemandRebuild(init);
     this.#runs = new CopyRuns({
       log: init.log,
       uuid: init.uuid,
@@ -367,7 +367,7 @@ export class Copier implements ServedCopier {
     }
   }
 
-  /** See {@link OnDemand.end}. */
+  /** See {@link OnDemandRebuild.end}. */
   #endOnDemand(hasSource: boolean): void {
     const { log, whenServed } = this.#init;
     if (!this.#isOnDemand || this.#onDemand.isEnding) return;

@@ -19,7 +19,7 @@ export interface LastCopyInit {
 }
 
 /**
- * Holds the kernel's last copy of a resync until the legs are checked (rule: letters before the full count).
+ * Holds the kernel's last copy of a resync until the legs are checked (rule: check health before resync ends).
  */
 export class LastCopy {
   readonly #init: LastCopyInit;

@@ -11,13 +11,13 @@ import {
 } from '@dmlog/legs/internal';
 import { CoreLog, type DirtyLog, DiskLog, type Effects, type ImageRecord, readImageRecord } from '@dmlog/log';
 import { type ImageSubject, judgeRecord } from '@dmlog/log/internal';
+import { mayWriteLegs } from '../devices/live-mirror.js';
 import type { Legs } from '../devices/opened-store.js';
-import { mayWriteLegs } from '../devices/store.js';
 import { wakeMirror } from '../devices/wake-mirror.js';
 import type { ServedLegs } from '../local-failover/served-legs.js';
 import type { Served } from '../requests/served.js';
 import { Copier, type CopierInit, type CopierParts } from './copier.js';
-import type { OnDemandInit } from './on-demand.js';
+import type { OnDemandInit } from './on-demand-rebuild.js';
 import { openAnyLegs, placesOf, writableLegs } from './open-legs.js';
 
 /** The mirror's first I/O waits until `dmsetup` has named the legs of a core log. After this the kernel copies. */

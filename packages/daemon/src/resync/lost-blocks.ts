@@ -113,7 +113,7 @@ export class LostBlocks {
   }
 
   #change(uuid: string, change: (blocks: readonly LostBlock[]) => LostBlock[]): Promise<void> {
-    return this.#files.inTurn(async () => {
+    return this.#files.enqueue(async () => {
       const [name, blocks] = [stateFileNameOf(uuid), change(this.#blocksOf(uuid))];
       await (blocks.length === 0 ? this.#files.remove(name) : this.#files.write(name, { uuid, blocks }));
     });

@@ -2,8 +2,8 @@ import { POLL_MS, retry, sleep } from '@dmlog/base';
 import { SYSTEM_ROOTS, writeCountOf, writesInFlightOf } from '@dmlog/block-device/internal';
 import { CoreLog, type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
+import { mapperControl } from '../devices/live-mirror.js';
 import { MirrorTables } from '../devices/mirror-tables.js';
-import { mapperControl } from '../devices/store.js';
 import { wakeMirror } from '../devices/wake-mirror.js';
 import type { LateValues } from '../requests/late-values.js';
 

@@ -1,16 +1,7 @@
 import { createHash } from 'node:crypto';
-import {
-  closeSync,
-  constants,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  readSync,
-  unlinkSync,
-} from 'node:fs';
+import { closeSync, constants, mkdirSync, openSync, readdirSync, readSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorText, systemCode } from '@dmlog/base';
+import { errorText, hex32, readBootId, systemCode } from '@dmlog/base';
 import type { LogName } from '@dmlog/log';
 import { freshControl, LOGS_MAX } from '@dmlog/log/internal';
 import type { Logger } from '../base/logging.js';
@@ -33,7 +24,6 @@ const SHARED_SUFFIX = '.replica';
 /** Shared memory: the number of the last request that the daemon saw (u32), and {@link PendingSeqs}. */
 const LAST_SEQ = 'last-seq';
 const LAST_SEQ_BYTES = 4096;
-const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 
 export interface RuntimeStateOptions {
   /** The directory must exist, and belong to this user. */
@@ -68,7 +58,7 @@ export class RuntimeState {
     this.#directory = join(options.runtimeDir, DIRECTORY);
     this.#logger = options.logger;
     this.#binding = options.binding ?? loadMappingBinding();
-    this.#bootId = options.bootId ?? readFileSync(BOOT_ID, 'latin1').trim();
+    this.#bootId = options.bootId ?? readBootId();
     try {
       mkdirSync(this.#directory, { mode: 0o700 });
     } catch (error) {
@@ -163,12 +153,14 @@ export class RuntimeState {
     }
   }
 
-  /**
-   * The record that all tables of a log share for `topic`. A program's own `RuntimeState` may lack this
-   * method.
-   */
-  note?(uuid: string, topic: 'claims' | 'epoch' | 'fencing' | 'legs'): RuntimeRecord {
+  /** The record that all tables of a log share for `topic`. Use `sharedRecord`: a program's own state may lack it. */
+  record?(uuid: string, topic: RecordTopic): RuntimeRecord {
     return new RuntimeRecord(join(this.#directory, `${digestOf(uuid)}.${topic}`), this.#bootId, this.#logger);
+  }
+
+  /** @deprecated Use {@link record}. */
+  note?(uuid: string, topic: RecordTopic): RuntimeRecord {
+    return this.record?.(uuid, topic) as RuntimeRecord;
   }
 
   #create(path: string, identity: Omit<LogIdentity, 'bootId'>): StateFile {
@@ -210,8 +202,7 @@ export class RuntimeState {
 
   /** The name is hashed, because a uuid has up to 128 characters of any kind. */
   #pathOf({ uuid, luidLow, luidHigh }: LogName): string {
-    const hex = (word: number) => word.toString(16).padStart(8, '0');
-    return join(this.#directory, `${hex(luidHigh)}${hex(luidLow)}-${digestOf(uuid)}${SUFFIX}`);
+    return join(this.#directory, `${hex32(luidHigh)}${hex32(luidLow)}-${digestOf(uuid)}${SUFFIX}`);
   }
 
   #sharedPathOf({ uuid, constructorText, device }: Omit<LogIdentity, 'bootId'>): string {
@@ -249,3 +240,12 @@ function readHead(path: string): Uint8Array | null {
 export function stateNotUsed(problem: string): string {
   return `the state of a log is not used: ${problem}; if its mirror is live, the kernel reconnects by itself, a core log then copies everything, and a disk log is dirty as a whole until its mirror is suspended and resumed`;
 }
+
+type RecordTopic = 'claims' | 'epoch' | 'fencing' | 'legs';
+
+/** See {@link RuntimeState.record}. Null: nothing is kept for the next daemon. */
+export const sharedRecord = (
+  state: RuntimeState | null | undefined,
+  uuid: string,
+  topic: RecordTopic,
+): RuntimeRecord | null => (state?.record ?? state?.note)?.call(state, uuid, topic) ?? null;

@@ -1,5 +1,5 @@
 import type { DaemonStatus } from '@dmlog/control';
-import type { Operable } from '../admin/operable.js';
+import type { DaemonAdmin } from '../admin/daemon-admin.js';
 import type { Logger } from '../base/logging.js';
 import type { DaemonConfig } from '../config/schema.js';
 import type { PriorityBoost } from './priority-boost.js';
@@ -9,7 +9,7 @@ export interface RunningDaemon {
   /** A snapshot; allocates, so not for the hot path. */
   status(): DaemonStatus;
   /** What operators may inspect and change. A daemon without it can only be asked for its status. */
-  readonly operable?: Operable;
+  readonly operable?: DaemonAdmin;
   /** Resolves with the exit code when the daemon has ended, whether it was asked to or not. Never rejects. */
   readonly closed: Promise<number>;
   /**
@@ -76,6 +76,8 @@ export interface ServeStart {
   /** Called as soon as requests are answered, those of clustered logs too (after a second at most). */
   readonly onServing?: () => void;
   /** Raises the priority during the hand-over. Absent: the priority stays as it is. */
+  readonly priorityBoost?: PriorityBoost;
+  /** @deprecated Use {@link priorityBoost}. */
   readonly haste?: PriorityBoost;
 }
 

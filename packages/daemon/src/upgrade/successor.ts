@@ -104,7 +104,10 @@ async function negotiate(
   }
   commit();
   const failed = (error: unknown): void => {
-    logger.error({ err: error }, 'not everything could be let go of: this process ends, which does the rest');
+    logger.error(
+      { err: error },
+      'some resources could not be released: this process ends, which releases them',
+    );
   };
   await handOver.letGo().catch(failed);
   await session.send({ dmlog: 'released' });
@@ -119,7 +122,7 @@ async function negotiate(
   if (isDead) return null;
   logger.info(
     { successor: child.pid, pausedMs },
-    'place handed to the next daemon: it answers what waits in the socket',
+    'the new daemon has taken over: it answers what waits in the socket',
   );
   return null;
 }
@@ -147,9 +150,7 @@ async function offerUntilTaken(
     if (await isTaken(session, offer)) return paused.pausedAtMs ?? monotonicMs();
     late++;
   }
-  return late === 0
-    ? 'a log device does not end its writes'
-    : 'the next daemon did not take its place in time';
+  return late === 0 ? 'a log device does not end its writes' : 'the next daemon did not take over in time';
 }
 
 /** Answers to earlier offers, which came too late, are passed over. */

@@ -3,7 +3,7 @@
 import { isComplete } from '@dmlog/log/internal';
 import { dueToDrop } from '../failover/leg-changes.js';
 import type { Leg, MirrorLegs } from '../failover/legs.js';
-import { type AheadFacts, trustedLegs } from './first-ahead.js';
+import { type AheadFacts, trustedLegs } from './first-leg-writes.js';
 
 export interface CopyLegs {
   /** The legs to make equal. */

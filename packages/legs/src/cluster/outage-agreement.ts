@@ -108,14 +108,14 @@ export class OutageAgreement {
   }
 
   #obstacle({ nodes, votes, key }: OutageView): string | null {
-    if (key === null) return 'the legs are changing or unknown, or clusterd does not look after them';
+    if (key === null) return 'the legs are changing or unknown, or clusterd does not manage them';
     for (const [nodeId, { offers }] of votes)
       if (offers !== null && offers !== key) return `node ${nodeId} knows of other legs`;
     if (this.#sealed !== null) return null;
     if (nodes === null) return 'corosync-cmapctl does not tell which nodes the cluster has';
     const away = nodes.find((nodeId) => votes.get(nodeId)?.offers == null);
     if (away !== undefined)
-      return `node ${away} would believe the outdated log: it is off, has not started the mirror, or its clusterd is older or does not look after legs`;
+      return `node ${away} would use the outdated log: it is off, has not started the mirror, or its clusterd is older or does not manage legs`;
     const late = nodes.filter((nodeId) => votes.get(nodeId)?.promises !== true);
     return `node ${late.join(', ')} has not saved in its stateDir that the log is outdated`;
   }

@@ -57,7 +57,7 @@ export function foreignOf({ nodes, reports }: Situation): string | null {
     const report = reports.get(nodeId);
     if (report?.foreign != null) return `the table of node ${nodeId} ${report.foreign}`;
     if (report === undefined && !isAbsent)
-      return `clusterd of node ${nodeId} is older, or is configured not to exchange tables`;
+      return `clusterd of node ${nodeId} is older, or is configured not to reload tables`;
   }
   return null;
 }

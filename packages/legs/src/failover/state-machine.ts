@@ -183,7 +183,7 @@ function plan(draft: Draft, legs: MirrorLegs, now: Situation): MirrorLegs | null
   if (needsLogBack(legs, reports, withoutLog)) retryLog(draft, legs, now);
   if (drop !== null && typeof drop !== 'string') return drop;
   const next = planRequested(legs, reports);
-  // Only a leg with a current copy of the log can give one to the others (rule: a copy leaves by an epoch).
+  // Only a leg with a current copy of the log can give one to the others (rule: dropping a copy starts an epoch).
   const keepsLog = next?.used.some((leg) => isComplete(leg) && !withoutLog.includes(leg.id)) === true;
   return keepsLog ? next : planReturn(draft, legs, reports, now);
 }

@@ -50,7 +50,7 @@ export interface LogContent extends Pick<CopyContent, 'image' | 'record' | 'piec
 
 /**
  * What a copy of the log holds: the image, and the regions that were ever dirty on it. A region is dirty before
- * it is written, so the others hold no data (rule: dirty once is written).
+ * it is written, so the others hold no data (rule: ever dirty means written).
  *
  * A dirty region counts as written. So its bit is stored only before its clear, and a mark costs one block.
  */

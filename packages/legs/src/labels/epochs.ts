@@ -1,4 +1,4 @@
-/** How labels follow each other, and how two labels compare (rule: a copy leaves by an epoch). Pure. */
+/** How labels follow each other, and how two labels compare (rule: dropping a copy starts an epoch). Pure. */
 
 import { KEPT_TAGS_MAX, type Label, LISTED_LEGS_MAX, type ListedLeg, TAGS_MAX } from './label.js';
 

@@ -1,5 +1,6 @@
 import { imageBytes } from '@dmlog/log';
 import { SECTOR_BYTES } from '@dmlog/protocol';
+import { REGION_SECTORS_MAX, REGION_SECTORS_MIN } from '../resync-state.js';
 
 /**
  * Where things are on a labelled leg.
@@ -27,9 +28,6 @@ const DATA_ALIGNMENT_BYTES = 4 * MIB;
 /** The bitmaps have room for so many times the regions. */
 const ROOM = 4;
 const REGION_SECTORS_DEFAULT = 1024;
-const REGION_SECTORS_MIN = 8;
-/** 4 MiB: the largest that the daemon copies itself. */
-const REGION_SECTORS_MAX = 8192;
 /** Regions get larger where there would be more: a start reads both bitmaps of every leg. */
 const REGIONS_WANTED_MAX = 2 ** 24;
 const REGIONS_MAX = 2 ** 30;

@@ -50,7 +50,7 @@ export interface EpochChange {
   readonly isForced?: boolean;
   /**
    * The mirror may have gone on without these copies. A leg whose copy is out takes data until its table ends, so
-   * all regions become dirty first (rule: dirty once is written).
+   * all regions become dirty first (rule: ever dirty means written).
    */
   readonly mayBeOutdated?: boolean;
 }
@@ -93,7 +93,7 @@ interface Session {
  * The log of a labelled mirror: one image, with a copy on each leg that its record has in the table.
  *
  * A write ends when every member of a settled epoch has it. So each member alone has a log that can be
- * trusted (rule: a copy leaves by an epoch). Calls run one at a time.
+ * trusted (rule: dropping a copy starts an epoch). Calls run one at a time.
  */
 export class LogCopies {
   epochStore: EpochStore | null = null;

@@ -10,7 +10,7 @@ import { matchOf, recordAfterBareUse } from '@dmlog/legs';
 import { isComplete } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { MIRRORS_DIRECTORY } from '../declarations/files.js';
-import { probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { type ProbedDevice, probeLeg } from '../devices/block-device.js';
 import type { ImageSource } from '../devices/image-source.js';
 import { addFindings, clearFindings, type FindingsBlock, readFindings } from '../devices/log-findings.js';
 import { distrustLog } from '../devices/log-head.js';
@@ -29,8 +29,8 @@ export interface Start extends MirrorRecords {
   /** The log's uuid, if the operator has chosen it. */
   readonly uuid?: string | undefined;
   /** In the order in which they were named; null: missing. */
-  readonly legs: readonly (TypedDevice | null)[];
-  readonly log: TypedDevice | null;
+  readonly legs: readonly (ProbedDevice | null)[];
+  readonly log: ProbedDevice | null;
   /** The mirror is configured with a log device, which may be missing. */
   readonly hasLog: boolean;
   readonly isClustered: boolean;
@@ -51,8 +51,8 @@ interface BareLeg {
 const fileOf = (name: string, { mirrorsDirectory = MIRRORS_DIRECTORY }: MirrorEnvironment): string =>
   `${mirrorsDirectory}/${name}.bare-legs`;
 
-const useOf = ({ word, holders }: TypedDevice): string =>
-  `${word} is in use ${holders.length > 0 ? `by ${holders.join(', ')}` : 'as a mounted file system, swap or through a partition'}`;
+const useOf = ({ path, holders }: ProbedDevice): string =>
+  `${path} is in use ${holders.length > 0 ? `by ${holders.join(', ')}` : 'as a mounted file system, swap or through a partition'}`;
 
 /**
  * Refuses a start if one of the mirror's legs is in use by something else, and records that for the next
@@ -63,7 +63,7 @@ const useOf = ({ word, holders }: TypedDevice): string =>
 export async function refuseBareLegs(start: Start, environment: MirrorEnvironment): Promise<void> {
   // The mirror is up under another name.
   if ((start.log?.holders.length ?? 0) > 0) return;
-  const bare: TypedDevice[] = [];
+  const bare: ProbedDevice[] = [];
   for (const leg of start.legs)
     if (leg !== null && isLegOf(start, leg) && (await isBare(leg, environment))) bare.push(leg);
   if (bare.length === 0) return;
@@ -77,11 +77,11 @@ export async function refuseBareLegs(start: Start, environment: MirrorEnvironmen
   throw new CommandFailure(ExitCode.SYSTEM, `${found}. ${then}`);
 }
 
-function isLegOf({ known, isDeclared }: Start, { leg }: TypedDevice): boolean {
+function isLegOf({ known, isDeclared }: Start, { leg }: ProbedDevice): boolean {
   return isDeclared || (known !== null && leg !== undefined && matchOf(known, leg, currentBoot()) !== 'none');
 }
 
-async function isBare(leg: TypedDevice, environment: MirrorEnvironment): Promise<boolean> {
+async function isBare(leg: ProbedDevice, environment: MirrorEnvironment): Promise<boolean> {
   for (const holder of leg.holders) {
     // No lines: its table is just being loaded. Null: md or bcache.
     const lines = await linesOf(holder, environment);
@@ -95,11 +95,11 @@ async function isBare(leg: TypedDevice, environment: MirrorEnvironment): Promise
 /** Makes sure that the next start does not trust the log. Returns what the operator has to do. */
 async function distrust(
   start: Start,
-  bare: readonly TypedDevice[],
+  bare: readonly ProbedDevice[],
   environment: MirrorEnvironment,
 ): Promise<string> {
   const { record, log, legs, saved, isClustered, hasLog } = start;
-  const wins = `Free it, and start the mirror again: ${bare[0]?.word} is then copied in full to the other legs`;
+  const wins = `Free it, and start the mirror again: ${bare[0]?.path} is then copied in full to the other legs`;
   const hasNoLog = !hasLog || (log !== null && !contentOn(log).isLog);
   // Such a start copies the first leg to the others anyway.
   if (hasNoLog && !isClustered && saved === null && bare.every((leg) => leg === legs[0])) return wins;
@@ -129,23 +129,23 @@ async function distrust(
 /** Writes the findings behind the image. Returns why that cannot be done, or null. */
 async function recordOnLogDevice(
   start: Start,
-  bare: readonly TypedDevice[],
+  bare: readonly ProbedDevice[],
   environment: MirrorEnvironment,
 ): Promise<string | null> {
   const { log, hasLog } = start;
   if (!hasLog) return 'the log is in memory';
   if (log === null || typeof log.content !== 'object') return 'the log device is missing or cannot be read';
   const [foreign] = signaturesOf(log);
-  if (foreign !== undefined) return `the log device ${log.word} holds ${foreign.what}`;
+  if (foreign !== undefined) return `the log device ${log.path} holds ${foreign.what}`;
   const findings = bare.map((leg) => findingOf(start, leg, ` on ${hostname()}`));
   return withLog(log, true, environment, (device) => addFindings(device, findings)).then(
     () => null,
-    (error: unknown) => `the log device ${log.word} cannot be updated (${errorText(error)})`,
+    (error: unknown) => `the log device ${log.path} cannot be updated (${errorText(error)})`,
   );
 }
 
 async function withLog<Result>(
-  { number }: TypedDevice,
+  { number }: ProbedDevice,
   writable: boolean,
   { openLogDevice }: MirrorEnvironment,
   use: (device: ImageSource) => Promise<Result>,
@@ -155,7 +155,7 @@ async function withLog<Result>(
   return use(device).finally(() => device.close());
 }
 
-function findingOf({ known }: Start, leg: TypedDevice, where = ''): string {
+function findingOf({ known }: Start, leg: ProbedDevice, where = ''): string {
   const stale = (known?.devices ?? [])
     .filter(({ staleSince }) => staleSince !== null)
     .map(({ name }) => name);
@@ -163,13 +163,13 @@ function findingOf({ known }: Start, leg: TypedDevice, where = ''): string {
   return `${useOf(leg).replace(' is in ', ' was in ')}${where}${then} at ${new Date().toISOString()}`;
 }
 
-async function recordInFile(start: Start, bare: readonly TypedDevice[], environment: MirrorEnvironment) {
+async function recordInFile(start: Start, bare: readonly ProbedDevice[], environment: MirrorEnvironment) {
   const { name } = start;
   const before = await bareLegsOf(name, environment);
   const added = bare
     .filter((leg) => !before.some((entry) => isEntryOf(entry, leg)))
     .map((leg) => ({
-      word: leg.word,
+      word: leg.path,
       identity: leg.leg?.identity ?? null,
       finding: findingOf(start, leg),
     }));
@@ -177,8 +177,8 @@ async function recordInFile(start: Start, bare: readonly TypedDevice[], environm
   if (added.length > 0) await writeWhole(fileOf(name, environment), text);
 }
 
-const isEntryOf = ({ word, identity }: BareLeg, device: TypedDevice): boolean =>
-  word === device.word || (identity !== null && identity === device.leg?.identity);
+const isEntryOf = ({ word, identity }: BareLeg, device: ProbedDevice): boolean =>
+  word === device.path || (identity !== null && identity === device.leg?.identity);
 
 /** Advice on how to choose the leg that has the right data. */
 export function chooseLegAdvice({
@@ -246,7 +246,7 @@ export async function requireChosenLeg(start: Start, environment: MirrorEnvironm
  * a power cut must not find the old image without the findings.
  */
 export async function distrustUnservedLog(
-  log: TypedDevice,
+  log: ProbedDevice,
   uuid: string,
   environment: MirrorEnvironment,
 ): Promise<void> {
@@ -260,12 +260,12 @@ export async function distrustUnservedLog(
 
 /** Call it once a leg is being copied over the others: that settles the findings that were `seen` before. */
 export const clearSharedFindings = (
-  log: TypedDevice,
+  log: ProbedDevice,
   seen: readonly FindingsBlock[],
   environment: MirrorEnvironment,
 ): Promise<void> =>
   withLog(log, true, environment, (device) => clearFindings(device, seen)).catch((cause: unknown) => {
-    const message = `the mirror is up, and its first leg is being copied, but ${log.word} still says that a leg was used without it (${errorText(cause)}): the next start is refused. Repair the log device, or replace it`;
+    const message = `the mirror is up, and its first leg is being copied, but ${log.path} still says that a leg was used without it (${errorText(cause)}): the next start is refused. Repair the log device, or replace it`;
     throw new CommandFailure(ExitCode.SYSTEM, message, { cause });
   });
 

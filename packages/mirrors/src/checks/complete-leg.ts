@@ -4,7 +4,7 @@ import { OUTDATED_LOG } from '@dmlog/legs/internal';
 import type { RecordedLegs } from '@dmlog/log';
 import { orderLegs, withNewLegs } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import type { TypedDevice } from '../devices/block-device.js';
+import type { ProbedDevice } from '../devices/block-device.js';
 import type { MirrorRecords } from './known-legs.js';
 
 /**
@@ -13,19 +13,19 @@ import type { MirrorRecords } from './known-legs.js';
  *
  * @throws CommandFailure if no leg is known to have all data.
  */
-export function completeLegFirst(
-  typed: readonly TypedDevice[],
+export function startOrder(
+  typed: readonly ProbedDevice[],
   { record, saved, hasLogMoved }: MirrorRecords,
-): readonly TypedDevice[] {
+): readonly ProbedDevice[] {
   if (hasLogMoved) throw unsafeStart(OUTDATED_LOG);
   // A resync from a dead leg would make the healthy ones stale.
-  const isDead = ({ content }: TypedDevice): number => Number(content === 'unreadable');
+  const isDead = ({ content }: ProbedDevice): number => Number(content === 'unreadable');
   const legs = [...typed].sort((a, b) => isDead(a) - isDead(b));
   const known = legs.flatMap(({ leg }) => (leg === undefined ? [] : [leg]));
   const recorded = saved === null ? record : withNewLegs(saved, known);
   if (recorded === null || known.length < legs.length) return typed;
   const found = orderLegs(recorded, known, currentBoot());
-  if (found.order !== null) return found.order.map((i) => legs[i] as TypedDevice);
+  if (found.order !== null) return found.order.map((i) => legs[i] as ProbedDevice);
   if (hasNoCompleteLeg(recorded)) throw unsafeStart(NO_COMPLETE_LEG);
   throw unsafeStart(staleReason(known, found));
 }

@@ -4,7 +4,7 @@ import { legsIn, parseMirrorLine } from '@dmlog/device-mapper';
 import { isClustered, logDeviceOf } from '@dmlog/device-mapper/internal';
 import { chooseLegs, matchOf } from '@dmlog/legs';
 import type { Declaration } from '../declarations/schema.js';
-import { orMissing, probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { orMissing, type ProbedDevice, probeLeg } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { liveAnchor } from '../log-copies/anchor.js';
 import { readMirror } from '../tables/live-table.js';
@@ -14,9 +14,9 @@ import { type KnownLegs, type MirrorRecords, recordsOf } from './known-legs.js';
 /** The devices that the paths of a declaration lead to now. */
 export interface DeclaredDevices extends MirrorRecords, DeclaredLog {
   /** The legs that the mirror has, wherever they are; null: that leg is missing. */
-  readonly legs: readonly (TypedDevice | null)[];
+  readonly legs: readonly (ProbedDevice | null)[];
   /** What the names themselves lead to. */
-  readonly named: readonly (TypedDevice | null)[];
+  readonly named: readonly (ProbedDevice | null)[];
   /** Paths that lead to no device, except that of a log device which is known to have failed. */
   readonly missing: readonly string[];
   /** Names that lead to a disk which the log does not know. */
@@ -33,11 +33,11 @@ export async function findDeclared(
   environment: MirrorEnvironment,
 ): Promise<DeclaredDevices> {
   const { name, uuid, legs: paths, clustered } = declaration;
-  const named: (TypedDevice | null)[] = [];
+  const named: (ProbedDevice | null)[] = [];
   for (const path of paths) named.push(await orMissing(probeLeg(path, environment)));
-  const recordsWith = (log: TypedDevice | null): Promise<MirrorRecords> =>
+  const recordsWith = (log: ProbedDevice | null): Promise<MirrorRecords> =>
     recordsOf({ name, uuid }, named, log, environment);
-  const isValid = async (log: TypedDevice): Promise<boolean> => {
+  const isValid = async (log: ProbedDevice): Promise<boolean> => {
     const { saved, hasLogMoved } = await recordsWith(log);
     return saved === null && !hasLogMoved;
   };
@@ -49,7 +49,7 @@ export async function findDeclared(
   const others = mayBeElsewhere ? await allDevicesOf(environment) : [];
   // The device numbers in a clustered log are those of one node.
   const chosen = chooseLegs(record, declared, others, clustered === true ? null : currentBoot());
-  const legs: (TypedDevice | null)[] = [];
+  const legs: (ProbedDevice | null)[] = [];
   for (const [i, leg] of chosen.legs.entries()) {
     const own = named[i] ?? null;
     if (own !== null && (own.leg === undefined || leg === own.leg)) legs.push(own);
@@ -69,7 +69,7 @@ export async function findDeclared(
   };
 }
 
-const isKnown = (device: TypedDevice | null, record: KnownLegs): boolean =>
+const isKnown = (device: ProbedDevice | null, record: KnownLegs): boolean =>
   device?.leg !== undefined && matchOf(record, device.leg, currentBoot()) === 'certain';
 
 /** Every block device, with the identity that a record of legs would have. */

@@ -1,7 +1,7 @@
 /** Which of a mirror's declared log devices has its log. */
 
 import { type Declaration, logsOf } from '../declarations/schema.js';
-import { orMissing, probeDevice, type TypedDevice } from '../devices/block-device.js';
+import { orMissing, type ProbedDevice, probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { liveAnchor } from '../log-copies/anchor.js';
 import { type CopyDevice, readCopies, readCopy } from '../log-copies/copy-devices.js';
@@ -11,7 +11,7 @@ import { contentOn } from './leg-comparison.js';
 
 export interface DeclaredLog {
   /** With several log devices, a device with a current copy. Null: none is declared, readable, or trusted. */
-  readonly log: TypedDevice | null;
+  readonly log: ProbedDevice | null;
   /** Present if that log has copies. */
   readonly copies: CopySet | null;
   /** Why none of the present devices can be trusted. */
@@ -28,11 +28,11 @@ type Candidate = Pick<DeclaredLog, 'log' | 'copies'>;
  */
 export async function findLog(
   declaration: Declaration,
-  isValid: (log: TypedDevice) => Promise<boolean>,
+  isValid: (log: ProbedDevice) => Promise<boolean>,
   environment: MirrorEnvironment,
 ): Promise<DeclaredLog> {
   const paths = logsOf(declaration);
-  const probe = async (path: string): Promise<TypedDevice | null> => {
+  const probe = async (path: string): Promise<ProbedDevice | null> => {
     const device = await orMissing(probeDevice(path, environment));
     return device?.content === 'unreadable' ? null : device;
   };
@@ -75,7 +75,7 @@ export async function findLog(
   return { ...chosen, logDoubt: null, missingLogs: chosen.copies?.lacksMember === true ? absent : [] };
 }
 
-async function setsOn(devices: readonly TypedDevice[], environment: MirrorEnvironment): Promise<CopySet[]> {
+async function setsOn(devices: readonly ProbedDevice[], environment: MirrorEnvironment): Promise<CopySet[]> {
   const byId = new Map<string, CopyDevice[]>();
   for (const { number } of devices) {
     const copy = await readCopy(number).catch(() => null);

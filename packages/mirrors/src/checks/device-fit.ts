@@ -2,18 +2,18 @@
 
 import { SECTOR_BYTES } from '@dmlog/base';
 import { type CommandFailure, refusal } from '../common/failure.js';
-import type { TypedDevice } from '../devices/block-device.js';
+import type { ProbedDevice } from '../devices/block-device.js';
 import { haveSameSignature, signaturesOf } from './leg-comparison.js';
 
 /** The logical sector size of a mirror is the largest of its legs. */
-export const sectorBytesOf = (legs: readonly (TypedDevice | null)[]): number =>
+export const sectorBytesOf = (legs: readonly (ProbedDevice | null)[]): number =>
   Math.max(SECTOR_BYTES, ...legs.map((leg) => leg?.sectorBytes ?? 0));
 
-export const writeProtection = ({ word }: TypedDevice): string =>
-  `${word} is write-protected (blockdev --getro ${word})`;
+export const writeProtection = ({ path }: ProbedDevice): string =>
+  `${path} is write-protected (blockdev --getro ${path})`;
 
 /** With a write-protected leg, dmsetup makes the whole mirror read-only. @throws CommandFailure */
-export function requireWritable(device: TypedDevice): void {
+export function requireWritable(device: ProbedDevice): void {
   if (device.isReadOnly === true)
     throw refusal(`${writeProtection(device)}: make it writable, or name another device`);
 }
@@ -26,40 +26,40 @@ export interface MirrorShape {
 }
 
 /** @throws CommandFailure if the device is too small for a leg, or write-protected. */
-export function requireRoom(device: TypedDevice, { name, lengthSectors }: MirrorShape): void {
+export function requireRoom(device: ProbedDevice, { name, lengthSectors }: MirrorShape): void {
   requireWritable(device);
   const bytes = lengthSectors * SECTOR_BYTES;
   if (device.sizeBytes < bytes)
-    throw refusal(`${device.word} has ${device.sizeBytes} bytes, and ${name} needs ${bytes}`);
+    throw refusal(`${device.path} has ${device.sizeBytes} bytes, and ${name} needs ${bytes}`);
 }
 
 /** @throws CommandFailure if the device cannot become a leg of the live mirror. */
-export function requireFit(device: TypedDevice, mirror: MirrorShape): void {
+export function requireFit(device: ProbedDevice, mirror: MirrorShape): void {
   requireRoom(device, mirror);
   requireSectors(device, mirror.sectorBytes, mirror.name);
 }
 
-function requireSectors(device: TypedDevice, sectorBytes: number, owner: string): void {
+function requireSectors(device: ProbedDevice, sectorBytes: number, owner: string): void {
   if (sectorBytesOf([device]) <= sectorBytes) return;
   throw refusal(
-    `${device.word} has logical sectors of ${device.sectorBytes} bytes, but ${owner} uses ${sectorBytes}: the mirror's sector size would grow, which can make its data unusable. Name a disk with sectors of ${sectorBytes} bytes (lsblk -o NAME,LOG-SEC)`,
+    `${device.path} has logical sectors of ${device.sectorBytes} bytes, but ${owner} uses ${sectorBytes}: the mirror's sector size would grow, which can make its data unusable. Name a disk with sectors of ${sectorBytes} bytes (lsblk -o NAME,LOG-SEC)`,
   );
 }
 
 /** The two may be paths to one disk. If not, the log could not record which of them lacks data. */
-export function sameIdRefusal(one: TypedDevice, other: TypedDevice): CommandFailure {
+export function sameIdRefusal(one: ProbedDevice, other: ProbedDevice): CommandFailure {
   return refusal(
-    `${one.word} and ${other.word} have the same WWID, so dmlog cannot tell them apart. If they are two paths to one disk, name the multipath device. If an enclosure gives all disks one id, use logical volumes, or partitions that begin at different sectors`,
+    `${one.path} and ${other.path} have the same WWID, so dmlog cannot tell them apart. If they are two paths to one disk, name the multipath device. If an enclosure gives all disks one id, use logical volumes, or partitions that begin at different sectors`,
   );
 }
 
-export const haveSameId = (one: TypedDevice, other: TypedDevice): boolean =>
+export const haveSameId = (one: ProbedDevice, other: ProbedDevice): boolean =>
   one.number !== other.number && one.leg?.identity != null && one.leg.identity === other.leg?.identity;
 
 /** A mirror that is to be made. */
 export interface NewMirror {
   /** The first one holds the data. */
-  readonly legs: readonly TypedDevice[];
+  readonly legs: readonly ProbedDevice[];
   readonly lengthSectors: number;
   readonly regionSectors: number;
   /** The operator has given the length. */
@@ -76,24 +76,28 @@ export function requireDataKept(mirror: NewMirror): void {
   if (signaturesOf(first).length === 0) return;
   // A copy has been a leg before, and the data was made on that mirror.
   const fresh = others.filter((leg) => !haveSameSignature(first, leg));
-  for (const leg of fresh) requireSectors(leg, sectorBytesOf([first]), `the first leg, ${first.word},`);
+  for (const leg of fresh) requireSectors(leg, sectorBytesOf([first]), `the first leg, ${first.path},`);
   requireLength(first, mirror, mirror.hasSize || fresh.length === 0);
 }
 
 /** @param isLengthMeant data of unknown size is assumed to fit. */
-function requireLength(first: TypedDevice, { legs, lengthSectors }: NewMirror, isLengthMeant: boolean): void {
+function requireLength(
+  first: ProbedDevice,
+  { legs, lengthSectors }: NewMirror,
+  isLengthMeant: boolean,
+): void {
   const bytes = lengthSectors * SECTOR_BYTES;
   if (bytes >= first.sizeBytes) return;
   const short = legs.find(({ sizeBytes }) => sizeBytes < bytes + SECTOR_BYTES);
-  const cut = `the mirror would have only ${bytes}${short === undefined ? '' : `, the size of ${short.word}`}`;
+  const cut = `the mirror would have only ${bytes}${short === undefined ? '' : `, the size of ${short.path}`}`;
   for (const { what, extentBytes } of signaturesOf(first)) {
     if (extentBytes !== undefined && extentBytes > bytes)
       throw refusal(
-        `${first.word} holds ${what} of ${extentBytes} bytes, and ${cut}: its end would be cut off. Shrink it first, or make the mirror larger`,
+        `${first.path} holds ${what} of ${extentBytes} bytes, and ${cut}: its end would be cut off. Shrink it first, or make the mirror larger`,
       );
     if (extentBytes === undefined && !isLengthMeant)
       throw refusal(
-        `${first.word} holds ${what} that may fill all its ${first.sizeBytes} bytes, and ${cut}. Name a larger leg; or, if no data lies beyond that, give --size ${lengthSectors}s`,
+        `${first.path} holds ${what} that may fill all its ${first.sizeBytes} bytes, and ${cut}. Name a larger leg; or, if no data lies beyond that, give --size ${lengthSectors}s`,
       );
   }
 }

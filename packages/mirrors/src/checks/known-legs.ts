@@ -1,6 +1,6 @@
 import type { ImageRecord, RecordedLegs } from '@dmlog/log';
 import { findSavedLegs, isOutdated, type LegIdentity, type SavedLegs } from '@dmlog/log/internal';
-import type { TypedDevice } from '../devices/block-device.js';
+import type { ProbedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 
 export interface KnownLegs extends RecordedLegs {
@@ -20,11 +20,11 @@ export interface MirrorRecords {
   readonly hasLogMoved: boolean;
 }
 
-export const recordOn = (log: TypedDevice | null): ImageRecord | null =>
+export const recordOn = (log: ProbedDevice | null): ImageRecord | null =>
   typeof log?.content === 'object' ? (log.content.record ?? null) : null;
 
 /** Why the record cannot be read, unless a state file knows the legs in its place. */
-export const recordFaultOf = (log: TypedDevice | null, saved: SavedLegs | null): string | null =>
+export const recordFaultOf = (log: ProbedDevice | null, saved: SavedLegs | null): string | null =>
   saved === null && typeof log?.content === 'object' ? (log.content.recordFault ?? null) : null;
 
 /**
@@ -43,13 +43,13 @@ function fileOfMissingLegs(
 
 export async function recordsOf(
   { name, uuid }: { readonly name: string; readonly uuid?: string | undefined },
-  legs: readonly (TypedDevice | null)[],
-  log: TypedDevice | null,
-  { legNotes }: MirrorEnvironment,
+  legs: readonly (ProbedDevice | null)[],
+  log: ProbedDevice | null,
+  { savedLegs, legNotes }: MirrorEnvironment,
 ): Promise<MirrorRecords> {
   const record = recordOn(log);
   const devices = legs.flatMap((device) => device?.leg ?? []);
-  const files = (await legNotes?.()) ?? [];
+  const files = (await (legNotes ?? savedLegs)?.()) ?? [];
   const saved =
     findSavedLegs(files, { uuid, mirror: name, devices }) ??
     (record !== null && legs.includes(null) ? fileOfMissingLegs(files, name, record) : null);

@@ -4,7 +4,7 @@
  */
 
 import type { Content, Signature } from '@dmlog/block-device';
-import type { TypedDevice } from '../devices/block-device.js';
+import type { ProbedDevice } from '../devices/block-device.js';
 import type { Sample } from '../devices/leg-samples.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { recordOn } from './known-legs.js';
@@ -20,13 +20,13 @@ export type LegComparison = 'copy' | 'blank' | 'reference-blank' | 'other' | 'un
 
 const BLOCK_BYTES = 4096;
 
-export const contentOn = (device: TypedDevice | null | undefined): Content =>
+export const contentOn = (device: ProbedDevice | null | undefined): Content =>
   typeof device?.content === 'object' ? device.content : { isLog: false, signatures: [] };
-export const signaturesOf = (device: TypedDevice | null | undefined): readonly Signature[] =>
+export const signaturesOf = (device: ProbedDevice | null | undefined): readonly Signature[] =>
   contentOn(device).signatures;
 
 /** A signature without an id proves nothing by itself: then both ends of the devices have to be equal. */
-export function haveSameSignature(one: TypedDevice, other: TypedDevice): boolean {
+export function haveSameSignature(one: ProbedDevice, other: ProbedDevice): boolean {
   const [own, others] = [contentOn(one), contentOn(other)];
   const kinds = ({ signatures }: Content): string => signatures.map(({ what, id }) => what + id).join();
   if (own.signatures.length > 0 && own.digest !== undefined && own.digest === others.digest)
@@ -38,15 +38,15 @@ export function haveSameSignature(one: TypedDevice, other: TypedDevice): boolean
 
 /** Compares signatures. If they prove no copy, compares data in regions that the log calls clean. */
 export async function compareLeg(
-  reference: TypedDevice,
-  leg: TypedDevice,
-  log: TypedDevice | null,
+  reference: ProbedDevice,
+  leg: ProbedDevice,
+  log: ProbedDevice | null,
   { sampleLegs }: Pick<MirrorEnvironment, 'sampleLegs'>,
 ): Promise<LegComparison> {
   if (haveSameSignature(reference, leg)) return 'copy';
   const record = recordOn(log);
   if (log === null || record === null || sampleLegs === undefined) return 'unknown';
-  const mayBeRecorded = ({ leg: its, content }: TypedDevice): boolean =>
+  const mayBeRecorded = ({ leg: its, content }: ProbedDevice): boolean =>
     typeof content === 'object' &&
     (its?.identity == null || record.legs.includes(null) || record.legs.includes(its.identity));
   if (!mayBeRecorded(reference) || !mayBeRecorded(leg)) return 'unknown';
@@ -68,9 +68,9 @@ export async function compareLeg(
  * @param source a leg that has all data.
  */
 export async function hasLegIdOnly(
-  source: TypedDevice,
-  device: TypedDevice,
-  log: TypedDevice | null,
+  source: ProbedDevice,
+  device: ProbedDevice,
+  log: ProbedDevice | null,
   { whyNotLeg }: Pick<MirrorEnvironment, 'whyNotLeg'>,
 ): Promise<boolean> {
   const record = recordOn(log);
@@ -78,7 +78,7 @@ export async function hasLegIdOnly(
     leg?.identity == null ? -1 : (record?.legs.indexOf(leg.identity) ?? -1),
   ) as [number, number];
   if (record === null || log === null || whyNotLeg === undefined || own < record.inTable) return false;
-  const placeOf = ({ number }: TypedDevice, index: number) => ({
+  const placeOf = ({ number }: ProbedDevice, index: number) => ({
     deviceNumber: number,
     offsetSectors: record.devices[index]?.offsetSectors ?? 0,
   });

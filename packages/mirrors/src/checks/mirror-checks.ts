@@ -3,14 +3,14 @@
 import type { MirrorLine } from '@dmlog/device-mapper';
 import { LOG_ARGUMENT_BYTES_MAX, logArguments } from '@dmlog/device-mapper/internal';
 import { CommandFailure, creationRefusal, ExitCode } from '../common/failure.js';
-import { inUse, type TypedDevice } from '../devices/block-device.js';
+import { inUse, type ProbedDevice } from '../devices/block-device.js';
 import { contentOn, haveSameSignature, type LegComparison, signaturesOf } from './leg-comparison.js';
 
 /** DM_UUID_LEN without its NUL (linux/dm-ioctl.h). */
 const UUID_BYTES_MAX = 128;
 
 /**
- * Checks a word for a table. The kernel splits tables at spaces and treats a backslash as an escape.
+ * Checks an argument of a table. The kernel splits tables at spaces and treats a backslash as an escape.
  *
  * @throws CommandFailure
  */
@@ -47,10 +47,10 @@ export function requireShortArguments(line: Pick<MirrorLine, 'lengthSectors' | '
 /** The devices of a mirror that is to be made. */
 export interface MirrorDevices {
   /** The first one holds the data. */
-  readonly legs: readonly TypedDevice[];
-  readonly log: TypedDevice | null;
+  readonly legs: readonly ProbedDevice[];
+  readonly log: ProbedDevice | null;
   /** How each further leg compares with the first leg. Absent: only signatures are compared. */
-  readonly comparisons?: ReadonlyMap<TypedDevice, LegComparison>;
+  readonly comparisons?: ReadonlyMap<ProbedDevice, LegComparison>;
   /** The log names all these legs. */
   readonly wereLegs?: boolean;
 }
@@ -65,7 +65,7 @@ export function requireNoOverlap({ legs, log }: MirrorDevices, roles: readonly s
   ];
   for (const [i, one] of all.entries()) {
     for (const other of all.slice(i + 1)) {
-      const places = `${one.role} (${one.device.word}) and ${other.role} (${other.device.word})`;
+      const places = `${one.role} (${one.device.path}) and ${other.role} (${other.device.path})`;
       if (one.device.number === other.device.number)
         throw creationRefusal(
           `${places} are the same device, ${one.device.number}: each needs its own device`,
@@ -77,8 +77,8 @@ export function requireNoOverlap({ legs, log }: MirrorDevices, roles: readonly s
   }
 }
 
-const holdsLog = (device: TypedDevice | null | undefined): boolean => contentOn(device).isLog;
-const namesOf = (device: TypedDevice | null | undefined): string[] => [
+const holdsLog = (device: ProbedDevice | null | undefined): boolean => contentOn(device).isLog;
+const namesOf = (device: ProbedDevice | null | undefined): string[] => [
   ...new Set(signaturesOf(device).map(({ what }) => what)),
 ];
 
@@ -86,7 +86,7 @@ const namesOf = (device: TypedDevice | null | undefined): string[] => [
  * Whether this leg is a copy of the first leg, as the legs of an earlier mirror are. A failing leg counts as
  * a copy: the mirror has to come up without it, and nothing can be copied from it.
  */
-function isCopy({ legs: [first], comparisons, wereLegs }: MirrorDevices, leg: TypedDevice): boolean {
+function isCopy({ legs: [first], comparisons, wereLegs }: MirrorDevices, leg: ProbedDevice): boolean {
   if (first === undefined || first.content === 'unreadable' || leg.content === 'unreadable') return true;
   const found = comparisons?.get(leg) ?? 'unknown';
   if (found !== 'unknown') return found === 'copy';
@@ -101,9 +101,9 @@ function isCopy({ legs: [first], comparisons, wereLegs }: MirrorDevices, leg: Ty
 /**
  * Finds a leg that is not a copy of the first leg. Null if there is none, or if that cannot be determined.
  */
-function legThatDiffers(devices: MirrorDevices): TypedDevice | null {
+function legThatDiffers(devices: MirrorDevices): ProbedDevice | null {
   const [first, ...others] = devices.legs;
-  const isComparable = (leg: TypedDevice): boolean =>
+  const isComparable = (leg: ProbedDevice): boolean =>
     signaturesOf(first).length + signaturesOf(leg).length > 0 ||
     (devices.comparisons?.get(leg) ?? 'unknown') !== 'unknown';
   return others.find((leg) => isComparable(leg) && !isCopy(devices, leg)) ?? null;
@@ -113,7 +113,7 @@ function legThatDiffers(devices: MirrorDevices): TypedDevice | null {
  * Finds a leg that is not a copy of the first leg, although the image may call them equal. Such an image was
  * written for other legs.
  */
-export const legWronglyInSync = (devices: MirrorDevices): TypedDevice | null =>
+export const legWronglyInSync = (devices: MirrorDevices): ProbedDevice | null =>
   holdsLog(devices.log) ? legThatDiffers(devices) : null;
 
 /**
@@ -125,7 +125,7 @@ export function requireCopies(devices: MirrorDevices): void {
   const leg = legThatDiffers(devices);
   if (leg === null) return;
   throw creationRefusal(
-    `leg ${leg.word} is not a copy of the first leg, and with --sync nosync it would never become one: leave that out, or give --force`,
+    `leg ${leg.path} is not a copy of the first leg, and with --sync nosync it would never become one: leave that out, or give --force`,
   );
 }
 
@@ -133,24 +133,24 @@ export function requireCopies(devices: MirrorDevices): void {
 function whatIsLost(devices: MirrorDevices): string[] {
   const { legs, log, comparisons } = devices;
   const [first, ...others] = legs;
-  const lost = [...legs, ...(log === null ? [] : [log])].flatMap(({ word, holders }) =>
-    holders.length === 0 ? [] : [`${word} is in use by ${holders.join(', ')}`],
+  const lost = [...legs, ...(log === null ? [] : [log])].flatMap(({ path, holders }) =>
+    holders.length === 0 ? [] : [`${path} is in use by ${holders.join(', ')}`],
   );
   for (const leg of others) {
     if (isCopy(devices, leg)) continue;
     if (holdsLog(leg) && !holdsLog(first))
-      lost.push(`leg ${leg.word} holds a dirty log: the first leg would be copied over it`);
+      lost.push(`leg ${leg.path} holds a dirty log: the first leg would be copied over it`);
     const names = namesOf(leg);
     const found = comparisons?.get(leg);
     if (names.length === 0 && (found === 'other' || found === 'reference-blank')) names.push('data');
     if (names.length > 0)
       lost.push(
-        `leg ${leg.word} holds ${names.join(' and ')} that the first leg does not have: the first leg would be copied over it`,
+        `leg ${leg.path} holds ${names.join(' and ')} that the first leg does not have: the first leg would be copied over it`,
       );
   }
   const names = namesOf(log);
   if (log !== null && names.length > 0)
-    lost.push(`log device ${log.word} holds ${names.join(' and ')}: the log would overwrite it`);
+    lost.push(`log device ${log.path} holds ${names.join(' and ')}: the log would overwrite it`);
   return lost;
 }
 
@@ -170,17 +170,17 @@ export function requireNothingLost(devices: MirrorDevices, isDeclared: boolean):
  *
  * @throws CommandFailure if the device has a signature.
  */
-export function requireEmpty(device: TypedDevice, name: string): void {
-  const { word, holders, content } = device;
-  if (holders.length > 0) throw creationRefusal(`${word} is in use by ${holders.join(', ')}`);
+export function requireEmpty(device: ProbedDevice, name: string): void {
+  const { path, holders, content } = device;
+  if (holders.length > 0) throw creationRefusal(`${path} is in use by ${holders.join(', ')}`);
   if (device.isClaimed === true) throw inUse(device);
-  if (content === 'unreadable') throw creationRefusal(`${word} cannot be read: name a device that works`);
+  if (content === 'unreadable') throw creationRefusal(`${path} cannot be read: name a device that works`);
   if (content === 'forbidden')
-    throw new CommandFailure(ExitCode.NO_RIGHTS, `you may not read ${word}: run this as root`);
+    throw new CommandFailure(ExitCode.NO_RIGHTS, `you may not read ${path}: run this as root`);
   const names = namesOf(device);
   if (holdsLog(device)) names.push('a dirty log');
   if (names.length > 0)
     throw creationRefusal(
-      `${word} holds ${names.join(' and ')}, and the data of ${name} would be copied over it. Check it with lsblk -f; --force continues anyway`,
+      `${path} holds ${names.join(' and ')}, and the data of ${name} would be copied over it. Check it with lsblk -f; --force continues anyway`,
     );
 }

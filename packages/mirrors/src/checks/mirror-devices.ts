@@ -5,12 +5,12 @@ import { LOG_IN_MEMORY } from '@dmlog/control/internal';
 import { matchOf } from '@dmlog/legs';
 import { UNREADABLE_LOG } from '@dmlog/legs/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import { inUse, probeDevice, probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { inUse, type ProbedDevice, probeDevice, probeLeg } from '../devices/block-device.js';
 import type { FindingsBlock } from '../devices/log-findings.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import type { Anchored } from '../log-copies/anchor.js';
 import { refuseBareLegs, requireChosenLeg, sharedFindingsOf } from './bare-legs.js';
-import { completeLegFirst, unsafeStart } from './complete-leg.js';
+import { startOrder, unsafeStart } from './complete-leg.js';
 import { haveSameId, requireWritable, sameIdRefusal } from './device-fit.js';
 import { type KnownLegs, recordsOf } from './known-legs.js';
 import { compareLeg, contentOn, type LegComparison } from './leg-comparison.js';
@@ -50,7 +50,7 @@ export interface CheckedDevices extends MirrorDevices {
   /** The log device is known to have failed. */
   readonly hasLogFailed: boolean;
   /** A leg that the log calls a copy of the first leg, although it is not. */
-  readonly mistaken: TypedDevice | null;
+  readonly mistaken: ProbedDevice | null;
   /** The legs are those that the log device of a clustered mirror names. */
   readonly isShared: boolean;
   /** The findings on the log device that this start settles with `sync`. */
@@ -66,7 +66,7 @@ export async function checkedDevices(
   const { error } = environment;
   const mirror = { name, uuid: flags.uuid };
   const isClustered = flags.clustered === true;
-  const legs: TypedDevice[] = [];
+  const legs: ProbedDevice[] = [];
   for (const path of flags.leg) legs.push(await probeLeg(path, environment));
   const { saved } = await recordsOf(mirror, legs, null, environment);
   const hasLogFailed = saved?.failedLog !== undefined && !isClustered;
@@ -94,10 +94,9 @@ export async function checkedDevices(
   requireDistinctIds(all, records.known);
   const lacksLeg = flags.lacksLeg === true || legs.length === 1;
   const shared = isClustered && flags.sync === undefined ? sharedLegs(typed, lacksLeg) : null;
-  const ordered =
-    shared ?? (flags.sync !== undefined || isClustered ? legs : completeLegFirst(legs, records));
+  const ordered = shared ?? (flags.sync !== undefined || isClustered ? legs : startOrder(legs, records));
   if (shared === null && ordered[0] !== legs[0])
-    error(`dmlogctl: ${ordered[0]?.word} comes first: the other legs lack data\n`);
+    error(`dmlogctl: ${ordered[0]?.path} comes first: the other legs lack data\n`);
   reportUnreadable(typed, flags, environment);
   const isCompared = flags.sync === undefined && records.record !== null;
   const before = isOf(records.known, ordered) ? records.known : null;
@@ -122,10 +121,10 @@ export async function checkedDevices(
   return { ...devices, before, hasLogFailed, mistaken, findings, isShared: shared !== null };
 }
 
-const isIn = (known: KnownLegs, { leg }: TypedDevice): boolean =>
+const isIn = (known: KnownLegs, { leg }: ProbedDevice): boolean =>
   leg !== undefined && matchOf(known, leg, currentBoot()) !== 'none';
 
-const isOf = (known: KnownLegs | null, legs: readonly TypedDevice[]): boolean =>
+const isOf = (known: KnownLegs | null, legs: readonly ProbedDevice[]): boolean =>
   known !== null && legs.every((leg) => isIn(known, leg));
 
 /**
@@ -133,16 +132,16 @@ const isOf = (known: KnownLegs | null, legs: readonly TypedDevice[]): boolean =>
  * differ in a few regions only, which the daemon's samples would miss.
  */
 function unrecordedLeg(
-  [first, ...others]: readonly TypedDevice[],
+  [first, ...others]: readonly ProbedDevice[],
   record: KnownLegs | null,
-): TypedDevice | null {
+): ProbedDevice | null {
   if (record === null || first === undefined || !isIn(record, first)) return null;
   if (record.devices.some(({ staleSince }) => staleSince !== null)) return null;
   return others.find((device) => device.leg?.identity === null && !isIn(record, device)) ?? null;
 }
 
 /** A mirror that was made earlier of disks with the same id still starts. @throws CommandFailure */
-function requireDistinctIds(devices: readonly TypedDevice[], known: KnownLegs | null): void {
+function requireDistinctIds(devices: readonly ProbedDevice[], known: KnownLegs | null): void {
   for (const [i, one] of devices.entries()) {
     const other = devices.slice(i + 1).find((device) => haveSameId(one, device));
     if (other === undefined) continue;
@@ -153,11 +152,11 @@ function requireDistinctIds(devices: readonly TypedDevice[], known: KnownLegs | 
 }
 
 async function compareLegs(
-  [first, ...others]: readonly TypedDevice[],
-  log: TypedDevice | null,
+  [first, ...others]: readonly ProbedDevice[],
+  log: ProbedDevice | null,
   environment: MirrorEnvironment,
-): Promise<Map<TypedDevice, LegComparison>> {
-  const comparisons = new Map<TypedDevice, LegComparison>();
+): Promise<Map<ProbedDevice, LegComparison>> {
+  const comparisons = new Map<ProbedDevice, LegComparison>();
   if (first === undefined) return comparisons;
   for (const leg of others)
     comparisons.set(leg, leg === first ? 'copy' : await compareLeg(first, leg, log, environment));
@@ -171,7 +170,7 @@ function reportUnreadable(
   { error }: MirrorEnvironment,
 ): void {
   const all = log === null ? legs : [...legs, log];
-  const unread = all.filter(({ content }) => content === 'forbidden').map(({ word }) => word);
+  const unread = all.filter(({ content }) => content === 'forbidden').map(({ path }) => path);
   if (unread.length > 0) {
     const what = `you may not read ${unread.join(', ')}, so dmlogctl cannot check what would be overwritten`;
     if (dryRun !== true) throw new CommandFailure(ExitCode.NO_RIGHTS, `${what}: run this as root`);
@@ -179,7 +178,7 @@ function reportUnreadable(
   }
   for (const device of all) {
     const then = device === log ? 'all regions are treated as out of sync' : 'the mirror starts without it';
-    if (device.content === 'unreadable') error(`dmlogctl: ${device.word} cannot be read: ${then}\n`);
+    if (device.content === 'unreadable') error(`dmlogctl: ${device.path} cannot be read: ${then}\n`);
   }
 }
 
@@ -187,8 +186,8 @@ function reportUnreadable(
 async function probeLogDevice(
   { log: path, sync, clustered }: DeviceFlags,
   hasFailed: boolean,
-  probe: (path: string) => Promise<TypedDevice>,
-): Promise<TypedDevice | null> {
+  probe: (path: string) => Promise<ProbedDevice>,
+): Promise<ProbedDevice | null> {
   if (path === undefined) return null;
   if (clustered === true) return probe(path);
   const log = path === MISSING ? null : await (hasFailed ? probe(path).catch(() => null) : probe(path));

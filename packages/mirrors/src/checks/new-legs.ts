@@ -3,7 +3,7 @@
 import type { TableLeg } from '@dmlog/device-mapper';
 import { COPY_BLOCK_BYTES } from '@dmlog/legs/internal';
 import { refusal } from '../common/failure.js';
-import { inUse, probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { inUse, type ProbedDevice, probeLeg } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { isLeftToMultipath, liesOnMirror, tablesBy, tryLabelOf } from '../labels/scan.js';
 import { haveSameId, requireWritable, sameIdRefusal, sectorBytesOf } from './device-fit.js';
@@ -24,7 +24,10 @@ export async function liveSectorBytes(
  * @param staying the legs that stay, and the log device.
  * @throws CommandFailure if a new leg is in use, overlaps another device of the mirror, or has its id.
  */
-export function requireNewLegsDistinct(added: readonly TypedDevice[], staying: readonly TypedDevice[]): void {
+export function requireNewLegsDistinct(
+  added: readonly ProbedDevice[],
+  staying: readonly ProbedDevice[],
+): void {
   for (const [i, leg] of added.entries()) {
     if (leg.isClaimed === true) throw inUse(leg);
     for (const other of [...staying, ...added.slice(i + 1)]) {
@@ -36,27 +39,27 @@ export function requireNewLegsDistinct(added: readonly TypedDevice[], staying: r
 
 /** @throws CommandFailure if the device must not get a label of the mirror `name`. `force` overwrites content. */
 export async function requireLabelFit(
-  device: TypedDevice,
+  device: ProbedDevice,
   { name, force }: { readonly name: string; readonly force: boolean },
   environment: MirrorEnvironment,
 ): Promise<void> {
-  const { word, number, content, sectorBytes = 0, holders } = device;
+  const { path, number, content, sectorBytes = 0, holders } = device;
   requireWritable(device);
   if (sectorBytes > COPY_BLOCK_BYTES)
     throw refusal(
-      `${word} has sectors of ${sectorBytes} bytes, and a label needs ${COPY_BLOCK_BYTES} or less`,
+      `${path} has sectors of ${sectorBytes} bytes, and a label needs ${COPY_BLOCK_BYTES} or less`,
     );
   const reading = force || holders.length > 0 ? null : await tryLabelOf(number);
   if (reading?.kind === 'label')
     throw refusal(
-      `${word} has a label of the mirror ${reading.label.name}: see dmlogctl examine ${word}. --force overwrites it`,
+      `${path} has a label of the mirror ${reading.label.name}: see dmlogctl examine ${path}. --force overwrites it`,
     );
   const isIgnored = force && typeof content === 'object';
   requireEmpty(isIgnored ? { ...device, content: { isLog: false, signatures: [] } } : device, name);
   if (await isLeftToMultipath(number))
     throw refusal(
-      `${word} is a path that multipath claims, or udev has not seen it yet: name its multipath device`,
+      `${path} is a path that multipath claims, or udev has not seen it yet: name its multipath device`,
     );
   if (await liesOnMirror(number, tablesBy(environment.dmsetup)))
-    throw refusal(`${word} lies on a mirror of dmlog, which is not scanned for labels: name another disk`);
+    throw refusal(`${path} lies on a mirror of dmlog, which is not scanned for labels: name another disk`);
 }

@@ -9,7 +9,7 @@ import { staleReason } from '@dmlog/legs';
 import type { ImageRecord } from '@dmlog/log';
 import { orderLegs } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
-import type { TypedDevice } from '../devices/block-device.js';
+import type { ProbedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { comesUp, deviceLinesOf, hasMirror, logHolderOf, mapperDirectoryOf } from '../tables/live-table.js';
 import { unsafeStart } from './complete-leg.js';
@@ -29,7 +29,7 @@ export const namesEachLeg = (record: ImageRecord | null): record is ImageRecord 
  * @param lacksLeg the operator has named a leg as missing.
  * @throws CommandFailure if no leg has all data.
  */
-export function sharedLegs({ legs, log }: MirrorDevices, lacksLeg: boolean): TypedDevice[] | null {
+export function sharedLegs({ legs, log }: MirrorDevices, lacksLeg: boolean): ProbedDevice[] | null {
   const record = recordOn(log);
   if (!namesEachLeg(record) || legs.some(({ leg }) => !record.legs.includes(leg?.identity ?? null)))
     return null;
@@ -38,7 +38,7 @@ export function sharedLegs({ legs, log }: MirrorDevices, lacksLeg: boolean): Typ
   const used = record.legs
     .slice(0, record.inTable)
     .flatMap((identity) => alive.find(({ leg }) => leg?.identity === identity) ?? []);
-  const known = (devices: readonly TypedDevice[]) => devices.flatMap(({ leg }) => leg ?? []);
+  const known = (devices: readonly ProbedDevice[]) => devices.flatMap(({ leg }) => leg ?? []);
   const ordered = orderLegs(record, known(used), currentBoot()).order?.flatMap((i) => used[i] ?? []) ?? [];
   if (ordered.length === 0)
     throw unsafeStart(staleReason(known(alive), orderLegs(record, known(alive), currentBoot())));

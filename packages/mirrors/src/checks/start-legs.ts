@@ -5,7 +5,7 @@ import { type LegMatch, matchOf } from '@dmlog/legs';
 import { isComplete } from '@dmlog/log/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
-import { probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { type ProbedDevice, probeLeg } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { allDevicesOf, type DeclaredDevices } from './declared-legs.js';
 import { writeProtection } from './device-fit.js';
@@ -31,13 +31,13 @@ async function unfitLegs(
   name: string,
   { legs, named, log, known }: DeclaredDevices,
   environment: MirrorEnvironment,
-): Promise<Map<TypedDevice, string>> {
-  const unfit = new Map<TypedDevice, string>();
+): Promise<Map<ProbedDevice, string>> {
+  const unfit = new Map<ProbedDevice, string>();
   const there = legs.filter((leg) => leg !== null);
   if (known === null) return unfit;
-  const isNamed = (leg: TypedDevice): boolean => named.includes(leg);
-  const reject = (device: TypedDevice): void => {
-    const path = isNamed(device) ? device.word : `${device.leg?.name} (${device.number})`;
+  const isNamed = (leg: ProbedDevice): boolean => named.includes(leg);
+  const reject = (device: ProbedDevice): void => {
+    const path = isNamed(device) ? device.path : `${device.leg?.name} (${device.number})`;
     // Only its path shows that a disk without an id is a leg. Such a disk is copied in full, or refused.
     if (device.leg?.identity == null) return;
     unfit.set(
@@ -71,7 +71,7 @@ async function unfitLegs(
   return unfit;
 }
 
-const isZeros = (device: TypedDevice): boolean =>
+const isZeros = (device: ProbedDevice): boolean =>
   typeof device.content === 'object' &&
   contentOn(device).digest === undefined &&
   signaturesOf(device).length === 0;
@@ -83,11 +83,11 @@ const MATCHES: readonly LegMatch[] = ['certain', 'by-name', 'none'];
  * stale legs decides instead. The nodes of a cluster have other names for a disk, and must agree on the
  * order.
  */
-export function knownLegsFirst({ clustered }: Declaration, { legs, known }: DeclaredDevices): TypedDevice[] {
+export function knownLegsFirst({ clustered }: Declaration, { legs, known }: DeclaredDevices): ProbedDevice[] {
   const there = legs.filter((leg) => leg !== null);
   if (known === null || clustered === true || known.devices.some(({ staleSince }) => staleSince !== null))
     return there;
-  const rank = ({ leg }: TypedDevice): number =>
+  const rank = ({ leg }: ProbedDevice): number =>
     leg === undefined ? 0 : MATCHES.indexOf(matchOf(known, leg, currentBoot()));
   return there.sort((a, b) => rank(a) - rank(b));
 }
@@ -105,7 +105,7 @@ export async function whyNoLegIsKnown(
   if (known === null || known.devices.length === 0 || first === undefined) return null;
   if (there.some(({ leg }) => leg === undefined || matchOf(known, leg, currentBoot()) !== 'none'))
     return null;
-  const why = `the log belongs to the legs ${known.devices.map(({ name }) => name).join(' and ')}, and does not know ${there.map(({ word }) => word).join(' or ')}`;
+  const why = `the log belongs to the legs ${known.devices.map(({ name }) => name).join(' and ')}, and does not know ${there.map(({ path }) => path).join(' or ')}`;
   if (there.length < legs.length) return why;
   for (const device of await allDevicesOf(environment)) {
     if (matchOf(known, device, currentBoot()) === 'none') continue;
@@ -122,13 +122,13 @@ export async function chosenSource(
   found: DeclaredDevices,
   path: string,
   environment: MirrorEnvironment,
-): Promise<TypedDevice> {
+): Promise<ProbedDevice> {
   const refusal = (why: string): CommandFailure =>
     new CommandFailure(ExitCode.USAGE, `${name} was not started: ${why}`);
   const { number, content } = await probeLeg(path, environment);
   const source = found.legs.find((leg) => leg?.number === number);
   if (source == null) {
-    const legs = found.legs.flatMap((leg) => leg?.word ?? []);
+    const legs = found.legs.flatMap((leg) => leg?.path ?? []);
     throw refusal(`${path} is not one of its available legs (${legs.join(', ') || 'none'})`);
   }
   if (content === 'unreadable') throw refusal(`${path} cannot be read`);

@@ -8,7 +8,7 @@ export const shellQuote = (argument: string): string =>
 /** A call of dmsetup as a shell command. */
 export const commandLine = (args: readonly string[]): string => `dmsetup ${args.map(shellQuote).join(' ')}\n`;
 
-/** What `switchTable` runs, as shell commands. */
+/** What `loadAndResume` runs, as shell commands. */
 export const switchLines = (
   device: Pick<LiveDevice, 'name' | 'readOnly'>,
   lines: readonly string[],

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { readdir, readFile, realpath, stat } from 'node:fs/promises';
+import { realpath, stat } from 'node:fs/promises';
 import {
   alignedBuffer,
   blkidSignatures,
@@ -13,9 +13,11 @@ import {
   contentOf,
   findLeg,
   HEAD_BYTES,
+  listDirectory,
   type NamedLeg,
   SYSTEM_ROOTS,
   TAIL_BYTES,
+  tryAttribute,
   unknownContent,
 } from '@dmlog/block-device/internal';
 import { isNumber, mirrorNameOf } from '@dmlog/device-mapper/internal';
@@ -24,9 +26,9 @@ import type { ImageSource } from './image-source.js';
 import { openDevice } from './image-source.js';
 
 /** A block device that the operator has named, as it was before anything is written to it. */
-export interface TypedDevice {
+export interface ProbedDevice {
   /** As it was typed: a path, or `major:minor`. */
-  readonly word: string;
+  readonly path: string;
   /** `major:minor` */
   readonly number: string;
   readonly sizeBytes: number;
@@ -46,6 +48,12 @@ export interface TypedDevice {
   readonly content: Content | 'forbidden' | 'unreadable';
 }
 
+/** What `MirrorEnvironment.lookAtDevice` finds out about a device. */
+export interface TypedDevice extends Omit<ProbedDevice, 'path'> {
+  /** The path as it was typed, or `major:minor`. */
+  readonly word: string;
+}
+
 /**
  * The deepest stack of device-mapper, md and partitions that is followed. sysfs may change during the walk.
  */
@@ -58,9 +66,11 @@ const LAYERS_MAX = 16;
  */
 export async function probeSystemDevice(path: string): Promise<TypedDevice> {
   const device = await describe(path);
-  if (device.isClaimed === true) throw inUse(device);
+  if (device.isClaimed === true) throw inUse(withPath(device));
   return device;
 }
+
+const withPath = ({ word, ...device }: TypedDevice): ProbedDevice => ({ path: word, ...device });
 
 type Prober = { readonly lookAtDevice?: typeof probeSystemDevice };
 
@@ -68,26 +78,26 @@ type Prober = { readonly lookAtDevice?: typeof probeSystemDevice };
 export const probeDevice = (
   path: string,
   { lookAtDevice = probeSystemDevice }: Prober,
-): Promise<TypedDevice> => lookAtDevice(path);
+): Promise<ProbedDevice> => lookAtDevice(path).then(withPath);
 
 /** As {@link probeDevice}, but a device that is in use is described, too. */
-export function probeLeg(path: string, environment: Prober): Promise<TypedDevice> {
+export function probeLeg(path: string, environment: Prober): Promise<ProbedDevice> {
   return probeDevice(path, environment).catch(
-    (error: { readonly claimed?: TypedDevice }) => error.claimed ?? Promise.reject(error),
+    (error: { readonly claimed?: ProbedDevice }) => error.claimed ?? Promise.reject(error),
   );
 }
 
 /** Null where the device does not exist. */
-export const orMissing = (probed: Promise<TypedDevice>): Promise<TypedDevice | null> =>
+export const orMissing = (probed: Promise<ProbedDevice>): Promise<ProbedDevice | null> =>
   probed.catch((error: unknown) => {
     if (error instanceof CommandFailure && error.exitCode === ExitCode.NO_INPUT) return null;
     throw error;
   });
 
 /** The refusal of a device that something other than device-mapper has claimed. */
-export function inUse(device: TypedDevice): CommandFailure {
-  const { word } = device;
-  const message = `${word} is in use, as a mounted file system, swap, md or through a partition (lsblk ${word}): nothing was made; free it, or name another device`;
+export function inUse(device: ProbedDevice): CommandFailure {
+  const { path } = device;
+  const message = `${path} is in use, as a mounted file system, swap, md or through a partition (lsblk ${path}): nothing was made; free it, or name another device`;
   return Object.assign(new CommandFailure(ExitCode.SYSTEM, message), { claimed: device });
 }
 
@@ -98,8 +108,8 @@ async function describe(path: string): Promise<TypedDevice> {
   });
   const { sizeBytes, logicalBlockBytes, readOnly } = await blockFacts(number);
   const holders = await Promise.all(
-    (await entriesOf(`${directory}/holders`)).map(
-      async (name) => (await textOf(`${directory}/holders/${name}/dm/name`)) ?? name,
+    (await listDirectory(`${directory}/holders`)).map(
+      async (name) => (await tryAttribute(`${directory}/holders/${name}/dm/name`)) ?? name,
     ),
   );
   const content = await readContent(number);
@@ -136,11 +146,11 @@ export const numberOrNull = (path: string): Promise<string | null> => numberOf(p
 async function devicesBelow(directory: string, layer = 0): Promise<Set<string>> {
   const found = new Set<string>();
   if (layer > LAYERS_MAX) return found;
-  const lower = (await entriesOf(`${directory}/slaves`)).map((name) => `${directory}/slaves/${name}`);
-  if ((await textOf(`${directory}/partition`)) !== null) lower.push(`${directory}/..`);
+  const lower = (await listDirectory(`${directory}/slaves`)).map((name) => `${directory}/slaves/${name}`);
+  if ((await tryAttribute(`${directory}/partition`)) !== null) lower.push(`${directory}/..`);
   for (const link of lower) {
     const device = await realpath(link).catch(() => null);
-    const number = device === null ? null : await textOf(`${device}/dev`);
+    const number = device === null ? null : await tryAttribute(`${device}/dev`);
     if (device === null || number === null) continue;
     found.add(number);
     for (const deeper of await devicesBelow(device, layer + 1)) found.add(deeper);
@@ -149,7 +159,7 @@ async function devicesBelow(directory: string, layer = 0): Promise<Set<string>> 
 }
 
 /** Bypasses the page cache: another node may have written the device since it was read here. */
-async function readContent(number: string): Promise<TypedDevice['content'] | 'claimed'> {
+async function readContent(number: string): Promise<ProbedDevice['content'] | 'claimed'> {
   const source = await openDevice(number).catch((error: unknown) => {
     const { code, cause } = error as { code?: unknown; cause?: { code?: unknown } };
     if (cause?.code === 'EACCES' || cause?.code === 'EPERM') return 'forbidden' as const;
@@ -173,13 +183,6 @@ export async function nodeOf(number: string): Promise<string> {
     if ((await numberOf(path).catch(() => null)) === number) return path;
   throw new CommandFailure(ExitCode.NO_INPUT, `block device ${number} went away while it was examined`);
 }
-
-const entriesOf = (directory: string): Promise<string[]> => readdir(directory).catch(() => []);
-const textOf = (path: string): Promise<string | null> =>
-  readFile(path, 'utf8').then(
-    (text) => text.trim(),
-    () => null,
-  );
 
 /** blkid reads no further from either end of a device. The last header of LUKS2 is at 4 MiB. */
 const PROBED_BYTES = (4 << 20) + 65_536;

@@ -14,8 +14,8 @@ const COOLING_MS_MAX = 4000;
 /** What operations ask of the daemon. All of them work without an answer. */
 export const daemonRequests = (
   connect: () => Connection,
-): Required<Pick<MirrorEnvironment, 'legNotes' | 'coolExtents'>> => ({
-  legNotes: () => connect().legNotes(),
+): Required<Pick<MirrorEnvironment, 'savedLegs' | 'coolExtents'>> => ({
+  savedLegs: () => connect().savedLegs(),
   coolExtents: (name) => coolExtents(connect(), name).catch(() => {}),
 });
 

@@ -64,6 +64,8 @@ export interface MirrorEnvironment {
     leg: string,
   ) => Promise<Sample[]>;
   /** The daemon's state files; default: the daemon is asked for them. */
+  readonly savedLegs?: () => Promise<readonly SavedLegs[]>;
+  /** @deprecated Use {@link savedLegs}. */
   readonly legNotes?: () => Promise<readonly SavedLegs[]>;
   /** Has the daemon cool and clean this mirror's hot extents, if it has any and can. Never rejects. */
   readonly coolExtents?: (name: string) => Promise<void>;

@@ -4,7 +4,7 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
-import { POLL_MS, sleep } from '@dmlog/base';
+import { POLL_MS, pollFor } from '@dmlog/base';
 import { loadBinding } from '@dmlog/connector';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 
@@ -50,13 +50,8 @@ export async function withTableLock<Result>(
   { waitMs, onLate }: { readonly waitMs: number; readonly onLate: () => void },
   work: () => Promise<Result>,
 ): Promise<Result> {
-  const until = performance.now() + waitMs;
-  let release = lock();
-  while (release === null && performance.now() < until) {
-    await sleep(POLL_MS.lock);
-    release = lock();
-  }
-  if (release === null) onLate();
+  const release = lock() ?? (await pollFor(() => lock() ?? undefined, waitMs, { pollMs: POLL_MS.lock }));
+  if (release === undefined) onLate();
   try {
     return await work();
   } finally {

@@ -14,7 +14,7 @@ import {
   type RawDisk,
   writeFirstLabel,
 } from '@dmlog/legs/internal';
-import type { TypedDevice } from '../devices/block-device.js';
+import type { ProbedDevice } from '../devices/block-device.js';
 import { newId, newTag } from './disks.js';
 
 const MIB = 1 << 20;
@@ -24,7 +24,7 @@ const PROBED_BYTES = 5 * MIB;
 const SAMPLES = 64;
 const SAMPLE_BYTES = 65_536;
 
-type Disk = Pick<TypedDevice, 'number' | 'sizeBytes' | 'sectorBytes'>;
+type Disk = Pick<ProbedDevice, 'number' | 'sizeBytes' | 'sectorBytes'>;
 type Span = readonly [from: number, to: number];
 
 async function withDisk<Result>(

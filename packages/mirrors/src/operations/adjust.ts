@@ -3,7 +3,6 @@ import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import {
   type ChangeLines,
-  exchangeTable,
   formatMirrorLine,
   type LiveDevice,
   legsIn,
@@ -12,13 +11,14 @@ import {
   parseMirrorLine,
   parseMirrorStatus,
   readDevice,
+  reloadDevice,
   type TableLeg,
   type TableLog,
   withLegs,
 } from '@dmlog/device-mapper';
 import { hasDirectReads, hasLogCopies, logDeviceOf, standInPath } from '@dmlog/device-mapper/internal';
 import type { FoundLeg } from '@dmlog/log';
-import { orderLegs } from '@dmlog/log/internal';
+import { orderLegs, sourceFirst } from '@dmlog/log/internal';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
 import { requireFit, requireRoom } from '../checks/device-fit.js';
 import type { KnownLegs } from '../checks/known-legs.js';
@@ -31,7 +31,7 @@ import { parseBytes } from '../common/sizes.js';
 import { readDeclaration } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
 import { isKernelName } from '../declarations/schema.js';
-import type { TypedDevice } from '../devices/block-device.js';
+import type { ProbedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { requireDirectReadsPossible, switchDirectReads, untilGrown } from '../tables/direct-reads.js';
@@ -154,8 +154,8 @@ export async function adjustLive(
   const plan = await planLegs(declaration, found, { live, typed }, environment);
   const lengthSectors = lengthOf(declaration, Number(mirror.lengthSectors));
   const changes = [
-    ...plan.added.map(({ word }) => `${word} is now a leg, and gets a full resync`),
-    ...plan.returned.map(({ word }) => `${word} is a leg again, and gets the writes that it missed`),
+    ...plan.added.map(({ path }) => `${path} is now a leg, and gets a full resync`),
+    ...plan.returned.map(({ path }) => `${path} is a leg again, and gets the writes that it missed`),
     ...plan.removed
       .map(({ device: number }) => nodeOfNumber(environment.sysfsRoot, number) ?? number)
       .filter((leg) => leg !== standInPath(name))
@@ -215,7 +215,7 @@ async function reloadIfUnchanged(
       ExitCode.NOT_DONE,
       `${name} was reloaded by something else in the meantime: see dmlogctl status, then try again; nothing was changed`,
     );
-  if (await exchangeTable(dmsetup, now, next)) return;
+  if (await reloadDevice(dmsetup, now, next)) return;
   throw new CommandFailure(
     ExitCode.NOT_DONE,
     `${name} is suspended, or has an inactive table (dmsetup info ${shellQuote(name)}): another command may be changing it; nothing was changed`,
@@ -260,10 +260,10 @@ function lengthOf({ name, size }: Declaration, liveSectors: number): number {
 }
 
 interface LegsPlan {
-  readonly kept: readonly (TableLeg & { readonly found: TypedDevice })[];
-  readonly added: readonly TypedDevice[];
+  readonly kept: readonly (TableLeg & { readonly found: ProbedDevice })[];
+  readonly added: readonly ProbedDevice[];
   /** Legs that come back. The log has the regions that they lack, and they hold the rest. */
-  readonly returned: readonly TypedDevice[];
+  readonly returned: readonly ProbedDevice[];
   readonly removed: readonly TableLeg[];
   /** Names of missing legs that are not declared any more. */
   readonly forgotten: readonly string[];
@@ -281,10 +281,10 @@ async function planLegs(
     const isByRecord = isKernelName(path) && !typed.includes(path) && known?.leg?.identity != null;
     return (isByRecord ? known : (named ?? known)) ?? [];
   });
-  const isLive = ({ number }: TypedDevice): boolean => live.some(({ device }) => device === number);
+  const isLive = ({ number }: ProbedDevice): boolean => live.some(({ device }) => device === number);
   const source = live.flatMap(({ device }) => wanted.find(({ number }) => number === device) ?? [])[0];
   // An id alone does not show that a disk has what the log calls clean.
-  const returned: TypedDevice[] = [];
+  const returned: ProbedDevice[] = [];
   for (const device of wanted) {
     if (isLive(device) || source === undefined || device.leg === undefined || !knows(found.known, device.leg))
       continue;
@@ -350,14 +350,17 @@ function inOrder(
   const known = able.flatMap(({ found }) => found.leg ?? []);
   const { order } = orderLegs(known.length < able.length ? null : record, known, currentBoot());
   const first = order === null ? undefined : able[order[0] ?? 0];
-  if (first === undefined) {
+  const ordered = sourceFirst(kept, (leg) => leg === first);
+  if (ordered === null) {
     throw new CommandFailure(
       ExitCode.NOT_DONE,
       `no leg that ${name} would keep has all data: wait until it is in sync (dmlogctl wait ${shellQuote(name)}), then try again; nothing was changed`,
     );
   }
-  const rest = [...kept.filter((leg) => leg !== first), ...[...returned, ...added].map(placeOf)];
-  return [first, ...rest].map(({ device, offsetSectors }) => ({ device, offsetSectors }));
+  return [...ordered, ...[...returned, ...added].map(placeOf)].map(({ device, offsetSectors }) => ({
+    device,
+    offsetSectors,
+  }));
 }
 
-const placeOf = ({ number }: TypedDevice): TableLeg => ({ device: number, offsetSectors: 0 });
+const placeOf = ({ number }: ProbedDevice): TableLeg => ({ device: number, offsetSectors: 0 });

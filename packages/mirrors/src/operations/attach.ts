@@ -2,7 +2,6 @@ import { randomUUID } from 'node:crypto';
 import type { Connection } from '@dmlog/control';
 import {
   completeLegsFirst,
-  exchangeTable,
   formatMirrorLine,
   type LiveDevice,
   type MirrorLine,
@@ -10,9 +9,16 @@ import {
   parseMirrorLine,
   parseMirrorStatus,
   readDevice,
+  reloadDevice,
   type TableLog,
 } from '@dmlog/device-mapper';
-import { hasDirectReads, hasLogCopies, resumeCommand, switchTable } from '@dmlog/device-mapper/internal';
+import {
+  hasDirectReads,
+  hasLogCopies,
+  loadAndResume,
+  resumeCommand,
+  suspendCommand,
+} from '@dmlog/device-mapper/internal';
 import { requireUuid } from '../checks/mirror-checks.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, shellQuote, switchLines } from '../common/shell-line.js';
@@ -20,7 +26,8 @@ import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { requireBare } from '../tables/labelled-tables.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
-import { type DryRun, type NewLogs, withReason } from './create.js';
+import type { DryRun } from './create.js';
+import { type NewLogs, withReason } from './explain-failure.js';
 
 export interface AttachFlags extends DryRun {
   readonly uuid?: string;
@@ -59,8 +66,8 @@ export async function attachMirror(
 }
 
 /** `mirror handover`: from the daemon's log back to the kernel's own. */
-export function handOverMirror(name: string, flags: DryRun, environment: MirrorEnvironment): Promise<number> {
-  const handOver = ({ kind, type, args }: TableLog): TableLog | null => {
+export function detachMirror(name: string, flags: DryRun, environment: MirrorEnvironment): Promise<number> {
+  const detach = ({ kind, type, args }: TableLog): TableLog | null => {
     if (kind !== 'userspace') return null;
     if (type === 'core' || type === 'disk') return { kind: type, args };
     throw new CommandFailure(
@@ -69,7 +76,7 @@ export function handOverMirror(name: string, flags: DryRun, environment: MirrorE
     );
   };
   return withLockedTables(environment, () =>
-    moveLogs(name, flags, environment, { of: 'kernel', move: handOver }),
+    moveLogs(name, flags, environment, { of: 'kernel', move: detach }),
   );
 }
 
@@ -126,7 +133,7 @@ async function moveLogs(
     await reloadSuspended(device, next, flags, environment, failure);
   } else if (flags.dryRun === true) out(switchLines(device, next));
   else {
-    const isDone = await exchangeTable(dmsetup, device, () => next).catch(async (error: unknown) => {
+    const isDone = await reloadDevice(dmsetup, device, () => next).catch(async (error: unknown) => {
       throw keptTable(name, await failure(error));
     });
     if (!isDone) throw deviceBusy(name);
@@ -147,7 +154,7 @@ async function reloadSuspended(
   const { name } = device;
   // Writes that the kernel holds after a leg failure pass to the next table, instead of ending with an I/O
   // error.
-  const suspend = ['suspend', '--noflush', name];
+  const suspend = suspendCommand(name, { freezes: true });
   if (flags.dryRun === true) {
     const { next, warnings } = withNosyncIfInSync(name, lines, await dmsetup(['status', name]));
     out(warnings + commandLine(suspend) + switchLines(device, next));
@@ -157,7 +164,7 @@ async function reloadSuspended(
   try {
     const { next, warnings } = withNosyncIfInSync(name, lines, await dmsetup(['status', name]));
     out(warnings);
-    await switchTable(dmsetup, device, next);
+    await loadAndResume(dmsetup, device, next);
   } catch (error) {
     // Whatever failed, the mirror must not stay suspended. It resumes with its old table.
     await dmsetup(resumeCommand(name)).catch((cause: unknown) => {

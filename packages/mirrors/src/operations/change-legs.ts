@@ -1,4 +1,4 @@
-import { lastingName } from '@dmlog/block-device';
+import { persistentName } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
 import { parseMirrorLine } from '@dmlog/device-mapper';
 import { isClustered, isLabelled } from '@dmlog/device-mapper/internal';
@@ -13,7 +13,7 @@ import {
   redeclare,
 } from '../declarations/files.js';
 import type { Declaration } from '../declarations/schema.js';
-import { probeDevice, type TypedDevice } from '../devices/block-device.js';
+import { type ProbedDevice, probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { isUp, readMirror } from '../tables/live-table.js';
 import { requireNotLvm } from '../tables/lvm-mirrors.js';
@@ -104,7 +104,7 @@ async function legsAfter(
   change: LegChange,
   environment: MirrorEnvironment,
 ): Promise<string[]> {
-  const orNull = (path: string): Promise<TypedDevice | null> =>
+  const orNull = (path: string): Promise<ProbedDevice | null> =>
     probeDevice(path, environment).catch(() => null);
   const devices = await Promise.all(legs.map(orNull));
   const numbers = devices.map((device) => device?.number ?? null);
@@ -114,7 +114,7 @@ async function legsAfter(
     const { number } = await probeDevice(change.new, environment);
     placeOfNew = numbers.indexOf(number);
     const isTypedNumber = !change.new.startsWith('/');
-    added = isTypedNumber ? change.new : ((await lastingName(change.new, number)) ?? change.new);
+    added = isTypedNumber ? change.new : ((await persistentName(change.new, number)) ?? change.new);
   }
   // An undeclared mirror has a stand-in in the place of a dead leg.
   const standIn = devices.findIndex((device) => device?.leg?.isStandIn === true);

@@ -1,6 +1,6 @@
 /** `mirror log`, and what `adjust` does to log devices: changes a live mirror and its declaration. */
 
-import { lastingName } from '@dmlog/block-device';
+import { persistentName } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
 import { liveDeclaration } from '../checks/declared-legs.js';
 import { MISSING } from '../checks/mirror-devices.js';
@@ -84,7 +84,7 @@ async function add(
   const paths = logsOf(declaration);
   const isDeclared = (await Promise.all(paths.map(numberOrNull))).includes(device.number);
   const persistent =
-    (await lastingName(path, device.number)) ??
+    (await persistentName(path, device.number)) ??
     (path.startsWith('/dev/') ? path : `/dev/block/${device.number}`);
   const logs = isDeclared ? paths : [...paths, persistent];
   // The file comes first: a start has to wait for the new device as soon as that may have the only copy.
@@ -131,7 +131,7 @@ async function drop(log: LiveLog, paths: readonly string[], id: string): Promise
   const logs = paths.filter((_, i) => ids[i] !== null || copies.missing.length > 0);
   for (const { label, deviceNumber } of copies.devices) {
     const node = `/dev/block/${deviceNumber}`;
-    if (!ids.includes(label.leg)) logs.push((await lastingName(deviceNumber, deviceNumber)) ?? node);
+    if (!ids.includes(label.leg)) logs.push((await persistentName(deviceNumber, deviceNumber)) ?? node);
   }
   await declare(log, logs);
 }

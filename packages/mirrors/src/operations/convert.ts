@@ -2,13 +2,13 @@ import { errorText, removeFile } from '@dmlog/base';
 import { flushDevices } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import {
-  exchangeTable,
   formatMirrorLine,
   type LiveDevice,
   legsIn,
   type MirrorLine,
   parseMirrorLine,
   parseMirrorStatus,
+  reloadDevice,
   withLegs,
 } from '@dmlog/device-mapper';
 import {
@@ -133,7 +133,7 @@ async function addLegs(
   const added = numbers.map((number) => ({ device: number, offsetSectors: layout.dataOffsetSectors }));
   const copied = formatMirrorLine({ ...line, log: { ...line.log, args: [...line.log.args, 'sync'] } });
   const next = withLegs(copied, [...legsIn(text), ...added], true);
-  if (!(await exchangeTable(environment.dmsetup, device, () => [next]))) throw deviceBusy(device.name);
+  if (!(await reloadDevice(environment.dmsetup, device, () => [next]))) throw deviceBusy(device.name);
 }
 
 /** @throws CommandFailure unless all legs, and these among them, are alive and have all data. */

@@ -10,7 +10,7 @@ import { CommandFailure, creationRefusal, ExitCode } from '../common/failure.js'
 import { parseBytes } from '../common/sizes.js';
 import { declaredNames, fileOf, MIRRORS_DIRECTORY, writeDeclaration } from '../declarations/files.js';
 import { type Declaration, formatDeclaration } from '../declarations/schema.js';
-import { probeDevice, type TypedDevice } from '../devices/block-device.js';
+import { type ProbedDevice, probeDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { newId, readLabelOf } from '../labels/disks.js';
 import {
@@ -97,8 +97,8 @@ export async function requireDaemon(connection: Connection, isClustered: boolean
 }
 
 export interface NewDisks {
-  readonly legs: readonly TypedDevice[];
-  readonly witness: TypedDevice | null;
+  readonly legs: readonly ProbedDevice[];
+  readonly witness: ProbedDevice | null;
 }
 
 /** @throws CommandFailure if they cannot be the disks of a new mirror. */
@@ -110,28 +110,28 @@ export async function probeNewDisks(
 ): Promise<NewDisks> {
   if (paths.length < 2 || paths.length > RECORD_LEGS_MAX)
     throw creationRefusal(`name 2 to ${RECORD_LEGS_MAX} disks`);
-  const legs: TypedDevice[] = [];
+  const legs: ProbedDevice[] = [];
   for (const path of paths) legs.push(await probeDevice(path, environment));
   const witness = flags.witness === undefined ? null : await probeDevice(flags.witness, environment);
   const all = witness === null ? legs : [...legs, witness];
   requireNoOverlap({ legs: all, log: null }, [...legs.map((_, i) => `disk ${i + 1}`), 'the witness']);
   for (const device of all) await requireLabelFit(device, { name, force: flags.force === true }, environment);
   if (witness !== null && witness.sizeBytes < WITNESS_BYTES_MIN)
-    throw creationRefusal(`${witness.word} has ${witness.sizeBytes} bytes, and a witness needs 1 MiB`);
+    throw creationRefusal(`${witness.path} has ${witness.sizeBytes} bytes, and a witness needs 1 MiB`);
   return { legs, witness };
 }
 
 /** @throws CommandFailure if the disks are too small. */
-export function layoutOf(legs: readonly TypedDevice[], size: string | undefined): Layout {
-  const [smallest] = [...legs].sort((a, b) => a.sizeBytes - b.sizeBytes) as [TypedDevice];
+export function layoutOf(legs: readonly ProbedDevice[], size: string | undefined): Layout {
+  const [smallest] = [...legs].sort((a, b) => a.sizeBytes - b.sizeBytes) as [ProbedDevice];
   const most = layoutFor(smallest.sizeBytes);
   if (!isLayout(most))
-    throw creationRefusal(`${smallest.word} has ${smallest.sizeBytes} bytes, and a leg needs 6 MiB`);
+    throw creationRefusal(`${smallest.path} has ${smallest.sizeBytes} bytes, and a leg needs 6 MiB`);
   if (size === undefined) return most;
   const layout = { ...most, lengthSectors: parseBytes(size, '--size') / SECTOR_BYTES };
   if (layout.lengthSectors > most.lengthSectors)
     throw creationRefusal(
-      `${smallest.word} has room for ${most.lengthSectors * SECTOR_BYTES} bytes after its label, and the mirror is to have ${layout.lengthSectors * SECTOR_BYTES}`,
+      `${smallest.path} has room for ${most.lengthSectors * SECTOR_BYTES} bytes after its label, and the mirror is to have ${layout.lengthSectors * SECTOR_BYTES}`,
     );
   if (isLayout(layout)) return layout;
   throw creationRefusal(
@@ -140,7 +140,7 @@ export function layoutOf(legs: readonly TypedDevice[], size: string | undefined)
 }
 
 interface WipedDisk {
-  readonly device: TypedDevice;
+  readonly device: ProbedDevice;
   /** The label that it is to get. */
   readonly own: Label;
 }
@@ -164,7 +164,7 @@ export async function wipeNewDisks(
     ...newMirrorLabel(name, layout, ids, { witnessDevice, cluster: claim === null ? null : '' }),
     ...claim,
   };
-  const wipe = async (device: TypedDevice, leg: string): Promise<WipedDisk> => {
+  const wipe = async (device: ProbedDevice, leg: string): Promise<WipedDisk> => {
     const own = { ...label, leg };
     return { device, own: { ...own, hasOldData: await wipeDisk(device, own) } };
   };
@@ -191,8 +191,8 @@ export async function labelNewDisks(
     for (const disk of all) await unlabelDisk(disk.device.number);
     throw creationRefusal(
       other === undefined
-        ? `${device.word} does not keep what is written to it`
-        : `${device.word} and ${other.device.word} are two paths to one disk: name its multipath device, and another disk`,
+        ? `${device.path} does not keep what is written to it`
+        : `${device.path} and ${other.device.path} are two paths to one disk: name its multipath device, and another disk`,
     );
   }
 }

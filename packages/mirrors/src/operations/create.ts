@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { errorText, SECTOR_BYTES } from '@dmlog/base';
+import { SECTOR_BYTES } from '@dmlog/base';
 import type { Connection } from '@dmlog/control';
 import { formatMirrorLine, parseMirrorLine, type TableLog } from '@dmlog/device-mapper';
 import {
@@ -14,7 +14,6 @@ import {
   withDirectWrites,
   withLogDevice,
 } from '@dmlog/device-mapper/internal';
-import { absentOf } from '@dmlog/legs/internal';
 import { clearBareLegs, clearSharedFindings, distrustUnservedLog, hasBareLegs } from '../checks/bare-legs.js';
 import { requireDataKept } from '../checks/device-fit.js';
 import { recordFaultOf } from '../checks/known-legs.js';
@@ -29,24 +28,13 @@ import {
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine } from '../common/shell-line.js';
 import { parseBytes } from '../common/sizes.js';
-import type { TypedDevice } from '../devices/block-device.js';
-import { refusalOf } from '../environment/daemon-requests.js';
+import type { ProbedDevice } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
-import { unlessStarting } from '../environment/start-lock.js';
-import { thisOwner } from '../labels/disks.js';
-import { MirrorDisks, scanDisks } from '../labels/found-disks.js';
 import { anchorLine, dropLogAnchor, makeLogAnchor } from '../log-copies/anchor.js';
-import {
-  buildOuter,
-  createInner,
-  innerDirectories,
-  removeInner,
-  requireDirectReadsPossible,
-} from '../tables/direct-reads.js';
-import { anchoredAs, removeAnchor } from '../tables/labelled-tables.js';
-import { deviceLinesOf, dmsetupExitCode, isUp, mirrorLinesOf } from '../tables/live-table.js';
+import { buildOuter, createInner, requireDirectReadsPossible } from '../tables/direct-reads.js';
+import { deviceLinesOf } from '../tables/live-table.js';
 import { clusteredUuid } from '../tables/log-group.js';
-import { mappedPartitions, remapPartitions } from '../udev/partitions.js';
+import { change } from './explain-failure.js';
 
 /** The default of the kernel's tools. */
 export const REGION_SIZE_DEFAULT = '512K';
@@ -96,7 +84,7 @@ export async function createMirror(
   if (checked !== undefined && checked.before?.targetSectors !== lengthSectors)
     requireDataKept({ legs: checked.legs, lengthSectors, regionSectors, hasSize: flags.size !== undefined });
   // The nodes of a cluster have to give the same arguments, and another node may be copying already.
-  const mistaken = flags.sync === undefined && flags.clustered !== true ? checked?.mistaken?.word : undefined;
+  const mistaken = flags.sync === undefined && flags.clustered !== true ? checked?.mistaken?.path : undefined;
   const sync = mistaken === undefined ? flags.sync : 'sync';
   const log = logOf(name, { ...flags, ...(sync === undefined ? {} : { sync }) }, regionSectors, devices.log);
   const line = {
@@ -105,7 +93,7 @@ export async function createMirror(
     log,
     rest: [
       String(Math.max(2, devices.legs.length)),
-      ...devices.legs.flatMap((leg) => [leg.word, '0']),
+      ...devices.legs.flatMap((leg) => [leg.path, '0']),
       // Every write to the stand-in fails, so that table must not have handle_errors.
       ...(isAlone ? [standInPath(mangledName(name)), '0'] : flags.handleErrors ? ['1', 'handle_errors'] : []),
     ],
@@ -125,7 +113,7 @@ export async function createMirror(
     ...['--table', anchor === null ? table : withLogDevice(table, anchor)],
   ];
   const copies = made.log.args.includes(LOG_COPIES) ? flags.logCopies : undefined;
-  const lacksLog = devices.log?.word === logStandIn(name);
+  const lacksLog = devices.log?.path === logStandIn(name);
   const standIns = [...(isAlone ? [name] : []), ...(lacksLog ? [logName(name)] : [])];
   if (flags.dryRun === true) {
     for (const absent of standIns) environment.out(commandLine(standInCommand(absent, lengthSectors)));
@@ -134,7 +122,7 @@ export async function createMirror(
     if (isDirect) await buildOuter(name, made, environment, true);
     return ExitCode.OK;
   }
-  const repeatsLeg = new Set(devices.legs.map(({ word }) => word)).size < devices.legs.length;
+  const repeatsLeg = new Set(devices.legs.map(({ path }) => path)).size < devices.legs.length;
   if (checked?.isShared === true && repeatsLeg) await requireSharedLegSupport(name, connection());
   const { log: logDevice = null, findings = [] } = checked ?? {};
   const settlesFindings = logDevice !== null && findings.length > 0;
@@ -175,9 +163,9 @@ function regionSectorsOf(text: string): number {
   throw new CommandFailure(ExitCode.USAGE, `--region-size ${text}: give a power of two of at least 1K`);
 }
 
-/** A device's word in the table, and its size where that is known. */
+/** A device as the table names it, and its size where that is known. */
 interface Place {
-  readonly word: string;
+  readonly path: string;
   readonly sizeBytes?: number;
 }
 
@@ -194,12 +182,12 @@ async function probe(name: string, flags: CreateFlags, environment: MirrorEnviro
   if (flags.log !== undefined && (flags.log === '' || cannotProbe)) requireTableArgument(flags.log, '--log');
   if (cannotProbe)
     return {
-      legs: flags.leg.map((path) => ({ word: path })),
-      log: flags.log === undefined ? null : { word: flags.log },
+      legs: flags.leg.map((path) => ({ path: path })),
+      log: flags.log === undefined ? null : { path: flags.log },
     };
   const checked = await checkedDevices(name, flags, environment);
   // The daemon finds the stand-in dead, and records that the mirror's log is outdated.
-  const standIn = flags.log === MISSING && !checked.hasLogFailed ? { word: logStandIn(name) } : null;
+  const standIn = flags.log === MISSING && !checked.hasLogFailed ? { path: logStandIn(name) } : null;
   return {
     legs: checked.legs.map(placeOf),
     log: checked.log === null ? standIn : placeOf(checked.log),
@@ -214,8 +202,8 @@ const logStandIn = (mirror: string): string => standInPath(mangledName(logName(m
  * The kernel splits tables at spaces and treats a backslash as an escape. A path with either is replaced by
  * the device number. So is a relative path, which the daemon would resolve differently.
  */
-function placeOf({ word, number, sizeBytes }: TypedDevice): Place {
-  return { word: /[\s\\]/.test(word) || !/^(\/|\d+:\d+$)/.test(word) ? number : word, sizeBytes };
+function placeOf({ path, number, sizeBytes }: ProbedDevice): Place {
+  return { path: /[\s\\]/.test(path) || !/^(\/|\d+:\d+$)/.test(path) ? number : path, sizeBytes };
 }
 
 async function lengthOf(
@@ -226,7 +214,7 @@ async function lengthOf(
   const wanted = size === undefined ? null : parseBytes(size, '--size');
   const known = legs.flatMap(({ sizeBytes }) => (sizeBytes === undefined ? [] : [sizeBytes]));
   if (wanted !== null && known.length === 0) return Math.floor(wanted / SECTOR_BYTES);
-  const sizes = known.length > 0 ? known : await Promise.all(legs.map(({ word }) => deviceBytes(word)));
+  const sizes = known.length > 0 ? known : await Promise.all(legs.map(({ path }) => deviceBytes(path)));
   const smallest = Math.min(...sizes);
   if (wanted !== null && wanted > smallest) {
     throw new CommandFailure(
@@ -246,113 +234,10 @@ function logOf(name: string, flags: CreateFlags, regionSectors: number, device: 
     integratedFlush: flags.integratedFlush === true,
     type: isClustered ? `clustered-${kind}` : kind,
     args: [
-      ...(device === null ? [] : [device.word]),
+      ...(device === null ? [] : [device.path]),
       String(regionSectors),
       ...(flags.sync === undefined ? [] : [flags.sync]),
       ...(device === null || flags.logCopies === undefined ? [] : [LOG_COPIES]),
     ],
   };
-}
-
-/** `mirror remove`. */
-export async function removeMirror(
-  name: string,
-  flags: DryRun,
-  environment: MirrorEnvironment,
-): Promise<number> {
-  const inner = innerDirectories(name, environment);
-  if (inner.length === 0) await mirrorLinesOf(name, environment);
-  // udev opens the device for a moment after each close of a writer.
-  const partitions = mappedPartitions(name, environment);
-  const command = ['remove', '--retry', ...partitions, name];
-  if (flags.dryRun === true) {
-    environment.out(commandLine(command));
-    return ExitCode.OK;
-  }
-  // Extents that are hot at the removal stay dirty: the kernel forgets whether their last writes have failed.
-  if (inner.length > 0) await environment.coolExtents?.(name);
-  // A start that was ended half way leaves inner devices only.
-  if (inner.length === 0 || (await deviceLinesOf(name, environment)) !== null)
-    await change(environment, command).finally(
-      () => partitions.length > 0 && remapPartitions(name, environment),
-    );
-  await removeInner(name, inner, environment);
-  await releaseDisks(name, environment);
-  return ExitCode.OK;
-}
-
-/** Removes what there is of a mirror. False: it was not up. */
-export async function takeDown(
-  name: string,
-  flags: DryRun,
-  environment: MirrorEnvironment,
-): Promise<boolean> {
-  const isThere = innerDirectories(name, environment).length > 0 || (await isUp(name, environment));
-  if (isThere) await removeMirror(name, flags, environment);
-  else if (flags.dryRun !== true) await releaseDisks(name, environment);
-  return isThere;
-}
-
-/** After a mirror's removal: removes its anchor, and clears the owner in its labels. */
-async function releaseDisks(name: string, environment: MirrorEnvironment): Promise<void> {
-  await dropLogAnchor(name, environment);
-  const mirror = anchoredAs(name, environment);
-  if (mirror === null) return;
-  await removeAnchor(name, environment);
-  await unlessStarting(name, environment, () => clearOwner(name, mirror, environment));
-}
-
-async function clearOwner(name: string, mirror: string, environment: MirrorEnvironment): Promise<void> {
-  const disks = new MirrorDisks(mirror, (await scanDisks(environment)).disks);
-  if (disks.newest?.label.owner?.id !== thisOwner().id) return;
-  await disks
-    .withCopies({ isWritable: true }, async (copies) => {
-      // A leg that is away may be the one with the newest label.
-      const present = disks.legs.map(({ label }) => label.leg);
-      if (absentOf((await copies.read()).label, present).length === 0)
-        await copies.beginEpoch({ owner: null });
-    })
-    .catch((error: unknown) =>
-      environment.error(
-        `dmlogctl: the labels of ${name} still say that it is up on this machine: ${errorText(error)}\n`,
-      ),
-    );
-}
-
-/** The logs that a command makes, and the daemon that may refuse them. */
-export interface NewLogs {
-  readonly connection: () => Connection;
-  readonly uuids: readonly string[];
-}
-
-/** Runs dmsetup. If it fails, the message includes the daemon's reason. */
-async function change(
-  { dmsetup }: MirrorEnvironment,
-  args: readonly string[],
-  logs?: NewLogs,
-): Promise<void> {
-  const sinceMs = Date.now();
-  try {
-    await dmsetup(args);
-  } catch (cause) {
-    throw await withReason(cause as Error, sinceMs, logs);
-  }
-}
-
-/** Adds the reason to a failure of dmsetup, if the reason can be found. */
-export async function withReason(cause: Error, sinceMs: number, logs?: NewLogs): Promise<CommandFailure> {
-  return new CommandFailure(dmsetupExitCode(cause), await explanation(cause.message, sinceMs, logs), {
-    cause,
-  });
-}
-
-async function explanation(message: string, sinceMs: number, logs?: NewLogs): Promise<string> {
-  if (/resource busy/i.test(message)) {
-    return /create ioctl/.test(message)
-      ? `${message}; a device with this name already exists (dmsetup ls)`
-      : `${message}; it is in use: unmount it, or stop what has it open (lsof)`;
-  }
-  const reason = logs === undefined ? null : await refusalOf(logs.connection(), logs.uuids, sinceMs);
-  if (reason === null) return `${message}; the kernel's log (dmesg) and the daemon's say why`;
-  return `${reason}. dmsetup said: ${message} (see dmesg for the kernel's message)`;
 }

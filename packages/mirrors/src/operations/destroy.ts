@@ -9,7 +9,7 @@ import { unlabelDisk } from '../labels/format.js';
 import { MirrorDisks, pathsOf, scanDisks } from '../labels/found-disks.js';
 import { whyForeign } from '../labels/own-cluster.js';
 import { updateUdevRules } from '../udev/hide.js';
-import { takeDown } from './create.js';
+import { takeDown } from './remove.js';
 
 const refusal = (message: string): CommandFailure =>
   new CommandFailure(ExitCode.NOT_DONE, `${message}; its labels stay`);

@@ -1,12 +1,12 @@
 import { formatBytes } from '@dmlog/base';
 import type { Connection, LegStatus, LogStatus } from '@dmlog/control';
 import {
-  exchangeTable,
   formatMirrorLine,
   legsIn,
   type MirrorLine,
   parseMirrorLine,
   parseMirrorStatus,
+  reloadDevice,
   withLegs,
 } from '@dmlog/device-mapper';
 import { isClustered } from '@dmlog/device-mapper/internal';
@@ -15,7 +15,7 @@ import { RECORD_LEGS_MAX } from '@dmlog/log/internal';
 import { requireFit } from '../checks/device-fit.js';
 import { liveSectorBytes, requireLabelFit } from '../checks/new-legs.js';
 import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
-import { numberOf, probeDevice, type TypedDevice } from '../devices/block-device.js';
+import { numberOf, type ProbedDevice, probeDevice } from '../devices/block-device.js';
 import { LEG_CHANGE_TIMEOUT_MS, outdateLeg } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
@@ -68,7 +68,7 @@ export async function changeLabelledLegs(
     if (label !== null)
       await labelDisk(device, { ...label, hasOldData: await wipeDisk(device, label) }, null);
     await applyChange(mirror, device, old);
-    environment.out(`${name}: ${device.word} is now a leg, and gets all data that was ever written\n`);
+    environment.out(`${name}: ${device.path} is now a leg, and gets all data that was ever written\n`);
   } else if (old !== null) await applyChange(mirror, null, old);
   await onAdded();
   if (old !== null) environment.out(`${name}: ${old.name} is no longer a leg\n`);
@@ -154,7 +154,7 @@ async function oldLeg(
  */
 async function fitLabel(
   mirror: LabelledMirror,
-  device: TypedDevice,
+  device: ProbedDevice,
   { legs, old }: { readonly legs: readonly LegStatus[]; readonly old: LegStatus | null },
   oldPath?: string,
 ): Promise<Label | null> {
@@ -163,13 +163,13 @@ async function fitLabel(
   const reading = await tryLabelOf(device.number);
   const { label } = await readLiveLog(line);
   const own = reading?.kind === 'label' && reading.label.mirror === label.mirror ? reading.label : null;
-  if (own?.leg === label.witnessDevice) throw refusal(`${device.word} is the witness of ${name}`);
+  if (own?.leg === label.witnessDevice) throw refusal(`${device.path} is the witness of ${name}`);
   // A former leg holds nothing that the mirror lacks, unless it was used alone.
-  const force = flags.force === true || (own !== null && (covers(label, own) || oldPath === device.word));
+  const force = flags.force === true || (own !== null && (covers(label, own) || oldPath === device.path));
   await requireLabelFit(device, { name, force }, environment);
   if (device.sizeBytes < legBytesOf(label))
     throw refusal(
-      `${device.word} has ${device.sizeBytes} bytes, and a leg of ${name} needs ${legBytesOf(label)} (${formatBytes(legBytesOf(label))})`,
+      `${device.path} has ${device.sizeBytes} bytes, and a leg of ${name} needs ${legBytesOf(label)} (${formatBytes(legBytesOf(label))})`,
     );
   const sectorBytes = await liveSectorBytes(legsIn(formatMirrorLine(line)), environment);
   requireFit(device, { name, lengthSectors: label.lengthSectors, sectorBytes });
@@ -186,7 +186,7 @@ const isJoining = (own: Label, live: Label, legs: readonly LegStatus[]): boolean
 
 async function applyChange(
   mirror: LabelledMirror,
-  added: TypedDevice | null,
+  added: ProbedDevice | null,
   old: LegStatus | null,
 ): Promise<void> {
   const { line, flags, connect, environment } = mirror;
@@ -202,7 +202,7 @@ async function applyChange(
 
 async function reloadLocal(
   mirror: LabelledMirror,
-  added: TypedDevice | null,
+  added: ProbedDevice | null,
   old: LegStatus | null,
 ): Promise<void> {
   const { name, environment } = mirror;
@@ -231,7 +231,7 @@ async function reloadLocal(
   const line = parseMirrorLine(text) as MirrorLine;
   const args = isNew ? [...line.log.args, 'sync'] : line.log.args;
   const next = withLegs(formatMirrorLine({ ...line, log: { ...line.log, args } }), places, true);
-  if (!(await exchangeTable(environment.dmsetup, device, () => [next]))) throw deviceBusy(device.name);
+  if (!(await reloadDevice(environment.dmsetup, device, () => [next]))) throw deviceBusy(device.name);
   await requireRecorded(mirror);
 }
 

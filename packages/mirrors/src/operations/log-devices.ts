@@ -3,11 +3,11 @@
 import { pollFor } from '@dmlog/base';
 import type { Connection } from '@dmlog/control';
 import {
-  exchangeTable,
   formatMirrorLine,
   legsIn,
   type MirrorLine,
   parseMirrorLine,
+  reloadDevice,
 } from '@dmlog/device-mapper';
 import { isClustered, LOG_COPIES, logDeviceOf, withLogDevice } from '@dmlog/device-mapper/internal';
 import {
@@ -28,7 +28,7 @@ import { requireNoOverlap } from '../checks/mirror-checks.js';
 import { requireLabelFit } from '../checks/new-legs.js';
 import { otherMembers } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode, refusal } from '../common/failure.js';
-import { probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { type ProbedDevice, probeLeg } from '../devices/block-device.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
 import { newId, newTag } from '../labels/disks.js';
@@ -60,14 +60,14 @@ export async function idIn(copies: CopySet | null, number: string): Promise<stri
 }
 
 /** Whether the device has a copy of a log of this mirror, however old. */
-export async function hadCopy(name: string, { number }: TypedDevice): Promise<boolean> {
+export async function hadCopy(name: string, { number }: ProbedDevice): Promise<boolean> {
   return (await readCopy(number).catch(() => null))?.label.name === labelNameOf(name);
 }
 
 /** Checks everything, and returns the step that adds the device. @throws CommandFailure */
 export async function planAdd(
   log: LiveLog,
-  added: TypedDevice,
+  added: ProbedDevice,
   force: boolean,
 ): Promise<() => Promise<void>> {
   const { name, connect, environment } = log;
@@ -84,7 +84,7 @@ export async function planAdd(
     throw refusal(`no log device of ${name} has a current copy that can be read here`);
   if ((copies?.devices.length ?? 0) >= LOG_DEVICES_MAX)
     throw refusal(`a mirror has at most ${LOG_DEVICES_MAX} log devices`);
-  const probe = async (numbers: readonly string[]): Promise<TypedDevice[]> =>
+  const probe = async (numbers: readonly string[]): Promise<ProbedDevice[]> =>
     (
       await Promise.all([...new Set(numbers)].map((one) => probeLeg(one, environment).catch(() => null)))
     ).filter((device) => device !== null);
@@ -107,13 +107,13 @@ export async function planAdd(
 function requireRoom(
   name: string,
   { lengthSectors, log }: MirrorLine,
-  { word, sizeBytes }: TypedDevice,
+  { path, sizeBytes }: ProbedDevice,
 ): void {
   const bytes = imageBytes(Math.ceil(Number(lengthSectors) / Number(log.args[1])), COPY_BLOCK_BYTES);
   let needed = LOG_DEVICE_BYTES_MIN;
   while (roomOn(needed) < bytes) needed *= 2;
   if (sizeBytes < needed)
-    throw refusal(`${word} has ${sizeBytes} bytes, and a copy of the log of ${name} needs ${needed}`);
+    throw refusal(`${path} has ${sizeBytes} bytes, and a copy of the log of ${name} needs ${needed}`);
 }
 
 /** A node whose table names the first device would write that one alone. */
@@ -131,8 +131,8 @@ async function requireAlone({ name, connect, environment }: LiveLog, { log }: Mi
 async function addSecond(
   log: LiveLog,
   line: MirrorLine,
-  own: TypedDevice,
-  added: TypedDevice,
+  own: ProbedDevice,
+  added: ProbedDevice,
 ): Promise<void> {
   const { name, environment } = log;
   const [id, ownId, addedId] = [newId(), newId(), newId()];
@@ -150,16 +150,16 @@ async function addSecond(
     const anchor = await makeLogAnchor(name, { id, devices: [own, added].map(placeOf) }, environment);
     const next = formatMirrorLine({ ...now, log: { ...now.log, args: [...now.log.args, LOG_COPIES] } });
     try {
-      if (!(await exchangeTable(environment.dmsetup, device, () => [withLogDevice(next, anchor)])))
+      if (!(await reloadDevice(environment.dmsetup, device, () => [withLogDevice(next, anchor)])))
         throw deviceBusy(device.name);
     } finally {
       await dropLogAnchor(name, environment);
     }
   });
-  await untilMember(log, addedId, added.word);
+  await untilMember(log, addedId, added.path);
 }
 
-async function addFurther(log: LiveLog, added: TypedDevice): Promise<void> {
+async function addFurther(log: LiveLog, added: ProbedDevice): Promise<void> {
   const leg = newId();
   await changeRoster(
     log,
@@ -169,7 +169,7 @@ async function addFurther(log: LiveLog, added: TypedDevice): Promise<void> {
       await withCopyDisk(placeOf(added), (disk) => disk.format(blank, roster));
     },
   );
-  await untilMember(log, leg, added.word);
+  await untilMember(log, leg, added.path);
 }
 
 /** The device keeps its label, which leads a node with an old declaration to the other devices. */
@@ -234,7 +234,7 @@ async function until(
   throw new CommandFailure(ExitCode.NOT_DONE, `${name}: ${otherwise}. It keeps trying: see dmlogctl status`);
 }
 
-const placeOf = ({ number, sizeBytes }: TypedDevice) => ({
+const placeOf = ({ number, sizeBytes }: ProbedDevice) => ({
   deviceNumber: number,
   roomBytes: roomOn(sizeBytes),
 });

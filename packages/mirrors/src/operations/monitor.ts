@@ -1,4 +1,4 @@
-import { POLL_MS, sleep } from '@dmlog/base';
+import { errorText, POLL_MS, sleep } from '@dmlog/base';
 import type { Connection, LogStatus } from '@dmlog/control';
 import { missingCopiesOf, missingOf } from '@dmlog/control/internal';
 import { type FlapState, legFailed, legSeen, NO_FLAPS } from '@dmlog/legs';
@@ -94,7 +94,7 @@ class Monitor {
     const own = declared.find((device) => typeof device?.content === 'object') ?? null;
     const before = this.#flaps.get(name) ?? legFailed(NO_FLAPS, performance.now());
     const { next, verdict } = legSeen(before, own !== null, performance.now());
-    const isBack = own !== null && verdict === 'take' && (await this.#giveLog(name, own.word));
+    const isBack = own !== null && verdict === 'take' && (await this.#giveLog(name, own.path));
     // If the mirror is found without its log device again, that device has failed once more.
     this.#flaps.set(name, isBack ? legFailed(next, performance.now()) : next);
     if (!isBack && (await this.#takeSpareLog(declaration))) this.#flaps.delete(name);
@@ -142,7 +142,7 @@ class Monitor {
       await act();
       return true;
     } catch (error) {
-      this.#problems.add(`${what}: ${error instanceof Error ? error.message : String(error)}`);
+      this.#problems.add(`${what}: ${errorText(error)}`);
       return false;
     }
   }

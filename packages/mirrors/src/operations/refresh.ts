@@ -3,7 +3,6 @@ import {
   allTables,
   type ChangeLines,
   completeLegsFirst,
-  hasLostWrites,
   legsIn,
   parseMirrorLine,
   parseMirrorStatus,
@@ -18,7 +17,7 @@ import {
   isLabelled,
   mirrorNameOf,
   resumeCommand,
-  withLegFirst,
+  withHealthyFirst,
 } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { commandLine, shellQuote, switchLines } from '../common/shell-line.js';
@@ -52,7 +51,7 @@ export async function refresh(
   const uuids = [...new Set(chosen.map(({ uuid }) => uuid))];
   const plugged = new Set<string>();
   const change: ChangeLines = async (lines, name) => {
-    const ordered = await healthyLegFirst(
+    const ordered = await orderLabelled(
       name,
       await completeLegsFirst(dmsetup, name, lines),
       connection,
@@ -91,7 +90,7 @@ export async function refresh(
  * cannot reorder the legs of a labelled mirror by hand. The letters show the failures that the kernel has
  * seen, and the record those that the daemon has seen.
  */
-async function healthyLegFirst(
+async function orderLabelled(
   name: string,
   lines: readonly string[],
   connection: Connection,
@@ -106,8 +105,7 @@ async function healthyLegFirst(
   const complete = legsIn(line).flatMap(({ device }, i) =>
     known.some(({ deviceNumber, state }) => deviceNumber === device && state === 'complete') ? i : [],
   );
-  const first = complete.find((i) => letters[i] !== undefined && !hasLostWrites(letters[i])) ?? complete[0];
-  return [withLegFirst(line, first ?? 0)];
+  return [withHealthyFirst(line, letters, complete)];
 }
 
 function liveLogOf(line: string, logs: readonly LogStatus[]): LogStatus | undefined {

@@ -1,7 +1,7 @@
 /** Gives a log device to a mirror that goes on without its own. The daemon writes a new log there. */
 
-import { lastingName } from '@dmlog/block-device';
-import { exchangeTable, parseMirrorLine, readDevice } from '@dmlog/device-mapper';
+import { persistentName } from '@dmlog/block-device';
+import { parseMirrorLine, readDevice, reloadDevice } from '@dmlog/device-mapper';
 import { withLogOn } from '@dmlog/device-mapper/internal';
 import { imageBytes } from '@dmlog/log';
 import { findSavedLegs, type SavedLegs } from '@dmlog/log/internal';
@@ -21,7 +21,7 @@ import {
   writeDeclaration,
 } from '../declarations/files.js';
 import { type Declaration, logsOf } from '../declarations/schema.js';
-import { orMissing, probeDevice, type TypedDevice } from '../devices/block-device.js';
+import { orMissing, type ProbedDevice, probeDevice } from '../devices/block-device.js';
 import { blankLog } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { withLockedTables } from '../environment/table-lock.js';
@@ -55,7 +55,7 @@ export async function replaceLog(
   const before = isRedeclared ? await textOf(directory, name) : null;
   // The file comes first: once the log is on the new device, a boot with the old one is refused.
   if (isRedeclared) {
-    const persistent = (await lastingName(path, log.number)) ?? path;
+    const persistent = (await persistentName(path, log.number)) ?? path;
     const { logs } = await readDeclaration(directory, name);
     const change =
       logs === undefined ? { log: persistent } : { logs: await logsWith(logs, log, persistent, environment) };
@@ -74,7 +74,7 @@ export async function replaceLog(
 /** A new device takes the place of the first that does not work. */
 async function logsWith(
   logs: readonly string[],
-  { number }: TypedDevice,
+  { number }: ProbedDevice,
   persistent: string,
   environment: MirrorEnvironment,
 ): Promise<readonly string[]> {
@@ -106,7 +106,7 @@ export async function adjustLog(
 /** Checks everything, and returns the step that reloads the table. @throws CommandFailure */
 async function planMove(
   name: string,
-  log: TypedDevice,
+  log: ProbedDevice,
   flags: LogFlags,
   environment: MirrorEnvironment,
 ): Promise<() => Promise<string[]>> {
@@ -133,7 +133,7 @@ async function planMove(
   if (log.sizeBytes < needed)
     throw new CommandFailure(
       ExitCode.USAGE,
-      `${log.word} has ${log.sizeBytes} bytes, and the log of ${name} needs ${needed}; nothing was changed`,
+      `${log.path} has ${log.sizeBytes} bytes, and the log of ${name} needs ${needed}; nothing was changed`,
     );
   return async () => {
     if (flags.dryRun === true) {
@@ -144,16 +144,16 @@ async function planMove(
     if (contentOn(log).isCopy === true) await blankLog(log.number);
     // The daemon may have changed the legs meanwhile.
     const reload = async (): Promise<boolean> =>
-      exchangeTable(dmsetup, await readDevice(dmsetup, device.name), (lines) =>
+      reloadDevice(dmsetup, await readDevice(dmsetup, device.name), (lines) =>
         lines.map((one) => withLogOn(one, log.number)),
       );
     if (!(await withLockedTables(environment, reload))) throw deviceBusy(device.name);
-    return [`its log is on ${log.word} now`];
+    return [`its log is on ${log.path} now`];
   };
 }
 
 /** Whether the device holds an earlier log of the state file's mirror. */
-function isOwnLog(log: TypedDevice, saved: SavedLegs): boolean {
+function isOwnLog(log: ProbedDevice, saved: SavedLegs): boolean {
   const devices = recordOn(log)?.devices ?? [];
   return log.holders.length === 0 && findSavedLegs([saved], { mirror: saved.mirror, devices }) !== null;
 }

@@ -1,4 +1,4 @@
-import { lastingName } from '@dmlog/block-device';
+import { persistentName } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
 import { parseMirrorLine } from '@dmlog/device-mapper';
 import { MISSING } from '../checks/mirror-devices.js';
@@ -54,7 +54,7 @@ async function declarationOf(
 ): Promise<Declaration> {
   const persistent = async (path: string): Promise<string> => {
     const { number } = await probeDevice(path, environment);
-    const found = await lastingName(path, number);
+    const found = await persistentName(path, number);
     if (found === null)
       environment.error(
         `dmlogctl: ${path} has no persistent name: after a reboot this path may lead to another disk. Partitions (/dev/disk/by-partuuid) and logical volumes have persistent names\n`,

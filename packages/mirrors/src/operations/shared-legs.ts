@@ -1,4 +1,4 @@
-import { lastingName } from '@dmlog/block-device';
+import { persistentName } from '@dmlog/block-device';
 import type { Connection } from '@dmlog/control';
 import { legsIn } from '@dmlog/device-mapper';
 import type { ImageRecord } from '@dmlog/log';
@@ -10,7 +10,7 @@ import { requireNewLegsDistinct } from '../checks/new-legs.js';
 import { namesEachLeg } from '../checks/shared-start.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
-import { probeDevice, probeLeg, type TypedDevice } from '../devices/block-device.js';
+import { type ProbedDevice, probeDevice, probeLeg } from '../devices/block-device.js';
 import { LEG_CHANGE_TIMEOUT_MS } from '../environment/daemon-requests.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { mirrorLinesOf } from '../tables/live-table.js';
@@ -61,13 +61,13 @@ export async function changeSharedLegs(
     const isOld = path === change.old || (remove !== null && found[i]?.leg?.identity === remove);
     return !isOld && (added === null || found[i]?.number !== added.number);
   });
-  return added === null ? stays : [...stays, (await lastingName(added.word, added.number)) ?? added.word];
+  return added === null ? stays : [...stays, (await persistentName(added.path, added.number)) ?? added.path];
 }
 
 interface SharedMirror {
   readonly name: string;
   readonly record: ImageRecord;
-  readonly log: TypedDevice | null;
+  readonly log: ProbedDevice | null;
   readonly force: boolean | undefined;
 }
 
@@ -77,7 +77,7 @@ interface SharedMirror {
  * @throws CommandFailure if the device must not become a leg.
  */
 async function checkNewLeg(
-  added: TypedDevice,
+  added: ProbedDevice,
   { name, record, log, force }: SharedMirror,
   environment: MirrorEnvironment,
 ): Promise<'known' | 'new' | 'same-id'> {
@@ -103,18 +103,18 @@ async function checkNewLeg(
   if (comparison === 'copy' || (comparison === 'unknown' && signaturesOf(added).length === 0)) return 'known';
   throw new CommandFailure(
     ExitCode.USAGE,
-    `${added.word} has the id of a leg of ${name}, but not its data, and would not get a full resync. Name a disk with another id, or a partition of this one; nothing was changed`,
+    `${added.path} has the id of a leg of ${name}, but not its data, and would not get a full resync. Name a disk with another id, or a partition of this one; nothing was changed`,
   );
 }
 
-const isRecorded = (record: ImageRecord, device: TypedDevice | null): boolean =>
+const isRecorded = (record: ImageRecord, device: ProbedDevice | null): boolean =>
   record.legs.includes(device?.leg?.identity ?? null);
 
 /** Null: it was replaced already, perhaps from another node. Undefined: no leg can be meant. */
 function identityToRemove(
   record: ImageRecord,
-  old: TypedDevice | null,
-  added: TypedDevice | null,
+  old: ProbedDevice | null,
+  added: ProbedDevice | null,
 ): string | null | undefined {
   const isGone = old === null || old.number === added?.number;
   if (!isGone && isRecorded(record, old)) return old.leg?.identity;

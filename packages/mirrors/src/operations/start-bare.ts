@@ -1,4 +1,4 @@
-import { errorText, POLL_MS, sleep } from '@dmlog/base';
+import { errorText } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { waitForDaemon } from '@dmlog/control/internal';
@@ -14,13 +14,14 @@ import { chosenSource, knownLegsFirst, whyNoLegIsKnown, withoutUnfitLegs } from 
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import type { Declaration } from '../declarations/schema.js';
 import { logsOf, WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
-import type { TypedDevice } from '../devices/block-device.js';
+import type { ProbedDevice } from '../devices/block-device.js';
 import { writeRecord } from '../devices/log-head.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { dropLogAnchor } from '../log-copies/anchor.js';
 import { adjustLogs } from './change-logs.js';
 import { type CreateFlags, createMirror, REGION_SIZE_DEFAULT } from './create.js';
 import type { StartFlags } from './start-labelled.js';
+import { waitForDevices } from './wait-for-devices.js';
 
 /** Starts a declared bare mirror, without the legs that do not appear in time. */
 export async function startBare(
@@ -36,7 +37,7 @@ export async function startBare(
     await waitForDaemon(connect, seconds, environment.signal);
     await dropLogAnchor(name, environment);
   }
-  const seen = await waitForDevices(declaration, seconds, environment);
+  const seen = await waitForDeclared(declaration, seconds, environment);
   await startWith(
     declaration,
     seen,
@@ -112,10 +113,10 @@ async function startWith(
 function wantedMirror(
   { log, logs, uuid, clustered, integratedFlush, directReads, directWrites, regionSize, size }: Declaration,
   { legs, log: logDevice, copies, known: record }: DeclaredDevices,
-  ordered: readonly TypedDevice[],
+  ordered: readonly ProbedDevice[],
   { dryRun, force, from }: StartFlags,
 ): CreateFlags {
-  const there = ordered.map(({ word }) => word);
+  const there = ordered.map(({ path }) => path);
   // `sync` copies from the first declared leg. That may be a stale one, while a complete one is there.
   const known = legs.flatMap((device) => device?.leg ?? []);
   const hasSource = record !== null && orderLegs(record, known, currentBoot()).order !== null;
@@ -129,7 +130,7 @@ function wantedMirror(
     isDeclared: true,
     ...(from === undefined ? {} : { sync: 'sync', isSourceChosen: true }),
     lacksLeg: there.length < legs.length,
-    ...((log ?? logs) === undefined ? {} : { log: logDevice?.word ?? MISSING }),
+    ...((log ?? logs) === undefined ? {} : { log: logDevice?.path ?? MISSING }),
     ...(copies === null ? {} : { logCopies: copies }),
     ...(uuid === undefined ? {} : { uuid }),
     ...(length === undefined ? {} : { size: length }),
@@ -145,22 +146,14 @@ function wantedMirror(
 }
 
 /** Probes the devices until all are present, or the time is over. */
-async function waitForDevices(
+async function waitForDeclared(
   declaration: Declaration,
   seconds: number,
   environment: MirrorEnvironment,
 ): Promise<DeclaredDevices> {
-  const until = performance.now() + seconds * 1000;
-  for (let poll = 0; ; poll++) {
-    const found = await findDeclared(declaration, environment);
-    const { missing } = found;
-    if (missing.length === 0 || performance.now() >= until || environment.signal.aborted) return found;
-    if (poll === 0)
-      environment.error(
-        `dmlogctl: ${declaration.name} is waiting up to ${seconds} s for ${missing.join(' and ')}\n`,
-      );
-    await sleep(POLL_MS.progress, { signal: environment.signal });
-  }
+  const probe = () => findDeclared(declaration, environment);
+  const awaited = ({ missing }: DeclaredDevices) => (missing.length === 0 ? null : missing.join(' and '));
+  return waitForDevices({ mirror: declaration.name, seconds, probe, awaited }, environment);
 }
 
 /** @throws CommandFailure where the mirror must not begin with what is there. */
@@ -226,7 +219,7 @@ function requireStart(
 /** Records on the log device, before the mirror starts, that the missing legs become stale. */
 async function recordMissing(
   { record, log }: DeclaredDevices,
-  legs: readonly TypedDevice[],
+  legs: readonly ProbedDevice[],
   environment: MirrorEnvironment,
 ): Promise<void> {
   const present = legs.flatMap(({ leg }) => leg ?? []);

@@ -1,4 +1,3 @@
-import { POLL_MS, sleep } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { waitForDaemon } from '@dmlog/control/internal';
@@ -33,7 +32,9 @@ import { ownClaim, whyForeign } from '../labels/own-cluster.js';
 import { buildOuter } from '../tables/direct-reads.js';
 import { logHoldersOf, makeLabelledMirror } from '../tables/labelled-tables.js';
 import { comesUp, linesOf } from '../tables/live-table.js';
-import { type DryRun, withReason } from './create.js';
+import type { DryRun } from './create.js';
+import { withReason } from './explain-failure.js';
+import { waitForDevices } from './wait-for-devices.js';
 
 export interface StartFlags extends DryRun {
   /** Seconds to wait for missing devices; default: as declared. */
@@ -113,7 +114,7 @@ async function makeFromLabels(
   const { name, uuid = '' } = declaration;
   const seconds = flags.wait ?? declaration.waitSeconds ?? WAIT_SECONDS_DEFAULT;
   if (flags.dryRun !== true) await waitForDaemon(connect, seconds, environment.signal);
-  const found = await waitForDevices(declaration, flags, seconds, environment);
+  const found = await waitForMembers(declaration, flags, seconds, environment);
   const { disks, facts } = found;
   for (const sentence of found.unusable) environment.error(`dmlogctl: ${sentence}, and is left alone\n`);
   for (const [{ path }, what] of flags.from === undefined ? disks.nonMembers(facts?.record ?? null) : [])
@@ -155,7 +156,7 @@ async function makeFromLabels(
   if (!isClustered || plan.isOverruled || copiesAll || foreign !== null) {
     const change = { isForced, mayBeOutdated: plan.isOverruled || copiesAll, ...moves };
     const members = await beginEpoch(found, legs, change, copiesAll);
-    // Rule: a table begins with members. Each attempt has one leg less.
+    // Rule: start only with current legs. Each attempt has one leg less.
     const out = isClustered ? [] : plan.legs.filter((id) => !members.includes(id));
     // If the complete leg has failed, the operator did not mean to force a stale one.
     const next = { ...flags, wait: 0, force: plan.copiesAll, failed: [...(flags.failed ?? []), ...out] };
@@ -186,23 +187,18 @@ async function makeFromLabels(
 }
 
 /** Surveys the disks until all members are present, or the time is over. */
-async function waitForDevices(
+async function waitForMembers(
   declaration: Declaration,
   flags: Attempt,
   seconds: number,
   environment: MirrorEnvironment,
 ): Promise<Survey> {
-  const until = performance.now() + seconds * 1000;
-  for (let poll = 0; ; poll++) {
-    const found = await survey(declaration, flags, environment);
-    const { facts, disks } = found;
+  const probe = () => survey(declaration, flags, environment);
+  const awaited = ({ facts, disks }: Survey) => {
     const isWhole = facts !== null && absentOf(facts.label, facts.present).length === 0;
-    const isOver = performance.now() >= until || environment.signal.aborted;
-    if (isWhole || isOver || disks.isSplit || flags.from !== undefined) return found;
-    if (poll === 0)
-      environment.error(`dmlogctl: ${declaration.name} is waiting up to ${seconds} s for its disks\n`);
-    await sleep(POLL_MS.progress, { signal: environment.signal });
-  }
+    return isWhole || disks.isSplit || flags.from !== undefined ? null : 'its disks';
+  };
+  return waitForDevices({ mirror: declaration.name, seconds, probe, awaited }, environment);
 }
 
 async function survey(

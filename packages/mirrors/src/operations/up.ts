@@ -1,10 +1,11 @@
+import { errorText } from '@dmlog/base';
 import type { Connection } from '@dmlog/control';
 import { CommandFailure, ExitCode, exitCodeFor } from '../common/failure.js';
 import { declaredNames, MIRRORS_DIRECTORY, readDeclaration } from '../declarations/files.js';
 import type { MirrorEnvironment } from '../environment/environment.js';
 import { updateUdevRules } from '../udev/hide.js';
 import { bringUp } from './bring-up.js';
-import { takeDown } from './create.js';
+import { takeDown } from './remove.js';
 import type { StartFlags } from './start-labelled.js';
 
 export interface DeclaredFlags extends StartFlags {
@@ -31,7 +32,7 @@ export async function eachDeclared(
     try {
       await act(name, directory);
     } catch (error) {
-      environment.error(`dmlogctl: ${error instanceof Error ? error.message : String(error)}\n`);
+      environment.error(`dmlogctl: ${errorText(error)}\n`);
       exitCode = exitCodeFor(error);
     }
   }

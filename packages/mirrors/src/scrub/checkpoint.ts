@@ -1,4 +1,4 @@
-import { parseJson, removeFile, textIn, writeWhole } from '@dmlog/base';
+import { parseJson, removeFile, serialQueue, textIn, writeWhole } from '@dmlog/base';
 import * as z from 'zod';
 import type { ScrubbedMirror } from './repair.js';
 
@@ -19,7 +19,7 @@ export class Checkpoint {
   readonly #shape: Omit<z.infer<typeof Saved>, 'sector'>;
   #sector: number;
   #savedAtMs = performance.now();
-  #writes: Promise<void> = Promise.resolve();
+  readonly #enqueue = serialQueue();
 
   /** @param directory undefined: nothing is kept. */
   constructor(
@@ -37,22 +37,19 @@ export class Checkpoint {
 
   advance(sector: number): void {
     this.#sector = sector;
-    if (performance.now() - this.#savedAtMs >= SAVE_MS) this.#store(false);
+    if (performance.now() - this.#savedAtMs >= SAVE_MS) void this.#store(false);
   }
 
   /** Never rejects. */
   close(isComplete: boolean): Promise<void> {
-    this.#store(isComplete);
-    return this.#writes;
+    return this.#store(isComplete);
   }
 
-  #store(isComplete: boolean): void {
+  async #store(isComplete: boolean): Promise<void> {
     const path = this.#path;
     if (path === null) return;
     const text = `${JSON.stringify({ ...this.#shape, sector: this.#sector })}\n`;
     this.#savedAtMs = performance.now();
-    this.#writes = this.#writes
-      .then(() => (isComplete ? removeFile(path) : writeWhole(path, text)))
-      .catch(() => {});
+    await this.#enqueue(() => (isComplete ? removeFile(path) : writeWhole(path, text))).catch(() => {});
   }
 }

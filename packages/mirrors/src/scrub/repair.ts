@@ -1,9 +1,9 @@
-import { errorText, POLL_MS, sleep } from '@dmlog/base';
+import { errorText, POLL_MS, pollFor } from '@dmlog/base';
 import type { RegionBitmap } from '@dmlog/bitmap';
 import type { ReadLegPlace } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import type { MirrorLine } from '@dmlog/device-mapper';
-import { exchangeTable, legsIn, parseMirrorLine } from '@dmlog/device-mapper';
+import { legsIn, parseMirrorLine, reloadDevice } from '@dmlog/device-mapper';
 import { withLegFirst } from '@dmlog/device-mapper/internal';
 import { CommandFailure, ExitCode } from '../common/failure.js';
 import { shellQuote } from '../common/shell-line.js';
@@ -122,15 +122,16 @@ async function untilCopied(
   connection: Connection,
   environment: MirrorEnvironment,
 ): Promise<void> {
-  for (;;) {
-    if (environment.signal.aborted)
-      throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the copy continues');
+  const { signal } = environment;
+  const isCopied = async (): Promise<true | undefined> => {
     const { logs } = (await connection.status()).status;
     const log = logs.find((one) => one.uuid === uuid && one.state === 'live');
-    if (log !== undefined && log.inSyncCount === log.regionCount) return;
+    if (log !== undefined && log.inSyncCount === log.regionCount) return true;
     requireResyncs(log === undefined ? [] : [log]);
-    await sleep(POLL_MS.progress, { signal: environment.signal });
-  }
+    return undefined;
+  };
+  await pollFor(isCopied, Number.POSITIVE_INFINITY, { pollMs: POLL_MS.progress, signal });
+  if (signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the copy continues');
 }
 
 /** Runs of regions, first and last of each, as many as one request may have. */
@@ -162,7 +163,7 @@ async function reloadWithSource(
   environment: MirrorEnvironment,
 ): Promise<void> {
   const device = await readMirror(name, environment);
-  const isDone = await exchangeTable(environment.dmsetup, device, (lines) =>
+  const isDone = await reloadDevice(environment.dmsetup, device, (lines) =>
     lines.map((line) => {
       if (parseMirrorLine(line)?.log.uuid !== uuid) return line;
       const at = legsIn(line).findIndex(({ device }) => device === leg);

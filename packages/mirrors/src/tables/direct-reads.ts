@@ -204,7 +204,7 @@ async function switchOn(
   ];
   await run(create('writes'), `${[`0 ${sectors} error`, ...legs].join('\n')}\n`);
   await run(create('reads'), `${indirectLine(sectors, await placeOf(writes))}\n`);
-  await run(['suspend', '--nolockfs', writes]);
+  await run(suspendCommand(writes, { flushes: true }));
   await loadTable(run, { name: writes, readOnly }, [withDirectReads(line, true)]);
   await loadTable(run, { name, readOnly }, [outerLine(sectors, await placeOf(reads), await placeOf(writes))]);
   await run(deferredRemoval(name, ['reads', 'writes']));

@@ -7,9 +7,9 @@ import {
   hasDirectWrites,
   indirectLine,
   innerName,
+  loadAndResume,
   outerLine,
   routedOuterLine,
-  switchTable,
   withDirectReads,
   withDirectWrites,
 } from '@dmlog/device-mapper/internal';
@@ -47,7 +47,7 @@ export async function switchDirectWrites(
   const sectors = Number(mirror.lengthSectors);
   const [routes, holder] = [innerName(name, 'routes'), innerName(name, 'writes')];
   const inner = { reads: await placeOf(innerName(name, 'reads')), writes: await placeOf(holder) };
-  const reload = (device: string, table: string) => switchTable(run, { name: device, readOnly }, [table]);
+  const reload = (device: string, table: string) => loadAndResume(run, { name: device, readOnly }, [table]);
   if (isOn) {
     const create = [...createInner(name, 'routes', mirror), ...(readOnly ? ['--readonly'] : [])];
     if (!hasRoutes(name, environment)) await run(create, `${indirectLine(sectors, inner.writes)}\n`);

@@ -169,7 +169,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     seed: 3_000_016,
     file: 'packages/cluster/src/image/mirror-record.ts',
     on: 'shared dead legs',
-    find: '      keeper.follow(this.#untouched);\n',
+    find: '      buffer.follow(this.#untouched);\n',
     replace: '',
   },
   {
@@ -178,7 +178,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     given: [...KERNEL_COPIES, UNHELD_IMAGE],
     file: 'packages/daemon/src/cluster/legs/follower.ts',
     on: 'shared dead legs',
-    find: 'steering.joinsSuspended = this.state.isHalted;',
+    find: 'controls.joinsSuspended = this.state.isHalted;',
     replace: '',
   },
   {

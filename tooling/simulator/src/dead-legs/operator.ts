@@ -3,10 +3,10 @@ import { ControlError } from '@dmlog/control';
 import { operatorMethods } from '@dmlog/daemon/internal';
 import {
   completeLegsFirst,
-  exchangeTable,
   formatMirrorLine,
   parseMirrorStatus,
   readDevice,
+  reloadDevice,
   reloadMirrors,
   withLegs,
 } from '@dmlog/device-mapper';
@@ -214,7 +214,7 @@ export class LegOperator {
         paths.push(mapper.pathTo(disk) as DiskPath);
       }
       ledger.copyAll();
-      await exchangeTable(mapper.dmsetup, device, () => [
+      await reloadDevice(mapper.dmsetup, device, () => [
         this.#line(
           mapper,
           paths.map(({ number }) => number),

@@ -6,7 +6,7 @@ import type { Mapper } from './mapper.js';
 import { READS_NAME, type ReadDevice } from './read-device.js';
 import type { Turns } from './turns.js';
 
-type ReadSite = NonNullable<ServeParts['readSite']>;
+type ReadSite = NonNullable<ServeParts['readDevices']>;
 type Inspected = NonNullable<Awaited<ReturnType<ReadSite['inspect']>>>;
 type Daemon = SystemUser & { readonly dead: boolean };
 

@@ -210,7 +210,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     ],
     on: 'shared labels',
     file: 'packages/daemon/src/cluster/replicas/replica-host.ts',
-    find: '!steering.failsFlush',
+    find: '!controls.failsFlush',
     replace: 'false',
   },
   {
@@ -418,7 +418,7 @@ export const LABEL_BUGS: readonly Mutation[] = [
     name: 'a pulled target leaves only the first leg complete',
     seed: 7_610_582,
     on: 'labels',
-    file: 'packages/daemon/src/resync/on-demand.ts',
+    file: 'packages/daemon/src/resync/on-demand-rebuild.ts',
     find: '= !areGone &&',
     replace: '=',
     given: UNCHECKED_ENDS,

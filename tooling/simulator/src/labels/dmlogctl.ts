@@ -6,7 +6,7 @@ import { type Connection, ControlError } from '@dmlog/control';
 import { operatorMethods } from '@dmlog/daemon/internal';
 import { type MirrorLine, parseMirrorLine } from '@dmlog/device-mapper';
 import { labelledMirrorOf } from '@dmlog/device-mapper/internal';
-import type { MirrorEnvironment } from '@dmlog/mirrors';
+import type { MirrorEnvironment, TypedDevice } from '@dmlog/mirrors';
 import {
   askingPermits,
   changeLabelledLegs,
@@ -26,7 +26,7 @@ import { type LabelledDisk, OLD_DATA } from './disk.js';
 import type { LabelHost } from './host.js';
 import type { LabelSite } from './site.js';
 
-type Device = Awaited<ReturnType<NonNullable<MirrorEnvironment['lookAtDevice']>>>;
+type Device = TypedDevice & { readonly path: string };
 export type StartFlags = Parameters<typeof startLabelled>[1];
 
 const newId = (): string => randomBytes(16).toString('hex');
@@ -118,7 +118,7 @@ export class Dmlogctl {
     const { mapper } = this.#host;
     const path = mapper.devices.get(number);
     return {
-      ...{ word: number, number, leg, below: [] },
+      ...{ path: number, word: number, number, leg, below: [] },
       sizeBytes: Number(path?.attributes['size'] ?? 0) * 512,
       holders: [...mapper.held, ...(mapper.reads?.held ?? [])].includes(number) ? [MIRROR_NAME] : [],
       content: path?.works === true ? { isLog: false, signatures: [] } : 'unreadable',

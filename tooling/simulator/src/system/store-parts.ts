@@ -1,4 +1,4 @@
-/** In the place of the parts of the daemon's `device/store.ts` that need a real kernel. */
+/** In the place of the parts of the daemon's `devices/store.ts` and `live-mirror.ts` that need a real kernel. */
 
 import type { MapperDevice } from '@dmlog/daemon/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
@@ -12,7 +12,7 @@ export function loadMappingBinding(): null {
   return null;
 }
 
-export function dmsetupInTurn(): Dmsetup {
+export function serialDmsetup(): Dmsetup {
   return (args, input = '') => caller().dmsetup(args, input);
 }
 

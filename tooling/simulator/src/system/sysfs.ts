@@ -5,8 +5,7 @@ import { caller, currentSystem, LOG_NUMBER, MIRROR_NUMBER, NO_ENTRY, READS_NUMBE
 const BLOCK = '/sys/dev/block';
 const MIRROR = '/sys/block/dm-0';
 
-/** The boot's id: nothing else is read this way. */
-export function readFileSync(): string {
+export function readBootId(): string {
   return currentSystem()?.bootId ?? 'no system';
 }
 

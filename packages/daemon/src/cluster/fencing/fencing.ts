@@ -2,7 +2,7 @@ import { errorText, parseJson } from '@dmlog/base';
 import { ShellPool } from '@dmlog/device-mapper/internal';
 import type { Logger } from '../../base/logging.js';
 import type { ClusterConfig } from '../../config/schema.js';
-import type { RuntimeState } from '../../state/runtime-state.js';
+import { type RuntimeState, sharedRecord } from '../../state/runtime-state.js';
 import { FenceGate, type ReplicaHandle } from './gate.js';
 import { Losses, LossList } from './losses.js';
 import { askPacemaker } from './pacemaker.js';
@@ -60,7 +60,7 @@ export class Fencing {
 
   gateOf(host: ReplicaHandle): FenceGate {
     const { uuid } = host;
-    const kept = this.#state?.note?.(uuid, 'fencing') ?? null;
+    const kept = sharedRecord(this.#state, uuid, 'fencing');
     const losses = this.#losses.get(uuid) ?? new Losses();
     this.#losses.set(uuid, losses);
     losses.merge(parseJson(LossList, kept?.read()) ?? []);

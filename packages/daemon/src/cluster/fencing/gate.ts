@@ -45,7 +45,7 @@ export class FenceGate {
   constructor(init: FenceGateInit) {
     const { replica } = init.host;
     this.#init = init;
-    replica.steering.onRing = (lost) => {
+    replica.controls.onRing = (lost) => {
       for (const nodeId of lost) init.losses.lose(nodeId, replica.member?.ring.seq ?? 0);
       this.#follow();
     };
@@ -79,16 +79,20 @@ export class FenceGate {
   afterStep(): void {
     const { host, losses } = this.#init;
     const { replica } = host;
-    const { notes } = replica.steering;
+    const { notes } = replica.controls;
     if (notes.revision !== this.#receivedRevision) {
       this.#receivedRevision = notes.revision;
-      for (const text of notes.heard(Topic.FENCING).values()) losses.merge(parseJson(LossList, text) ?? []);
+      for (const text of notes.received(Topic.FENCING).values())
+        losses.merge(parseJson(LossList, text) ?? []);
     }
     if (losses.revision === this.#lossRevision && this.#open.length === 0) return;
     // A node that takes part again has another kernel, or has announced what its kernel is writing.
     for (const loss of replica.operational ? losses.open : []) {
       const isBack = (replica.state?.nodes.get(loss.nodeId)?.presence ?? Presence.ABSENT) !== Presence.ABSENT;
-      if (isBack && parseJson(LateWrite, notes.heard(Topic.LATE_WRITE).get(loss.nodeId))?.isUnderWay !== true)
+      if (
+        isBack &&
+        parseJson(LateWrite, notes.received(Topic.LATE_WRITE).get(loss.nodeId))?.isUnderWay !== true
+      )
         losses.settle(loss);
     }
     this.#follow();
@@ -97,9 +101,9 @@ export class FenceGate {
   /** Call it before the replica learns of a ring. A node that was lost counts as back only after its write. */
   beforeRing(io: Pick<DeviceIo, 'isWriting' | 'whenWritten'>): void {
     if (!io.isWriting || !this.#isLabelled) return;
-    const { notes } = this.#init.host.replica.steering;
-    notes.say(Topic.LATE_WRITE, { isUnderWay: true });
-    io.whenWritten(() => notes.say(Topic.LATE_WRITE, { isUnderWay: false }));
+    const { notes } = this.#init.host.replica.controls;
+    notes.publish(Topic.LATE_WRITE, { isUnderWay: true });
+    io.whenWritten(() => notes.publish(Topic.LATE_WRITE, { isUnderWay: false }));
   }
 
   /** The node cannot write any more. */
@@ -114,15 +118,15 @@ export class FenceGate {
   }
 
   #follow(): void {
-    const { steering, member, image } = this.#init.host.replica;
+    const { controls, member, image } = this.#init.host.replica;
     if (this.#init.losses.revision !== this.#lossRevision) this.#changed();
     const isHeld = this.#open.length > 0;
-    if (isHeld) steering.recoveryHolds.add(HOLD);
-    else steering.recoveryHolds.delete(HOLD);
+    if (isHeld) controls.recoveryHolds.add(HOLD);
+    else controls.recoveryHolds.delete(HOLD);
     // With `two_node` the lost node has quorum, too, and would mark regions that this node never learns of.
     const isAlone = (member?.ringNodes.length ?? 0) <= 1;
-    steering.holdsMarks = isHeld && (isAlone || this.#isLabelled);
-    image?.hold(steering.holdsMarks);
+    controls.holdsMarks = isHeld && (isAlone || this.#isLabelled);
+    image?.hold(controls.holdsMarks);
   }
 
   #changed(): void {
@@ -132,7 +136,7 @@ export class FenceGate {
     this.#lossRevision = losses.revision;
     this.#open = open;
     kept?.write(open.length > 0 ? list : null);
-    replica.steering.notes.say(Topic.FENCING, list);
+    replica.controls.notes.publish(Topic.FENCING, list);
     host.hurryReload();
     for (const { nodeId, number } of open) {
       if (before.some((loss) => loss.nodeId === nodeId && loss.number === number)) continue;

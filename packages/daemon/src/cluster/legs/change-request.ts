@@ -21,7 +21,7 @@ export async function changeSharedLegs(
 ): Promise<string | null> {
   const { add, first, remove = null, loseWrites: force } = change;
   if (first !== undefined && (add !== undefined || remove !== null))
-    return 'first goes without add and remove';
+    return 'first cannot be combined with add or remove';
   const [older] = [...coordinator.reports].find(([, { mismatches }]) => mismatches === undefined) ?? [];
   if (change.isNew === true && older !== undefined)
     return `clusterd of node ${older} is older, and would copy only what the missing leg lacks: upgrade it first`;

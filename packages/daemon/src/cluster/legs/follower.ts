@@ -88,14 +88,14 @@ export class LegFollower {
 
   /** Call it when the mirror's state has changed. */
   afterStep(): void {
-    const { mirror, steering } = this.#init.host.replica;
-    steering.holdsReconnect = this.#hasLostState;
+    const { mirror, controls } = this.#init.host.replica;
+    controls.holdsReconnect = this.#hasLostState;
     // The previous daemon may have halted the mirror. Its table has to be replaced anyway.
     this.state.isSuspending ||= this.#hasLostState;
     // The device looks suspended, too, while a resume is ending. Then the suspend that follows is clusterd's.
     if (this.state.isSuspending && mirror !== 'suspended' && !this.state.isHalted)
       this.state.save({ isHalted: true });
-    steering.joinsSuspended = this.state.isHalted;
+    controls.joinsSuspended = this.state.isHalted;
   }
 
   /** A labelled table is in use, and nothing is known of its legs. The group may have changed them since. */

@@ -36,7 +36,7 @@ interface LegLeaderInit {
 
 /**
  * Connects the state machine of legs with all nodes' reports and the replica, while this node is the writer in one
- * ring (rule: legs change while all stand still).
+ * ring (rule: suspend everywhere before changing legs).
  */
 export class LegLeader {
   readonly ring: number;
@@ -86,7 +86,7 @@ export class LegLeader {
     const isLost = record.hasFailed && replica.image?.outage.isOutdated === false && !hadLegs;
     const lastKnown = replica.parameters.labelled === true ? (record.legs ?? undefined) : null;
     // Before this node has read the image as its writer, it may know an earlier epoch.
-    const holders = replica.image?.keeper == null ? null : labelled?.members;
+    const holders = replica.image?.buffer == null ? null : labelled?.members;
     const isDirtying =
       this.#init.machine.state.change?.phase === 'dirtying' && record.state === 'durable' && record.isQuiet;
     return {
@@ -122,7 +122,7 @@ export class LegLeader {
 }
 
 function recordStateOf(image: Replica['image']): RecordFacts['state'] {
-  if (image?.keeper == null) return 'unread';
+  if (image?.buffer == null) return 'unread';
   if (image.record.isToChange) return 'to-change';
-  return image.keeper.hasRecord ? 'durable' : 'writing';
+  return image.buffer.hasRecord ? 'durable' : 'writing';
 }

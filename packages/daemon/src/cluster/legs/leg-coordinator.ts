@@ -83,7 +83,7 @@ export class LegCoordinator {
 
   constructor(init: LegCoordinatorInit) {
     const { host, devices } = init;
-    const { steering, image } = host.replica;
+    const { controls, image } = host.replica;
     this.#init = init;
     this.devices = devices;
     this.#machine = new LegMachine({ uuid: host.uuid, logger: init.logger });
@@ -95,7 +95,7 @@ export class LegCoordinator {
     };
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
     if (image !== null) image.record.keepsMissing = true;
-    steering.objection = (nodeId) => joinRefusalOf(nodeId, host.replica, this.#notes.last, this.#log.fails);
+    controls.joinRefusal = (nodeId) => joinRefusalOf(nodeId, host.replica, this.#notes.last, this.#log.fails);
     this.#update();
   }
 
@@ -320,12 +320,12 @@ export class LegCoordinator {
 
   /** True if the replica has to run a step for what has changed. */
   #update(): boolean {
-    const { steering } = this.#init.host.replica;
+    const { controls } = this.#init.host.replica;
     const follower = this.#follower;
     follower.afterStep();
     const directive = this.#receiveNotes();
     const isAgreed = this.#log.agreed !== null;
-    if (directive !== null) steering.copiesByDaemon = this.isOn && this.#init.canCopy?.() === true;
+    if (directive !== null) controls.copiesByDaemon = this.isOn && this.#init.canCopy?.() === true;
     const facts = restrictWrites(this.#init.host.replica, follower, {
       directive,
       reports: [...this.reports.values()],
@@ -336,21 +336,21 @@ export class LegCoordinator {
     this.#notes.send(follower.report, own);
 
     const key = directiveKey(directive);
-    const held = steering.holdsResume;
+    const held = controls.holdsResume;
     const mayBegin = directive !== null && (key === null ? this.#isScreened() : follower.admitted === key);
-    steering.holdsResume = !mayBegin && !follower.isRefused;
+    controls.holdsResume = !mayBegin && !follower.isRefused;
     // A table with other legs would copy in another direction, or leave a leg out.
-    steering.defersWork = directive === null && follower.state.followed !== null;
+    controls.defersWork = directive === null && follower.state.followed !== null;
     const isOther = key !== null && (follower.state.followed ?? key) !== key;
-    const lacksSource = !steering.copiesByDaemon && losesFirst(directive, this.#allReports);
-    if (follower.isRefused || this.#isRemoved || isOther || lacksSource) steering.recoveryHolds.add(HOLD);
-    else steering.recoveryHolds.delete(HOLD);
-    const legs = steering.copiesByDaemon && this.followsDirective ? directive?.legs : null;
+    const lacksSource = !controls.copiesByDaemon && losesFirst(directive, this.#allReports);
+    if (follower.isRefused || this.#isRemoved || isOther || lacksSource) controls.recoveryHolds.add(HOLD);
+    else controls.recoveryHolds.delete(HOLD);
+    const legs = controls.copiesByDaemon && this.followsDirective ? directive?.legs : null;
     this.copyPlan = legs == null ? null : planCopies(legs, { ...facts, reports: this.#allReports });
     this.#keepTicking();
     const wantsStep = this.#leader?.wantsStep === true;
     if (this.#leader !== null) this.#leader.wantsStep = false;
-    return wantsStep || (held && !steering.holdsResume);
+    return wantsStep || (held && !controls.holdsResume);
   }
 
   /** Checks the first table of a joining node, also if no directive names legs. */

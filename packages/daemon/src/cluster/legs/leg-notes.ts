@@ -31,7 +31,7 @@ export class LegNotes {
 
   /** The group has delivered notes since the last {@link receive}. */
   get hasNew(): boolean {
-    return this.#revision !== this.#host.replica.steering.notes.revision;
+    return this.#revision !== this.#host.replica.controls.notes.revision;
   }
 
   /** The last reports of all daemons that have left. */
@@ -72,15 +72,15 @@ export class LegNotes {
 
   /** `order`: null unless this node is the writer. */
   send(report: Report, order: Directive | null): void {
-    this.#host.replica.steering.notes.say(Topic.LEGS, { report, order }, withSentLegs);
+    this.#host.replica.controls.notes.publish(Topic.LEGS, { report, order }, withSentLegs);
   }
 
   #parse(): void {
-    const { notes } = this.#host.replica.steering;
+    const { notes } = this.#host.replica.controls;
     this.#revision = notes.revision;
     this.reports.clear();
     this.#directives.clear();
-    for (const [nodeId, text] of notes.heard(Topic.LEGS)) {
+    for (const [nodeId, text] of notes.received(Topic.LEGS)) {
       const note = parseJson(LegsNote, text);
       if (note === null) continue;
       this.reports.set(nodeId, note.report);
@@ -93,7 +93,7 @@ export class LegNotes {
   #directiveOf(writer: number, ring: number): Directive | null {
     const directive = this.#directives.get(writer);
     if (directive !== undefined) return directive?.ring === ring ? directive : null;
-    const off = `clusterd of node ${writer} is older, or is configured not to exchange tables`;
+    const off = `clusterd of node ${writer} is older, or is configured not to reload tables`;
     return { ring, legs: null, off, halt: null, obstacle: null, missed: 0 };
   }
 }
@@ -120,15 +120,15 @@ function logChanges(
 /** Why a joining node gets no state; null: it does. `directive`: the last one. */
 export function joinRefusalOf(
   nodeId: number,
-  { image, steering: { notes } }: Replica,
+  { image, controls: { notes } }: Replica,
   directive: Directive | null,
   logFails: boolean,
 ): string | null {
-  if (logFails && image?.outage.isOutdated === true && !notes.heard(Topic.LOG).has(nodeId))
+  if (logFails && image?.outage.isOutdated === true && !notes.received(Topic.LOG).has(nodeId))
     return 'the mirror goes on without its log device: upgrade this clusterd';
   // A daemon that follows no directives would use a missing leg, and as the writer clean what the leg lacks.
   const isDegraded =
     directive !== null && (directive.halt !== null || (directive.legs?.missing.length ?? 0) > 0);
-  if (!isDegraded || notes.heard(Topic.LEGS).has(nodeId)) return null;
+  if (!isDegraded || notes.received(Topic.LEGS).has(nodeId)) return null;
   return 'the mirror goes on without a leg: upgrade this clusterd, and leave deadLegs and cluster.reload at their defaults';
 }

@@ -2,7 +2,7 @@ import { holdersOf } from '@dmlog/block-device';
 import { findLeg, findReadable, flushDevices, whyNotLeg } from '@dmlog/block-device/internal';
 import type { Dmsetup } from '@dmlog/device-mapper';
 import type { TableLock } from '@dmlog/mirrors/internal';
-import { dmsetupAtOnce, dmsetupInTurn } from '../../devices/dmsetup.js';
+import { concurrentDmsetup, serialDmsetup } from '../../devices/dmsetup.js';
 import type { LabelledLegs } from '../../devices/opened-store.js';
 import { DAEMON_TABLE_LOCK } from '../../devices/table-lock.js';
 import { permitted } from '../../devices/table-permits.js';
@@ -32,9 +32,9 @@ export interface NodeDevices {
 /** This machine's devices. */
 export function openNodeDevices(): NodeDevices {
   return {
-    ask: dmsetupInTurn(),
-    act: dmsetupInTurn(),
-    actAlone: dmsetupAtOnce,
+    ask: serialDmsetup(),
+    act: serialDmsetup(),
+    actAlone: concurrentDmsetup,
     search: { look: findLeg, flush: flushDevices, find: findReadable, whyNotLeg },
     lock: DAEMON_TABLE_LOCK,
     isFree: async (deviceNumber) => (await holdersOf(deviceNumber)).length === 0,

@@ -22,7 +22,7 @@ export async function copySharedRegions(
   const leg = await coordinator?.devices.search.look(source);
   const directive = coordinator?.directive ?? null;
   if (directive === null || directive.off !== null || directive.halt !== null)
-    return directive?.off ?? 'its legs are changing, or clusterd does not look after them';
+    return directive?.off ?? 'its legs are changing, or clusterd does not manage them';
   if (directive.legs?.used[0]?.identity !== leg?.identity) return `${source} is not its first leg`;
   const isKnown = doubtRegions(replica, runs);
   host.hurryReload();

@@ -7,7 +7,7 @@ import type { ReplicaHandle } from '../fencing/gate.js';
 
 /**
  * The newest epoch of a labelled mirror that any node has reached. A new writer may reach only a leg that has
- * left, and whose label does not show that (rule: a copy leaves by an epoch).
+ * left, and whose label does not show that (rule: dropping a copy starts an epoch).
  */
 export class SharedEpoch implements EpochStore {
   reached: Epoch | null = null;
@@ -35,10 +35,10 @@ export class SharedEpoch implements EpochStore {
 
   /** Call it after each step of the replica. */
   afterStep(): void {
-    const { notes } = this.#host.replica.steering;
+    const { notes } = this.#host.replica.controls;
     if (notes.revision === this.#revision) return;
     this.#revision = notes.revision;
-    for (const text of notes.heard(Topic.LOG_COPIES).values()) this.#advance(parseJson(StoredEpoch, text));
+    for (const text of notes.received(Topic.LOG_COPIES).values()) this.#advance(parseJson(StoredEpoch, text));
   }
 
   /** The kernel has no table of the log any more. */
@@ -51,7 +51,7 @@ export class SharedEpoch implements EpochStore {
     if (epoch === null || epoch.settled <= (this.reached?.settled ?? 0)) return false;
     this.reached = epoch;
     this.#saved?.keep(epoch);
-    this.#host.replica.steering.notes.say(Topic.LOG_COPIES, epoch);
+    this.#host.replica.controls.notes.publish(Topic.LOG_COPIES, epoch);
     return true;
   }
 }

@@ -30,7 +30,7 @@ export class SharedReads implements DirectReads {
 
   verdict(): ReadVerdict {
     const { coordinator, fence, replica } = this.#host;
-    if (coordinator === null) return unsure('clusterd does not look after its legs (log device, deadLegs)');
+    if (coordinator === null) return unsure('clusterd does not manage its legs (log device, deadLegs)');
     if (coordinator.isHalted) return { kind: 'halted' };
     // A lost node without a daemon goes on reading. Only a fence ends its reads before the others drop a leg.
     if (fence === null) return unsure('cluster.fencing is off');
@@ -39,7 +39,7 @@ export class SharedReads implements DirectReads {
     if (directive.off !== null) return unsure(directive.off);
     if (recorded === null || !coordinator.followsDirective) return unsure('its table is changing');
     if (coordinator.mayHaveFailedLeg) return verdictOf(recorded, 'a leg has failed');
-    return verdictOf(recorded, replica.steering.readsAnyLeg ? null : 'a node may write the first leg alone');
+    return verdictOf(recorded, replica.controls.readsAnyLeg ? null : 'a node may write the first leg alone');
   }
 
   /** Other nodes may write the blocks. So the group copies their regions, from the first leg. */
@@ -71,7 +71,7 @@ export class SharedReads implements DirectReads {
 
   get #isInSync(): boolean {
     const { state } = this.#host.replica;
-    return state !== null && state.inSync.count === state.regionCount && state.stale.count === 0;
+    return state !== null && state.inSync.count === state.regionCount && state.suspect.count === 0;
   }
 
   /** The regions of a block, in pieces of `step` bytes at most. */

@@ -11,7 +11,7 @@ export function restrictWrites(
   follower: LegFollower,
   { directive, reports, isAgreed }: GroupView,
 ): AheadFacts {
-  const { state, steering, image, mirror, isReturning, parameters } = replica;
+  const { state, controls, image, mirror, isReturning, parameters } = replica;
   const { report } = follower;
   const { followed } = follower.state;
   // Every daemon that serves a labelled mirror follows directives.
@@ -22,16 +22,16 @@ export function restrictWrites(
     directive,
     reports,
     isUnsure: isInherited || image?.outage.isOutdated === true,
-    copiesByDaemon: steering.copiesByDaemon,
+    copiesByDaemon: controls.copiesByDaemon,
   };
   const wasAhead = report.isAhead === true;
   report.isAhead = state === null ? wasAhead : isFirstAhead(wasAhead, facts);
   const writesAll = !report.isAhead && mayWriteAll(facts);
   const isUnrecorded = directive === null || (directive.off === null && trustsOthers(directive.legs));
-  steering.holdsOneLeg = isUnrecorded && !(report.isAhead && isAgreed) && !writesAll;
-  steering.failsFlush = follower.state.missesLeg(directiveKey(directive));
+  controls.holdsOneLeg = isUnrecorded && !(report.isAhead && isAgreed) && !writesAll;
+  controls.failsFlush = follower.state.missesLeg(directiveKey(directive));
   // A write to one leg would need no FLUSH.
-  steering.writesAllLegs = writesAll || steering.failsFlush;
-  steering.readsAnyLeg = !report.isAhead && mayWriteAll({ ...facts, copiesByDaemon: false });
+  controls.writesAllLegs = writesAll || controls.failsFlush;
+  controls.readsAnyLeg = !report.isAhead && mayWriteAll({ ...facts, copiesByDaemon: false });
   return facts;
 }

@@ -40,12 +40,12 @@ export class OutdatedLogs {
 
   /** A mirror uses this log device again. */
   reuse(device: string): Promise<void> {
-    return this.#files.inTurn(() => this.#files.remove(leftName(device)));
+    return this.#files.enqueue(() => this.#files.remove(leftName(device)));
   }
 
   /** Puts `next` in the place of `before`, for a mirror whose log is on `device`. Durable when it resolves. */
   replace(before: SavedLegs | null, next: SavedLegs | null, device: string): Promise<void> {
-    return this.#files.inTurn(async () => {
+    return this.#files.enqueue(async () => {
       const old = before?.failedLog?.device ?? '';
       if (before !== null && old !== '' && device !== '' && old !== device)
         await this.#files.write(leftName(old), before);

@@ -18,12 +18,12 @@ export class SharedCopies {
   constructor(host: ReplicaHandle, devices: LogDevices) {
     this.#host = host;
     this.#devices = devices;
-    const { steering } = host.replica;
-    const { objection } = steering;
-    steering.notes.say(Topic.LOG_COPIES, devices.roll.settled ?? {});
-    steering.objection = (nodeId) =>
+    const { controls } = host.replica;
+    const { joinRefusal } = controls;
+    controls.notes.publish(Topic.LOG_COPIES, devices.roll.settled ?? {});
+    controls.joinRefusal = (nodeId) =>
       this.#hasAnchor(nodeId)
-        ? objection(nodeId)
+        ? joinRefusal(nodeId)
         : 'the log has several devices now: take the mirror down and up';
   }
 
@@ -37,10 +37,10 @@ export class SharedCopies {
 
   /** Call it after each step of the replica. */
   afterStep(): void {
-    const { notes } = this.#host.replica.steering;
+    const { notes } = this.#host.replica.controls;
     if (notes.revision === this.#revision) return;
     this.#revision = notes.revision;
-    for (const text of notes.heard(Topic.LOG_COPIES).values()) {
+    for (const text of notes.received(Topic.LOG_COPIES).values()) {
       const settled = parseJson(EpochNote, text);
       if (settled !== null) this.#devices.roll.hear(settled);
     }
@@ -48,15 +48,15 @@ export class SharedCopies {
 
   /** A table that was made before the log got its second device would write the first one alone. */
   #hasAnchor(nodeId: number): boolean {
-    return this.#host.replica.steering.notes.heard(Topic.LOG_COPIES).has(nodeId);
+    return this.#host.replica.controls.notes.received(Topic.LOG_COPIES).has(nodeId);
   }
 
   #afterPoll(): void {
-    const { image, steering } = this.#host.replica;
+    const { image, controls } = this.#host.replica;
     const { settled, isDue } = this.#devices.roll;
-    if (settled !== null) steering.notes.say(Topic.LOG_COPIES, settled);
+    if (settled !== null) controls.notes.publish(Topic.LOG_COPIES, settled);
     // The members change with a write. A writer that is busy is asked again at the next poll.
-    if (isDue && image?.isQuiet === true) image.keeper?.hasNewHeader();
+    if (isDue && image?.isQuiet === true) image.buffer?.hasNewHeader();
     this.#host.wake();
   }
 }

@@ -77,7 +77,7 @@ export class SharedStandby {
     );
     init.files.open(uuid);
     // A node that has sent no note when it joins is taken for an older version.
-    replica.steering.notes.say(Topic.LOG, NO_VOTE);
+    replica.controls.notes.publish(Topic.LOG, NO_VOTE);
     this.#update();
     void init.device.then((device) => {
       this.#device = device;
@@ -124,10 +124,10 @@ export class SharedStandby {
 
   /** Call it after each step of the replica. It costs a few comparisons unless something has changed. */
   afterStep(): void {
-    const { member, steering } = this.#init.host.replica;
+    const { member, controls } = this.#init.host.replica;
     const seen = this.#seen;
     const isSame =
-      seen.revision === steering.notes.revision &&
+      seen.revision === controls.notes.revision &&
       seen.writer === writerOf(member) &&
       seen.status === this.#image.deviceStatus;
     if (!isSame && this.#update()) queueMicrotask(() => this.#init.host.wake());
@@ -165,13 +165,13 @@ export class SharedStandby {
   }
 
   #receiveNotes(): void {
-    const { member, steering } = this.#init.host.replica;
+    const { member, controls } = this.#init.host.replica;
     this.#seen.writer = writerOf(member);
     this.#seen.status = this.#image.deviceStatus;
-    if (this.#seen.revision === steering.notes.revision) return;
-    this.#seen.revision = steering.notes.revision;
+    if (this.#seen.revision === controls.notes.revision) return;
+    this.#seen.revision = controls.notes.revision;
     this.#votes.clear();
-    for (const [nodeId, text] of steering.notes.heard(Topic.LOG)) {
+    for (const [nodeId, text] of controls.notes.received(Topic.LOG)) {
       const vote = parseJson(OutageVote, text);
       if (vote !== null) this.#votes.set(nodeId, vote);
     }
@@ -198,7 +198,7 @@ export class SharedStandby {
       device: this.#device ?? '',
       why: own === 'held' ? step.obstacle : null,
     };
-    host.replica.steering.notes.say(Topic.LOG, vote, withSentLegs);
+    host.replica.controls.notes.publish(Topic.LOG, vote, withSentLegs);
 
     if (isActive && nodes === null) this.#listNodes(member.ring.seq);
     this.#updateFile(step.task, saved, legs);
@@ -211,7 +211,7 @@ export class SharedStandby {
   #legsOf(saved: SavedLegs | null): MirrorLegs | null {
     const offered = [...this.#votes.values()].flatMap((vote) => vote.legs ?? []);
     const legs = this.#init.coordinator?.steadyLegs(sharedOf(saved), offered) ?? null;
-    if (legs === null || this.#image.keeper === null) return legs;
+    if (legs === null || this.#image.buffer === null) return legs;
     const recorded = sharedOf(this.#image.record.legs);
     return recorded !== null && keyOf(recorded) === keyOf(legs) ? legs : null;
   }

@@ -69,7 +69,7 @@ export class ClearChecks {
     const { state } = replica;
     // A failure can be marked only while the replica has a state.
     if (state !== null) {
-      const hasNewNotes = replica.steering.notes.revision !== this.#revision;
+      const hasNewNotes = replica.controls.notes.revision !== this.#revision;
       if (hasNewNotes) this.#receiveNotes();
       if (hasNewNotes || this.#waiting !== null || state.nodes.size !== this.#nodes.length)
         this.#findLost(state.nodes);
@@ -99,10 +99,10 @@ export class ClearChecks {
   }
 
   #receiveNotes(): void {
-    const { steering, member } = this.#init.replica;
-    this.#revision = steering.notes.revision;
+    const { controls, member } = this.#init.replica;
+    this.#revision = controls.notes.revision;
     this.#received.clear();
-    for (const [nodeId, text] of steering.notes.heard(Topic.CHECKS)) {
+    for (const [nodeId, text] of controls.notes.received(Topic.CHECKS)) {
       const note = nodeId === member?.self.nodeId ? null : parseJson(CheckNote, text);
       if (note !== null) this.#received.set(nodeId, note);
     }
@@ -148,6 +148,6 @@ export class ClearChecks {
 
   #announce(change: Partial<CheckNote>): void {
     this.#own = { ...this.#own, ...change };
-    this.#init.replica.steering.notes.say(Topic.CHECKS, this.#own);
+    this.#init.replica.controls.notes.publish(Topic.CHECKS, this.#own);
   }
 }

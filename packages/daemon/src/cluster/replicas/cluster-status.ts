@@ -1,3 +1,4 @@
+import { hex32 } from '@dmlog/base';
 import { leasedRuns, markedRuns, Presence } from '@dmlog/cluster/internal';
 import type { ClusterStatus } from '@dmlog/control';
 import type { ReplicaHost } from './replica-host.js';
@@ -27,7 +28,7 @@ export function clusterStatusOf({
     mirror: replica.mirror,
     refusal: replica.refusal,
     position: state?.position ?? 0,
-    digest: state === null ? null : hex(state.hash.high) + hex(state.hash.low),
+    digest: state === null ? null : hex32(state.hash.high) + hex32(state.hash.low),
     writer: member === null || member.writer === 0 ? null : member.writer,
     // Infinite: alone in the group, where everything is committed at once.
     committed: member === null || !Number.isFinite(member.committed) ? null : member.committed,
@@ -41,9 +42,9 @@ export function clusterStatusOf({
       leasedRuns: leasedRuns(node),
     })),
     needReload: [...(state?.needReload ?? [])].sort((a, b) => a - b),
-    staleCount: state?.stale.count ?? 0,
+    staleCount: state?.suspect.count ?? 0,
     givenUpCount: state?.givenUp.count ?? 0,
-    keepsImage: image?.keeper != null,
+    keepsImage: image?.buffer != null,
     waitingMessages: connection.waitingCount,
     joinSeconds: times.joinSeconds,
     snapshotSeconds: times.snapshotSeconds,
@@ -60,8 +61,4 @@ export function clusterStatusOf({
     unfenced: fence?.unfenced ?? [],
     counters: { ...(member?.counters ?? {}) },
   };
-}
-
-function hex(word: number): string {
-  return word.toString(16).padStart(8, '0');
 }

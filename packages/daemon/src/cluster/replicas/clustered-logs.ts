@@ -145,7 +145,7 @@ export class ClusteredLogs implements LogKind {
   /** The replica that an earlier process left, or the reason why it cannot be trusted. */
   #foundHost(init: LogInit): ReplicaHost | string {
     const file = this.#parts.state?.findShared(sharedIdentityOf(init)) ?? null;
-    if (file === null) return 'what its tables shared is gone';
+    if (file === null) return 'its shared state file is missing';
     const memory = file.load();
     const kept = typeof memory === 'string' ? memory : KeptReplica.found(memory, init.parameters.regionCount);
     if (typeof kept !== 'string') return this.#addHost(init, kept, file);

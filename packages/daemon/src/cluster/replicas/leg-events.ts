@@ -101,7 +101,7 @@ export class LegEvents {
     legs?.mirror?.((error, mirror) => {
       if (error !== null || mirror === null || this.#isClosed) return;
       // A later check may have overtaken this one.
-      if (!isKnown(log)) log.setDaemonValues(judgeEvents(log.daemonValues, mirror, toldAll).words);
+      if (!isKnown(log)) log.setDaemonValues(judgeEvents(log.daemonValues, mirror, toldAll).counts);
       if (missed === null) return;
       if (!judgeEvents(missed.events, mirror, missed.toldAll).hasFailed) return host.io.missedLetters();
       host.io.logLostWrites(legFailure(mirror));
@@ -155,7 +155,7 @@ export class LegEvents {
     return !this.#isClosed && legs?.mirror !== undefined && log.state === 'live';
   }
 
-  /** Rule: letters before the full count. `dmsetup status` asks for the count too, and erases nothing. */
+  /** Rule: check health before resync ends. `dmsetup status` asks for the count too, and erases nothing. */
   get #areLettersDue(): boolean {
     return this.#count.endsResync && this.#init.legs?.hidesFailures?.() === true;
   }

@@ -8,6 +8,7 @@ import type { LabelledLegs, LogDevices } from '../../devices/opened-store.js';
 import { mirrorOf } from '../../devices/opened-store.js';
 import { DeviceIo } from '../../logs/device-io.js';
 import { Unanswered } from '../../requests/pending-requests.js';
+import { sharedRecord } from '../../state/runtime-state.js';
 import type { FenceGate } from '../fencing/gate.js';
 import type { LegCoordinator } from '../legs/leg-coordinator.js';
 import { SharedEpoch } from '../legs/shared-epoch.js';
@@ -126,14 +127,14 @@ export class ReplicaHost {
     this.coordinator = deviceNumber === null ? null : parts.coordinatorOf(this, deviceNumber, init.labelled);
     this.claims = new CopyClaims({
       replica: this.replica,
-      kept: parts.state?.note?.(init.uuid, 'claims') ?? null,
+      kept: sharedRecord(parts.state, init.uuid, 'claims'),
       unfenced: () => this.fence?.unfenced ?? [],
     });
     this.#copies = init.devices === undefined ? null : new SharedCopies(this, init.devices);
     if (init.labelled !== undefined) {
       this.#epoch = new SharedEpoch(
         this,
-        parts.state?.note?.(init.uuid, 'epoch') ?? null,
+        sharedRecord(parts.state, init.uuid, 'epoch'),
         kept?.history != null,
       );
       init.labelled.shareEpochs?.(this.#epoch);
@@ -200,7 +201,7 @@ export class ReplicaHost {
       };
       labelled.onWriteDue = () => {
         // The writer reads the image again, and so finds that it has to write.
-        if (this.replica.image?.keeper == null) return;
+        if (this.replica.image?.buffer == null) return;
         this.replica.image.lookAgain();
         this.#parts.onTickNeeded();
       };
@@ -219,11 +220,11 @@ export class ReplicaHost {
    * the kernel has marked, or an idle kernel has to ask for work again.
    */
   get wantsReload(): boolean {
-    const { member, state, mirror, operational, steering } = this.replica;
+    const { member, state, mirror, operational, controls } = this.replica;
     if (member === null || state === null || !operational || mirror !== 'live') return false;
     // The suspend would wait for the writes that are held, or for the comparison of the legs.
-    if (steering.holdsMarks || this.io.interrupted?.isComparing === true) return false;
-    const isIdle = steering.wasDeniedWork && steering.recoveryHolds.size === 0 && state.hasWork();
+    if (controls.holdsMarks || this.io.interrupted?.isComparing === true) return false;
+    const isIdle = controls.wasDeniedWork && controls.recoveryHolds.size === 0 && state.hasWork();
     const isWanted = isIdle || this.#marksUnknown || state.needReload.has(member.self.nodeId);
     const isStuck = this.coordinator?.wantsRetry === true || this.#isLogBack;
     return (isWanted || isStuck) && this.coordinator?.holdsReload !== true;
@@ -231,10 +232,10 @@ export class ReplicaHost {
 
   /** After a failed FLUSH the kernel holds writes until it has another table. The next FLUSH would succeed. */
   get #isLogBack(): boolean {
-    const { hasFailedFlush, mayHaveLostWrites, member, parameters, steering } = this.replica;
+    const { hasFailedFlush, mayHaveLostWrites, member, parameters, controls } = this.replica;
     if (!hasFailedFlush || mayHaveLostWrites || this.coordinator?.isOn !== true) return false;
     const answersFlushes =
-      this.standby?.answersFlushes ?? (parameters.labelled === true && !steering.failsFlush);
+      this.standby?.answersFlushes ?? (parameters.labelled === true && !controls.failsFlush);
     return member?.disk.failed === 0 && answersFlushes;
   }
 
@@ -321,8 +322,8 @@ export class ReplicaHost {
     const store = this.#current?.store ?? null;
     if (store === null || this.io.isPaused || this.#closed) return;
     const written = () => {
-      const keeper = this.replica.image?.keeper ?? null;
-      return keeper?.hasHeader === true ? keeper.image : null;
+      const buffer = this.replica.image?.buffer ?? null;
+      return buffer?.hasHeader === true ? buffer.image : null;
     };
     this.#otherWriter?.tick(nowMs, store, written, () => this.#warnings.foundOtherWriter(this.deviceNumber));
   }
@@ -392,7 +393,7 @@ export class ReplicaHost {
     if (effects.write) this.#replicaIo.write();
     if (effects.readImage) this.#replicaIo.readImage();
     if (effects.flushLegs) this.#replicaIo.flushLegs();
-    if (effects.lookAtLegs) this.#replicaIo.checkEvents();
+    if (effects.checkLegs) this.#replicaIo.checkEvents();
     this.#afterStep();
   }
 
@@ -400,7 +401,7 @@ export class ReplicaHost {
   get #canAnswer(): boolean {
     const { replica } = this;
     return (
-      replica.operational && replica.imageShowsGivenUp && !replica.isReturning && !replica.steering.defersWork
+      replica.operational && replica.imageShowsGivenUp && !replica.isReturning && !replica.controls.defersWork
     );
   }
 

@@ -84,20 +84,20 @@ export class ReplicaIo {
 
   #runs(): ImageRuns | null {
     const { image, parameters } = this.#init.replica;
-    const keeper = image?.keeper ?? null;
-    if (keeper === null || parameters.labelled !== true) return keeper;
-    if (this.#hasMarkedAll) return keeper;
+    const buffer = image?.buffer ?? null;
+    if (buffer === null || parameters.labelled !== true) return buffer;
+    if (this.#hasMarkedAll) return buffer;
     return {
-      image: keeper.image,
-      runs: keeper.runs,
-      runCount: keeper.runCount,
+      image: buffer.image,
+      runs: buffer.runs,
+      runCount: buffer.runCount,
       marksInWrite: this.#isInSync,
     };
   }
 
   readonly #isInSync = (region: number): boolean => {
     const { state } = this.#init.replica;
-    return state?.inSync.get(region) === true && !state.stale.get(region);
+    return state?.inSync.get(region) === true && !state.suspect.get(region);
   };
 
   /** Writes would wait for hours if each of those regions were copied as for a first write. */
@@ -185,7 +185,7 @@ export function interruptedFlushOf(
 }
 
 /** With `own`, the regions that only other nodes wrote are left out. */
-function regionsOf({ inSync, clean, stale, nodes }: ReplicatedState, own?: NodeState): LogRegions {
+function regionsOf({ inSync, clean, suspect, nodes }: ReplicatedState, own?: NodeState): LogRegions {
   const leased = own?.leases ?? [...nodes.values()].flatMap(({ leases }) => leases);
-  return { inSync, clean, stale, marks: own?.marks, leased };
+  return { inSync, clean, suspect, marks: own?.marks, leased };
 }

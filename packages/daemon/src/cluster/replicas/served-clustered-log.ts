@@ -150,7 +150,7 @@ export class ServedClusteredLog implements Served, HostedLog {
 
   get isAllInSync(): boolean {
     const { state } = this.host.replica;
-    return state?.inSync.count === this.parameters.regionCount && state.stale.count === 0;
+    return state?.inSync.count === this.parameters.regionCount && state.suspect.count === 0;
   }
 
   request(view: FrameView, port: number, effects: Effects): void {
@@ -175,9 +175,9 @@ export class ServedClusteredLog implements Served, HostedLog {
   /** After a loss of state this node marks only what its kernel may have marked, so the rest stays unwritten. */
   async #readMarkable(labelled: LabelledLegs): Promise<void> {
     const markable = (await withTimeout(labelled.findMarkable(), MARKABLE_MS_MAX)) ?? null;
-    const { steering } = this.host.replica;
-    steering.markable = markable;
-    steering.areMarksDurable = labelled.hasDurableMarks === true;
+    const { controls } = this.host.replica;
+    controls.markable = markable;
+    controls.areMarksDurable = labelled.hasDurableMarks === true;
   }
 
   /**

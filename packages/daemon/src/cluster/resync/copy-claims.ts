@@ -5,7 +5,7 @@ import { ClaimNote, type ClaimPeer, claimStep, NO_CLAIMS, withCopied } from '@dm
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 
 interface CopyClaimsInit {
-  readonly replica: Pick<Replica, 'steering' | 'state' | 'member' | 'mirror' | 'operational'>;
+  readonly replica: Pick<Replica, 'controls' | 'state' | 'member' | 'mirror' | 'operational'>;
   readonly kept: RuntimeRecord | null;
   /** The lost nodes that may still write. */
   readonly unfenced: () => readonly number[];
@@ -58,8 +58,8 @@ export class CopyClaims {
 
   /** Call it after each step of the replica. */
   afterStep(): void {
-    const { state, steering, mirror } = this.#init.replica;
-    if (steering.notes.revision !== this.#revision) this.#receiveNotes();
+    const { state, controls, mirror } = this.#init.replica;
+    if (controls.notes.revision !== this.#revision) this.#receiveNotes();
     const hasClaims = this.#own.claim !== null || this.#own.copied.length > 0;
     if (!hasClaims || (mirror !== 'suspended' && state?.givenUp.count !== 0)) return;
     this.#announce({ claim: null, copied: [] });
@@ -67,13 +67,13 @@ export class CopyClaims {
   }
 
   #receiveNotes(): void {
-    const { steering, state, operational } = this.#init.replica;
-    this.#revision = steering.notes.revision;
+    const { controls, state, operational } = this.#init.replica;
+    this.#revision = controls.notes.revision;
     this.#heard = new Map();
     // A node's notes come before it takes part, so a node without a note has no claims.
     for (const { nodeId, presence } of operational ? (state?.nodes.values() ?? []) : [])
       if (presence !== Presence.ABSENT) this.#lastHeard.set(nodeId, NO_CLAIMS);
-    for (const [nodeId, text] of steering.notes.heard(Topic.CLAIMS)) {
+    for (const [nodeId, text] of controls.notes.received(Topic.CLAIMS)) {
       const note = parseJson(ClaimNote, text) ?? NO_CLAIMS;
       this.#heard.set(nodeId, note);
       this.#lastHeard.set(nodeId, note);
@@ -103,6 +103,6 @@ export class CopyClaims {
 
   #announce(change: Partial<ClaimNote>): void {
     this.#own = { ...this.#own, ...change, serial: this.#own.serial + 1 };
-    this.#init.replica.steering.notes.say(Topic.CLAIMS, this.#own);
+    this.#init.replica.controls.notes.publish(Topic.CLAIMS, this.#own);
   }
 }

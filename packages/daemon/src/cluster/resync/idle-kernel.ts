@@ -11,19 +11,19 @@ export type WakeKernel = (isNeeded: () => boolean) => Promise<void>;
  * the table is in use, or has left the copies to the kernel.
  */
 export class IdleKernel {
-  readonly #replica: Pick<Replica, 'copies' | 'steering' | 'mirror'>;
+  readonly #replica: Pick<Replica, 'copies' | 'controls' | 'mirror'>;
   readonly #wake: WakeKernel;
   #wasDeniedWork = false;
   #wokenFor: 'proof' | 'work' | null = null;
 
-  constructor(replica: Pick<Replica, 'copies' | 'steering' | 'mirror'>, wake: WakeKernel) {
+  constructor(replica: Pick<Replica, 'copies' | 'controls' | 'mirror'>, wake: WakeKernel) {
     this.#replica = replica;
     this.#wake = wake;
   }
 
   /** Call it for each GET_RESYNC_WORK. */
   asksForWork(): void {
-    this.#wasDeniedWork = this.#replica.steering.copiesByDaemon;
+    this.#wasDeniedWork = this.#replica.controls.copiesByDaemon;
     this.#wokenFor = null;
   }
 
@@ -36,9 +36,9 @@ export class IdleKernel {
   }
 
   get #reason(): 'proof' | 'work' | null {
-    const { copies, steering, mirror } = this.#replica;
+    const { copies, controls, mirror } = this.#replica;
     if (copies.left === 0 || mirror !== 'live') return null;
-    if (steering.copiesByDaemon) return copies.awaitsKernel ? 'proof' : null;
+    if (controls.copiesByDaemon) return copies.awaitsKernel ? 'proof' : null;
     return this.#wasDeniedWork ? 'work' : null;
   }
 }

@@ -1,6 +1,6 @@
 import { type LegIo, openLegs } from '@dmlog/block-device/internal';
 import type { CopyLegs, Leg } from '@dmlog/legs/internal';
-import { mayWriteLegs } from '../../devices/store.js';
+import { mayWriteLegs } from '../../devices/live-mirror.js';
 import { openAnyLegs, writableLegs } from '../../resync/open-legs.js';
 import type { OpenLegs } from '../../resync/running-copies.js';
 import type { TablePlace } from '../legs/own-table.js';

@@ -16,7 +16,7 @@ interface StaleCopiesInit {
  * Copies single regions to the stale legs of a labelled table that takes no write. The log records nothing of
  * that, so the next table copies them again.
  */
-export class StaleCopies {
+export class CopiesToStaleLegs {
   readonly #init: StaleCopiesInit;
   readonly #underWay = new Map<number, Promise<void>>();
   #buffer: Uint8Array | null = null;

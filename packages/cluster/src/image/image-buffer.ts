@@ -6,7 +6,7 @@ import { ShadowImage } from '@dmlog/log/internal';
  * of the state the device has everything. Pure: the caller writes. A FLUSH waits for marks; clears may take
  * their time.
  */
-export class ImageKeeper {
+export class ImageBuffer {
   readonly #shadow: ShadowImage;
   #clean: RegionBitmap;
   #hasRecord: boolean;

@@ -16,7 +16,7 @@ export interface OnDemandInit {
  * The failed legs of a rebuild in mode `ON_DEMAND`, and the end of that mode. A source may miss a copy, as it has
  * all acknowledged data anyway. A stale leg may not: the kernel could read it.
  */
-export class OnDemand {
+export class OnDemandRebuild {
   /** Places in the table of legs that have failed a write. The next daemon finds them again by itself. */
   readonly failed: number[] = [];
   /** {@link end} is under way. */

@@ -1,6 +1,6 @@
 import type { LogRegistry } from '@dmlog/log';
 import type { Logger } from '../base/logging.js';
-import type { LoopDelays } from '../base/ticker.js';
+import type { LoopDelays } from '../base/loop-delays.js';
 import type { ClusterService } from '../logs/cluster-service.js';
 import type { DispatchCounters } from '../requests/dispatcher.js';
 import type { RequestObserver } from '../requests/request-observer.js';
@@ -9,7 +9,7 @@ import type { LostBlocks } from '../resync/lost-blocks.js';
 import type { LiveSettings } from './live-settings.js';
 
 /** The parts of a running daemon that control socket, page and metrics use. */
-export interface Operable {
+export interface DaemonAdmin {
   readonly logs: LogRegistry<Served>;
   readonly counters: DispatchCounters;
   readonly observer: RequestObserver;

@@ -12,7 +12,7 @@ const FOLDERS = ['disk/by-id', 'disk/by-partuuid', 'mapper'];
  * A name of the device that survives a reboot: the typed name if it does, else one of udev's. Null if there
  * is none.
  */
-export async function lastingName(
+export async function persistentName(
   devicePath: string,
   number: string,
   devRoot = '/dev',
