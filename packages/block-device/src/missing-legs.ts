@@ -97,8 +97,18 @@ export async function flushDevices(
   }
 }
 
-/** Reads a page past the cache. Rejects where the device fails that. */
-export async function canRead(deviceNumber: string, offsetSectors: number): Promise<boolean> {
+/**
+ * Whether the leg's first page can be read, or else its second: a single bad sector is no dead disk. Rejects if the
+ * device fails both.
+ */
+export const canRead = (deviceNumber: string, offsetSectors: number): Promise<boolean> =>
+  canReadPage(deviceNumber, offsetSectors).catch((error: unknown) => {
+    if (isOwnFault(error)) throw error;
+    return canReadPage(deviceNumber, offsetSectors + PROBE_BYTES / SECTOR_BYTES);
+  });
+
+/** Reads past the cache. */
+async function canReadPage(deviceNumber: string, offsetSectors: number): Promise<boolean> {
   const [path] = await nodePathsOf(deviceNumber);
   const fd = await openDescriptor(path as string, O.O_RDONLY | O.O_DIRECT | O.O_NONBLOCK);
   const at = Math.floor((offsetSectors * SECTOR_BYTES) / PROBE_BYTES) * PROBE_BYTES;
@@ -108,20 +118,12 @@ export async function canRead(deviceNumber: string, offsetSectors: number): Prom
   return count === PROBE_BYTES;
 }
 
-/**
- * Whether the leg fails a flush, or reads of both its first two pages: a single bad sector is no dead disk.
- * Never rejects.
- */
+/** Whether the leg fails a flush, or {@link canRead}. Never rejects. */
 export async function isFailing(leg: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>): Promise<boolean> {
   const failure = (error: unknown): boolean => !isOwnFault(error);
-  const failsRead = (page: number): Promise<boolean> =>
-    canRead(leg.deviceNumber ?? '', leg.offsetSectors + (page * PROBE_BYTES) / SECTOR_BYTES).then(
-      (isRead) => !isRead,
-      failure,
-    );
-  const [failsFlush, failsFirst] = await Promise.all([
+  const [failsFlush, failsRead] = await Promise.all([
     flushDevices([leg]).then(() => false, failure),
-    failsRead(0),
+    canRead(leg.deviceNumber ?? '', leg.offsetSectors).then((isRead) => !isRead, failure),
   ]);
-  return failsFlush || (failsFirst && failsRead(1));
+  return failsFlush || failsRead;
 }

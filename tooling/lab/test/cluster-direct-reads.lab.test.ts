@@ -132,6 +132,19 @@ describe('a clustered mirror with direct reads', () => {
     expect(legsEqual(disks.a, disks.b)).toBe(true);
   });
 
+  it('goes on with a leg that has a bad sector in its first page, when the other leg dies', async () => {
+    tell();
+    // dm-dust takes a flush for a write to sector 0, which would mend that one.
+    await output(first, 'dmsetup message b 0 addbadblock 1');
+    await first.kill('a');
+    await output(first, put(100, 'alone'));
+    expect(await output(second, get(100))).toBe('alone');
+    await output(first, 'dmsetup message b 0 clearbadblocks');
+    await first.heal('a');
+    await onBoth((rig) => readsFrom(rig, 'b', 'a'));
+    expect(legsEqual(disks.a, disks.b)).toBe(true);
+  });
+
   it('has a hot extent given back when the other node repairs a region in it', async () => {
     tell();
     await first.machine.run(`echo 'directWrites = true' >>/etc/dmlog/mirrors.d/m.toml`);

@@ -125,6 +125,13 @@ export const UNFINISHED_CORE_DROP = change(
   'false ?',
 );
 
+/** As `given`: a leg is tested with one read. The second read changes the course of runs with a dead leg. */
+export const ONE_PAGE_TEST = change(
+  'block-device/src/missing-legs.ts',
+  'if (isOwnFault(error)) throw error;\n    return canReadPage',
+  'if (error) throw error;\n    return canReadPage',
+);
+
 export const UNKEPT_REFUSAL = change(
   'daemon/src/cluster/legs/follower.ts',
   'this.#keep(WRONG, false);',

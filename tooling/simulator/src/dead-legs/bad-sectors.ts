@@ -34,13 +34,18 @@ export class BadSectors {
   }
 
   /**
-   * They are the only fault, and every read that meets one is direct. A cluster drops a leg whose first page
-   * cannot be read. A disk that can be read nowhere is dead.
+   * They are the only fault, and every read that meets one is direct. A disk counts as dead if neither of its first
+   * two pages can be read.
    */
   get mustBeRepaired(): boolean {
     const { ledger, hosts, disks, parameters } = this.#site;
-    if (parameters.clustered && disks.some(({ bad }) => bad.has(0))) return false;
-    if (disks.some(({ bad }) => bad.size === parameters.regionCount)) return false;
+    if (
+      disks.some(
+        ({ bad }) =>
+          bad.size === parameters.regionCount || (parameters.clustered && bad.has(0) && bad.has(1)),
+      )
+    )
+      return false;
     return (
       this.left !== null && ledger.faultCount === 1 && hosts.every(({ mapper }) => mapper.reads !== null)
     );

@@ -3,6 +3,7 @@ import {
   CHECK_WITHIN_FLUSH,
   change,
   type Mutation,
+  ONE_PAGE_TEST,
   UNCHECKED_CORE_END,
   UNCHECKED_ENDS,
   UNCHECKED_JOINS,
@@ -103,7 +104,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     needs: ({ legCount }) => legCount === 3,
     find: 'await init.stopDirectReads(init.uuid);',
     replace: '',
-    given: UNCHECKED_ENDS,
+    given: [ONE_PAGE_TEST, ...UNCHECKED_ENDS],
   },
   {
     name: 'copier: end a suspend while a copy is under way',
@@ -227,7 +228,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     ...UNFINISHED_CORE_DROP,
     name: 'legs: a restart undoes the drop of a core log',
     seed: 1_977_013,
-    given: UNCHECKED_CORE_END,
+    given: [ONE_PAGE_TEST, UNCHECKED_CORE_END],
     on: 'dead legs',
   },
   {
@@ -235,6 +236,7 @@ export const LEG_BUGS: readonly Mutation[] = [
     name: 'legs: an upgrade forgets a refused table',
     seed: 3_977_717,
     given: [
+      ONE_PAGE_TEST,
       change(
         'daemon/src/cluster/resync/shared-copier.ts',
         'await coordinator.liveLegs()',

@@ -2,6 +2,7 @@ import {
   change,
   EARLY_FULL_COUNT,
   type Mutation,
+  ONE_PAGE_TEST,
   UNCHECKED_BARE_END,
   UNCHECKED_CORE_END,
   UNCHECKED_SHARED_END,
@@ -20,7 +21,13 @@ export const CACHE_BUGS: readonly Mutation[] = [
     name: "caches: ignore a leg that fails the failover's own flush",
     seed: 1_401_001,
   },
-  { ...UNCHECKED_BARE_END, ...DEGRADED, name: 'caches: end a bare table without a check', seed: 1_401_123 },
+  {
+    ...UNCHECKED_BARE_END,
+    ...DEGRADED,
+    name: 'caches: end a bare table without a check',
+    seed: 1_401_123,
+    given: ONE_PAGE_TEST,
+  },
   {
     ...UNCHECKED_CORE_END,
     ...DEGRADED,

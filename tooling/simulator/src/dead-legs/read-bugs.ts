@@ -38,7 +38,7 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: gain a leg before the copy has ended',
-    seed: 1_000_005,
+    seed: 1_000_008,
     file: 'packages/daemon/src/read-path/verdict.ts',
     on: 'dead legs',
     needs: isDirect,
@@ -58,7 +58,7 @@ export const READ_BUGS: readonly Mutation[] = [
   },
   {
     name: 'read path: exchange an indirect path in one step',
-    seed: 1_001_965,
+    seed: 1_000_990,
     file: 'packages/daemon/src/read-path/plan.ts',
     on: 'dead legs',
     needs: (world) => isWritten(world) && world.commandMsMax >= 200 && world.faultRate >= 0.005,
