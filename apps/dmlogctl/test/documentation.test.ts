@@ -44,10 +44,18 @@ describe('the page of dmlogctl', () => {
   });
 
   it('has every command', async () => {
-    const { out } = await run(['--help']);
-    const commands = [...out.matchAll(/^ {2}([a-z]+) .*/gm)].map(([, name]) => name as string);
+    const commandsOf = async (...group: string[]): Promise<string[]> =>
+      [...(await run([...group, '--help'])).out.matchAll(/^ {2}([a-z]+)[ |].*/gm)]
+        .filter(([, name]) => name !== 'help')
+        .map(([, name]) => [...group, name].join(' '));
+    const commands: string[] = [];
+    for (const command of await commandsOf()) {
+      const { out } = await run([command, '--help']);
+      commands.push(...(out.includes('\nCommands:') ? await commandsOf(command) : [command]));
+    }
     const named = firstCells(page.split('\n## ')[0] as string).join(' ');
-    const unnamed = commands.filter((name) => name !== 'help' && !named.includes(`\`${name}`));
+    const unnamed = commands.filter((name) => !named.includes(`\`${name}\``));
+    expect(commands).toContain('leg add');
     expect({ commands: commands.length > 12, unnamed }).toEqual({ commands: true, unnamed: [] });
   });
 

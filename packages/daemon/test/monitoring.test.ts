@@ -11,7 +11,7 @@ const read = (file: string): string => fs.readFileSync(path.join(docs, file), 'u
 /** Names of metrics in a text, without the suffixes of histograms. */
 const namesIn = (text: string): Set<string> =>
   new Set(
-    [...text.matchAll(/\bdmlog_[a-z_]+\b/g)]
+    [...text.matchAll(/\bdmlog_[a-z0-9_]+\b/g)]
       .map(([name]) => name.replace(/_(bucket|sum|count)$/, ''))
       .filter((name) => !name.endsWith('_')),
   );

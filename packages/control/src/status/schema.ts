@@ -1,6 +1,6 @@
 /**
  * The status of a daemon. The schema is the contract of the control method `status`. Client and daemon may
- * differ in version, so the client validates the answer.
+ * differ in version, so the client validates the answer, and a new field must be optional or have a default.
  */
 
 import * as z from 'zod';

@@ -1,11 +1,18 @@
+/**
+ * The metrics that `daemonMetrics` takes from a daemon's status. To add one:
+ *
+ * 1. Add a field to `status/schema.ts` of `packages/control`. It must be optional: an older daemon does not send it.
+ * 2. Fill it in `admin/log-status.ts` (per log; counters are `ServedCounters`), `cluster/replicas/cluster-status.ts`
+ *    (per clustered log) or `Daemon.status`.
+ * 3. Name it in a table below.
+ * 4. Give it a row in docs/reference/metrics.md.
+ *
+ * A metric that the status need not show is added in `daemon-metrics.ts`, without the first three steps.
+ */
+
 import { SECTOR_BYTES } from '@dmlog/base';
 import type { ClusterStatus, LogStatus } from '@dmlog/control';
 import { missingCopiesOf, missingOf } from '@dmlog/control/internal';
-
-/**
- * What {@link daemonMetrics} reads of a daemon's status, by name. docs/reference/metrics.md has the same
- * names.
- */
 
 type TransportTotal = readonly [field: string, name: string, help: string, factor: number];
 export const TRANSPORT_TOTALS: readonly TransportTotal[] = [

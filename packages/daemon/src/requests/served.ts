@@ -72,7 +72,7 @@ export type ReadVerdict =
   | { readonly kind: 'legs'; readonly legs: readonly LegPlace[] }
   /** Only the mirror itself knows which leg to read. */
   | { readonly kind: 'unsure'; readonly why: string }
-  /** The nodes of a cluster are changing the legs. */
+  /** No leg may be read: a cluster is changing the legs, or the first leg is stale. */
   | { readonly kind: 'halted' };
 
 /** Blocks that `leg` cannot read, and `source` can. */

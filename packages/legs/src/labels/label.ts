@@ -3,34 +3,7 @@ import { isLayout, type Layout } from './layout.js';
 
 /**
  * The label of a leg or of a witness. A disk has it in two slots, which are written in turn, so a power cut
- * leaves one whole. Little endian.
- *
- * | offset |  size | field          | type  | note                                                       |
- * |      0 |     8 | magic          | bytes | "DMLOGLEG"                                                 |
- * |      8 |     4 | crc            | u32   | CRC-32 of bytes 12…4095, in every version                  |
- * |     12 |     2 | version        | u16   | 1                                                          |
- * |     14 |     2 | flags          | u16   | 1: clustered; 2: {@link Label.hasOldData}                  |
- * |     16 |    16 | mirror         | bytes |                                                            |
- * |     32 |    16 | leg            | bytes |                                                            |
- * |     48 |     8 | data offset    | u64   | in sectors                                                 |
- * |     56 |     8 | length         | u64   | of the mirror, in sectors                                  |
- * |     64 |     4 | region size    | u32   | in sectors                                                 |
- * |     68 |     4 | sequence       | u32   | counts the writes of this disk's label: the higher slot wins |
- * |     72 |     4 | epoch          | u32   |                                                            |
- * |     76 |     4 | settled        | u32   |                                                            |
- * |     80 |     4 | witness since  | u32   |                                                            |
- * |     84 |     2 | legs           | u16   | how many are listed                                        |
- * |     86 |     2 | tags           | u16   | how many are listed                                        |
- * |     88 |    16 | witness        | bytes | zeros: none                                                |
- * |    104 |    16 | witness device | bytes | zeros: none                                                |
- * |    120 |    16 | owner          | bytes | zeros: none                                                |
- * |    136 |    64 | owner's name   | text  | ASCII, zeros behind                                        |
- * |    200 |   128 | name           | text  | of the mirror; ASCII, zeros behind                         |
- * |    328 |    64 | cluster        | text  | ASCII, zeros behind                                        |
- * |    392 |  12·8 | kept tag       |       | u32 epoch, 8 bytes tag; zeros behind the last              |
- * |    488 |   4·6 | cluster node   | u32   | a digest; zeros behind the last                            |
- * |    512 |  24·n | listed leg     |       | 16 bytes id, u32 epoch, u32 state: 0 out, 1 member, 2 leaving |
- * |   2048 |   8·n | tag            | bytes | of this epoch, then of those before it                     |
+ * leaves one whole. docs/reference/label-format.md describes the fields.
  */
 export const LABEL_BYTES = 4096;
 /** Where the slots are on a disk. No other format has its signature there. */
