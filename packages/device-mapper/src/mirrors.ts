@@ -63,7 +63,11 @@ export async function completeLegsFirst(
   return lines.map((line) => {
     if (!mayLack(line)) return line;
     const legs = statusAt(statuses, line.split(' ', 1)[0] as string)?.legs ?? [];
-    return withHealthyFirst(line, legs, [...legs.keys()]);
+    // The first leg is the source of every copy. Another leg may have failed one.
+    const complete = legs.flatMap(({ health }, at) =>
+      at === 0 || health === 'A' || health === 'R' ? at : [],
+    );
+    return withHealthyFirst(line, legs, complete);
   });
 }
 

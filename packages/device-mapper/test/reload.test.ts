@@ -185,4 +185,17 @@ describe('a mirror that goes on without a leg that failed writes', () => {
     await reloadMirrors(dm.run, 'U', (lines, name) => completeLegsFirst(dm.run, name, lines));
     expect(dm.device('m').lines).toEqual([line(type).replace('2 8:0 0 8:16 0', legs)]);
   });
+
+  it.each([
+    ['DRA', '8:32'],
+    ['DRD', '8:16'],
+    ['DSR', '8:32'],
+    ['DSD', '8:0'],
+    ['RAA', '8:0'],
+  ])('with the letters %s is copied from %s', async (letters, source) => {
+    const lines = [line('core').replace('2 8:0 0 8:16 0', '3 8:0 0 8:16 0 8:32 0')];
+    const status = [`0 8192 mirror 3 8:0 8:16 8:32 7/8 1 ${letters} 1 core`];
+    const [ordered] = await completeLegsFirst(new DeviceMapper({ m: { lines, status } }).run, 'm', lines);
+    expect(ordered).toContain(` 1024 3 ${source} 0 `);
+  });
 });
