@@ -41,7 +41,7 @@ export {
 } from './leg-survey.js';
 export { requireSize } from './log-device.js';
 export { confirmLostBlock, isRewritten } from './lost-block.js';
-export { canRead, findReadable, flushDevices, isFailing, isUsable } from './missing-legs.js';
+export { canRead, canReadPage, findReadable, flushDevices, isUsable } from './missing-legs.js';
 export { contentOf, HEAD_BYTES, TAIL_BYTES } from './signatures.js';
 export {
   holderNamesOf,

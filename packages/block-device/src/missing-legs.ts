@@ -108,7 +108,7 @@ export const canRead = (deviceNumber: string, offsetSectors: number): Promise<bo
   });
 
 /** Reads past the cache. */
-async function canReadPage(deviceNumber: string, offsetSectors: number): Promise<boolean> {
+export async function canReadPage(deviceNumber: string, offsetSectors: number): Promise<boolean> {
   const [path] = await nodePathsOf(deviceNumber);
   const fd = await openDescriptor(path as string, O.O_RDONLY | O.O_DIRECT | O.O_NONBLOCK);
   const at = Math.floor((offsetSectors * SECTOR_BYTES) / PROBE_BYTES) * PROBE_BYTES;
@@ -116,14 +116,4 @@ async function canReadPage(deviceNumber: string, offsetSectors: number): Promise
     closeDescriptor(fd),
   );
   return count === PROBE_BYTES;
-}
-
-/** Whether the leg fails a flush, or {@link canRead}. Never rejects. */
-export async function isFailing(leg: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>): Promise<boolean> {
-  const failure = (error: unknown): boolean => !isOwnFault(error);
-  const [failsFlush, failsRead] = await Promise.all([
-    flushDevices([leg]).then(() => false, failure),
-    canRead(leg.deviceNumber ?? '', leg.offsetSectors).then((isRead) => !isRead, failure),
-  ]);
-  return failsFlush || failsRead;
 }

@@ -91,6 +91,7 @@ class Daemon implements RunningDaemon {
   readonly handOver: DaemonHandOver | null;
   joined: Promise<void> = Promise.resolve();
   readonly #start: ServeStart;
+  readonly #boost: ServeStart['priorityBoost'];
   readonly #logger: Logger;
   readonly #transport: Transport;
   readonly #receiveBufferAskedBytes: number;
@@ -118,7 +119,8 @@ class Daemon implements RunningDaemon {
 
   constructor(config: DaemonConfig, logger: Logger, parts: DaemonParts, start: ServeStart) {
     this.#logger = logger;
-    this.#start = start.haste === undefined ? start : { ...start, priorityBoost: start.haste };
+    this.#start = start;
+    this.#boost = start.haste ?? start.priorityBoost;
     this.closed = new Promise((resolve) => {
       this.#end = resolve;
     });
@@ -167,7 +169,7 @@ class Daemon implements RunningDaemon {
     this.#lostBlocks = lostBlocks;
     this.#readPaths = new ReadPaths({
       logs: this.#dispatcher.logs,
-      openReadAccess: () => parts.readDevices ?? parts.readSite ?? openReadDevices(config.runtimeDir),
+      openReadAccess: () => parts.readSite ?? parts.readDevices ?? openReadDevices(config.runtimeDir),
       isPaused: () => this.#ticker.isPaused,
       bytesPerSecond,
       hotRegionsMax: (regionBytes) => {
@@ -322,7 +324,7 @@ class Daemon implements RunningDaemon {
     }
     // This work waits for the joins, because both would need the processor.
     void this.joined.then(() => {
-      this.#start.priorityBoost?.end();
+      this.#boost?.end();
       this.#start.onServing?.();
       this.#factory.begun();
       this.#health?.start();
@@ -359,7 +361,7 @@ class Daemon implements RunningDaemon {
     if (takeOver === undefined) return { pendingAround: this.#state?.foundSeq ?? null, pausedAtMs: null };
     try {
       await this.#restorer.prepare();
-      this.#start.priorityBoost?.begin();
+      this.#boost?.begin();
       const { owed, pausedAtMs } = await takeOver();
       this.#stateFiles?.readAgain();
       return { pendingAround: owed ? (this.#state?.lastSeq[0] ?? null) : null, pausedAtMs };
@@ -424,7 +426,7 @@ class Daemon implements RunningDaemon {
       pending: this.#pending,
       ticker: this.#ticker,
       readPaths: this.#readPaths,
-      boost: this.#start.priorityBoost,
+      boost: this.#boost,
       isStopping: () => this.#stopping !== null,
       hasLastWrites: () => this.#cluster?.hasLastWrites() === true,
       leaveGroups: async () => this.#cluster?.leave(),

@@ -236,7 +236,7 @@ it('a table with the legs in another order does not found the log while a daemon
   const machines = new Machines([1, 2]);
   const { device, nodes } = machines;
   machines.config = { deadLegs: 'hold', stateDir: scratchDirectory() };
-  nodes.access = () => ({ nodeDevices: openNodeDevices(), listNodes: async () => [1, 2] });
+  nodes.access = () => ({ legSite: openNodeDevices(), listNodes: async () => [1, 2] });
   device.surveyed = legs('aa', 'bb');
   await machines.sync(OF, TEXT);
   await becomes(async () => isWhole(machines), true);

@@ -52,7 +52,11 @@ function setUp(find: () => Promise<null> | string | null = () => null, unflushab
         ...(plugged.get(number) ?? leg(Number(number.split(':')[1]) / 16)),
         isStandIn: false,
       }),
-      fails: async ({ name }) => failing.has(name),
+      fails: async ({ name }, onLostCache) => {
+        if (!failingOnce.delete(name)) return failing.has(name);
+        onLostCache?.();
+        return true;
+      },
       flush: async (legs) => {
         if (legs.some(({ name }) => name === unflushable || failingOnce.delete(name))) throw lostWrites();
       },
@@ -182,6 +186,27 @@ describe('a mirror whose leg dies', () => {
     failover.suspect(three);
     await vi.advanceTimersByTimeAsync(1000);
     expect(machine.did).toContain(`load m ${mirror('2 4008:16 64 254:9 0', '')}`);
+  });
+
+  it('remembers a cache that the survivor loses in its test', async () => {
+    const { machine, failover, failingOnce } = setUp();
+    machine.letters = 'DA';
+    failingOnce.add('sdb');
+    const tested = new FakeMirror([leg(0), leg(1)]);
+    failover.suspect(tested);
+    await vi.advanceTimersByTimeAsync(1000);
+    expect(tested.failures.unflushed).toEqual(['4008:16']);
+  });
+
+  it('drops a leg at once, while the search for a missing one hangs', async () => {
+    const { machine, failover } = setUp(() => new Promise(() => {}));
+    const degraded = new FakeMirror([leg(0), leg(1), leg(2, { staleSince: 5 })], 2);
+    failover.resumed(degraded);
+    await vi.advanceTimersByTimeAsync(4 * LEG_PROBE_MS + 100);
+    machine.letters = 'DA';
+    failover.suspect(degraded);
+    await vi.advanceTimersByTimeAsync(100);
+    expect(machine.did).toContain('resume --noflush m');
   });
 
   it('is left alone where the log device does not take the record: it is tried again', async () => {

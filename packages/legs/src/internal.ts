@@ -16,11 +16,14 @@ export {
   type Failures,
   failedInTable,
   hasAllWrites,
+  NO_FAILURES,
   type SeenLeg,
   type TableFailure,
   withFailure,
   withOnlyFailed,
   withoutNeeded,
+  withoutUnread,
+  withUnflushed,
 } from './failover/failures.js';
 export { LEG_PROBE_MS } from './failover/flap-backoff.js';
 export { dueToDrop, planChange } from './failover/leg-changes.js';

@@ -51,19 +51,23 @@ export interface ClusterAccess {
 export const clusterHost =
   (access: ClusterAccess) =>
   (daemon: ClusterDaemon): ClusterService =>
-    openCluster(access.legSite === undefined ? access : { ...access, nodeDevices: access.legSite }, daemon);
+    openCluster(access, daemon);
+
+const nodeDevicesOf = (access: ClusterAccess): NodeDevices | undefined =>
+  access.legSite ?? access.nodeDevices;
 
 function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterService {
   const { config, logger, allocateImage, state, reply, again, send, onTickNeeded } = daemon;
+  const nodeDevices = nodeDevicesOf(access);
   const reloader =
     config.cluster.reload === 'off'
       ? null
-      : new Reloader(permitted(access.dmsetup ?? concurrentDmsetup), logger, access.nodeDevices?.lock);
+      : new Reloader(permitted(access.dmsetup ?? concurrentDmsetup), logger, nodeDevices?.lock);
   const confirm = access.confirmFenced ?? confirmationOf(config.cluster);
   const fencing = (config.cluster.fencing ?? 'off') === 'off' ? null : new Fencing(confirm, state, logger);
   // Requests of user processes come from no mirror, so there are no legs to manage.
   const tendsLegs = reloader !== null && config.deadLegs !== 'hold' && !config.unsafeAcceptUserRequests;
-  const devices = tendsLegs ? (access.nodeDevices ?? null) : null;
+  const devices = tendsLegs ? (nodeDevices ?? null) : null;
   const logs = new ClusteredLogs({
     joinGroup: lockingLibraries(access.joinGroup),
     bootId: access.bootId ?? readBootId().replaceAll('-', ''),
@@ -85,9 +89,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
     coordinatorOf: (host, logDevice, labelled) => {
       // Nobody else can change the legs of a labelled mirror, so any reload would copy from a failed first leg.
       const mirrorDevices =
-        labelled === undefined
-          ? devices
-          : access.nodeDevices && withLabelledLegs(access.nodeDevices, labelled);
+        labelled === undefined ? devices : nodeDevices && withLabelledLegs(nodeDevices, labelled);
       if (mirrorDevices == null) return null;
       return new LegCoordinator({
         host,
@@ -112,7 +114,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   };
   const close = () => {
     reloader?.close();
-    access.nodeDevices?.close?.();
+    nodeDevices?.close?.();
     joining();
   };
   return {
@@ -143,10 +145,8 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
 }
 
 /** A daemon without failover has standbys too, because it must not trust an outdated image either. */
-function standbysOf(
-  { nodeDevices, listNodes }: ClusterAccess,
-  { config, logger }: ClusterDaemon,
-): ClusterParts['standbyOf'] {
+function standbysOf(access: ClusterAccess, { config, logger }: ClusterDaemon): ClusterParts['standbyOf'] {
+  const [nodeDevices, { listNodes }] = [nodeDevicesOf(access), access];
   if (nodeDevices === undefined || listNodes === undefined || config.unsafeAcceptUserRequests)
     return () => null;
   const files = new OutdatedLogs(config.stateDir ?? STATE_DIR, logger);

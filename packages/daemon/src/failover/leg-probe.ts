@@ -1,23 +1,11 @@
 /** Tests the legs of a mirror from this machine. */
 
 import { errorText, withTimeout } from '@dmlog/base';
-import { canRead, type LegReturn, LostWritesError } from '@dmlog/block-device/internal';
+import { type LegReturn, LostWritesError } from '@dmlog/block-device/internal';
+import type { Leg } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import type { LegSearch } from './leg-search.js';
 import type { LoggedMirror } from './messages.js';
-
-/** RESUME waits for the probe. A leg that takes longer counts as neither dead nor working. */
-const READ_MS_MAX = 1000;
-
-/** Undefined: the leg is slow. Never rejects. */
-export const isReadable = ({
-  deviceNumber,
-  offsetSectors,
-}: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>): Promise<boolean | undefined> =>
-  withTimeout(
-    canRead(deviceNumber ?? '', offsetSectors).catch(() => false),
-    READ_MS_MAX,
-  );
 
 /**
  * Whether a leg passes a flush. Never rejects.
@@ -39,6 +27,20 @@ export async function passesFlush(
   }
 }
 
+/** The ids of the legs that fail `works`. */
+export async function failingLegs(
+  legs: readonly Leg[],
+  works: (leg: Leg) => Promise<boolean>,
+): Promise<string[]> {
+  const working = await Promise.all(legs.map((leg) => works(leg)));
+  return legs.flatMap(({ id }, at) => (working[at] ? [] : id));
+}
+
+/** `mismatch`: the disk works, but does not hold the mirror's data. `away`: it is absent, or cannot be compared now. */
+export type Fitness = 'fit' | 'mismatch' | 'away';
+
+export type ComparedMirror = Pick<LegReturn, 'sectors' | 'logDevice'>;
+
 /** A leg that does not answer for so long is out of reach. */
 const SEARCH_MS_MAX = 10_000;
 /** A disk that stays in its place is compared again after this time. Each comparison reads many megabytes. */
@@ -58,19 +60,39 @@ export class LegProbe<Found> {
     this.#mirror = mirror;
   }
 
-  /** Runs `search`, or joins the one under way. Null: the leg was not found in time. Never rejects. */
-  async find(id: string, search: () => Promise<Found | null>): Promise<Found | null> {
-    const searching =
-      this.#searches.get(id) ??
-      search()
+  /**
+   * Runs `search`, or joins the one under way. Null: the leg was not found in time. While a search is overdue, that is
+   * the answer at once. Never rejects.
+   */
+  find(id: string, search: () => Promise<Found | null>): Promise<Found | null> {
+    const begin = async (): Promise<Found | null> => {
+      const running = search()
         .catch(() => null)
         .finally(() => this.#searches.delete(id));
+      return (await withTimeout(running, SEARCH_MS_MAX)) ?? null;
+    };
+    const searching = this.#searches.get(id) ?? begin();
     this.#searches.set(id, searching);
-    return (await withTimeout(searching, SEARCH_MS_MAX)) ?? null;
+    return searching;
   }
 
-  /** Logs a refusal. Null: the devices cannot be compared now. Never rejects. */
-  async holdsData(id: string, subject: LegReturn): Promise<boolean | null> {
+  /**
+   * Compares the disk that was found for a missing leg with a complete leg, and logs a mismatch. Never rejects.
+   *
+   * @param leg with the disk's present number.
+   */
+  async fitness(leg: Leg, source: RecordedLeg, { sectors, logDevice }: ComparedMirror): Promise<Fitness> {
+    const placeOf = ({ deviceNumber, offsetSectors }: RecordedLeg) => ({
+      deviceNumber: deviceNumber ?? '',
+      offsetSectors,
+    });
+    const subject = { candidate: placeOf(leg), source: placeOf(source), sectors, logDevice };
+    const holdsData = await this.#holdsData(leg.id, subject);
+    return holdsData === null ? 'away' : holdsData ? 'fit' : 'mismatch';
+  }
+
+  /** Null: the devices cannot be compared now. */
+  async #holdsData(id: string, subject: LegReturn): Promise<boolean | null> {
     const { whyNotLeg, look } = this.#search;
     if (whyNotLeg === undefined) return true;
     const { deviceNumber } = subject.candidate;

@@ -1,8 +1,9 @@
+import { isOwnFault } from '@dmlog/base';
 import {
+  canRead,
   findLeg,
   findReadable,
   flushDevices,
-  isFailing,
   isUsable,
   type LegReturn,
   type NamedLeg,
@@ -10,6 +11,7 @@ import {
 } from '@dmlog/block-device/internal';
 import type { RecordedLeg } from '@dmlog/log';
 import type { LabelledLegs } from '../devices/opened-store.js';
+import { passesFlush } from './leg-probe.js';
 
 /** Finds legs, and tests them. */
 export interface LegSearch {
@@ -31,8 +33,8 @@ export interface LegSearch {
   readonly whyNotLeg?: (subject: LegReturn) => Promise<string | null>;
   /** Probes a device for its identity and name. */
   readonly look: (deviceNumber: string) => Promise<NamedLeg>;
-  /** Whether the leg fails a flush, or reads. Absent: it is assumed to work. Never rejects. */
-  readonly fails?: (leg: RecordedLeg) => Promise<boolean>;
+  /** Whether the leg fails a flush, or cannot be read. Absent: it is assumed to work. Otherwise as `passesFlush`. */
+  readonly fails?: (leg: RecordedLeg, onLostCache?: () => void) => Promise<boolean>;
   /** Whether a disk that was found by its label takes writes. Default: the device is tested. */
   readonly isUsable?: typeof isUsable;
   /** Flushes the caches of these devices. */
@@ -47,6 +49,17 @@ export const SEARCH: LegSearch = {
   locate: findReadable,
   find: usable(findReadable),
 };
+
+/** A fault of this process, such as a lack of descriptors, is not held against the leg. */
+async function isFailing(leg: RecordedLeg, onLostCache?: () => void): Promise<boolean> {
+  const flush: LegSearch['flush'] = (legs) =>
+    flushDevices(legs).catch((error: unknown) => (isOwnFault(error) ? undefined : Promise.reject(error)));
+  const passed = await Promise.all([
+    passesFlush(leg, flush, onLostCache),
+    canRead(leg.deviceNumber ?? '', leg.offsetSectors).catch(isOwnFault),
+  ]);
+  return passed.includes(false);
+}
 
 /** Narrows `locate` to devices that take writes. */
 function usable(

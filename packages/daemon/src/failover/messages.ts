@@ -11,6 +11,9 @@ export interface LoggedMirror {
   readonly logger: Logger;
 }
 
+/** Without the field, the logger looks the name up. */
+const nameField = (name: string | undefined) => (name === undefined ? {} : { mirror: name });
+
 /** `afterMs`: since the failure was first suspected. */
 export function logDropped(
   { uuid, name, logger }: LoggedMirror,
@@ -22,16 +25,16 @@ export function logDropped(
   const what = name === undefined ? ', or out of reach for a node: all nodes go on' : `: ${name} goes on`;
   const alone = kept.length === 1 ? ' alone, so what it holds exists once' : '';
   logger.error(
-    { uuid, mirror: name, dead, afterMs },
-    `LEG ${dead} IS DEAD${what} with ${namesOf(kept)}${alone}. If the leg works again, it is taken back and gets what it missed; if it is dead: dmlogctl leg replace ${name ?? '<mirror>'} <old> <new>`,
+    { uuid, ...nameField(name), dead, afterMs },
+    `LEG ${dead} IS DEAD${what} with ${namesOf(kept)}${alone}. If the leg works again, it is taken back and gets what it missed; if it is dead${name === undefined ? ', on one node' : ''}: dmlogctl leg replace ${name ?? '<mirror>'} <old> <new>`,
   );
 }
 
 export function logAdded({ uuid, name, logger }: LoggedMirror, added: readonly Leg[]): void {
   const legs = namesOf(added);
   logger.warn(
-    { uuid, mirror: name, legs },
-    `leg ${legs} ${name === undefined ? 'is used by all nodes' : `of ${name} is back`}: it gets what was written without it`,
+    { uuid, ...nameField(name), legs },
+    `leg ${legs} ${name === undefined ? 'is used by all nodes' : `of ${name} is back`}: it gets what it lacks`,
   );
 }
 

@@ -25,18 +25,28 @@ interface GuardedTable extends LateAnswers {
  */
 export class CountGuard {
   /** The kernel may have written or copied before it got a full count. An earlier daemon may have let it. */
-  hasResynced: boolean;
+  #hasResynced: boolean;
   readonly #table: GuardedTable;
 
   /** `isInherited`: the table may have been in use before this process. */
   constructor(table: GuardedTable, isInherited: boolean) {
     this.#table = table;
-    this.hasResynced = isInherited;
+    this.#hasResynced = isInherited;
   }
 
   /** The next full count ends a resync. */
   get endsResync(): boolean {
-    return this.hasResynced && this.#table.awaitsFullCount();
+    return this.#hasResynced && this.#table.awaitsFullCount();
+  }
+
+  /** This process sees the table's first RESUME. */
+  begins(): void {
+    this.#hasResynced = false;
+  }
+
+  /** Call it for each GET_SYNC_COUNT. */
+  observe(isFull: boolean): void {
+    this.#hasResynced ||= !isFull;
   }
 
   /** For a GET_SYNC_COUNT to a log that is in sync. True: it is answered from here. */

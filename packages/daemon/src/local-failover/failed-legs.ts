@@ -1,6 +1,14 @@
 import { withTimeout } from '@dmlog/base';
 import { LostWritesError, mayHaveLostWrites } from '@dmlog/block-device/internal';
-import { recordOfDrop, staleInTable } from '@dmlog/legs/internal';
+import {
+  NO_FAILURES,
+  recordOfDrop,
+  staleInTable,
+  withFailure,
+  withOnlyFailed,
+  withoutUnread,
+  withUnflushed,
+} from '@dmlog/legs/internal';
 import type { DiskLog, Effects, RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
 import type { HeldFailures } from './held-failures.js';
@@ -37,11 +45,8 @@ interface FailedLegsInit {
 
 /** The failures of one table's legs that no letter of the kernel shows. Legs are named by `major:minor`. */
 export class FailedLegs implements MirrorFailures {
-  unflushed: readonly string[] = [];
   readonly #init: FailedLegsInit;
-  /** Legs that may have lost a write, and those that have only failed reads. */
-  readonly #failed: string[] = [];
-  readonly #unreadable: string[] = [];
+  #failures = NO_FAILURES;
   readonly #flushes = new Set<Promise<unknown>>();
 
   constructor(init: FailedLegsInit) {
@@ -53,7 +58,11 @@ export class FailedLegs implements MirrorFailures {
     const { mirror, failedCopies } = this.#init;
     const devices = mirror.recorded?.devices ?? [];
     const uncopied = failedCopies().flatMap((place) => devices[place]?.deviceNumber ?? []);
-    return [...uncopied, ...this.#failed, ...this.#unreadable, ...this.#dropped];
+    return [...uncopied, ...this.#failures.failed, ...this.#dropped];
+  }
+
+  get unflushed(): readonly string[] {
+    return this.#failures.unflushed;
   }
 
   /** The legs that cannot count as complete when the table ends. */
@@ -72,7 +81,7 @@ export class FailedLegs implements MirrorFailures {
   /** The leg has failed a write that the kernel does not show, or has lost its copy of the log. */
   add(deviceNumber: string): void {
     const { mirror, disk } = this.#init;
-    this.#failed.push(deviceNumber);
+    this.#failures = withFailure(this.#failures, { ids: [deviceNumber], isOfReads: false }, [], null);
     // Otherwise the next flush of a log that is in sync would record the leg as complete again.
     if (mirror.labelled !== undefined) disk?.distrust(0, 0);
     if (!mirror.failed() && mirror.labelled !== undefined) this.#recordAsStale();
@@ -83,16 +92,18 @@ export class FailedLegs implements MirrorFailures {
     const { mirror } = this.#init;
     // Its copy of the log may be out of reach as well.
     if (mirror.labelled !== undefined) return this.add(deviceNumber);
-    this.#unreadable.push(deviceNumber);
+    this.#failures = withFailure(this.#failures, { ids: [deviceNumber], isOfReads: true }, [], null);
     mirror.failed();
   }
 
   keepUnreadable(): boolean {
-    return this.#unreadable.splice(0).length > 0;
+    const before = this.#failures;
+    this.#failures = withOnlyFailed(before, withoutUnread(before), null);
+    return before.unread.length > 0;
   }
 
   addUnflushed(deviceNumbers: readonly string[]): void {
-    this.unflushed = [...new Set([...this.unflushed, ...deviceNumbers])];
+    this.#failures = withUnflushed(this.#failures, deviceNumbers);
     this.#init.mirror.survivors?.update();
   }
 

@@ -10,10 +10,10 @@ import {
   without,
 } from '@dmlog/legs/internal';
 import type { RecordedLeg } from '@dmlog/log';
-import { isReadable } from '../failover/leg-probe.js';
 import { byLabels, type LegSearch, requireSameDisks } from '../failover/leg-search.js';
 import { putBack, putFirst, reloadWithLegs, surveyTable } from '../failover/tables.js';
 import { survivorsOfDrop, withSourceFirst } from './held-table.js';
+import { failsTest, isReadable } from './probe-legs.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 /** Returns the reload that puts a complete leg first. Null: no such leg is present. */
@@ -58,14 +58,15 @@ export async function planCompleteFirst(
  */
 export async function withUnreadLast(
   search: LegSearch,
-  { recorded, hasDirectReads, labelled, logDevice, facts }: WatchedMirror,
+  mirror: WatchedMirror,
   seen: readonly SeenLeg[],
 ): Promise<RecordedLeg[] | null> {
+  const { recorded, hasDirectReads, labelled, logDevice, facts } = mirror;
   if (recorded === null || logDevice === null || (hasDirectReads !== true && labelled === undefined))
     return null;
   const unread = hasSameDevices(recorded, seen) ? failedInTable(seen, false) : [];
   const legs = legsWithout(recorded, unread, 0)?.used ?? [];
-  if (legs[0] === undefined || (await search.fails?.(legs[0])) === true) return null;
+  if (legs[0] === undefined || (await failsTest(mirror, legs[0], search))) return null;
   facts.unread.push(...unread);
   return [...legs, ...without(legsOfRecord(recorded).used, legs)];
 }

@@ -1,6 +1,7 @@
 import type { Dmsetup, LiveDevice } from '@dmlog/device-mapper';
 import { mirrorNameOf } from '@dmlog/device-mapper/internal';
 import {
+  canSpare,
   emptyReport,
   failedInTable,
   hasSameDevices,
@@ -9,7 +10,6 @@ import {
   type Leg,
   legsAt,
   legsOfRecord,
-  legsWithout,
   type MirrorLegs,
   missingLegs,
   namesOf,
@@ -28,6 +28,7 @@ import { hidesFailures } from '../devices/mirror-events.js';
 import type { findLiveMirror } from '../devices/quick-commands.js';
 import { withDaemonLock } from '../devices/table-lock.js';
 import { LegMachine } from '../failover/leg-machine.js';
+import { failingLegs } from '../failover/leg-probe.js';
 import { byLabels, type LegSearch } from '../failover/leg-search.js';
 import { logAdded, logDropped } from '../failover/messages.js';
 import {
@@ -40,7 +41,7 @@ import {
 import { AbandonedTable } from './abandoned-table.js';
 import { planCompleteFirst, withUnreadLast } from './first-leg-order.js';
 import { LegReturns } from './leg-returns.js';
-import { findUnflushable } from './probe-legs.js';
+import { failsTest, flushLeg } from './probe-legs.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
 /** The delay after a reload that failed. */
@@ -123,9 +124,9 @@ export class LegChanger {
     if (device === null) return null;
     const seen = await readLegHealth(run, device, uuid);
     const { used } = legsOfRecord(recorded);
-    const failed = idsOf(legsAt(used, await this.#findFailed(mirror, recorded, seen)));
+    const failed = await this.#findFailed(mirror, recorded, seen);
     const report = { ...reportOf(recorded), failed };
-    const testSource: HaltTest = (next) => this.#testSource(next);
+    const testSource: HaltTest = (next) => this.#testSource(mirror, next);
     const next = failed.length === 0 ? null : await this.#decide(mirror, recorded, report, testSource);
     // Another table has come meanwhile.
     if (watch.mirror !== mirror) return null;
@@ -165,21 +166,30 @@ export class LegChanger {
     return null;
   }
 
-  /** `major:minor` of the legs that have failed. */
+  /** The ids of the legs that have failed. */
   async #findFailed(
     mirror: WatchedMirror,
     recorded: RecordedLegs,
     seen: readonly SeenLeg[],
-  ): Promise<readonly string[]> {
+  ): Promise<string[]> {
     if (!hasSameDevices(recorded, seen)) return [];
-    const named = [...failedInTable(seen, mirror.isInSync), ...mirror.failures.all];
-    const isNamed = legsAt(legsOfRecord(recorded).used, named).length > 0;
-    const failed = isNamed
-      ? named
-      : ((await findUnflushable(mirror, recorded, this.#parts.search.flush)) ?? []);
+    const { used } = legsOfRecord(recorded);
+    const named = idsOf(legsAt(used, [...failedInTable(seen, mirror.isInSync), ...mirror.failures.all]));
+    const failed = named.length > 0 ? named : ((await this.#findUnflushable(mirror, recorded)) ?? []);
     // Such a leg works again, but may have lost its cache. It must serve no read, and be no source.
-    const withUnflushed = [...failed, ...mirror.failures.unflushed];
-    return legsWithout(mirror.recorded ?? recorded, withUnflushed, 0) === null ? failed : withUnflushed;
+    const unflushed = idsOf(legsAt(used, mirror.failures.unflushed));
+    const withUnflushed = idsOf(used).filter((id) => failed.includes(id) || unflushed.includes(id));
+    return canSpare(legsOfRecord(mirror.recorded ?? recorded), withUnflushed) ? withUnflushed : failed;
+  }
+
+  /**
+   * Finds dead legs that the kernel's letters do not show: after a failed flush it sets them back to `A` with its next
+   * I/O (dm-raid1.c, reset_ms_flags). Null: all legs fail, so the fault may be this process's.
+   */
+  async #findUnflushable(mirror: WatchedMirror, recorded: RecordedLegs): Promise<string[] | null> {
+    const { used } = legsOfRecord(recorded);
+    const failed = await failingLegs(used, (leg) => flushLeg(mirror, leg, this.#parts.search.flush));
+    return failed.length < used.length ? failed : null;
   }
 
   /** Restarts the state machine, and steps it until it has chosen the next legs. Null: the legs stay. */
@@ -211,13 +221,13 @@ export class LegChanger {
   }
 
   /** Rule: the survivor proves that it works. */
-  async #testSource({ used: [source] }: MirrorLegs): Promise<string[]> {
-    return source !== undefined && (await this.#parts.search.fails?.(source)) === true ? [source.id] : [];
+  async #testSource(mirror: WatchedMirror, { used: [source] }: MirrorLegs): Promise<string[]> {
+    return source !== undefined && (await failsTest(mirror, source, this.#parts.search)) ? [source.id] : [];
   }
 
   /** The next table copies from its first leg, and calls all others stale. That leg may have died unseen. */
   async #testTable(mirror: WatchedMirror, recorded: RecordedLegs): Promise<[] | null> {
-    const failed = await findUnflushable(mirror, recorded, this.#parts.search.flush);
+    const failed = await this.#findUnflushable(mirror, recorded);
     if (failed?.length === 0) return [];
     if (failed !== null) this.#watch.isSuspect = true;
     return null;

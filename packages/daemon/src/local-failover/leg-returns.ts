@@ -40,14 +40,9 @@ export class LegReturns {
       // Another disk may have the same identity. Only the disk that is compared now may be taken back.
       if (leg.identity !== null)
         sequence = (await this.#search.look(deviceNumber).catch(() => null))?.sequence ?? null;
-      const holdsData = await this.#probe.holdsData(leg.id, {
-        candidate: { deviceNumber, offsetSectors: leg.offsetSectors },
-        source: { deviceNumber: source.deviceNumber ?? '', offsetSectors: source.offsetSectors },
-        sectors: mirror.sectors,
-        logDevice: mirror.logDevice,
-      });
+      const fitness = await this.#probe.fitness({ ...leg, deviceNumber }, source, mirror);
       // The test of a leg claims it, and the next table or start would find it busy.
-      return holdsData === true && mirror.isLive;
+      return fitness === 'fit' && mirror.isLive;
     });
     if (!isPresent) this.#probe.forget(leg.id);
     return found === null ? null : { ...leg, deviceNumber: found, sequence };

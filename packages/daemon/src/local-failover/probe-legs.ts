@@ -1,41 +1,55 @@
-import { findLeg } from '@dmlog/block-device/internal';
+import { withTimeout } from '@dmlog/base';
+import { canReadPage, findLeg } from '@dmlog/block-device/internal';
 import type { RecordedLeg, RecordedLegs } from '@dmlog/log';
 import { type ImageDoubt, type ImageSubject, matchLegs } from '@dmlog/log/internal';
-import { isReadable, passesFlush } from '../failover/leg-probe.js';
+import { passesFlush } from '../failover/leg-probe.js';
 import type { LegSearch } from '../failover/leg-search.js';
 import type { WatchedMirror } from './watched-mirror.js';
 
-/** `passesFlush` for a leg of a local mirror. False once its table has ended: the next would miss the failure. */
-export async function flushLeg(
-  { isLive, recorded, failures }: WatchedMirror,
+/** Runs a test that flushes a leg of a local mirror, so that neither a lost cache nor the table's end passes it by. */
+function flushing(
+  { recorded, failures }: WatchedMirror,
   leg: RecordedLeg,
-  flush: LegSearch['flush'],
+  test: (onLostCache: () => void) => Promise<boolean>,
 ): Promise<boolean> {
-  if (!isLive) return false;
-  const flushing = passesFlush(leg, flush, () => {
+  const testing = test(() => {
     // No other leg has what a lone leg has lost.
     if (recorded?.inTable !== 1) failures.addLostCaches([leg.deviceNumber ?? '']);
   });
-  failures.flushBegins(flushing);
-  return flushing;
+  failures.flushBegins(testing);
+  return testing;
 }
 
-/**
- * Flushes each leg of the table, to find a dead one that the kernel's letters do not show. After a failed
- * flush the kernel sets them back to `A` with its next I/O (dm-raid1.c, reset_ms_flags). Resolves with the device
- * numbers of those that fail. Null: all do, so the fault may be this process's.
- */
-export async function findUnflushable(
+/** See `passesFlush`. False once the mirror's table has ended: the next would miss the failure. */
+export async function flushLeg(
   mirror: WatchedMirror,
-  { devices, inTable }: RecordedLegs,
+  leg: RecordedLeg,
   flush: LegSearch['flush'],
-): Promise<string[] | null> {
-  const legs = devices.slice(0, inTable);
-  const flushed = await Promise.all(legs.map((leg) => flushLeg(mirror, leg, flush)));
-  return flushed.includes(true)
-    ? legs.flatMap((leg, at) => (flushed[at] ? [] : (leg.deviceNumber ?? '')))
-    : null;
+): Promise<boolean> {
+  return mirror.isLive && flushing(mirror, leg, (onLostCache) => passesFlush(leg, flush, onLostCache));
 }
+
+/** See `LegSearch.fails`. */
+export async function failsTest(
+  mirror: WatchedMirror,
+  leg: RecordedLeg,
+  { fails }: LegSearch,
+): Promise<boolean> {
+  return fails !== undefined && flushing(mirror, leg, (onLostCache) => fails(leg, onLostCache));
+}
+
+/** RESUME waits for the probe. A leg that takes longer counts as neither dead nor working. */
+const READ_MS_MAX = 1000;
+
+/** The quick test by which a first leg is chosen. Undefined: the leg is slow. Never rejects. */
+export const isReadable = ({
+  deviceNumber,
+  offsetSectors,
+}: Pick<RecordedLeg, 'deviceNumber' | 'offsetSectors'>): Promise<boolean | undefined> =>
+  withTimeout(
+    canReadPage(deviceNumber ?? '', offsetSectors).catch(() => false),
+    READ_MS_MAX,
+  );
 
 /**
  * Finds a first leg that has died unnoticed. Once the table has begun, the other legs count as being copied

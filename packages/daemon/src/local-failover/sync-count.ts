@@ -59,7 +59,7 @@ export class SyncCount {
     const { regionCount } = this.#init.log.parameters;
     this.#wasLastFull = false;
     if (effects.reply !== ReplyKind.VALUE) return;
-    this.#guard.hasResynced ||= effects.first < regionCount;
+    this.#guard.observe(effects.first >= regionCount);
     if (effects.first < regionCount) return;
     const policy = this.#init.policy();
     if (policy === 'short') effects.value(regionCount - 1);

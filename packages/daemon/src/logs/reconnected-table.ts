@@ -99,7 +99,9 @@ export class ReconnectedTable {
 }
 
 /**
- * Checks the legs of a bare mirror whose kernel has reconnected. No daemon may have seen this table's RESUME, so a leg can be new. Nothing is in sync then. The record stays
+ * Checks the legs of a bare mirror whose kernel has reconnected.
+ *
+ * No daemon may have seen this table's RESUME, so a leg can be new. Nothing is in sync then. The record stays
  * as it is, and a wrong first leg is left to the reload.
  */
 export function reconnectCheck({ image, parameters }: DiskLog): Pick<ImageRead, 'subjectOf' | 'judge'> {

@@ -181,6 +181,7 @@ function startOf(predecessor: Predecessor | null, manager: ServiceManager, logge
   if (predecessor !== null) {
     return {
       priorityBoost: boost,
+      haste: boost,
       descriptor: predecessor.descriptor,
       takeOver: () => predecessor.takeOver(),
       onServing: () => predecessor.serving(),
@@ -188,6 +189,7 @@ function startOf(predecessor: Predecessor | null, manager: ServiceManager, logge
   }
   return {
     priorityBoost: boost,
+    haste: boost,
     descriptor: manager.storedDescriptor,
     onUnusable: (error) => {
       logger.error(

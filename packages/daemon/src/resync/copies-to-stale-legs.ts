@@ -6,7 +6,7 @@ import { isComplete } from '@dmlog/log/internal';
 import type { LabelledLegs } from '../devices/opened-store.js';
 import { BUFFER_BYTES_MAX } from './copy-limits.js';
 
-interface StaleCopiesInit {
+interface CopiesToStaleLegsInit {
   readonly parameters: Pick<LogParameters, 'regionSizeSectors' | 'targetSectors'>;
   readonly labelled: Pick<LabelledLegs, 'survey' | 'readRecord' | 'unwritten'>;
   readonly openLegs: typeof openLegs;
@@ -17,12 +17,12 @@ interface StaleCopiesInit {
  * that, so the next table copies them again.
  */
 export class CopiesToStaleLegs {
-  readonly #init: StaleCopiesInit;
+  readonly #init: CopiesToStaleLegsInit;
   readonly #underWay = new Map<number, Promise<void>>();
   #buffer: Uint8Array | null = null;
   readonly #enqueue = serialQueue();
 
-  constructor(init: StaleCopiesInit) {
+  constructor(init: CopiesToStaleLegsInit) {
     this.#init = init;
   }
 

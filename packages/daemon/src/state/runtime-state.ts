@@ -248,4 +248,4 @@ export const sharedRecord = (
   state: RuntimeState | null | undefined,
   uuid: string,
   topic: RecordTopic,
-): RuntimeRecord | null => (state?.record ?? state?.note)?.call(state, uuid, topic) ?? null;
+): RuntimeRecord | null => (state?.note ?? state?.record)?.call(state, uuid, topic) ?? null;

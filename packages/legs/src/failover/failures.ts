@@ -3,16 +3,18 @@
 import type { LegHealth } from '@dmlog/device-mapper';
 import { canSpare, has, idsOf, keyOf, type Leg, type MirrorLegs } from './legs.js';
 
-/** Legs by their ids. */
+/** Legs by their ids, or on one machine by `major:minor`. */
 export interface Failures {
   readonly failed: string[];
   /** Those of them whose disks were pulled. */
   readonly pulled: string[];
   /** Those of them that have failed only reads. */
   readonly unread: string[];
-  /** Legs that have failed the flush of a halt. Nodes may have cleaned regions that such a leg has lost. */
+  /** Legs that have failed a flush by the daemon. Regions that such a leg has lost may count as clean. */
   readonly unflushed: string[];
 }
+
+export const NO_FAILURES: Failures = { failed: [], pulled: [], unread: [], unflushed: [] };
 
 /** By the kernel's letter, the leg has failed no write, flush or copy. It may have failed a read. */
 export const hasAllWrites = (health: LegHealth): boolean => health === 'A' || health === 'R';
@@ -65,8 +67,19 @@ export function withoutNeeded(
   away: readonly Leg[],
 ): readonly string[] {
   if (canSpare(legs, [...failed, ...idsOf(away)])) return failed;
-  return failed.filter((id) => !unread.includes(id) || has(away, id));
+  return withoutUnread({ failed, unread }, away);
 }
+
+/** The failed legs, less those that have failed nothing but reads, unless they are `away`. */
+export const withoutUnread = (
+  { failed, unread }: { readonly failed: readonly string[]; readonly unread: readonly string[] },
+  away: readonly Leg[] = [],
+): string[] => failed.filter((id) => !unread.includes(id) || has(away, id));
+
+export const withUnflushed = (before: Failures, ids: readonly string[]): Failures => ({
+  ...before,
+  unflushed: [...new Set([...before.unflushed, ...ids])],
+});
 
 /** These legs count as failed, as far as the mirror uses them. `legs` is null before the first directive. */
 export function withOnlyFailed(before: Failures, ids: readonly string[], legs: MirrorLegs | null): Failures {

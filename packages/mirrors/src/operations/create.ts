@@ -182,7 +182,7 @@ async function probe(name: string, flags: CreateFlags, environment: MirrorEnviro
   if (flags.log !== undefined && (flags.log === '' || cannotProbe)) requireTableArgument(flags.log, '--log');
   if (cannotProbe)
     return {
-      legs: flags.leg.map((path) => ({ path: path })),
+      legs: flags.leg.map((path) => ({ path })),
       log: flags.log === undefined ? null : { path: flags.log },
     };
   const checked = await checkedDevices(name, flags, environment);

@@ -123,15 +123,16 @@ async function untilCopied(
   environment: MirrorEnvironment,
 ): Promise<void> {
   const { signal } = environment;
-  const isCopied = async (): Promise<true | undefined> => {
+  const isCopied = async (): Promise<boolean | undefined> => {
+    if (signal.aborted) return false;
     const { logs } = (await connection.status()).status;
     const log = logs.find((one) => one.uuid === uuid && one.state === 'live');
     if (log !== undefined && log.inSyncCount === log.regionCount) return true;
     requireResyncs(log === undefined ? [] : [log]);
     return undefined;
   };
-  await pollFor(isCopied, Number.POSITIVE_INFINITY, { pollMs: POLL_MS.progress, signal });
-  if (signal.aborted) throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the copy continues');
+  if (!(await pollFor(isCopied, Number.POSITIVE_INFINITY, { pollMs: POLL_MS.progress, signal })))
+    throw new CommandFailure(ExitCode.NOT_DONE, 'interrupted: the copy continues');
 }
 
 /** Runs of regions, first and last of each, as many as one request may have. */

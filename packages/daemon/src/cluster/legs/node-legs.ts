@@ -1,13 +1,15 @@
 import type { Leg, MirrorLegs } from '@dmlog/legs/internal';
-import { LegProbe, passesFlush } from '../../failover/leg-probe.js';
+import {
+  type ComparedMirror,
+  type Fitness,
+  failingLegs,
+  LegProbe,
+  passesFlush,
+} from '../../failover/leg-probe.js';
 import type { LoggedMirror } from '../../failover/messages.js';
 import type { NodeDevices } from './node-devices.js';
 
-interface SharedMirror extends LoggedMirror {
-  readonly sectors: number;
-  /** `major:minor`. */
-  readonly logDevice: string;
-}
+type SharedMirror = LoggedMirror & ComparedMirror;
 
 /** The legs of a clustered mirror on this node. The group names them by identity, and each node has its own numbers. */
 export class NodeLegs {
@@ -52,9 +54,8 @@ export class NodeLegs {
   }
 
   /** The identities of those legs that do not {@link works | work}. */
-  async broken(legs: readonly Leg[]): Promise<string[]> {
-    const working = await Promise.all(legs.map((leg) => this.works(leg)));
-    return legs.flatMap(({ id }, i) => (working[i] ? [] : id));
+  broken(legs: readonly Leg[]): Promise<string[]> {
+    return failingLegs(legs, (leg) => this.works(leg));
   }
 
   /** Whether one of these legs is here with nothing built on it. No table can lead to such a leg. */
@@ -65,29 +66,18 @@ export class NodeLegs {
     return false;
   }
 
-  /** Whether a leg can be added to `legs`. `mismatch`: it works, but needs a whole copy. Never rejects. */
-  async fitness(leg: Leg, { used, missing }: MirrorLegs): Promise<'fit' | 'mismatch' | 'away'> {
+  /** Whether a leg can be added to `legs`. A `mismatch` needs a whole copy. Never rejects. */
+  async fitness(leg: Leg, { used, missing }: MirrorLegs): Promise<Fitness> {
     if (!(await this.works(leg))) {
       this.#probe.forget(leg.id);
       return 'away';
     }
     const known = missing.find(({ id }) => id === leg.id);
     if (known === undefined) return 'fit';
-    const placeOf = ({ id, offsetSectors }: Leg) => ({
-      deviceNumber: this.numbers.get(id) ?? '',
-      offsetSectors,
-    });
     const source = used[0] as Leg;
     // The source may have been plugged again, under another number.
     if (!(await this.reaches(source))) return 'away';
-    const { sectors, logDevice } = this.#mirror;
-    const holdsData = await this.#probe.holdsData(leg.id, {
-      candidate: placeOf(known),
-      source: placeOf(source),
-      sectors,
-      logDevice,
-    });
-    return holdsData === null ? 'away' : holdsData ? 'fit' : 'mismatch';
+    return this.#probe.fitness(this.onThisNode(known), this.onThisNode(source), this.#mirror);
   }
 
   /** The legs have changed, so each disk is compared anew. */

@@ -1,4 +1,4 @@
-import type { LegPlace, NamedLeg } from '@dmlog/block-device/internal';
+import { canRead, type LegPlace, type NamedLeg } from '@dmlog/block-device/internal';
 import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg } from '@dmlog/device-mapper';
 import {
   acknowledgesWithout,
@@ -12,7 +12,6 @@ import { NO_TABLE_LOCK } from '@dmlog/mirrors/internal';
 import type { Logger } from '../../base/logging.js';
 import { withDaemonLock } from '../../devices/table-lock.js';
 import { refuseStart } from '../../failover/block-stale-start.js';
-import { isReadable } from '../../failover/leg-probe.js';
 import { requireSameDisks } from '../../failover/leg-search.js';
 import { linesWithLegs, mirrorLineOf, readLegHealth, withMirrorLine } from '../../failover/tables.js';
 import { KnownDevice, type NamedHost } from './known-device.js';
@@ -152,8 +151,9 @@ export class OwnTable {
     const places = legsIn(mirrorLineOf(device.lines, this.#uuid));
     for (const [at, { device: deviceNumber, offsetSectors }] of places.entries())
       if (seen[at]?.health === 'R')
-        void isReadable({ deviceNumber, offsetSectors }).then(
+        void canRead(deviceNumber, offsetSectors).then(
           (works) => works && this.unread.add(deviceNumber),
+          () => {},
         );
     const failed = lost.length > 0 ? lost : legs.filter((_, at) => isAmong(failedInTable(seen, false), at));
     return { ids: failed.flatMap(({ identity }) => identity ?? []), isOfReads: lost.length === 0 };

@@ -11,6 +11,7 @@ import {
   withFailure,
   withOnlyFailed,
   withoutNeeded,
+  withUnflushed,
 } from '@dmlog/legs/internal';
 import type { FollowerState } from './follower-state.js';
 import type { NodeLegs } from './node-legs.js';
@@ -67,8 +68,7 @@ export class LegReporter {
 
   /** Reports the legs `failed`. Those that are `unflushed` need a whole copy. */
   recordUnflushed(failed: readonly string[], unflushed: readonly string[]): void {
-    const before = this.#state.failures;
-    const failures = { ...before, unflushed: [...new Set([...before.unflushed, ...unflushed])] };
+    const failures = withUnflushed(this.#state.failures, unflushed);
     if (failed.length > 0)
       this.#report(withFailure(failures, { ids: failed, isOfReads: false }, [], this.#legs));
     this.#reportMismatches();

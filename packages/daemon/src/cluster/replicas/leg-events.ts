@@ -94,7 +94,7 @@ export class LegEvents {
     this.#endCheck.resumes();
     if (isKnown(log)) return;
     this.#hasBegun = true;
-    this.#count.hasResynced = false;
+    this.#count.begins();
     // That table was suspended while no daemon ran, so its last events were never judged.
     const missed =
       previous?.state === 'live' ? { events: previous.daemonValues, toldAll: previous.toldAll } : null;
@@ -135,7 +135,7 @@ export class LegEvents {
     this.checkSoon();
     if (!this.#hasEvents) return false;
     const { hasFullCount } = this.#init.log;
-    this.#count.hasResynced ||= !hasFullCount;
+    this.#count.observe(hasFullCount);
     return hasFullCount && this.#count.takes(seq, port);
   }
 
