@@ -101,7 +101,8 @@ export interface LabelledLegs {
   /** See `LogCopies.members`. */
   readonly members?: readonly string[] | null;
   /**
-   * As of the last read: the kernel has no mark, and makes no write, that the log has not stored (rule: labelled tables use integrated flush).
+   * As of the last read: the kernel has no mark, and makes no write, that the log has not stored (rule: labelled
+   * tables use integrated flush).
    */
   readonly hasDurableMarks?: boolean;
   /** Reads the regions that the kernel may have marked. Null: any. Never rejects. */
