@@ -46,9 +46,10 @@ export class Succession {
       return this.said('serving dirty logs').length;
     };
     await expect.poll(served, WAIT).toBe(count + 1);
-    const place = 'the new daemon has taken over: it answers what waits in the socket';
-    await expect.poll(() => this.said(place).length, WAIT).toBe(count);
-    const { successor, pausedMs } = this.said(place)[count - 1] as { successor: number; pausedMs: number };
+    // Releases word this line differently.
+    const handOvers = () => this.#lines().filter((line) => 'successor' in line && 'pausedMs' in line);
+    await expect.poll(() => handOvers().length, WAIT).toBe(count);
+    const { successor, pausedMs } = handOvers()[count - 1] as { successor: number; pausedMs: number };
     expect(successor).not.toBe(this.pid);
     this.pid = successor;
     const { gapMs, foundInMs } = this.said('answering the kernel')[count] as unknown as Answering;
