@@ -81,25 +81,24 @@ export class LegProbe<Found> {
    *
    * @param leg with the disk's present number.
    */
-  async fitness(leg: Leg, source: RecordedLeg, { sectors, logDevice }: ComparedMirror): Promise<Fitness> {
+  fitness(leg: Leg, source: RecordedLeg, { sectors, logDevice }: ComparedMirror): Promise<Fitness> {
     const placeOf = ({ deviceNumber, offsetSectors }: RecordedLeg) => ({
       deviceNumber: deviceNumber ?? '',
       offsetSectors,
     });
     const subject = { candidate: placeOf(leg), source: placeOf(source), sectors, logDevice };
-    const holdsData = await this.#holdsData(leg.id, subject);
-    return holdsData === null ? 'away' : holdsData ? 'fit' : 'mismatch';
+    return this.#compare(leg.id, subject);
   }
 
-  /** Null: the devices cannot be compared now. */
-  async #holdsData(id: string, subject: LegReturn): Promise<boolean | null> {
+  async #compare(id: string, subject: LegReturn): Promise<Fitness> {
     const { whyNotLeg, look } = this.#search;
-    if (whyNotLeg === undefined) return true;
+    if (whyNotLeg === undefined) return 'fit';
     const { deviceNumber } = subject.candidate;
     const { name = deviceNumber, sequence = null } = (await look(deviceNumber).catch(() => null)) ?? {};
     const disk = `${deviceNumber} ${sequence}`;
     const before = this.#verdicts.get(id);
-    if (before?.disk === disk && performance.now() < before.untilMs) return before.why === null;
+    if (before?.disk === disk && performance.now() < before.untilMs)
+      return before.why === null ? 'fit' : 'mismatch';
     const about = { uuid: this.#mirror.uuid, leg: name };
     try {
       const why = await whyNotLeg(subject);
@@ -109,7 +108,7 @@ export class LegProbe<Found> {
           about,
           `DISK ${name} IS LEFT ALONE: it has the identity of a missing leg, but ${why}. To copy the mirror over it: dmlogctl leg replace <mirror> <disk> <disk>`,
         );
-      return why === null;
+      return why === null ? 'fit' : 'mismatch';
     } catch (error) {
       const why = errorText(error);
       this.#verdicts.set(id, { disk, why, untilMs: 0 });
@@ -118,7 +117,7 @@ export class LegProbe<Found> {
           about,
           `disk ${name} is not taken back before it was compared with the mirror: ${why}`,
         );
-      return null;
+      return 'away';
     }
   }
 

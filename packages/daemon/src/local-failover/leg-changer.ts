@@ -178,8 +178,8 @@ export class LegChanger {
     const failed = named.length > 0 ? named : ((await this.#findUnflushable(mirror, recorded)) ?? []);
     // Such a leg works again, but may have lost its cache. It must serve no read, and be no source.
     const unflushed = idsOf(legsAt(used, mirror.failures.unflushed));
-    const withUnflushed = idsOf(used).filter((id) => failed.includes(id) || unflushed.includes(id));
-    return canSpare(legsOfRecord(mirror.recorded ?? recorded), withUnflushed) ? withUnflushed : failed;
+    const suspects = idsOf(used).filter((id) => failed.includes(id) || unflushed.includes(id));
+    return canSpare(legsOfRecord(mirror.recorded ?? recorded), suspects) ? suspects : failed;
   }
 
   /**

@@ -145,9 +145,9 @@ export class OwnTable {
     const present = await Promise.all(
       legs.map((leg) => search.look(leg.deviceNumber ?? '').catch(() => null)),
     );
-    const isAmong = (numbers: string[], at: number): boolean =>
-      numbers.includes(seen[at]?.deviceNumber ?? '');
-    const lost = legs.filter((_, at) => present[at] === null || isAmong(failedInTable(seen, true), at));
+    const [lostWrites, failedAny] = [failedInTable(seen, true), failedInTable(seen, false)];
+    const numberAt = (at: number): string => seen[at]?.deviceNumber ?? '';
+    const lost = legs.filter((_, at) => present[at] === null || lostWrites.includes(numberAt(at)));
     const places = legsIn(mirrorLineOf(device.lines, this.#uuid));
     for (const [at, { device: deviceNumber, offsetSectors }] of places.entries())
       if (seen[at]?.health === 'R')
@@ -155,7 +155,7 @@ export class OwnTable {
           (works) => works && this.unread.add(deviceNumber),
           () => {},
         );
-    const failed = lost.length > 0 ? lost : legs.filter((_, at) => isAmong(failedInTable(seen, false), at));
+    const failed = lost.length > 0 ? lost : legs.filter((_, at) => failedAny.includes(numberAt(at)));
     return { ids: failed.flatMap(({ identity }) => identity ?? []), isOfReads: lost.length === 0 };
   }
 
