@@ -2,7 +2,7 @@
  * The commands of dmlogctl. To add one:
  *
  * 1. Declare it in {@link commandLine}, or with its group in `program/`.
- * 2. Put its code into `commands/`, where only commands of a few lines share a file. Code that works on mirrors or
+ * 2. Put its code into `commands/`, where small or related commands share a file. Code that works on mirrors or
  *    their disks goes into `packages/mirrors`, and is exported from `internal.ts` there.
  * 3. If it needs a new request to the daemon, add that to `operatorMethods` in the daemon's `admin/methods.ts`.
  * 4. Give the command, and the request, a row in docs/reference/dmlogctl.md.
