@@ -7,6 +7,7 @@ import type { GuestProcess } from './guest-process.js';
 import type { Machine } from './machine.js';
 import { cached, missingLibraryPackages, unpackPackages } from './packages.js';
 import { programPath } from './programs.js';
+import { ensurePcsPackages } from './system-packages.js';
 
 /** With the programs that `ocf-tester` and the agent `Filesystem` call. */
 const PACKAGES = [
@@ -48,6 +49,18 @@ export async function installPacemaker(machine: Machine): Promise<void> {
     echo haclient:x:189: >>/etc/group
     chown hacluster:haclient $own
     mkfifo /run/fence`);
+}
+
+/**
+ * Adds `pcs`. It checks the arguments of `fence_ipmilan` against that agent's own description. The agent's actions
+ * go to the lab's power switch.
+ */
+export async function installPcs(machine: Machine): Promise<void> {
+  const agent = '/usr/sbin/fence_ipmilan';
+  await machine.run(`set -e
+    cp -rsf ${shellQuote(await ensurePcsPackages())}/usr/* /usr
+    ${agent} -o metadata >/run/fence_ipmilan.xml
+    rm ${agent}; cp ${shellQuote(`${GUEST_DIRECTORY}/fence_ipmilan`)} ${agent}`);
 }
 
 /** Pacemaker on one boot of a node. */

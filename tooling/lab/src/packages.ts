@@ -101,9 +101,9 @@ export async function unpackPackages(packages: readonly string[], root: string):
 }
 
 /**
- * Library packages that `names` need and the host lacks, by apt's dependency graph. Only `lib…` packages are
- * followed: programs, scripts and data that a package also recommends are not what a single binary needs to
- * start.
+ * Library packages that `names` need and the host lacks, by apt's dependency graph. Only `lib…` and `python3…`
+ * packages are followed: programs, scripts and data that a package also recommends are not what a single
+ * program needs to start.
  */
 export async function missingLibraryPackages(...names: string[]): Promise<string[]> {
   const wanted = new Set<string>();
@@ -119,7 +119,7 @@ export async function missingLibraryPackages(...names: string[]): Promise<string
       '--no-enhances',
       ...level,
     ]);
-    const named = [...result.output.matchAll(/^\s+\|?(?:Pre)?Depends: (lib[a-z0-9.+-]+)$/gm)].map(
+    const named = [...result.output.matchAll(/^\s+\|?(?:Pre)?Depends: ((?:lib|python3)[a-z0-9.+-]+)$/gm)].map(
       (match) => match[1]!,
     );
     const fresh = [...new Set(named)].filter((library) => !wanted.has(library));

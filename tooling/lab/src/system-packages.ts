@@ -29,14 +29,24 @@ export const ensureGfs2Packages = (): Promise<string> =>
 export const ensureSharedLvmPackages = (): Promise<string> =>
   ensureTree('shared-lvm-system', ['lvm2', 'lvm2-lockd']);
 
+/** Pacemaker's command line without its Ruby daemon, and the fence agents without their cloud libraries. */
+export const ensurePcsPackages = (): Promise<string> =>
+  ensureTree('pcs-system', ['pcs', 'python3', 'python3-pexpect'], ['fence-agents']);
+
 /**
  * A tree with Debian's packages and the libraries that the host lacks, to be copied over a guest's root.
  * Unpacked, not installed: they would act on the host.
+ *
+ * @param alone more packages, whose libraries are not needed.
  */
-async function ensureTree(name: string, packages: readonly string[]): Promise<string> {
+async function ensureTree(
+  name: string,
+  packages: readonly string[],
+  alone: readonly string[] = [],
+): Promise<string> {
   const directory = await cached(`tools/${name}`, async (target) => {
     const root = `${target}/root`;
-    await unpackPackages([...packages, ...(await missingLibraryPackages(...packages))], root);
+    await unpackPackages([...packages, ...alone, ...(await missingLibraryPackages(...packages))], root);
     // In a guest these are links into /usr.
     for (const top of ['bin', 'sbin', 'lib'].filter((entry) => existsSync(`${root}/${entry}`))) {
       cpSync(`${root}/${top}`, `${root}/usr/${top}`, { recursive: true, verbatimSymlinks: true });

@@ -17,22 +17,20 @@ export function mirrorResource(name: string): string {
   </primitive>`;
 }
 
-/** A cluster with the lab's fence device and these resources. Timeouts allow for a busy host. */
+/** A cluster with the lab's fence device and these resources. */
 export function configuration(resources: string): string {
-  const properties = {
-    'dc-deadtime': '5s',
-    'load-threshold': '10000%',
-    'no-quorum-policy': 'freeze',
-    'stonith-timeout': '240s',
-  };
+  const power = `<primitive id="power" class="stonith" type="fence_lab">
+    ${attributes('instance_attributes', 'power-parameters', { pcmk_host_list: 'n1 n2 n3' })}
+  </primitive>`;
+  return baseConfiguration(`${power}${resources}`, { 'no-quorum-policy': 'freeze' });
+}
+
+/** Timeouts allow for a busy host. */
+export function baseConfiguration(resources = '', more: Values = {}): string {
+  const properties = { 'dc-deadtime': '5s', 'load-threshold': '10000%', 'stonith-timeout': '240s', ...more };
   return `<crm_config>${attributes('cluster_property_set', 'cib-bootstrap-options', properties)}</crm_config>
     <nodes/>
-    <resources>
-      <primitive id="power" class="stonith" type="fence_lab">
-        ${attributes('instance_attributes', 'power-parameters', { pcmk_host_list: 'n1 n2 n3' })}
-      </primitive>
-      ${resources}
-    </resources>
+    <resources>${resources}</resources>
     <constraints/>
     <rsc_defaults>${attributes('meta_attributes', 'resources', { 'resource-stickiness': 1 })}</rsc_defaults>
     <op_defaults>${attributes('meta_attributes', 'operations', { timeout: '240s' })}</op_defaults>`;
