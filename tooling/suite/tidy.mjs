@@ -18,6 +18,7 @@ const PURE = [
   'packages/cluster/src',
   'packages/legs/src',
 ];
+const LIMITS_PAGE = 'docs/concepts/guarantees.md';
 const SOURCE = /\.(ts|mjs|c|h|sh)$/;
 
 const PURE_BANS = [
@@ -74,8 +75,12 @@ for (const top of ['packages', 'apps', 'tooling', 'examples']) {
     if (!name.startsWith('tooling/suite/')) report(unknownRules(rules, name, source));
   }
 }
-for (const path of filesIn(root, /\.md$/))
-  report(brokenLinks(root, relative(root, path), readFileSync(path, 'utf8')));
+for (const path of filesIn(root, /\.md$/)) {
+  const [name, text] = [relative(root, path), readFileSync(path, 'utf8')];
+  report(brokenLinks(root, name, text));
+  if (name !== LIMITS_PAGE && /^#+ (Known )?(limits|limitations)\b/im.test(text))
+    report([`${name}: limits stand in ${LIMITS_PAGE}; link to it`]);
+}
 const said = ['packages', 'apps']
   .flatMap((top) => [...filesIn(join(root, top), /\.ts$/)])
   .map((path) => readFileSync(path, 'utf8'))
