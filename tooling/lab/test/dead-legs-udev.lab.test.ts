@@ -1,4 +1,5 @@
 import { beforeAll, expect, it } from 'vitest';
+import { writeBlock } from './legs-rig.js';
 import { SERVER_WAIT, Server } from './server.js';
 import { useLab } from './support.js';
 
@@ -6,7 +7,7 @@ import { useLab } from './support.js';
 const lab = useLab();
 let server: Server<'a' | 'b' | 'log' | 'pv1' | 'pv2' | 'pv3' | 'pv4' | 'pv5'>;
 
-const write = (device: string) => `dd if=/dev/urandom of=${device} bs=4k count=1 oflag=direct conv=fsync`;
+const write = (device: string) => `${writeBlock(device)} conv=fsync`;
 
 beforeAll(async () => {
   server = new Server(lab(), {

@@ -1,12 +1,12 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { startSingled } from '../src/singled.js';
-import { type Disks, Rig, SLOW } from './legs-rig.js';
+import { type Disks, Rig, SLOW, writeBlock } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** Without `handle_errors` the kernel hides that a leg has failed an fsync or a copy, and soon forgets it. */
 const lab = useLab();
-const WRITE = 'dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 oflag=direct';
+const WRITE = writeBlock();
 let disks: Disks;
 let rig: Rig;
 

@@ -1,12 +1,12 @@
 import { beforeAll, expect, it } from 'vitest';
 import { disk, legsEqual } from '../src/index.js';
 import { lostWrites, type Writer } from './block-writer.js';
-import { type Disks, DMLOGCTL, Rig, SLOW } from './legs-rig.js';
+import { type Disks, DMLOGCTL, Rig, SLOW, writeBlock } from './legs-rig.js';
 import { useLab } from './support.js';
 
 /** A leg fails at the worst moment: beside another exchange of tables, or only for an instant. */
 const lab = useLab();
-const WRITE = 'dd if=/dev/urandom of=/dev/mapper/m bs=4k count=1 oflag=direct';
+const WRITE = writeBlock();
 const LOCK = `sh -c 'exec 9</dev/mapper/control; flock 9; echo locked; exec sleep 600'`;
 let disks: Disks;
 let rig: Rig;

@@ -10,6 +10,13 @@ import { BLOCK_BYTES, interleaved, type Share, Writer } from './block-writer.js'
 export const DMLOGCTL = `node ${programPath('dmlogctl')}`;
 export const SLOW = { timeout: 120_000, interval: 700 };
 
+/**
+ * Writes random bytes to the first region, behind its first block. There they would pass for an ext superblock
+ * once in 65,536 writes, and dmlog does not take back a leg that holds another file system.
+ */
+export const writeBlock = (device = '/dev/mapper/m'): string =>
+  `dd if=/dev/urandom of=${device} bs=4k seek=3 count=1 oflag=direct`;
+
 export type Leg = 'a' | 'b' | 'c';
 /** `system` holds /etc/dmlog and /var/lib/dmlog, so that they outlive a boot. */
 export type Disks = Record<Leg | 'log', Disk> & Partial<Record<'log2' | 'log3' | 'system' | 'copy', Disk>>;

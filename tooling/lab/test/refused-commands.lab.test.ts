@@ -43,7 +43,8 @@ async function mirror(name: string, fill: string, log = `--log $M/${name}l`): Pr
   await downWhenWhole(name);
 }
 const EXT4 = 'mkfs.ext4 -q';
-const RAW = 'head -c 4M /dev/urandom >';
+/** Random bytes in the first block can pass for a superblock. */
+const RAW = '{ yes | head -c 4K; head -c 4092K /dev/urandom; } >';
 const equal = (one: string, other: string) => `blockdev --flushbufs ${one} ${other}; cmp ${one} ${other}`;
 
 beforeAll(async () => {

@@ -91,3 +91,18 @@ it('an old copy of the mirror is left alone by the daemon and by up, and is copi
   await rig.ctl('down m');
   expect(legsEqual(disks.a, disks.c)).toBe(true);
 });
+
+// It looks like a leg that was formatted while it was away.
+it('a leg with a superblock that the mirror has lost is left alone, and is taken back on demand', async () => {
+  const { machine } = rig;
+  await rig.ctl('up m');
+  await machine.run(
+    `printf '%1080s\\123\\357%3014s' '' '' | tr ' ' '\\100' | dd of=/dev/mapper/m bs=4k oflag=direct`,
+  );
+  await loseLeg();
+  await machine.run('dd if=/dev/zero of=/dev/mapper/m bs=4k count=1 oflag=direct');
+  await isLeftAlone(/holds other data \(TYPE=ext4 UUID=.*leg replace/);
+  await rig.ctl('leg replace m /dev/mapper/b /dev/mapper/b --force');
+  await rig.ctl('down m');
+  expect(legsEqual(disks.a, disks.c)).toBe(true);
+});
