@@ -109,6 +109,14 @@ it('a kernel that is being resumed is not told that all is in sync: it would nev
   expect([daemon.replica.mirror, askAlone(next, 'GET_SYNC_COUNT').first]).toEqual(['live', REGIONS]);
 });
 
+it('a kernel that is being suspended is not told that all is in sync: it would forget a failed leg', () => {
+  const { daemon, log } = inUse();
+  expect(askAlone(log, 'GET_SYNC_COUNT').first).toBe(REGIONS);
+  expect(daemon.ask(log, 'PRESUSPEND')).toBe(0);
+  expect(askAlone(log, 'POSTSUSPEND').reply).toBe(ReplyKind.LATER);
+  expect(askAlone(log, 'GET_SYNC_COUNT').first).toBe(REGIONS - 1);
+});
+
 it('what is given up while its node joins the group again stays marked if it is marked meanwhile', () => {
   const { daemon, log, isClean } = inUse();
   for (const [type, ...words] of [['MARK_REGION', 3], ['FLUSH']] as const)

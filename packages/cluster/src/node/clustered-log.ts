@@ -273,6 +273,9 @@ export class ClusteredLog implements DirtyLog<ClusterEffects> {
     // the table lives. And when RESUME is answered, fewer may be in sync. The answer for a table that is only
     // loaded may reach the kernel after its RESUME has begun.
     if (this.state === 'resuming' || this.state === 'constructed') return effects.value(0);
+    // A full count erases the letter of a leg that has failed the last fsync (dm-raid1.c, reset_ms_flags).
+    if (replica.mirror === 'suspending')
+      return effects.value(Math.min(replica.inSyncCount, this.parameters.regionCount - 1));
     // A log that was refused, or is suspended and out of the group, answers 0, so that the kernel does not
     // wait 15 s.
     if (this.#table.state !== 'live' || replica.state !== null || replica.refusal !== null)
