@@ -26,6 +26,7 @@ export {
   withUnflushed,
 } from './failover/failures.js';
 export { LEG_PROBE_MS } from './failover/flap-backoff.js';
+export { requestedSectors, sectorsToFound, whyNotGrow } from './failover/growth.js';
 export { dueToDrop, planChange } from './failover/leg-changes.js';
 export {
   canSpare,

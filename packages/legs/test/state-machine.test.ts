@@ -196,3 +196,50 @@ it('leaves the state that it was given unchanged', () => {
   group.change();
   expect([before, group.state.flaps.size]).toEqual([newLegState(), 1]);
 });
+
+describe('a request for a longer mirror', () => {
+  const ROOM = { sectors: 64, problem: null };
+
+  function asking(): Group {
+    const group = new Group('AB', 2);
+    group.facts = { isInSync: true };
+    group.node(1).growsTo = 64;
+    for (const report of group.reports) report.room = ROOM;
+    return group;
+  }
+
+  it('is granted when every node has halted, and records nothing', () => {
+    const group = asking();
+    group.step();
+    group.halt([group.node(0)]);
+    group.step();
+    expect(group.directive?.halt).toEqual({ id: expect.any(String), nodes: [0, 1] });
+    group.halt();
+    expect(group.step()).toEqual([]);
+    expect(group.directive?.halt).toMatchObject({ nodes: [0, 1], sectors: 64 });
+  });
+
+  it.each<[string, Partial<Report>, Partial<Situation>]>([
+    ['a node has not answered', { room: null }, {}],
+    ['a node has answered for another length', { room: { ...ROOM, sectors: 32 } }, {}],
+    ['a node has no room', { room: { ...ROOM, problem: 'too small' } }, {}],
+    ['a daemon is older', { room: undefined }, {}],
+    ['regions are out of sync', {}, { isInSync: false }],
+    ['a node is not fenced', {}, { unfenced: [2] }],
+  ])('halts no node while %s', (_, report, facts) => {
+    const group = asking();
+    Object.assign(group.node(0), report);
+    Object.assign(group.facts, facts);
+    group.step();
+    expect(group.directive?.halt).toBeNull();
+  });
+
+  it('gives way to a leg that fails during the halt', () => {
+    const group = asking();
+    group.step();
+    group.halt();
+    group.node(0).failed = ['b'];
+    expect(group.step()).toEqual(['record A|b']);
+    expect(group.directive?.halt?.sectors).toBeUndefined();
+  });
+});

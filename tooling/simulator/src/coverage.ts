@@ -84,6 +84,8 @@ export const SITUATIONS = [
   'leg failed for one node of several',
   'node died while the mirror stood still',
   'node joined a mirror that lacks a leg',
+  'cluster grew its mirror',
+  'cluster went back to its old length',
   'cluster wrote without its log device',
   'read went to a leg directly',
   'direct read went to the next leg',

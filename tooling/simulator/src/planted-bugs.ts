@@ -1,5 +1,6 @@
 import { LEG_BUGS } from './dead-legs/bugs.js';
 import { CACHE_BUGS } from './dead-legs/cache-bugs.js';
+import { GROWTH_BUGS } from './dead-legs/growth-bugs.js';
 import { HOT_BUGS } from './dead-legs/hot-bugs.js';
 import { LOG_BUGS } from './dead-legs/log-bugs.js';
 import { READ_BUGS } from './dead-legs/read-bugs.js';
@@ -362,6 +363,7 @@ export const PLANTED_BUGS: readonly Mutation[] = [
   ...CACHE_BUGS,
   ...FENCE_BUGS,
   ...LOG_BUGS,
+  ...GROWTH_BUGS,
   ...READ_BUGS,
   ...HOT_BUGS,
   ...LABEL_BUGS,

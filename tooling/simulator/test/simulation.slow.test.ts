@@ -54,7 +54,11 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
-  1_401_053, 1_401_314, 1_402_034, 1_403_678, 1_404_096, 1_404_116, 1_404_325, 3_402_080, 8_825_722,
+  // A cluster grows its mirror while a halted daemon restarts, a node starts, or the log device fails.
+  3_420_018, 3_420_111, 4_420_127,
+  // A leg loses its cache in a halt, and the kernel asks for the sync count after POSTSUSPEND.
+  6_420_016, 1_401_053, 1_401_314, 1_402_034, 1_403_678, 1_404_096, 1_404_116, 1_404_325, 3_402_080,
+  8_825_722,
   // A node reports a lost cache, and hands over before the drop.
   3_402_717,
   // One leg dies and the other is pulled and plugged again. The operator replaces the dead one.
@@ -322,6 +326,8 @@ it(`nothing is found in seeds 1 to ${SEEDS}, and some more`, { timeout: TIMEOUT_
     'reconnect with an exchanged shared leg',
     'leg came back stale',
     'leg replaced',
+    'cluster grew its mirror',
+    'cluster went back to its old length',
     'boot with a stale leg first',
     'read went to a leg directly',
     'direct read went to the next leg',

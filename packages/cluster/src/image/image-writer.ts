@@ -511,6 +511,8 @@ function evaluateForFounder(
     // Nothing is in sync; every block has to be written.
     image.fill(0);
     image.fill(0xff, BITMAP_OFFSET);
+    if (subject?.renewal !== undefined)
+      record.judge(image, subject, new RegionBitmap(regionCount), parameters);
     return { found: null, problem: 'the log device cannot be read: no region is taken to be in sync' };
   }
   const clean = new RegionBitmap(regionCount, { searchOnes: false });

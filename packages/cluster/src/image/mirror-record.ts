@@ -122,7 +122,7 @@ export class MirrorRecord {
   adopt(image: Uint8Array, blockBytes: number, clean: RegionBitmap, own?: ImageSubject | null): ImageBuffer {
     const namesOwn = own?.doubt === null && own.hasStandIn !== true && readImageRecord(image) === null;
     const subject = this.#subject ?? (namesOwn ? unjudged(own, clean) : null);
-    const isNew = subject !== null && this.#describe(image, subject);
+    const isNew = subject === null ? this.#lengthen(image) : this.#describe(image, subject);
     this.#wanted = null;
     this.#read(image);
     this.#untouched = lacksLeg(this.#legs) ? this.#cleanInAll(image, clean) : null;
@@ -145,6 +145,16 @@ export class MirrorRecord {
     if (record === null || !lacksLeg(record) || this.keepsMissing) return isNew;
     // When the leg is back, it counts as new, and is copied whole.
     changeLegs(image, this.#parameters, { ...record, devices: record.devices.slice(0, record.inTable) });
+    return true;
+  }
+
+  /** The founder of a longer log may have died before it recorded that. A start takes the recorded length. */
+  #lengthen(image: Uint8Array): boolean {
+    const record = readImageRecord(image);
+    const { targetSectors, regionSizeSectors } = this.#parameters;
+    if (record?.regionSizeSectors !== regionSizeSectors || record.targetSectors >= targetSectors)
+      return false;
+    changeLegs(image, this.#parameters, record);
     return true;
   }
 

@@ -72,6 +72,12 @@ export class Member {
     return ring.nodes.every((nodeId) => ring.hasNode(nodeId));
   }
 
+  /** By node: the length of its mirror, as its hello in this ring gives it. */
+  get offeredSectors(): ReadonlyMap<number, number> {
+    const hellos = [...this.#core.hellos.received];
+    return new Map(hellos.map(([nodeId, { hello }]) => [nodeId, hello.geometry.targetSectors]));
+  }
+
   get quorate(): boolean {
     return this.#core.ring.isQuorate;
   }

@@ -22,7 +22,7 @@ export function answerAll(waiters: Waiter[], errno: number, effects: ClusterEffe
   for (const { seq, port } of waiters.splice(0)) effects.late.push(seq, port, errno);
 }
 
-/** After the group was lost, it is joined again this much later. */
+/** After the group was lost, or has refused a halted node, it is joined again this much later. */
 const RETRY_MS = 1000;
 
 /**
@@ -325,11 +325,11 @@ export class Participation {
 
   #found(): void {
     const { image, member, parameters } = this.#core;
-    const { hasReconnected } = this.#lifecycle;
-    if (image !== null) return image.found(this.#effects as ClusterEffects, hasReconnected);
+    // After a reconnect or a halt `nosync` does not count: the kernel may have written any region since.
+    const wasUsed = this.#lifecycle.hasReconnected || this.#lifecycle.mirrorState === 'suspended';
+    if (image !== null) return image.found(this.#effects as ClusterEffects, wasUsed);
     const inSync = new RegionBitmap(parameters.regionCount, { searchOnes: false });
-    // After a reconnect `nosync` does not count: the kernel may have written any region since.
-    inSync.fill(parameters.syncMode === 'nosync' && !hasReconnected);
+    inSync.fill(parameters.syncMode === 'nosync' && !wasUsed);
     member?.found(inSync);
   }
 
@@ -391,7 +391,9 @@ export class Participation {
     if (reason !== this.#refusal) effects.warning = `this node cannot take part in the log: ${reason}`;
     this.#refusal = reason;
     this.#refusedFromStart = this.#lifecycle.refuse(effects);
-    this.#retryAtMs = this.#core.nowMs + REFUSED_RETRY_MS;
+    const { controls, nowMs } = this.#core;
+    this.#retryAtMs = nowMs + (controls.joinsSuspended ? RETRY_MS : REFUSED_RETRY_MS);
     this.leave(effects);
+    controls.onRefused();
   }
 }

@@ -13,6 +13,8 @@ export class ReplicaControls {
    * presumed dead without proof. Must not call the replica.
    */
   onRing: (lost: readonly number[]) => void = () => {};
+  /** Called when the group refuses this node. Must not call the replica. */
+  onRefused: () => void = () => {};
   /** While there is a reason here, this node's kernel gets no region to recover. */
   readonly recoveryHolds = new Set<string>();
   /** A request for work is left unanswered, for a hold that ends in a moment. */

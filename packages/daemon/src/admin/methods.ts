@@ -55,6 +55,7 @@ const LegsParams = z.strictObject({
   isNew: z.boolean().optional(),
   loseWrites: z.boolean().default(false),
 });
+const GrowParams = z.strictObject({ log: LogRef, sectors: z.number().int().min(1) });
 const OutdateParams = z.strictObject({ log: LogRef, leg: Identity });
 const TypeName = z.enum(Object.keys(RequestType) as [keyof typeof RequestType]);
 const TraceParams = z.strictObject({ log: LogRef.optional(), types: z.array(TypeName).min(1).optional() });
@@ -76,6 +77,7 @@ export function operatorMethods(
     distrust: (params) => distrust(daemon, checked(DistrustParams, params)),
     fenced: (params) => fenced(daemon, checked(FencedParams, params).node),
     legs: (params) => changeLegs(daemon, checked(LegsParams, params)),
+    grow: (params) => grow(daemon, checked(GrowParams, params)),
     outdate: (params) => outdate(daemon, checked(OutdateParams, params)),
     sources: (params) => findSources(theLog(daemon, checked(LogParams, params).log)),
     forgetLost: (params) => forgetLost(daemon, theLog(daemon, checked(LogParams, params).log)),
@@ -252,6 +254,14 @@ async function changeLegs(
     'ERR_CONTROL_NOT_DONE',
     `the legs of ${namesOf([served])} were not changed: ${problem}`,
   );
+}
+
+/** Makes a clustered mirror longer on all nodes. */
+async function grow(daemon: DaemonAdmin, { log, sectors }: z.infer<typeof GrowParams>): Promise<unknown> {
+  const served = theLog(daemon, log);
+  const problem = await (served.shared?.grow?.(sectors) ?? LEGS_BY_HAND);
+  if (problem === null) return {};
+  throw new ControlError('ERR_CONTROL_NOT_DONE', `${namesOf([served])} has not grown: ${problem}`);
 }
 
 async function outdate(daemon: DaemonAdmin, { log, leg }: z.infer<typeof OutdateParams>): Promise<unknown> {

@@ -14,6 +14,7 @@ import { lateCounts, latePairs } from '../requests/late-values.js';
 import { sharedRecord } from '../state/runtime-state.js';
 import { type ConfirmFenced, confirmationOf, Fencing } from './fencing/fencing.js';
 import { LegCoordinator } from './legs/leg-coordinator.js';
+import { mirrorLengths } from './legs/mirror-length.js';
 import { type NodeDevices, withLabelledLegs } from './legs/node-devices.js';
 import { OutdatedLogs } from './log-device-failover/outdated-logs.js';
 import { SharedStandby } from './log-device-failover/standby.js';
@@ -68,6 +69,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
   // Requests of user processes come from no mirror, so there are no legs to manage.
   const tendsLegs = reloader !== null && config.deadLegs !== 'hold' && !config.unsafeAcceptUserRequests;
   const devices = tendsLegs ? (nodeDevices ?? null) : null;
+  const lengthOf = mirrorLengths((uuid) => sharedRecord(state, uuid, 'length'));
   const logs = new ClusteredLogs({
     joinGroup: lockingLibraries(access.joinGroup),
     bootId: access.bootId ?? readBootId().replaceAll('-', ''),
@@ -96,6 +98,7 @@ function openCluster(access: ClusterAccess, daemon: ClusterDaemon): ClusterServi
         logDevice,
         devices: mirrorDevices,
         kept: sharedRecord(state, host.uuid, 'legs'),
+        length: lengthOf(host.uuid),
         graceMs: 1000 * (config.cluster.legGraceSeconds ?? LEG_GRACE_SECONDS_DEFAULT),
         unfenced: () => host.fence?.unfenced ?? [],
         isReloading: () => reloader?.isReloading(host) === true,

@@ -144,6 +144,8 @@ export interface SharedLog {
   /** Has all nodes copy these runs of regions from the first leg, which must be `source`. */
   copyRegions(source: string, runs: readonly (readonly [number, number])[]): Promise<string | null>;
   changeLegs(change: SharedLegChange): Promise<string | null>;
+  /** Makes the mirror this long on all nodes. */
+  grow?(sectors: number): Promise<string | null>;
 }
 
 /** A log as the dispatcher sees it: what answers the requests of one table. */

@@ -48,6 +48,10 @@ const Report = z.object({
    * Kernels may have written the first leg alone. Absent: an older daemon, which lets them whenever it can.
    */
   isAhead: z.boolean().optional(),
+  /** The operator's pending request for a longer mirror, in sectors. */
+  growsTo: Count.optional(),
+  /** This node's answer to such a request. Absent: an older daemon, which cannot grow a mirror. */
+  room: z.object({ sectors: Count, problem: z.string().nullable() }).nullable().optional(),
 });
 export type Report = z.infer<typeof Report>;
 
@@ -59,8 +63,11 @@ const Directive = z.object({
   legs: MirrorLegsSchema.nullable(),
   /** Why the legs are left to the operator. */
   off: z.string().nullable(),
-  /** All nodes suspend their mirror. The writer still waits for `nodes`. */
-  halt: z.object({ id: z.string(), nodes: z.array(Count) }).nullable(),
+  /**
+   * All nodes suspend their mirror. The writer still waits for `nodes`. With `sectors` those have halted, and are to
+   * found the log anew with that length.
+   */
+  halt: z.object({ id: z.string(), nodes: z.array(Count), sectors: Count.optional() }).nullable(),
   /** Why a failed leg is not dropped. `isLasting`: to wait does not help. */
   obstacle: z.object({ why: z.string(), isLasting: z.boolean() }).nullable(),
   /** Regions that missing legs lack. */
@@ -80,6 +87,7 @@ export const emptyReport = (key = ''): Report => ({
   foreign: null,
   wish: null,
   reorders: true,
+  room: null,
 });
 
 /** Whether the node can reach the leg. Undefined: the node has not tried since the legs changed. */

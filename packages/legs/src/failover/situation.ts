@@ -39,6 +39,8 @@ export interface Situation {
   readonly unfenced: readonly number[];
   /** A region was given up since all were in sync last: kernels may have written it on the first leg alone. */
   readonly isFirstAhead: boolean;
+  /** All regions are in sync. Absent: unknown. */
+  readonly isInSync?: boolean;
   /** The last `dirty` effect is complete. */
   readonly areLackingDirty: boolean;
   /** Differs from that of each earlier state machine of this mirror. It names the halts. */

@@ -7,11 +7,14 @@
  * 2. `dirtying`: what an added leg lacks becomes dirty;
  * 3. `recording`: the next legs go on record. Then each node gives its mirror a table with them.
  *
+ * The growth of a clustered mirror has only the first phase. The nodes then leave this log for a longer one.
+ *
  * The state may be lost at any moment, because the next one starts from the record.
  */
 
 import { isComplete } from '@dmlog/log/internal';
 import { type FlapState, LEG_PROBE_MS, legFailed, legSeen, NO_FLAPS } from './flap-backoff.js';
+import { requestedSectors, whyNotGrow } from './growth.js';
 import {
   copyOf,
   dueToDrop,
@@ -46,6 +49,8 @@ type Change = { readonly id: string; readonly next: MirrorLegs } & (
       readonly nodes: number[];
       readonly untilMs: number;
       readonly isRepeat: boolean;
+      /** All nodes have halted, and are to grow the mirror to this length. */
+      readonly sectors?: number | undefined;
     }
   | { readonly phase: 'dirtying' | 'recording' }
 );
@@ -120,7 +125,8 @@ export function directiveOf(
   now: Situation,
 ): Pick<Directive, 'legs' | 'off' | 'halt' | 'obstacle'> | null {
   if (legs === undefined) return null;
-  const halt = change && { id: change.id, nodes: change.phase === 'halting' ? change.nodes : [] };
+  const { nodes = [], sectors } = change?.phase === 'halting' ? change : {};
+  const halt = change && { id: change.id, nodes, sectors };
   if (halt !== null || (legs !== null && legs.missing.length > 0)) return { legs, off: null, halt, obstacle };
   const off = legs === null ? 'the log device does not name each leg by an identity' : foreignOf(now);
   return { legs, off, halt, obstacle };
@@ -166,8 +172,17 @@ function advance(draft: Draft, recorded: MirrorLegs, now: Situation): void {
   const next = plan(draft, legs, now);
   // A halt does not put this off: kernels write until they have followed it.
   if (isDurable && legs !== recorded) putOnRecord(draft, legs);
-  if (next === null) draft.change = null;
-  else halt(draft, legs, next, now);
+  const sectors = next === null ? planGrowth(draft, legs, now) : undefined;
+  if (next === null && sectors === undefined) draft.change = null;
+  else halt(draft, legs, next ?? legs, now, sectors);
+}
+
+/** The length to grow to, if that can be done now. */
+function planGrowth(draft: Draft, legs: MirrorLegs, now: Situation): number | undefined {
+  const sectors = requestedSectors(now.reports.values());
+  if (sectors === 0) return undefined;
+  draft.obstacle ??= blockerOf(now, draft.haltNotBeforeMs);
+  return draft.obstacle === null && whyNotGrow(sectors, legs, now) === null ? sectors : undefined;
 }
 
 /** The legs to change to, if that can be done now. A drop comes before a request, and that before a return. */
@@ -206,7 +221,7 @@ function planReturn(
   return back.length === 0 ? null : withLegsBack(legs, back);
 }
 
-function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation): void {
+function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation, sectors?: number): void {
   const { reports, nowMs } = now;
   const { change } = draft;
   const nodes = now.nodes.map(({ nodeId }) => nodeId);
@@ -225,14 +240,15 @@ function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation):
   // The leg may have died between two nodes' tests. If it passes again, only a path has failed.
   if (isQuiesced && !change.isRepeat && isSourceDisputed(legs, next, [...reports.values()]))
     return begin(true);
-  if (isQuiesced && mayCommit(draft, now)) {
+  const isReady = isQuiesced && mayCommit(draft, now);
+  if (isReady && sectors === undefined) {
     if (regions === null) return commit(draft, { id, next });
     draft.effects.push({ kind: 'dirty', regions });
     draft.change = { phase: 'dirtying', id, next };
   } else if (nowMs >= change.untilMs) {
     draft.change = null;
     draft.haltNotBeforeMs = nowMs + PAUSE_MS;
-  } else draft.change = { ...change, next };
+  } else draft.change = { ...change, next, sectors: isReady ? sectors : undefined };
 }
 
 function retryLog(draft: Draft, legs: MirrorLegs, now: Situation): void {

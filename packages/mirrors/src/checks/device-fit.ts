@@ -1,6 +1,8 @@
 /** Whether a device can serve a mirror without harm to its data. `--force` overrules none of it. Pure. */
 
 import { SECTOR_BYTES } from '@dmlog/base';
+import { COPY_BLOCK_BYTES, LOG_DEVICE_BYTES_MIN, roomOn } from '@dmlog/legs/internal';
+import { imageBytes } from '@dmlog/log';
 import { type CommandFailure, refusal } from '../common/failure.js';
 import type { ProbedDevice } from '../devices/block-device.js';
 import { haveSameSignature, signaturesOf } from './leg-comparison.js';
@@ -31,6 +33,24 @@ export function requireRoom(device: ProbedDevice, { name, lengthSectors }: Mirro
   const bytes = lengthSectors * SECTOR_BYTES;
   if (device.sizeBytes < bytes)
     throw refusal(`${device.path} has ${device.sizeBytes} bytes, and ${name} needs ${bytes}`);
+}
+
+/** In blocks that every disk takes. The last region may be a fraction. */
+const logBytesOf = (regions: number): number => imageBytes(Math.ceil(regions), COPY_BLOCK_BYTES);
+
+/** @throws CommandFailure if the device is too small for the log of so many regions. */
+export function requireLogRoom({ path, sizeBytes }: ProbedDevice, name: string, regions: number): void {
+  const needed = logBytesOf(regions);
+  if (sizeBytes < needed)
+    throw refusal(`${path} has ${sizeBytes} bytes, and the log of ${name} needs ${needed}`);
+}
+
+/** The same for one of several log devices. */
+export function requireCopyRoom({ path, sizeBytes }: ProbedDevice, name: string, regions: number): void {
+  let needed = LOG_DEVICE_BYTES_MIN;
+  while (roomOn(needed) < logBytesOf(regions)) needed *= 2;
+  if (sizeBytes < needed)
+    throw refusal(`${path} has ${sizeBytes} bytes, and a copy of the log of ${name} needs ${needed}`);
 }
 
 /** @throws CommandFailure if the device cannot become a leg of the live mirror. */

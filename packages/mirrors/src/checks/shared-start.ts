@@ -66,6 +66,25 @@ export async function requireAdmitted(name: string, environment: MirrorEnvironme
 }
 
 /**
+ * The kernel ignores a failed RESUME, and writes to that table would wait for ever. The other nodes may have grown
+ * the mirror during this start.
+ *
+ * @throws CommandFailure if the group has refused the table. The mirror is removed again.
+ */
+export async function requireNotRefused(
+  name: string,
+  uuid: string,
+  connect: () => Connection,
+  environment: MirrorEnvironment,
+): Promise<void> {
+  const logs = (await askStatus(connect))?.status.logs ?? [];
+  const refusal = logs.findLast((log) => log.uuid === uuid)?.cluster?.refusal;
+  if (refusal == null) return;
+  await removeAgain(name, environment);
+  throw new CommandFailure(ExitCode.NOT_DONE, `${name} was not started: ${refusal}`);
+}
+
+/**
  * Whether a start may have ended before {@link requireVerifiedTable}. With direct reads the device that users open
  * is then missing. Without them only clusterd can tell.
  */

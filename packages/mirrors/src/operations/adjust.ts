@@ -43,6 +43,7 @@ import { requireNotLvm } from '../tables/lvm-mirrors.js';
 import { deviceBusy } from './attach.js';
 import { bringUp } from './bring-up.js';
 import { adjustLogs } from './change-logs.js';
+import { growShared } from './grow-shared.js';
 import { adjustLog } from './replace-log.js';
 import { type DeclaredFlags, eachDeclared } from './up.js';
 
@@ -63,7 +64,7 @@ export function adjust(
       ...(isBare ? await adjustLog(declaration, flags, environment) : []),
       ...(await adjustLogs(declaration, flags, connect, environment)),
       ...(declaration.directWrites === true ? [] : await adjustWrites(declaration, flags, environment)),
-      ...(isBare ? await adjustLive(declaration, flags, environment) : []),
+      ...(isBare ? await adjustLive(declaration, flags, connect, environment) : []),
       ...(await adjustReads(declaration, flags, environment)),
       ...(declaration.directWrites === true ? await adjustWrites(declaration, flags, environment) : []),
     ];
@@ -137,6 +138,7 @@ async function adjustWrites(
 export async function adjustLive(
   declaration: Declaration,
   flags: Pick<DeclaredFlags, 'dryRun' | 'force'>,
+  connect: () => Connection,
   environment: MirrorEnvironment,
   typed: readonly string[] = [],
 ): Promise<string[]> {
@@ -167,6 +169,9 @@ export async function adjustLive(
   ];
   if (changes.length === 0) return [];
   if (mirror.log.type?.startsWith('clustered') === true) {
+    const growth = { name, mirror, found, sectors: lengthSectors, dryRun: flags.dryRun === true };
+    const onlyGrows = changes.length === 1 && lengthSectors > Number(mirror.lengthSectors);
+    if (onlyGrows && logDeviceOf(mirror.log) !== null) return growShared(growth, connect, environment);
     throw new CommandFailure(
       ExitCode.USAGE,
       `${name} is clustered, and must have the same legs on all nodes at any time: dmlogctl leg replace|add|remove changes them everywhere. For other changes take it down everywhere, change its declaration, and bring it up again; nothing was changed`,

@@ -72,7 +72,7 @@ export async function changeLegs(
   const isShared = log !== undefined && isClustered(log);
   const legs = isShared
     ? await changeSharedLegs(before, uuid, { ...change, ...flags }, connection, environment)
-    : await changeLocalLegs(before, change, flags, environment);
+    : await changeLocalLegs(before, change, flags, connection, environment);
   if (flags.dryRun === true) return ExitCode.OK;
   if (isDeclared) await redeclare(directory, name, { legs }, change.new);
   await updateUdevRules(environment);
@@ -89,11 +89,12 @@ async function changeLocalLegs(
   before: Declaration,
   change: LegChange,
   flags: LegFlags,
+  connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<string[]> {
   const legs = await legsAfter(before, change, environment);
   const typed = legs.filter((leg) => !before.legs.includes(leg));
-  const changes = await adjustLive({ ...before, legs }, flags, environment, typed);
+  const changes = await adjustLive({ ...before, legs }, flags, connect, environment, typed);
   environment.out(changes.map((text) => `${before.name}: ${text}\n`).join(''));
   return legs;
 }

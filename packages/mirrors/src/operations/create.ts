@@ -22,6 +22,7 @@ import { type CheckedDevices, checkedDevices, type DeviceFlags, MISSING } from '
 import {
   requireAdmitted,
   requireFounder,
+  requireNotRefused,
   requireSharedLegSupport,
   requireUnserved,
 } from '../checks/shared-start.js';
@@ -146,6 +147,8 @@ export async function createMirror(
     for (const absent of standIns) await dropStandIn(environment.dmsetup, absent);
   }
   if (checked?.isShared === true) await requireAdmitted(name, environment);
+  if (checked?.isShared === true && flags.isDeclared === true)
+    await requireNotRefused(name, log.uuid ?? '', connection, environment);
   if (mustFound) await requireFounder(name, log.uuid ?? '', connection(), environment);
   if (isDirect) await buildOuter(name, made, environment);
   if (flags.sync === 'sync') await clearBareLegs(name, environment);

@@ -3,10 +3,9 @@
 import { persistentName } from '@dmlog/block-device';
 import { parseMirrorLine, readDevice, reloadDevice } from '@dmlog/device-mapper';
 import { withLogOn } from '@dmlog/device-mapper/internal';
-import { imageBytes } from '@dmlog/log';
 import { findSavedLegs, type SavedLegs } from '@dmlog/log/internal';
 import { findDeclared, liveDeclaration } from '../checks/declared-legs.js';
-import { haveSameId, requireWritable, sameIdRefusal } from '../checks/device-fit.js';
+import { haveSameId, requireLogRoom, requireWritable, sameIdRefusal } from '../checks/device-fit.js';
 import { recordOn } from '../checks/known-legs.js';
 import { contentOn } from '../checks/leg-comparison.js';
 import { requireEmpty, requireNoOverlap } from '../checks/mirror-checks.js';
@@ -31,9 +30,6 @@ import { updateUdevRules } from '../udev/hide.js';
 import { deviceBusy } from './attach.js';
 import type { DryRun } from './create.js';
 import { hadCopy } from './log-devices.js';
-
-/** The largest logical block of a log device. */
-const BLOCK_BYTES_MAX = 4096;
 
 export interface LogFlags extends DryRun {
   /** Overwrite what is on the device. */
@@ -126,15 +122,7 @@ async function planMove(
   for (const leg of legs) if (haveSameId(leg, log)) throw sameIdRefusal(leg, log);
   const isOldCopy = log.holders.length === 0 && (await hadCopy(name, log));
   if (flags.force !== true && !isOldCopy && !isOwnLog(log, saved)) requireEmpty(log, name);
-  const needed = imageBytes(
-    Math.ceil(Number(mirror.lengthSectors) / Number(mirror.log.args[0])),
-    BLOCK_BYTES_MAX,
-  );
-  if (log.sizeBytes < needed)
-    throw new CommandFailure(
-      ExitCode.USAGE,
-      `${log.path} has ${log.sizeBytes} bytes, and the log of ${name} needs ${needed}; nothing was changed`,
-    );
+  requireLogRoom(log, name, Number(mirror.lengthSectors) / Number(mirror.log.args[0]));
   return async () => {
     if (flags.dryRun === true) {
       out(switchLines(device, [withLogOn(line, log.number)]));

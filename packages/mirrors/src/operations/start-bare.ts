@@ -1,4 +1,4 @@
-import { errorText } from '@dmlog/base';
+import { errorText, SECTOR_BYTES } from '@dmlog/base';
 import { currentBoot } from '@dmlog/block-device/internal';
 import type { Connection } from '@dmlog/control';
 import { waitForDaemon } from '@dmlog/control/internal';
@@ -12,6 +12,7 @@ import { MISSING } from '../checks/mirror-devices.js';
 import { namesEachLeg } from '../checks/shared-start.js';
 import { chosenSource, knownLegsFirst, whyNoLegIsKnown, withoutUnfitLegs } from '../checks/start-legs.js';
 import { CommandFailure, ExitCode } from '../common/failure.js';
+import { parseBytes } from '../common/sizes.js';
 import type { Declaration } from '../declarations/schema.js';
 import { logsOf, WAIT_SECONDS_DEFAULT } from '../declarations/schema.js';
 import type { ProbedDevice } from '../devices/block-device.js';
@@ -91,7 +92,7 @@ async function startWith(
   const there = knownLegsFirst(declaration, found);
   const legs = source === null ? there : [source, ...there.filter((leg) => leg !== source)];
   const away = declaration.legs.filter((_, i) => found.legs[i] === null);
-  const wanted = wantedMirror(declaration, found, legs, flags);
+  const wanted = wantedMirror(withGrownSize(declaration, found, flags, environment), found, legs, flags);
   if (flags.dryRun === true) {
     if (away.length > 0) error(`dmlogctl: ${name} would start without ${away.join(' and ')}\n`);
     await createMirror(name, wanted, connect, environment);
@@ -108,6 +109,23 @@ async function startWith(
       ? `: when it is back, dmlogctl adjust ${name}`
       : ', and takes it back when it reappears';
   error(`dmlogctl: ${name} starts without ${away.join(' and ')}${then}\n`);
+}
+
+/** Another node may have grown the mirror since this node's declaration was written. */
+function withGrownSize(
+  declaration: Declaration,
+  { record }: DeclaredDevices,
+  { shrink }: StartFlags,
+  { error }: MirrorEnvironment,
+): Declaration {
+  const { name, clustered, size } = declaration;
+  if (clustered !== true || size === undefined || record === null || shrink === true) return declaration;
+  if (parseBytes(size, 'size') >= record.targetSectors * SECTOR_BYTES) return declaration;
+  const recorded = `${record.targetSectors}s`;
+  error(
+    `dmlogctl: ${name} is longer than declared, and keeps its length: write size = "${recorded}". To cut it off instead, take it down everywhere, then: dmlogctl up ${name} --shrink\n`,
+  );
+  return { ...declaration, size: recorded };
 }
 
 function wantedMirror(

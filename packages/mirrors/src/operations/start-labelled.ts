@@ -45,6 +45,8 @@ export interface StartFlags extends DryRun {
   readonly from?: string;
   /** Of a labelled mirror: the machine or cluster that its labels name does not use it any more. */
   readonly takeOver?: boolean;
+  /** Give a clustered mirror its declared size, even if its log records a larger one. */
+  readonly shrink?: boolean;
 }
 
 interface Attempt extends StartFlags {

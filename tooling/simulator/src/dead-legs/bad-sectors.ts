@@ -24,7 +24,8 @@ export class BadSectors {
       hosts.some(({ mapper }) => mapper.reads?.live?.paths[0]?.disk !== disk && mapper.reads)
     )
       return;
-    for (let i = random.below(3); i >= 0; i--) disk.bad.add(random.below(parameters.regionCount));
+    for (let i = random.below(3); i >= 0; i--)
+      disk.bad.add(random.below(parameters.firstRegionCount ?? parameters.regionCount));
     this.#spoilt.add(disk);
     for (const region of disk.bad) ledger.badRegions.add(region);
     this.#site.onMediaFault?.(disk);

@@ -34,6 +34,8 @@ const RESYNC_FAULTS = [
 ] as const;
 const READ_PATH_CHANCE = 0.01;
 const READ_PATH_FAULTS = ['killDaemon', 'killDaemon', 'repair', 'repair', ...RESYNC_FAULTS] as const;
+const GROWTH_FAULTS = ['killDaemon', 'killDaemon', 'handOver', 'crash', 'cutOff', 'leave'] as const;
+const GROWTH_FAULTS_MAX = 4;
 const REPAIR_CHANCE = 0.002;
 /** Longer than a daemon watches a leg that has failed three times. */
 const WAIT_MS = 300_000;
@@ -52,6 +54,7 @@ export class LegFaults {
   /** The fault of this step, if it has one. */
   draw(): LegFault | null {
     const { random, parameters, hosts, ledger } = this.#site;
+    if (parameters.firstRegionCount !== undefined) return this.#drawForGrowth();
     if (parameters.hotNodeIds.length > 0) return this.#drawForHotExtents();
     // A resync after a power cut is short, and must be met by faults all the same.
     if (parameters.meetsResyncs && ledger.isEveryLegComplete) {
@@ -73,6 +76,16 @@ export class LegFaults {
       ? EXCHANGE_FACTOR
       : 1;
     return random.chance(parameters.faultRate * factor) ? random.pick(parameters.faults) : null;
+  }
+
+  /** Only a whole mirror grows. So most faults wait for its halt. */
+  #drawForGrowth(): LegFault | null {
+    const { random, parameters, hosts, disks, ledger } = this.#site;
+    if (disks.some(({ worksForAll }) => !worksForAll) && random.chance(REPAIR_CHANCE)) return 'repair';
+    const isHalted = hosts.some(({ mapper, kernel }) => mapper.isOpen && kernel.suspended);
+    const factor = isHalted && ledger.faultCount < GROWTH_FAULTS_MAX ? 2 : 0.1;
+    if (!random.chance(parameters.faultRate * factor)) return null;
+    return random.pick(random.chance(0.5) ? GROWTH_FAULTS : parameters.faults);
   }
 
   /** Extents become hot only in a mirror that was whole for a second. So most faults wait for that. */

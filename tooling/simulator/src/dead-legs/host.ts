@@ -207,7 +207,8 @@ export class Host implements System, MirrorIo {
   }
 
   submit(region: number, isWrite: boolean): void {
-    const { reads, routes } = this.mapper;
+    const { reads, routes, regionCount } = this.mapper;
+    if (region >= regionCount) return;
     ((region === FLUSH ? null : isWrite ? routes : reads) ?? this.kernel).submit(
       this.#begin(region, isWrite),
     );

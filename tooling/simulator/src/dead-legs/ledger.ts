@@ -48,6 +48,7 @@ export class Ledger {
   constructor(parameters: LegParameters, unwritten = 0) {
     this.#parameters = parameters;
     this.acknowledged = Array<number>(parameters.regionCount * BLOCKS).fill(unwritten);
+    this.acknowledged.fill(EMPTY, (parameters.firstRegionCount ?? parameters.regionCount) * BLOCKS);
     this.#synced = parameters.haveCaches ? [...this.acknowledged] : this.acknowledged;
   }
 

@@ -12,6 +12,7 @@ import type { Bio } from '../kernel/bio.js';
 import type { Kernel } from '../kernel/kernel.js';
 import type { Mirror } from '../kernel/mirror.js';
 import type { Body } from '../kernel/thread.js';
+import { REGION_SECTORS } from '../parameters.js';
 import { LOG_NUMBER, MIRROR_NUMBER } from '../system/system.js';
 import { type Disk, DiskPath } from './disk.js';
 import { DmsetupError, type Done, LOG_UUID, MIRROR_NAME } from './dmsetup.js';
@@ -55,6 +56,7 @@ export class Mapper {
   /** `remove --deferred` */
   readonly #doomed = new Set<DiskPath>();
   #loading: Table | null = null;
+  #nextOuter: string | null = null;
   #sequence = 0;
 
   /** `readEnded`: for I/O that went to legs directly. */
@@ -73,6 +75,11 @@ export class Mapper {
 
   get table(): Table | null {
     return tableOf(this.kernel.live);
+  }
+
+  /** Of the device that users open. */
+  get regionCount(): number {
+    return Number((this.outer ?? this.table?.line)?.split(' ', 2)[1] ?? 0) / REGION_SECTORS;
   }
 
   get held(): readonly string[] {
@@ -99,7 +106,11 @@ export class Mapper {
   plug(disk: Disk): void {
     const identity = this.site.parameters.haveIdentities ? { wwid: `naa.${disk.name}` } : {};
     const attributes = disk.attributes ?? { 'dm/name': disk.name, ...identity };
-    if (this.pathTo(disk) === undefined) this.#add(8, attributes, disk);
+    const size = {
+      size: `${this.site.parameters.regionCount * REGION_SECTORS}`,
+      'queue/logical_block_size': '512',
+    };
+    if (this.pathTo(disk) === undefined) this.#add(8, { ...size, ...attributes }, disk);
   }
 
   unplug(disk: Disk): void {
@@ -169,7 +180,13 @@ export class Mapper {
   }
 
   #onOuter(verb: string, args: readonly string[], line: string): string | Error {
-    if (verb !== 'create' && verb !== 'remove') return this.#unknown(args);
+    if (!['create', 'remove', 'load', 'resume'].includes(verb)) return this.#unknown(args);
+    if (verb === 'load' || verb === 'resume') {
+      if (this.outer === null) return new DmsetupError(`${MIRROR_NAME}: no such device`);
+      if (verb === 'resume') this.outer = this.#nextOuter ?? this.outer;
+      this.#nextOuter = verb === 'load' ? line : null;
+      return '';
+    }
     if (!this.exists) return new DmsetupError(`${this.name}: no such device`);
     this.outer = verb === 'create' ? line : null;
     return '';
@@ -276,7 +293,7 @@ export class Mapper {
     const error = yield* this.kernel.load({
       uuid: mirror.log.uuid as string,
       logArguments: logArguments(mirror),
-      regionCount: this.site.parameters.regionCount,
+      regionCount: Number(mirror.lengthSectors) / REGION_SECTORS,
       integratedFlush: mirror.log.integratedFlush === true,
       handlesErrors: !acknowledgesWithout(mirror),
       legs: this.#loading,

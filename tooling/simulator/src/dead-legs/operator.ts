@@ -102,6 +102,11 @@ export class LegOperator {
   start(host: Host): Promise<void> {
     return this.#command(host, async (survey) => {
       if (!host.mapper.lacksOuter) await this.#create(host, prepareStart(this.#site, survey));
+      const isOutgrown = host.daemon?.running
+        ?.status()
+        .logs.at(-1)
+        ?.cluster?.refusal?.includes("the others' have");
+      if (isOutgrown === true) await host.mapper.dmsetup(['remove', host.mapper.name]);
       if (host.mapper.lacksOuter) await this.#buildOuter(host.mapper);
     });
   }
@@ -116,8 +121,8 @@ export class LegOperator {
     });
   }
 
-  async #buildOuter({ dmsetup, reads, routes }: Mapper): Promise<void> {
-    const sectors = this.#site.parameters.regionCount * REGION_SECTORS;
+  async #buildOuter({ dmsetup, reads, routes, regionCount }: Mapper): Promise<void> {
+    const sectors = (regionCount || this.#recordedRegions) * REGION_SECTORS;
     if (reads?.live === null) await dmsetup(['create', READS_NAME], indirectLine(sectors, MIRROR_NUMBER));
     if (routes?.live === null) await dmsetup(['create', ROUTES_NAME], indirectLine(sectors, MIRROR_NUMBER));
     const inner = { reads: READS_NUMBER, writes: MIRROR_NUMBER };
@@ -273,13 +278,20 @@ export class LegOperator {
     });
   }
 
+  get #recordedRegions(): number {
+    const { parameters, logDisk } = this.#site;
+    return (
+      readImageRecord(logDisk.media)?.regionCount ?? parameters.firstRegionCount ?? parameters.regionCount
+    );
+  }
+
   #line(
     { reads, routes }: Mapper,
     numbers: readonly string[],
     copiesAll: boolean,
     handlesErrors: boolean,
   ): string {
-    const { kind, clustered, regionCount, integratedFlush } = this.#site.parameters;
+    const { kind, clustered, integratedFlush } = this.#site.parameters;
     const args = [
       ...(kind === 'disk' ? [LOG_NUMBER] : []),
       `${REGION_SECTORS}`,
@@ -294,7 +306,7 @@ export class LegOperator {
     };
     const line = formatMirrorLine({
       start: '0',
-      lengthSectors: `${regionCount * REGION_SECTORS}`,
+      lengthSectors: `${this.#recordedRegions * REGION_SECTORS}`,
       log,
       rest: [],
     });

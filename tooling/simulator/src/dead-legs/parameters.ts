@@ -24,6 +24,8 @@ export interface LegParameters {
   readonly nodeIds: readonly number[];
   readonly legCount: number;
   readonly regionCount: number;
+  /** The mirror begins with so many, and grows. Absent: it has all. */
+  readonly firstRegionCount?: number;
   /** The regions that are written. The others show whether a leg is copied whole. */
   readonly hotRegions: readonly number[];
   /** The disks have worldwide names. */
@@ -179,10 +181,14 @@ function withDegradedLosses(world: LegParameters, random: Random): LegParameters
   };
 }
 
+/** In these seeds of each family, a clustered mirror grows. */
+const meetsGrowth = (seed: number): boolean => seed % 1_000_000 > 420_000 && seed % 1_000_000 <= 440_000;
+
 export function legParametersOf(seed: number, steps: number | null): LegParameters {
   const random = new Random(seed, STREAM);
   const clustered = familyOf(seed).endsWith('shared dead legs');
-  const regionCount = random.pick([3, 6, 12]);
+  const grows = clustered && meetsGrowth(seed);
+  const regionCount = grows ? 16 : random.pick([3, 6, 12]);
   const drawnSteps = random.pick([1500, 3000, 6000]);
   const world: Omit<LegParameters, keyof ReadParameters> = {
     kind: random.chance(0.8) || clustered ? 'disk' : 'core',
@@ -195,7 +201,12 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
       : [1],
     legCount: random.pick([2, 2, 3]),
     regionCount,
-    hotRegions: [...new Set(Array.from({ length: regionCount - 1 }, () => random.below(regionCount)))],
+    ...(grows ? { firstRegionCount: 3 } : {}),
+    hotRegions: [
+      ...new Set(
+        Array.from({ length: regionCount - 1 }, (_, i) => random.below(grows ? i + 2 : regionCount)),
+      ),
+    ],
     haveIdentities: random.chance(0.8) || clustered,
     haveCaches: random.chance(0.5),
     handlesErrors: random.chance(0.85) || clustered,
@@ -236,6 +247,7 @@ export function describeLegWorld(one: LegParameters): string {
   return [
     one.clustered ? `${one.nodeIds.length} nodes` : 'one machine',
     `${one.kind} log of ${one.regionCount} regions`,
+    ...(one.firstRegionCount === undefined ? [] : [`grown from ${one.firstRegionCount}`]),
     `${one.legCount} legs that die`,
     ...(one.logFaultRate > 0 ? ['a log device that fails'] : []),
     ...(one.haveIdentities ? [] : ['nameless disks']),

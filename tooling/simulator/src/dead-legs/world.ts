@@ -14,6 +14,7 @@ import { BadSectors } from './bad-sectors.js';
 import { DeadLog } from './dead-log.js';
 import type { Disk } from './disk.js';
 import { type FaultSite, LegFaults } from './faults.js';
+import { SharedGrowth } from './growth.js';
 import { Host } from './host.js';
 import { Ledger } from './ledger.js';
 import { LostCaches } from './lost-caches.js';
@@ -54,6 +55,7 @@ export class LegWorld implements FaultSite {
   readonly #deadLog: DeadLog | null;
   readonly #badSectors: BadSectors | null;
   readonly #lostCaches: LostCaches | null;
+  readonly #growth: SharedGrowth | null;
   readonly #options: RunOptions;
   nowMs = 1000;
   stepNumber = 0;
@@ -92,6 +94,7 @@ export class LegWorld implements FaultSite {
       this.parameters.cacheLossRate > 0
         ? new LostCaches(this, (disk) => this.#faults.isDispensable(disk))
         : null;
+    this.#growth = this.parameters.firstRegionCount === undefined ? null : new SharedGrowth(this);
     this.ledger = new Ledger(this.parameters);
     this.disks = Array.from({ length: legCount }, (_, i) => this.operator.newDisk(i === 0 ? 0 : EMPTY));
   }
@@ -136,6 +139,7 @@ export class LegWorld implements FaultSite {
           this.#badSectors?.draw();
           this.#lostCaches?.draw();
         }
+        if (this.#growth !== null) await this.#growth.draw();
         const isHot = parameters.hotNodeIds.length > 0;
         if (isHot && this.random.chance(REST_CHANCE)) this.#restUntilMs = this.nowMs + REST_MS;
         const isResting = this.nowMs < this.#restUntilMs;
@@ -192,6 +196,7 @@ export class LegWorld implements FaultSite {
       table.hasSeenFault ||= this.disks.some(({ worksForAll, bad }) => !worksForAll || bad.size > 0);
     this.#deadLog?.check();
     this.#lostCaches?.check();
+    this.#growth?.check();
     if (this.#failure !== null) throw this.#failure;
     for (const { mapper, nodeId, unloggedRegions } of hosts) {
       if (mapper.outer !== null) this.ledger.checkReadPath(nodeId, mapper.reads?.readable ?? []);
@@ -253,7 +258,10 @@ export class LegWorld implements FaultSite {
     this.story?.('the operator repairs');
     if (this.parameters.clustered) this.operator.noteOldLegs(hosts);
     for (const disk of disks) this.#faults.repair(disk);
-    await this.#reach(() => this.#unfinished() ?? waiting() ?? this.#slowReads(), true);
+    await this.#reach(
+      () => this.#unfinished() ?? waiting() ?? this.#slowReads() ?? this.#growth?.left ?? null,
+      true,
+    );
     await this.#reach(() => this.#stillHot(), false);
     for (const disk of disks) {
       hosts[0]?.mapper.pathTo(disk)?.flush();
@@ -290,6 +298,8 @@ export class LegWorld implements FaultSite {
       for (const disk of this.disks) this.#faults.repair(disk);
       return;
     }
+    if (this.#growth?.left != null && this.#unfinished() === null)
+      return this.#growth.grow(host, this.parameters.regionCount);
     // The read path of a whole mirror is the daemon's alone, unless its status asks for another table.
     const asksForTable = host.daemon?.running?.status().logs.some(({ needsTable }) => needsTable != null);
     if (this.#unfinished() === null && this.#slowReads() !== null && asksForTable !== true) return;
@@ -345,7 +355,7 @@ export class LegWorld implements FaultSite {
     const stale = this.hosts[0]?.record?.devices.find(({ staleSince }) => staleSince !== null);
     if (stale !== undefined) return `${stale.name} is recorded as stale`;
     if (parameters.kind === 'core') return null;
-    for (let region = 0; region < parameters.regionCount; region++)
+    for (let region = 0; region < (this.hosts[0] as Host).mapper.regionCount; region++)
       if (!logDisk.isClean(region) && !parameters.hotRegions.includes(region))
         return `region ${region} stays dirty`;
     return null;

@@ -17,6 +17,7 @@ import {
   uncheckedJoins,
   without,
 } from '@dmlog/legs/internal';
+import type { ImageRecord } from '@dmlog/log';
 import type { Logger } from '../../base/logging.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import { FollowerState, PADDED, WRONG } from './follower-state.js';
@@ -28,6 +29,10 @@ import { LegReporter } from './reporter.js';
 export interface LegHost extends NamedHost {
   /** What this node has marked stays dirty, and is in doubt after its next suspend. */
   losesWrites(): void;
+  /** Leaves the group, and forgets its state. A halted node then joins it again. */
+  yieldConnection(): void;
+  /** The record on the log device. Null: there is none, or it cannot be read. Never rejects. */
+  readRecord(): Promise<ImageRecord | null>;
 }
 
 type TableTask = (table: SeenTable) => Promise<void>;

@@ -25,8 +25,10 @@ import { logFailedChange } from '../../failover/messages.js';
 import { TaskRunner } from '../../failover/task-runner.js';
 import type { RuntimeRecord } from '../../state/runtime-record.js';
 import { LegFollower, type LegHost } from './follower.js';
+import { Growth } from './growth.js';
 import { LegLeader } from './leader.js';
 import { joinRefusalOf, LegNotes } from './leg-notes.js';
+import type { MirrorLength } from './mirror-length.js';
 import type { NodeDevices } from './node-devices.js';
 import { LACKS_HANDLE_ERRORS, OwnTable, type TablePlace } from './own-table.js';
 import { restrictWrites } from './write-limits.js';
@@ -41,6 +43,7 @@ export interface LegCoordinatorInit {
   readonly logDevice: string;
   readonly devices: NodeDevices;
   readonly kept: RuntimeRecord | null;
+  readonly length: MirrorLength;
   /** How long a leg stays out that only some nodes reach. */
   readonly graceMs: number;
   readonly unfenced: () => readonly number[];
@@ -62,6 +65,7 @@ export class LegCoordinator {
   /** Null while the daemon must not copy. */
   copyPlan: CopyPlan | null = null;
   readonly devices: NodeDevices;
+  readonly growth: Growth;
   readonly #init: LegCoordinatorInit;
   readonly #table: OwnTable;
   readonly #follower: LegFollower;
@@ -94,6 +98,12 @@ export class LegCoordinator {
       this.#wake();
     };
     this.#follower = new LegFollower({ ...init, table: this.#table, onChange });
+    this.growth = new Growth({
+      ...init,
+      table: this.#table,
+      follower: this.#follower,
+      wake: () => this.#wake(),
+    });
     if (image !== null) image.record.keepsMissing = true;
     controls.joinRefusal = (nodeId) => joinRefusalOf(nodeId, host.replica, this.#notes.last, this.#log.fails);
     this.#update();
@@ -118,6 +128,11 @@ export class LegCoordinator {
   /** The nodes go on by themselves when a leg dies. */
   get isOn(): boolean {
     return this.directive?.off === null;
+  }
+
+  get isInSync(): boolean {
+    const { state } = this.#init.host.replica;
+    return state !== null && state.inSyncCount === state.regionCount;
   }
 
   /** The nodes are changing the legs, or this node has not resumed its mirror since. */
@@ -239,6 +254,7 @@ export class LegCoordinator {
   /** The kernel resumes a table. `isOther`: not the one that had the mirror. */
   resumes(isOther: boolean): void {
     this.#table.device.forget();
+    this.growth.resumes();
     if (!isOther) return;
     const { directive } = this;
     this.#follower.reloaded(
@@ -256,7 +272,8 @@ export class LegCoordinator {
     const { isHalted, followed } = this.#follower.state;
     if (directive === null)
       return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? saved);
-    return directive.halt === null && directive.off === null ? directive.legs : null;
+    const mayChange = directive.halt !== null && directive.halt.sectors === undefined;
+    return !mayChange && directive.off === null ? directive.legs : null;
   }
 
   /** The writer's record does not say yet that the first leg may be ahead of the others. */
@@ -309,7 +326,8 @@ export class LegCoordinator {
   close(isGone: boolean): void {
     this.#isClosed = true;
     this.#tasks.close();
-    if (isGone) this.#init.kept?.write(null);
+    if (isGone && !this.growth.isSuperseded) this.#init.kept?.write(null);
+    this.growth.close(isGone);
   }
 
   #wake(): void {
@@ -322,8 +340,16 @@ export class LegCoordinator {
   #update(): boolean {
     const { controls } = this.#init.host.replica;
     const follower = this.#follower;
+    this.growth.update();
     follower.afterStep();
     const directive = this.#receiveNotes();
+    if (directive?.legs != null) this.growth.receive(directive, directive.legs, this.reports);
+    if (this.growth.isSuperseded || this.growth.length.isInDoubt) {
+      controls.joinsSuspended = false;
+      this.#leader = null;
+      this.#notes.send(follower.report, null);
+      return false;
+    }
     const isAgreed = this.#log.agreed !== null;
     if (directive !== null) controls.copiesByDaemon = this.isOn && this.#init.canCopy?.() === true;
     const facts = restrictWrites(this.#init.host.replica, follower, {
@@ -396,6 +422,7 @@ export class LegCoordinator {
       absentReports: this.#notes.absentReports,
       unfenced: unfenced(),
       isFirstAhead: this.#isFirstAhead,
+      isInSync: this.isInSync,
       hadLegs: this.#notes.lastWithLegs !== null || this.#follower.state.followed !== null,
       agreed: this.#log.agreed,
       nowMs: performance.now(),
@@ -465,7 +492,8 @@ export class LegCoordinator {
     if (task === 'table' && this.#init.isReloading()) return 'later';
     const table = await this.#table.read(this.#follower.expected);
     const { directive } = this;
-    if (this.#isClosed || directive?.legs == null || task !== this.#tableTask) return;
+    if (this.#isClosed || this.growth.isSuperseded || directive?.legs == null || task !== this.#tableTask)
+      return;
     this.#isRemoved = table === null && (this.#isRemoved || task === 'admit');
     if (table !== null)
       return void (await this.#follower.next(directive, directive.legs, this.#allReports)?.(table));

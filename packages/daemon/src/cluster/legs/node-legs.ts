@@ -1,3 +1,5 @@
+import { SECTOR_BYTES } from '@dmlog/base';
+import { blockFacts } from '@dmlog/block-device';
 import type { Leg, MirrorLegs } from '@dmlog/legs/internal';
 import {
   type ComparedMirror,
@@ -78,6 +80,18 @@ export class NodeLegs {
     // The source may have been plugged again, under another number.
     if (!(await this.reaches(source))) return 'away';
     return this.#probe.fitness(this.onThisNode(known), this.onThisNode(source), this.#mirror);
+  }
+
+  /** Why these legs cannot hold a mirror of this length, or null. Each node has its own view of a disk's size. */
+  async whyTooSmall(legs: readonly Leg[], sectors: number): Promise<string | null> {
+    for (const { id, name, offsetSectors } of legs) {
+      const facts = await blockFacts(this.numbers.get(id) ?? '').catch(() => null);
+      if (facts === null) return `leg ${name} is not found`;
+      const room = facts.sizeBytes / SECTOR_BYTES - offsetSectors;
+      if (room < sectors)
+        return `leg ${name} has room for ${room} of ${sectors} sectors: enlarge or rescan it`;
+    }
+    return null;
   }
 
   /** The legs have changed, so each disk is compared anew. */

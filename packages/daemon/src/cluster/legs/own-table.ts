@@ -1,5 +1,11 @@
 import { canRead, type LegPlace, type NamedLeg } from '@dmlog/block-device/internal';
-import { type LiveDevice, legsIn, parseMirrorLine, type TableLeg } from '@dmlog/device-mapper';
+import {
+  formatMirrorLine,
+  type LiveDevice,
+  legsIn,
+  parseMirrorLine,
+  type TableLeg,
+} from '@dmlog/device-mapper';
 import {
   acknowledgesWithout,
   loadTable,
@@ -76,6 +82,7 @@ export class OwnTable {
   readonly #devices: NodeDevices;
   readonly #uuid: string;
   readonly #logDevice: string;
+  readonly #sectors: number;
   readonly #logger: Logger;
 
   constructor(devices: NodeDevices, host: NamedHost, logDevice: string, logger: Logger) {
@@ -85,6 +92,7 @@ export class OwnTable {
     this.device = new KnownDevice(devices.ask, host);
     this.#logDevice = logDevice;
     const sectors = host.replica.parameters.targetSectors;
+    this.#sectors = sectors;
     this.legs = new NodeLegs(devices, { uuid: host.uuid, sectors, logDevice, logger });
   }
 
@@ -183,6 +191,11 @@ export class OwnTable {
     await loadTable(act, device, this.#lines(device.lines, legs), verify);
   }
 
+  /** Loads the device's table with another length. */
+  async loadResized(device: LiveDevice, sectors: number): Promise<void> {
+    await loadTable(this.#devices.act, device, this.#withLog(device.lines, sectors));
+  }
+
   /** A table that an earlier daemon has loaded holds its legs, and a search by labels passes over those. */
   async clearInactive({ device }: SeenTable): Promise<void> {
     if (this.#devices.labelled !== undefined) await this.#devices.act(['clear', device.name]);
@@ -211,7 +224,14 @@ export class OwnTable {
    */
   #lines(lines: readonly string[], { used }: MirrorLegs): string[] {
     const legs = (used.length === 1 ? [...used, ...used] : used).map((leg) => this.legs.onThisNode(leg));
-    const next = linesWithLegs(lines, this.#uuid, legs, true);
-    return withMirrorLine(next, this.#uuid, (line) => withLogDevice(line, this.#logDevice));
+    return this.#withLog(linesWithLegs(lines, this.#uuid, legs, true), this.#sectors);
+  }
+
+  /** Log device and length choose the replica that serves a table. */
+  #withLog(lines: readonly string[], sectors: number): string[] {
+    return withMirrorLine(lines, this.#uuid, (line) => {
+      const mirror = parseMirrorLine(withLogDevice(line, this.#logDevice));
+      return mirror === null ? line : formatMirrorLine({ ...mirror, lengthSectors: String(sectors) });
+    });
   }
 }

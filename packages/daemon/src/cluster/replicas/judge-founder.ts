@@ -39,6 +39,8 @@ export function judgeFounder(
     return (isRead, check) => judgeReconnect(founder, isRead ? image : null, check);
   if (coordinator === null && standby === null) return null;
   return async (isRead, check) => {
+    if (isFounding && coordinator?.growth.isUnderWay === true && replica.mirror === 'suspended')
+      return coordinator.growth.judge(isRead ? readImageRecord(image) : null, coordinator.recorded);
     // A halted table may be older than the record, and is never resumed.
     if (coordinator !== null && replica.mirror === 'suspended') return null;
     const found = isRead ? await refusePulled(await check(), coordinator) : null;

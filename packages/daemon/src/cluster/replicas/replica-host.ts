@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { ClusterEffects, type ClusteredLog, type KeptReplica, Replica } from '@dmlog/cluster';
 import { type NodeState, Presence } from '@dmlog/cluster/internal';
-import { type Effects, type LogParameters, ReplyKind } from '@dmlog/log';
+import { type Effects, type ImageRecord, type LogParameters, ReplyKind, readImageRecord } from '@dmlog/log';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import type { LabelledLegs, LogDevices } from '../../devices/opened-store.js';
@@ -340,6 +340,17 @@ export class ReplicaHost {
     return mirrorOf(this.#current?.legs ?? null);
   }
 
+  async readRecord(): Promise<ImageRecord | null> {
+    // A caller in the constructor comes before the first table.
+    await Promise.resolve();
+    const [store, { image }] = [this.#current?.store, this.replica];
+    if (store == null || image === null) return null;
+    const bytes = this.#parts.allocateImage(image.imageBytes);
+    return new Promise((resolve) =>
+      store.readImage(bytes, (error) => resolve(error ? null : readImageRecord(bytes))),
+    );
+  }
+
   hurryReload(): void {
     this.#parts.onReloadUrgent(this);
   }
@@ -434,7 +445,10 @@ export class ReplicaHost {
   }
 
   get #isToYield(): boolean {
-    return this.#hasSuccessor && this.replica.mirror === 'suspended' && this.connection.isTaken;
+    if (this.replica.mirror !== 'suspended' || !this.connection.isTaken) return false;
+    // A halted node needs its group to resume the mirror.
+    const makesRoom = this.#hasSuccessor && !this.replica.controls.joinsSuspended;
+    return makesRoom || this.coordinator?.growth.isSuperseded === true;
   }
 
   // The group
