@@ -12,11 +12,11 @@ export {
 } from './agreed/node-state.js';
 export {
   /** @deprecated Internal. */
+  type InclusiveRun as RegionRun,
+  /** @deprecated Internal. */
   leasedRuns,
   /** @deprecated Internal. */
   markedRuns,
-  /** @deprecated Internal. */
-  type RegionRun,
 } from './agreed/region-runs.js';
 export {
   /** @deprecated Internal. */

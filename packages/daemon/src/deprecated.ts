@@ -522,14 +522,14 @@ export {
 } from './state/format.js';
 export {
   /** @deprecated Internal. */
+  RuntimeFile as StateFile,
+} from './state/runtime-file.js';
+export {
+  /** @deprecated Internal. */
   RuntimeState,
   /** @deprecated Internal. */
   type RuntimeStateOptions,
 } from './state/runtime-state.js';
-export {
-  /** @deprecated Internal. */
-  StateFile,
-} from './state/state-file.js';
 export {
   /** @deprecated Internal. */
   inheritedPredecessor,

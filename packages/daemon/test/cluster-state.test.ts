@@ -55,7 +55,7 @@ const DAMAGES: readonly (readonly [what: string, file: '.log' | '.replica', dama
       (path) => renameSync(path, path.replace(/[0-9a-f]{16}-/, '00000000000000ff-')),
       /another log than its name/,
     ],
-    ['a share with a damaged identity', '.replica', flip(100), /its shared state file is missing/],
+    ['a share with a damaged identity', '.replica', flip(100), /its shared runtime file is missing/],
     ['a share of another version', '.replica', flip(8), /has version/],
     ['a share that is cut', '.replica', (path) => truncateSync(path, HEAD_BYTES + 300), /cut/],
     ['a share without its body', '.replica', (path) => truncateSync(path, HEAD_BYTES), /cut/],
@@ -76,7 +76,7 @@ const DAMAGES: readonly (readonly [what: string, file: '.log' | '.replica', dama
       'a share of another geometry',
       '.replica',
       (path) => renameSync(path, path.replace(/[0-9a-f]{16}[.]/, '00000000000000ff.')),
-      /no table of its log is left|its shared state file is missing/,
+      /no table of its log is left|its shared runtime file is missing/,
     ],
   ];
 

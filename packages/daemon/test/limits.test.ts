@@ -9,9 +9,9 @@ import { rejection, scratchDirectory } from '../../block-device/test/helpers/scr
 import { exitCodeOf } from '../src/base/exit-codes.js';
 import { SAVED_LEGS, StateFiles } from '../src/failover/state-dir.js';
 import { loadConfig } from '../src/index.js';
+import { STATE_BYTES_MAX } from '../src/state/runtime-file.js';
 import { RuntimeRecord } from '../src/state/runtime-record.js';
 import { RuntimeState } from '../src/state/runtime-state.js';
-import { STATE_BYTES_MAX } from '../src/state/state-file.js';
 
 const MIB = 2 ** 20;
 

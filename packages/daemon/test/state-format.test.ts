@@ -24,7 +24,7 @@ const IDENTITY: LogIdentity = {
   blockBytes: 512,
 };
 
-describe('the identity of a state file', () => {
+describe('the identity of a runtime file', () => {
   it('comes back as it was', () => {
     expect(decodeIdentity(encodeIdentity(IDENTITY))).toEqual({ identity: IDENTITY, problem: null });
     const core = { ...IDENTITY, device: null, blockBytes: null, uuid: '\u00e4'.repeat(128) };

@@ -1,7 +1,7 @@
 import type { NodeState } from './node-state.js';
 
 /** Regions from the first to the last one, both included. */
-export type RegionRun = [from: number, to: number];
+export type InclusiveRun = [first: number, last: number];
 
 /** Limit on the runs shown for a node. It is enough to see where the node is working. */
 export const RUNS_SHOWN_MAX = 4;
@@ -13,9 +13,9 @@ const SCAN_MAX = 1 << 16;
  * The first runs of regions that a node has marked, for display. The runs may not cover all of its marks. The
  * cost does not depend on the region count.
  */
-export function markedRuns({ marks }: Pick<NodeState, 'marks'>): RegionRun[] {
+export function markedRuns({ marks }: Pick<NodeState, 'marks'>): InclusiveRun[] {
   const { regionCount, count } = marks;
-  const runs: RegionRun[] = [];
+  const runs: InclusiveRun[] = [];
   let shown = 0;
   let from = marks.nextOne(0);
   while (from >= 0 && runs.length < RUNS_SHOWN_MAX && shown < SCAN_MAX) {
@@ -43,8 +43,8 @@ function endOfRun(bytes: Uint8Array, from: number, limit: number): number {
 }
 
 /** The first runs of regions that a node alone may recover; otherwise as {@link markedRuns}. */
-export function leasedRuns({ leases }: Pick<NodeState, 'leases'>): RegionRun[] {
-  const runs: RegionRun[] = [];
+export function leasedRuns({ leases }: Pick<NodeState, 'leases'>): InclusiveRun[] {
+  const runs: InclusiveRun[] = [];
   for (const region of [...leases].sort((a, b) => a - b)) {
     const last = runs.at(-1);
     if (last !== undefined && last[1] + 1 === region) last[1] = region;

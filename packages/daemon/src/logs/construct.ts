@@ -6,8 +6,8 @@ import type { Logger } from '../base/logging.js';
 import type { OpenedStore } from '../devices/opened-store.js';
 import type { Constructor } from '../requests/dispatcher.js';
 import type { Served } from '../requests/served.js';
+import type { RuntimeFile } from '../state/runtime-file.js';
 import type { RuntimeState } from '../state/runtime-state.js';
-import type { StateFile } from '../state/state-file.js';
 import type { ClusterService } from './cluster-service.js';
 import { refuseForeignTable, refuseLongText } from './ctr-checks.js';
 import { keyOf, type LogFactory, type LogInit } from './log-factory.js';
@@ -137,11 +137,11 @@ export class LogConstructor implements Constructor {
     return opened;
   }
 
-  /** Creates the state file of a new log. Null: the next daemon will not find the log. */
+  /** Creates the runtime file of a new log. Null: the next daemon will not find the log. */
   #keep(
     { name, opened, blockBytes, reconnected }: Omit<LogInit, 'file'>,
     constructorText: string,
-  ): StateFile | null {
+  ): RuntimeFile | null {
     const { state, logger } = this.#init;
     if (state === null) return null;
     try {

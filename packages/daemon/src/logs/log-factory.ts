@@ -3,7 +3,7 @@ import { imageBytes, type LogName, type LogParameters, type LogRegistry, parseCo
 import type { Logger } from '../base/logging.js';
 import { type AnchorKind, closeStore, type OpenedStore } from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
-import type { StateFile } from '../state/state-file.js';
+import type { RuntimeFile } from '../state/runtime-file.js';
 import { refuseMoved, refuseSharing } from './ctr-checks.js';
 import { blockBytesFor, refuseForeignImage } from './image-fit.js';
 import type { LogTypes } from './local-logs.js';
@@ -62,7 +62,7 @@ export class LogFactory {
     return (clustered ? this.#init.clustered : null) ?? this.#init.local;
   }
 
-  /** All that a log is made of but its state file. */
+  /** All that a log is made of but its runtime file. */
   partsOf(
     name: LogName,
     parameters: LogParameters,
@@ -121,7 +121,10 @@ export function keyOf({ uuid, luidLow, luidHigh }: LogName): string {
 export const isKeyOf = (uuid: string, key: string): boolean => key.slice(0, key.lastIndexOf(' ')) === uuid;
 
 /** Why the state of a log does not fit its device, or null. */
-export function blocksProblem({ opened, blockBytes }: Omit<LogInit, 'file'>, file: StateFile): string | null {
+export function blocksProblem(
+  { opened, blockBytes }: Omit<LogInit, 'file'>,
+  file: RuntimeFile,
+): string | null {
   if (opened === null || blockBytes === file.identity.blockBytes) return null;
   return 'the log device has other blocks now';
 }
@@ -137,14 +140,14 @@ export interface LogInit {
   /** The kernel has used this log before. */
   readonly reconnected: boolean;
   /** The table's state that outlives this process. Null: none does. */
-  readonly file: StateFile | null;
+  readonly file: RuntimeFile | null;
   /** The mirror's device-mapper name. */
   readonly findName: () => Promise<string | null>;
 }
 
 /** A {@link LogInit} with the state that an earlier daemon left. */
 export interface FoundLogInit extends LogInit {
-  readonly file: StateFile;
+  readonly file: RuntimeFile;
 }
 
 /** Makes and restores logs of one kind: local (`LocalLogs`) or clustered (`ClusteredLogs`). */

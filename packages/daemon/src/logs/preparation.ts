@@ -2,7 +2,7 @@ import { forEachLimited } from '@dmlog/base';
 import type { Logger } from '../base/logging.js';
 import { closeStore, type OpenedStore } from '../devices/opened-store.js';
 import type { LogIdentity } from '../state/format.js';
-import type { StateFile } from '../state/state-file.js';
+import type { RuntimeFile } from '../state/runtime-file.js';
 import type { LogFactory } from './log-factory.js';
 
 /** The most logs that are used for the warm-up, and how large their state may be. */
@@ -13,7 +13,7 @@ const WARM_UP_BYTES_MAX = 16 << 20;
 export class Preparation {
   readonly #factory: LogFactory;
   readonly #logger: Logger;
-  /** The log devices that were opened, by the identity in their log's state file. */
+  /** The log devices that were opened, by the identity in their log's runtime file. */
   readonly #opened = new Map<string, OpenedStore>();
 
   constructor(factory: LogFactory, logger: Logger) {
@@ -24,12 +24,12 @@ export class Preparation {
   /**
    * Opens the devices of these logs. One that cannot be opened now is tried again when its log is restored.
    */
-  async open(files: readonly StateFile[]): Promise<void> {
+  async open(files: readonly RuntimeFile[]): Promise<void> {
     await forEachLimited(files, (file) => this.#openOne(file).catch(() => undefined));
   }
 
   /** Runs the code that will restore these logs. */
-  warmUp(files: readonly StateFile[]): void {
+  warmUp(files: readonly RuntimeFile[]): void {
     for (const file of files.slice(0, WARM_UP_LOGS_MAX)) this.#warmUp(file);
   }
 
@@ -47,7 +47,7 @@ export class Preparation {
     this.#opened.clear();
   }
 
-  async #openOne({ identity }: StateFile): Promise<void> {
+  async #openOne({ identity }: RuntimeFile): Promise<void> {
     const parameters = this.#factory.parse(identity.constructorText);
     if (parameters.device === null) return;
     const opened = await this.#factory.openUnshared({ ...parameters, device: identity.device }, true);
@@ -57,7 +57,7 @@ export class Preparation {
     this.#opened.set(JSON.stringify(identity), await withHolder(opened));
   }
 
-  #warmUp(file: StateFile): void {
+  #warmUp(file: RuntimeFile): void {
     const { identity } = file;
     try {
       const parameters = this.#factory.parse(identity.constructorText);

@@ -4,8 +4,8 @@ import { LifecycleError } from '../base/errors.js';
 import type { Logger } from '../base/logging.js';
 import { closeStore } from '../devices/opened-store.js';
 import type { Served } from '../requests/served.js';
+import type { RuntimeFile } from '../state/runtime-file.js';
 import { type RuntimeState, stateNotUsed } from '../state/runtime-state.js';
-import type { StateFile } from '../state/state-file.js';
 import type { ClusterService } from './cluster-service.js';
 import { blocksProblem, isKeyOf, keyOf, type LogFactory } from './log-factory.js';
 import { Preparation } from './preparation.js';
@@ -29,8 +29,8 @@ export interface LogRestorerInit {
 export class LogRestorer {
   readonly #init: LogRestorerInit;
   readonly #preparation: Preparation;
-  /** State files that {@link restoreAll} has not begun with, by log name. */
-  readonly #queued = new Map<string, StateFile>();
+  /** Runtime files that {@link restoreAll} has not begun with, by log name. */
+  readonly #queued = new Map<string, RuntimeFile>();
   /** The logs that are being restored, by name. */
   readonly #underWay = new Map<string, Promise<void>>();
   /** Uuids, by log name, of the previous daemon's logs that are not served, or not yet. */
@@ -113,7 +113,7 @@ export class LogRestorer {
     return [...this.#unserved.values()];
   }
 
-  #isClustered({ identity }: StateFile): boolean {
+  #isClustered({ identity }: RuntimeFile): boolean {
     try {
       return this.#init.factory.parse(identity.constructorText).clustered;
     } catch {
@@ -122,7 +122,7 @@ export class LogRestorer {
     }
   }
 
-  #found(): StateFile[] {
+  #found(): RuntimeFile[] {
     try {
       return this.#init.state?.found() ?? [];
     } catch (error) {
@@ -134,7 +134,7 @@ export class LogRestorer {
     }
   }
 
-  #peek(): StateFile[] {
+  #peek(): RuntimeFile[] {
     try {
       return this.#init.state?.peek() ?? [];
     } catch (cause) {
@@ -144,7 +144,7 @@ export class LogRestorer {
     }
   }
 
-  #restoreOnce(file: StateFile): Promise<void> {
+  #restoreOnce(file: RuntimeFile): Promise<void> {
     const key = keyOf(file.identity);
     const restoring = this.#restore(file).catch((error: unknown) => {
       const { uuid } = file.identity;
@@ -157,7 +157,7 @@ export class LogRestorer {
     return restoring.finally(() => this.#underWay.delete(key));
   }
 
-  async #restore(file: StateFile): Promise<void> {
+  async #restore(file: RuntimeFile): Promise<void> {
     const { factory, logs, logger } = this.#init;
     const { identity } = file;
     const { uuid, luidLow, luidHigh, reconnected } = identity;
@@ -195,7 +195,7 @@ export class LogRestorer {
     this.#init.onRestored(served);
   }
 
-  #warnNotUsed({ identity, path }: StateFile, problem: string): void {
+  #warnNotUsed({ identity, path }: RuntimeFile, problem: string): void {
     this.#init.logger.warn({ uuid: identity.uuid, path, problem }, stateNotUsed(problem));
   }
 }

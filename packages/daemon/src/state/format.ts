@@ -29,7 +29,7 @@ const AT = { version: 8, length: 12, crc: 16, identity: 20 } as const;
 
 const Word = z.number().int().min(0).max(0xffff_ffff);
 
-/** Identifies the log of a state file. Strict: other fields need another version number. */
+/** Identifies the log of a runtime file. Strict: other fields need another version number. */
 const LogIdentitySchema = z.strictObject({
   /** /proc/sys/kernel/random/boot_id. A luid, and the kernel's state of a log, are valid for one boot. */
   bootId: z.string(),

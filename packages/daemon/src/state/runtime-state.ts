@@ -14,8 +14,8 @@ import {
   STATE_VERSION,
 } from './format.js';
 import { PendingSeqs } from './pending-seqs.js';
+import { RuntimeFile } from './runtime-file.js';
 import { RuntimeRecord, replaceRuntimeFile } from './runtime-record.js';
-import { StateFile } from './state-file.js';
 
 const DIRECTORY = 'state';
 const SUFFIX = '.log';
@@ -75,10 +75,10 @@ export class RuntimeState {
   }
 
   /**
-   * State files of this boot that an earlier daemon left. Other files are removed, each with a log line that
+   * Runtime files of this boot that an earlier daemon left. Other files are removed, each with a log line that
    * says why.
    */
-  found(): StateFile[] {
+  found(): RuntimeFile[] {
     const names = readdirSync(this.#directory).filter((name) => name.endsWith(SUFFIX));
     if (names.length > LOGS_MAX) {
       this.#logger.error(
@@ -96,7 +96,7 @@ export class RuntimeState {
    * Like {@link found}, while another daemon serves those logs: nothing is removed. Throws if that daemon's
    * state has another version, because this daemon would find no log.
    */
-  peek(): StateFile[] {
+  peek(): RuntimeFile[] {
     const names = readdirSync(this.#directory).filter((name) => name.endsWith(SUFFIX));
     return names.slice(0, LOGS_MAX).flatMap((name) => {
       const path = join(this.#directory, name);
@@ -111,19 +111,19 @@ export class RuntimeState {
       }
       const { identity } = decoded;
       const isOurs = identity.bootId === this.#bootId && this.#pathOf(identity) === path;
-      return isOurs ? [new StateFile(path, identity, this.#binding, this.#logger)] : [];
+      return isOurs ? [new RuntimeFile(path, identity, this.#binding, this.#logger)] : [];
     });
   }
 
   /** The state of the log with this name. Null if there is none, or it cannot be trusted. */
-  find(name: LogName): StateFile | null {
+  find(name: LogName): RuntimeFile | null {
     return this.#read(this.#pathOf(name));
   }
 
   /**
    * Creates the state of a new log, and replaces any of the same name. Throws if the file cannot be written.
    */
-  create(identity: Omit<LogIdentity, 'bootId'>): StateFile {
+  create(identity: Omit<LogIdentity, 'bootId'>): RuntimeFile {
     return this.#create(this.#pathOf(identity), identity);
   }
 
@@ -131,11 +131,11 @@ export class RuntimeState {
    * Like {@link create}, for the state that tables share. Its name consists of uuid, constructor text and
    * device; the luid is 0.
    */
-  createShared(identity: Omit<LogIdentity, 'bootId'>): StateFile {
+  createShared(identity: Omit<LogIdentity, 'bootId'>): RuntimeFile {
     return this.#create(this.#sharedPathOf(identity), identity);
   }
 
-  findShared(identity: Omit<LogIdentity, 'bootId'>): StateFile | null {
+  findShared(identity: Omit<LogIdentity, 'bootId'>): RuntimeFile | null {
     return this.#read(this.#sharedPathOf(identity));
   }
 
@@ -163,14 +163,14 @@ export class RuntimeState {
     return this.record?.(uuid, topic) as RuntimeRecord;
   }
 
-  #create(path: string, identity: Omit<LogIdentity, 'bootId'>): StateFile {
+  #create(path: string, identity: Omit<LogIdentity, 'bootId'>): RuntimeFile {
     const complete = { ...identity, bootId: this.#bootId };
     const bytes = Buffer.concat([encodeIdentity(complete), freshControl()]);
     replaceRuntimeFile(path, bytes);
-    return new StateFile(path, complete, this.#binding, this.#logger);
+    return new RuntimeFile(path, complete, this.#binding, this.#logger);
   }
 
-  #read(path: string): StateFile | null {
+  #read(path: string): RuntimeFile | null {
     const head = readHead(path);
     if (head === null) return null;
     const decoded = decodeIdentity(head);
@@ -188,7 +188,7 @@ export class RuntimeState {
       this.#refuse(path, 'it is of another log than its name says', identity.uuid);
       return null;
     }
-    return new StateFile(path, identity, this.#binding, this.#logger);
+    return new RuntimeFile(path, identity, this.#binding, this.#logger);
   }
 
   #refuse(path: string, problem: string, uuid?: string): void {

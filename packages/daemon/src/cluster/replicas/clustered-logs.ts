@@ -3,7 +3,7 @@ import type { LogMemory, LogParameters } from '@dmlog/log';
 import type { FoundLogInit, LogInit, LogKind } from '../../logs/log-factory.js';
 import { NameLookup } from '../../logs/name-lookup.js';
 import type { LogIdentity } from '../../state/format.js';
-import type { StateFile } from '../../state/state-file.js';
+import type { RuntimeFile } from '../../state/runtime-file.js';
 import type { ClusterParts } from './parts.js';
 import { ReplicaHost } from './replica-host.js';
 import { ServedClusteredLog } from './served-clustered-log.js';
@@ -19,7 +19,7 @@ export class ClusteredLogs implements LogKind {
   readonly #parts: ClusterParts;
   readonly #hosts = new Map<string, Set<ReplicaHost>>();
   readonly #groupExits = new Map<string, Promise<void>>();
-  readonly #files = new Map<ReplicaHost, StateFile>();
+  readonly #files = new Map<ReplicaHost, RuntimeFile>();
   /** Replicas that were given up during a write of their image. */
   readonly #lastWriters = new Set<ReplicaHost>();
 
@@ -145,7 +145,7 @@ export class ClusteredLogs implements LogKind {
   /** The replica that an earlier process left, or the reason why it cannot be trusted. */
   #foundHost(init: LogInit): ReplicaHost | string {
     const file = this.#parts.state?.findShared(sharedIdentityOf(init)) ?? null;
-    if (file === null) return 'its shared state file is missing';
+    if (file === null) return 'its shared runtime file is missing';
     const memory = file.load();
     const kept = typeof memory === 'string' ? memory : KeptReplica.found(memory, init.parameters.regionCount);
     if (typeof kept !== 'string') return this.#addHost(init, kept, file);
@@ -153,7 +153,7 @@ export class ClusteredLogs implements LogKind {
     return kept;
   }
 
-  #create(init: LogInit): StateFile | null {
+  #create(init: LogInit): RuntimeFile | null {
     try {
       return this.#parts.state?.createShared(sharedIdentityOf(init)) ?? null;
     } catch (error) {
@@ -165,7 +165,7 @@ export class ClusteredLogs implements LogKind {
     }
   }
 
-  #addHost(init: LogInit, kept: KeptReplica | null, file: StateFile | null): ReplicaHost {
+  #addHost(init: LogInit, kept: KeptReplica | null, file: RuntimeFile | null): ReplicaHost {
     const { name, parameters, opened, blockBytes } = init;
     const { uuid } = name;
     const host = new ReplicaHost({

@@ -9,7 +9,7 @@ import { HEAD_BYTES, IDENTITY_AREA_BYTES, type LogIdentity } from './format.js';
 export const STATE_BYTES_MAX = 16 * 2 ** 30;
 
 /** The runtime state of one log: a file in the runtime directory whose bytes are the log's memory. */
-export class StateFile {
+export class RuntimeFile {
   readonly path: string;
   readonly identity: LogIdentity;
   readonly #binding: MappingBinding;
