@@ -5,7 +5,9 @@
  * 2. Put its code into `commands/`, where small or related commands share a file. Code that works on mirrors or
  *    their disks goes into `packages/mirrors`, and is exported from `internal.ts` there.
  * 3. If it needs a new request to the daemon, add that to `operatorMethods` in the daemon's `admin/methods.ts`.
- * 4. Give the command, and the request, a row in docs/reference/dmlogctl.md.
+ * 4. Give the command, and the request, a row in docs/reference/dmlogctl.md, and a test in `../test`.
+ *
+ * `fenced` is a small example. Live displays such as `top` are in `views/`.
  */
 
 import { Connection, LOG_EVENTS } from '@dmlog/control';

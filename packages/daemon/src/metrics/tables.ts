@@ -1,10 +1,12 @@
 /**
- * The metrics that `daemonMetrics` takes from a daemon's status. To add one:
+ * The metrics that `daemonMetrics` takes from a daemon's status. To add one, from step 3 if the status has
+ * its value:
  *
  * 1. Add a field to `status/schema.ts` of `packages/control`. It must be optional: an older daemon does not send it.
  * 2. Fill it in `admin/log-status.ts` (per log; counters are in `requests/served.ts`),
  *    `cluster/replicas/cluster-status.ts` (per clustered log) or `daemon.ts`.
- * 3. Name it in a table below if it is of a log or the transport, and otherwise in `daemon-metrics.ts`.
+ * 3. Name it in a table below if it is of a log or the transport. Any other, or one with further labels, goes
+ *    into `daemon-metrics.ts`.
  * 4. Give it a row in docs/reference/metrics.md.
  *
  * A metric that the status need not show is added in `daemon-metrics.ts`, without the first three steps.

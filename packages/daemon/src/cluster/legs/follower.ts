@@ -281,6 +281,7 @@ export class LegFollower {
     if (failure !== null) this.reporter.recordFailure(failure, pulledOf(table));
   }
 
+  /** Loads a table with the recorded legs, as after a drop, and resumes a mirror that clusterd has halted. */
   async #follow(
     table: SeenTable,
     legs: MirrorLegs,

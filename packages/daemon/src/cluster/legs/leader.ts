@@ -109,6 +109,7 @@ export class LegLeader {
     };
   }
 
+  /** A leg is dropped, or added, when its `record` effect reaches the log device. */
   #perform(effects: readonly LogEffect[]): void {
     const { replica, labelled } = this.#init;
     for (const effect of effects) {
