@@ -34,7 +34,7 @@ beforeAll(async () => {
   cluster = await bootCluster(lab(), {
     machines: 2,
     disks,
-    modules: ['dm-delay'],
+    modules: ['dm-delay', 'dm-flakey'],
     tokenMs: PATIENT_TOKEN_MS,
   });
   [first, second] = (await Promise.all(
@@ -85,7 +85,7 @@ it('grows under writes of both nodes, and copies only the new part', async () =>
 
 it('keeps the old length if a daemon dies between the two tables', async () => {
   await first.machine.run(`real=$(command -v dmsetup); cp $real /run/dmsetup.real
-    printf '#!/bin/sh\\ncase "$*" in *"0 10240 mirror"*) kill -9 %s;; esac\\nexec /run/dmsetup.real "$@"\\n' ${(await first.singled.status()).pid} >$real.new
+    printf '#!/bin/sh\\ncase "$*" in *"0 10240 mirror"*) mkdir /run/once && kill -9 %s;; esac\\nexec /run/dmsetup.real "$@"\\n' ${(await first.singled.status()).pid} >$real.new
     chmod +x $real.new; mv $real.new $real`);
   await declare(second, 5);
   expect((await second.ctl('adjust m', false)).stderr).toContain('all keep the old one');
@@ -95,8 +95,18 @@ it('keeps the old length if a daemon dies between the two tables', async () => {
   await expectWhole(4);
 });
 
-it('is not cut by an outdated declaration, nor joined with a longer one', async () => {
+it('keeps the old length, and goes on, if the log device takes no write', async () => {
+  await onBoth((rig) => rig.ctl('flush'));
+  await onBoth((rig) => rig.failWrites('log'));
+  expect((await second.ctl('adjust m', false)).stderr).toContain('all keep the old one');
+  await output(second, put(1000, 'no log'));
+  expect(await output(first, get(1000))).toBe('no log');
+  await expectWhole(4);
+});
+
+it('is not cut by an outdated declaration and log, nor joined with a longer declaration', async () => {
   await onBoth((rig) => rig.ctl('down m'));
+  await onBoth((rig) => rig.heal('log'));
   expect((await first.ctl('up m')).stderr).toContain('keeps its length: write size = "8192s"');
   expect(await mibOf(first)).toBe(4);
   expect((await second.ctl('up m', false)).stderr).toContain("has 10240 sectors, the others' have 8192");
@@ -105,8 +115,12 @@ it('is not cut by an outdated declaration, nor joined with a longer one', async 
 
 it('grows with two log devices, and shrinks on demand', async () => {
   await onBoth((rig) => declare(rig, 4));
+  await second.ctl('up m');
+  await expect.poll(() => onBoth((rig) => output(rig, 'ls /var/lib/dmlog/cluster')), WAIT).toEqual(['', '']);
+  await second.ctl('down m');
   await first.ctl('mirror log m /dev/mapper/log2 --add');
   await second.ctl('up m');
+  await expect.poll(() => first.isWhole(), WAIT).toBe(true);
   await declare(first, 8);
   await first.ctl('adjust m');
   await expectWhole(8);

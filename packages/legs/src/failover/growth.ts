@@ -43,7 +43,7 @@ interface Founding {
 
 /**
  * The length that the log gets. Null: that is not known yet. A node that is absent may have resumed its mirror with
- * the recorded length, so only all nodes together can choose another.
+ * the recorded length, so only all nodes together can choose another. No open mirror becomes shorter.
  */
 export function sectorsToFound({
   sectors,
@@ -53,8 +53,7 @@ export function sectorsToFound({
   offered,
 }: Founding): number | null {
   const isUnanimous = halted.length > 0 && halted.every((nodeId) => offered.get(nodeId) === sectors);
-  if (recordedSectors !== undefined)
-    return isUnanimous ? Math.max(sectors, recordedSectors) : recordedSectors;
+  if (recordedSectors !== undefined) return Math.max(recordedSectors, isUnanimous ? sectors : tableSectors);
   // A longer mirror would be cut off at the next start.
   return isUnanimous || sectors !== tableSectors ? tableSectors : null;
 }

@@ -1,7 +1,7 @@
 /** Whether a device can serve a mirror without harm to its data. `--force` overrules none of it. Pure. */
 
 import { SECTOR_BYTES } from '@dmlog/base';
-import { COPY_BLOCK_BYTES, LOG_DEVICE_BYTES_MIN, roomOn } from '@dmlog/legs/internal';
+import { COPY_BLOCK_BYTES } from '@dmlog/legs/internal';
 import { imageBytes } from '@dmlog/log';
 import { type CommandFailure, refusal } from '../common/failure.js';
 import type { ProbedDevice } from '../devices/block-device.js';
@@ -45,12 +45,17 @@ export function requireLogRoom({ path, sizeBytes }: ProbedDevice, name: string, 
     throw refusal(`${path} has ${sizeBytes} bytes, and the log of ${name} needs ${needed}`);
 }
 
-/** The same for one of several log devices. */
-export function requireCopyRoom({ path, sizeBytes }: ProbedDevice, name: string, regions: number): void {
-  let needed = LOG_DEVICE_BYTES_MIN;
-  while (roomOn(needed) < logBytesOf(regions)) needed *= 2;
-  if (sizeBytes < needed)
-    throw refusal(`${path} has ${sizeBytes} bytes, and a copy of the log of ${name} needs ${needed}`);
+/** The same for one of several log devices. Its label lies behind its room, so enlarging the device does not help. */
+export function requireCopyRoom(
+  { deviceNumber, roomBytes }: { readonly deviceNumber: string; readonly roomBytes: number },
+  name: string,
+  regions: number,
+): void {
+  const needed = logBytesOf(regions);
+  if (roomBytes >= needed) return;
+  throw refusal(
+    `log device ${deviceNumber} has room for ${roomBytes} bytes, and ${name} needs ${needed}: replace it with a larger one (dmlogctl mirror log)`,
+  );
 }
 
 /** @throws CommandFailure if the device cannot become a leg of the live mirror. */

@@ -21,12 +21,9 @@ export async function growShared(
   connect: () => Connection,
   environment: MirrorEnvironment,
 ): Promise<string[]> {
-  if (found.log !== null)
-    (found.copies === null ? requireLogRoom : requireCopyRoom)(
-      found.log,
-      name,
-      sectors / Number(log.args[1]),
-    );
+  const regions = sectors / Number(log.args[1]);
+  for (const copy of found.copies?.devices ?? []) requireCopyRoom(copy, name, regions);
+  if (found.log !== null) requireLogRoom(found.log, name, regions);
   if (dryRun) {
     environment.out(`# clusterd would give ${name} ${sectors} sectors on all nodes\n`);
     return [];

@@ -13,6 +13,8 @@ import { isClustered, LOG_COPIES, logDeviceOf, withLogDevice } from '@dmlog/devi
 import {
   absentOf,
   blankLabel,
+  COPY_BLOCK_BYTES,
+  LOG_DEVICE_BYTES_MIN,
   LOG_DEVICES_MAX,
   labelNameOf,
   nextEpoch,
@@ -20,7 +22,8 @@ import {
   roomOn,
   settle,
 } from '@dmlog/legs/internal';
-import { haveSameId, requireCopyRoom, sameIdRefusal } from '../checks/device-fit.js';
+import { imageBytes } from '@dmlog/log';
+import { haveSameId, sameIdRefusal } from '../checks/device-fit.js';
 import { requireNoOverlap } from '../checks/mirror-checks.js';
 import { requireLabelFit } from '../checks/new-legs.js';
 import { otherMembers } from '../checks/shared-start.js';
@@ -101,8 +104,17 @@ export async function planAdd(
   return () => addSecond(log, line, own, added);
 }
 
-const requireRoom = (name: string, { lengthSectors, log }: MirrorLine, device: ProbedDevice): void =>
-  requireCopyRoom(device, name, Number(lengthSectors) / Number(log.args[1]));
+function requireRoom(
+  name: string,
+  { lengthSectors, log }: MirrorLine,
+  { path, sizeBytes }: ProbedDevice,
+): void {
+  const bytes = imageBytes(Math.ceil(Number(lengthSectors) / Number(log.args[1])), COPY_BLOCK_BYTES);
+  let needed = LOG_DEVICE_BYTES_MIN;
+  while (roomOn(needed) < bytes) needed *= 2;
+  if (sizeBytes < needed)
+    throw refusal(`${path} has ${sizeBytes} bytes, and a copy of the log of ${name} needs ${needed}`);
+}
 
 /** A node whose table names the first device would write that one alone. */
 async function requireAlone({ name, connect, environment }: LiveLog, { log }: MirrorLine): Promise<void> {

@@ -8,6 +8,7 @@ import { orderLegs } from '@dmlog/log/internal';
 import { chooseLegAdvice, refuseBareLegs, requireChosenLeg } from '../checks/bare-legs.js';
 import { hasNoCompleteLeg, NO_COMPLETE_LEG } from '../checks/complete-leg.js';
 import { type DeclaredDevices, findDeclared } from '../checks/declared-legs.js';
+import { recordOn } from '../checks/known-legs.js';
 import { MISSING } from '../checks/mirror-devices.js';
 import { namesEachLeg } from '../checks/shared-start.js';
 import { chosenSource, knownLegsFirst, whyNoLegIsKnown, withoutUnfitLegs } from '../checks/start-legs.js';
@@ -114,17 +115,20 @@ async function startWith(
 /** Another node may have grown the mirror since this node's declaration was written. */
 function withGrownSize(
   declaration: Declaration,
-  { record }: DeclaredDevices,
+  { log, saved }: DeclaredDevices,
   { shrink }: StartFlags,
   { error }: MirrorEnvironment,
 ): Declaration {
   const { name, clustered, size } = declaration;
-  if (clustered !== true || size === undefined || record === null || shrink === true) return declaration;
-  if (parseBytes(size, 'size') >= record.targetSectors * SECTOR_BYTES) return declaration;
-  const recorded = `${record.targetSectors}s`;
-  error(
-    `dmlogctl: ${name} is longer than declared, and keeps its length: write size = "${recorded}". To cut it off instead, take it down everywhere, then: dmlogctl up ${name} --shrink\n`,
-  );
+  // The length counts even if the bits of that log are outdated.
+  const sectors = Math.max(recordOn(log)?.targetSectors ?? 0, saved?.targetSectors ?? 0);
+  const declared = size === undefined ? 0 : parseBytes(size, 'size') / SECTOR_BYTES;
+  if (clustered !== true || shrink === true || declared >= sectors) return declaration;
+  const recorded = `${sectors}s`;
+  if (size !== undefined)
+    error(
+      `dmlogctl: ${name} is longer than declared, and keeps its length: write size = "${recorded}". To cut it off instead, take it down everywhere, then: dmlogctl up ${name} --shrink\n`,
+    );
   return { ...declaration, size: recorded };
 }
 

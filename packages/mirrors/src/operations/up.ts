@@ -52,6 +52,8 @@ export function up(
       ExitCode.USAGE,
       '--from names a leg of one mirror: name that mirror, and no other',
     );
+  if (flags.shrink === true && names.length !== 1)
+    throw new CommandFailure(ExitCode.USAGE, '--shrink cuts data off: name one mirror, and no other');
   return eachDeclared(names, flags, environment, async (name, directory) => {
     const declaration = await readDeclaration(directory, name);
     const wasUp = await bringUp(

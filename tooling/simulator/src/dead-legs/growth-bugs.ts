@@ -32,7 +32,7 @@ export const GROWTH_BUGS: readonly Mutation[] = [
     ...GROWING,
     name: 'growth: any founder chooses the length',
     file: 'packages/legs/src/failover/growth.ts',
-    find: 'isUnanimous ? Math.max(sectors, recordedSectors) : recordedSectors',
+    find: 'Math.max(recordedSectors, isUnanimous ? sectors : tableSectors)',
     replace: 'sectors',
   },
 ];

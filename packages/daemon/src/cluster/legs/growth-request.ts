@@ -34,7 +34,7 @@ function outcomeOf(coordinator: LegCoordinator, sectors: number): string | null 
   if (!growth.isRequested)
     return (growth.length.sectors ?? 0) >= sectors
       ? null
-      : "a node did not take the longer table, so all keep the old one; clusterd's logs say why";
+      : "a node or the log device did not take the new length, so all keep the old one; clusterd's logs say why";
   if (directive === null || directive.halt !== null) return undefined;
   const { legs, off, obstacle } = directive;
   if (legs === null || off !== null)

@@ -2,10 +2,12 @@ import { errorText, POLL_MS, sleep, waitUntil } from '@dmlog/base';
 import { parseMirrorLine } from '@dmlog/device-mapper';
 import {
   type Directive,
+  keyOf,
   type MirrorLegs,
   type Report,
   requestedSectors,
   sectorsToFound,
+  sharedOf,
 } from '@dmlog/legs/internal';
 import { type ImageRecord, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import type { ImageSubject } from '@dmlog/log/internal';
@@ -100,6 +102,9 @@ export class Growth implements SizedReplica {
     if (mirror !== 'suspended') return;
     if (this.isUnderWay && !follower.state.isHalted) follower.state.save({ isHalted: true });
     if (length.isInDoubt) this.#tasks.run('read', () => this.#readLength());
+    // Nodes go on without a log device only under a directive, and a new log has none before its first write.
+    else if (this.isUnderWay && follower.report.key === '' && image?.deviceStatus === 'D')
+      this.#tasks.run('read', () => this.#returnToRecord());
     // The other nodes may have grown the mirror, and left, while this node was halted and out of touch.
     const record = follower.state.isHalted && image?.buffer ? readImageRecord(image.buffer.image) : null;
     if (record !== null && record.targetSectors > this.sectors) this.#followRecord(record.targetSectors);
@@ -141,11 +146,10 @@ export class Growth implements SizedReplica {
     const isFounding = (): boolean => host.replica.member === member && member?.phase === 'founding';
     const isAwaited = (nodeId: number): boolean =>
       member?.ringNodes.includes(nodeId) === true && !member.offeredSectors.has(nodeId);
-    const tableSectors = record === null ? await this.#tableSectors() : this.sectors;
-    if (tableSectors === this.sectors) {
-      if (record === null) await sleep(REREAD_MS);
+    const tableSectors = await this.#tableSectors();
+    if (record === null && tableSectors === this.sectors) await sleep(REREAD_MS);
+    if (record !== null || tableSectors === this.sectors)
       await waitUntil(() => !isFounding() || !halted.some(isAwaited), REJOIN_MS, POLL_MS.peer);
-    }
     if (member === null || !isFounding()) {
       // This member may become the founder again, and must not use this read then.
       image?.mistrust();
@@ -154,7 +158,8 @@ export class Growth implements SizedReplica {
     this.#reportLostNodes();
     const [recordedSectors, offered] = [record?.targetSectors, member.offeredSectors];
     const sectors = sectorsToFound({ sectors: this.sectors, tableSectors, recordedSectors, halted, offered });
-    if (sectors !== null) this.#followRecord(sectors);
+    if (sectors === null) this.#staySuspended('the log device cannot be read, and a node is absent');
+    else this.#followRecord(sectors);
     if (sectors !== this.sectors || (record ?? legs) === null) host.yieldConnection();
     if (record !== null || legs === null) return null;
     return { legs: [], doubt: null, renewal: { legs, stamp: 0, isInSync: false } };
@@ -178,10 +183,30 @@ export class Growth implements SizedReplica {
 
   /** In a round of hellos, a saved state of the wrong length could win over those of live mirrors. */
   async #readLength(): Promise<void> {
-    const { host, length } = this.#init;
-    const sectors = (await host.readRecord())?.targetSectors ?? (await this.#tableSectors());
+    const { length } = this.#init;
+    const sectors = await this.#recordedSectors();
     if (length.isInDoubt) this.#followRecord(sectors);
     length.isInDoubt = false;
+  }
+
+  async #returnToRecord(): Promise<'later'> {
+    const sectors = await this.#recordedSectors();
+    if (this.#init.follower.report.key !== '' || this.isSuperseded) return 'later';
+    if (sectors === this.sectors) this.#staySuspended('the log device has failed while the mirror grew');
+    this.#followRecord(sectors);
+    return 'later';
+  }
+
+  /** Never less than the table has: a file system may be using it. */
+  async #recordedSectors(): Promise<number> {
+    const record = await this.#init.host.readRecord();
+    return Math.max(record?.targetSectors ?? 0, await this.#tableSectors());
+  }
+
+  #staySuspended(why: string): void {
+    const { follower, host, logger } = this.#init;
+    if (follower.whySuspended !== why) logger.error({ uuid: host.uuid }, `I/O OF THE MIRROR WAITS: ${why}`);
+    follower.whySuspended = why;
   }
 
   /** The length that was recorded when this node's mirror last ran. */
@@ -204,14 +229,23 @@ export class Growth implements SizedReplica {
 
   /** The table's CTR makes the replica. */
   async #load(): Promise<'later'> {
-    const { table, length } = this.#init;
+    const { table, length, host, follower } = this.#init;
+    const record = await host.readRecord();
+    // This node may also have missed a move to larger disks.
+    const recorded = sharedOf(record);
+    const legs = recorded !== null && keyOf(recorded) !== follower.state.followed ? recorded : null;
+    const reached = await Promise.all((legs?.used ?? []).map((leg) => table.legs.reaches(leg)));
     const device = await table.device.read();
     if (device === null) length.follow(this.sectors, null);
-    else if (length.lacksReplica)
-      await table.loadResized(device, length.sectors as number).then(
-        () => length.wakeAll(),
-        (error: unknown) => this.#follow(this.sectors, `the other table was refused: ${errorText(error)}`),
-      );
+    if (device === null || !length.lacksReplica) return 'later';
+    try {
+      await table.loadResized(device, length.sectors as number, reached.includes(false) ? null : legs);
+      length.wakeAll();
+    } catch (error) {
+      const why = `a table of ${length.sectors} sectors was refused (${errorText(error)})`;
+      if (record?.targetSectors === length.sectors) this.#staySuspended(`${why}. Rescan this node's disks`);
+      else this.#follow(this.sectors, why);
+    }
     return 'later';
   }
 }

@@ -326,8 +326,9 @@ export class LegCoordinator {
   close(isGone: boolean): void {
     this.#isClosed = true;
     this.#tasks.close();
-    if (isGone && !this.growth.isSuperseded) this.#init.kept?.write(null);
     this.growth.close(isGone);
+    // The replicas of a log share this record.
+    if (isGone && (!this.growth.isSuperseded || this.growth.length.isUnused)) this.#init.kept?.write(null);
   }
 
   #wake(): void {

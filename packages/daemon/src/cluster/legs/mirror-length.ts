@@ -48,6 +48,10 @@ export class MirrorLength {
     return this.halted !== null && ![...this.#replicas].some(({ sectors }) => sectors === this.sectors);
   }
 
+  get isUnused(): boolean {
+    return this.#replicas.size === 0;
+  }
+
   follow(sectors: number, halted = this.halted): void {
     this.#kept = { sectors, halted: halted && [...halted] };
     this.#file?.write(this.#kept);
@@ -62,7 +66,7 @@ export class MirrorLength {
   remove(replica: SizedReplica, isGone: boolean): void {
     if (!this.#replicas.delete(replica)) return;
     if (isGone && this.lacksReplica) this.wakeAll();
-    if (this.#replicas.size > 0) return;
+    if (!this.isUnused) return;
     if (isGone && this.#kept !== null) this.#file?.write(null);
     this.#onUnused();
   }

@@ -191,9 +191,10 @@ export class OwnTable {
     await loadTable(act, device, this.#lines(device.lines, legs), verify);
   }
 
-  /** Loads the device's table with another length. */
-  async loadResized(device: LiveDevice, sectors: number): Promise<void> {
-    await loadTable(this.#devices.act, device, this.#withLog(device.lines, sectors));
+  /** Loads the device's table with another length, and with `legs` if given. All of those must have been reached. */
+  async loadResized(device: LiveDevice, sectors: number, legs: MirrorLegs | null): Promise<void> {
+    const lines = legs === null ? device.lines : this.#lines(device.lines, legs);
+    await loadTable(this.#devices.act, device, this.#withLog(lines, sectors));
   }
 
   /** A table that an earlier daemon has loaded holds its legs, and a search by labels passes over those. */

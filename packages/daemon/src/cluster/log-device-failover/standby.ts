@@ -251,13 +251,17 @@ export class SharedStandby {
       });
     if (legs === null) return;
     const savedLegs = sharedOf(saved);
+    const { targetSectors } = host.replica.parameters;
     const isOld =
       saved !== null &&
-      (savedLegs === null || keyOf(savedLegs) !== keyOf(legs) || saved.failedLog?.device !== device);
+      (savedLegs === null ||
+        keyOf(savedLegs) !== keyOf(legs) ||
+        saved.failedLog?.device !== device ||
+        (saved.targetSectors ?? targetSectors) !== targetSectors);
     if (task !== 'write' && !isOld) return;
     const failedLog = { device, since: saved?.failedLog?.since ?? Math.floor(Date.now() / 1000) };
     this.#tasks.run('save', async () => {
-      await files.replace(saved, { uuid: host.uuid, ...recordedOf(legs), failedLog }, device);
+      await files.replace(saved, { uuid: host.uuid, targetSectors, ...recordedOf(legs), failedLog }, device);
       this.#isWritten = true;
     });
   }

@@ -2,8 +2,8 @@ import type { ImageStore } from '../../devices/opened-store.js';
 
 /** The writer of an image checks this often for other writers. */
 const CHECK_MS = 2000;
-/** The size of a read: a whole block of any disk, as direct I/O requires. */
-const READ_BYTES_MAX = 4096;
+/** The size of a read of the header: a whole block of any disk, as direct I/O requires. */
+export const HEAD_BYTES_MAX = 4096;
 /**
  * Covers the header and the mirror's record. Another group writes a different record, because the record
  * names the boot of its node.
@@ -22,7 +22,7 @@ export class OtherWriterCheck {
 
   /** `imageBytes`: whole blocks, perhaps few. */
   constructor(allocate: (bytes: number) => Uint8Array, imageBytes: number) {
-    this.#read = allocate(Math.min(READ_BYTES_MAX, imageBytes));
+    this.#read = allocate(Math.min(HEAD_BYTES_MAX, imageBytes));
   }
 
   /**

@@ -18,7 +18,7 @@ import { CopyClaims } from '../resync/copy-claims.js';
 import { GroupConnection } from './group-connection.js';
 import { JoinTimes } from './join-times.js';
 import { judgeFounder } from './judge-founder.js';
-import { OtherWriterCheck } from './other-writer-check.js';
+import { HEAD_BYTES_MAX, OtherWriterCheck } from './other-writer-check.js';
 import type { ClusterParts, HostedLog } from './parts.js';
 import { interruptedFlushOf, ReplicaIo } from './replica-io.js';
 import { ReplicaWarnings } from './replica-warnings.js';
@@ -51,6 +51,7 @@ export class ReplicaHost {
   readonly #effects = new ClusterEffects();
   readonly #otherWriter: OtherWriterCheck | null;
   #current: HostedLog | null = null;
+  #head: Uint8Array | null = null;
   #sendingSoon = false;
   readonly #unanswered: Unanswered;
   /** While it is paused for a hand-over, messages of the group are still applied. */
@@ -345,7 +346,8 @@ export class ReplicaHost {
     await Promise.resolve();
     const [store, { image }] = [this.#current?.store, this.replica];
     if (store == null || image === null) return null;
-    const bytes = this.#parts.allocateImage(image.imageBytes);
+    this.#head ??= this.#parts.allocateImage(Math.min(HEAD_BYTES_MAX, image.imageBytes));
+    const bytes = this.#head;
     return new Promise((resolve) =>
       store.readImage(bytes, (error) => resolve(error ? null : readImageRecord(bytes))),
     );
