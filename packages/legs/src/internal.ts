@@ -71,6 +71,9 @@ export type { RecordFacts, Situation } from './failover/situation.js';
 export {
   completedLegs,
   directiveOf,
+  type FailureCounts,
+  failureCountsOf,
+  inheritFailures,
   type LegEffect,
   type LegState,
   type LegStep,

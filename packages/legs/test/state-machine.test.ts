@@ -1,10 +1,18 @@
 import { describe, expect, it } from 'vitest';
-import { RETURNS_MAX } from '../src/failover/flap-backoff.js';
+import { REMEMBERED_MS, RETURNS_MAX } from '../src/failover/flap-backoff.js';
 import { keyOf } from '../src/failover/legs.js';
 import { situationOfOne } from '../src/failover/one-machine.js';
 import { emptyReport, type Report } from '../src/failover/reports.js';
 import type { RecordFacts, Situation } from '../src/failover/situation.js';
-import { directiveOf, HALT_MS_MAX, newLegState, PAUSE_MS, stepLegs } from '../src/failover/state-machine.js';
+import {
+  directiveOf,
+  failureCountsOf,
+  HALT_MS_MAX,
+  inheritFailures,
+  newLegState,
+  PAUSE_MS,
+  stepLegs,
+} from '../src/failover/state-machine.js';
 import { legsOf, textOf } from './lettered-legs.js';
 
 /** A group whose nodes do only what a test tells them. */
@@ -131,6 +139,23 @@ describe.each([1, 3])('a group of %i', (nodes) => {
       ['give-up', 'an hour'],
     ]);
   });
+});
+
+it('gives up a flapping leg although the writer changes after each failure, and forgets that in a day', () => {
+  const group = new Group('AB', 2);
+  const effects: string[] = [];
+  for (let failure = 0; failure < RETURNS_MAX; failure++) {
+    group.node(0).failed = ['b'];
+    group.change();
+    group.state = inheritFailures(newLegState(), failureCountsOf(group.state, group.nowMs), group.nowMs);
+    group.allReach('b');
+    effects.push(...group.change());
+    group.nowMs += 3_600_000;
+    group.change();
+  }
+  expect(effects).toEqual(['dirty missed', 'record Ab|', 'give-up']);
+  const repeated = inheritFailures(group.state, { b: RETURNS_MAX }, group.nowMs + REMEMBERED_MS);
+  expect(failureCountsOf(repeated, group.nowMs + REMEMBERED_MS)).toEqual({});
 });
 
 it('cancels a halt that a node does not follow, and pauses before the next', () => {

@@ -1,4 +1,6 @@
 import {
+  type FailureCounts,
+  inheritFailures,
   type LegEffect,
   type LegState,
   type LegStep,
@@ -29,6 +31,11 @@ export class LegMachine {
   /** Begins anew from the record. Only the recent failures of each leg are remembered. */
   restart(): void {
     this.#state = newLegState(this.#state.flaps);
+  }
+
+  /** While another node runs the state machine. */
+  inherit(counts: FailureCounts, nowMs: number): void {
+    this.#state = inheritFailures(this.#state, counts, nowMs);
   }
 
   step(now: Situation): LogEffect[] {

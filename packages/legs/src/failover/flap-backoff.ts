@@ -26,10 +26,19 @@ export interface FlapState {
 /** The state of a leg that has never failed. */
 export const NO_FLAPS: FlapState = { failedAt: [], thereSince: null };
 
+export const recentFailures = ({ failedAt }: FlapState, nowMs: number): number[] =>
+  failedAt.filter((at) => nowMs - at < REMEMBERED_MS);
+
+/** The state with the count that another node has. Clocks differ, so a failure dates from when it is learned. */
+export function withFailureCount({ failedAt }: FlapState, count: number, nowMs: number): FlapState {
+  const known = failedAt.slice(Math.max(0, failedAt.length - count));
+  const length = Math.min(count, RETURNS_MAX);
+  return { failedAt: Array.from({ length }, (_, i) => known[i] ?? nowMs), thereSince: null };
+}
+
 /** Adds a failure, and forgets those that are too old to count. */
-export function legFailed({ failedAt }: FlapState, nowMs: number): FlapState {
-  const recent = failedAt.filter((at) => nowMs - at < REMEMBERED_MS);
-  return { failedAt: [...recent, nowMs].slice(-RETURNS_MAX), thereSince: null };
+export function legFailed(before: FlapState, nowMs: number): FlapState {
+  return { failedAt: [...recentFailures(before, nowMs), nowMs].slice(-RETURNS_MAX), thereSince: null };
 }
 
 /**
@@ -44,7 +53,7 @@ export function legSeen(
   if (!isThere) return { next: { ...before, thereSince: null }, verdict: 'wait' };
   const thereSince = before.thereSince ?? nowMs;
   const next = { ...before, thereSince };
-  const failures = before.failedAt.filter((at) => nowMs - at < REMEMBERED_MS).length;
+  const failures = recentFailures(before, nowMs).length;
   if (failures >= RETURNS_MAX) return { next, verdict: 'given-up' };
   const steadyMs = failures < 2 ? 0 : STEADY_MS * 4 ** (failures - 2);
   return { next, verdict: nowMs - thereSince >= steadyMs ? 'take' : 'wait' };

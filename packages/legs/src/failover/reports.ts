@@ -72,6 +72,8 @@ const Directive = z.object({
   obstacle: z.object({ why: z.string(), isLasting: z.boolean() }).nullable(),
   /** Regions that missing legs lack. */
   missed: Count,
+  /** How often each leg has failed recently, for the next writer. Absent: an older daemon. */
+  failures: z.record(Identity, Count).optional(),
 });
 export type Directive = z.infer<typeof Directive>;
 

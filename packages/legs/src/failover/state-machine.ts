@@ -13,7 +13,15 @@
  */
 
 import { isComplete } from '@dmlog/log/internal';
-import { type FlapState, LEG_PROBE_MS, legFailed, legSeen, NO_FLAPS } from './flap-backoff.js';
+import {
+  type FlapState,
+  LEG_PROBE_MS,
+  legFailed,
+  legSeen,
+  NO_FLAPS,
+  recentFailures,
+  withFailureCount,
+} from './flap-backoff.js';
 import { requestedSectors, whyNotGrow } from './growth.js';
 import {
   copyOf,
@@ -130,6 +138,22 @@ export function directiveOf(
   if (halt !== null || (legs !== null && legs.missing.length > 0)) return { legs, off: null, halt, obstacle };
   const off = legs === null ? 'the log device does not name each leg by an identity' : foreignOf(now);
   return { legs, off, halt, obstacle };
+}
+
+/** By the leg's id. Legs without a recent failure are left out. */
+export type FailureCounts = NonNullable<Directive['failures']>;
+
+export function failureCountsOf({ flaps }: LegState, nowMs: number): FailureCounts {
+  const counts = [...flaps].map(([id, flap]) => [id, recentFailures(flap, nowMs).length] as const);
+  return Object.fromEntries(counts.filter(([, count]) => count > 0));
+}
+
+/** The state with which a node would follow the writer that has these counts. */
+export function inheritFailures({ flaps }: LegState, counts: FailureCounts, nowMs: number): LegState {
+  const inherited = Object.entries(counts).map(
+    ([id, count]) => [id, withFailureCount(flaps.get(id) ?? NO_FLAPS, count, nowMs)] as const,
+  );
+  return newLegState(new Map(inherited));
 }
 
 /**

@@ -4,6 +4,7 @@ import {
   completedLegs,
   type Directive,
   directiveOf,
+  failureCountsOf,
   isCopying,
   type MirrorLegs,
   type RecordFacts,
@@ -66,7 +67,8 @@ export class LegLeader {
     const directive = directiveOf(this.#init.machine.state, now);
     const { image, parameters } = this.#init.replica;
     const missed = parameters.regionCount - (image?.record.untouched?.count ?? parameters.regionCount);
-    return directive && { ring: this.ring, ...directive, missed };
+    const failures = failureCountsOf(this.#init.machine.state, now.nowMs);
+    return directive && { ring: this.ring, ...directive, missed, failures };
   }
 
   /** See `stepCopied`. */

@@ -409,6 +409,8 @@ export class LegCoordinator {
     const { labelled } = this.devices;
     if (member === null || state === null || !operational || state.writer !== member.self.nodeId) {
       this.#leader = null;
+      const failures = this.directive?.failures;
+      if (failures !== undefined) this.#machine.inherit(failures, performance.now());
       return null;
     }
     if (this.#leader?.ring !== member.ring.seq)
