@@ -55,7 +55,9 @@ const LABEL_SEEDS = [
 ];
 const STORY_SEEDS = [
   // A cluster grows its mirror while a halted daemon restarts, a node starts, or the log device fails.
-  3_420_018, 3_420_111, 4_420_127,
+  3_420_018, 3_420_111, 4_420_127, 4_422_286,
+  // A founder cannot write its record. It becomes the writer again after another writer has dropped a leg.
+  4_422_378,
   // A leg loses its cache in a halt, and the kernel asks for the sync count after POSTSUSPEND.
   6_420_016, 1_401_053, 1_401_314, 1_402_034, 1_403_678, 1_404_096, 1_404_116, 1_404_325, 3_402_080,
   8_825_722,

@@ -123,6 +123,8 @@ export class MirrorRecord {
     const namesOwn = own?.doubt === null && own.hasStandIn !== true && readImageRecord(image) === null;
     const subject = this.#subject ?? (namesOwn ? unjudged(own, clean) : null);
     const isNew = subject === null ? this.#lengthen(image) : this.#describe(image, subject);
+    // A renewal stands in for a record that could not be read. The next read may succeed.
+    if (subject?.of?.renewal !== undefined) this.#subject = null;
     this.#wanted = null;
     this.#read(image);
     this.#untouched = lacksLeg(this.#legs) ? this.#cleanInAll(image, clean) : null;
@@ -130,8 +132,9 @@ export class MirrorRecord {
     return new ImageBuffer(image, blockBytes, this.#untouched ?? clean, isNew);
   }
 
-  /** Another member is the writer. */
+  /** Another member is the writer, and may change the legs that this member founded the log with. */
   leave(): void {
+    this.#subject = null;
     this.#untouched = null;
   }
 

@@ -270,8 +270,11 @@ export class LegCoordinator {
   steadyLegs(saved: MirrorLegs | null, offered: readonly MirrorLegs[]): MirrorLegs | null {
     const directive = this.#notes.lastWithLegs;
     const { isHalted, followed } = this.#follower.state;
-    if (directive === null)
-      return isHalted ? null : (offered.find((legs) => keyOf(legs) === followed) ?? saved);
+    if (directive === null) {
+      const own = offered.find((legs) => keyOf(legs) === followed) ?? null;
+      if (!isHalted) return own ?? saved;
+      return this.growth.isUnderWay ? own : null;
+    }
     const mayChange = directive.halt !== null && directive.halt.sectors === undefined;
     return !mayChange && directive.off === null ? directive.legs : null;
   }
