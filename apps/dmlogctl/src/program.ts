@@ -7,7 +7,7 @@
  * 3. If it needs a new request to the daemon, add that to `operatorMethods` in the daemon's `admin/methods.ts`.
  * 4. Give the command, and the request, a row in docs/reference/dmlogctl.md, and a test in `../test`.
  *
- * `fenced` is a small example. Live displays such as `top` are in `views/`.
+ * `fenced` in `commands/daemon-commands.ts` is a small example. Live displays such as `top` are in `views/`.
  */
 
 import { Connection, LOG_EVENTS } from '@dmlog/control';

@@ -16,6 +16,7 @@ export function readRegions(view: FrameView, limit: number, regions: Float64Arra
   return true;
 }
 
+/** With 1 the kernel writes all legs of the region, and may read any. With 0 it uses only the first. */
 export function answerInSync(inSync: RegionBitmap, view: FrameView, effects: Effects): void {
   const region = view.region(0);
   // Out of range: silence (rule: silence, not a wrong answer).

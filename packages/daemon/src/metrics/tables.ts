@@ -1,14 +1,15 @@
 /**
- * The metrics that `daemonMetrics` takes from a daemon's status. To add one, from step 3 if the status has
- * its value:
+ * The metrics that `daemonMetrics` takes from a daemon's status. To add one:
  *
- * 1. Add a field to `status/schema.ts` of `packages/control`. It must be optional: an older daemon does not send it.
+ * 1. Add a field to `status/schema.ts` of `packages/control`. An older daemon does not send it, so make it
+ *    optional or give it a default.
  * 2. Fill it in `admin/log-status.ts` (per log; counters are in `requests/served.ts`),
  *    `cluster/replicas/cluster-status.ts` (per clustered log) or `daemon.ts`.
- * 3. Name it in a table below if it is of a log or the transport. Any other, or one with further labels, goes
- *    into `daemon-metrics.ts`.
+ * 3. Name it in a table below, such as `LOG_GAUGES`, if it is of a log or the transport. Any other, or one with
+ *    further labels, goes into `daemon-metrics.ts`.
  * 4. Give it a row in docs/reference/metrics.md.
  *
+ * Skip the first two steps if the status has the value already.
  * A metric that the status need not show is added in `daemon-metrics.ts`, without the first three steps.
  */
 
