@@ -1,5 +1,13 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { publicView } from './public-view.js';
 import {
@@ -23,7 +31,7 @@ export function brokenTypes(release: string, repository = REPOSITORY): string[] 
     const packages = publishedIn(repository);
     declareSources(repository, packages, join(work, 'now'));
     const there = new Map(packages.map((one) => [recordedName(one), one]));
-    const recorded = readdirSync(recordOf(release).types).map((file) => file.replace('.d.ts', ''));
+    const recorded = declarationsIn(recordOf(release).types).map((file) => file.replace('.d.ts', ''));
     const gone = recorded.filter((name) => !there.has(name)).map((name) => `${name}: the package is gone`);
     const check = [
       GONE,
@@ -40,6 +48,9 @@ export function brokenTypes(release: string, repository = REPOSITORY): string[] 
     rmSync(work, { recursive: true, force: true });
   }
 }
+
+const declarationsIn = (folder: string): string[] =>
+  existsSync(folder) ? readdirSync(folder).filter((file) => file.endsWith('.d.ts')) : [];
 
 /** What a list had and has no more, as a type. */
 const GONE =
@@ -98,9 +109,15 @@ function comparison(release: string, published: Published): string[] {
   const name = recordedName(published);
   const id = name.replaceAll('-', '_');
   const declarations = readFileSync(join(recordOf(release).types, `${name}.d.ts`), 'utf8');
-  const { values, types } = exportsOf(declarations);
+  // Only the last statement tells types from values.
+  const { values, types } = exportsOf(declarations.slice(declarations.lastIndexOf('export {')));
   // Such a list may grow.
-  const isList = (value: string) => declarations.includes(`declare const ${value}: readonly [`);
+  const folder = join(recordOf(release).types, name);
+  const texts = [
+    declarations,
+    ...declarationsIn(folder).map((file) => readFileSync(join(folder, file), 'utf8')),
+  ];
+  const isList = (value: string) => texts.some((text) => text.includes(`declare const ${value}: readonly [`));
   const now = `./now/${published.folder}/src/index.js`;
   return [
     `import * as then_${id} from '../../fixtures/${release}/types/${name}.js';`,
@@ -114,10 +131,11 @@ function comparison(release: string, published: Published): string[] {
   ];
 }
 
-/** What the last statement of a recorded file exports. */
+/** What the `export { … }` statements of a file name. */
 function exportsOf(declarations: string): { values: string[]; types: string[] } {
-  const list = /export \{([^}]*)\};\s*$/.exec(declarations)?.[1] ?? '';
-  const names = list.split(',').map((entry) => entry.trim().replace(/\S+ as /, ''));
+  const names = [...declarations.matchAll(/^export \{([^}]*)\}/gm)]
+    .flatMap(([, list = '']) => list.split(','))
+    .map((entry) => entry.trim().replace(/\S+ as /, ''));
   const isType = (name: string) => name.startsWith('type ');
   return {
     values: names.filter((name) => name !== '' && !isType(name)),
@@ -126,25 +144,33 @@ function exportsOf(declarations: string): { values: string[]; types: string[] } 
 }
 
 /**
- * Records a release: `checkout` is one whose packages were built. Bundled declarations do not tell a class from its type; the built module does.
+ * Records a release whose packages were built in `checkout`. Each package gets a folder with its declarations, and
+ * a file that lists its exports. Bundled declarations do not tell a class from its type; the built module does.
  */
 export function recordTypes(checkout: string, target: string): void {
   const packages = publishedIn(checkout);
-  const files = new Map(packages.map((one) => [one.name, `./${recordedName(one)}.js`]));
+  const entries = new Map(
+    packages.flatMap((one) => [
+      [one.name, `../${recordedName(one)}/index.js`],
+      [`${one.name}/internal`, `../${recordedName(one)}/internal.js`],
+    ]),
+  );
   for (const one of packages) {
-    const dist = join(checkout, one.folder, 'dist');
+    const [dist, name] = [join(checkout, one.folder, 'dist'), recordedName(one)];
+    const read = (file: string): string =>
+      publicView(readFileSync(join(dist, file), 'utf8')).replace(
+        /(?<=(?:from|import) ')[^']+/g,
+        (path) => entries.get(path) ?? path,
+      );
+    mkdirSync(join(target, name), { recursive: true });
+    for (const file of declarationsIn(dist)) writeFileSync(join(target, name, file), read(file));
     const list = `import(${JSON.stringify(join(dist, 'index.js'))}).then((all) => console.log(Object.keys(all).join()))`;
-    const values = execFileSync(process.execPath, ['-e', list], { encoding: 'utf8' }).trim().split(',');
-    const text = publicView(readFileSync(join(dist, 'index.d.ts'), 'utf8'))
-      .replace(/ from '([^']+)'/g, (all, name) => (files.has(name) ? ` from '${files.get(name)}'` : all))
-      .replace(/(export \{)([^}]*)(\};\s*)$/, (_, open, entries: string, close) => {
-        const marked = entries.split(',').map((entry) => {
-          const name = entry.trim();
-          const isValue = values.includes(name.replace(/\S+ as /, ''));
-          return name.startsWith('type ') || isValue ? name : `type ${name}`;
-        });
-        return `${open}\n  ${marked.join(',\n  ')}\n${close}`;
-      });
-    writeFileSync(join(target, `${recordedName(one)}.d.ts`), text);
+    const built = execFileSync(process.execPath, ['-e', list], { encoding: 'utf8' }).trim().split(',');
+    const { values, types } = exportsOf(read('index.d.ts'));
+    const marked = [...values, ...types].map((each) => (built.includes(each) ? each : `type ${each}`));
+    writeFileSync(
+      join(target, `${name}.d.ts`),
+      `export {\n  ${marked.join(',\n  ')}\n} from './${name}/index.js';\n`,
+    );
   }
 }
