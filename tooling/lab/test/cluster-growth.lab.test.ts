@@ -29,10 +29,22 @@ async function expectWhole(mib: number): Promise<void> {
   expect(disks.a.read(0, mib * MIB).equals(disks.b.read(0, mib * MIB))).toBe(true);
 }
 
+/** Node 1 runs `command` once, before it loads a mirror of this length. */
+async function beforeLoad(mib: number, command: string): Promise<void> {
+  const input = `#!/bin/sh
+case "$*" in *"0 ${mib * 2048} mirror"*) mkdir /run/loads-${mib} && ${command};; esac
+exec /run/dmsetup "$@"\n`;
+  await first.machine.run(
+    'at=$(command -v dmsetup); cp -n $at /run; cat >$at.new; chmod +x $at.new; mv $at.new $at',
+    { input },
+  );
+}
+
 beforeAll(async () => {
   disks.a.randomize(1);
   cluster = await bootCluster(lab(), {
     machines: 2,
+    twoNode: true,
     disks,
     modules: ['dm-delay', 'dm-flakey'],
     tokenMs: PATIENT_TOKEN_MS,
@@ -84,9 +96,7 @@ it('grows under writes of both nodes, and copies only the new part', async () =>
 });
 
 it('keeps the old length if a daemon dies between the two tables', async () => {
-  await first.machine.run(`real=$(command -v dmsetup); cp $real /run/dmsetup.real
-    printf '#!/bin/sh\\ncase "$*" in *"0 10240 mirror"*) mkdir /run/once && kill -9 %s;; esac\\nexec /run/dmsetup.real "$@"\\n' ${(await first.singled.status()).pid} >$real.new
-    chmod +x $real.new; mv $real.new $real`);
+  await beforeLoad(5, `kill -9 ${(await first.singled.status()).pid}`);
   await declare(second, 5);
   expect((await second.ctl('adjust m', false)).stderr).toContain('all keep the old one');
   await output(second, put(1000, 'kept'));
@@ -127,5 +137,23 @@ it('grows with two log devices, and shrinks on demand', async () => {
   await onBoth((rig) => rig.logsBecome('log:current log2:current'));
   await onBoth((rig) => rig.ctl('down m'));
   await second.ctl('up m --shrink');
+  expect(await mibOf(second)).toBe(4);
+});
+
+it('waits for the fencing of a node that is lost between the two tables', async () => {
+  await declare(first, 4);
+  await first.ctl('up m');
+  await expect.poll(() => first.isWhole(), WAIT).toBe(true);
+  await beforeLoad(6, 'sleep 600');
+  await declare(second, 6);
+  const adjusted = second.ctl('adjust m', false);
+  await expect.poll(() => output(first, 'ls /run'), WAIT).toContain('loads-6');
+  await cluster.node(1).kill();
+  await expect
+    .poll(async () => (await second.ctl('doctor', false)).stdout, WAIT)
+    .toContain('dmlogctl fenced 1');
+  await second.ctl('fenced 1');
+  expect((await adjusted).code).toBe(75);
+  await output(second, put(1000, 'alone'));
   expect(await mibOf(second)).toBe(4);
 });
