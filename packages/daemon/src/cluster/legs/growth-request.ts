@@ -7,7 +7,7 @@ import type { LegCoordinator } from './leg-coordinator.js';
  * Has all nodes make a mirror longer. Resolves with null when this node has resumed it, or with the reason for a
  * failure.
  */
-export async function growShared(coordinator: LegCoordinator, sectors: number): Promise<string | null> {
+export async function requestGrowth(coordinator: LegCoordinator, sectors: number): Promise<string | null> {
   const { growth, reports, devices } = coordinator;
   if (devices.labelled !== undefined) return 'its labels set its length';
   if (growth.isUnderWay || growth.isRequested || requestedSectors(reports.values()) > 0)

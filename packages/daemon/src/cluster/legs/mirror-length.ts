@@ -26,7 +26,7 @@ export class MirrorLength {
   readonly #onUnused: () => void;
   #kept: z.infer<typeof Kept> | null;
 
-  constructor(file: RuntimeRecord | null, onUnused: () => void = () => {}) {
+  constructor(file: RuntimeRecord | null, onUnused: () => void) {
     this.#file = file;
     this.#onUnused = onUnused;
     this.#kept = parseJson(Kept, file?.read());
@@ -52,7 +52,7 @@ export class MirrorLength {
     return this.#replicas.size === 0;
   }
 
-  follow(sectors: number, halted = this.halted): void {
+  follow(sectors: number, halted: readonly number[] | null): void {
     this.#kept = { sectors, halted: halted && [...halted] };
     this.#file?.write(this.#kept);
     this.wakeAll();

@@ -9,7 +9,7 @@ import type { NameLookup } from '../../logs/name-lookup.js';
 import { ReconnectGate } from '../../logs/reconnect-gate.js';
 import { LEGS_BY_HAND, newServedCounters, type Served, type SharedLog } from '../../requests/served.js';
 import { changeSharedLegs } from '../legs/change-request.js';
-import { growShared } from '../legs/growth-request.js';
+import { requestGrowth } from '../legs/growth-request.js';
 import { copySharedRegions } from '../legs/repair.js';
 import { SharedReads } from '../legs/shared-reads.js';
 import { SharedWrites } from '../legs/shared-writes.js';
@@ -96,7 +96,7 @@ export class ServedClusteredLog implements Served, HostedLog {
       copyRegions: (source, runs) => copySharedRegions(host, source, runs),
       changeLegs: async (change) =>
         host.coordinator === null ? LEGS_BY_HAND : changeSharedLegs(host.coordinator, change),
-      grow: async (sectors) => (coordinator === null ? LEGS_BY_HAND : growShared(coordinator, sectors)),
+      grow: async (sectors) => (coordinator === null ? LEGS_BY_HAND : requestGrowth(coordinator, sectors)),
     };
     host.add(this);
   }
