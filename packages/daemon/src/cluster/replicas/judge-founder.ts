@@ -1,6 +1,6 @@
 import { POLL_MS, waitUntil } from '@dmlog/base';
 import { isLvmUuid } from '@dmlog/device-mapper/internal';
-import { keyOf, sharedOf } from '@dmlog/legs/internal';
+import { keyOf, sharedOf, UNREADABLE_LOG } from '@dmlog/legs/internal';
 import { isCleanIn, type LogParameters, readImageRecord } from '@dmlog/log';
 import { BITMAP_OFFSET, distrustReason, type ImageSubject, recordFault } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
@@ -48,6 +48,7 @@ export function judgeFounder(
     const subject = await (standby === null
       ? refuseUnproven(found, coordinator)
       : standby.judge(isRead ? image : null, found));
+    if (!isRead && subject === null) return refuseUnread(founder);
     const doubt = subject?.doubt;
     if (
       coordinator !== null &&
@@ -101,6 +102,14 @@ async function judgeReconnect(
   if (coordinator !== null && (sharedOf(readImageRecord(image))?.missing.length ?? 0) > 0) return null;
   const subject = await check();
   return distrustReason(image, parameters, subject) === null ? null : subject;
+}
+
+/** The founder would overwrite the record, and forget stale legs and the length. LVM repairs its own logs. */
+async function refuseUnread(founder: Founder): Promise<ImageSubject | null> {
+  const { syncMode, labelled } = founder.replica.parameters;
+  if (founder.coordinator === null || syncMode !== 'default' || labelled === true) return null;
+  if (isLvmUuid((await founder.mapperDevice())?.uuid)) return null;
+  return { legs: [], doubt: { reason: UNREADABLE_LOG, copies: false, rightFirst: null } };
 }
 
 /** A disk that was pulled before any record named it would never be found again. */
