@@ -99,7 +99,7 @@ describe.each([1, 3])('a group of %i', (nodes) => {
     expect([textOf(group.directive?.legs ?? null), group.directive?.halt]).toEqual(['B|a', null]);
   });
 
-  it('makes no leg stale if the survivor fails during the halt', () => {
+  it('makes no leg stale if the survivor fails during the halt, which begins anew', () => {
     const group = new Group('AB', nodes);
     group.node(0).failed = ['a'];
     group.step();
@@ -238,10 +238,10 @@ describe('a request for a longer mirror', () => {
     group.step();
     group.halt([group.node(0)]);
     group.step();
-    expect(group.directive?.halt).toEqual({ id: expect.any(String), nodes: [0, 1] });
+    expect(group.directive?.halt?.growth).toEqual({ sectors: 64, isGranted: false });
     group.halt();
     expect(group.step()).toEqual([]);
-    expect(group.directive?.halt).toMatchObject({ nodes: [0, 1], sectors: 64 });
+    expect(group.directive?.halt).toMatchObject({ nodes: [0, 1], growth: { sectors: 64, isGranted: true } });
   });
 
   it.each<[string, Partial<Report>, Partial<Situation>]>([
@@ -264,7 +264,9 @@ describe('a request for a longer mirror', () => {
     group.step();
     group.halt();
     group.node(0).failed = ['b'];
+    expect(group.step()).toEqual([]);
+    expect(group.directive?.halt?.growth).toBeUndefined();
+    group.halt();
     expect(group.step()).toEqual(['record A|b']);
-    expect(group.directive?.halt?.sectors).toBeUndefined();
   });
 });

@@ -55,7 +55,9 @@ const LABEL_SEEDS = [
 ];
 const STORY_SEEDS = [
   // A cluster grows its mirror while a halted daemon restarts, a node starts, or the log device fails.
-  3_420_018, 3_420_111, 4_420_127, 4_422_286,
+  3_420_018, 3_420_111, 4_420_127, 4_422_286, 4_423_737,
+  // The log device fails the one read of a starting node that founds the log.
+  4_423_268,
   // A founder cannot write its record. It becomes the writer again after another writer has dropped a leg.
   4_422_378,
   // A leg loses its cache in a halt, and the kernel asks for the sync count after POSTSUSPEND.

@@ -55,6 +55,10 @@ const Report = z.object({
 });
 export type Report = z.infer<typeof Report>;
 
+/** The halt changes the length, and no leg. `isGranted`: all nodes have halted, and are to found the longer log. */
+const HaltGrowth = z.object({ sectors: Count, isGranted: z.boolean() });
+export type HaltGrowth = z.infer<typeof HaltGrowth>;
+
 /** What the writer of the image sends. */
 const Directive = z.object({
   /** The directive is valid only in the ring with this number. */
@@ -63,11 +67,8 @@ const Directive = z.object({
   legs: MirrorLegsSchema.nullable(),
   /** Why the legs are left to the operator. */
   off: z.string().nullable(),
-  /**
-   * All nodes suspend their mirror. The writer still waits for `nodes`. With `sectors` those have halted, and are to
-   * found the log anew with that length.
-   */
-  halt: z.object({ id: z.string(), nodes: z.array(Count), sectors: Count.optional() }).nullable(),
+  /** All nodes suspend their mirror. The writer still waits for `nodes`. */
+  halt: z.object({ id: z.string(), nodes: z.array(Count), growth: HaltGrowth.optional() }).nullable(),
   /** Why a failed leg is not dropped. `isLasting`: to wait does not help. */
   obstacle: z.object({ why: z.string(), isLasting: z.boolean() }).nullable(),
   /** Regions that missing legs lack. */

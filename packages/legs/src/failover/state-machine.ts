@@ -43,7 +43,7 @@ import {
   withFirstAhead,
   withLegsBack,
 } from './legs.js';
-import type { Directive, Report } from './reports.js';
+import type { Directive, HaltGrowth, Report } from './reports.js';
 import { blockerOf, foreignOf, type RecordFacts, type Situation, withoutLogOf } from './situation.js';
 
 /** The mirror stays suspended this long at most for a node that does not suspend it. */
@@ -57,8 +57,7 @@ type Change = { readonly id: string; readonly next: MirrorLegs } & (
       readonly nodes: number[];
       readonly untilMs: number;
       readonly isRepeat: boolean;
-      /** All nodes have halted, and are to grow the mirror to this length. */
-      readonly sectors?: number | undefined;
+      readonly growth?: HaltGrowth | undefined;
     }
   | { readonly phase: 'dirtying' | 'recording' }
 );
@@ -133,8 +132,8 @@ export function directiveOf(
   now: Situation,
 ): Pick<Directive, 'legs' | 'off' | 'halt' | 'obstacle'> | null {
   if (legs === undefined) return null;
-  const { nodes = [], sectors } = change?.phase === 'halting' ? change : {};
-  const halt = change && { id: change.id, nodes, sectors };
+  const { nodes = [], growth } = change?.phase === 'halting' ? change : {};
+  const halt = change && { id: change.id, nodes, growth };
   if (halt !== null || (legs !== null && legs.missing.length > 0)) return { legs, off: null, halt, obstacle };
   const off = legs === null ? 'the log device does not name each leg by an identity' : foreignOf(now);
   return { legs, off, halt, obstacle };
@@ -249,12 +248,15 @@ function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation, 
   const { reports, nowMs } = now;
   const { change } = draft;
   const nodes = now.nodes.map(({ nodeId }) => nodeId);
+  const growth = sectors === undefined ? undefined : { sectors, isGranted: false };
   const begin = (isRepeat: boolean): void => {
     const id = `${now.term}.${++draft.halts}`;
-    draft.change = { phase: 'halting', id, next, nodes, untilMs: nowMs + HALT_MS_MAX, isRepeat };
+    draft.change = { phase: 'halting', id, next, nodes, untilMs: nowMs + HALT_MS_MAX, isRepeat, growth };
   };
   if (change?.phase !== 'halting' || nodes.some((nodeId) => !change.nodes.includes(nodeId)))
     return begin(false);
+  // The nodes rely on the legs staying as they are during the halt of a growth.
+  if (change.growth?.sectors !== sectors) return begin(false);
   const { id } = change;
   const regions = copyOf(legs, next, [...reports.values()]);
   // A mark would keep its region from being doubted.
@@ -272,7 +274,7 @@ function halt(draft: Draft, legs: MirrorLegs, next: MirrorLegs, now: Situation, 
   } else if (nowMs >= change.untilMs) {
     draft.change = null;
     draft.haltNotBeforeMs = nowMs + PAUSE_MS;
-  } else draft.change = { ...change, next, sectors: isReady ? sectors : undefined };
+  } else draft.change = { ...change, next, growth: growth && { ...growth, isGranted: isReady } };
 }
 
 function retryLog(draft: Draft, legs: MirrorLegs, now: Situation): void {

@@ -115,19 +115,19 @@ export class Growth implements SizedReplica {
     const { host, follower } = this.#init;
     const { report } = follower;
     if (this.isSuperseded) return;
-    if (halt?.sectors !== undefined) {
-      const { sectors, nodes } = halt;
+    if (halt?.growth?.isGranted === true) {
+      const { sectors } = halt.growth;
       if (!follower.state.isHalted || host.replica.mirror !== 'suspended') {
         report.room = { sectors, problem: 'another program is starting or suspending the mirror: try again' };
         return;
       }
       report.growsTo = undefined;
       report.room = null;
-      return this.#follow(sectors, 'an operator has asked for it', nodes);
+      return this.#follow(sectors, 'an operator has asked for it', halt.nodes);
     }
     const sectors = requestedSectors(reports.values());
-    const hasHalted = halt !== null && follower.state.isHalted && host.replica.mirror !== 'live';
-    if (sectors > 0 && hasHalted && !this.isUnderWay) this.length.follow(this.sectors, halt.nodes);
+    const hasHalted = halt?.growth !== undefined && follower.state.isHalted && host.replica.mirror !== 'live';
+    if (hasHalted && !this.isUnderWay) this.length.follow(this.sectors, halt.nodes);
     if (sectors === 0) report.room = null;
     else if (report.room?.sectors !== sectors)
       this.#tasks.run('measure', async () => {

@@ -275,7 +275,7 @@ export class LegCoordinator {
       if (!isHalted) return own ?? saved;
       return this.growth.isUnderWay ? own : null;
     }
-    const mayChange = directive.halt !== null && directive.halt.sectors === undefined;
+    const mayChange = directive.halt !== null && directive.halt.growth === undefined;
     return !mayChange && directive.off === null ? directive.legs : null;
   }
 
