@@ -56,7 +56,9 @@ it('the walkthrough of a cluster makes a mirror on two nodes, and fails over', a
   expect(areEqual(disks.a, disks.b, 11 << 20)).toBe(true);
 });
 
-it('the Pacemaker page has the file system mounted, and moves it when its node dies', async () => {
+it('the Pacemaker page has the file system mounted, and moves it when its node dies', {
+  tags: 'long',
+}, async () => {
   const page = 'docs/operating/pacemaker.md';
   const disks = newDisks();
   const machines = { machines: 2, disks, twoNode: true, modules: ['dm-delay'], memoryMiB: 512 };
