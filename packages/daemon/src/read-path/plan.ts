@@ -16,6 +16,8 @@ export const CLOSED: WantedPath = { path: 'closed' };
 export const sectorsOf = ({ lines }: InspectedDevice): number => Number(lines[0]?.split(' ')[1]);
 
 /**
+ * The legs for direct reads. The kernel reads the first, and the next only after an error.
+ *
  * @param verdicts of the mirror's live logs. There are two only while a lost suspend is not noticed.
  * @param writes the device that has the log.
  * @param demoted numbers of legs that have failed a read, in the order of their failures. They are read last.

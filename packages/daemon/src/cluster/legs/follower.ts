@@ -156,7 +156,7 @@ export class LegFollower {
     if (isHalted || (followed !== null && followed !== key))
       return performance.now() < this.#retryAtMs
         ? null
-        : (table) => this.#follow(table, legs, reports, directive);
+        : (table) => this.#loadRecordedLegs(table, legs, reports, directive);
     if (mirror !== 'live') return null;
     if (!this.#isSeen) return (table) => this.#check(table, legs);
     if (uncheckedJoins(this.report, reports).length > 0)
@@ -282,7 +282,7 @@ export class LegFollower {
   }
 
   /** Loads a table with the recorded legs, as after a drop, and resumes a mirror that clusterd has halted. */
-  async #follow(
+  async #loadRecordedLegs(
     table: SeenTable,
     legs: MirrorLegs,
     reports: readonly Report[],

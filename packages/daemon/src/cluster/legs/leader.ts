@@ -63,7 +63,7 @@ export class LegLeader {
   /** The current directive. Null: there is none yet. */
   decide(facts: GroupFacts): Directive | null {
     const now = this.#situationOf(facts);
-    this.#perform(this.#init.machine.step(now));
+    this.#recordLegChanges(this.#init.machine.step(now));
     const directive = directiveOf(this.#init.machine.state, now);
     const { image, parameters } = this.#init.replica;
     const missed = parameters.regionCount - (image?.record.untouched?.count ?? parameters.regionCount);
@@ -73,7 +73,7 @@ export class LegLeader {
 
   /** See `stepCopied`. */
   copied(key: string): void {
-    this.#perform(this.#init.machine.copied(key, this.#record));
+    this.#recordLegChanges(this.#init.machine.copied(key, this.#record));
   }
 
   #situationOf({ state, agreed, hadLegs, ...facts }: GroupFacts): Situation {
@@ -112,7 +112,7 @@ export class LegLeader {
   }
 
   /** A leg is dropped, or added, when its `record` effect reaches the log device. */
-  #perform(effects: readonly LogEffect[]): void {
+  #recordLegChanges(effects: readonly LogEffect[]): void {
     const { replica, labelled } = this.#init;
     for (const effect of effects) {
       if (effect.kind === 'record') replica.image?.record.change(recordedOf(effect.legs));
