@@ -81,7 +81,7 @@ export async function reloadWithLegs(
   const places = [...legs];
   const isAlone = legs.length === 1;
   if (isAlone) {
-    const length = Number(parseMirrorLine(mirrorLineOf(lines, uuid))?.lengthSectors);
+    const length = mirrorSectorsOf(lines, uuid);
     places.push({ deviceNumber: await makeStandIn(run, name, length), offsetSectors: 0 });
   }
   const change = (all: readonly string[]): string[] => linesWithLegs(all, uuid, places, !isAlone);
@@ -134,6 +134,10 @@ const lineOf = (lines: readonly string[], uuid: string): number =>
 
 export const mirrorLineOf = (lines: readonly string[], uuid: string): string =>
   lines[lineOf(lines, uuid)] ?? '';
+
+/** The length of the mirror with the log of this uuid. One of the lines must have that log. */
+export const mirrorSectorsOf = (lines: readonly string[], uuid: string): number =>
+  Number(parseMirrorLine(mirrorLineOf(lines, uuid))?.lengthSectors);
 
 /** A device's lines, after a change to the mirror with the log of this uuid. */
 export const withMirrorLine = (

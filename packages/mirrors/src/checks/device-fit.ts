@@ -36,7 +36,7 @@ export function requireRoom(device: ProbedDevice, { name, lengthSectors }: Mirro
 }
 
 /** In blocks that every disk takes. The last region may be a fraction. */
-const logBytesOf = (regions: number): number => imageBytes(Math.ceil(regions), COPY_BLOCK_BYTES);
+export const logBytesOf = (regions: number): number => imageBytes(Math.ceil(regions), COPY_BLOCK_BYTES);
 
 /** @throws CommandFailure if the device is too small for the log of so many regions. */
 export function requireLogRoom({ path, sizeBytes }: ProbedDevice, name: string, regions: number): void {

@@ -13,7 +13,6 @@ import { isClustered, LOG_COPIES, logDeviceOf, withLogDevice } from '@dmlog/devi
 import {
   absentOf,
   blankLabel,
-  COPY_BLOCK_BYTES,
   LOG_DEVICE_BYTES_MIN,
   LOG_DEVICES_MAX,
   labelNameOf,
@@ -22,8 +21,7 @@ import {
   roomOn,
   settle,
 } from '@dmlog/legs/internal';
-import { imageBytes } from '@dmlog/log';
-import { haveSameId, sameIdRefusal } from '../checks/device-fit.js';
+import { haveSameId, logBytesOf, sameIdRefusal } from '../checks/device-fit.js';
 import { requireNoOverlap } from '../checks/mirror-checks.js';
 import { requireLabelFit } from '../checks/new-legs.js';
 import { otherMembers } from '../checks/shared-start.js';
@@ -109,7 +107,7 @@ function requireRoom(
   { lengthSectors, log }: MirrorLine,
   { path, sizeBytes }: ProbedDevice,
 ): void {
-  const bytes = imageBytes(Math.ceil(Number(lengthSectors) / Number(log.args[1])), COPY_BLOCK_BYTES);
+  const bytes = logBytesOf(Number(lengthSectors) / Number(log.args[1]));
   let needed = LOG_DEVICE_BYTES_MIN;
   while (roomOn(needed) < bytes) needed *= 2;
   if (sizeBytes < needed)

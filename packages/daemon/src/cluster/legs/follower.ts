@@ -341,11 +341,14 @@ export class LegFollower {
     this.#staySuspended(table, why, obstacle === null ? null : why);
   }
 
-  /** `message` is logged once for each reason. */
-  #staySuspended(table: SeenTable, why: string, message: string | null): void {
-    if (message !== null && this.whySuspended !== why)
-      this.#logError(`I/O OF ${nameOf(table)} WAITS: ${message}`);
+  /** Sets {@link whySuspended}. `message` is logged once for each reason. */
+  explainWait(why: string, message: string | null = why, name = 'THE MIRROR'): void {
+    if (message !== null && this.whySuspended !== why) this.#logError(`I/O OF ${name} WAITS: ${message}`);
     this.whySuspended = why;
+  }
+
+  #staySuspended(table: SeenTable, why: string, message: string | null): void {
+    this.explainWait(why, message, nameOf(table));
     this.#retryAtMs = performance.now() + LEG_PROBE_MS;
     retireTable(this.#init.host.replica);
   }

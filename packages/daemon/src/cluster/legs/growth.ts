@@ -1,5 +1,4 @@
 import { errorText, POLL_MS, sleep, waitUntil } from '@dmlog/base';
-import { parseMirrorLine } from '@dmlog/device-mapper';
 import {
   type Directive,
   keyOf,
@@ -13,7 +12,7 @@ import { type ImageRecord, type RecordedLegs, readImageRecord } from '@dmlog/log
 import type { ImageSubject } from '@dmlog/log/internal';
 import type { Logger } from '../../base/logging.js';
 import { logFailedChange } from '../../failover/messages.js';
-import { mirrorLineOf } from '../../failover/tables.js';
+import { mirrorSectorsOf } from '../../failover/tables.js';
 import { TaskRunner } from '../../failover/task-runner.js';
 import type { LegFollower, LegHost } from './follower.js';
 import type { MirrorLength, SizedReplica } from './mirror-length.js';
@@ -158,7 +157,8 @@ export class Growth implements SizedReplica {
     this.#reportLostNodes();
     const [recordedSectors, offered] = [record?.targetSectors, member.offeredSectors];
     const sectors = sectorsToFound({ sectors: this.sectors, tableSectors, recordedSectors, halted, offered });
-    if (sectors === null) this.#staySuspended('the log device cannot be read, and a node is absent');
+    if (sectors === null)
+      this.#init.follower.explainWait('the log device cannot be read, and a node is absent');
     else this.#followRecord(sectors);
     if (sectors !== this.sectors || (record ?? legs) === null) host.yieldConnection();
     if (record !== null || legs === null) return null;
@@ -192,7 +192,8 @@ export class Growth implements SizedReplica {
   async #returnToRecord(): Promise<'later'> {
     const sectors = await this.#recordedSectors();
     if (this.#init.follower.report.key !== '' || this.isSuperseded) return 'later';
-    if (sectors === this.sectors) this.#staySuspended('the log device has failed while the mirror grew');
+    if (sectors === this.sectors)
+      this.#init.follower.explainWait('the log device has failed while the mirror grew');
     this.#followRecord(sectors);
     return 'later';
   }
@@ -203,19 +204,11 @@ export class Growth implements SizedReplica {
     return Math.max(record?.targetSectors ?? 0, await this.#tableSectors());
   }
 
-  #staySuspended(why: string): void {
-    const { follower, host, logger } = this.#init;
-    if (follower.whySuspended !== why) logger.error({ uuid: host.uuid }, `I/O OF THE MIRROR WAITS: ${why}`);
-    follower.whySuspended = why;
-  }
-
   /** The length that was recorded when this node's mirror last ran. */
   async #tableSectors(): Promise<number> {
     const { table, host } = this.#init;
     const device = await table.device.read().catch(() => null);
-    return Number(
-      parseMirrorLine(mirrorLineOf(device?.lines ?? [], host.uuid))?.lengthSectors ?? this.sectors,
-    );
+    return device === null ? this.sectors : mirrorSectorsOf(device.lines, host.uuid);
   }
 
   /** The new group would not know that these nodes have the mirror (rule: recovery waits for fencing). */
@@ -243,7 +236,8 @@ export class Growth implements SizedReplica {
       length.wakeAll();
     } catch (error) {
       const why = `a table of ${length.sectors} sectors was refused (${errorText(error)})`;
-      if (record?.targetSectors === length.sectors) this.#staySuspended(`${why}. Rescan this node's disks`);
+      if (record?.targetSectors === length.sectors)
+        this.#init.follower.explainWait(`${why}. Rescan this node's disks`);
       else this.#follow(this.sectors, why);
     }
     return 'later';
