@@ -328,12 +328,8 @@ class Daemon implements RunningDaemon {
       this.#start.onServing?.();
       this.#factory.begun();
       this.#health?.start();
-      const { unserved } = this.#restorer;
-      this.#lostLogs?.start(
-        (uuid) =>
-          unserved.includes(uuid) ||
-          this.#dispatcher.logs.withUuid(uuid).some(({ awaitsReconnect }) => awaitsReconnect !== true),
-      );
+      const served = [...this.#dispatcher.logs.entries()].filter(([, log]) => log.awaitsReconnect !== true);
+      this.#lostLogs?.start([...this.#restorer.unserved, ...served.map(([, { name }]) => name.uuid)]);
     });
     if (pendingAround !== null)
       askAgain(pendingAround, pendingBefore, (bytes, port) => transport.send(bytes, port));

@@ -1,7 +1,7 @@
 import { Effects, type LogState, ReplyKind } from '@dmlog/log';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
 import { expect, it } from 'vitest';
-import { ReconnectGate } from '../src/logs/reconnect-gate.js';
+import { hasLivePermit, ReconnectGate } from '../src/logs/reconnect-gate.js';
 
 /** The gate of the table with the permit `aa`. */
 function gateUnder(livePermit: string | null) {
@@ -12,9 +12,8 @@ function gateUnder(livePermit: string | null) {
   });
   const gate = new ReconnectGate({
     log,
-    permit: 'aa',
     prepare: async () => {},
-    findPermit: async () => livePermit,
+    isLive: () => hasLivePermit('aa', { findPermit: async () => livePermit }),
     reply: (_seq, _port, errno) => reply(errno),
     whenServed: (run) => run(),
   });

@@ -221,7 +221,7 @@ describe('the copies of a held table', () => {
     unwritten.set(2);
     const copies = new CopiesToStaleLegs({
       parameters: { regionSizeSectors: 8, targetSectors: 8 * PAGES },
-      labelled: {
+      legs: {
         survey: async () => table,
         readRecord: async () => ({ devices }) as unknown as ImageRecord,
         unwritten: () => unwritten,

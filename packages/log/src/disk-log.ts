@@ -527,6 +527,11 @@ export class DiskLog extends CoreLog {
     for (let region = from; region < to; region++) if (this.clean.clear(region)) this.onDirtied(region);
   }
 
+  /** For a reconnected log whose daemon checks the legs when the table ends. Marks stay until then. */
+  ignoreClears(): void {
+    this.#core.doubts.lettersUnknown = true;
+  }
+
   /** A leg is suspected of a failure: asks for a flush of the legs, even if no region waits for one. */
   checkLegs(effects: Effects): void {
     if (this.state === 'live') this.#release.flushSoon(effects);

@@ -84,7 +84,7 @@ export {
   readMirrorViews,
   withKernelTimeout,
 } from './tables/live-mirrors.js';
-export { mapperUuidsIn, readMirror } from './tables/live-table.js';
+export { hasMapperDevices, mapperUuidsIn, readMirror } from './tables/live-table.js';
 export { groupNameOf } from './tables/log-group.js';
 export { belongsToLvm } from './tables/lvm-mirrors.js';
 export { logName, logNames, mirrorName, mirrorNames, newMirrorName } from './tables/mirror-name.js';

@@ -10,12 +10,19 @@ export const FAMILIES = {
   'hot extents and shared dead legs': 6_000_000,
   labels: 7_000_000,
   'shared labels': 8_000_000,
+  /** A wild network, dying legs, caches, bad sectors, lost requests and state, and hand-overs in each run. */
+  'all faults and dead legs': 9_000_000,
+  'all faults and shared dead legs': 10_000_000,
+  'all faults and labels': 11_000_000,
+  'all faults and shared labels': 12_000_000,
 } as const;
 export type Family = keyof typeof FAMILIES;
 
 export function familyOf(seed: number): Family {
   return (Object.keys(FAMILIES) as Family[]).findLast((name) => seed > FAMILIES[name]) ?? 'logs';
 }
+
+export const meetsAllFaults = (seed: number): boolean => familyOf(seed).startsWith('all faults');
 
 /** Seed `n` of the first family, and the seeds that go with it: each other family plays a quarter as many. */
 export function seedsOfRound(n: number): number[] {

@@ -54,6 +54,16 @@ const LABEL_SEEDS = [
   8_710_003,
 ];
 const STORY_SEEDS = [
+  // A bare mirror loses its state: with dirty regions, during a drop, and beside an abandoned table.
+  9_000_005, 9_000_042, 9_000_087, 9_000_089, 9_000_481, 9_001_025, 9_001_059,
+  // The same in a cluster: during a halt, during a start, and after PRESUSPEND.
+  10_000_078, 10_000_769, 10_000_071, 10_000_375,
+  // A table is reloaded while its first leg is pulled and the other fails.
+  9_000_064,
+  // The only clusterd loses its state, and reaches only a leg that was dropped.
+  12_000_102,
+  // A returning node gives up its state, and the donor of its snapshot loses its own.
+  12_000_222,
   // A cluster grows its mirror while a halted daemon restarts, a node starts, or the log device fails.
   3_420_018, 3_420_111, 4_420_127, 4_422_286, 4_423_737,
   // The log device fails the one read of a starting node that founds the log.

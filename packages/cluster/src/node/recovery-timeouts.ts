@@ -91,7 +91,8 @@ export class RecoveryTimeouts {
 
   /** The kernel is being suspended, and one of its writes has waited for `IDLE_MS_MAX`. */
   hasSuspendTimedOut(nowMs: number): boolean {
-    if (!this.#stopped) return false;
+    // PRESUSPEND may have found no daemon. Such a kernel no longer asks for work in each round.
+    if (!this.#stopped && this.hasAskedForWork) return false;
     if (this.#idleSinceMs < 0) this.#idleSinceMs = nowMs;
     return nowMs >= this.#idleSinceMs + IDLE_MS_MAX;
   }

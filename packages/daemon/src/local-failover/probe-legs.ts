@@ -66,16 +66,20 @@ export async function doubtDeadFirst(
   if (matchLegs(record, devices, boot).some((leg) => leg?.staleSince !== null)) return null;
   if ((await isReadable(first)) !== false) return null;
   const readable = await Promise.all(others.map(isReadable));
-  if (readable.every((is) => is === false) && !hidesFailures && (await areAllPlugged(devices)))
-    return { reason: 'no leg can be read', copies: false, areOthersComplete: true };
-  const rightFirst = readable.indexOf(true) + 1;
+  let rightFirst = readable.indexOf(true) + 1;
+  if (readable.every((is) => is === false) && !hidesFailures) {
+    const plugged = await Promise.all(devices.map(isPlugged));
+    if (!plugged.includes(false))
+      return { reason: 'no leg can be read', copies: false, areOthersComplete: true };
+    // A pulled disk has lost its cache. `refresh` finds it again only by the record of a table that began.
+    rightFirst = Math.max(0, plugged.indexOf(true));
+  }
   const reason = `the first leg, ${first.name || first.deviceNumber}, cannot be read`;
   return rightFirst === 0 ? null : { reason, copies: false, rightFirst, areOthersComplete: true };
 }
 
-/** A pulled disk comes back under another number, and `refresh` finds it only by the record of a table that began. */
-const areAllPlugged = (legs: readonly Pick<RecordedLeg, 'deviceNumber'>[]): Promise<boolean> =>
-  Promise.all(legs.map(({ deviceNumber }) => findLeg(deviceNumber ?? ''))).then(
+const isPlugged = ({ deviceNumber }: Pick<RecordedLeg, 'deviceNumber'>): Promise<boolean> =>
+  findLeg(deviceNumber ?? '').then(
     () => true,
     () => false,
   );

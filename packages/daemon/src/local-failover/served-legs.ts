@@ -45,6 +45,8 @@ export interface ServedLegsInit extends LateAnswers {
   /** See `DeviceIoInit`. */
   readonly checkHotWrites?: () => Promise<void> | undefined;
   readonly writeCounters?: Legs['writeCounters'] | undefined;
+  /** The legs are block devices of this machine. */
+  readonly hasDisks?: boolean;
   readonly failover: LegFailover | null;
   readonly survivorProbe?: SurvivorProbe | undefined;
   /** See `LeavingLegInit`. */
@@ -93,6 +95,7 @@ export class ServedLegs implements WatchedMirror {
     this.#held = new HeldFailures(init.reply);
     this.survivors = this.#openSurvivors();
     this.leaving = this.#openLeaving();
+    if (this.#hasUnseenLetters) disk?.ignoreClears();
     const { mode } = decodeResync(this.#core?.resyncState ?? 0);
     const forgetsFailed = labelled !== undefined || mode === ResyncMode.ON_DEMAND;
     const wasFoundStopped = forgetsFailed && disk?.needsTable === 'lost-writes';
@@ -155,7 +158,12 @@ export class ServedLegs implements WatchedMirror {
 
   /** The letters of a table that was in use without this log may show a failure that no event will repeat. */
   get #hasUnseenLetters(): boolean {
-    return this.labelled !== undefined && this.#disk?.hasLostState === true;
+    return this.isManaged && this.#disk?.hasLostState === true;
+  }
+
+  /** The daemon keeps the record of legs true, and checks them when the table ends. */
+  get isManaged(): boolean {
+    return this.labelled !== undefined || (this.failover !== null && this.#init.hasDisks === true);
   }
 
   get sectors(): number {

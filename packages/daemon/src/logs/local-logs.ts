@@ -96,9 +96,8 @@ export class LocalLogs implements LogKind {
   #log({ parameters, opened, blockBytes, reconnected }: LogInit, home: MemoryHome | null): DirtyLog {
     if (opened !== null) {
       // A `sync` in the table was meant for its start. The record tells whether that has taken place.
-      const isStarted = reconnected && parameters.labelled === true;
       return new DiskLog({
-        parameters: isStarted ? { ...parameters, syncMode: 'default' } : parameters,
+        parameters: reconnected ? { ...parameters, syncMode: 'default' } : parameters,
         deviceNumber: opened.store.deviceNumber,
         blockBytes,
         image: this.#init.allocateImage(imageBytes(parameters.regionCount, blockBytes)),

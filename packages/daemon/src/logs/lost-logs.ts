@@ -1,7 +1,7 @@
 import { SYSTEM_ROOTS } from '@dmlog/block-device/internal';
 import { allTables, type Dmsetup, parseMirrorLine } from '@dmlog/device-mapper';
-import { anchoredMirror, devicesOf, isClustered, logUuidOf } from '@dmlog/device-mapper/internal';
-import { mapperUuidsIn } from '@dmlog/mirrors/internal';
+import { anchoredMirror, innerName, innerUuid, logUuidOf, parseDevices } from '@dmlog/device-mapper/internal';
+import { hasMapperDevices, mapperUuidsIn } from '@dmlog/mirrors/internal';
 import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { Logger } from '../base/logging.js';
 
@@ -14,7 +14,7 @@ interface LostLogsInit {
 }
 
 /**
- * Makes the kernel reconnect to the logs of labelled mirrors whose runtime state is lost. It does so only when it
+ * Makes the kernel reconnect to disk logs whose runtime state is lost. It does so only when it
  * has a request, and direct reads and hot writes cause none. Nothing would watch their legs meanwhile.
  */
 export class LostLogs {
@@ -26,11 +26,10 @@ export class LostLogs {
     this.#init = init;
   }
 
-  /** Call it once the logs of the previous daemon are restored. */
-  start(isKnown: (uuid: string) => boolean): void {
-    const lost = labelledUuids().filter((uuid) => !isKnown(uuid));
-    this.#mayOwe = lost.length > 0;
-    void this.#reconnect(lost);
+  /** Call it once the logs of the previous daemon are restored, with their uuids. */
+  start(known: readonly string[]): void {
+    this.#mayOwe = mayHaveLostLogs(known);
+    if (this.#mayOwe) void this.#reconnect((uuid) => !known.includes(uuid));
   }
 
   /** The kernel has a request for an unknown log. It does not reconnect for a RESUME. */
@@ -38,31 +37,40 @@ export class LostLogs {
     const { seq } = view;
     if (this.#mayOwe) setImmediate(() => this.#init.askAgainAround(seq));
     this.#mayOwe = false;
-    if (view.type !== RequestType.RESUME) return;
+    if (view.type !== RequestType.RESUME || !hasMapperDevices(SYSTEM_ROOTS.sysfsRoot)) return;
     const resumed = view.uuidText();
-    void this.#reconnect(labelledUuids().filter((uuid) => uuid === resumed));
+    void this.#reconnect((uuid) => uuid === resumed);
   }
 
-  async #reconnect(uuids: readonly string[]): Promise<void> {
+  async #reconnect(isLost: (uuid: string) => boolean): Promise<void> {
     const { run, hasCluster, logger } = this.#init;
-    if (uuids.length === 0) return;
+    // The status of a mirror whose log is refused would never end.
+    const types = hasCluster ? ['disk', 'clustered-disk'] : ['disk'];
+    const hasLostLog = (line: string): boolean => {
+      const log = parseMirrorLine(line)?.log;
+      return log?.uuid !== undefined && isLost(log.uuid) && types.includes(log.type ?? '');
+    };
     try {
-      // The status of a mirror whose log is refused would never end.
-      const servable = devicesOf(uuids, await allTables(run)).filter(({ lines }) => {
-        const log = parseMirrorLine(lines[0] ?? '')?.log;
-        return log !== undefined && (hasCluster || !isClustered(log));
-      });
-      await Promise.all(servable.map(({ name }) => run(['status', '--noflush', name])));
-    } catch (error) {
-      logger.warn(
-        { uuids, err: error },
-        'mirrors without runtime state are served from their next request on',
+      const lost = parseDevices(await allTables(run)).filter(
+        ({ lines }) => lines.length > 0 && lines.every(hasLostLog),
       );
+      await Promise.all(lost.map(({ name }) => run(['status', '--noflush', name])));
+    } catch (error) {
+      logger.warn({ err: error }, 'mirrors without runtime state are served from their next request on');
     }
   }
 }
 
-const labelledUuids = (): string[] =>
-  mapperUuidsIn(SYSTEM_ROOTS.sysfsRoot)
-    .flatMap((uuid) => anchoredMirror(uuid) ?? [])
-    .map(logUuidOf);
+/**
+ * Spares a restart the listing of all tables. In sysfs, only the anchor of a labelled mirror and the devices of
+ * direct reads show their log.
+ */
+function mayHaveLostLogs(known: readonly string[]): boolean {
+  if (known.length === 0) return hasMapperDevices(SYSTEM_ROOTS.sysfsRoot);
+  const inner = new Set(known.map((uuid) => innerUuid(uuid, 'writes')));
+  return mapperUuidsIn(SYSTEM_ROOTS.sysfsRoot).some((device) => {
+    const mirror = anchoredMirror(device);
+    if (mirror != null) return !known.includes(logUuidOf(mirror));
+    return device.endsWith(innerName('', 'writes')) && !inner.has(device);
+  });
+}

@@ -1,28 +1,29 @@
 import { type DirtyLog, type Effects, ReplyKind } from '@dmlog/log';
+import { isRegionRequest } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
+import type { LabelledLegs } from '../devices/opened-store.js';
 import type { LateReply } from '../requests/served.js';
 
 interface ReconnectGateInit {
   readonly log: Pick<DirtyLog, 'state'>;
-  /** Of this table. A clustered log has the parameters of the table that came first. */
-  readonly permit: string | undefined;
   /** What has to precede the log's RESUME. Never rejects. */
   readonly prepare: () => Promise<void>;
-  /** The permit of the mirror's live table. Null: the device is being removed. */
-  readonly findPermit: () => Promise<string | null>;
+  /** Whether this is the device's live table. `isUsed`: the kernel has asked about a region, or for the status. Never rejects. */
+  readonly isLive: (isUsed: boolean) => Promise<boolean>;
   readonly reply: LateReply;
   /** Runs `run` now, or after a hand-over that fails. */
   readonly whenServed: (run: () => void) => void;
 }
 
 /**
- * Stands before a labelled log without runtime state. That log begins only under the live table. The kernel also
+ * Stands before a log without runtime state. That log begins only under the live table. The kernel also
  * reconnects for a table that is only loaded, or was replaced, whose log would take the live legs for its own.
  */
 export class ReconnectGate {
   readonly #init: ReconnectGateInit;
   /** As of the last RESUME that the gate took. `unasked`: there was none. */
   #table: 'unasked' | 'unknown' | 'live' | 'idle' = 'unasked';
+  #isUsed = false;
 
   constructor(init: ReconnectGateInit) {
     this.#init = init;
@@ -38,11 +39,15 @@ export class ReconnectGate {
     const { log, reply, whenServed } = this.#init;
     const { type, seq } = view;
     if (log.state !== 'constructed') return false;
-    if (type === RequestType.GET_SYNC_COUNT && this.awaitsReconnect) {
+    // A table whose writes are held asks about no region.
+    const isFirstUse = type === RequestType.STATUS_INFO && this.#table === 'idle' && !this.#isUsed;
+    this.#isUsed ||= isFirstUse;
+    if (isFirstUse || (type === RequestType.GET_SYNC_COUNT && this.awaitsReconnect)) {
       effects.reply = ReplyKind.UNKNOWN;
       return true;
     }
     if (type !== RequestType.RESUME) {
+      this.#isUsed ||= isRegionRequest(type) && !endsWork(view);
       if (this.#table !== 'idle' || !endsWork(view)) return false;
       effects.ack();
       return true;
@@ -58,10 +63,8 @@ export class ReconnectGate {
   }
 
   async #isLive(): Promise<boolean> {
-    const { permit, prepare, findPermit } = this.#init;
-    await prepare();
-    const live = await findPermit().catch(() => null);
-    return live === null || live === permit;
+    await this.#init.prepare();
+    return this.#init.isLive(this.#isUsed);
   }
 
   #answer(isLive: boolean): number {
@@ -77,3 +80,12 @@ const endsWork = ({ type, regionCount }: FrameView): boolean =>
   type === RequestType.CLEAR_REGION ||
   type === RequestType.SET_REGION_SYNC ||
   (type === RequestType.FLUSH && regionCount === 0);
+
+/** Whether the labelled table with this permit is the live one. A device that is being removed shows none. */
+export async function hasLivePermit(
+  permit: string | undefined,
+  { findPermit }: Pick<LabelledLegs, 'findPermit'>,
+): Promise<boolean> {
+  const live = await findPermit().catch(() => null);
+  return live === null || live === permit;
+}

@@ -1,17 +1,16 @@
 import { POLL_MS, waitUntil } from '@dmlog/base';
 import { openLegs } from '@dmlog/block-device/internal';
-import type { DiskLog, Effects } from '@dmlog/log';
-import { distrustReason } from '@dmlog/log/internal';
+import { type DiskLog, type Effects, readImageRecord } from '@dmlog/log';
+import { distrustReason, type ImageSubject } from '@dmlog/log/internal';
 import { Errno, type FrameView, RequestType } from '@dmlog/protocol';
-import type { LabelledLegs } from '../devices/opened-store.js';
+import type { LabelledLegs, Legs } from '../devices/opened-store.js';
 import { deviceOf, readLegHealth } from '../failover/tables.js';
 import type { SurvivorProbe } from '../local-failover/survivor-check.js';
 import type { TableFacts } from '../local-failover/table-facts.js';
 import type { LateReply, Served } from '../requests/served.js';
 import type { CopierParts } from '../resync/copier.js';
 import { CopiesToStaleLegs } from '../resync/copies-to-stale-legs.js';
-import type { ImageRead } from './device-io.js';
-import { ReconnectGate } from './reconnect-gate.js';
+import { hasLivePermit, ReconnectGate } from './reconnect-gate.js';
 
 /** The kernel repeats a request after 15 s. */
 const WAIT_MS_MAX = 10_000;
@@ -19,7 +18,8 @@ const WAIT_MS_MAX = 10_000;
 interface ReconnectedTableInit {
   readonly uuid: string;
   readonly disk: DiskLog;
-  readonly labelled: Pick<LabelledLegs, 'survey' | 'readRecord' | 'unwritten' | 'findPermit'>;
+  readonly legs: Legs | null;
+  readonly labelled: LabelledLegs | undefined;
   readonly facts: TableFacts;
   /** Absent: the legs' letters cannot be read. */
   readonly probe: SurvivorProbe | undefined;
@@ -30,7 +30,7 @@ interface ReconnectedTableInit {
   readonly whenServed: (run: () => void) => void;
 }
 
-/** Takes the requests that a local labelled log cannot answer by itself after its runtime state was lost. */
+/** Takes the requests that a local disk log cannot answer by itself after its runtime state was lost. */
 export class ReconnectedTable {
   readonly #init: ReconnectedTableInit;
   readonly #gate: ReconnectGate;
@@ -44,12 +44,23 @@ export class ReconnectedTable {
     this.#gate = new ReconnectGate({
       ...init,
       log: disk,
-      permit: disk.parameters.permit,
       prepare: async () => void (await waitUntil(isAlone, WAIT_MS_MAX, POLL_MS.step)),
-      findPermit: labelled.findPermit,
+      isLive: (isUsed) =>
+        labelled === undefined ? this.#isLiveBare(isUsed) : hasLivePermit(disk.parameters.permit, labelled),
     });
     const { parameters } = disk;
-    this.#copies = new CopiesToStaleLegs({ parameters, labelled, openLegs: copies.openLegs ?? openLegs });
+    const legs = labelled ?? {
+      survey: async () => (await init.legs?.survey?.(init.uuid)) ?? null,
+      readRecord: async () => readImageRecord(disk.image),
+    };
+    this.#copies = new CopiesToStaleLegs({ parameters, legs, openLegs: copies.openLegs ?? openLegs });
+  }
+
+  /** Nothing tells two bare tables apart. So during a reload only its use shows which is live. */
+  async #isLiveBare(isUsed: boolean): Promise<boolean> {
+    const { uuid, probe } = this.#init;
+    if (isUsed || probe === undefined) return true;
+    return (await deviceOf(probe.ask, uuid).catch(() => null))?.state === 'live';
   }
 
   get awaitsReconnect(): boolean {
@@ -99,19 +110,16 @@ export class ReconnectedTable {
 }
 
 /**
- * Checks the legs of a bare mirror whose kernel has reconnected.
+ * Checks the legs of a bare mirror without failover, whose kernel has reconnected.
  *
  * No daemon may have seen this table's RESUME, so a leg can be new. Nothing is in sync then. The record stays
  * as it is, and a wrong first leg is left to the reload.
  */
-export function reconnectCheck({ image, parameters }: DiskLog): Pick<ImageRead, 'subjectOf' | 'judge'> {
-  return {
-    subjectOf: () => ({ ...parameters, syncMode: 'default' }),
-    judge: async (_, check) => {
-      const subject = await check();
-      if (subject === null || subject.doubt?.copies === false) return null;
-      const reason = distrustReason(image, parameters, subject);
-      return reason === null ? null : { legs: subject.legs, doubt: { reason, copies: true } };
-    },
-  };
+export function checkReconnect(
+  { image, parameters }: DiskLog,
+  subject: ImageSubject | null,
+): ImageSubject | null {
+  if (subject === null || subject.doubt?.copies === false) return null;
+  const reason = distrustReason(image, parameters, subject);
+  return reason === null ? null : { legs: subject.legs, doubt: { reason, copies: true } };
 }

@@ -35,7 +35,7 @@ import { DeviceIo, type ImageRead, type IoTable } from './device-io.js';
 import { InterruptedFlush } from './interrupted-flush.js';
 import { LabelledStart } from './labelled-start.js';
 import { NameLookup } from './name-lookup.js';
-import { ReconnectedTable, reconnectCheck } from './reconnected-table.js';
+import { checkReconnect, ReconnectedTable } from './reconnected-table.js';
 import { WriteRetry } from './write-retry.js';
 
 /** Keeps a log's state for the next daemon. */
@@ -148,6 +148,7 @@ export class ServedLog implements Served, IoTable {
       failedCopies: () => this.copier?.failedLegs ?? [],
       checkHotWrites: () => this.hot && init.checkHotWrites?.(),
       writeCounters: this.legs?.writeCounters?.bind(this.legs),
+      hasDisks: this.legs?.mayWrite !== undefined,
       failover: init.failover ?? null,
       survivorProbe: init.survivorProbe,
       commandEnded: init.commandEnded,
@@ -171,9 +172,10 @@ export class ServedLog implements Served, IoTable {
     this.#start = LabelledStart.of(this, this.#mirrorLegs, init.logger);
     const { labelled, facts } = this.#mirrorLegs;
     this.#reconnect =
-      this.#disk?.hasLostState === true && labelled !== undefined && init.copies !== undefined
+      this.#disk?.hasLostState === true && this.#mirrorLegs.isManaged && init.copies !== undefined
         ? new ReconnectedTable({
             disk: this.#disk,
+            legs: this.legs,
             labelled,
             facts,
             probe: init.survivorProbe,
@@ -525,6 +527,8 @@ export class ServedLog implements Served, IoTable {
     this.#mirrorLegs.resumed(() =>
       this.legs === null ? undefined : acknowledgesFailed(this.legs, this.uuid),
     );
+    // The kernel may hold writes for a failure that it has reported to the previous daemon.
+    if (this.#reconnect !== null && this.#start === null && this.#mirrorLegs.isLive) this.legFailed();
     if (this.wantsReload) this.#onTableNeeded(this);
   }
 
@@ -584,16 +588,16 @@ export class ServedLog implements Served, IoTable {
         disk.setDaemonValues(firstEvents(mirror));
         this.#mirrorLegs.recordOwner(mirror);
       },
-      ...(disk.hasLostState && this.#start === null ? reconnectCheck(disk) : this.#startCheck(disk)),
+      ...this.#startCheck(disk),
     };
     this.#io.read(disk.image, read, (errno, subject) => this.#imageRead(disk, errno, subject));
   }
 
   #startCheck(disk: DiskLog): Pick<ImageRead, 'subjectOf' | 'judge'> {
     const subjectOf = () => disk.parameters;
-    if (this.#memory === null && this.#failover === null && this.store?.labelled === undefined)
-      return { subjectOf };
+    if (this.#memory === null && !this.#mirrorLegs.isManaged && !disk.hasLostState) return { subjectOf };
     const judge: ImageRead['judge'] = async (isRead, check) => {
+      if (disk.hasLostState && !this.#mirrorLegs.isManaged) return checkReconnect(disk, await check());
       const previous = this.#previous();
       const start = previous instanceof ServedLog ? previous.#start : null;
       await this.#start?.prepare(isRead, start, this.#otherTables().length === 0);

@@ -1,19 +1,30 @@
 import { SECTOR_BYTES, serialQueue } from '@dmlog/base';
+import type { RegionBitmap } from '@dmlog/bitmap';
 import { alignedBuffer } from '@dmlog/block-device';
-import { BLOCK_BYTES, copyRange, type LegIo, type openLegs } from '@dmlog/block-device/internal';
-import type { LogParameters } from '@dmlog/log';
+import {
+  BLOCK_BYTES,
+  copyRange,
+  type LegIo,
+  type openLegs,
+  type SurveyedLeg,
+} from '@dmlog/block-device/internal';
+import type { LogParameters, RecordedLegs } from '@dmlog/log';
 import { isComplete } from '@dmlog/log/internal';
-import type { LabelledLegs } from '../devices/opened-store.js';
 import { BUFFER_BYTES_MAX } from './copy-limits.js';
 
 interface CopiesToStaleLegsInit {
   readonly parameters: Pick<LogParameters, 'regionSizeSectors' | 'targetSectors'>;
-  readonly labelled: Pick<LabelledLegs, 'survey' | 'readRecord' | 'unwritten'>;
+  readonly legs: {
+    survey(): Promise<readonly SurveyedLeg[] | null>;
+    readRecord(): Promise<RecordedLegs | null>;
+    /** Absent: any region may hold data. */
+    unwritten?(): RegionBitmap | null;
+  };
   readonly openLegs: typeof openLegs;
 }
 
 /**
- * Copies single regions to the stale legs of a labelled table that takes no write. The log records nothing of
+ * Copies single regions to the stale legs of a table that takes no write. The log records nothing of
  * that, so the next table copies them again.
  */
 export class CopiesToStaleLegs {
@@ -42,14 +53,14 @@ export class CopiesToStaleLegs {
   }
 
   async #copy(region: number): Promise<void> {
-    const { labelled, parameters, openLegs } = this.#init;
-    const [table, { devices }] = await Promise.all([labelled.survey(), labelled.readRecord()]);
-    if (labelled.unwritten()?.get(region) === true) return;
+    const { legs, parameters, openLegs } = this.#init;
+    const [table, record] = await Promise.all([legs.survey(), legs.readRecord()]);
+    if (legs.unwritten?.()?.get(region) === true) return;
     const sources: LegIo[] = [];
     const stale: LegIo[] = [];
     for (const { identity, deviceNumber, offsetSectors, name = '' } of table ?? []) {
       if (identity === null || deviceNumber === null) continue;
-      const isSource = devices.some((one) => one.identity === identity && isComplete(one));
+      const isSource = record?.devices.some((one) => one.identity === identity && isComplete(one));
       const opened = await openLegs([{ name, deviceNumber, offsetSectors }]).catch(() => []);
       (isSource ? sources : stale).push(...opened);
     }

@@ -137,10 +137,10 @@ export class LocalResync {
       void mirror.failover?.askLiveLog(uuid, () => this.copier.deviceIsResumed());
   }
 
-  /** A kernel that has reconnected may be writing regions that are out of sync. Only labelled logs record that. */
+  /** A kernel that has reconnected may be writing regions that are out of sync. Only disk logs record that. */
   get #isWanted(): boolean {
     const { needsTable, parameters } = this.#log;
-    const isFit = needsTable === null || (needsTable === 'reconnected' && parameters.labelled === true);
+    const isFit = needsTable === null || (needsTable === 'reconnected' && this.#log instanceof DiskLog);
     return this.#init.mirror.failover !== null && isFit && suitsCopier(parameters);
   }
 

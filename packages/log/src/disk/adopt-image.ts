@@ -13,7 +13,7 @@ export function adoptImage(
   const { parameters } = core.log;
   const mode = reconnected ? 'default' : parameters.syncMode;
   // The daemon has checked the table against the image.
-  const isJudged = !reconnected || subject?.isLabelled === true;
+  const isJudged = !reconnected || subject?.isLabelled === true || subject?.recordsResync !== undefined;
   const refusal = adoptBits(image, core.log.regionCount, mode, core.clean);
   if (refusal !== null) return refusal;
   if (subject?.renewal !== undefined) core.clean.fill(subject.renewal.isInSync);

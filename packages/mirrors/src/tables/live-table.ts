@@ -56,6 +56,9 @@ export const mapperDirectoryOf = (name: string, sysfsRoot: string): string | und
 export const mapperUuidsIn = (sysfsRoot: string): string[] =>
   namesIn(`${sysfsRoot}/block`).map((device) => textIn(`${sysfsRoot}/block/${device}/dm/uuid`));
 
+export const hasMapperDevices = (sysfsRoot: string): boolean =>
+  namesIn(`${sysfsRoot}/block`).some((device) => textIn(`${sysfsRoot}/block/${device}/dm/name`) !== '');
+
 /** The device that has the mirror's legs and log: with direct reads an inner one, else the mirror's own. */
 export async function logHolderOf(name: string, mapper: Mapper): Promise<string> {
   const inner = innerName(name, 'writes');

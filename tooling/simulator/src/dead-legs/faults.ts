@@ -124,10 +124,19 @@ export class LegFaults {
       case 'powerCut':
         return this.powerCut();
       case 'killDaemon':
-        if (host.daemon === null || host.kernel.wide.reconnecting > 0) return;
+        if (!host.mayLoseDaemon) return;
         this.#count(`node ${host.nodeId}: the daemon dies`);
         site.ledger.harmlessCount++;
         host.killDaemon(false);
+        return host.startDaemon();
+      case 'loseState':
+        // The kernel ignores a failed RESUME, so nothing would stop a hand-written table with a stale leg.
+        if (!host.mayLoseDaemon || (parameters.startsByHand && !host.mapper.isOpen)) return;
+        this.#count(`node ${host.nodeId}: the daemon dies, and its state is lost`);
+        site.coverage.saw('daemon state lost');
+        site.ledger.copyAll();
+        host.killDaemon(false);
+        host.loseState();
         return host.startDaemon();
       case 'handOver':
         site.story?.(`*** node ${host.nodeId}: the daemon is to hand over its place`);

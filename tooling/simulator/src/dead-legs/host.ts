@@ -1,3 +1,4 @@
+import { innerUuid } from '@dmlog/device-mapper/internal';
 import { type RecordedLeg, type RecordedLegs, readImageRecord } from '@dmlog/log';
 import type { Coverage } from '../coverage.js';
 import { DaemonProcess } from '../daemon-process.js';
@@ -5,7 +6,7 @@ import { SimulationFailure } from '../failure.js';
 import type { Ground } from '../ground.js';
 import { type Bio, FLUSH } from '../kernel/bio.js';
 import { Kernel } from '../kernel/kernel.js';
-import type { MirrorIo } from '../kernel/mirror.js';
+import type { Mirror, MirrorIo } from '../kernel/mirror.js';
 import { RegionState } from '../kernel/region-hash.js';
 import { bootKernel } from '../kernel/shared.js';
 import type { Thread } from '../kernel/thread.js';
@@ -16,8 +17,11 @@ import type { Random } from '../random.js';
 import { type BlockDevice, MIRROR_NUMBER, READS_NUMBER, type System } from '../system/system.js';
 import { describeRequest } from '../text.js';
 import type { Disk, DiskPath } from './disk.js';
+import { LOG_UUID, MIRROR_NAME } from './dmsetup.js';
 import { Mapper } from './mapper.js';
+import { READS_NAME } from './read-device.js';
 import { ReadSites } from './read-site.js';
+import { ROUTES_NAME } from './routes-device.js';
 import type { Site } from './site.js';
 import { Turns } from './turns.js';
 
@@ -38,10 +42,13 @@ export class Host implements System, MirrorIo {
   daemon: DaemonProcess | null = null;
   /** The other nodes do not hear this one. It runs on until it is fenced. */
   isCutOff = false;
+  /** What the connector loses of the next exchange. */
+  losesNext: 'request' | 'reply' | null = null;
   /** The other one of two while a daemon hands over its place. */
   #other: DaemonProcess | null = null;
   /** Reads and writes that have not ended. */
   readonly bios = new Set<Bio>();
+  #withoutState: readonly Mirror[] = [];
   readonly #site: Site;
   readonly #readSites: ReadSites | null;
   /** With direct reads: what the daemon has failed to read, and so may rewrite. As `<device> <region>`. */
@@ -94,6 +101,18 @@ export class Host implements System, MirrorIo {
 
   get devices(): System['devices'] {
     return this.mapper.devices;
+  }
+
+  get mapperUuids(): Map<string, string> {
+    const { devices, exists, name, uuid, reads, routes, outer } = this.mapper;
+    const found = new Map<string, string>();
+    for (const { attributes, name } of devices.values())
+      if (attributes['dm/uuid'] !== undefined) found.set(name, attributes['dm/uuid']);
+    if (exists || this.kernel.live !== null) found.set(name, uuid);
+    if (reads?.live != null) found.set(READS_NAME, innerUuid(LOG_UUID, 'reads'));
+    if (routes?.live != null) found.set(ROUTES_NAME, innerUuid(LOG_UUID, 'routes'));
+    if (outer !== null) found.set(MIRROR_NAME, '');
+    return found;
   }
 
   get held(): readonly string[] {
@@ -305,7 +324,9 @@ export class Host implements System, MirrorIo {
   /** When something happens here by itself. */
   get nextMs(): number {
     return Math.min(
-      ...[this.kernel, this.mapper.reads, this.mapper.routes, this.daemon, this.#other].flatMap(
+      // A lost request takes 15 s, which are too many steps.
+      this.#site.parameters.hasLinkFaults ? this.kernel.nextMsAfter(this.nowMs) : this.kernel.nextMs,
+      ...[this.mapper.reads, this.mapper.routes, this.daemon, this.#other].flatMap(
         (one) => one?.nextMs ?? [],
       ),
     );
@@ -328,6 +349,11 @@ export class Host implements System, MirrorIo {
     });
   }
 
+  /** The kernel takes a failed reconnect for the answer to its request. */
+  get mayLoseDaemon(): boolean {
+    return this.daemon !== null && this.kernel.wide.reconnecting === 0;
+  }
+
   killDaemon(withMachine: boolean): void {
     this.daemon?.kill(withMachine);
     this.#other?.kill(withMachine);
@@ -345,12 +371,26 @@ export class Host implements System, MirrorIo {
     for (const { tear } of this.mapper.transfers) tear();
     for (const bio of this.bios) this.#site.ledger.end(bio, false);
     this.killDaemon(true);
+    this.loseState();
+  }
+
+  /** The live table was there when the runtime state was lost. */
+  get hasLostState(): boolean {
+    return this.kernel.live !== null && this.#withoutState.includes(this.kernel.live);
+  }
+
+  loseState(): void {
+    this.#withoutState = this.kernel.tables;
     for (const path of memoryFiles.list(`/run/${this.nodeId}`)) memoryFiles.remove(path);
   }
 
   #send(thread: Thread, frame: Uint8Array, length: number): boolean {
     this.#site.story?.(`node ${this.nodeId} asks ${describeRequest(thread)} (seq ${thread.seq})`);
-    return this.daemon?.deliver(frame, length, false) === true;
+    const { daemon, losesNext } = this;
+    if (daemon === null) return false;
+    this.losesNext = null;
+    if (losesNext !== null) this.coverage.saw(`${losesNext} lost`);
+    return losesNext === 'request' || daemon.deliver(frame, length, losesNext === 'reply');
   }
 
   protected ground(): Ground {

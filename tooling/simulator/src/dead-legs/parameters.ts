@@ -1,4 +1,4 @@
-import { familyOf } from '../families.js';
+import { familyOf, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 
@@ -15,7 +15,7 @@ const LEG_FAULTS = [
   'wait',
 ] as const;
 const NODE_FAULTS = ['crash', 'cutOff', 'leave'] as const;
-export type LegFault = (typeof LEG_FAULTS | typeof NODE_FAULTS)[number];
+export type LegFault = (typeof LEG_FAULTS | typeof NODE_FAULTS)[number] | 'loseState';
 
 /** What a seed decides once of a world in which legs die. */
 export interface LegParameters {
@@ -70,6 +70,8 @@ export interface LegParameters {
   readonly cacheLossRate: number;
   /** That also happens while another leg is missing or being rebuilt. */
   readonly losesCachesDegraded?: true;
+  /** The network is wild, requests are lost, and daemons stay away. See `LinkFaults`. */
+  readonly hasLinkFaults?: true;
   /** The share of reads in all I/O, and with caches that of fsyncs in the rest. */
   readonly shares: { readonly reads: number; readonly fsyncs: number };
 }
@@ -181,6 +183,32 @@ function withDegradedLosses(world: LegParameters, random: Random): LegParameters
   };
 }
 
+/** What bare and labelled worlds with all faults have in common. Faults are rarer, so the mirror gets whole. */
+export function allFaultsOf({ nodeIds, faultRate }: LegParameters, random: Random) {
+  return {
+    hasLinkFaults: true,
+    haveCaches: true,
+    directNodeIds: nodeIds,
+    faultRate: faultRate * random.pick([0.3, 0.6, 1]),
+    badSectorRate: random.pick([0.0005, 0.002]),
+    cacheLossRate: random.pick([0.0005, 0.003]),
+  } as const;
+}
+
+export const ALL_FAULTS = ['unplug', 'destroy', 'repair', 'repair', 'loseState', 'handOver'] as const;
+
+function withAllFaults(world: LegParameters, random: Random): LegParameters {
+  return {
+    ...world,
+    ...allFaultsOf(world, random),
+    ...{ kind: 'disk', handlesErrors: true, haveIdentities: true, hasStackedLegs: false },
+    commandMsMax: random.pick([20, 200]),
+    // Only direct reads have a sector repaired.
+    ...(random.chance(0.25) ? { directNodeIds: [], badSectorRate: 0 } : {}),
+    faults: [...world.faults, ...ALL_FAULTS, ...(world.clustered ? (['cutOff'] as const) : [])],
+  };
+}
+
 /** In these seeds of each family, a clustered mirror grows. */
 const meetsGrowth = (seed: number): boolean => seed % 1_000_000 > 420_000 && seed % 1_000_000 <= 440_000;
 
@@ -233,6 +261,7 @@ export function legParametersOf(seed: number, steps: number | null): LegParamete
   };
   const cold = { ...world, ...readParametersOf(seed, world) };
   const drawn = familyOf(seed).startsWith('hot extents') ? withHotExtents(cold, random, steps) : cold;
+  if (meetsAllFaults(seed)) return withAllFaults(drawn, random);
   if (meetsDegradedLosses(seed)) return withDegradedLosses(drawn, random);
   if (drawn.logFaultRate > 0) {
     // A dead first leg would need an operator who says `sync`. Any failed leg waits for the log device.

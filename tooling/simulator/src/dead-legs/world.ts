@@ -1,4 +1,4 @@
-import { SimulatedNetwork, TAME_NETWORK } from '@dmlog/cluster';
+import type { SimulatedNetwork } from '@dmlog/cluster';
 import { imageBytes } from '@dmlog/log';
 import { Coverage } from '../coverage.js';
 import { drawFrom } from '../drawn-crypto.js';
@@ -17,7 +17,9 @@ import { type FaultSite, LegFaults } from './faults.js';
 import { SharedGrowth } from './growth.js';
 import { Host } from './host.js';
 import { Ledger } from './ledger.js';
+import { LinkFaults } from './link-faults.js';
 import { LostCaches } from './lost-caches.js';
+import { networkOf } from './network.js';
 import { LegOperator } from './operator.js';
 import { describeLegWorld, type LegParameters, legParametersOf } from './parameters.js';
 
@@ -56,6 +58,7 @@ export class LegWorld implements FaultSite {
   readonly #badSectors: BadSectors | null;
   readonly #lostCaches: LostCaches | null;
   readonly #growth: SharedGrowth | null;
+  readonly #links: LinkFaults<Host> | null;
   readonly #options: RunOptions;
   nowMs = 1000;
   stepNumber = 0;
@@ -71,21 +74,13 @@ export class LegWorld implements FaultSite {
     this.#options = options;
     this.story = options.story;
     this.parameters = legParametersOf(options.seed, options.steps);
-    const { clustered, nodeIds, regionCount, legCount } = this.parameters;
+    const { clustered, regionCount, legCount } = this.parameters;
     this.random = new Random(options.seed, 0);
     drawFrom(this.random.next);
     setWorldClock(() => this.nowMs);
     memoryFiles.reset();
-    // `two_node`: each half keeps its quorum.
-    const expectedVotes = nodeIds.length === 2 ? 1 : nodeIds.length;
-    this.network = clustered
-      ? new SimulatedNetwork({
-          nodes: nodeIds,
-          random: this.random.next,
-          chances: TAME_NETWORK,
-          expectedVotes,
-        })
-      : null;
+    this.network = networkOf(this.parameters, this.random);
+    this.#links = this.parameters.hasLinkFaults ? new LinkFaults<Host>(this) : null;
     this.#isRingForming = clustered;
     this.logDisk = new LogDisk(imageBytes(regionCount, LOG_BLOCK_BYTES));
     this.#deadLog = this.parameters.logFaultRate > 0 ? new DeadLog(this) : null;
@@ -113,8 +108,16 @@ export class LegWorld implements FaultSite {
     this.#failure ??= asFailure(error);
   };
 
-  readonly askFence: FaultSite['askFence'] = (_, answer) =>
-    answer(this.hosts.some(({ isCutOff }) => isCutOff) ? new Error('it is not fenced yet') : null);
+  readonly askFence: FaultSite['askFence'] = (nodeId, answer) =>
+    answer(
+      (this.#links?.isFenced(nodeId) ?? !this.hosts.some(({ isCutOff }) => isCutOff))
+        ? null
+        : new Error('it is not fenced yet'),
+    );
+
+  onLinkChange(): void {
+    this.#isRingForming = this.network !== null;
+  }
 
   boot(before: Host): void {
     const { nodeId, files, kernel } = before;
@@ -135,6 +138,7 @@ export class LegWorld implements FaultSite {
         if (this.ledger.lostCache === null) {
           const fault = this.#faults.draw();
           if (fault !== null) await this.#faults.happen(fault);
+          this.#links?.draw();
           this.#deadLog?.draw();
           this.#badSectors?.draw();
           this.#lostCaches?.draw();
@@ -172,6 +176,7 @@ export class LegWorld implements FaultSite {
   async #step(sleepMsMax = SLEEP_MS_MAX): Promise<void> {
     const { random, hosts } = this;
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
+    if (this.#links !== null) await this.#links.step();
     if (this.network !== null && random.chance(BOOT_CHANCE)) this.#faults.fence();
     this.nowMs += random.next() * 2;
     lastActor.owner = null;
@@ -350,6 +355,7 @@ export class LegWorld implements FaultSite {
       );
       if (out !== undefined) return `node ${nodeId} goes on without ${out.name}`;
       if (kernel.live?.inSync !== true || kernel.live.legFailure) return `node ${nodeId} is not in sync`;
+      if (host.hasLostState) return `node ${nodeId} has not reloaded since it lost its state`;
       if (host.distrustsLog) return `node ${nodeId} does not believe the log device`;
     }
     const stale = this.hosts[0]?.record?.devices.find(({ staleSince }) => staleSince !== null);

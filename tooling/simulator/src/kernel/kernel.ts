@@ -373,15 +373,26 @@ export class Kernel {
 
   /** When something happens here by itself. */
   get nextMs(): number {
-    let next = this.#live?.mirror.wakeAtMs ?? NO_TIME;
+    return this.nextMsAfter(-1);
+  }
+
+  /** A timer stays overdue while its thread waits for an answer. */
+  nextMsAfter(afterMs: number): number {
+    const wakesAtMs = this.#live?.mirror.wakeAtMs ?? NO_TIME;
+    let next = wakesAtMs > afterMs ? wakesAtMs : NO_TIME;
     for (const { state, wakeAtMs } of this.#threads) {
       if (state === ThreadState.SLEEPS || state === ThreadState.WAITS) next = Math.min(next, wakeAtMs);
     }
     for (const table of [this.#live, this.#inactive]) {
       const atMs = table?.mirror.log.lateFlushAtMs ?? -1;
-      if (atMs >= 0) next = Math.min(next, atMs);
+      if (atMs > afterMs) next = Math.min(next, atMs);
     }
     return next;
+  }
+
+  /** The live table and the inactive one. */
+  get tables(): Mirror[] {
+    return [this.#live, this.#inactive].flatMap((table) => table?.mirror ?? []);
   }
 
   /** What waits in a thread: for stories and failures. */

@@ -1,4 +1,3 @@
-import { memoryFiles } from '../memory-fs.js';
 import type { LabelledDisk } from './disk.js';
 import type { Exposure } from './exposure.js';
 import type { LabelHost } from './host.js';
@@ -114,7 +113,7 @@ export class LabelFaults {
         return this.#cutOff(host);
       case 'killDaemon':
       case 'loseState':
-        if (host.daemon === null || host.kernel.wide.reconnecting > 0) return;
+        if (!host.mayLoseDaemon) return;
         this.#count(`node ${host.nodeId}: the daemon dies`);
         coverage.saw('daemon death');
         host.killDaemon(false);
@@ -157,13 +156,15 @@ export class LabelFaults {
     this.#site.boot(host);
   }
 
-  #loseState({ nodeId, mapper: { table } }: LabelHost): void {
+  #loseState(host: LabelHost): void {
+    const { nodeId } = host;
+    const { table } = host.mapper;
     const { ledger, harm, coverage, hosts, parameters } = this.#site;
     const isBusy = hosts.some(({ command, mapper }) => command !== null || !mapper.isOpen);
     if (parameters.losesStateAlone && (ledger.faultCount > 1 || isBusy)) return;
     this.#count(`node ${nodeId}: its daemon's state is lost`);
     coverage.saw('daemon state lost');
-    for (const path of memoryFiles.list(`/run/${nodeId}`)) memoryFiles.remove(path);
+    host.loseState();
     // Without a witness nothing shows any more which legs are current.
     const lacksWitness = parameters.witness === 'none' || harm.isWitnessHarmed;
     if (lacksWitness) for (const disk of harm.sound) harm.hit(disk);

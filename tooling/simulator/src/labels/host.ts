@@ -1,7 +1,6 @@
 import type { Dmsetup } from '@dmlog/device-mapper';
-import { innerUuid } from '@dmlog/device-mapper/internal';
 import { DaemonProcess } from '../daemon-process.js';
-import { DmsetupError, LOG_UUID, MIRROR_NAME } from '../dead-legs/dmsetup.js';
+import { DmsetupError, MIRROR_NAME } from '../dead-legs/dmsetup.js';
 import { Host } from '../dead-legs/host.js';
 import { READS_NAME } from '../dead-legs/read-device.js';
 import { ROUTES_NAME } from '../dead-legs/routes-device.js';
@@ -24,16 +23,12 @@ export class LabelHost extends Host {
   constructor(site: LabelSite, nodeId: number, boot: number, machine: Machine) {
     super(site, nodeId, boot, new Map());
     const io = new DiskIo(site, nodeId);
-    const mapperUuids = (): Map<string, string> => this.#mapperUuids;
     this.machine = machine;
     this.diskIo = io;
     this.labelled = {
       dataOffsetBytes: io.dataOffsetBytes,
       machineId: machine.id,
       witnessFile: machine.witnessFile,
-      get mapperUuids() {
-        return mapperUuids();
-      },
       isData: io.isData.bind(io),
       read: io.read.bind(io),
       write: io.write.bind(io),
@@ -98,25 +93,13 @@ export class LabelHost extends Host {
     return true;
   }
 
-  get #mapperUuids(): Map<string, string> {
-    const { devices, exists, name, uuid, reads, routes, outer } = this.mapper;
-    const found = new Map<string, string>();
-    for (const { attributes, name } of devices.values())
-      if (attributes['dm/uuid'] !== undefined) found.set(name, attributes['dm/uuid']);
-    if (exists || this.kernel.live !== null) found.set(name, uuid);
-    if (reads?.live != null) found.set(READS_NAME, innerUuid(LOG_UUID, 'reads'));
-    if (routes?.live != null) found.set(ROUTES_NAME, innerUuid(LOG_UUID, 'routes'));
-    if (outer !== null) found.set(MIRROR_NAME, '');
-    return found;
-  }
-
   /** The forms of dmsetup that only dmlogctl uses. */
   readonly #dmsetup: Dmsetup = async (args, input) => {
     const { mapper } = this;
     const [verb, name = ''] = [args[0], args.at(-1)];
     const inner = { [mapper.name]: MIRROR_NUMBER, [READS_NAME]: READS_NUMBER, [ROUTES_NAME]: ROUTES_NUMBER };
     const isOwn = name in inner || name === MIRROR_NAME;
-    if (isOwn && verb !== 'create' && !this.#mapperUuids.has(name))
+    if (isOwn && verb !== 'create' && !this.mapperUuids.has(name))
       throw new DmsetupError('Device does not exist');
     if (isOwn && args.includes('major,minor')) return inner[name] as string;
     if (isOwn && args[1] === '--deferred') {
@@ -127,7 +110,7 @@ export class LabelHost extends Host {
       return args.includes('--inactive') ? '' : mapper.outer;
     if (verb === 'table' && name === READS_NAME) return mapper.reads?.live?.line ?? '';
     if (verb === 'table' && name === ROUTES_NAME) return mapper.routes?.live?.line ?? '';
-    if (verb === 'create' && this.#mapperUuids.has(args[1] ?? '')) throw new DmsetupError('it exists');
+    if (verb === 'create' && this.mapperUuids.has(args[1] ?? '')) throw new DmsetupError('it exists');
     return mapper.dmsetup(args, args.at(-2) === '--table' ? name : input);
   };
 }

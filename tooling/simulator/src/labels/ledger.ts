@@ -69,6 +69,12 @@ export class LabelLedger extends Ledger {
     return this.members.every((disk) => this.#wasLeftBehind(disk));
   }
 
+  /** A witness has an epoch that only dead legs have got. */
+  get isWitnessAhead(): boolean {
+    const newest = Math.max(...this.members.map(({ label }) => label?.epoch ?? 0));
+    return this.#subject.witnesses().some((slots) => (labelIn(slots)?.epoch ?? 0) > newest);
+  }
+
   #look(): void {
     const { disks } = this.#subject;
     const witnesses = this.#subject.witnesses();

@@ -1,6 +1,12 @@
 import type { Layout } from '@dmlog/legs/internal';
-import { LARGE_HOT_BYTES, type LegParameters, meetsDegradedLosses } from '../dead-legs/parameters.js';
-import { familyOf } from '../families.js';
+import {
+  ALL_FAULTS,
+  allFaultsOf,
+  LARGE_HOT_BYTES,
+  type LegParameters,
+  meetsDegradedLosses,
+} from '../dead-legs/parameters.js';
+import { familyOf, meetsAllFaults } from '../families.js';
 import { REGION_SECTORS } from '../parameters.js';
 import { Random } from '../random.js';
 
@@ -78,7 +84,7 @@ export const fullStepsOf = (clustered: boolean): number => (clustered ? 9000 : 5
 
 export function labelParametersOf(seed: number, steps: number | null): LabelParameters {
   const random = new Random(seed, STREAM);
-  const clustered = familyOf(seed) !== 'labels';
+  const clustered = familyOf(seed).endsWith('shared labels');
   const nodeIds = clustered ? [1, 2, 3].slice(0, random.pick([2, 2, 3])) : [1];
   const regionCount = random.pick([3, 6, 12]);
   // `create` makes both. A declaration can switch them off.
@@ -133,6 +139,16 @@ export function labelParametersOf(seed: number, steps: number | null): LabelPara
     hotBytesMax: random.pick([REGION_BYTES, regionCount * REGION_BYTES, LARGE_HOT_BYTES]),
     commandMsMax: random.pick([20, 200, 600]),
   };
+  if (meetsAllFaults(seed)) {
+    const labelFaults = [...world.labelFaults, ...ALL_FAULTS, ...(clustered ? (['cutOff'] as const) : [])];
+    return {
+      ...world,
+      ...allFaultsOf(world, random),
+      hotNodeIds: nodeIds,
+      losesStateAlone: false,
+      labelFaults,
+    };
+  }
   if (meetsDegradedLosses(seed) && directNodeIds.length > 0) {
     const cacheLossRate = random.pick([0.001, 0.01]);
     return { ...world, legCount: 3, haveCaches: true, cacheLossRate, losesCachesDegraded: true };

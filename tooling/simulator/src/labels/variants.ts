@@ -155,7 +155,7 @@ export const WITHOUT_SOURCES = change(
 
 export const KERNEL_AFTER_RECONNECT = change(
   'daemon/src/resync/local-resync.ts',
-  "needsTable === 'reconnected' && parameters.labelled === true",
+  "needsTable === 'reconnected' && this.#log instanceof DiskLog",
   'false',
 );
 
@@ -176,8 +176,8 @@ export const WITHOUT_RESUMED_DROP: Mutation = {
 /** A node that starts a log with dirty regions does not wait for other nodes. */
 export const FOUNDS_AT_ONCE = change(
   'daemon/src/cluster/replicas/judge-founder.ts',
-  'hasDirtyRegion(image, replica.parameters))',
-  'false)',
+  'hasDirtyRegion(image, replica.parameters)',
+  'false',
 );
 
 export const LOST_STATE_HARMS_LEGS = change(

@@ -1,8 +1,10 @@
-import { SimulatedNetwork, TAME_NETWORK } from '@dmlog/cluster';
+import type { SimulatedNetwork } from '@dmlog/cluster';
 import { Coverage } from '../coverage.js';
 import { BadSectors } from '../dead-legs/bad-sectors.js';
 import type { Disk } from '../dead-legs/disk.js';
+import { LinkFaults } from '../dead-legs/link-faults.js';
 import { LostCaches } from '../dead-legs/lost-caches.js';
+import { networkOf } from '../dead-legs/network.js';
 import { drawFrom } from '../drawn-crypto.js';
 import { asFailure, SimulationFailure } from '../failure.js';
 import { FLUSH } from '../kernel/bio.js';
@@ -67,6 +69,7 @@ export class LabelWorld implements FaultSite {
   );
   /** One for each node, and one to which the disks can move. */
   readonly #machines: Machine[];
+  readonly #links: LinkFaults<LabelHost> | null;
   readonly #options: RunOptions;
   nowMs = 1000;
   stepNumber = 0;
@@ -93,11 +96,8 @@ export class LabelWorld implements FaultSite {
     drawFrom(random.next);
     setWorldClock(() => this.nowMs);
     memoryFiles.reset();
-    // `two_node`: each half keeps its quorum.
-    const expectedVotes = nodeIds.length === 2 ? 1 : nodeIds.length;
-    this.network = clustered
-      ? new SimulatedNetwork({ nodes: nodeIds, random: random.next, chances: TAME_NETWORK, expectedVotes })
-      : null;
+    this.network = networkOf(parameters, random);
+    this.#links = this.parameters.hasLinkFaults ? new LinkFaults<LabelHost>(this) : null;
     this.#isRingForming = clustered;
     for (const nodeId of nodeIds) this.logDisk.cutFor.add(nodeId);
     this.#machines = [...nodeIds, 0].map((id) => ({
@@ -132,8 +132,15 @@ export class LabelWorld implements FaultSite {
     this.#failure ??= asFailure(error);
   };
 
-  readonly askFence: FaultSite['askFence'] = (_, answer) =>
-    answer(this.#hasUnfencedNode ? new Error('it is not fenced yet') : null);
+  readonly askFence: FaultSite['askFence'] = (nodeId, answer) =>
+    answer(
+      (this.#links?.isFenced(nodeId) ?? !this.#hasUnfencedNode) ? null : new Error('it is not fenced yet'),
+    );
+
+  onLinkChange(): void {
+    this.#isRingForming = this.network !== null;
+    this.harm.serial++;
+  }
 
   onMediaFault(disk: Disk): void {
     this.#wasClosed = false;
@@ -188,6 +195,7 @@ export class LabelWorld implements FaultSite {
   async #drawFaults(): Promise<void> {
     const fault = this.#faults.draw();
     if (fault !== null) await this.#faults.happen(fault);
+    if (!this.exposure.isUncovered) this.#links?.draw();
     if (this.parameters.badSectorRate > 0) this.#badSectors.draw();
     if (this.parameters.cacheLossRate > 0) this.#lostCaches.draw();
   }
@@ -244,6 +252,7 @@ export class LabelWorld implements FaultSite {
   async #step(sleepMsMax = SLEEP_MS_MAX): Promise<void> {
     const { hosts, ledger } = this;
     for (const host of hosts) if (!host.mapper.isOpen) await this.#bringUp(host);
+    if (this.#links !== null) await this.#links.step();
     if (this.#hasUnfencedNode && this.random.chance(this.parameters.fenceChance)) this.#faults.fence();
     await this.#move(sleepMsMax);
     this.#lostCaches.check();
@@ -377,7 +386,9 @@ export class LabelWorld implements FaultSite {
     const { mapper } = host;
     // The last complete leg is dead or was pulled, or the last copy of the log is: only a new start helps.
     const lacksSource =
-      ledger.isLastCopyDead || this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
+      ledger.isLastCopyDead ||
+      ledger.isWitnessAhead ||
+      this.hosts.some((one) => one.mapper.table?.paths[0]?.works === false);
     if (lacksSource && harm.sound.length === 0 && random.chance(0.2))
       return this.#faults.powerCut(false, false);
     if (!mapper.isOpen || mapper.isBusy || this.hosts.some(({ command }) => command !== null)) return;

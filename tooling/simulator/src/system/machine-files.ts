@@ -14,11 +14,11 @@ const WITNESS = /\/witness\/[0-9a-f]+$/;
 export const hostname = (): string => labelledSystem().machineId;
 
 export const namesIn = (path: string): string[] =>
-  path === BLOCK ? [...(currentSystem()?.labelled?.mapperUuids.keys() ?? [])] : [];
+  path === BLOCK ? [...(currentSystem()?.mapperUuids.keys() ?? [])] : [];
 
 export function textIn(path: string): string {
-  const { machineId, mapperUuids } = labelledSystem();
-  if (path === '/etc/machine-id') return machineId;
+  if (path === '/etc/machine-id') return labelledSystem().machineId;
+  const mapperUuids = currentSystem()?.mapperUuids ?? new Map<string, string>();
   const [name = '', , file] = path.slice(BLOCK.length + 1).split('/');
   return mapperUuids.has(name) && file === 'name' ? name : (mapperUuids.get(name) ?? '');
 }

@@ -37,8 +37,6 @@ export interface LabelledSystem {
   readonly dataOffsetBytes: number;
   readonly machineId: string;
   readonly witnessFile: WitnessFile;
-  /** The uuids of the device-mapper devices, by name. */
-  readonly mapperUuids: ReadonlyMap<string, string>;
   isData(position: number, length: number): boolean;
   /** Of any part of a disk that works. Both return the count of bytes. */
   read(device: BlockDevice, target: Uint8Array, position: number): number;
@@ -46,6 +44,8 @@ export interface LabelledSystem {
 }
 
 export interface System {
+  /** The uuids of the device-mapper devices, by name. */
+  readonly mapperUuids: ReadonlyMap<string, string>;
   /** Absent: the legs are bare. */
   readonly labelled?: LabelledSystem;
   readonly nodeId: number;

@@ -93,20 +93,25 @@ export class LegFollower {
 
   /** Call it when the mirror's state has changed. */
   afterStep(): void {
-    const { mirror, controls } = this.#init.host.replica;
-    controls.holdsReconnect = this.#hasLostState;
+    const { mirror, controls, parameters } = this.#init.host.replica;
     // The previous daemon may have halted the mirror. Its table has to be replaced anyway.
-    this.state.isSuspending ||= this.#hasLostState;
+    this.state.isSuspending ||= this.#hasLostState && parameters.labelled === true;
     // The device looks suspended, too, while a resume is ending. Then the suspend that follows is clusterd's.
     if (this.state.isSuspending && mirror !== 'suspended' && !this.state.isHalted)
       this.state.save({ isHalted: true });
     controls.joinsSuspended = this.state.isHalted;
   }
 
-  /** A labelled table is in use, and nothing is known of its legs. The group may have changed them since. */
+  /** A table is in use, and nothing is known of its legs. The group may have changed them since. */
   get #hasLostState(): boolean {
-    const { isReturning, parameters } = this.#init.host.replica;
-    return isReturning && parameters.labelled === true && (this.state.followed ?? this.admitted) === null;
+    return this.#init.host.replica.isReturning && (this.state.followed ?? this.admitted) === null;
+  }
+
+  /** Such a table waits for its check, unless its legs are bare and left to the operator. */
+  holdsReconnect(directive: Directive | null): boolean {
+    return (
+      this.#hasLostState && (directive?.off == null || this.#init.host.replica.parameters.labelled === true)
+    );
   }
 
   /** The mirror has another table. `isRetry`: its failed legs get another chance, as they cannot be dropped. */
@@ -147,7 +152,7 @@ export class LegFollower {
     const { halt, off } = directive;
     const { mirror } = this.#init.host.replica;
     if (this.isRefused) return null;
-    if (this.#hasLostState) return (table) => this.#check(table, legs);
+    if (this.holdsReconnect(directive)) return (table) => this.#check(table, legs);
     if (mirror === 'resuming') return this.#nextInResume(directive, legs, reports);
     const key = keyOf(legs);
     const isAwaited = halt !== null && this.report.halted !== halt.id;
@@ -356,7 +361,10 @@ export class LegFollower {
   /** Checks a live table that this daemon has not made. An operator's own choice of bare legs stands. */
   async #check(table: SeenTable, legs: MirrorLegs): Promise<void> {
     const fit = fitOf(table, legs);
-    const isOthers = fit === 'other' || fit === 'unrelated';
+    // As for a labelled table, once it is known that clusterd may replace this one.
+    const isToReplace = this.#hasLostState && table.whyUnsupported === null && fit !== 'unrelated';
+    this.state.isSuspending ||= isToReplace;
+    const isOthers = fit === 'unrelated' || (fit === 'other' && !isToReplace);
     this.#isSeen = true;
     this.admitted = keyOf(legs);
     const isOwnChoice = isOthers && !table.isLabelled && legs.missing.length === 0;

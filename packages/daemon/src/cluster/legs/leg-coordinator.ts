@@ -147,11 +147,14 @@ export class LegCoordinator {
     );
   }
 
+  /** This node's table has, or had, the legs of a directive. */
+  get hasVerifiedTable(): boolean {
+    return this.#follower.state.wasVerified;
+  }
+
   /** This node's labelled table was not compared with the group's legs yet, or has to be replaced. */
   get hasUnverifiedTable(): boolean {
-    return (
-      this.devices.labelled !== undefined && this.directive?.off == null && !this.#follower.state.wasVerified
-    );
+    return this.devices.labelled !== undefined && this.directive?.off == null && !this.hasVerifiedTable;
   }
 
   /** A leg may have failed on any node. */
@@ -347,6 +350,8 @@ export class LegCoordinator {
     this.growth.update();
     follower.afterStep();
     const directive = this.#receiveNotes();
+    const heldReconnect = controls.holdsReconnect;
+    controls.holdsReconnect = follower.holdsReconnect(directive);
     if (directive?.legs != null) this.growth.receive(directive, directive.legs, this.reports);
     if (this.growth.isSuperseded || this.growth.length.isInDoubt) {
       controls.joinsSuspended = false;
@@ -380,7 +385,7 @@ export class LegCoordinator {
     this.#keepTicking();
     const wantsStep = this.#leader?.wantsStep === true;
     if (this.#leader !== null) this.#leader.wantsStep = false;
-    return wantsStep || (held && !controls.holdsResume);
+    return wantsStep || (held && !controls.holdsResume) || (heldReconnect && !controls.holdsReconnect);
   }
 
   /** Checks the first table of a joining node, also if no directive names legs. */

@@ -11,11 +11,11 @@ export function restrictWrites(
   follower: LegFollower,
   { directive, reports, isAgreed }: GroupView,
 ): AheadFacts {
-  const { state, controls, image, mirror, isReturning, parameters } = replica;
+  const { state, controls, image, mirror, parameters } = replica;
   const { report } = follower;
-  const { followed } = follower.state;
+  const isUnchecked = (follower.state.followed ?? follower.admitted) === null;
   // Every daemon that serves a labelled mirror follows directives.
-  const isInherited = followed === null && (mirror === 'live' || isReturning) && parameters.labelled !== true;
+  const isInherited = isUnchecked && mirror === 'live' && parameters.labelled !== true;
   const facts: AheadFacts = {
     givenUp: state?.givenUp.count ?? 0,
     work: state?.work.count ?? 0,

@@ -22,6 +22,8 @@ const RESTART_MS = 3000;
  */
 const RECONNECT_MS = 10_000;
 
+const UNPROVEN = 'a leg is missing, and no witness shows whether the mirror ran on it alone';
+
 interface Founder extends NamedHost {
   readonly coordinator: LegCoordinator | null;
   readonly standby: SharedStandby | null;
@@ -43,6 +45,11 @@ export function judgeFounder(
       return coordinator.growth.judge(isRead ? readImageRecord(image) : null, coordinator.recorded);
     // A halted table may be older than the record, and is never resumed.
     if (coordinator !== null && replica.mirror === 'suspended') return null;
+    // So may a table in use, whose node has given up its state for a snapshot that never came.
+    if (coordinator?.hasVerifiedTable === true && isFounding && replica.mirror !== 'resuming') {
+      await waitForOthers(replica);
+      return null;
+    }
     const found = isRead ? await refusePulled(await check(), coordinator) : null;
     if (!isFounding) return found;
     const subject = await (standby === null
@@ -50,6 +57,7 @@ export function judgeFounder(
       : standby.judge(isRead ? image : null, found));
     if (!isRead && subject === null) return refuseUnread(founder);
     const doubt = subject?.doubt;
+    const isLabelled = replica.parameters.labelled === true;
     if (
       coordinator !== null &&
       doubt?.rightFirst !== undefined &&
@@ -59,23 +67,27 @@ export function judgeFounder(
     ) {
       const { ask, actAlone: act } = coordinator.devices;
       const { reason: why, rightFirst } = doubt;
-      const isLabelled = replica.parameters.labelled === true;
       await stopStart({ ask, act }, logger, { uuid, why, rightFirst, isLabelled });
     }
     const isAlone = replica.member?.ringNodes.length === 1;
     if (subject !== null && doubt?.copies !== false && !isAlone && changesLegs(image, subject))
       await waitUntil(() => replica.member?.phase !== 'founding', RESTART_MS, POLL_MS.peer);
     // Another kernel writes such regions without its daemon. Their resync would make them clean under those writes.
-    if (subject !== null && doubt?.copies !== false && hasDirtyRegion(image, replica.parameters))
+    if (
+      isLabelled &&
+      subject !== null &&
+      doubt?.copies !== false &&
+      hasDirtyRegion(image, replica.parameters)
+    )
       await waitForOthers(replica);
     return subject;
   };
 }
 
-/** Gives the daemons of a labelled mirror time to restart, and their kernels to reconnect. */
+/** Gives the other daemons time to restart, and their kernels to reconnect. */
 async function waitForOthers(replica: Founder['replica']): Promise<void> {
   const mayFound = (): boolean => replica.member?.phase !== 'founding' || replica.member.hasAllNodes;
-  if (replica.parameters.labelled === true) await waitUntil(mayFound, RECONNECT_MS, POLL_MS.peer);
+  await waitUntil(mayFound, RECONNECT_MS, POLL_MS.peer);
 }
 
 function hasDirtyRegion(image: Uint8Array, { regionCount }: LogParameters): boolean {
@@ -96,7 +108,9 @@ async function judgeReconnect(
   check: () => Promise<ImageSubject | null>,
 ): Promise<ImageSubject | null> {
   const { parameters } = replica;
-  await waitForOthers(replica);
+  if (coordinator !== null || parameters.labelled === true) await waitForOthers(replica);
+  if (image !== null && !(await isProven(coordinator)))
+    return { legs: [], doubt: { reason: `${UNPROVEN}: bring that leg back`, copies: false } };
   if (image === null || parameters.labelled === true || recordFault(image) !== null) return null;
   // The table of a degraded mirror is replaced if it has other legs than the record.
   if (coordinator !== null && (sharedOf(readImageRecord(image))?.missing.length ?? 0) > 0) return null;
@@ -135,13 +149,14 @@ async function refuseUnproven(
   subject: ImageSubject | null,
   coordinator: LegCoordinator | null,
 ): Promise<ImageSubject | null> {
-  const labelled = coordinator?.devices.labelled;
-  if (subject === null || labelled === undefined || (await labelled.isProven().catch(() => false)))
-    return subject;
-  const reason =
-    'a leg is missing, and no witness shows whether the mirror ran on it alone: run dmlogctl up again';
+  if (subject === null || (await isProven(coordinator))) return subject;
+  const reason = `${UNPROVEN}: run dmlogctl up again`;
   return { ...subject, doubt: { reason, copies: false, rightFirst: null } };
 }
+
+/** True for bare legs, whose log device is their witness. */
+const isProven = (coordinator: LegCoordinator | null): Promise<boolean> | true =>
+  coordinator?.devices.labelled?.isProven().catch(() => false) ?? true;
 
 function changesLegs(image: Uint8Array, { legs }: ImageSubject): boolean {
   const recorded = sharedOf(readImageRecord(image));

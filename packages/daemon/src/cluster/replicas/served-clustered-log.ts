@@ -6,7 +6,7 @@ import { type FrameView, RequestType } from '@dmlog/protocol';
 import type { MapperDevice } from '../../devices/mapper-control.js';
 import type { ImageStore, LabelledLegs, Legs } from '../../devices/opened-store.js';
 import type { NameLookup } from '../../logs/name-lookup.js';
-import { ReconnectGate } from '../../logs/reconnect-gate.js';
+import { hasLivePermit, ReconnectGate } from '../../logs/reconnect-gate.js';
 import { LEGS_BY_HAND, newServedCounters, type Served, type SharedLog } from '../../requests/served.js';
 import { changeSharedLegs } from '../legs/change-request.js';
 import { requestGrowth } from '../legs/growth-request.js';
@@ -83,9 +83,9 @@ export class ServedClusteredLog implements Served, HostedLog {
         ? null
         : new ReconnectGate({
             log,
-            permit: init.parameters.permit,
             prepare: () => this.#readMarkable(labelled),
-            findPermit: labelled.findPermit,
+            // The log has the parameters of the table that came first.
+            isLive: () => hasLivePermit(init.parameters.permit, labelled),
             reply,
             whenServed: (run) => host.io.whenServing(() => this.#closed || run()),
           });
